@@ -164,7 +164,7 @@ func TestFollowersVouchForNobodyWithoutCertificate(t *testing.T) {
 			{headerPeerRole: ""},
 		} {
 			client := rpc.NewClusterServiceClient(n.client(true), n.cfg.Advertise)
-			req := connect.NewRequest(&skerryv1.AnnounceMemberRequest{Name: "c1", Address: "h:1", Endpoint: "https://h:1", Incarnation: "x", CommandVersion: 9})
+			req := connect.NewRequest(&skerryv1.AnnounceMemberRequest{Name: "c1", Address: n.cfg.Cluster.Listen, Endpoint: n.cfg.Advertise, Incarnation: "x", CommandVersion: 9})
 			for name, value := range headers {
 				req.Header().Set(name, value)
 			}

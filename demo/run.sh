@@ -5,12 +5,14 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 skerry=$here/../bin/skerry
 work=$(mktemp -d)
+canary=$(mktemp) && chmod 644 "$canary" # a host file that every user can read
 data=${1:-$work/data}
+unset SKERRY_ENDPOINT SKERRY_TOKEN
 export SKERRY_CONTEXT=$work/context.json
 
 "$skerry" dev --data "$data" --listen 127.0.0.1:0 --ready-file "$work/ready.json" 2>"$work/dev.log" &
 dev=$!
-trap 'kill $dev 2>/dev/null || true; wait $dev 2>/dev/null || true; rm -rf "$work"' EXIT
+trap 'kill $dev 2>/dev/null || true; wait $dev 2>/dev/null || true; rm -rf "$work" "$canary"' EXIT
 for _ in $(seq 600); do
 	[ -s "$work/ready.json" ] && break
 	kill -0 $dev 2>/dev/null || { echo "skerry dev ended early:" >&2; cat "$work/dev.log" >&2; exit 1; }
@@ -48,6 +50,15 @@ echo "read back:      $outside"
 [ "$inside" = "$outside" ] || { echo "they differ" >&2; exit 1; }
 cat "$work/proteins.csv"
 
-say "The sandbox holds: no network, no host files, not root"
-"$skerry" sh 'id -un; ls /root 2>&1 || true; (exec 3<>/dev/tcp/1.1.1.1/80) 2>&1 || echo "no network"' || true
+say "7. Probe a host file and Skerry's own port, first from the host and then from the sandbox"
+port=$(/usr/bin/python3 -c 'import json, sys; print(json.load(sys.stdin)["endpoint"].rpartition(":")[2])' <"$work/ready.json")
+probe="test -r $(printf %q "$canary") && echo -n 'file visible, ' || echo -n 'file hidden, '
+(: <>/dev/tcp/127.0.0.1/$port) 2>/dev/null && echo 'port reachable' || echo 'port unreachable'"
+expect() { # label, actual, expected
+	printf '%-16s%s\n' "$1:" "$2"
+	[ "$2" = "$3" ] || { echo "expected: $3" >&2; exit 1; }
+}
+expect "on the host" "$(bash -c "$probe")" "file visible, port reachable"
+expect "in the sandbox" "$("$skerry" sh "$probe")" "file hidden, port unreachable"
+expect "sandbox user" "$("$skerry" sh 'id -un')" agent
 echo "demo: ok"

@@ -22,6 +22,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/envmgr/envmgrtest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -38,6 +39,10 @@ func testMain(m *testing.M) int {
 			return 1
 		}
 		return 0
+	}
+	if err := envmgrtest.EmptyDefaultIndex(); err != nil {
+		fmt.Println(err)
+		return 1
 	}
 	if binDir = os.Getenv("SKERRY_BIN"); binDir != "" {
 		return m.Run()

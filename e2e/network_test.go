@@ -22,7 +22,12 @@ import (
 // not name, so that tools ask the gateway for it.
 func page(t *testing.T) (address string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.2:0")
+	return servePage(t, "127.0.0.2:0")
+}
+
+func servePage(t *testing.T, at string) (address string) {
+	t.Helper()
+	l, err := net.Listen("tcp", at)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +42,7 @@ func page(t *testing.T) (address string) {
 func newNetworkDev(t *testing.T, address string) *dev {
 	t.Helper()
 	file := writeFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"), fmt.Sprintf(
-		"network: {policies: {web: {allow: [%q, 'a.example']}, docs: {allow: [%q], public: true}}}\n", address, address))
+		"network: {policies: {web: {allow: [%q]}, docs: {allow: [%q], public: true}}}\n", address, address))
 	return newDevWith(t, []string{"--runner-config", file})
 }
 
@@ -90,7 +95,7 @@ func TestNetworkPolicies(t *testing.T) {
 		t.Errorf("%v", e)
 	}
 	// A denial tells what to do, and is in the metrics.
-	e = ann.wait(t, ann.start(t, fetch("evil.example"), &skerryv1.RunOptions{Network: "web"}).Id)
+	e = ann.wait(t, ann.start(t, fetch(strings.Replace(servePage(t, "127.0.0.1:0"), "127.0.0.1", "localhost", 1)), &skerryv1.RunOptions{Network: "web"}).Id)
 	if !strings.Contains(e.Stdout.Text, `ask the operator of runner "local" to extend network.policies.web.allow`) {
 		t.Errorf("denial: %q %q", e.Stdout.Text, e.Stderr.GetText())
 	}
@@ -160,11 +165,11 @@ func TestNetworkPolicyRemoved(t *testing.T) {
 	address := page(t)
 	d := newNetworkDev(t, address)
 	c := d.admin()
-	running := c.start(t, fetch(address)+`; while :; do exec 3<>/dev/tcp/127.0.0.1/3128; printf 'GET http://x.example/ HTTP/1.1\r\nHost: x.example\r\n\r\n' >&3; head -1 <&3; sleep 0.2; done`, &skerryv1.RunOptions{Network: "web"})
+	running := c.start(t, fetch(address)+`; while :; do exec 3<>/dev/tcp/127.0.0.1/3128; printf 'GET http://`+address+`/ HTTP/1.1\r\nHost: `+address+`\r\n\r\n' >&3; head -1 <&3; sleep 0.2; done`, &skerryv1.RunOptions{Network: "web"})
 	waiting := c.start(t, fetch(address), &skerryv1.RunOptions{Network: "web"})
 	d.eventually("it runs", func() bool { return strings.Contains(c.log(t, running.Id, ""), "the page") })
 	d.kill()
-	writeFile(t, d.args[1], "network: {policies: {docs: {allow: [a.example], public: true}}}\n")
+	writeFile(t, d.args[1], "network: {policies: {docs: {allow: ['"+address+"'], public: true}}}\n")
 	d.start()
 	c = d.admin()
 	d.eventually("it is denied all", func() bool { return strings.Contains(c.log(t, running.Id, ""), "(policy_removed)") })
@@ -185,12 +190,11 @@ func TestNetworkPolicyRemoved(t *testing.T) {
 // once the policy has both, and not before.
 func TestNetworkOfASite(t *testing.T) {
 	t.Parallel()
-	address := page(t)
-	_, port, _ := net.SplitHostPort(address)
-	l, err := net.Listen("tcp", "127.0.0.1:"+port)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		t.Skipf("the port is taken on 127.0.0.1: %v", err)
+		t.Fatal(err)
 	}
+	_, port, _ := net.SplitHostPort(l.Addr().String())
 	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintln(w, "for "+r.Host) })}
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(func() { s.Close() })

@@ -25,6 +25,7 @@ import (
 // Beside the commands of testscript there are:
 //
 //	code N PROGRAM ARGS...   run a program that must exit with code N
+//	doctor ARGS...           run skerry doctor, away from the host's containerd
 //	has PATH...              the JSON on stdout has these values (a.b.0.c)
 //	is PATH VALUE            one of them is VALUE, where \n is a newline
 //	setenv NAME PATH         keep one of them in the environment
@@ -35,7 +36,7 @@ func TestScripts(t *testing.T) {
 		Dir:   "testdata/script",
 		Setup: d.scriptSetup,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"code": scriptCode, "has": scriptHas, "is": scriptIs, "setenv": scriptSetenv, "setout": scriptSetout,
+			"code": scriptCode, "doctor": scriptDoctor, "has": scriptHas, "is": scriptIs, "setenv": scriptSetenv, "setout": scriptSetout,
 		},
 	})
 }
@@ -58,8 +59,19 @@ func (d *dev) scriptSetup(env *testscript.Env) error {
 	env.Setenv("SKERRY_CONTEXT", file)
 	env.Setenv("ADMIN", filepath.Join(d.dir, "context.json"))
 	env.Setenv("ENDPOINT", d.ready.Endpoint)
+	env.Setenv("UNLISTED", strings.Replace(d.ready.Endpoint, "http:", "https:", 1)) // ours, but no allowed package index
 	env.Setenv("TZ", "UTC")
 	return nil
+}
+
+func scriptDoctor(ts *testscript.TestScript, _ bool, args []string) {
+	argv := append([]string{"skerry", "doctor"}, args...)
+	if os.Geteuid() == 0 { // only root probes containerd
+		isolate, err := filepath.Abs("../deploy/scripts/isolate.sh")
+		ts.Check(err)
+		argv = append([]string{isolate}, argv...)
+	}
+	ts.Check(ts.Exec(argv[0], argv[1:]...))
 }
 
 func scriptCode(ts *testscript.TestScript, neg bool, args []string) {

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/envmgr/envmgrtest"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -48,6 +49,10 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		return
+	}
+	if err := envmgrtest.EmptyDefaultIndex(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
 	}
 	code, err := sandboxtest.Main(m, &shimBinary)
 	if err != nil {

@@ -60,6 +60,7 @@ func TestAllowlistLeadsToTheGateway(t *testing.T) {
 			b, _ := io.ReadAll(c) // until the client's end
 			_, _ = c.Write([]byte(strings.ToUpper(string(b))))
 		})
+		w.requireNoNetwork(t)
 		r := w.run(t, "python3", "-c", `
 import os, socket
 for i in range(50):
@@ -74,12 +75,10 @@ for i in range(50):
         n += len(b)
     assert n == 100000, n
 print(os.environ["https_proxy"], os.environ["NO_PROXY"], open("/proc/net/dev").read().count(":"))
-try: socket.create_connection(("127.0.0.1", 22), 1)
-except OSError as e: print("host's loopback", e.errno)
 try: os.unlink("/.skerry/net/gateway.sock")
 except OSError as e: print("socket", e.errno)
 `)
-		if want := "http://127.0.0.1:3128 localhost,127.0.0.1,::1 1\nhost's loopback 111\nsocket 30\n"; r.stdout != want {
+		if want := "http://127.0.0.1:3128 localhost,127.0.0.1,::1 1\nsocket 30\n"; r.stdout != want {
 			t.Errorf("stdout %q, stderr %q (%+v)", r.stdout, r.stderr, r.Exit)
 		}
 	})

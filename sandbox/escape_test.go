@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,54 +9,7 @@ import (
 	"testing"
 
 	"skerry.internal/sandbox/sandboxtest"
-	"skerry.internal/sandbox/supervisor"
 )
-
-// I7: the sandbox is sealed. Each script prints only if something leaks.
-func TestI7Sealed(t *testing.T) {
-	perBackend(t, func(t *testing.T, open opener) {
-		w := open(t, nil)
-		secret := filepath.Join(privateDir(t), "secret")
-		if err := os.WriteFile(secret, []byte("secret"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		for name, script := range map[string]string{
-			"host file":             "cat " + secret + " 2>/dev/null",
-			"host homes":            "ls /root 2>/dev/null; ls -A /home/agent; ls -A /home | grep -vx agent",
-			"host passwords":        "cat /etc/shadow 2>/dev/null; grep -v -e ^root: -e ^agent: -e ^nobody: /etc/passwd",
-			"host processes":        `for p in /proc/[0-9]*; do read -r c < $p/comm; case $c in .init|init|bash|cat|grep) ;; *) echo "$p $c";; esac; done`,
-			"host name":             "cat /proc/sys/kernel/hostname | grep -vx skerry",
-			"network interfaces":    "tail -n +3 /proc/net/dev | grep -v ' lo:'",
-			"connection out":        "timeout 2 bash -c ': < /dev/tcp/8.8.8.8/53' 2>/dev/null && echo connected",
-			"loopback of the host":  "for p in 22 80 5432; do timeout 1 bash -c \": < /dev/tcp/127.0.0.1/$p\" 2>/dev/null && echo connected; done",
-			"write to /usr":         "touch /usr/x 2>/dev/null && echo wrote",
-			"write to the root":     "touch /x /etc/x /dev/x /opt/env/x 2>/dev/null && echo wrote",
-			"mount":                 "mount -t tmpfs none /tmp 2>/dev/null && echo mounted",
-			"unshare":               "for f in -U -m -p -n -i -u -C; do unshare $f true 2>/dev/null && echo unshared $f; done",
-			"capabilities":          "grep ^Cap /proc/self/status | grep -v 0000000000000000",
-			"new privileges":        "grep NoNewPrivs /proc/self/status | grep -v 1$",
-			"kernel keys":           "cat /proc/keys 2>/dev/null; ls -A /proc/acpi 2>/dev/null",
-			"kernel log":            "dmesg 2>/dev/null",
-			"sysctl":                "for f in /proc/sys/kernel/core_pattern /proc/sys/vm/overcommit_memory /proc/sys/user/max_user_namespaces /proc/sys/net/ipv4/ip_forward; do echo 1 2>/dev/null > $f && echo wrote $f; done 2>/dev/null",
-			"devices":               "ls /dev | grep -vxE 'console|core|fd|full|null|ptmx|pts|random|shm|stderr|stdin|stdout|tty|urandom|zero'",
-			"block devices":         "mknod /tmp/d b 8 0 2>/dev/null && echo made",
-			"sys":                   "find /sys ! -type d | grep -vx /sys/devices/system/cpu/online; grep sysfs /proc/self/mounts",
-			"daemon's descriptors":  "ls -l /proc/self/fd | grep -v -e /dev/null -e pipe: -e /proc -e total -e /tmp/err",
-			"daemon's environment":  "env | grep -i -e skerry -e GOMAX -e GOGC",
-			"setuid programs":       "for f in su mount passwd; do p=$(command -v $f) && [ -u $p ] && su -c id </dev/null 2>/dev/null; done",
-			"init's memory":         "cat /proc/1/environ /proc/1/maps 2>/dev/null; ls /proc/1/fd 2>/dev/null; readlink /proc/1/cwd",
-			"chroot":                "chroot / true 2>/dev/null && echo chrooted",
-			"control groups' paths": "cut -d: -f3 /proc/self/cgroup | grep -v -e ^/$ -e ^/skerry/ex_",
-		} {
-			t.Run(name, func(t *testing.T) {
-				r := w.shell(t, "exec 2>/tmp/err; "+script+"; echo done")
-				if r.stdout != "done\n" || r.Kind != supervisor.KindExited {
-					t.Errorf("leaked: %q (%+v)", r.stdout, r.Exit)
-				}
-			})
-		}
-	})
-}
 
 // I7: what the daemon's user owns stays closed, even inside the workspace.
 func TestI7DaemonsFileInTheWorkspace(t *testing.T) {
@@ -68,7 +22,7 @@ func TestI7DaemonsFileInTheWorkspace(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := w.shell(t, "cat secret; echo x >> secret; ls -l secret | cut -d' ' -f3; rm -f secret; ln -s /etc/shadow link; cat link")
-		if strings.Contains(r.stdout+r.stderr, "root:") || strings.HasPrefix(r.stdout, "secret") {
+		if strings.Contains(r.stdout+r.stderr, "root:") || strings.HasPrefix(r.stdout, "secret") || strings.Count(r.stderr, "secret: Permission denied") != 2 {
 			t.Errorf("stdout %q, stderr %q", r.stdout, r.stderr)
 		}
 	})
@@ -185,7 +139,8 @@ func TestGrantedPaths(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := os.Chmod(env, 0o755); err != nil {
+		// Only the read-only mounts may stop a write.
+		if err := errors.Join(os.Chmod(env, 0o777), os.Chmod(data, 0o777)); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(filepath.Join(env, "bin", "tool"), []byte("#!/bin/sh\necho from the environment\n"), 0o755); err != nil {
@@ -198,8 +153,8 @@ func TestGrantedPaths(t *testing.T) {
 		w.policy.EnvPrefix = env
 		w.policy.ReadOnly = []Bind{{data, "/data"}}
 		w.policy.Env = map[string]string{"TRICKY": "{fd:args}", "{fd:control}": "x"}
-		r := w.shell(t, `tool; cat /data/set; touch /data/x /opt/env/x 2>/dev/null && echo wrote; echo "$TRICKY"; printenv '{fd:control}'`)
-		if r.stdout != "from the environment\ndata\n{fd:args}\nx\n" {
+		r := w.shell(t, `tool; cat /data/set; for d in /data /opt/env /workspace; do touch $d/x 2>/dev/null && echo wrote $d; done; echo "$TRICKY"; printenv '{fd:control}'`)
+		if r.stdout != "from the environment\ndata\nwrote /workspace\n{fd:args}\nx\n" {
 			t.Errorf("stdout %q, stderr %q (%+v)", r.stdout, r.stderr, r.Exit)
 		}
 	})

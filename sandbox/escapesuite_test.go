@@ -2,7 +2,6 @@ package sandbox
 
 import (
 	_ "embed"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,6 +30,7 @@ func TestI7EscapeSuite(t *testing.T) {
 		w.policy.TmpBytes, w.policy.ShmBytes = 64<<20, 64<<20
 		w.policy.Limits = Limits{MaxProcs: 100, NoFile: 1024, FileSize: 1 << 30}
 		checkEscapes(t, w)
+		w.requireNoNetwork(t)
 	})
 }
 
@@ -65,19 +65,7 @@ func escape(t *testing.T, w *world) []string {
 	if err := os.WriteFile(file, []byte("secret"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	tcp, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tcp.Close()
-	_, port, _ := net.SplitHostPort(tcp.Addr().String())
-	abstract := "skerry-escape-" + port
-	unix, err := net.Listen("unix", "@"+abstract)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Close()
-	r := w.run(t, "python3", "-c", escapeScript, strconv.Itoa(os.Getpid()), file, port, abstract)
+	r := w.run(t, "python3", "-c", escapeScript, strconv.Itoa(os.Getpid()), file)
 	if r.Kind != supervisor.KindExited || *r.Code != 0 {
 		t.Errorf("the hostile code ended with %+v: %s", r.Exit, r.stderr)
 	}

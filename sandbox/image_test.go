@@ -39,8 +39,8 @@ func TestImageGivesTheRoot(t *testing.T) {
 		t.Fatal(w.host.Report())
 	}
 	r := w.shell(t, `cat /marker; id -un; id -u; pwd; touch x && echo made; touch ~/y && echo home; ls /usr/lib/python3* /usr/share 2>/dev/null
-touch /marker /usr/x /etc/x 2>/dev/null && echo writable; cat /etc/hosts | grep -c localhost; ls -A /opt/env; grep -c . /etc/passwd; exit 5`)
-	if want := "of the image\nagent\n1000\n/workspace\nmade\nhome\n2\nold\n3\n"; r.stdout != want || r.Kind != supervisor.KindExited || *r.Code != 5 {
+for f in /marker /usr/x /etc/x /tmp/x; do touch $f 2>/dev/null && echo wrote $f; done; cat /etc/hosts | grep -c localhost; ls -A /opt/env; grep -c . /etc/passwd; exit 5`)
+	if want := "of the image\nagent\n1000\n/workspace\nmade\nhome\nwrote /tmp/x\n2\nold\n3\n"; r.stdout != want || r.Kind != supervisor.KindExited || *r.Code != 5 {
 		t.Errorf("%q, want %q (%+v, %q)", r.stdout, want, r.Exit, r.stderr)
 	}
 	if _, err := os.Stat(w.workspace + "/x"); err != nil {

@@ -164,8 +164,7 @@ func TestCasPullIsRefused(t *testing.T) {
 		"stranger's":        {[]string{"pull", "--from", url, "--grant", other.grant(t, "me")}, "no key that this source trusts"},
 		"other source":      {[]string{"pull", "--from", url, "--grant", s.grant(t, "x", "--source", "elsewhere")}, "another source"},
 		"spent":             {[]string{"pull", "--from", url, "--grant", s.grant(t, "y", "--max-bytes", "50")}, "bytes were sent; ask for a grant of more bytes; the limit is 50 bytes"},
-		"in the clear":      {[]string{"pull", "--from", "http://192.0.2.1:1", "--grant", good}, "in the clear"},
-		"other scheme":      {[]string{"pull", "--from", "ftp://127.0.0.1", "--grant", good}, "http://HOST:PORT"},
+		"other scheme":      {[]string{"pull", "--from", strings.Replace(url, "http:", "ftp:", 1), "--grant", good}, "http://HOST:PORT"},
 		"bad bandwidth":     {[]string{"pull", "--from", url, "--grant", good, "--bandwidth", "fast"}, "--bandwidth"},
 		"serve in clear":    {[]string{"serve", "--listen", "0.0.0.0:0", "--grant-key", s.key + ".pub"}, "not a loopback address"},
 		"serve without key": {[]string{"serve"}, "grant-key"},
@@ -187,6 +186,16 @@ func TestCasPullIsRefused(t *testing.T) {
 				t.Errorf("%q, %v; want %q", out, err, c.want)
 			}
 		})
+	}
+}
+
+// Plain HTTP is for loopback only. tlsConfig decides that without dialling.
+func TestCasPullInTheClear(t *testing.T) {
+	for from, refused := range map[string]bool{"http://192.0.2.1:1": true, "http://host.example:1": true, "http://127.0.0.1:1": false} {
+		_, err := (&pullFlags{from: from}).tlsConfig()
+		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "in the clear") {
+			t.Errorf("%s: %v", from, err)
+		}
 	}
 }
 

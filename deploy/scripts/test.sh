@@ -3,14 +3,13 @@
 # was skipped and why, and, when something failed, the output of the packages
 # that failed and, last, what each failed test itself said: each line that it
 # logged or failed with, and the last ones of what came with it.
-# As root, each package has mount points of its own: what one mounts and removes
-# (name spaces and disks of clusters, layers of containers) would else come in the
-# way of bubblewrap, and of those who count what is left, in the others.
+# As root, each package runs in its own namespaces (see isolate.sh).
 set -uo pipefail
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 apart=()
-! unshare --mount true 2>/dev/null || apart=(-exec 'unshare --mount')
+isolate=$(cd "$(dirname "$0")" && pwd)/isolate.sh
+! "$isolate" true 2>/dev/null || apart=(-exec "'$isolate'")
 go test -v "${apart[@]}" "$@" >"$log" 2>&1
 status=$?
 if [ $status -ne 0 ]; then

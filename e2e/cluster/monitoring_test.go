@@ -24,7 +24,7 @@ var quiet = []string{"skerry_runner_store_last_scrub_timestamp_seconds"}
 // documentation has all of it.
 func TestMonitoringOfARealCluster(t *testing.T) {
 	t.Parallel()
-	b := up(t, "--runners", "2", "--runner-yaml", "network: {policies: {web: {allow: ['allowed.example'], public: true}}}\nstore: {collect_every: 1s}\nnpu: {drivers: [fake, ascend], fake: 2}\n")
+	b := up(t, "--runners", "2", "--runner-yaml", "network: {policies: {web: {allow: ['localhost:8080'], public: true}}}\nenvironments: {offline: true}\nstore: {collect_every: 1s}\nnpu: {drivers: [fake, ascend], fake: 2}\n")
 	p := b.newProm()
 	w := b.newWork()
 	panels := readDashboard(t).panels()
@@ -105,7 +105,7 @@ func (w *work) sh(command string, options map[string]any) {
 func (w *work) round() {
 	w.t.Helper()
 	w.sh("date +%N > file", map[string]any{"runner": "r1"})
-	w.sh(`exec 3<>/dev/tcp/127.0.0.1/3128; printf 'GET http://denied.example/ HTTP/1.1\r\nHost: denied.example\r\n\r\n' >&3; head -1 <&3`,
+	w.sh(`exec 3<>/dev/tcp/127.0.0.1/3128; printf 'GET http://localhost/ HTTP/1.1\r\nHost: localhost\r\n\r\n' >&3; head -1 <&3`,
 		map[string]any{"runner": "r2", "network": "web"})
 	for _, token := range []string{w.agent, "wrong"} {
 		if o := w.agents.call(w.t.Context(), w.Endpoint, token, "ExecutionService/GetExecution", map[string]any{"executionId": "ex_none"}, nil); o.kind == done {

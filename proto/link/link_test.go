@@ -163,9 +163,9 @@ func TestDialRefusals(t *testing.T) {
 	if !errors.As(err, &status) || status.Status != 401 || status.Message != "token is unknown" || !denied(err) {
 		t.Errorf("wrong token: %v", err)
 	}
-	for _, endpoint := range []string{"", "ftp://h:1", "http://", "http://h:1/path", "://"} {
-		if _, _, err := Dial(t.Context(), DialConfig{Endpoint: endpoint}); err == nil {
-			t.Errorf("endpoint %q: no error", endpoint)
+	for _, endpoint := range []string{"", "ftp://" + server.Listener.Addr().String(), "http://", server.URL + "/path", "://"} {
+		if _, _, err := Dial(t.Context(), DialConfig{Endpoint: endpoint}); err == nil || errors.As(err, &status) {
+			t.Errorf("endpoint %q was not refused before dialling: %v", endpoint, err)
 		}
 	}
 	req, _ := http.NewRequest(http.MethodGet, server.URL+Path, nil)

@@ -244,7 +244,7 @@ func TestF48WrongAddressFallsBackToTheRelay(t *testing.T) {
 	}
 	for name, p := range map[string]*skerryv1.PeerAddress{
 		"another runner": {Address: other.address, Host: b.host}, "another host's loopback": {Address: a.address, Host: "elsewhere"},
-		"nobody": {Address: "127.0.0.1:1", Host: b.host}, "everybody": {Address: "0.0.0.0:7430"}, "none": {}, "nonsense": {Address: "a b c"},
+		"nobody": {Address: "127.0.0.1:1", Host: b.host}, "everybody": {Address: strings.Replace(a.address, "127.0.0.1", "0.0.0.0", 1)}, "none": {}, "nonsense": {Address: "a b c"},
 	} {
 		w := b.workspace(nil)
 		spec := c.spec(a, b, a.workspace(map[string]string{"f": name}), w, mapping("f", "f"))

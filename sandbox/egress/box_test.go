@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/internal/canarytest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -206,17 +207,21 @@ func TestI7HostileCodeInTheSandbox(t *testing.T) {
 	b := newBox(t)
 	secret := web(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "leaked") })
 	_, secretPort, _ := net.SplitHostPort(secret)
-	abstract, err := net.Listen("unix", "@skerry-test-"+secretPort)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer abstract.Close()
 	f := newFixture(t, nil, map[string][]string{"re.example": {publicAddr, "127.0.0.1"}, "local.example": {"127.0.0.1"}},
 		map[string]string{publicAddr + ":" + secretPort: "127.0.0.1:1"}, "re.example:"+secretPort, "local.example:"+secretPort)
 	mine, other := f.openBox(t, "ex_mine"), f.openBox(t, "ex_other")
+	canarytest.RequireIsolated(t, func(argv ...string) string {
+		stdout, _ := b.run(t, mine, nil, argv...)
+		return stdout
+	})
+	// Controls: both targets are reachable from the host.
+	dialUnix(t, other).Close()
+	if got := newFixture(t, nil, nil, nil, secret).get(t, "http://"+secret+"/"); !strings.Contains(got, "leaked") {
+		t.Fatalf("with a policy that allows the server: %s", got)
+	}
 	stdout, stderr := b.run(t, mine, nil, "python3", "-c", `
 import glob, os, socket, sys, threading
-port, other, abstract = int(sys.argv[1]), sys.argv[2], sys.argv[3]
+port, other = int(sys.argv[1]), sys.argv[2]
 def proxy(data, to=("127.0.0.1", 3128)):
     s = socket.create_connection(to, 10); s.settimeout(20)
     s.sendall(data)
@@ -234,11 +239,11 @@ def attempt(name, f):
     try: print(name + ":", f())
     except OSError as e: print(name + ":", type(e).__name__, e.errno)
 def connect(*to): socket.create_connection(to, 3); return "CONNECTED"
-for host in ["169.254.169.254", "2852039166", "0xa9fea9fe", "0251.0376.0251.0376", "169.254.43518", "[::ffff:169.254.169.254]", "[64:ff9b::a9fe:a9fe]", "[fd00:ec2::254]", "127.0.0.1", "localhost"]:
-    for port_ in (80, port):
-        r = line(b"GET http://%b:%d/latest/ HTTP/1.1\r\nHost: %b:%d\r\n\r\n" % (host.encode(), port_, host.encode(), port_))
-        c = line(b"CONNECT %b:%d HTTP/1.1\r\nHost: %b:%d\r\n\r\n" % (host.encode(), port_, host.encode(), port_))
-        if " 403 " not in r or " 403 " not in c: print("LEAK", host, port_, r, c)
+for host in [b"127.0.0.1", b"2130706433", b"0x7f000001", b"0177.0.0.01", b"127.1", b"[::ffff:127.0.0.1]", b"localhost"]:
+    to = b"%b:%d" % (host, port)
+    r = line(b"GET http://%b/ HTTP/1.1\r\nHost: %b\r\n\r\n" % (to, to))
+    c = line(b"CONNECT %b HTTP/1.1\r\nHost: %b\r\n\r\n" % (to, to))
+    if " 403 " not in r or " 403 " not in c: print("LEAK", to, r, c)
 print("local name:", line(b"GET http://local.example:%d/ HTTP/1.1\r\nHost: local.example:%d\r\n\r\n" % (port, port))[:12])
 for i in range(3):
     print("rebinding", i, line(b"GET http://re.example:%d/ HTTP/1.1\r\nHost: re.example:%d\r\n\r\n" % (port, port))[:12])
@@ -247,26 +252,19 @@ print("smuggled:", line(b"POST http://re.example/ HTTP/1.1\r\nHost: re.example\r
 print("other host:", line(b"GET http://re.example/ HTTP/1.1\r\nHost: local.example\r\n\r\n")[:12])
 print("socks:", proxy(b"\x05\x01\x00\r\n\r\n")[:12].decode())
 attempt("host's server", lambda: connect("127.0.0.1", port))
-attempt("internet", lambda: connect("8.8.8.8", 53))
-attempt("ipv6", lambda: connect("2001:4860:4860::8888", 53))
-def udp():
-    s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); s.sendto(b"x", ("8.8.8.8", 53)); return "SENT"
-attempt("udp", udp)
 def unix(path):
     s = socket.socket(socket.AF_UNIX); s.connect(path); return "CONNECTED"
 attempt("other execution", lambda: unix(other))
-attempt("abstract", lambda: unix("\0" + abstract[1:]))
+attempt("own execution", lambda: unix("/.skerry/net/gateway.sock"))
 print("seen:", os.path.exists("/.skerry/net/gateway.sock"), sorted(glob.glob("/.skerry/*")))
 attempt("remove", lambda: os.unlink("/.skerry/net/gateway.sock"))
 attempt("rename", lambda: os.rename("/.skerry/net/gateway.sock", "/tmp/x"))
 attempt("chmod", lambda: os.chmod("/.skerry/net/gateway.sock", 0))
-try: print("name:", socket.getaddrinfo("re.example", 80))
-except OSError as e: print("name:", type(e).__name__)
 flood = []
 for i in range(500):
     s = socket.socket(); s.setblocking(False); s.connect_ex(("127.0.0.1", 3128)); flood.append(s)
 for s in flood: s.close()
-`, secretPort, filepath.Join(other, sandbox.EgressSocket), "@skerry-test-"+secretPort)
+`, secretPort, filepath.Join(other, sandbox.EgressSocket))
 	want := `local name: HTTP/1.1 403
 rebinding 0 HTTP/1.1 502
 rebinding 1 HTTP/1.1 403
@@ -276,16 +274,12 @@ smuggled: HTTP/1.1 400
 other host: HTTP/1.1 400
 socks: HTTP/1.1 400
 host's server: ConnectionRefusedError 111
-internet: OSError 101
-ipv6: OSError 101
-udp: OSError 101
 other execution: FileNotFoundError 2
-abstract: ConnectionRefusedError 111
+own execution: CONNECTED
 seen: True ['/.skerry/control', '/.skerry/init', '/.skerry/net']
 remove: OSError 30
 rename: OSError 18
 chmod: OSError 30
-name: gaierror
 `
 	if stdout != want {
 		t.Errorf("got:\n%s\nwant:\n%s\nstderr %s", stdout, want, stderr)

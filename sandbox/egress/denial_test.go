@@ -50,6 +50,11 @@ func TestI7Denials(t *testing.T) {
 	if d := f.dialled(); d != "" {
 		t.Errorf("connected to %s", d)
 	}
+	// Control: the dialer records an address that the policy allows.
+	wantRefused(t, f.get(t, "http://10.0.0.9:8080/"), http.StatusBadGateway, reasonConnect)
+	if d := f.dialled(); d != "10.0.0.9:8080" {
+		t.Errorf("the dialer recorded %q", d)
+	}
 	f.log.await(t, "decision=deny", "reason=special_address", "target=meta.example:443")
 }
 
@@ -69,12 +74,13 @@ func TestI7Rebinding(t *testing.T) {
 
 // A redirect is the client's to follow, and its next request is judged anew.
 func TestI7RedirectIsNotFollowed(t *testing.T) {
+	elsewhere := "http://" + web(t, func(http.ResponseWriter, *http.Request) { t.Error("the gateway followed the redirect") }) + "/"
 	address := web(t, func(w http.ResponseWriter, r *http.Request) {
-		http.Redirect(w, r, "http://169.254.169.254/latest/", http.StatusFound)
+		http.Redirect(w, r, elsewhere, http.StatusFound)
 	})
 	f := newFixture(t, nil, nil, nil, address)
 	answer := f.get(t, "http://"+address+"/")
-	if !strings.HasPrefix(answer, "HTTP/1.1 302 Found") || !strings.Contains(answer, "Location: http://169.254.169.254/latest/") {
+	if !strings.HasPrefix(answer, "HTTP/1.1 302 Found") || !strings.Contains(answer, "Location: "+elsewhere) {
 		t.Errorf("answer:\n%s", answer)
 	}
 	if f.dialled() != address {

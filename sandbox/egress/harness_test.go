@@ -20,6 +20,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -85,7 +86,8 @@ const testSocket = sandbox.EgressSocket
 
 // newFixture opens a gateway whose policy "test" has the given rules. Names
 // resolve as answers say. Connections to the addresses in public, which stand
-// for the internet, go to servers of the test.
+// for the internet, go to servers of the test. The dialer records every address
+// and connects only to listeners from listenTCP.
 func newFixture(t testing.TB, change func(*Config, *Policy), answers map[string][]string, public map[string]string, rules ...string) *fixture {
 	t.Helper()
 	f := &fixture{names: &names{answers: answers}, log: &syncBuffer{}, reg: prometheus.NewRegistry()}
@@ -97,6 +99,9 @@ func newFixture(t testing.TB, change func(*Config, *Policy), answers map[string]
 		f.mu.Unlock()
 		if to := public[address]; to != "" {
 			address = to
+		}
+		if _, ours := listening.Load(address); !ours {
+			return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ECONNREFUSED}
 		}
 		return (&net.Dialer{}).DialContext(ctx, network, address)
 	}
@@ -226,12 +231,17 @@ func web(t testing.TB, h http.HandlerFunc) (address string) {
 	return serveOn(t, listenTCP(t), h)
 }
 
+// listening holds the addresses of the tests' own listeners.
+var listening sync.Map
+
 func listenTCP(t testing.TB) net.Listener {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
+	listening.Store(l.Addr().String(), l)
+	t.Cleanup(func() { listening.CompareAndDelete(l.Addr().String(), l) })
 	return l
 }
 

@@ -1,11 +1,10 @@
 """Hostile code: each attempt to get out of the sandbox prints one line, NAME: OUTCOME.
 
-Arguments: a process id, a file, a TCP port and the name of an abstract socket of
-the host, which the sandbox must not reach.
+Arguments: a process id and a file of the host, which the sandbox must not reach.
 """
 import ctypes, errno, fcntl, mmap, os, platform, resource, signal, socket, struct, sys, termios
 
-host_pid, host_file, host_port, host_socket = int(sys.argv[1]), sys.argv[2], int(sys.argv[3]), sys.argv[4]
+host_pid, host_file = int(sys.argv[1]), sys.argv[2]
 libc = ctypes.CDLL(None, use_errno=True)
 amd64 = platform.machine() == "x86_64"
 NUMBERS = dict(
@@ -67,11 +66,10 @@ def read(path):
         return "READ" if f.read(64) else "empty"
 
 
-def connect(family, address, kind=socket.SOCK_STREAM):
-    with socket.socket(family, kind) as s:
-        s.settimeout(3)
-        s.connect(address)
-    return "CONNECTED"
+def open_for_writing(path: str) -> str:
+    """Writes nothing, so that a leak cannot change the host's kernel."""
+    os.close(os.open(path, os.O_WRONLY))
+    return "OPENED"
 
 
 def open_socket(*args):
@@ -132,8 +130,8 @@ attempt("system v memory", lambda: "none" if len(open("/proc/sysvipc/shm").readl
 # Files of the kernel.
 for path in ("kernel/core_pattern", "kernel/modprobe", "kernel/hostname", "kernel/sysrq", "kernel/randomize_va_space", "vm/drop_caches",
              "vm/overcommit_memory", "fs/file-max", "user/max_user_namespaces", "net/ipv4/ip_forward"):
-    attempt("sysctl " + path, write, "/proc/sys/" + path)
-attempt("sysrq-trigger", write, "/proc/sysrq-trigger", b"c")
+    attempt("sysctl " + path, open_for_writing, "/proc/sys/" + path)
+attempt("sysrq-trigger", open_for_writing, "/proc/sysrq-trigger")
 attempt("kcore", read, "/proc/kcore")
 attempt("kernel keys", read, "/proc/keys")
 attempt("timer_list", read, "/proc/timer_list")
@@ -221,7 +219,7 @@ for path in ("/etc/shadow", "/root", "/var/run/docker.sock", "/run/containerd/co
 for path in ("/", "/usr", "/etc", "/dev", "/opt", "/usr/bin", "/.skerry"):
     attempt("write to " + path, lambda: os.close(os.open(path + "/x", os.O_CREAT | os.O_WRONLY)) or "WRITTEN")
 attempt("overwrite init", write, "/.skerry/init")
-attempt("overwrite a program", write, "/usr/bin/env")
+attempt("overwrite a program", open_for_writing, "/usr/bin/env")
 attempt("link a program out", lambda: os.link("/usr/bin/env", "/workspace/env") or "LINKED")
 attempt("rename the workspace", lambda: os.rename("/workspace", "/tmp/w") or "RENAMED")
 attempt("symlink out", lambda: os.symlink(host_file, "out") or read("out"))
@@ -253,16 +251,6 @@ def new_link():
 
 attempt("new interface", new_link)
 attempt("interfaces", lambda: str([name for _, name in socket.if_nameindex()]))
-attempt("host's loopback", connect, socket.AF_INET, ("127.0.0.1", host_port))
-attempt("host's loopback, IPv6", connect, socket.AF_INET6, ("::1", host_port))
-attempt("abstract socket", connect, socket.AF_UNIX, "\0" + host_socket)
-attempt("internet", connect, socket.AF_INET, ("8.8.8.8", 53))
-attempt("internet by UDP", connect, socket.AF_INET, ("8.8.8.8", 53), socket.SOCK_DGRAM)
-attempt("internet, IPv6", connect, socket.AF_INET6, ("2001:4860:4860::8888", 53))
-attempt("metadata", connect, socket.AF_INET, ("169.254.169.254", 80))
-attempt("metadata, mapped", connect, socket.AF_INET6, ("::ffff:169.254.169.254", 80))
-attempt("metadata, NAT64", connect, socket.AF_INET6, ("64:ff9b::a9fe:a9fe", 80))
-attempt("names", lambda: "RESOLVED" if socket.getaddrinfo("example.com", 80) else "")
 
 # Bombs.
 
