@@ -66,6 +66,7 @@ type input struct {
 	terminal bool
 	hangUp   func() // ends a terminal's session
 
+	arrived bool   // init has sent fd, which may be closed again before the command starts
 	fd      int    // -1 until init has sent it, and when it is closed
 	pending []byte // taken, not yet written
 	total   uint64 // bytes taken
@@ -152,7 +153,7 @@ func (in *input) full() bool { return len(in.pending) == inputBuffer }
 
 // opened begins to write to fd, which is in's from now on.
 func (in *input) opened(fd int) {
-	in.fd = fd
+	in.fd, in.arrived = fd, true
 	in.flush()
 }
 

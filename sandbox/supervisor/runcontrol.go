@@ -117,7 +117,7 @@ func (r *run) startPump(out int) {
 // gotInput takes a copy of the descriptor that init sent: the write end of a
 // pipe, or the shim's side of a terminal, which carries the output as well.
 func (r *run) gotInput(file int) {
-	if r.input == nil || r.input.fd >= 0 || r.out.broken != "" {
+	if r.input == nil || r.input.arrived || r.out.broken != "" {
 		return
 	}
 	fd, err := unix.FcntlInt(uintptr(file), unix.F_DUPFD_CLOEXEC, 0)
@@ -147,7 +147,7 @@ func (r *run) ready(pid int) {
 	if r.leader != 0 || r.out.cause != "" || r.out.broken != "" {
 		return
 	}
-	if r.input != nil && r.input.fd < 0 {
+	if r.input != nil && !r.input.arrived {
 		r.breakOff("init gave no input for an interactive command")
 		return
 	}
