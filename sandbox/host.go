@@ -150,7 +150,8 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	if err != nil {
 		return supervisor.Spec{}, err
 	}
-	spec.ID = id
+	spec.ID, spec.SealMounts = id, true
+	triggerAutomounts(p.ReadOnly)
 	spec.Forward, spec.Secrets = p.forward(), p.secrets()
 	spec.CPUs = p.CPUSet
 	if spec.Credential != nil {
@@ -165,6 +166,16 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	}
 	spec.Cgroups = h.layout.Dirs(id, limits)
 	return spec, nil
+}
+
+// triggerAutomounts has the host mount the sources that are automount points. A
+// running sandbox receives no mounts. The launch reports a missing source.
+func triggerAutomounts(binds []Bind) {
+	for _, b := range binds {
+		if fd, err := unix.Open(b.Source, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0); err == nil {
+			_ = unix.Close(fd)
+		}
+	}
 }
 
 func checkID(id string) error {

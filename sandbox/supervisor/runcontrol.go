@@ -155,6 +155,9 @@ func (r *run) ready(pid int) {
 	if err := setAffinity(pid, r.spec.CPUs); err != nil {
 		r.notes = append(r.notes, err.Error())
 	}
+	if err == nil && r.spec.SealMounts {
+		err = sealMounts(pid, r.deadline)
+	}
 	if err == nil {
 		err = r.identity.publish(r.shimFile)
 	}

@@ -53,6 +53,9 @@ type Spec struct {
 	// each host path of Files there, so that bubblewrap, which resolves a
 	// descriptor back to a path, need not traverse the real parents.
 	StageDir string `json:"stageDir,omitempty"`
+	// SealMounts stops host mounts from propagating into the sandbox and makes
+	// every mount below a read-only bind read-only, before the command starts.
+	SealMounts bool `json:"sealMounts,omitempty"`
 	// Stdin names a file in the execution's directory; empty is /dev/null.
 	Stdin   string        `json:"stdin,omitempty"`
 	Timeout time.Duration `json:"timeoutNanos,omitempty"`
