@@ -15,6 +15,10 @@ help: ## Show this list
 setup: ## Install what building and testing need (as root; says what it installs)
 	@deploy/scripts/setup.sh
 
+.PHONY: setup-demo
+setup-demo:
+	@deploy/scripts/setup.sh demo
+
 .PHONY: build
 build: ## Build the four static binaries into bin/
 	@mkdir -p bin
@@ -43,6 +47,8 @@ fmt: ## Format Go and proto files
 .PHONY: lint
 lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
+	@deploy/scripts/setup.sh lint
+	@deploy/scripts/lint-scripts.sh
 	@bin/tools/golangci-lint run $(PACKAGES)
 
 # Tests wait (for disks, elections, ends of processes) more than they compute:
@@ -97,11 +103,11 @@ vmtest: ## Run the limit, verdict and tier tests in a virtual machine with syste
 	@deploy/vmtest/vmtest run
 
 .PHONY: demo
-demo: setup build ## Start skerry dev, do real work through it, stop it
+demo: setup-demo build ## Start skerry dev, do real work through it, stop it
 	@demo/run.sh
 
 .PHONY: dev
-dev: setup build ## Run a coordinator and a runner here until interrupted
+dev: setup-demo build ## Run a coordinator and a runner here until interrupted
 	@bin/skerry dev
 
 .PHONY: check

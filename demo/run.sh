@@ -51,7 +51,7 @@ echo "read back:      $outside"
 cat "$work/proteins.csv"
 
 say "7. Probe a host file and Skerry's own port, first from the host and then from the sandbox"
-port=$(/usr/bin/python3 -c 'import json, sys; print(json.load(sys.stdin)["endpoint"].rpartition(":")[2])' <"$work/ready.json")
+port=$(sed -n 's/.*"endpoint": *"[^"]*:\([0-9]*\)".*/\1/p' "$work/ready.json")
 probe="test -r $(printf %q "$canary") && echo -n 'file visible, ' || echo -n 'file hidden, '
 (: <>/dev/tcp/127.0.0.1/$port) 2>/dev/null && echo 'port reachable' || echo 'port unreachable'"
 expect() { # label, actual, expected

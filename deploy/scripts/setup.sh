@@ -1,39 +1,78 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
+# Usage: setup.sh [demo | test | race | lint | vmtest]   (default: test)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
+cd "$(dirname "$0")/../.."
+goal=${1:-test}
 need=()
-[ "${1:-}" != race ] || command -v gcc >/dev/null || need+=(gcc libc6-dev)
-if [ "${1:-}" = vmtest ]; then
+programs=() # packages of which the programs alone are wanted, and not the service
+
+for_demo() {
+	command -v bwrap >/dev/null || need+=(bubblewrap)
+	[ -x /usr/bin/python3 ] || need+=(python3)
+}
+
+for_test() {
+	for_demo
+	/usr/bin/python3 -m pip --version >/dev/null 2>&1 || need+=(python3-pip)
+	# Environments of R packages, some of which are compiled.
+	[ -x /usr/bin/R ] || need+=(r-base-core)
+	command -v gcc >/dev/null && command -v make >/dev/null || need+=(gcc make libc6-dev)
+	command -v curl >/dev/null || need+=(curl)
+	command -v npm >/dev/null || need+=(nodejs npm)
+	command -v git >/dev/null || need+=(git)
+	command -v skopeo >/dev/null || need+=(skopeo)
+	command -v containerd >/dev/null || need+=(containerd)
+	PATH=$PATH:/usr/sbin command -v runc >/dev/null || need+=(runc)
+	command -v umoci >/dev/null || need+=(umoci)
+	# The test cluster: network namespaces, dropped packets, disks that stall.
+	PATH=$PATH:/usr/sbin:/sbin command -v ip >/dev/null || need+=(iproute2)
+	PATH=$PATH:/usr/sbin:/sbin command -v iptables >/dev/null || need+=(iptables)
+	PATH=$PATH:/usr/sbin:/sbin command -v mkfs.ext4 >/dev/null || need+=(e2fsprogs)
+	PATH=$PATH:/usr/sbin:/sbin command -v fsfreeze >/dev/null || need+=(util-linux)
+	PATH=$PATH:/usr/sbin command -v mkfs.xfs >/dev/null || need+=(xfsprogs)
+	[ -e /etc/ssl/certs/ca-certificates.crt ] || need+=(ca-certificates)
+	[ -d /usr/share/zoneinfo ] || need+=(tzdata)
+	command -v promtool >/dev/null && command -v prometheus >/dev/null || programs+=(prometheus)
+}
+
+for_lint() {
+	command -v git >/dev/null || need+=(git)
+	command -v shellcheck >/dev/null || need+=(shellcheck)
+	/usr/bin/python3 -m pip --version >/dev/null 2>&1 || need+=(python3-pip)
+}
+
+for_vmtest() {
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 	command -v qemu-system-x86_64 >/dev/null || need+=(qemu-system-x86)
 	PATH=$PATH:/usr/sbin command -v debugfs >/dev/null || need+=(e2fsprogs)
-fi
-command -v bwrap >/dev/null || need+=(bubblewrap)
-[ -x /usr/bin/python3 ] || need+=(python3-minimal)
-/usr/bin/python3 -m pip --version >/dev/null 2>&1 || need+=(python3-pip)
-# Environments of R packages, some of which are compiled.
-[ -x /usr/bin/R ] || need+=(r-base-core)
-command -v gcc >/dev/null && command -v make >/dev/null || need+=(gcc make libc6-dev)
-command -v curl >/dev/null || need+=(curl)
-command -v npm >/dev/null || need+=(nodejs npm)
-command -v git >/dev/null || need+=(git)
-command -v skopeo >/dev/null || need+=(skopeo)
-command -v containerd >/dev/null || need+=(containerd)
-PATH=$PATH:/usr/sbin command -v runc >/dev/null || need+=(runc)
-command -v umoci >/dev/null || need+=(umoci)
-# The test cluster: network namespaces, dropped packets, disks that stall.
-PATH=$PATH:/usr/sbin:/sbin command -v ip >/dev/null || need+=(iproute2)
-PATH=$PATH:/usr/sbin:/sbin command -v iptables >/dev/null || need+=(iptables)
-PATH=$PATH:/usr/sbin:/sbin command -v mkfs.ext4 >/dev/null || need+=(e2fsprogs)
-PATH=$PATH:/usr/sbin:/sbin command -v fsfreeze >/dev/null || need+=(util-linux)
-PATH=$PATH:/usr/sbin command -v mkfs.xfs >/dev/null || need+=(xfsprogs)
-[ -e /etc/ssl/certs/ca-certificates.crt ] || need+=(ca-certificates)
-[ -d /usr/share/zoneinfo ] || need+=(tzdata)
-programs=() # packages of which the programs alone are wanted, and not the service
-command -v promtool >/dev/null && command -v prometheus >/dev/null || programs+=(prometheus)
+}
+
+case $goal in
+demo) for_demo ;;
+test | race) for_test ;;
+lint) for_lint ;;
+vmtest) for_vmtest ;;
+*) echo "usage: setup.sh [demo | test | race | lint | vmtest]" >&2; exit 2 ;;
+esac
+
+# need_root prepares sudo for installing its arguments, or ends the script. Tests
+# can do without: they skip what needs a missing tool.
+sudo=()
+need_root() {
+	[ "$(id -u)" -ne 0 ] || return 0
+	if command -v sudo >/dev/null && sudo true; then
+		sudo=(sudo)
+		return
+	fi
+	echo "setup: installing $* needs root; as root, run: deploy/scripts/setup.sh $goal" >&2
+	[ "$goal" = test ] && [ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+	echo "setup: tests that need a missing tool will be skipped" >&2
+	exit 0
+}
 
 # quietly installs packages so that none of their services starts, now or later.
 quietly() {
@@ -58,21 +97,34 @@ if [ "${#all[@]}" -gt 0 ]; then
 		echo "setup: install these with your package manager, then run again: ${all[*]}" >&2
 		exit 1
 	fi
-	sudo=()
-	if [ "$(id -u)" -ne 0 ]; then
-		command -v sudo >/dev/null || { echo "setup: as root, run: apt-get install ${all[*]}" >&2; exit 1; }
-		sudo=(sudo)
-	fi
+	need_root "${all[@]}"
 	echo "setup: installing ${all[*]}"
 	"${sudo[@]}" apt-get update -qq
 	[ "${#need[@]}" -eq 0 ] || install "${need[@]}"
 	[ "${#programs[@]}" -eq 0 ] || quietly "${programs[@]}"
 fi
 
-# Programs of which environments are made, at the versions that the tests know.
 tools=/opt/skerry-tools
+
+# ruff, mypy and the libraries that the checked code imports, at locked versions.
+linters() {
+	local lock=e2e/clients/requirements.txt to=$tools/lint
+	! cmp -s $lock $to/requirements.txt || return 0
+	need_root ruff and mypy
+	echo "setup: installing ruff and mypy in $to"
+	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip $to
+	"${sudo[@]}" /usr/bin/python3 -m pip --python $to/bin/python install --quiet --no-input --disable-pip-version-check --no-compile --only-binary :all: --require-hashes -r $lock
+	"${sudo[@]}" cp $lock $to
+}
+case $goal in
+lint) linters; exit ;;
+demo | vmtest) exit ;;
+esac
+
+# Programs of which environments are made, at the versions that the tests know.
 tool() { # directory, what it has when it is there, package
 	[ ! -e "$tools/$1/$2" ] || return 0
+	need_root "$3"
 	echo "setup: installing $3 in $tools/$1"
 	if ! "${sudo[@]:-env}" /usr/bin/python3 -m pip install --quiet --no-input --disable-pip-version-check --root-user-action ignore --target "$tools/$1" "$3"; then
 		echo "setup: $3 could not be installed; its tests are left out" >&2
@@ -84,16 +136,16 @@ tool rattler rattler/__init__.py py-rattler==0.28.0
 
 # What the tests of clients run: wheels and packages of Node, at locked versions.
 clients() {
-	local from=e2e/clients to=$tools/clients run=("${sudo[@]:-env}")
+	local from=e2e/clients to=$tools/clients
 	! cmp -s $from/requirements.txt "$to/requirements.txt" || ! cmp -s $from/package-lock.json "$to/package-lock.json" || return 0
+	need_root the MCP clients
 	echo "setup: installing clients of the Model Context Protocol in $to"
-	"${run[@]}" rm -rf "$to" && "${run[@]}" mkdir -p "$to" &&
-		"${run[@]}" cp $from/package.json $from/package-lock.json "$to" &&
-		"${run[@]}" npm ci --prefix "$to" --silent --ignore-scripts --no-audit --no-fund &&
-		"${run[@]}" /usr/bin/python3 -m pip download --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes --dest "$to/wheels" -r $from/requirements.txt &&
-		"${run[@]}" cp $from/requirements.txt "$to"
+	"${sudo[@]}" rm -rf "$to" && "${sudo[@]}" mkdir -p "$to" &&
+		"${sudo[@]}" cp $from/package.json $from/package-lock.json "$to" &&
+		"${sudo[@]}" npm ci --prefix "$to" --silent --ignore-scripts --no-audit --no-fund &&
+		"${sudo[@]}" /usr/bin/python3 -m pip download --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes --dest "$to/wheels" -r $from/requirements.txt &&
+		"${sudo[@]}" cp $from/requirements.txt "$to"
 }
-cd "$(dirname "$0")/../.."
 if ! clients; then
 	echo "setup: the clients could not be installed; their tests are left out" >&2
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1

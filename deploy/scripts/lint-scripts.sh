@@ -1,0 +1,35 @@
+#!/usr/bin/env bash
+# Lints the shell and Python files that were added after the baseline commit,
+# committed or not: shellcheck and ruff on all of them, mypy on all but tests.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+baseline=e9883f8
+tools=/opt/skerry-tools/lint/bin
+config=deploy/python/pyproject.toml
+
+git cat-file -e "$baseline^{commit}" || { echo "lint: commit $baseline is missing; run git fetch --unshallow" >&2; exit 1; }
+added=$(git -c core.quotePath=off diff --name-only --find-renames --diff-filter=A "$baseline" && git -c core.quotePath=off ls-files --others --exclude-standard)
+
+shell=() python=() typed=()
+while IFS= read -r file; do
+	[ -f "$file" ] || continue
+	IFS= read -r -n 100 first <"$file" || true
+	case $file:$first in
+	*.sh:* | deploy/vmtest/cases.d/* | *:'#!'*/sh* | *:'#!'*' sh'* | *:'#!'*bash*) shell+=("$file") ;;
+	*.py:* | *:'#!'*python*)
+		python+=("$file")
+		[[ /$file =~ /(tests/|testdata/|test_)|^/e2e/ ]] || typed+=("$file")
+		;;
+	esac
+done <<<"$added"
+
+status=0
+[ ${#shell[@]} -eq 0 ] || shellcheck "${shell[@]}" || status=1
+if [ ${#python[@]} -gt 0 ]; then # the configuration's paths are relative to its directory
+	env -C "${config%/*}" $tools/ruff check --quiet --no-cache --config "$PWD/$config" "${python[@]/#/$PWD/}" || status=1
+fi
+for file in "${typed[@]}"; do # one by one, because scripts in different directories may share a name
+	MYPYPATH=deploy/python/src $tools/mypy --config-file $config --cache-dir bin/mypy-cache --follow-imports silent --no-error-summary "$file" || status=1
+done
+echo "lint: checked ${#shell[@]} shell and ${#python[@]} Python files"
+exit $status
