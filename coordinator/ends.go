@@ -170,7 +170,12 @@ func (s *seenEnds) has(id string) bool {
 
 // saw notes that a call answers the end of an execution to the agent that owns it.
 func (c *Coordinator) saw(ctx context.Context, e *skerryv1.Execution) {
-	if e.GetAgent() == caller(ctx).subject && skerryv1.Terminal(e.GetState()) {
-		c.seen.add(e.GetId())
+	if e.GetAgent() != caller(ctx).subject || !skerryv1.Terminal(e.GetState()) {
+		return
 	}
+	if delivery, ok := ctx.Value(mcpDeliveryKey{}).(*mcpDelivery); ok {
+		delivery.include(e.GetId())
+		return
+	}
+	c.seen.add(e.GetId())
 }

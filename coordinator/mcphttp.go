@@ -3,7 +3,6 @@ package coordinator
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -37,13 +36,7 @@ const largeMessage = 64 << 10
 // listens reports whether a message asks to hear of changes.
 func listens(body []byte) bool {
 	const method = "subscriptions/listen"
-	if !bytes.Contains(body, []byte(method)) {
-		return false
-	}
-	var message struct {
-		Method string `json:"method"`
-	}
-	return json.Unmarshal(body, &message) == nil && message.Method == method
+	return bytes.Contains(body, []byte(method)) && parseMCPEnvelope(body).Method == method
 }
 
 // serveMCP offers the agents' tools. What a tool does are calls of the API with
@@ -52,6 +45,7 @@ func (c *Coordinator) serveMCP(calls http.Handler) http.Handler {
 	servers := &mcpServers{c: c, clients: c.mcpClients(inProcess{calls}), known: make(map[string]*sdk.Server)}
 	next := mcp.HTTP(servers.choose)
 	turns, large := newMCPTurns(), newMCPTurns()
+	deliveries := newMCPDeliveries(&c.seen)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Who sends slowly waits without a turn.
 		body, err := io.ReadAll(r.Body)
@@ -69,6 +63,9 @@ func (c *Coordinator) serveMCP(calls http.Handler) http.Handler {
 		if err != nil {
 			return // the caller is gone
 		}
+		deliveries.abandonCancelled(r.Context(), body)
+		delivery, delivered := deliveries.begin(r.Context(), w, body)
+		defer delivered()
 		listening := listens(body)
 		if listening {
 			turn.give() // it stays open, and works for nobody meanwhile
@@ -77,7 +74,8 @@ func (c *Coordinator) serveMCP(calls http.Handler) http.Handler {
 		authorization := r.Header.Get("Authorization")
 		_, secret, _ := strings.Cut(authorization, " ")
 		ctx := context.WithValue(r.Context(), authorizationKey{}, authorization)
-		next(mcpWriter{w, turn}, r.WithContext(mcp.WithSecret(ctx, strings.TrimSpace(secret))), body)
+		ctx = context.WithValue(ctx, mcpDeliveryKey{}, delivery)
+		next(mcpWriter{delivery, turn}, r.WithContext(mcp.WithSecret(ctx, strings.TrimSpace(secret))), body)
 	})
 }
 

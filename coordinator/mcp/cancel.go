@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"connectrpc.com/connect"
@@ -17,8 +18,8 @@ type cancelledKey struct{}
 // passOn ends what a start with the key began, when the client cancelled that
 // call: it has no answer that would name the execution. Else it does nothing.
 func passOn(ctx context.Context, c Executions, key string) {
-	if ctx.Err() == nil {
-		return
+	if !errors.Is(context.Cause(ctx), context.Canceled) {
+		return // not cancelled, or the connection ended
 	}
 	if cancelled, _ := ctx.Value(cancelledKey{}).(func() bool); cancelled == nil || !cancelled() {
 		return

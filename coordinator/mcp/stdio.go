@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
@@ -15,10 +16,13 @@ import (
 // that is no message is answered with an error.
 func Stdio(in io.ReadCloser, out io.WriteCloser) sdk.Transport {
 	answers := &whole{WriteCloser: out}
-	return stdio{&sdk.IOTransport{Reader: newLines(in, answers), Writer: answers, MaxLineLength: maxFrame + 1}}
+	return stdio{&sdk.IOTransport{Reader: newLines(in, answers), Writer: answers, MaxLineLength: maxFrame + 1}, out}
 }
 
-type stdio struct{ lines *sdk.IOTransport }
+type stdio struct {
+	lines *sdk.IOTransport
+	out   io.Writer
+}
 
 // Connect implements sdk.Transport.
 func (s stdio) Connect(ctx context.Context) (sdk.Connection, error) {
@@ -26,12 +30,13 @@ func (s stdio) Connect(ctx context.Context) (sdk.Connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &drained{Connection: c, open: map[jsonrpc.ID]struct{}{}, idle: make(chan struct{}), closed: make(chan struct{})}, nil
+	return &drained{Connection: c, out: s.out, open: map[jsonrpc.ID]struct{}{}, idle: make(chan struct{}), closed: make(chan struct{})}, nil
 }
 
 // drained holds back the end of the input until no call is open.
 type drained struct {
 	sdk.Connection
+	out     io.Writer
 	closing sync.Once
 	closed  chan struct{}
 
@@ -46,11 +51,7 @@ func (d *drained) Read(ctx context.Context) (jsonrpc.Message, error) {
 	m, err := d.Connection.Read(ctx)
 	if err != nil {
 		d.end()
-		select {
-		case <-d.idle:
-		case <-d.closed:
-		case <-ctx.Done():
-		}
+		d.awaitResponses(ctx)
 		return nil, err
 	}
 	if req, ok := m.(*jsonrpc.Request); ok && req.IsCall() {
@@ -59,6 +60,21 @@ func (d *drained) Read(ctx context.Context) (jsonrpc.Message, error) {
 		d.mu.Unlock()
 	}
 	return m, nil
+}
+
+// awaitResponses waits for the open calls while the client can still read. Calls
+// that kept waiting for a dead client would keep its completions from the inbox.
+func (d *drained) awaitResponses(ctx context.Context) {
+	for !hungUp(d.out) {
+		select {
+		case <-time.After(hangupPoll):
+			continue
+		case <-d.idle:
+		case <-d.closed:
+		case <-ctx.Done():
+		}
+		return
+	}
 }
 
 // Write implements sdk.Connection.
