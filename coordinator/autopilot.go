@@ -83,7 +83,7 @@ func (p *pilot) FetchServerStats(ctx context.Context, _ map[raft.ServerID]*autop
 func (c *Coordinator) countHealthy(stats map[string]*skerryv1.GetMemberStatsResponse) (n int64) {
 	last := c.node.raft.LastIndex()
 	for _, s := range c.node.servers() {
-		if s.Suffrage == raft.Voter && healthyMember(stats[string(s.ID)], last) {
+		if s.Suffrage == raft.Voter && memberProblem(stats[string(s.ID)], last) == "" {
 			n++
 		}
 	}
@@ -92,7 +92,7 @@ func (c *Coordinator) countHealthy(stats map[string]*skerryv1.GetMemberStatsResp
 
 func serverStats(s *skerryv1.GetMemberStatsResponse) *autopilot.ServerStats {
 	out := &autopilot.ServerStats{LastContact: time.Duration(s.GetLastContactMs()) * time.Millisecond, LastTerm: s.GetLastTerm(), LastIndex: s.GetLastIndex()}
-	if s.GetNoLeader() {
+	if s.GetNoLeader() || s.GetDiskProblem() != "" {
 		out.LastContact = -1
 	}
 	return out

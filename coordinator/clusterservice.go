@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strconv"
 	"sync"
@@ -52,7 +53,7 @@ func (c *Coordinator) ownStats() *skerryv1.GetMemberStatsResponse {
 	if err != nil {
 		c.logger.Warn("term of the log", "error", err)
 	}
-	out := &skerryv1.GetMemberStatsResponse{Name: c.cfg.Name, LastTerm: term, LastIndex: c.node.raft.LastIndex(), NoLeader: leader == ""}
+	out := &skerryv1.GetMemberStatsResponse{Name: c.cfg.Name, LastTerm: term, LastIndex: c.node.raft.LastIndex(), NoLeader: leader == "", DiskProblem: c.node.diskProblem()}
 	if at := c.node.raft.LastContact(); !at.IsZero() && c.node.raft.State() != raft.Leader {
 		out.LastContactMs = uint64(max(0, time.Since(at)).Milliseconds())
 	}
@@ -120,14 +121,26 @@ func (c *Coordinator) member(m *raftlogv1.Member, stats *skerryv1.GetMemberStats
 	if stats != nil {
 		contact := stats.GetLastContactMs()
 		out.LastContactMs = &contact
-		out.Healthy = healthyMember(stats, last)
 	}
+	out.Problem = memberProblem(stats, last)
+	out.Healthy = out.GetProblem() == ""
 	return out
 }
 
-// healthyMember judges what a member told; nil: it did not answer.
-func healthyMember(stats *skerryv1.GetMemberStatsResponse, last uint64) bool {
-	return stats != nil && !stats.GetNoLeader() && stats.GetLastIndex()+healthyLag >= last
+// memberProblem returns why a member is unhealthy, or "" if it is healthy. stats
+// is nil if the member did not respond.
+func memberProblem(stats *skerryv1.GetMemberStatsResponse, last uint64) string {
+	switch {
+	case stats == nil:
+		return "unreachable"
+	case stats.GetDiskProblem() != "":
+		return stats.GetDiskProblem()
+	case stats.GetNoLeader():
+		return "no contact with a leader"
+	case stats.GetLastIndex()+healthyLag < last:
+		return fmt.Sprintf("%d log entries behind the leader", last-stats.GetLastIndex())
+	}
+	return ""
 }
 
 func (c *Coordinator) roleOf(name string) string {

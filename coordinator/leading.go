@@ -48,7 +48,7 @@ func (c *Coordinator) leading(next http.Handler) http.Handler {
 			refuse(w, r, asProblem(r.Context().Err()))
 		case c.node.lone || forwarded(r):
 			w.Header().Set(headerNotLeader, "1")
-			refuse(w, r, notLeader("this coordinator does not lead"))
+			refuse(w, r, c.node.notLeader("this coordinator does not lead"))
 		case r.URL.Path == link.Path && r.Header.Get(link.HeaderDirect) != "" && c.leaderEndpoint() != "":
 			// A runner that can reach the leader itself needs no relay.
 			w.Header().Set(link.HeaderLeader, c.leaderEndpoint())
@@ -76,6 +76,15 @@ func forwarded(r *http.Request) bool {
 
 func notLeader(why string) *problem.Error {
 	return problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "%s", why).Retry()
+}
+
+// notLeader adds this member's disk problem, if any. A lone coordinator that cannot
+// write cannot lead, so it has no other way to report the cause.
+func (n *raftNode) notLeader(why string) *problem.Error {
+	if cause := n.diskProblem(); cause != "" {
+		why += " (" + cause + ")"
+	}
+	return notLeader(why)
 }
 
 // ended words the end of a call under way when leadership is lost.

@@ -24,6 +24,7 @@ func (m *metrics) watchRaft(c *Coordinator) {
 		{"last_index", "Index of the last log entry.", func() float64 { return float64(r.LastIndex()) }},
 		{"last_contact_seconds", "Time since a follower last heard of the leader; 0 on the leader.", func() float64 { return lastContact(r) }},
 		{"stalled", "1 while a write to the log takes longer than raft.stall_timeout.", func() float64 { return number(c.node.stall.stalled.Load()) }},
+		{"disk_unwritable", "1 while data_dir is full or read-only, or writes to the log fail.", func() float64 { return number(c.node.disk.Problem() != "") }},
 		{"members_healthy", "Coordinators with a vote that the leader finds healthy; the others say 0.", func() float64 { return c.healthyVoters() }},
 		{"command_version", "The highest version of commands that the cluster takes.", func() float64 { return float64(c.state.Read().ActiveVersion()) }},
 	} {
@@ -40,7 +41,7 @@ func (c *Coordinator) healthyVoters() float64 {
 	case !c.leads():
 		return 0
 	case c.node.lone:
-		return 1
+		return number(c.node.diskProblem() == "")
 	}
 	return float64(c.metrics.healthy.Load())
 }

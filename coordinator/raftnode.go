@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"skerry.internal/coordinator/internal/diskhealth"
 	"skerry.internal/coordinator/state"
 	pki "skerry.internal/proto/identity"
 )
@@ -68,6 +69,7 @@ type raftNode struct {
 	applyTimeout time.Duration
 	clock        func() time.Time
 	stall        *stall
+	disk         *diskhealth.Monitor
 	incarnation  string
 	// Leadership gained or lost, in order. Raft waits for each to be taken.
 	changes chan bool
@@ -95,7 +97,7 @@ func openRaft(cfg Config, st *state.State, m *metrics, clock func() time.Time, l
 		return nil, err
 	}
 	n := &raftNode{id: raft.ServerID(cfg.Name), lone: !cfg.Cluster.Enabled(), store: store, log: logStore{store, path}, state: st, diverged: newDivergence(), metrics: m, clock: clock,
-		applyTimeout: cfg.Raft.ApplyTimeout.D(), stall: newStall(cfg.Raft.StallTimeout.D()), changes: make(chan bool, maxChanges)}
+		applyTimeout: cfg.Raft.ApplyTimeout.D(), stall: newStall(cfg.Raft.StallTimeout.D()), disk: diskhealth.New(cfg.DataDir, logger), changes: make(chan bool, maxChanges)}
 	n.openTransport(cfg, peers, raftLogger(logger), logger)
 	if err := n.start(cfg, logger, hooks); err != nil {
 		return nil, errors.Join(err, n.transport.Close(), store.Close())
@@ -128,7 +130,7 @@ func (n *raftNode) start(cfg Config, logger *slog.Logger, hooks hooks) error {
 	dir := filepath.Join(cfg.DataDir, "snapshots")
 	n.snapshots = newSteadySnapshots(files, dir)
 	if n.incarnation, err = incarnation(n.store); err != nil {
-		return fmt.Errorf("incarnation: %w", err)
+		return fmt.Errorf("write to data_dir: %w", err)
 	}
 	conf := raftConfig(cfg)
 	conf.Logger, conf.NotifyCh = log, n.changes
@@ -142,7 +144,7 @@ func (n *raftNode) start(cfg Config, logger *slog.Logger, hooks hooks) error {
 	if hooks.wrapLog != nil {
 		entries = hooks.wrapLog(entries)
 	}
-	n.raft, err = raft.NewRaft(conf, fsm{n.state, n.diverged}, watchedLog{entries, n.stall}, n.store, n.snapshots, n.transport)
+	n.raft, err = raft.NewRaft(conf, fsm{n.state, n.diverged}, watchedLog{n.disk.Log(entries), n.stall}, n.disk.Stable(n.store), n.snapshots, n.transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
@@ -196,7 +198,8 @@ func (n *raftNode) checkMembership() error {
 func incarnation(store *raftboltdb.BoltStore) (string, error) {
 	old, err := store.Get(incarnationKey)
 	if err == nil && len(old) > 0 {
-		return string(old), nil
+		// Rewriting it fails a start on a full disk, where Raft would wait.
+		return string(old), store.Set(incarnationKey, old)
 	}
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return "", err
@@ -221,6 +224,14 @@ func raftConfig(cfg Config) *raft.Config {
 	// Who was removed says so and stops in order.
 	conf.ShutdownOnRemove = false
 	return conf
+}
+
+// diskProblem returns why this member cannot store the log, or "" if it can.
+func (n *raftNode) diskProblem() string {
+	if n.stall.stalled.Load() {
+		return "disk stalled: a write has exceeded raft.stall_timeout"
+	}
+	return n.disk.Problem()
 }
 
 // servers is the latest configuration, whether committed or not.

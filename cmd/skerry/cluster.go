@@ -53,14 +53,14 @@ func (a *app) printStatus(s *skerryv1.GetClusterStatusResponse) error {
 }
 
 func (a *app) printMembers(members []*skerryv1.ClusterMember) error {
-	rows := [][]string{{"NAME", "ROLE", "HEALTHY", "CONTACT", "INDEX", "VERSION", "COMMANDS", "RAFT", "API"}}
+	rows := [][]string{{"NAME", "ROLE", "HEALTHY", "CONTACT", "INDEX", "VERSION", "COMMANDS", "RAFT", "API", "PROBLEM"}}
 	for _, m := range members {
 		contact := "-"
 		if m.LastContactMs != nil {
 			contact = (time.Duration(m.GetLastContactMs()) * time.Millisecond).String()
 		}
 		rows = append(rows, []string{m.Name, m.Role, fmt.Sprint(m.Healthy), contact, fmt.Sprint(m.LastIndex), orDash(m.Version),
-			fmt.Sprint(m.CommandVersion), m.Address, orDash(m.Endpoint)})
+			fmt.Sprint(m.CommandVersion), m.Address, orDash(m.Endpoint), orDash(m.Problem)})
 	}
 	return a.table(rows)
 }

@@ -33,7 +33,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} coordinators of {{ $labels.cluster }} are not healthy"
-          description: The leader does not hear from them, or they are far behind. The cluster bears fewer losses until they are back.
+          description: They are unreachable, far behind, or cannot write to disk. The cluster tolerates fewer failures until they recover.
           runbook: docs/operations.md#skerrymembersunhealthy
       - alert: SkerryElections
         expr: max by (cluster) (delta(skerry_raft_term[15m])) > 3
@@ -49,6 +49,14 @@ groups:
           summary: The disk of coordinator {{ $labels.instance }} does not take the log
           description: A write to the Raft log took longer than raft.stall_timeout. A leader gives way when that happens.
           runbook: docs/operations.md#skerrydiskstalled
+      - alert: SkerryDiskUnwritable
+        expr: skerry_raft_disk_unwritable == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of coordinator {{ $labels.instance }} is full or refuses writes
+          description: The coordinator cannot store the Raft log, so the cluster tolerates one failure less. skerry cluster status shows the cause.
+          runbook: docs/operations.md#skerrydiskunwritable
       - alert: SkerryCoordinatorShortOfRoom
         expr: skerry_coordinator_disk_free_bytes < 2 * 1024 ^ 3
         for: 10m

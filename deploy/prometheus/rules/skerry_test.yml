@@ -159,6 +159,23 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryDiskStalled"}', value: 1}
 
+  - name: a voter's disk fills up and is freed
+    interval: 1m
+    input_series:
+      - {series: 'skerry_raft_disk_unwritable{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30'}
+      - {series: 'skerry_raft_disk_unwritable{cluster="m", instance="c2", job="skerry-coordinator"}', values: '0x9 1x9 0x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="SkerryDiskUnwritable"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 21m
+        exp_samples: []
+
   - name: a coordinator's disk is nearly full
     interval: 1m
     input_series:

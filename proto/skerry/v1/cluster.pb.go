@@ -37,12 +37,15 @@ type ClusterMember struct {
 	// "leader", "voter", "non_voter" (joining), or "unconfigured" (announced, not
 	// added yet).
 	Role string `protobuf:"bytes,6,opt,name=role,proto3" json:"role,omitempty"`
-	// Whether it follows the leader closely; false also when that is not known.
+	// Whether it follows the leader closely and can write to its disk; false
+	// also when that is not known.
 	Healthy bool `protobuf:"varint,7,opt,name=healthy,proto3" json:"healthy,omitempty"`
 	// How long ago it last heard of the leader; absent when it does not answer.
 	LastContactMs *uint64 `protobuf:"varint,8,opt,name=last_contact_ms,json=lastContactMs,proto3,oneof" json:"last_contact_ms,omitempty"`
 	// Index of the last entry of its log.
-	LastIndex     uint64 `protobuf:"varint,9,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	LastIndex uint64 `protobuf:"varint,9,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	// Why it is unhealthy, for display; empty if it is healthy.
+	Problem       string `protobuf:"bytes,10,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -138,6 +141,13 @@ func (x *ClusterMember) GetLastIndex() uint64 {
 		return x.LastIndex
 	}
 	return 0
+}
+
+func (x *ClusterMember) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
 }
 
 type GetClusterStatusRequest struct {
@@ -1109,7 +1119,9 @@ type GetMemberStatsResponse struct {
 	LastTerm      uint64                 `protobuf:"varint,3,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
 	LastIndex     uint64                 `protobuf:"varint,4,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	// Whether it does not hear of a leader at all.
-	NoLeader      bool `protobuf:"varint,5,opt,name=no_leader,json=noLeader,proto3" json:"no_leader,omitempty"`
+	NoLeader bool `protobuf:"varint,5,opt,name=no_leader,json=noLeader,proto3" json:"no_leader,omitempty"`
+	// Why it cannot store the log; empty if it can.
+	DiskProblem   string `protobuf:"bytes,6,opt,name=disk_problem,json=diskProblem,proto3" json:"disk_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1179,11 +1191,18 @@ func (x *GetMemberStatsResponse) GetNoLeader() bool {
 	return false
 }
 
+func (x *GetMemberStatsResponse) GetDiskProblem() string {
+	if x != nil {
+		return x.DiskProblem
+	}
+	return ""
+}
+
 var File_skerry_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x17skerry/v1/cluster.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x02\n" +
+	"\x17skerry/v1/cluster.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc4\x02\n" +
 	"\rClusterMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1a\n" +
@@ -1194,7 +1213,9 @@ const file_skerry_v1_cluster_proto_rawDesc = "" +
 	"\ahealthy\x18\a \x01(\bR\ahealthy\x12+\n" +
 	"\x0flast_contact_ms\x18\b \x01(\x04H\x00R\rlastContactMs\x88\x01\x01\x12\x1d\n" +
 	"\n" +
-	"last_index\x18\t \x01(\x04R\tlastIndexB\x12\n" +
+	"last_index\x18\t \x01(\x04R\tlastIndex\x12\x18\n" +
+	"\aproblem\x18\n" +
+	" \x01(\tR\aproblemB\x12\n" +
 	"\x10_last_contact_ms\"\x19\n" +
 	"\x17GetClusterStatusRequest\"\xd1\x02\n" +
 	"\x18GetClusterStatusResponse\x12\x1d\n" +
@@ -1252,14 +1273,15 @@ const file_skerry_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\"\x17\n" +
-	"\x15GetMemberStatsRequest\"\xad\x01\n" +
+	"\x15GetMemberStatsRequest\"\xd0\x01\n" +
 	"\x16GetMemberStatsResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12&\n" +
 	"\x0flast_contact_ms\x18\x02 \x01(\x04R\rlastContactMs\x12\x1b\n" +
 	"\tlast_term\x18\x03 \x01(\x04R\blastTerm\x12\x1d\n" +
 	"\n" +
 	"last_index\x18\x04 \x01(\x04R\tlastIndex\x12\x1b\n" +
-	"\tno_leader\x18\x05 \x01(\bR\bnoLeader2\xf5\x04\n" +
+	"\tno_leader\x18\x05 \x01(\bR\bnoLeader\x12!\n" +
+	"\fdisk_problem\x18\x06 \x01(\tR\vdiskProblem2\xf5\x04\n" +
 	"\x0eClusterService\x12[\n" +
 	"\x10GetClusterStatus\x12\".skerry.v1.GetClusterStatusRequest\x1a#.skerry.v1.GetClusterStatusResponse\x12L\n" +
 	"\vListMembers\x12\x1d.skerry.v1.ListMembersRequest\x1a\x1e.skerry.v1.ListMembersResponse\x12O\n" +

@@ -1,0 +1,100 @@
+package coordinator
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sys/unix"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+const smallDiskBytes = 8 << 20
+
+func mountSmallDisk(t *testing.T, dir string) {
+	t.Helper()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+sprint(smallDiskBytes)); errors.Is(err, os.ErrPermission) {
+		t.Skip("mounting a tmpfs needs root")
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+}
+
+func fillDisk(t *testing.T, dir string) (free func()) {
+	t.Helper()
+	path := filepath.Join(dir, "filler")
+	if err := os.WriteFile(path, make([]byte, smallDiskBytes), 0o600); !errors.Is(err, unix.ENOSPC) {
+		t.Fatalf("fill the disk: %v", err)
+	}
+	free = func() { _ = os.Remove(path) }
+	t.Cleanup(free)
+	return free
+}
+
+// reportsFull checks the status of three voters, of which only full is unhealthy.
+func (f *fleet) reportsFull(client rpc.ClusterServiceClient, full string) bool {
+	res, err := client.GetClusterStatus(f.t.Context(), connect.NewRequest(&skerryv1.GetClusterStatusRequest{}))
+	if err != nil {
+		return false
+	}
+	for _, m := range res.Msg.GetMembers() {
+		if want := m.GetName() == full; m.GetHealthy() == want || strings.HasPrefix(m.GetProblem(), "disk full") != want {
+			return false
+		}
+	}
+	failed := number(full != "")
+	return res.Msg.GetHealthy() == (full == "") && float64(res.Msg.GetFailureTolerance()) == 1-failed &&
+		f.sum("raft_disk_unwritable") == failed && f.sum("raft_members_healthy") == 3-failed
+}
+
+func TestVoterWithFullDiskIsUnhealthy(t *testing.T) {
+	for _, role := range []string{"follower", "leader"} {
+		t.Run(role, func(t *testing.T) {
+			f := startFleetWith(t, 3, func(cfg *Config) { mountSmallDisk(t, cfg.DataDir) })
+			full, other := f.leader(), f.followers()[0]
+			if role == "follower" {
+				full, other = other, full
+			}
+			status := other.clusterAPI()
+			f.until("a healthy cluster", func() bool { return f.reportsFull(status, "") })
+			free := fillDisk(t, full.cfg.DataDir)
+			f.until("the idle cluster reports the disk", func() bool { return f.reportsFull(status, full.name) })
+			var secret string
+			f.until("the others commit without it", func() bool {
+				secret = f.mustToken("agent", "ann")
+				return full.node.raft.LastIndex()+20 < other.node.raft.LastIndex()
+			})
+			f.until("the busy cluster reports the disk", func() bool { return f.reportsFull(status, full.name) })
+			free()
+			f.until("it catches up", func() bool { return full.valid(secret, "agent", "ann") })
+			f.until("a healthy cluster again", func() bool { return f.reportsFull(status, "") })
+		})
+	}
+}
+
+func TestLoneCoordinatorReportsFullDisk(t *testing.T) {
+	dir := t.TempDir()
+	mountSmallDisk(t, dir)
+	k := startWith(t, testConfig(dir))
+	admin := k.token("admin", "root")
+	write := func() bool {
+		_, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann"})
+		return err == nil
+	}
+	status := func() string {
+		_, body := k.post(rpc.ClusterServiceGetClusterStatusProcedure, admin, "{}")
+		return strings.ReplaceAll(body, ": true", ":true")
+	}
+	free := fillDisk(t, dir)
+	k.until("a failed write", func() bool { return !write() })
+	k.until("a refusal with the cause", func() bool { return !write() && strings.Contains(status(), "does not lead (disk full") })
+	free()
+	k.until("a successful write", write)
+	k.until("a healthy status", func() bool { return strings.Contains(status(), `"healthy":true`) })
+}
