@@ -1,0 +1,175 @@
+package compat
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// cluster is a coordinator, c1, and two runners on loopback. Runner r1
+// authenticates with a certificate, r2 with a token.
+type cluster struct {
+	t                *testing.T
+	bin, dir         string
+	endpoint, caFile string
+	admin            string
+	metrics          map[string]string // base URLs by daemon name
+	daemons          []*exec.Cmd
+}
+
+// newCluster starts the programs in bin, with more configuration by daemon name.
+func newCluster(t *testing.T, bin string, more map[string]string) *cluster {
+	t.Helper()
+	if _, err := exec.LookPath("bwrap"); err != nil {
+		missing(t, "bubblewrap")
+	}
+	addresses := freeAddresses(t, 5)
+	c := &cluster{t: t, bin: bin, dir: t.TempDir(), endpoint: "https://" + addresses[3], metrics: map[string]string{}}
+	c.caFile = c.dir + "/c1/tls/identity.pem"
+	configs := []string{
+		fmt.Sprintf("listen: %s\nadvertise: %s\ncluster: {listen: '%s', bootstrap: true}\nraft: {heartbeat_timeout: 100ms, election_timeout: 100ms}", addresses[3], c.endpoint, addresses[4]),
+		fmt.Sprintf("coordinators: ['%s']\njoin_token_file: %s/r1.token", c.endpoint, c.dir),
+		fmt.Sprintf("coordinators: ['%s']\ntoken_file: %s/r2.token\ntls: {ca_file: %s}", c.endpoint, c.dir, c.caFile),
+	}
+	for i, name := range []string{"c1", "r1", "r2"} {
+		c.metrics[name] = "http://" + addresses[i]
+		c.write(name+".yaml", fmt.Sprintf("name: %s\ndata_dir: %s/%[1]s\nmetrics_listen: %[3]s\n%s\n%s\n", name, c.dir, addresses[i], configs[i], more[name]))
+	}
+	t.Cleanup(c.stop)
+	c.start("coordinator", "c1")
+	c.admin = strings.TrimSpace(readFile(t, c.dir+"/c1/admin.token"))
+	c.write("r1.token", c.skerry(c.admin, "cluster", "join-token", "--runner"))
+	c.write("r2.token", c.skerry(c.admin, "token", "create", "--runner", "r2"))
+	c.startRunners()
+	return c
+}
+
+// freeAddresses avoids the ephemeral ports, which could be taken during a restart.
+func freeAddresses(t *testing.T, n int) (addresses []string) {
+	for range 1000 {
+		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 12000+rand.IntN(8000)))
+		if err != nil {
+			continue
+		}
+		defer ln.Close()
+		if addresses = append(addresses, ln.Addr().String()); len(addresses) == n {
+			return addresses
+		}
+	}
+	t.Fatal("no free ports")
+	return nil
+}
+
+func (c *cluster) write(name, text string) {
+	check(c.t, os.WriteFile(filepath.Join(c.dir, name), []byte(text), 0o600))
+}
+
+// start runs a daemon and waits until it is ready.
+func (c *cluster) start(program, name string) {
+	cmd := exec.Command(filepath.Join(c.bin, program), "--config", filepath.Join(c.dir, name+".yaml"))
+	cmd.Stderr = new(bytes.Buffer)
+	check(c.t, cmd.Start())
+	c.daemons = append(c.daemons, cmd)
+	ready := eventually(func() bool {
+		res, err := http.Get(c.metrics[name] + "/readyz")
+		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
+	})
+	if !ready {
+		c.t.Fatalf("%s did not become ready", name)
+	}
+}
+
+func (c *cluster) startRunners() {
+	c.start("runnerd", "r1")
+	c.start("runnerd", "r2")
+	c.await(`(?s)r1 +up.*r2 +up`, c.admin, "runner", "list")
+}
+
+func (c *cluster) stop() {
+	for _, cmd := range slices.Backward(c.daemons) {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		if err := cmd.Wait(); err != nil || c.t.Failed() {
+			c.t.Errorf("%s: %v\n%s", cmd, cmd.ProcessState, cmd.Stderr)
+		}
+	}
+	c.daemons = nil
+}
+
+// upgrade restarts the daemons from bin with the same configuration and data.
+func (c *cluster) upgrade(bin string) {
+	c.stop()
+	c.bin = bin
+	c.start("coordinator", "c1")
+	c.startRunners()
+}
+
+func (c *cluster) command(token string, args ...string) *exec.Cmd {
+	cmd := exec.Command(filepath.Join(c.bin, "skerry"), args...)
+	cmd.Env = []string{"SKERRY_ENDPOINT=" + c.endpoint, "SKERRY_TOKEN=" + token, "SKERRY_CA_FILE=" + c.caFile, "SKERRY_CONTEXT=" + c.dir + "/none"}
+	return cmd
+}
+
+// skerry runs a CLI command that must succeed.
+func (c *cluster) skerry(token string, args ...string) string {
+	c.t.Helper()
+	return strings.TrimSpace(output(c.t, c.command(token, args...)))
+}
+
+// expect returns the match of pattern in the output of a CLI command.
+func (c *cluster) expect(pattern, token string, args ...string) string {
+	c.t.Helper()
+	out := c.skerry(token, args...)
+	match := regexp.MustCompile(pattern).FindString(out)
+	if match == "" {
+		c.t.Fatalf("skerry %q: no %s in:\n%s", args, pattern, out)
+	}
+	return match
+}
+
+// await repeats a CLI command until its output matches pattern.
+func (c *cluster) await(pattern, token string, args ...string) {
+	c.t.Helper()
+	if !eventually(func() bool { return regexp.MustCompile(pattern).MatchString(c.skerry(token, args...)) }) {
+		c.expect(pattern, token, args...)
+	}
+}
+
+// request makes an HTTP request as the admin.
+func (c *cluster) request(t *testing.T, method, url, body string) (status int, text string) {
+	t.Helper()
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(readFile(t, c.caFile)))
+	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
+	check(t, err)
+	req.Header = http.Header{"Authorization": {"Bearer " + c.admin}, "Content-Type": {"application/json"}}
+	res, err := (&http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}).RoundTrip(req)
+	check(t, err)
+	defer res.Body.Close()
+	data, err := io.ReadAll(res.Body)
+	check(t, err)
+	return res.StatusCode, string(data)
+}
+
+// eventually polls ok and reports whether it became true.
+func eventually(ok func() bool) bool {
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+		if ok() {
+			return true
+		}
+	}
+	return false
+}

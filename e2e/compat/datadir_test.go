@@ -1,0 +1,136 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const (
+	makeTree = `mkdir -p tree/empty; cd tree; echo one > note; seq 500000 > chunked; ln -s note link; ln chunked hard; echo true > run; chmod 750 run`
+	listTree = `cd tree; find . -printf '%p %y %m %l\n' | sort; sha256sum note chunked hard; stat -c '%h %Y' hard`
+	// makeWheel builds a package offline.
+	makeWheel = `d=mine-1.0.dist-info; mkdir $d; echo 'VALUE = 42' > mine.py; touch $d/RECORD
+printf 'Metadata-Version: 2.1\nName: mine\nVersion: 1.0\n' > $d/METADATA
+printf 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n' > $d/WHEEL
+python3 -m zipfile -c mine-1.0-py3-none-any.whl mine.py $d; rm -r mine.py $d`
+	runOnce = `echo ran >> count; cat count`
+)
+
+// stored names what the release wrote.
+type stored struct {
+	*cluster
+	agent, revoked                        string // tokens
+	workspace, execution, env, timer      string // ids
+	firstTree, firstSnapshot, oldRevision string
+}
+
+func TestReleasedDataOpensWhole(t *testing.T) {
+	t.Parallel()
+	s := populate(newCluster(t, releasedBinaries(t), nil))
+	before := s.records()
+	s.upgrade(currentBinaries(t))
+	after := s.records()
+	for path, want := range before {
+		if after[path] != want {
+			t.Errorf("%s = %v, was %v before the upgrade", path, after[path], want)
+		}
+	}
+	s.useWorkspace()
+	s.useRecords()
+	s.stop()
+	for _, runner := range []string{"r1", "r2"} {
+		output(t, exec.Command(filepath.Join(s.bin, "runnerd"), "cas", "verify", "--store", filepath.Join(s.dir, runner, "cas")))
+	}
+}
+
+func populate(c *cluster) *stored {
+	s := &stored{cluster: c}
+	s.agent = c.skerry(c.admin, "token", "create", "--agent", "ann", "--project", "science", "--expires", "24h")
+	s.revoked = c.skerry(s.agent, "token", "create", "--agent", "child", "--permission", "shell")
+	c.skerry(s.agent, "sh", "--runner", "r1", makeTree)
+	s.firstTree = c.skerry(s.agent, "sh", listTree)
+	s.firstSnapshot = c.expect(`sha256:\w{64}`, s.agent, "workspace", "history", "--json")
+	s.workspace = c.expect(`ws_\w+`, s.agent, "workspace", "list")
+	c.skerry(s.agent, "artifact", "declare", "tree/note")
+	s.timer = c.expect(`tm_\w+`, s.agent, "timer", "create", "--after", "24h", "pending")
+	// The state so far is read back from a Raft snapshot, the rest from the log.
+	c.skerry(c.admin, "cluster", "snapshot", c.dir+"/backup")
+
+	c.skerry(c.admin, "token", "revoke", "tk_"+strings.Split(s.revoked, "_")[1])
+	c.skerry(s.agent, "timer", "create", "--after", "1ms", "fired")
+	c.skerry(s.agent, "sh", "rm -r tree/*; echo two > tree/note; "+makeWheel)
+	c.skerry(s.agent, "artifact", "declare", "tree/note")
+	s.execution = c.expect(`ex_\w+`, s.agent, "sh", "--json", "--idempotency-key", "once", runOnce)
+	s.env = c.expect(`env_\w+`, s.agent, "env", "create", "--name", "py", "--language", "python", "--quiet", "--json")
+	s.oldRevision = c.expect(`rev_\w+`, s.agent, "env", "history", s.env)
+	c.skerry(s.agent, "env", "install", s.env, "./mine-1.0-py3-none-any.whl", "--quiet")
+	c.skerry(c.admin, "sh", "--runner", "r2", "echo other > file")
+	c.await("fired", s.agent, "inbox", "--keep")
+	return s
+}
+
+// records returns every value that the listing commands report, by JSON path.
+func (s *stored) records() map[string]any {
+	values := map[string]any{}
+	for _, command := range []string{"token list", "agent list", "timer list", "workspace history", "file ls", "file history tree/note",
+		"exec list", "exec status " + s.execution, "env list", "env history " + s.env, "artifact show note"} {
+		var response any
+		check(s.t, json.Unmarshal([]byte(s.skerry(s.agent, append(strings.Fields(command), "--json")...)), &response))
+		known := len(values)
+		if flatten(values, command+": ", response); len(values) == known {
+			s.t.Errorf("skerry %s reports nothing", command)
+		}
+	}
+	return values
+}
+
+// flatten stores the scalars of a decoded document under their paths.
+func flatten(into map[string]any, path string, value any) {
+	switch value := value.(type) {
+	case map[string]any:
+		for key, child := range value {
+			flatten(into, path+"."+key, child)
+		}
+	case []any:
+		for i, child := range value {
+			flatten(into, fmt.Sprintf("%s[%d]", path, i), child)
+		}
+	default:
+		into[path] = value
+	}
+}
+
+func (s *stored) useWorkspace() {
+	s.expect(s.workspace+` +r1 +ready`, s.agent, "workspace", "list")
+	s.expect(`^other$`, s.admin, "sh", "cat file")
+	s.expect(`^ran$`, s.agent, "exec", "logs", s.execution)
+	s.expect(s.execution, s.agent, "sh", "--json", "--idempotency-key", "once", runOnce)
+	s.expect(`^ran\ntwo$`, s.agent, "sh", "cat count tree/note; echo three > tree/note")
+	s.expect(`^three$`, s.agent, "file", "cat", "tree/note")
+	s.expect(`note +3 `, s.agent, "artifact", "declare", "tree/note")
+	s.skerry(s.agent, "workspace", "restore", s.firstSnapshot)
+	if got := s.skerry(s.agent, "sh", listTree); got != s.firstTree {
+		s.t.Errorf("restored tree:\n%s\nwant:\n%s", got, s.firstTree)
+	}
+}
+
+func (s *stored) useRecords() {
+	s.expect(`^one$`, s.agent, "artifact", "read", "note", "--version", "1")
+	s.expect(`^two$`, s.agent, "artifact", "read", "note", "--version", "2")
+	const use = `python -c 'import mine; print(mine.VALUE)' 2>&1 || true`
+	s.expect(`^42$`, s.agent, "sh", "--env", s.env, use)
+	s.skerry(s.agent, "env", "rollback", s.env, s.oldRevision)
+	s.expect(`No module named 'mine'`, s.agent, "sh", "--env", s.env, use)
+	s.expect("fired", s.agent, "inbox")
+	s.skerry(s.agent, "timer", "cancel", s.timer)
+	if out, _ := s.command(s.revoked, "token", "show").CombinedOutput(); !strings.Contains(string(out), "UNAUTHENTICATED") {
+		s.t.Errorf("revoked token: %s", out)
+	}
+	// The release's backup still restores, and brings the timer back.
+	s.skerry(s.admin, "cluster", "restore", s.dir+"/backup")
+	s.await(s.timer, s.agent, "timer", "list")
+}

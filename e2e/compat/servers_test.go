@@ -1,0 +1,150 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	_ "skerry.internal/proto/skerry/peer/v1"
+	_ "skerry.internal/proto/skerry/v1"
+)
+
+func TestServers(t *testing.T) {
+	t.Parallel()
+	site := httptest.NewServer(http.NotFoundHandler())
+	defer site.Close()
+	smi, err := filepath.Abs("testdata/npu-smi")
+	check(t, err)
+	// The Ascend driver fails on r1 and finds a chip on r2; each has its own metrics.
+	c := newCluster(t, currentBinaries(t), map[string]string{
+		"r1": fmt.Sprintf("npu: {drivers: [fake, ascend], fake: 1, ascend: {npu_smi: /bin/false}}\nnetwork: {policies: {site: {allow: ['%s']}}}", site.Listener.Addr()),
+		"r2": fmt.Sprintf("npu: {drivers: [ascend], ascend: {npu_smi: %q, dev: %q}}\nstore: {collect_every: 1s}", smi, t.TempDir()),
+	})
+	holder := c.exercise(site.URL)
+	defer c.skerry(c.admin, "exec", "cancel", holder)
+	t.Run("routes", func(t *testing.T) { checkList(t, "routes", c.routes(t)) })
+	t.Run("mcp", func(t *testing.T) { checkList(t, "mcp", c.mcp(t)) })
+	t.Run("metrics", func(t *testing.T) {
+		eventually(func() bool { return len(breaks(promised(t, "metrics"), c.scrape(t))) == 0 })
+		checkList(t, "metrics", c.scrape(t))
+	})
+}
+
+// exercise causes the events without which some metrics have no series. It returns
+// the id of an execution that still holds a chip.
+func (c *cluster) exercise(site string) string {
+	fetch := `exec 3<>/dev/tcp/127.0.0.1/3128; printf 'GET %s/ HTTP/1.0\r\n\r\n' "$1" >&3; cat <&3 > file`
+	source := c.expect(`ws_\w+`, c.admin, "sh", "--json", "--runner", "r1", "--network", "site", fetch, site)
+	target := c.expect(`ws_\w+`, c.admin, "sh", "--json", "--runner", "r2", "true")
+	c.skerry(c.admin, "transfer", "start", source+":file", target, "--wait")
+	c.skerry(c.admin, "env", "create", "--name", "py", "--language", "python", "--quiet")
+	_ = c.command("refused", "token", "show").Run()
+	return c.skerry(c.admin, "sh", "--runner", "r1", "--npu", "1", "--background", "sleep 120")
+}
+
+// routes lists the paths that exist. A GET has no effect on any of them.
+func (c *cluster) routes(t *testing.T) (found []string) {
+	paths := []string{"/healthz", "/readyz", "/metrics", "/mcp", "/skerry/v1/link", "/skerry/v1/admin-token", "/absent"}
+	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
+		for i := range file.Services().Len() {
+			service := file.Services().Get(i)
+			for j := range service.Methods().Len() {
+				paths = append(paths, fmt.Sprintf("/%s/%s", service.FullName(), service.Methods().Get(j).Name()))
+			}
+		}
+		return true
+	})
+	for port, base := range map[string]string{"api": c.endpoint, "coordinator-metrics": c.metrics["c1"], "runnerd-metrics": c.metrics["r1"]} {
+		for _, path := range paths {
+			switch status, _ := c.request(t, http.MethodGet, base+path, ""); {
+			case status == http.StatusNotFound, status == http.StatusNotImplemented:
+			case path == "/absent":
+				t.Errorf("%s: status %d for a route that does not exist", port, status)
+			case status == http.StatusForbidden:
+				found = append(found, port+" "+path+" (members only)")
+			default:
+				found = append(found, port+" "+path)
+			}
+		}
+	}
+	return found
+}
+
+// schema is the part of JSON Schema that callers depend on.
+type schema struct {
+	Type       any
+	Enum       []any
+	Required   []string
+	Items      *schema
+	Properties map[string]schema
+}
+
+func (s schema) facts(path string) []string {
+	self := fmt.Sprint(path, " ", s.Type)
+	found := []string{self}
+	for _, value := range s.Enum {
+		found = append(found, fmt.Sprint(path, " accepts ", value))
+	}
+	for _, name := range s.Required {
+		found = append(found, self+requires+name)
+	}
+	for name, property := range s.Properties {
+		found = append(found, property.facts(path+"."+name)...)
+	}
+	if s.Items != nil {
+		found = append(found, s.Items.facts(path+"[]")...)
+	}
+	return found
+}
+
+// mcp lists the tools, their parameters and the resources.
+func (c *cluster) mcp(t *testing.T) (found []string) {
+	var response struct {
+		Result struct {
+			Tools []struct {
+				Name        string
+				InputSchema schema
+			}
+			Resources, ResourceTemplates []struct{ URI, URITemplate string }
+		}
+	}
+	for _, method := range []string{"tools/list", "resources/list", "resources/templates/list"} {
+		_, text := c.request(t, http.MethodPost, c.endpoint+"/mcp", `{"jsonrpc":"2.0","id":1,"method":"`+method+`"}`)
+		check(t, json.Unmarshal([]byte(text), &response))
+	}
+	for _, tool := range response.Result.Tools {
+		found = append(found, tool.InputSchema.facts(tool.Name)...)
+	}
+	for _, resource := range append(response.Result.Resources, response.Result.ResourceTemplates...) {
+		found = append(found, resource.URI+resource.URITemplate)
+	}
+	return found
+}
+
+var labelPair = regexp.MustCompile(`(\w+)="(?:[^"\\]|\\.)*"`)
+
+// scrape lists Skerry's own metrics with their types and label names.
+func (c *cluster) scrape(t *testing.T) (found []string) {
+	for name, program := range map[string]string{"c1": "coordinator", "r1": "runnerd", "r2": "runnerd"} {
+		_, text := c.request(t, http.MethodGet, c.metrics[name]+"/metrics", "")
+		for _, family := range strings.Split(text, "# TYPE ")[1:] {
+			metric, samples, _ := strings.Cut(family, "\n")
+			if strings.HasPrefix(metric, "go_") || strings.HasPrefix(metric, "process_") {
+				continue
+			}
+			found = append(found, program+" "+metric)
+			for _, label := range labelPair.FindAllStringSubmatch(lines(samples)[0], -1) {
+				found = append(found, program+" "+metric+" {"+label[1]+"}")
+			}
+		}
+	}
+	return found
+}
