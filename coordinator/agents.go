@@ -33,7 +33,8 @@ func (s agentService) ArchiveAgent(ctx context.Context, req *connect.Request[ske
 	if !namePattern.MatchString(name) {
 		return nil, problem.Missing("agent", "no agent %.64q", name)
 	}
-	answer, err := s.c.node.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ArchiveAgent{ArchiveAgent: &raftlogv1.ArchiveAgent{Name: name}}})
+	cmd := &raftlogv1.Command{Op: &raftlogv1.Command_ArchiveAgent{ArchiveAgent: &raftlogv1.ArchiveAgent{Name: name}}}
+	answer, err := s.c.applyRevocation(ctx, cmd, req.Msg.GetForce(), func(t *raftlogv1.Token) bool { return t.GetSubject() == name })
 	if err != nil {
 		return nil, err
 	}

@@ -141,6 +141,7 @@ var rules = map[string]rule{
 	rpc.ClusterServiceRestoreSnapshotProcedure:       {roles: admins},
 	rpc.ClusterServiceAnnounceMemberProcedure:        {roles: coordinators, open: true},
 	rpc.MemberServiceGetMemberStatsProcedure:         {roles: coordinators, reads: true},
+	recoveryPath:                                     {roles: coordinators},
 	link.Path:                                        {roles: runners},
 	mcpPath:                                          {roles: agents}, // each tool makes calls of its own
 

@@ -52,7 +52,7 @@ func TestEveryCallHasARule(t *testing.T) {
 		}
 	}
 	for path := range rules {
-		if path != link.Path && path != mcpPath && path != peerv1connect.PeerServiceFetchProcedure && !slices.Contains(all, path) {
+		if path != link.Path && path != mcpPath && path != recoveryPath && path != peerv1connect.PeerServiceFetchProcedure && !slices.Contains(all, path) {
 			t.Errorf("rule for %s, which is no call", path)
 		}
 	}

@@ -17,6 +17,9 @@ const AdminTokenFile = "admin.token"
 // token exists. The file is written first: a crash between the two steps leaves
 // a file that the next start replaces, never a token whose secret is lost.
 func (c *Coordinator) Bootstrap(ctx context.Context, path string) (created bool, err error) {
+	if c.state.Read().Agent("admin").GetArchived() != nil {
+		return false, nil // it can get no token, and that must not prevent a start
+	}
 	for _, t := range c.state.Read().Tokens() {
 		if t.GetRole() == skerryv1.RoleAdmin {
 			return false, nil

@@ -111,6 +111,8 @@ type Coordinator struct {
 	restart chan struct{}
 	// Changes of members come one after the other.
 	membership keyLock
+	// Serializes the changes that may revoke admin tokens.
+	revocations keyLock
 	// Ways to the other coordinators, and what is under way on them.
 	peers, peersHTTP1 *http.Transport
 	relayed           relays
@@ -189,6 +191,7 @@ func (c *Coordinator) start() {
 	c.background, c.stop = context.WithCancel(context.Background())
 	c.handler = c.routes()
 	c.metrics.watch(c)
+	adminRecovery{c}.start(c.background)
 	c.work.Go(func() { c.followLeadership(c.background) })
 	c.work.Go(func() { c.node.stall.run(c.background, c.logger, c.giveWay) })
 	if !c.node.lone {

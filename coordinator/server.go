@@ -63,6 +63,7 @@ func (c *Coordinator) routes() http.Handler {
 	calls.Handle(rpc.NewTransferServiceHandler(transferService{c}, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(artifactService{c}, opts...))
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.serveFetch())
+	calls.Handle(recoveryPath, connect.NewUnaryHandler(recoveryPath, adminRecovery{c}.fromMember, opts...))
 	calls.Handle(link.Path, c.serveLink(c.refuser()))
 	calls.Handle(mcpPath, c.serveMCP(c.authorize(calls)))
 

@@ -257,13 +257,20 @@ func (s tokenService) RevokeToken(ctx context.Context, req *connect.Request[sker
 	if view := s.c.state.Read(); !caller(ctx).seesToken(view, view.Token(req.Msg.GetTokenId())) {
 		return nil, problem.Missing("tokenId", "no such token")
 	}
-	answer, err := s.c.node.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RevokeToken{
-		RevokeToken: &raftlogv1.RevokeToken{Id: req.Msg.GetTokenId()}}})
+	answer, err := s.revoke(ctx, req.Msg.GetTokenId(), req.Msg.GetForce())
 	if err != nil {
 		return nil, err
 	}
 	s.c.links.cutToken(req.Msg.GetTokenId())
 	return connect.NewResponse(&skerryv1.RevokeTokenResponse{Token: apiToken(answer.GetToken())}), nil
+}
+
+func (s tokenService) revoke(ctx context.Context, id string, force bool) (*raftlogv1.Answer, error) {
+	cmd := &raftlogv1.Command{Op: &raftlogv1.Command_RevokeToken{RevokeToken: &raftlogv1.RevokeToken{Id: id}}}
+	if s.c.state.Read().Token(id).GetRole() != skerryv1.RoleAdmin {
+		return s.c.node.apply(ctx, cmd)
+	}
+	return s.c.applyRevocation(ctx, cmd, force, func(t *raftlogv1.Token) bool { return t.GetId() == id })
 }
 
 // GetOwnToken implements TokenServiceHandler.

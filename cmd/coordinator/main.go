@@ -88,7 +88,7 @@ func command(environ []string) *cobra.Command {
 	for _, f := range flags {
 		cmd.Flags().String(f.name, "", f.usage)
 	}
-	cmd.AddCommand(&cobra.Command{Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+	cmd.AddCommand(adminTokenCommand(environ), &cobra.Command{Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "coordinator", version) }})
 	return cmd
 }

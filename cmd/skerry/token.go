@@ -120,14 +120,15 @@ func (a *app) tokenList() *cobra.Command {
 }
 
 func (a *app) tokenRevoke() *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	c := &cobra.Command{
 		Use: "revoke ID", Short: "Make a token useless at once", Example: "  skerry token revoke tk_01...", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.clients()
 			if err != nil {
 				return err
 			}
-			res, err := c.tokens.RevokeToken(cmd.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: args[0]}))
+			res, err := c.tokens.RevokeToken(cmd.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: args[0], Force: force}))
 			if err != nil {
 				return err
 			}
@@ -138,4 +139,6 @@ func (a *app) tokenRevoke() *cobra.Command {
 			return err
 		},
 	}
+	c.Flags().BoolVar(&force, "force", false, "allow revoking the last valid admin token")
+	return c
 }

@@ -103,8 +103,10 @@ func (x *ListAgentsResponse) GetAgents() []*Agent {
 }
 
 type ArchiveAgentRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Agent         string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Allow archiving the agent that has the last valid admin token.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -144,6 +146,13 @@ func (x *ArchiveAgentRequest) GetAgent() string {
 		return x.Agent
 	}
 	return ""
+}
+
+func (x *ArchiveAgentRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type ArchiveAgentResponse struct {
@@ -283,9 +292,10 @@ const file_skerry_v1_agent_proto_rawDesc = "" +
 	"\x15skerry/v1/agent.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n" +
 	"\x11ListAgentsRequest\">\n" +
 	"\x12ListAgentsResponse\x12(\n" +
-	"\x06agents\x18\x01 \x03(\v2\x10.skerry.v1.AgentR\x06agents\"+\n" +
+	"\x06agents\x18\x01 \x03(\v2\x10.skerry.v1.AgentR\x06agents\"A\n" +
 	"\x13ArchiveAgentRequest\x12\x14\n" +
-	"\x05agent\x18\x01 \x01(\tR\x05agent\">\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\">\n" +
 	"\x14ArchiveAgentResponse\x12&\n" +
 	"\x05agent\x18\x01 \x01(\v2\x10.skerry.v1.AgentR\x05agent\"\xd3\x01\n" +
 	"\x05Agent\x12\x12\n" +

@@ -30,14 +30,19 @@ class AgentService:
         self,
         *,
         agent: str = "",
+        force: bool = False,
     ) -> m.ArchiveAgentResponse:
         """ArchiveAgent ends what an agent may do and what wakes it: its tokens (and
         those made with them) are revoked, its timers cancelled, its inbox emptied for
-        good. Its executions, workspaces and their files stay. Admins only."""
+        good. Its executions, workspaces and their files stay. Admins only.
+
+        force: Allow archiving the agent that has the last valid admin token.
+        """
         return self._link.call(
             "skerry.v1.AgentService/ArchiveAgent",
             {
                 "agent": agent or None,
+                "force": force or None,
             },
             m.ArchiveAgentResponse,
         )
@@ -1624,13 +1629,18 @@ class TokenService:
         self,
         *,
         token_id: str = "",
+        force: bool = False,
     ) -> m.RevokeTokenResponse:
         """RevokeToken makes a token, and all that were made with it, useless. Calls
-        under way with them end within seconds."""
+        under way with them end within seconds.
+
+        force: Allow revoking the last valid admin token.
+        """
         return self._link.call(
             "skerry.v1.TokenService/RevokeToken",
             {
                 "tokenId": token_id or None,
+                "force": force or None,
             },
             m.RevokeTokenResponse,
         )

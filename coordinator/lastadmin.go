@@ -1,0 +1,45 @@
+package coordinator
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// reasonLastAdminToken refuses a change that would leave no valid admin token.
+const reasonLastAdminToken = "LAST_ADMIN_TOKEN"
+
+// applyRevocation commits cmd, which revokes the tokens that match revokes.
+// Without force it refuses to revoke the last valid admin token. Admin tokens have
+// no parent, so revoking another token never cascades to one.
+func (c *Coordinator) applyRevocation(ctx context.Context, cmd *raftlogv1.Command, force bool, revokes func(*raftlogv1.Token) bool) (*raftlogv1.Answer, error) {
+	unlock, err := c.revocations.lock(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	valid, revoked, now := 0, 0, stampOf(c.now())
+	for _, token := range c.state.Read().Tokens() {
+		if token.GetRole() == skerryv1.RoleAdmin && state.Usable(token, now) {
+			valid++
+			if revokes(token) {
+				revoked++
+			}
+		}
+	}
+	if !force && revoked > 0 && revoked == valid {
+		return nil, problem.New(connect.CodeFailedPrecondition, reasonLastAdminToken,
+			"create another one first (skerry token create --admin --agent NAME), or use --force and run coordinator admin-token on a coordinator's host",
+			"this would revoke the last valid admin token")
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err // after a change of leader, the count may be stale
+	}
+	// Hold the lock until the outcome is known, even if the caller disconnects.
+	return c.node.apply(c.background, cmd)
+}
