@@ -16,8 +16,12 @@ import (
 // EnsureToken gives the token that the file at path holds, as long as it is
 // valid for this role and subject; else it makes a new one and writes it there
 // with mode 0600. It is for set-ups that start a coordinator and its users
-// together.
+// together. An archived agent can get no token, so SUBJECT-2, SUBJECT-3 and so on
+// take its place.
 func (c *Coordinator) EnsureToken(ctx context.Context, path, role, subject string) (string, error) {
+	for first, n := subject, 2; role != skerryv1.RoleRunner && c.state.Read().Agent(subject).GetArchived() != nil; n++ {
+		subject = fmt.Sprintf("%s-%d", first, n)
+	}
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("read token: %w", err)

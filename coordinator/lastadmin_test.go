@@ -87,6 +87,9 @@ func TestRecoveryAfterArchivingTheAdmin(t *testing.T) {
 	if secret, err := IssueAdminToken(t.Context(), dir, "ops"); err != nil || !k.valid(secret, "admin", "ops") {
 		t.Errorf("no valid token: %v", err)
 	}
+	if secret, err := k.EnsureToken(t.Context(), filepath.Join(dir, "dev.token"), "admin", "admin"); err != nil || !k.valid(secret, "admin", "admin-2") {
+		t.Errorf("no token for skerry dev to start with: %v", err)
+	}
 	if info, err := os.Stat(filepath.Join(dir, "admin")); err != nil || info.Mode().Perm() != 0o700 {
 		t.Errorf("the socket's directory is not private: %v, %v", info, err)
 	}
