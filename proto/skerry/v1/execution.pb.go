@@ -661,7 +661,10 @@ type ListExecutionsRequest struct {
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Those of all agents that are queued or running, for admins: whose they are,
 	// where, since when and with which chips, without command, output and files.
-	Everybody     bool `protobuf:"varint,5,opt,name=everybody,proto3" json:"everybody,omitempty"`
+	Everybody bool `protobuf:"varint,5,opt,name=everybody,proto3" json:"everybody,omitempty"`
+	// Leave out runners that are down or do not respond within 3 s, instead of
+	// failing with RUNNER_UNREACHABLE. Implied by everybody; ignored with runner.
+	AllowPartial  bool `protobuf:"varint,6,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -731,12 +734,21 @@ func (x *ListExecutionsRequest) GetEverybody() bool {
 	return false
 }
 
+func (x *ListExecutionsRequest) GetAllowPartial() bool {
+	if x != nil {
+		return x.AllowPartial
+	}
+	return false
+}
+
 type ListExecutionsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Executions    []*Execution           `protobuf:"bytes,1,rep,name=executions,proto3" json:"executions,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Runners whose executions are missing from this page.
+	UnreachableRunners []string `protobuf:"bytes,3,rep,name=unreachable_runners,json=unreachableRunners,proto3" json:"unreachable_runners,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListExecutionsResponse) Reset() {
@@ -781,6 +793,13 @@ func (x *ListExecutionsResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ListExecutionsResponse) GetUnreachableRunners() []string {
+	if x != nil {
+		return x.UnreachableRunners
+	}
+	return nil
 }
 
 type ReadExecutionLogsRequest struct {
@@ -2495,19 +2514,21 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
 	"\b_wait_ms\"J\n" +
 	"\x14GetExecutionResponse\x122\n" +
-	"\texecution\x18\x01 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\"\x98\x01\n" +
+	"\texecution\x18\x01 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\"\xbd\x01\n" +
 	"\x15ListExecutionsRequest\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x1c\n" +
-	"\teverybody\x18\x05 \x01(\bR\teverybody\"v\n" +
+	"\teverybody\x18\x05 \x01(\bR\teverybody\x12#\n" +
+	"\rallow_partial\x18\x06 \x01(\bR\fallowPartial\"\xa7\x01\n" +
 	"\x16ListExecutionsResponse\x124\n" +
 	"\n" +
 	"executions\x18\x01 \x03(\v2\x14.skerry.v1.ExecutionR\n" +
 	"executions\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xbd\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12/\n" +
+	"\x13unreachable_runners\x18\x03 \x03(\tR\x12unreachableRunners\"\xbd\x01\n" +
 	"\x18ReadExecutionLogsRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12\x16\n" +

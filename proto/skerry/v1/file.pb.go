@@ -738,7 +738,11 @@ type UploadHeader struct {
 	IfExists  string                 `protobuf:"bytes,3,opt,name=if_exists,json=ifExists,proto3" json:"if_exists,omitempty"`
 	Mode      uint32                 `protobuf:"varint,4,opt,name=mode,proto3" json:"mode,omitempty"`
 	// When set, the upload fails unless the content has this SHA-256.
-	Digest        string `protobuf:"bytes,5,opt,name=digest,proto3" json:"digest,omitempty"`
+	Digest string `protobuf:"bytes,5,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The data is a tar archive of files, directories and symlinks with
+	// workspace-relative names, unpacked in one commit. Leave path, mode and digest
+	// empty. if_exists is "error" or "overwrite"; equal content is no conflict.
+	Archive       bool `protobuf:"varint,6,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -808,11 +812,21 @@ func (x *UploadHeader) GetDigest() string {
 	return ""
 }
 
+func (x *UploadHeader) GetArchive() bool {
+	if x != nil {
+		return x.Archive
+	}
+	return false
+}
+
 type UploadFileResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	BytesWritten  uint64                 `protobuf:"varint,1,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`
-	File          *FileInfo              `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
-	Snapshot      *Snapshot              `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	BytesWritten uint64                 `protobuf:"varint,1,opt,name=bytes_written,json=bytesWritten,proto3" json:"bytes_written,omitempty"`
+	// Unset for an archive.
+	File     *FileInfo `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	Snapshot *Snapshot `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Set for an archive.
+	Archive       *ArchiveSummary `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -868,19 +882,102 @@ func (x *UploadFileResponse) GetSnapshot() *Snapshot {
 	return nil
 }
 
+func (x *UploadFileResponse) GetArchive() *ArchiveSummary {
+	if x != nil {
+		return x.Archive
+	}
+	return nil
+}
+
+// ArchiveSummary says what an archive upload or download copies and leaves out.
+type ArchiveSummary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Files, directories and symlinks that are copied.
+	Entries uint64 `protobuf:"varint,1,opt,name=entries,proto3" json:"entries,omitempty"`
+	// Total size of those files.
+	FileBytes uint64 `protobuf:"varint,2,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	// The first 100 entries that are left out.
+	Skipped []*Skipped `protobuf:"bytes,3,rep,name=skipped,proto3" json:"skipped,omitempty"`
+	// A skipped directory counts once.
+	SkippedCount  uint64 `protobuf:"varint,4,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveSummary) Reset() {
+	*x = ArchiveSummary{}
+	mi := &file_skerry_v1_file_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveSummary) ProtoMessage() {}
+
+func (x *ArchiveSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_file_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveSummary.ProtoReflect.Descriptor instead.
+func (*ArchiveSummary) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ArchiveSummary) GetEntries() uint64 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
+func (x *ArchiveSummary) GetFileBytes() uint64 {
+	if x != nil {
+		return x.FileBytes
+	}
+	return 0
+}
+
+func (x *ArchiveSummary) GetSkipped() []*Skipped {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
+func (x *ArchiveSummary) GetSkippedCount() uint64 {
+	if x != nil {
+		return x.SkippedCount
+	}
+	return 0
+}
+
 type DownloadFileRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workspace     *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	Path          string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	Snapshot      string                 `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
-	Offset        uint64                 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Snapshot  string                 `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Offset    uint64                 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	// If path is a directory, send it as a tar archive: "." first, then its
+	// contents, parents before children. A file is sent as usual.
+	Archive       bool `protobuf:"varint,5,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DownloadFileRequest) Reset() {
 	*x = DownloadFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[10]
+	mi := &file_skerry_v1_file_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +989,7 @@ func (x *DownloadFileRequest) String() string {
 func (*DownloadFileRequest) ProtoMessage() {}
 
 func (x *DownloadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[10]
+	mi := &file_skerry_v1_file_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +1002,7 @@ func (x *DownloadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DownloadFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -936,20 +1033,29 @@ func (x *DownloadFileRequest) GetOffset() uint64 {
 	return 0
 }
 
+func (x *DownloadFileRequest) GetArchive() bool {
+	if x != nil {
+		return x.Archive
+	}
+	return false
+}
+
 type DownloadFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Part:
 	//
 	//	*DownloadFileResponse_Header
 	//	*DownloadFileResponse_Data
-	Part          isDownloadFileResponse_Part `protobuf_oneof:"part"`
+	Part isDownloadFileResponse_Part `protobuf_oneof:"part"`
+	// Set with the header when the data is an archive.
+	Archive       *ArchiveSummary `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DownloadFileResponse) Reset() {
 	*x = DownloadFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[11]
+	mi := &file_skerry_v1_file_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1067,7 @@ func (x *DownloadFileResponse) String() string {
 func (*DownloadFileResponse) ProtoMessage() {}
 
 func (x *DownloadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[11]
+	mi := &file_skerry_v1_file_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1080,7 @@ func (x *DownloadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DownloadFileResponse) GetPart() isDownloadFileResponse_Part {
@@ -998,6 +1104,13 @@ func (x *DownloadFileResponse) GetData() []byte {
 		if x, ok := x.Part.(*DownloadFileResponse_Data); ok {
 			return x.Data
 		}
+	}
+	return nil
+}
+
+func (x *DownloadFileResponse) GetArchive() *ArchiveSummary {
+	if x != nil {
+		return x.Archive
 	}
 	return nil
 }
@@ -1030,7 +1143,7 @@ type DeleteFileRequest struct {
 
 func (x *DeleteFileRequest) Reset() {
 	*x = DeleteFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[12]
+	mi := &file_skerry_v1_file_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1155,7 @@ func (x *DeleteFileRequest) String() string {
 func (*DeleteFileRequest) ProtoMessage() {}
 
 func (x *DeleteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[12]
+	mi := &file_skerry_v1_file_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1168,7 @@ func (x *DeleteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFileRequest.ProtoReflect.Descriptor instead.
 func (*DeleteFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1090,7 +1203,7 @@ type DeleteFileResponse struct {
 
 func (x *DeleteFileResponse) Reset() {
 	*x = DeleteFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	mi := &file_skerry_v1_file_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1215,7 @@ func (x *DeleteFileResponse) String() string {
 func (*DeleteFileResponse) ProtoMessage() {}
 
 func (x *DeleteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	mi := &file_skerry_v1_file_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1228,7 @@ func (x *DeleteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFileResponse.ProtoReflect.Descriptor instead.
 func (*DeleteFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteFileResponse) GetSnapshot() *Snapshot {
@@ -1145,7 +1258,7 @@ type FileHistoryRequest struct {
 
 func (x *FileHistoryRequest) Reset() {
 	*x = FileHistoryRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	mi := &file_skerry_v1_file_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1270,7 @@ func (x *FileHistoryRequest) String() string {
 func (*FileHistoryRequest) ProtoMessage() {}
 
 func (x *FileHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	mi := &file_skerry_v1_file_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1283,7 @@ func (x *FileHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileHistoryRequest.ProtoReflect.Descriptor instead.
 func (*FileHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FileHistoryRequest) GetWorkspace() *WorkspaceSelector {
@@ -1213,7 +1326,7 @@ type FileHistoryResponse struct {
 
 func (x *FileHistoryResponse) Reset() {
 	*x = FileHistoryResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[15]
+	mi := &file_skerry_v1_file_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1338,7 @@ func (x *FileHistoryResponse) String() string {
 func (*FileHistoryResponse) ProtoMessage() {}
 
 func (x *FileHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[15]
+	mi := &file_skerry_v1_file_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1351,7 @@ func (x *FileHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileHistoryResponse.ProtoReflect.Descriptor instead.
 func (*FileHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FileHistoryResponse) GetRevisions() []*FileRevision {
@@ -1272,7 +1385,7 @@ type FileRevision struct {
 
 func (x *FileRevision) Reset() {
 	*x = FileRevision{}
-	mi := &file_skerry_v1_file_proto_msgTypes[16]
+	mi := &file_skerry_v1_file_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1397,7 @@ func (x *FileRevision) String() string {
 func (*FileRevision) ProtoMessage() {}
 
 func (x *FileRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[16]
+	mi := &file_skerry_v1_file_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1410,7 @@ func (x *FileRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileRevision.ProtoReflect.Descriptor instead.
 func (*FileRevision) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FileRevision) GetChange() string {
@@ -1342,7 +1455,7 @@ type EditFileRequest struct {
 
 func (x *EditFileRequest) Reset() {
 	*x = EditFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[17]
+	mi := &file_skerry_v1_file_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1354,7 +1467,7 @@ func (x *EditFileRequest) String() string {
 func (*EditFileRequest) ProtoMessage() {}
 
 func (x *EditFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[17]
+	mi := &file_skerry_v1_file_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1367,7 +1480,7 @@ func (x *EditFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditFileRequest.ProtoReflect.Descriptor instead.
 func (*EditFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EditFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1416,7 +1529,7 @@ type EditFileResponse struct {
 
 func (x *EditFileResponse) Reset() {
 	*x = EditFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[18]
+	mi := &file_skerry_v1_file_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1541,7 @@ func (x *EditFileResponse) String() string {
 func (*EditFileResponse) ProtoMessage() {}
 
 func (x *EditFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[18]
+	mi := &file_skerry_v1_file_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1554,7 @@ func (x *EditFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditFileResponse.ProtoReflect.Descriptor instead.
 func (*EditFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EditFileResponse) GetReplacements() uint32 {
@@ -1489,7 +1602,7 @@ type GrepFilesRequest struct {
 
 func (x *GrepFilesRequest) Reset() {
 	*x = GrepFilesRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[19]
+	mi := &file_skerry_v1_file_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1501,7 +1614,7 @@ func (x *GrepFilesRequest) String() string {
 func (*GrepFilesRequest) ProtoMessage() {}
 
 func (x *GrepFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[19]
+	mi := &file_skerry_v1_file_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1514,7 +1627,7 @@ func (x *GrepFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepFilesRequest.ProtoReflect.Descriptor instead.
 func (*GrepFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GrepFilesRequest) GetWorkspace() *WorkspaceSelector {
@@ -1596,7 +1709,7 @@ type GrepFilesResponse struct {
 
 func (x *GrepFilesResponse) Reset() {
 	*x = GrepFilesResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[20]
+	mi := &file_skerry_v1_file_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1721,7 @@ func (x *GrepFilesResponse) String() string {
 func (*GrepFilesResponse) ProtoMessage() {}
 
 func (x *GrepFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[20]
+	mi := &file_skerry_v1_file_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1734,7 @@ func (x *GrepFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepFilesResponse.ProtoReflect.Descriptor instead.
 func (*GrepFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GrepFilesResponse) GetMatches() []*GrepMatch {
@@ -1677,7 +1790,7 @@ type GrepMatch struct {
 
 func (x *GrepMatch) Reset() {
 	*x = GrepMatch{}
-	mi := &file_skerry_v1_file_proto_msgTypes[21]
+	mi := &file_skerry_v1_file_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1802,7 @@ func (x *GrepMatch) String() string {
 func (*GrepMatch) ProtoMessage() {}
 
 func (x *GrepMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[21]
+	mi := &file_skerry_v1_file_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1815,7 @@ func (x *GrepMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepMatch.ProtoReflect.Descriptor instead.
 func (*GrepMatch) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GrepMatch) GetPath() string {
@@ -1757,7 +1870,7 @@ type GlobFilesRequest struct {
 
 func (x *GlobFilesRequest) Reset() {
 	*x = GlobFilesRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[22]
+	mi := &file_skerry_v1_file_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1882,7 @@ func (x *GlobFilesRequest) String() string {
 func (*GlobFilesRequest) ProtoMessage() {}
 
 func (x *GlobFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[22]
+	mi := &file_skerry_v1_file_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1895,7 @@ func (x *GlobFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobFilesRequest.ProtoReflect.Descriptor instead.
 func (*GlobFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GlobFilesRequest) GetWorkspace() *WorkspaceSelector {
@@ -1833,7 +1946,7 @@ type GlobFilesResponse struct {
 
 func (x *GlobFilesResponse) Reset() {
 	*x = GlobFilesResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[23]
+	mi := &file_skerry_v1_file_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1845,7 +1958,7 @@ func (x *GlobFilesResponse) String() string {
 func (*GlobFilesResponse) ProtoMessage() {}
 
 func (x *GlobFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[23]
+	mi := &file_skerry_v1_file_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1858,7 +1971,7 @@ func (x *GlobFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobFilesResponse.ProtoReflect.Descriptor instead.
 func (*GlobFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GlobFilesResponse) GetFiles() []*FileInfo {
@@ -1895,7 +2008,7 @@ type GetFileProvenanceRequest struct {
 
 func (x *GetFileProvenanceRequest) Reset() {
 	*x = GetFileProvenanceRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[24]
+	mi := &file_skerry_v1_file_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2020,7 @@ func (x *GetFileProvenanceRequest) String() string {
 func (*GetFileProvenanceRequest) ProtoMessage() {}
 
 func (x *GetFileProvenanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[24]
+	mi := &file_skerry_v1_file_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2033,7 @@ func (x *GetFileProvenanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFileProvenanceRequest.ProtoReflect.Descriptor instead.
 func (*GetFileProvenanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetFileProvenanceRequest) GetWorkspace() *WorkspaceSelector {
@@ -1968,7 +2081,7 @@ type GetFileProvenanceResponse struct {
 
 func (x *GetFileProvenanceResponse) Reset() {
 	*x = GetFileProvenanceResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[25]
+	mi := &file_skerry_v1_file_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2093,7 @@ func (x *GetFileProvenanceResponse) String() string {
 func (*GetFileProvenanceResponse) ProtoMessage() {}
 
 func (x *GetFileProvenanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[25]
+	mi := &file_skerry_v1_file_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2106,7 @@ func (x *GetFileProvenanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFileProvenanceResponse.ProtoReflect.Descriptor instead.
 func (*GetFileProvenanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetFileProvenanceResponse) GetFile() *FileInfo {
@@ -2042,7 +2155,7 @@ type FileOrigin struct {
 
 func (x *FileOrigin) Reset() {
 	*x = FileOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[26]
+	mi := &file_skerry_v1_file_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2167,7 @@ func (x *FileOrigin) String() string {
 func (*FileOrigin) ProtoMessage() {}
 
 func (x *FileOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[26]
+	mi := &file_skerry_v1_file_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2180,7 @@ func (x *FileOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileOrigin.ProtoReflect.Descriptor instead.
 func (*FileOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FileOrigin) GetRevision() *FileRevision {
@@ -2118,7 +2231,7 @@ type ExecutionOrigin struct {
 
 func (x *ExecutionOrigin) Reset() {
 	*x = ExecutionOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[27]
+	mi := &file_skerry_v1_file_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2243,7 @@ func (x *ExecutionOrigin) String() string {
 func (*ExecutionOrigin) ProtoMessage() {}
 
 func (x *ExecutionOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[27]
+	mi := &file_skerry_v1_file_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2256,7 @@ func (x *ExecutionOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionOrigin.ProtoReflect.Descriptor instead.
 func (*ExecutionOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecutionOrigin) GetExecutionId() string {
@@ -2196,7 +2309,7 @@ type TransferOrigin struct {
 
 func (x *TransferOrigin) Reset() {
 	*x = TransferOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[28]
+	mi := &file_skerry_v1_file_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2321,7 @@ func (x *TransferOrigin) String() string {
 func (*TransferOrigin) ProtoMessage() {}
 
 func (x *TransferOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[28]
+	mi := &file_skerry_v1_file_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2334,7 @@ func (x *TransferOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferOrigin.ProtoReflect.Descriptor instead.
 func (*TransferOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TransferOrigin) GetTransferId() string {
@@ -2319,25 +2432,35 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x11UploadFileRequest\x121\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.skerry.v1.UploadHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xa7\x01\n" +
+	"\x04part\"\xc1\x01\n" +
 	"\fUploadHeader\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1b\n" +
 	"\tif_exists\x18\x03 \x01(\tR\bifExists\x12\x12\n" +
 	"\x04mode\x18\x04 \x01(\rR\x04mode\x12\x16\n" +
-	"\x06digest\x18\x05 \x01(\tR\x06digest\"\x93\x01\n" +
+	"\x06digest\x18\x05 \x01(\tR\x06digest\x12\x18\n" +
+	"\aarchive\x18\x06 \x01(\bR\aarchive\"\xc8\x01\n" +
 	"\x12UploadFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
-	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\"\x99\x01\n" +
+	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\x123\n" +
+	"\aarchive\x18\x04 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchive\"\x9c\x01\n" +
+	"\x0eArchiveSummary\x12\x18\n" +
+	"\aentries\x18\x01 \x01(\x04R\aentries\x12\x1d\n" +
+	"\n" +
+	"file_bytes\x18\x02 \x01(\x04R\tfileBytes\x12,\n" +
+	"\askipped\x18\x03 \x03(\v2\x12.skerry.v1.SkippedR\askipped\x12#\n" +
+	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\xb3\x01\n" +
 	"\x13DownloadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
-	"\x06offset\x18\x04 \x01(\x04R\x06offset\"c\n" +
+	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x18\n" +
+	"\aarchive\x18\x05 \x01(\bR\aarchive\"\x98\x01\n" +
 	"\x14DownloadFileResponse\x12-\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoH\x00R\x06header\x12\x14\n" +
-	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
+	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x123\n" +
+	"\aarchive\x18\x03 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchiveB\x06\n" +
 	"\x04part\"\x81\x01\n" +
 	"\x11DeleteFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
@@ -2465,7 +2588,7 @@ func file_skerry_v1_file_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_file_proto_rawDescData
 }
 
-var file_skerry_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_skerry_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_skerry_v1_file_proto_goTypes = []any{
 	(*ListFilesRequest)(nil),          // 0: skerry.v1.ListFilesRequest
 	(*ListFilesResponse)(nil),         // 1: skerry.v1.ListFilesResponse
@@ -2477,100 +2600,105 @@ var file_skerry_v1_file_proto_goTypes = []any{
 	(*UploadFileRequest)(nil),         // 7: skerry.v1.UploadFileRequest
 	(*UploadHeader)(nil),              // 8: skerry.v1.UploadHeader
 	(*UploadFileResponse)(nil),        // 9: skerry.v1.UploadFileResponse
-	(*DownloadFileRequest)(nil),       // 10: skerry.v1.DownloadFileRequest
-	(*DownloadFileResponse)(nil),      // 11: skerry.v1.DownloadFileResponse
-	(*DeleteFileRequest)(nil),         // 12: skerry.v1.DeleteFileRequest
-	(*DeleteFileResponse)(nil),        // 13: skerry.v1.DeleteFileResponse
-	(*FileHistoryRequest)(nil),        // 14: skerry.v1.FileHistoryRequest
-	(*FileHistoryResponse)(nil),       // 15: skerry.v1.FileHistoryResponse
-	(*FileRevision)(nil),              // 16: skerry.v1.FileRevision
-	(*EditFileRequest)(nil),           // 17: skerry.v1.EditFileRequest
-	(*EditFileResponse)(nil),          // 18: skerry.v1.EditFileResponse
-	(*GrepFilesRequest)(nil),          // 19: skerry.v1.GrepFilesRequest
-	(*GrepFilesResponse)(nil),         // 20: skerry.v1.GrepFilesResponse
-	(*GrepMatch)(nil),                 // 21: skerry.v1.GrepMatch
-	(*GlobFilesRequest)(nil),          // 22: skerry.v1.GlobFilesRequest
-	(*GlobFilesResponse)(nil),         // 23: skerry.v1.GlobFilesResponse
-	(*GetFileProvenanceRequest)(nil),  // 24: skerry.v1.GetFileProvenanceRequest
-	(*GetFileProvenanceResponse)(nil), // 25: skerry.v1.GetFileProvenanceResponse
-	(*FileOrigin)(nil),                // 26: skerry.v1.FileOrigin
-	(*ExecutionOrigin)(nil),           // 27: skerry.v1.ExecutionOrigin
-	(*TransferOrigin)(nil),            // 28: skerry.v1.TransferOrigin
-	(*WorkspaceSelector)(nil),         // 29: skerry.v1.WorkspaceSelector
-	(*timestamppb.Timestamp)(nil),     // 30: google.protobuf.Timestamp
-	(*Snapshot)(nil),                  // 31: skerry.v1.Snapshot
-	(*Changes)(nil),                   // 32: skerry.v1.Changes
-	(*Revision)(nil),                  // 33: skerry.v1.Revision
-	(*ArtifactReference)(nil),         // 34: skerry.v1.ArtifactReference
-	(*Command)(nil),                   // 35: skerry.v1.Command
-	(*EnvironmentUse)(nil),            // 36: skerry.v1.EnvironmentUse
+	(*ArchiveSummary)(nil),            // 10: skerry.v1.ArchiveSummary
+	(*DownloadFileRequest)(nil),       // 11: skerry.v1.DownloadFileRequest
+	(*DownloadFileResponse)(nil),      // 12: skerry.v1.DownloadFileResponse
+	(*DeleteFileRequest)(nil),         // 13: skerry.v1.DeleteFileRequest
+	(*DeleteFileResponse)(nil),        // 14: skerry.v1.DeleteFileResponse
+	(*FileHistoryRequest)(nil),        // 15: skerry.v1.FileHistoryRequest
+	(*FileHistoryResponse)(nil),       // 16: skerry.v1.FileHistoryResponse
+	(*FileRevision)(nil),              // 17: skerry.v1.FileRevision
+	(*EditFileRequest)(nil),           // 18: skerry.v1.EditFileRequest
+	(*EditFileResponse)(nil),          // 19: skerry.v1.EditFileResponse
+	(*GrepFilesRequest)(nil),          // 20: skerry.v1.GrepFilesRequest
+	(*GrepFilesResponse)(nil),         // 21: skerry.v1.GrepFilesResponse
+	(*GrepMatch)(nil),                 // 22: skerry.v1.GrepMatch
+	(*GlobFilesRequest)(nil),          // 23: skerry.v1.GlobFilesRequest
+	(*GlobFilesResponse)(nil),         // 24: skerry.v1.GlobFilesResponse
+	(*GetFileProvenanceRequest)(nil),  // 25: skerry.v1.GetFileProvenanceRequest
+	(*GetFileProvenanceResponse)(nil), // 26: skerry.v1.GetFileProvenanceResponse
+	(*FileOrigin)(nil),                // 27: skerry.v1.FileOrigin
+	(*ExecutionOrigin)(nil),           // 28: skerry.v1.ExecutionOrigin
+	(*TransferOrigin)(nil),            // 29: skerry.v1.TransferOrigin
+	(*WorkspaceSelector)(nil),         // 30: skerry.v1.WorkspaceSelector
+	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
+	(*Snapshot)(nil),                  // 32: skerry.v1.Snapshot
+	(*Skipped)(nil),                   // 33: skerry.v1.Skipped
+	(*Changes)(nil),                   // 34: skerry.v1.Changes
+	(*Revision)(nil),                  // 35: skerry.v1.Revision
+	(*ArtifactReference)(nil),         // 36: skerry.v1.ArtifactReference
+	(*Command)(nil),                   // 37: skerry.v1.Command
+	(*EnvironmentUse)(nil),            // 38: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_file_proto_depIdxs = []int32{
-	29, // 0: skerry.v1.ListFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	30, // 0: skerry.v1.ListFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 1: skerry.v1.ListFilesResponse.files:type_name -> skerry.v1.FileInfo
-	30, // 2: skerry.v1.FileInfo.mtime:type_name -> google.protobuf.Timestamp
-	29, // 3: skerry.v1.ReadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	31, // 2: skerry.v1.FileInfo.mtime:type_name -> google.protobuf.Timestamp
+	30, // 3: skerry.v1.ReadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 4: skerry.v1.ReadFileResponse.file:type_name -> skerry.v1.FileInfo
-	29, // 5: skerry.v1.WriteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	30, // 5: skerry.v1.WriteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 6: skerry.v1.WriteFileResponse.file:type_name -> skerry.v1.FileInfo
-	31, // 7: skerry.v1.WriteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	32, // 7: skerry.v1.WriteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
 	8,  // 8: skerry.v1.UploadFileRequest.header:type_name -> skerry.v1.UploadHeader
-	29, // 9: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
+	30, // 9: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 10: skerry.v1.UploadFileResponse.file:type_name -> skerry.v1.FileInfo
-	31, // 11: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	29, // 12: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 13: skerry.v1.DownloadFileResponse.header:type_name -> skerry.v1.FileInfo
-	29, // 14: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	31, // 15: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	32, // 16: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
-	29, // 17: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	16, // 18: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
-	2,  // 19: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
-	33, // 20: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
-	29, // 21: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 22: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
-	31, // 23: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	29, // 24: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	21, // 25: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
-	29, // 26: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 27: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
-	29, // 28: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 29: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
-	26, // 30: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
-	16, // 31: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
-	27, // 32: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
-	28, // 33: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
-	34, // 34: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
-	34, // 35: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
-	35, // 36: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
-	36, // 37: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
-	0,  // 38: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
-	3,  // 39: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
-	5,  // 40: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
-	7,  // 41: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
-	10, // 42: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
-	12, // 43: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
-	14, // 44: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
-	17, // 45: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
-	19, // 46: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
-	22, // 47: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
-	24, // 48: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
-	1,  // 49: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
-	4,  // 50: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
-	6,  // 51: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
-	9,  // 52: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
-	11, // 53: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
-	13, // 54: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
-	15, // 55: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
-	18, // 56: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
-	20, // 57: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
-	23, // 58: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
-	25, // 59: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
-	49, // [49:60] is the sub-list for method output_type
-	38, // [38:49] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	32, // 11: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	10, // 12: skerry.v1.UploadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
+	33, // 13: skerry.v1.ArchiveSummary.skipped:type_name -> skerry.v1.Skipped
+	30, // 14: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 15: skerry.v1.DownloadFileResponse.header:type_name -> skerry.v1.FileInfo
+	10, // 16: skerry.v1.DownloadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
+	30, // 17: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	32, // 18: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	34, // 19: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
+	30, // 20: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	17, // 21: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
+	2,  // 22: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
+	35, // 23: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
+	30, // 24: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 25: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
+	32, // 26: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	30, // 27: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	22, // 28: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
+	30, // 29: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 30: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
+	30, // 31: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 32: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
+	27, // 33: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
+	17, // 34: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
+	28, // 35: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
+	29, // 36: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
+	36, // 37: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
+	36, // 38: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
+	37, // 39: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
+	38, // 40: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
+	0,  // 41: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
+	3,  // 42: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
+	5,  // 43: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
+	7,  // 44: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
+	11, // 45: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
+	13, // 46: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
+	15, // 47: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
+	18, // 48: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
+	20, // 49: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
+	23, // 50: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
+	25, // 51: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
+	1,  // 52: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
+	4,  // 53: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
+	6,  // 54: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
+	9,  // 55: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
+	12, // 56: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
+	14, // 57: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
+	16, // 58: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
+	19, // 59: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
+	21, // 60: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
+	24, // 61: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
+	26, // 62: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
+	52, // [52:63] is the sub-list for method output_type
+	41, // [41:52] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_file_proto_init() }
@@ -2590,7 +2718,7 @@ func file_skerry_v1_file_proto_init() {
 		(*UploadFileRequest_Header)(nil),
 		(*UploadFileRequest_Data)(nil),
 	}
-	file_skerry_v1_file_proto_msgTypes[11].OneofWrappers = []any{
+	file_skerry_v1_file_proto_msgTypes[12].OneofWrappers = []any{
 		(*DownloadFileResponse_Header)(nil),
 		(*DownloadFileResponse_Data)(nil),
 	}
@@ -2600,7 +2728,7 @@ func file_skerry_v1_file_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_file_proto_rawDesc), len(file_skerry_v1_file_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

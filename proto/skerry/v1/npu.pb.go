@@ -74,9 +74,11 @@ type ListDevicesResponse struct {
 	// Requests that wait for devices.
 	Queued uint32 `protobuf:"varint,3,opt,name=queued,proto3" json:"queued,omitempty"`
 	// Why the host's tools could not be read at the last try, by kind. For admins.
-	Faults        map[string]string `protobuf:"bytes,4,rep,name=faults,proto3" json:"faults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Faults map[string]string `protobuf:"bytes,4,rep,name=faults,proto3" json:"faults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Set when no runner with devices was found: the runners that are down.
+	UnreachableRunners []string `protobuf:"bytes,5,rep,name=unreachable_runners,json=unreachableRunners,proto3" json:"unreachable_runners,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListDevicesResponse) Reset() {
@@ -133,6 +135,13 @@ func (x *ListDevicesResponse) GetQueued() uint32 {
 func (x *ListDevicesResponse) GetFaults() map[string]string {
 	if x != nil {
 		return x.Faults
+	}
+	return nil
+}
+
+func (x *ListDevicesResponse) GetUnreachableRunners() []string {
+	if x != nil {
+		return x.UnreachableRunners
 	}
 	return nil
 }
@@ -1158,7 +1167,7 @@ func (x *GetJobResponse) GetJob() *Job {
 
 type ListJobsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Runner name; empty: the one that the agent uses.
+	// Runner name; empty: all runners of the agent.
 	Runner string `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
 	// 1..200; 0: 50.
 	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -1222,8 +1231,11 @@ type ListJobsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Runners whose jobs are missing from this page. If no runner responds, the
+	// call fails with RUNNER_UNREACHABLE.
+	UnreachableRunners []string `protobuf:"bytes,3,rep,name=unreachable_runners,json=unreachableRunners,proto3" json:"unreachable_runners,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListJobsResponse) Reset() {
@@ -1268,6 +1280,13 @@ func (x *ListJobsResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ListJobsResponse) GetUnreachableRunners() []string {
+	if x != nil {
+		return x.UnreachableRunners
+	}
+	return nil
 }
 
 type CancelJobRequest struct {
@@ -1639,12 +1658,13 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\n" +
 	"\x13skerry/v1/npu.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\",\n" +
 	"\x12ListDevicesRequest\x12\x16\n" +
-	"\x06runner\x18\x01 \x01(\tR\x06runner\"\xf1\x01\n" +
+	"\x06runner\x18\x01 \x01(\tR\x06runner\"\xa2\x02\n" +
 	"\x13ListDevicesResponse\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12+\n" +
 	"\adevices\x18\x02 \x03(\v2\x11.skerry.v1.DeviceR\adevices\x12\x16\n" +
 	"\x06queued\x18\x03 \x01(\rR\x06queued\x12B\n" +
-	"\x06faults\x18\x04 \x03(\v2*.skerry.v1.ListDevicesResponse.FaultsEntryR\x06faults\x1a9\n" +
+	"\x06faults\x18\x04 \x03(\v2*.skerry.v1.ListDevicesResponse.FaultsEntryR\x06faults\x12/\n" +
+	"\x13unreachable_runners\x18\x05 \x03(\tR\x12unreachableRunners\x1a9\n" +
 	"\vFaultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9c\x05\n" +
@@ -1747,10 +1767,11 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x03 \x01(\tR\tpageToken\"^\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"\x8f\x01\n" +
 	"\x10ListJobsResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.skerry.v1.JobR\x04jobs\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"k\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12/\n" +
+	"\x13unreachable_runners\x18\x03 \x03(\tR\x12unreachableRunners\"k\n" +
 	"\x10CancelJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +

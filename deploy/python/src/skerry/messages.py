@@ -951,6 +951,9 @@ class ListExecutionsResponse(Message):
 
     next_page_token: str = ""
 
+    unreachable_runners: Sequence[str] = ()
+    """Runners whose executions are missing from this page."""
+
 
 class LogRecord(Message):
     """LogRecord is one piece of output as it arrived."""
@@ -1090,14 +1093,34 @@ class WriteFileResponse(Message):
     snapshot: Snapshot = unset(Snapshot)
 
 
+class ArchiveSummary(Message):
+    """ArchiveSummary says what an archive upload or download copies and leaves out."""
+
+    entries: int = 0
+    """Files, directories and symlinks that are copied."""
+
+    file_bytes: int = 0
+    """Total size of those files."""
+
+    skipped: Sequence[Skipped] = ()
+    """The first 100 entries that are left out."""
+
+    skipped_count: int = 0
+    """A skipped directory counts once."""
+
+
 class UploadFileResponse(Message):
     """UploadFileResponse."""
 
     bytes_written: int = 0
 
     file: FileInfo = unset(FileInfo)
+    """Unset for an archive."""
 
     snapshot: Snapshot = unset(Snapshot)
+
+    archive: ArchiveSummary = unset(ArchiveSummary)
+    """Set for an archive."""
 
 
 class DownloadFileResponse(Message):
@@ -1106,6 +1129,9 @@ class DownloadFileResponse(Message):
     header: FileInfo = unset(FileInfo)
 
     data: bytes | None = None
+
+    archive: ArchiveSummary = unset(ArchiveSummary)
+    """Set with the header when the data is an archive."""
 
 
 class DeleteFileResponse(Message):
@@ -1396,6 +1422,9 @@ class ListDevicesResponse(Message):
     faults: Mapping[str, str] = MappingProxyType({})
     """Why the host's tools could not be read at the last try, by kind. For admins."""
 
+    unreachable_runners: Sequence[str] = ()
+    """Set when no runner with devices was found: the runners that are down."""
+
 
 class DrainDeviceResponse(Message):
     """DrainDeviceResponse."""
@@ -1498,6 +1527,10 @@ class ListJobsResponse(Message):
     jobs: Sequence[Job] = ()
 
     next_page_token: str = ""
+
+    unreachable_runners: Sequence[str] = ()
+    """Runners whose jobs are missing from this page. If no runner responds, the
+    call fails with RUNNER_UNREACHABLE."""
 
 
 class CancelJobResponse(Message):

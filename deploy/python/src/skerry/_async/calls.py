@@ -633,6 +633,7 @@ class ExecutionService:
         limit: int = 0,
         page_token: str = "",
         everybody: bool = False,
+        allow_partial: bool = False,
     ) -> m.ListExecutionsResponse:
         """ListExecutions lists the agent's executions, newest first.
 
@@ -641,6 +642,8 @@ class ExecutionService:
         limit: 1..200; 0: 50.
         everybody: Those of all agents that are queued or running, for admins: whose they are,
             where, since when and with which chips, without command, output and files.
+        allow_partial: Leave out runners that are down or do not respond within 3 s, instead of
+            failing with RUNNER_UNREACHABLE. Implied by everybody; ignored with runner.
         """
         return await self._link.call(
             "skerry.v1.ExecutionService/ListExecutions",
@@ -650,6 +653,7 @@ class ExecutionService:
                 "limit": limit or None,
                 "pageToken": page_token or None,
                 "everybody": everybody or None,
+                "allowPartial": allow_partial or None,
             },
             m.ListExecutionsResponse,
         )
@@ -879,8 +883,13 @@ class FileService:
         path: str = "",
         snapshot: str = "",
         offset: int = 0,
+        archive: bool = False,
     ) -> AsyncIterator[m.DownloadFileResponse]:
-        """DownloadFile streams raw bytes: one header, then data."""
+        """DownloadFile streams raw bytes: one header, then data.
+
+        archive: If path is a directory, send it as a tar archive: "." first, then its
+            contents, parents before children. A file is sent as usual.
+        """
         return self._link.stream(
             "skerry.v1.FileService/DownloadFile",
             {
@@ -888,6 +897,7 @@ class FileService:
                 "path": path or None,
                 "snapshot": snapshot or None,
                 "offset": offset or None,
+                "archive": archive or None,
             },
             m.DownloadFileResponse,
         )
@@ -1254,7 +1264,7 @@ class NPUService:
     ) -> m.ListJobsResponse:
         """ListJobs lists the agent's jobs, newest first.
 
-        runner: Runner name; empty: the one that the agent uses.
+        runner: Runner name; empty: all runners of the agent.
         limit: 1..200; 0: 50.
         """
         return await self._link.call(
