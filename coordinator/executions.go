@@ -1,10 +1,8 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"sync"
 
 	"connectrpc.com/connect"
 
@@ -146,7 +144,7 @@ func (s executionService) cancelAt(ctx context.Context, req *skerryv1.CancelExec
 // ListExecutions implements ExecutionServiceHandler. It merges the answers of
 // the agent's runners: ids sort by time, and the page token is the last id
 // given, whichever runner it came from. A runner that cannot be asked fails the
-// call, since leaving its executions out would look like their not existing.
+// call unless the caller accepts a partial list.
 func (s executionService) ListExecutions(ctx context.Context, req *connect.Request[skerryv1.ListExecutionsRequest]) (*connect.Response[skerryv1.ListExecutionsResponse], error) {
 	ask, err := pageRequest(req.Msg)
 	if err != nil {
@@ -160,11 +158,21 @@ func (s executionService) ListExecutions(ctx context.Context, req *connect.Reque
 	if err != nil {
 		return nil, err
 	}
-	pages, err := s.askAll(ctx, asked, ask)
+	partial := ask.GetRunner() == "" && (ask.GetEverybody() || req.Msg.GetAllowPartial())
+	pages, missing, err := fanOut(ctx, asked, partial, func(ctx context.Context, ws *raftlogv1.Workspace) (*skerryv1.ListExecutionsResponse, error) {
+		return s.ask(ctx, ws, ask)
+	})
+	if runnerGone(err) && ask.GetRunner() == "" {
+		e := asProblem(err)
+		e.Remedy = "repeat the call when it is up again, name another runner, or set allowPartial"
+		return nil, e
+	}
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(mergePages(pages, int(ask.GetLimit()))), nil
+	out := mergePages(pages, int(ask.GetLimit()))
+	out.UnreachableRunners = missing
+	return connect.NewResponse(out), nil
 }
 
 // pageRequest checks req and fills in the limit.
@@ -228,27 +236,6 @@ func (c *Coordinator) allRunners(ctx context.Context, runner string) (asked []*r
 	return asked, nil
 }
 
-func (s executionService) askAll(ctx context.Context, asked []*raftlogv1.Workspace, ask *skerryv1.ListExecutionsRequest) ([]*skerryv1.ListExecutionsResponse, error) {
-	pages := make([]*skerryv1.ListExecutionsResponse, len(asked))
-	errs := make([]error, len(asked))
-	var all sync.WaitGroup
-	for i, ws := range asked {
-		all.Go(func() { pages[i], errs[i] = s.ask(ctx, ws, ask) })
-	}
-	all.Wait()
-	for _, err := range errs {
-		if runnerGone(err) {
-			e := asProblem(err)
-			e.Remedy = "repeat the call when it is up again, or list one runner's executions with runner"
-			return nil, e
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	return pages, nil
-}
-
 func (s executionService) ask(ctx context.Context, ws *raftlogv1.Workspace, ask *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsResponse, error) {
 	to, err := s.c.reach(ws)
 	if err != nil {
@@ -268,12 +255,6 @@ func mergePages(pages []*skerryv1.ListExecutionsResponse, limit int) *skerryv1.L
 		out.Executions = append(out.Executions, page.GetExecutions()...)
 		more = more || page.GetNextPageToken() != ""
 	}
-	slices.SortFunc(out.Executions, func(a, b *skerryv1.Execution) int { return cmp.Compare(b.GetId(), a.GetId()) })
-	if len(out.GetExecutions()) > limit {
-		out.Executions, more = out.Executions[:limit], true
-	}
-	if n := len(out.GetExecutions()); more && n > 0 {
-		out.NextPageToken = out.GetExecutions()[n-1].GetId()
-	}
+	out.Executions, out.NextPageToken = newestPage(out.Executions, limit, more)
 	return out
 }

@@ -1,12 +1,14 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -56,9 +58,18 @@ func onDevices[Req, Res any](ctx context.Context, c *Coordinator, runner string,
 
 // ListDevices implements NPUServiceHandler.
 func (s npuService) ListDevices(ctx context.Context, req *connect.Request[skerryv1.ListDevicesRequest]) (*connect.Response[skerryv1.ListDevicesResponse], error) {
-	return onDevices(ctx, s.c, req.Msg.GetRunner(), req.Msg, func(l *runnerLink) unary[skerryv1.ListDevicesRequest, skerryv1.ListDevicesResponse] {
+	res, err := onDevices(ctx, s.c, req.Msg.GetRunner(), req.Msg, func(l *runnerLink) unary[skerryv1.ListDevicesRequest, skerryv1.ListDevicesResponse] {
 		return l.npu.ListDevices
 	})
+	if err != nil || res.Msg.GetRunner() != "" {
+		return res, err
+	}
+	for _, r := range s.c.state.Read().Runners() {
+		if caller(ctx).allows(r.GetName()) && s.c.links.get(r.GetName()) == nil {
+			res.Msg.UnreachableRunners = append(res.Msg.UnreachableRunners, r.GetName())
+		}
+	}
+	return res, nil
 }
 
 // GetDeviceUsage implements NPUServiceHandler.
@@ -77,9 +88,34 @@ func (s npuService) ListWorkloads(ctx context.Context, req *connect.Request[sker
 
 // ListJobs implements NPUServiceHandler.
 func (s npuService) ListJobs(ctx context.Context, req *connect.Request[skerryv1.ListJobsRequest]) (*connect.Response[skerryv1.ListJobsResponse], error) {
-	return onDevices(ctx, s.c, req.Msg.GetRunner(), req.Msg, func(l *runnerLink) unary[skerryv1.ListJobsRequest, skerryv1.ListJobsResponse] {
-		return l.npu.ListJobs
+	ask := func(ctx context.Context, runner string) (*connect.Response[skerryv1.ListJobsResponse], error) {
+		return onDevices(ctx, s.c, runner, req.Msg, func(l *runnerLink) unary[skerryv1.ListJobsRequest, skerryv1.ListJobsResponse] {
+			return l.npu.ListJobs
+		})
+	}
+	asked, err := s.c.runnersToAsk(ctx, req.Msg.GetRunner())
+	if err != nil {
+		return nil, err
+	}
+	if len(asked) < 2 {
+		return ask(ctx, req.Msg.GetRunner())
+	}
+	pages, missing, err := fanOut(ctx, asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (*connect.Response[skerryv1.ListJobsResponse], error) {
+		return ask(ctx, ws.GetRunner())
 	})
+	if err != nil {
+		return nil, err
+	}
+	if len(pages) == 0 {
+		return nil, unreachable(missing[0])
+	}
+	out, more := &skerryv1.ListJobsResponse{UnreachableRunners: missing}, false
+	for _, page := range pages {
+		out.Jobs = append(out.Jobs, page.Msg.GetJobs()...)
+		more = more || page.Msg.GetNextPageToken() != ""
+	}
+	out.Jobs, out.NextPageToken = newestPage(out.Jobs, int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
+	return connect.NewResponse(out), nil
 }
 
 // DrainDevice implements NPUServiceHandler.

@@ -1,0 +1,68 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func TestListsNameARunnerThatIsDown(t *testing.T) {
+	k := start(t)
+	k.runner("r1").AddExecution("boss", time.Now())
+	stop := k.run(newNamed("r2"))
+	ann, boss := k.as(k.token("agent", "ann")), k.as(k.token("admin", "boss"))
+	for _, runner := range []string{"r1", "r2"} {
+		must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shellOn(runner, "")))
+	}
+	npu := func(agent string) rpc.NPUServiceClient {
+		return rpc.NewNPUServiceClient(bearer{k.h2, k.token("agent", agent)}, k.url)
+	}
+	check := func(what string, got, want int, missing []string, wantMissing ...string) {
+		t.Helper()
+		if got != want || !slices.Equal(missing, wantMissing) {
+			t.Errorf("%s: %d items without %q, want %d without %q", what, got, missing, want, wantMissing)
+		}
+	}
+	jobs := must[skerryv1.ListJobsResponse](t)(npu("ann").ListJobs(t.Context(), connect.NewRequest(&skerryv1.ListJobsRequest{})))
+	check("jobs of both runners", len(jobs.GetJobs()), 2, jobs.GetUnreachableRunners())
+	stop()
+	k.until("r2 gone", func() bool { return k.links.get("r2") == nil })
+
+	listed := must[skerryv1.ListExecutionsResponse](t)
+	all := listed(boss.executions.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true})))
+	check("everybody", len(all.GetExecutions()), 1, all.GetUnreachableRunners(), "r2")
+	own := listed(ann.executions.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{AllowPartial: true})))
+	check("own", len(own.GetExecutions()), 1, own.GetUnreachableRunners(), "r2")
+	jobs = must[skerryv1.ListJobsResponse](t)(npu("ann").ListJobs(t.Context(), connect.NewRequest(&skerryv1.ListJobsRequest{})))
+	check("jobs", len(jobs.GetJobs()), 1, jobs.GetUnreachableRunners(), "r2")
+	devices := must[skerryv1.ListDevicesResponse](t)(npu("newcomer").ListDevices(t.Context(), connect.NewRequest(&skerryv1.ListDevicesRequest{})))
+	check("devices", len(devices.GetDevices()), 0, devices.GetUnreachableRunners(), "r2")
+	_, err := boss.executions.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true, Runner: "r2"}))
+	if problem.Of(err).GetReason() != problem.RunnerUnreachable {
+		t.Errorf("naming the runner that is down: %v", err)
+	}
+}
+
+func TestFanOutLeavesOutAHungRunner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		asked := []*raftlogv1.Workspace{{Runner: "hung"}, {Runner: "up"}}
+		pages, missing, err := fanOut(t.Context(), asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (string, error) {
+			if ws.GetRunner() == "hung" {
+				<-ctx.Done()
+			}
+			return ws.GetRunner(), ctx.Err()
+		})
+		if err != nil || !slices.Equal(pages, []string{"up"}) || !slices.Equal(missing, []string{"hung"}) {
+			t.Errorf("pages %q, missing %q, %v", pages, missing, err)
+		}
+	})
+}
