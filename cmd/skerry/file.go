@@ -2,21 +2,13 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-const uploadChunk = 256 << 10
 
 func (a *app) fileCommand() *cobra.Command {
 	var runner, id, branch string
@@ -90,8 +82,12 @@ func (a *app) fileCat(workspace selector) *cobra.Command {
 			if a.json || req.Offset > 0 || req.Limit > 0 {
 				return a.catLines(cmd.Context(), c, req)
 			}
-			_, err = download(cmd.Context(), c, &skerryv1.DownloadFileRequest{Workspace: req.Workspace, Path: req.Path, Snapshot: req.Snapshot}, a.stdout, nil)
-			return err
+			d, err := openDownload(cmd.Context(), c, &skerryv1.DownloadFileRequest{Workspace: req.Workspace, Path: req.Path, Snapshot: req.Snapshot})
+			if err != nil {
+				return err
+			}
+			defer d.close()
+			return d.copyTo(a.stdout, nil)
 		},
 	}
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
@@ -121,158 +117,6 @@ func (a *app) catLines(ctx context.Context, c *clients, req *skerryv1.ReadFileRe
 		_, err = fmt.Fprintf(a.stderr, "more: --offset %d\n", res.Msg.NextOffset)
 	}
 	return err
-}
-
-// download streams a file to w and checks its digest.
-func download(ctx context.Context, c *clients, req *skerryv1.DownloadFileRequest, w io.Writer, shown *progress) (*skerryv1.FileInfo, error) {
-	stream, err := c.files.DownloadFile(ctx, connect.NewRequest(req))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = stream.Close() }()
-	defer shown.clear()
-	sum := sha256.New()
-	var info *skerryv1.FileInfo
-	received := uint64(0)
-	for stream.Receive() {
-		if h := stream.Msg().GetHeader(); h != nil {
-			info = h
-			continue
-		}
-		sum.Write(stream.Msg().GetData())
-		if _, err := w.Write(stream.Msg().GetData()); err != nil {
-			return nil, err
-		}
-		received += uint64(len(stream.Msg().GetData()))
-		shown.at(received, info.GetSize())
-	}
-	if err := stream.Err(); err != nil {
-		return nil, err
-	}
-	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); info == nil || got != info.Digest {
-		return nil, fmt.Errorf("%s: received %s, not %s; the download is damaged or incomplete", req.Path, got, info.GetDigest())
-	}
-	return info, nil
-}
-
-func (a *app) fileGet(workspace selector) *cobra.Command {
-	var snapshot string
-	c := &cobra.Command{
-		Use: "get REMOTE [LOCAL]", Short: "Copy a file of the last snapshot here", Example: "  skerry file get plots/a.svg a.svg", Args: cobra.RangeArgs(1, 2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			local := filepath.Base(args[0])
-			if len(args) > 1 {
-				local = args[1]
-			}
-			c, err := a.clients()
-			if err != nil {
-				return err
-			}
-			tmp, err := os.CreateTemp(filepath.Dir(local), ".skerry-get-*")
-			if err != nil {
-				return err
-			}
-			defer func() { _ = os.Remove(tmp.Name()) }()
-			info, err := download(cmd.Context(), c, &skerryv1.DownloadFileRequest{Workspace: workspace(), Path: args[0], Snapshot: snapshot}, tmp, a.progress(args[0], 0))
-			if err == nil {
-				err = tmp.Chmod(os.FileMode(info.Mode & 0o777))
-			}
-			if err := errors.Join(err, tmp.Close()); err != nil {
-				return err
-			}
-			if err := os.Rename(tmp.Name(), local); err != nil || !a.json {
-				return err
-			}
-			return a.printJSON(info)
-		},
-	}
-	c.Flags().StringVar(&snapshot, "snapshot", "", "of this snapshot instead of the last")
-	return c
-}
-
-func (a *app) filePut(workspace selector) *cobra.Command {
-	var ifExists string
-	c := &cobra.Command{
-		Use: "put LOCAL [REMOTE]", Short: "Copy a local file (- for standard input) into the workspace", Args: cobra.RangeArgs(1, 2),
-		Example: "  skerry file put data.csv input/data.csv\n  seq 10 | skerry file put - numbers.txt --if-exists overwrite",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			remote := filepath.Base(args[0])
-			if len(args) > 1 {
-				remote = args[1]
-			}
-			in, info, err := a.openInput(args[0])
-			if err != nil {
-				return err
-			}
-			defer func() { _ = in.Close() }()
-			c, err := a.clients()
-			if err != nil {
-				return err
-			}
-			shown := a.progress(remote, info.size)
-			res, err := upload(cmd.Context(), c, &skerryv1.UploadHeader{Workspace: workspace(), Path: remote, IfExists: ifExists, Mode: info.mode}, io.TeeReader(in, shown))
-			shown.clear()
-			if err != nil {
-				return err
-			}
-			if a.json {
-				return a.printJSON(res)
-			}
-			_, err = fmt.Fprintf(a.stdout, "%s  %d bytes  %s\n", oneLine(res.File.Path), res.BytesWritten, res.File.Digest)
-			return err
-		},
-	}
-	c.Flags().StringVar(&ifExists, "if-exists", "error", "error, overwrite or append")
-	choices(c, "if-exists", "error", "overwrite", "append")
-	return c
-}
-
-// inputInfo is zero where it is not known.
-type inputInfo struct {
-	mode uint32
-	size uint64
-}
-
-func (a *app) openInput(name string) (*os.File, inputInfo, error) {
-	if name == "-" {
-		return a.stdin, inputInfo{}, nil
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, inputInfo{}, err
-	}
-	info, err := f.Stat()
-	if err != nil {
-		return nil, inputInfo{}, errors.Join(err, f.Close())
-	}
-	if info.IsDir() {
-		return nil, inputInfo{}, errors.Join(fmt.Errorf("%s is a directory; put files one by one, or tar it and unpack it with skerry sh", name), f.Close())
-	}
-	return f, inputInfo{mode: uint32(info.Mode().Perm()), size: uint64(max(info.Size(), 0))}, nil
-}
-
-func upload(ctx context.Context, c *clients, header *skerryv1.UploadHeader, in io.Reader) (*skerryv1.UploadFileResponse, error) {
-	stream := c.files.UploadFile(ctx)
-	sendErr := stream.Send(&skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Header{Header: header}})
-	buf := make([]byte, uploadChunk)
-	for sendErr == nil {
-		n, err := io.ReadFull(in, buf)
-		if n > 0 {
-			sendErr = stream.Send(&skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Data{Data: buf[:n]}})
-		}
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			break
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read input: %w", err) // the stream is left open and so never committed
-		}
-	}
-	// A failed send means that the server has answered already: its answer says why.
-	res, err := stream.CloseAndReceive()
-	if err != nil {
-		return nil, err
-	}
-	return res.Msg, nil
 }
 
 func (a *app) fileHistory(workspace selector) *cobra.Command {

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"encoding/base64"
+	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -218,6 +219,10 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 	if err != nil {
 		return nil, err
 	}
+	data := &uploadReader{stream: stream}
+	if header.Archive {
+		return uploadArchive(ctx, w, header, data)
+	}
 	write := workspace.Write{Path: header.Path, IfExists: header.IfExists, Mode: header.Mode}
 	if header.Digest != "" {
 		if write.Digest, err = cas.ParseDigest(header.Digest); err != nil {
@@ -232,15 +237,7 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 		return nil, err
 	}
 	defer func() { _ = staged.Close() }()
-	for stream.Receive() {
-		if stream.Msg().GetHeader() != nil {
-			return nil, problem.Invalid("header", "send one header, then data; upload each file in its own call", "came twice")
-		}
-		if _, err := staged.Write(stream.Msg().GetData()); err != nil {
-			return nil, err
-		}
-	}
-	if err := stream.Err(); err != nil {
+	if _, err := io.CopyBuffer(staged, data, make([]byte, downloadChunk)); err != nil {
 		return nil, err
 	}
 	received := staged.Bytes
@@ -263,6 +260,14 @@ func (s files) DownloadFile(ctx context.Context, req *connect.Request[skerryv1.D
 	v, err := s.view(ctx, req.Header(), req.Msg.Snapshot)
 	if err != nil {
 		return err
+	}
+	if req.Msg.Archive {
+		if req.Msg.Offset != 0 {
+			return problem.Invalid("offset", "leave it out", "does not apply to an archive")
+		}
+		if dir, at, err := v.Lookup(ctx, req.Msg.Path, true); err == nil && dir.Type == cas.TypeDir {
+			return downloadArchive(ctx, v.Export(dir, at), workspace.FileInfo(at, dir), stream)
+		}
 	}
 	file, info, err := v.Open(ctx, req.Msg.Path)
 	if err != nil {

@@ -1,0 +1,115 @@
+// Package tree converts between local directory trees and the tar archives of
+// recursive uploads and downloads.
+package tree
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+)
+
+// Packer collects local files and writes them as an archive.
+type Packer struct {
+	// Exclude has path.Match patterns for names to leave out, at any depth.
+	Exclude []string
+	// Bytes is the total size of the files added.
+	Bytes uint64
+	// Skipped has an error for each file that could not be packed.
+	Skipped []error
+
+	entries []entry
+}
+
+type entry struct {
+	local, name string
+	mode        fs.FileMode
+	target      string
+}
+
+// Add adds local, described by info, and everything below it under name. It does
+// not follow the symlinks that it finds.
+func (p *Packer) Add(local, name string, info fs.FileInfo) {
+	e := entry{local: local, name: name, mode: info.Mode()}
+	var children []fs.DirEntry
+	var err error
+	switch info.Mode().Type() {
+	case 0:
+		p.Bytes += uint64(info.Size())
+	case fs.ModeSymlink:
+		e.target, err = os.Readlink(local)
+	case fs.ModeDir:
+		children, err = os.ReadDir(local)
+	default:
+		err = fmt.Errorf("%s: not a regular file, directory or symlink", local)
+	}
+	if err != nil {
+		p.Skipped = append(p.Skipped, err)
+		return
+	}
+	p.entries = append(p.entries, e)
+	for _, child := range slices.DeleteFunc(children, p.excluded) {
+		if info, err := child.Info(); err != nil {
+			p.Skipped = append(p.Skipped, err)
+		} else {
+			p.Add(local+"/"+child.Name(), name+"/"+child.Name(), info)
+		}
+	}
+}
+
+// Empty reports whether nothing was added.
+func (p *Packer) Empty() bool { return len(p.entries) == 0 }
+
+func (p *Packer) excluded(e fs.DirEntry) bool {
+	return slices.ContainsFunc(p.Exclude, func(pattern string) bool {
+		match, _ := path.Match(pattern, e.Name())
+		return match
+	})
+}
+
+// Pack writes the archive to w, and the files' content to progress as well.
+func (p *Packer) Pack(w, progress io.Writer) error {
+	archive := tar.NewWriter(w)
+	for _, e := range p.entries {
+		h := &tar.Header{Typeflag: tar.TypeDir, Name: e.name, Mode: int64(e.mode.Perm()), Linkname: e.target, Format: tar.FormatGNU}
+		if e.target != "" {
+			h.Typeflag = tar.TypeSymlink
+		}
+		var err error
+		if e.mode.IsRegular() {
+			err = p.packFile(archive, h, e.local, progress)
+		} else {
+			err = archive.WriteHeader(h)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return archive.Close()
+}
+
+func (p *Packer) packFile(archive *tar.Writer, h *tar.Header, local string, progress io.Writer) error {
+	f, err := os.Open(local)
+	if err != nil {
+		p.Skipped = append(p.Skipped, err)
+		return nil
+	}
+	defer func() { _ = f.Close() }()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	h.Typeflag, h.Size = tar.TypeReg, info.Size()
+	if err := archive.WriteHeader(h); err != nil {
+		return err
+	}
+	_, err = io.CopyN(io.MultiWriter(archive, progress), f, h.Size)
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("%s shrank while it was read; copy it again", local)
+	}
+	return err
+}

@@ -1,0 +1,112 @@
+package tree
+
+import (
+	"archive/tar"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+)
+
+// Unpack extracts an untrusted archive, whose first entry is ".", as name in the
+// directory parent. It creates symlinks but never writes through one, and
+// replaces a file only with a complete one. Modes are subject to the umask. The
+// files' content is also written to progress.
+func Unpack(r io.Reader, parent, name string, progress io.Writer) (err error) {
+	root, err := os.OpenRoot(parent)
+	if err != nil {
+		return err
+	}
+	u := &unpacker{root: root, top: name, dirs: map[string]bool{}}
+	defer func() { err = errors.Join(err, u.restrictDirs(), root.Close()) }()
+	archive := tar.NewReader(r)
+	for {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			_, err = io.Copy(io.Discard, r) // the sender may still report an error
+			return err
+		}
+		if err != nil {
+			return err
+		}
+		if err := u.entry(h, io.TeeReader(archive, progress)); err != nil {
+			return fmt.Errorf("%s: %w", filepath.Join(parent, name, h.Name), err)
+		}
+	}
+}
+
+type unpacker struct {
+	root *os.Root
+	top  string
+	// dirs are the archive's names that are known to be real directories.
+	dirs map[string]bool
+	// restricted are new directories that get their mode once they are filled.
+	restricted []entry
+}
+
+func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
+	isTop := h.Name == "." && h.Typeflag == tar.TypeDir
+	inside := h.Name != "." && filepath.IsLocal(h.Name) && path.Clean(h.Name) == h.Name && u.dirs[path.Dir(h.Name)]
+	if !isTop && !inside {
+		return errors.New("the archive names a path outside its directories")
+	}
+	to, mode := path.Join(u.top, h.Name), fs.FileMode(h.Mode&0o777)
+	tmp := path.Join(path.Dir(to), ".skerry-get-"+rand.Text())
+	var err error
+	switch h.Typeflag {
+	case tar.TypeDir:
+		u.dirs[h.Name] = true
+		return u.mkdir(to, mode)
+	case tar.TypeSymlink:
+		err = u.root.Symlink(h.Linkname, tmp)
+	case tar.TypeReg:
+		err = u.create(tmp, mode, content)
+	default:
+		return errors.New("not a regular file, directory or symlink")
+	}
+	if err == nil {
+		err = u.root.Rename(tmp, to)
+	}
+	if err != nil {
+		_ = u.root.Remove(tmp)
+	}
+	return err
+}
+
+func (u *unpacker) mkdir(name string, mode fs.FileMode) error {
+	made := u.root.Mkdir(name, mode|0o700)
+	if made != nil && !errors.Is(made, fs.ErrExist) {
+		return made
+	}
+	info, err := u.root.Lstat(name)
+	switch {
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return errors.New("exists and is not a directory; remove it or choose another destination")
+	case made == nil && mode&0o700 != 0o700:
+		u.restricted = append(u.restricted, entry{name: name, mode: info.Mode() & mode})
+	}
+	return nil
+}
+
+func (u *unpacker) create(name string, mode fs.FileMode, content io.Reader) error {
+	f, err := u.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	return errors.Join(err, f.Close())
+}
+
+func (u *unpacker) restrictDirs() (err error) {
+	for _, dir := range slices.Backward(u.restricted) {
+		err = errors.Join(err, u.root.Chmod(dir.name, dir.mode))
+	}
+	return err
+}

@@ -1,0 +1,96 @@
+package rpc
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/workspace"
+)
+
+// uploadArchive receives the whole archive before it takes the workspace's lease.
+func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.UploadHeader, data io.Reader) (*connect.Response[skerryv1.UploadFileResponse], error) {
+	if h.Path != "" || h.Mode != 0 || h.Digest != "" {
+		return nil, problem.Invalid("archive", "put paths and modes in the archive's entries", "excludes path, mode and digest")
+	}
+	if !slices.Contains([]string{"", workspace.IfExistsError, workspace.IfExistsOverwrite}, h.IfExists) {
+		return nil, problem.Invalid("ifExists", "use error or overwrite", "%.64q does not apply to a directory or to several files", h.IfExists)
+	}
+	archive, err := w.Import(ctx, data)
+	if err != nil {
+		return nil, err
+	}
+	defer archive.Close()
+	release, err := lease(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	ctx = context.WithoutCancel(ctx) // what is unpacked must be committed
+	summary, err := archive.Install(ctx, h.IfExists == workspace.IfExistsOverwrite)
+	if err != nil {
+		return nil, err
+	}
+	committed, err := w.Commit(ctx, "upload:archive")
+	if err != nil {
+		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "call RepairWorkspace to commit them", "the files were written but not committed").Because(err)
+	}
+	return connect.NewResponse(&skerryv1.UploadFileResponse{BytesWritten: summary.FileBytes, Snapshot: committed.Snapshot, Archive: summary}), nil
+}
+
+// uploadReader reads the data that follows an upload's header.
+type uploadReader struct {
+	stream *connect.ClientStream[skerryv1.UploadFileRequest]
+	rest   []byte
+}
+
+func (r *uploadReader) Read(p []byte) (int, error) {
+	for len(r.rest) == 0 {
+		if !r.stream.Receive() {
+			if err := r.stream.Err(); err != nil {
+				return 0, err
+			}
+			return 0, io.EOF
+		}
+		if r.stream.Msg().GetHeader() != nil {
+			return 0, problem.Invalid("header", "send one header, then data; upload each file in its own call", "came twice")
+		}
+		r.rest = r.stream.Msg().GetData()
+	}
+	n := copy(p, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}
+
+func downloadArchive(ctx context.Context, dir *workspace.Export, info *skerryv1.FileInfo, stream *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
+	summary, err := dir.Summary(ctx)
+	if err != nil {
+		return err
+	}
+	if err := stream.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: info}, Archive: summary}); err != nil {
+		return err
+	}
+	out := bufio.NewWriterSize(downloadWriter{stream}, downloadChunk)
+	if err := dir.Write(ctx, out); err != nil {
+		return err
+	}
+	return out.Flush()
+}
+
+type downloadWriter struct {
+	stream *connect.ServerStream[skerryv1.DownloadFileResponse]
+}
+
+func (w downloadWriter) Write(p []byte) (int, error) {
+	for data := range slices.Chunk(p, downloadChunk) {
+		if err := w.stream.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Data{Data: data}}); err != nil {
+			return 0, err
+		}
+	}
+	return len(p), nil
+}

@@ -1,0 +1,172 @@
+package workspace
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"time"
+
+	"skerry.internal/cas"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Limits of one uploaded archive, whose entries are held in memory.
+const (
+	maxArchiveEntries = 200_000
+	maxArchiveNames   = 64 << 20
+)
+
+// Import is a tar archive whose content is in the store, ready to be unpacked
+// into the workspace. Its owner must Close it.
+type Import struct {
+	w       *Workspace
+	session *cas.Session
+	mtime   time.Time
+	items   []Placement
+	summary *skerryv1.ArchiveSummary
+	refused map[string]bool // directories whose contents are skipped with them
+
+	dirs           map[string]bool
+	entries, names int
+	bytes          int64
+}
+
+// Import reads an archive to the end of r. It does not change the workspace.
+func (w *Workspace) Import(ctx context.Context, r io.Reader) (*Import, error) {
+	session, err := w.manager.store.NewSession(ctx)
+	if err != nil {
+		return nil, err
+	}
+	im := &Import{w: w, session: session, mtime: time.Now(), summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, dirs: map[string]bool{".": true}}
+	if err := im.read(ctx, r); err != nil {
+		im.Close()
+		return nil, noRoom(err)
+	}
+	return im, nil
+}
+
+// Close releases the content for garbage collection, unless it was committed.
+func (im *Import) Close() { im.session.End() }
+
+func (im *Import) read(ctx context.Context, r io.Reader) error {
+	archive := tar.NewReader(r)
+	for {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			_, err = io.Copy(io.Discard, r) // the sender may still abort
+			return err
+		}
+		if err != nil {
+			return problem.Invalid("data", "send a complete tar archive", "the archive is damaged or truncated").Because(err)
+		}
+		if err := im.add(ctx, h, archive); err != nil {
+			return err
+		}
+	}
+}
+
+func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) error {
+	p, err := CleanPath("path", h.Name)
+	if err != nil || p == "" || h.Typeflag == tar.TypeXGlobalHeader {
+		return err
+	}
+	if err := im.count(p, h); err != nil {
+		return err
+	}
+	var x cas.Entry
+	switch {
+	case h.Typeflag == tar.TypeReg:
+		x.Type = cas.TypeFile
+	case h.Typeflag == tar.TypeDir:
+		x.Type = cas.TypeDir
+	case h.Typeflag == tar.TypeSymlink && h.Linkname != "" && len(h.Linkname) < MaxPath:
+		x.Type, x.Target, h.Mode = cas.TypeSymlink, h.Linkname, 0o777
+	default:
+		skip(im.summary, p, "other", "not a regular file, directory or valid symlink")
+		return nil
+	}
+	if _, err := im.w.Check(Write{Path: p}); err != nil || im.refused[path.Dir(p)] {
+		im.refuse(Placement{p, x}, err)
+		return nil
+	}
+	if x.Type == cas.TypeFile {
+		if x, err = im.store(ctx, h.Size, content); err != nil {
+			return err
+		}
+	}
+	x.Mode, x.MTime = uint32(h.Mode&0o777), im.mtime
+	im.items = append(im.items, Placement{p, x})
+	return nil
+}
+
+// count enforces the archive's limits. Parents that it only implies count too.
+func (im *Import) count(p string, h *tar.Header) error {
+	im.entries, im.names = im.entries+1, im.names+len(p)+len(h.Linkname)
+	if h.Typeflag == tar.TypeDir {
+		im.dirs[p] = true
+	}
+	for dir := path.Dir(p); !im.dirs[dir]; dir = path.Dir(dir) {
+		im.dirs[dir], im.entries, im.names = true, im.entries+1, im.names+len(dir)
+	}
+	if im.entries > maxArchiveEntries || im.names > maxArchiveNames {
+		return problem.Limit("data", fmt.Sprintf("%d entries and %d bytes of names per archive", maxArchiveEntries, maxArchiveNames), "upload the subdirectories separately")
+	}
+	return nil
+}
+
+func (im *Import) store(ctx context.Context, size int64, content io.Reader) (cas.Entry, error) {
+	cfg := &im.w.manager.cfg
+	if size > cfg.MaxFileBytes {
+		return cas.Entry{}, problem.Limit("data", fmt.Sprintf("%d bytes per file (limits.upload_bytes)", cfg.MaxFileBytes), "split the file")
+	}
+	if im.bytes += size; cfg.Quota.Bytes > 0 && im.bytes > cfg.Quota.Bytes {
+		return cas.Entry{}, problem.Limit("data", fmt.Sprintf("%d bytes (limits.workspace_bytes)", cfg.Quota.Bytes), "upload less, or ask the operator for a larger quota")
+	}
+	if err := im.w.Admit(ctx); err != nil {
+		return cas.Entry{}, err
+	}
+	return im.w.manager.store.PutFile(ctx, content)
+}
+
+// refuse reports an entry, unless its directory has been reported already.
+func (im *Import) refuse(item Placement, why error) {
+	if item.Entry.Type == cas.TypeDir {
+		im.refused[item.Path] = true
+	}
+	switch {
+	case im.refused[path.Dir(item.Path)]:
+	case problem.Of(why).GetReason() == problem.FileConflict:
+		skip(im.summary, item.Path, item.Entry.Type.String(), "exists with other content; set ifExists (--if-exists) to overwrite")
+	default:
+		skip(im.summary, item.Path, item.Entry.Type.String(), placeProblem(why).Error())
+	}
+}
+
+// Install unpacks every entry that it can and reports the others. The caller
+// holds the workspace's write lease, and commits.
+func (im *Import) Install(ctx context.Context, overwrite bool) (*skerryv1.ArchiveSummary, error) {
+	errs, err := im.w.Place(ctx, im.items, overwrite)
+	if err != nil {
+		return nil, err
+	}
+	for i, item := range im.items {
+		if errs[i] != nil {
+			im.refuse(item, errs[i])
+			continue
+		}
+		im.summary.Entries++
+		im.summary.FileBytes += uint64(item.Entry.Size)
+	}
+	return im.summary, nil
+}
+
+func skip(s *skerryv1.ArchiveSummary, p, kind, reason string) {
+	const listed = 100
+	if s.SkippedCount++; len(s.Skipped) < listed {
+		s.Skipped = append(s.Skipped, &skerryv1.Skipped{Path: Display(p), Kind: kind, Reason: Display(reason)})
+	}
+}
