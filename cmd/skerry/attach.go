@@ -57,31 +57,33 @@ func (f *interactiveFlags) options(a *app) *skerryv1.Interactive {
 // interact joins the standard streams to an execution just started. Without
 // --wait it waits for as long as that takes.
 func (a *app) interact(ctx context.Context, c *clients, f *runFlags, e *skerryv1.Execution) error {
+	waiting := ctx
 	if f.set.Changed("wait") {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, f.wait)
+		waiting, cancel = context.WithTimeout(ctx, f.wait)
 		defer cancel()
 	}
 	s := newSession(a, c, e)
 	s.input = f.interactiveFlags.stdin
 	s.keys, _ = parseKeys(f.keys) // checked before
-	return a.attend(ctx, s, 0)
+	return a.attend(ctx, waiting, s, 0)
 }
 
-// attend runs a session and ends as the command did.
-func (a *app) attend(ctx context.Context, s *session, cursor uint64) error {
-	e, err := s.run(ctx, cursor)
+// attend runs a session until waiting expires, and ends as the command did.
+func (a *app) attend(ctx, waiting context.Context, s *session, cursor uint64) error {
+	out := &logPrinter{app: a, clients: s.clients, id: s.id, cursor: cursor, seen: time.Now()}
+	e, err := s.run(waiting, out)
 	switch {
 	case errors.Is(err, errDetached):
 		_, err := fmt.Fprintf(a.stderr, "\nskerry: detached; execution %s goes on; attach again with: skerry exec attach %s\n", s.id, s.id)
 		return err
 	case errors.Is(err, context.DeadlineExceeded):
-		e, err = a.refresh(context.WithoutCancel(ctx), s.clients, &skerryv1.Execution{Id: s.id}, 0)
+		e, err = out.afterWait(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	return a.ended(e)
+	return out.exit(e)
 }
 
 func (a *app) execAttach() *cobra.Command {
@@ -140,7 +142,7 @@ func (a *app) attach(ctx context.Context, c *clients, id string, how attachment)
 	if how.input && !e.Interactive {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s takes no input; following its output\n", id)
 	}
-	return a.attend(ctx, s, cursor)
+	return a.attend(ctx, ctx, s, cursor)
 }
 
 // attachable gives the execution; one that is queued is waited for.

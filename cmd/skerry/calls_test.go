@@ -31,12 +31,12 @@ func (partial) ListRunners(context.Context, *connect.Request[skerryv1.ListRunner
 
 func (partial) ListExecutions(_ context.Context, req *connect.Request[skerryv1.ListExecutionsRequest]) (*connect.Response[skerryv1.ListExecutionsResponse], error) {
 	switch {
-	case req.Msg.Runner != "here":
+	case !req.Msg.AllowPartial:
 		return nil, problem.Connect(problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "wait", "runner away cannot be reached"))
 	case req.Msg.State != skerryv1.StateRunning:
 		return connect.NewResponse(&skerryv1.ListExecutionsResponse{}), nil
 	}
-	return connect.NewResponse(&skerryv1.ListExecutionsResponse{Executions: []*skerryv1.Execution{{Id: "ex_1", State: "running"}}}), nil
+	return connect.NewResponse(&skerryv1.ListExecutionsResponse{Executions: []*skerryv1.Execution{{Id: "ex_1", State: "running"}}, UnreachableRunners: []string{"away"}}), nil
 }
 
 func (partial) GetTransfer(context.Context, *connect.Request[skerryv1.GetTransferRequest]) (*connect.Response[skerryv1.GetTransferResponse], error) {
@@ -53,6 +53,11 @@ func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	mux.Handle(rpc.NewTransferServiceHandler(partial{}))
 	server := httptest.NewServer(mux)
 	defer server.Close()
+	return commandAt(t, server.URL, args...)
+}
+
+func commandAt(t *testing.T, endpoint string, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
 	var files [3]*os.File
 	for i := range files {
 		f, err := os.Create(filepath.Join(t.TempDir(), "stream"))
@@ -62,7 +67,7 @@ func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 		defer f.Close()
 		files[i] = f
 	}
-	code = run(t.Context(), append([]string{"--endpoint", server.URL, "--token", "x"}, args...), files[0], files[1], files[2])
+	code = run(t.Context(), append([]string{"--endpoint", endpoint, "--token", "x"}, args...), files[0], files[1], files[2])
 	var texts [2]string
 	for i, f := range files[1:] {
 		b, err := os.ReadFile(f.Name())
@@ -93,5 +98,12 @@ func TestTransferProblemsAreHarmlessOnATerminal(t *testing.T) {
 	_, out, errs := command(t, "transfer", "status", "tr_1")
 	if text := out + errs; strings.ContainsAny(text, "\x1b\x07") || !strings.Contains(text, "owned") || !strings.Contains(text, "2J") {
 		t.Errorf("%q", text)
+	}
+}
+
+func TestExecListNamesUnreachableRunners(t *testing.T) {
+	code, out, errs := command(t, "exec", "list", "--everybody", "--state", "running")
+	if code != 0 || !strings.Contains(out, "ex_1") || !strings.Contains(errs, "unreachable runners: away") {
+		t.Errorf("exit code %d: %q, %q", code, out, errs)
 	}
 }

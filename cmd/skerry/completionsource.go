@@ -102,7 +102,7 @@ func runnerNames(ctx context.Context, c *clients, _ completing) ([]cobra.Complet
 
 func executionIDs(state string) source {
 	return func(ctx context.Context, c *clients, _ completing) ([]cobra.Completion, error) {
-		return offered(ctx, c.executions.ListExecutions, &skerryv1.ListExecutionsRequest{State: state}, func(res *skerryv1.ListExecutionsResponse, add func(string, ...string)) {
+		return offered(ctx, c.executions.ListExecutions, &skerryv1.ListExecutionsRequest{State: state, AllowPartial: true}, func(res *skerryv1.ListExecutionsResponse, add func(string, ...string)) {
 			for _, e := range res.Executions {
 				add(e.Id, e.State, commandText(e.Command))
 			}

@@ -71,7 +71,8 @@ func (a *app) changed(ctx context.Context, c *clients, f changeFlags, env *skerr
 			step := rev.GetSteps()[shown]
 			line.clear()
 			_, _ = fmt.Fprintf(a.stderr, "skerry: step %s, %s\n", step.GetName(), step.GetExecutionId())
-			if _, err := steps.follow(ctx, c, step.GetExecutionId(), 0, ""); err != nil && ctx.Err() != nil {
+			out := &logPrinter{app: &steps, clients: c, id: step.GetExecutionId()}
+			if _, err := out.follow(ctx); err != nil && ctx.Err() != nil {
 				return err
 			}
 		}

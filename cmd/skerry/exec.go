@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -25,7 +24,7 @@ func (a *app) execCommand() *cobra.Command {
 }
 
 func (a *app) execList() *cobra.Command {
-	req := &skerryv1.ListExecutionsRequest{}
+	req := &skerryv1.ListExecutionsRequest{AllowPartial: true}
 	c := &cobra.Command{
 		Use: "list", Short: "List the agent's executions, newest first", Example: "  skerry exec list --state failed --limit 10", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -40,6 +39,7 @@ func (a *app) execList() *cobra.Command {
 			if a.json {
 				return a.printJSON(res.Msg)
 			}
+			defer a.warnUnreachable(res.Msg.UnreachableRunners)
 			rows := [][]string{{"ID", "STATE", "VERDICT", "AGENT", "RUNNER", "ACCEPTED", "COMMAND"}}
 			for _, e := range res.Msg.Executions {
 				rows = append(rows, []string{e.Id, e.State, verdictText(e), e.Agent, e.Runner, stamp(e.GetTimes().GetAccepted()), commandText(e.Command)})
@@ -142,15 +142,11 @@ func (a *app) execLogs() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			req.ExecutionId = args[0]
-			if follow {
-				_, err := a.follow(cmd.Context(), c, args[0], req.Cursor, req.Stream)
-				return err
-			}
 			if cmd.Flags().Changed("tail") {
 				req.TailBytes = &tail
 			}
-			return a.printLog(cmd.Context(), c, req)
+			out := &logPrinter{app: a, clients: c, id: args[0], cursor: req.Cursor, stream: req.Stream}
+			return out.logs(cmd.Context(), follow, req.TailBytes)
 		},
 	}
 	c.Flags().BoolVar(&follow, "follow", false, "go on until the execution has ended")
@@ -161,65 +157,8 @@ func (a *app) execLogs() *cobra.Command {
 	return c
 }
 
-// printLog prints all pages up to the present end; with --json one page a line.
-func (a *app) printLog(ctx context.Context, c *clients, req *skerryv1.ReadExecutionLogsRequest) error {
-	for {
-		res, err := c.executions.ReadExecutionLogs(ctx, connect.NewRequest(req))
-		if err != nil {
-			return err
-		}
-		page := res.Msg
-		if err := a.printPage(page, page.Records, page.DroppedBytes); err != nil {
-			return err
-		}
-		start := req.Cursor
-		if req.TailBytes != nil {
-			start = page.NextCursor - 1
-		}
-		if page.End || page.NextCursor <= start {
-			return nil
-		}
-		req.Cursor, req.TailBytes = page.NextCursor, nil
-	}
-}
-
-func (a *app) printPage(page any, records []*skerryv1.LogRecord, dropped uint64) error {
-	if a.json {
-		return a.printJSON(page)
-	}
-	if dropped > 0 {
-		_, _ = fmt.Fprintf(a.stderr, "skerry: %d bytes are no longer kept\n", dropped)
-	}
-	for _, r := range records {
-		if err := a.writeRecord(r); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // resumeFor is how long follow tries to go on after the daemons were lost.
 const resumeFor = time.Minute
-
-// follow streams output until the end and gives the ended execution. When the
-// connection breaks, as by a restart of a daemon, it goes on at the same byte.
-func (a *app) follow(ctx context.Context, c *clients, id string, cursor uint64, stream string) (*skerryv1.Execution, error) {
-	f := &following{app: a, clients: c, req: &skerryv1.FollowExecutionLogsRequest{ExecutionId: id, Cursor: cursor, Stream: stream}}
-	for {
-		final, err := f.once(ctx)
-		if final != nil || ctx.Err() != nil || f.seen.IsZero() || !mayResume(err) {
-			return final, err
-		}
-		if time.Since(f.seen) > resumeFor {
-			return nil, fmt.Errorf("output interrupted; go on with: skerry exec logs --follow --cursor %d %s: %w", f.req.Cursor, id, err)
-		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(resumePause):
-		}
-	}
-}
 
 const resumePause = 300 * time.Millisecond
 
@@ -232,45 +171,6 @@ func mayResume(err error) bool {
 	}
 	var wireError *connect.Error
 	return asConnect(err, &wireError) && connect.CodeOf(err) != connect.CodeDeadlineExceeded
-}
-
-// following is a log that is being followed.
-type following struct {
-	app     *app
-	clients *clients
-	req     *skerryv1.FollowExecutionLogsRequest // Cursor is where to go on
-	seen    time.Time                            // when there last was a connection
-}
-
-// once follows over one connection.
-func (f *following) once(ctx context.Context) (*skerryv1.Execution, error) {
-	in, err := f.clients.executions.FollowExecutionLogs(ctx, connect.NewRequest(f.req))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = in.Close() }()
-	connected := false
-	defer func() {
-		if connected {
-			f.seen = time.Now() // until now, though there may have been nothing to say
-		}
-	}()
-	for in.Receive() {
-		connected = true
-		f.seen = time.Now()
-		page := in.Msg()
-		if err := f.app.printPage(page, page.Records, page.DroppedBytes); err != nil {
-			return nil, err
-		}
-		f.req.Cursor = page.NextCursor
-		if page.End {
-			return page.Execution, nil
-		}
-	}
-	if in.Err() == nil {
-		return nil, connect.NewError(connect.CodeUnavailable, errors.New("the output ended early"))
-	}
-	return nil, in.Err()
 }
 
 func (a *app) execCancel() *cobra.Command {

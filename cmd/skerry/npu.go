@@ -33,6 +33,9 @@ func (a *app) listDevices(ctx context.Context, runner string) (*skerryv1.ListDev
 	if err != nil {
 		return nil, err
 	}
+	if !a.json {
+		a.warnUnreachable(res.Msg.UnreachableRunners)
+	}
 	return res.Msg, nil
 }
 

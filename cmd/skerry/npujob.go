@@ -110,6 +110,7 @@ func (a *app) npuList() *cobra.Command {
 			if a.json {
 				return a.printJSON(res.Msg)
 			}
+			defer a.warnUnreachable(res.Msg.UnreachableRunners)
 			rows := [][]string{{"ID", "WORKLOAD", "STATE", "VERDICT", "CHIPS", "ACCEPTED"}}
 			for _, j := range res.Msg.Jobs {
 				rows = append(rows, []string{j.Id, j.WorkloadId, j.State, verdictText(j.Execution), devicesText(j.Execution), stamp(j.Execution.GetTimes().GetAccepted())})
@@ -121,7 +122,7 @@ func (a *app) npuList() *cobra.Command {
 			return err
 		},
 	}
-	runnerFlag(c, &req.Runner)
+	c.Flags().StringVar(&req.Runner, "runner", "", "only this runner")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 200)")
 	c.Flags().StringVar(&req.PageToken, "page", "", "continue a list")
 	return c
@@ -166,11 +167,8 @@ func (a *app) npuLogs() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if follow {
-				_, err := a.follow(cmd.Context(), c, id, cursor, "")
-				return err
-			}
-			return a.printLog(cmd.Context(), c, &skerryv1.ReadExecutionLogsRequest{ExecutionId: id, Cursor: cursor})
+			out := &logPrinter{app: a, clients: c, id: id, cursor: cursor}
+			return out.logs(cmd.Context(), follow, nil)
 		},
 	}
 	c.Flags().BoolVar(&follow, "follow", false, "go on until the job has ended")

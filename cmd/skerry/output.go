@@ -172,3 +172,17 @@ func clip(s string) string {
 	}
 	return s
 }
+
+// warnUnreachable reports the runners that a list leaves out.
+func (a *app) warnUnreachable(runners []string) {
+	if len(runners) > 0 {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", withoutRunners(runners))
+	}
+}
+
+func withoutRunners(runners []string) string {
+	if len(runners) == 0 {
+		return ""
+	}
+	return "partial list; unreachable runners: " + oneLine(strings.Join(runners, ", "))
+}

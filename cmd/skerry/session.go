@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"strconv"
@@ -55,7 +56,7 @@ func newSession(a *app, c *clients, e *skerryv1.Execution) *session {
 
 // run goes on until the execution ends or the user leaves. Whatever happens, the
 // local terminal is as before when it returns.
-func (s *session) run(ctx context.Context, cursor uint64) (*skerryv1.Execution, error) {
+func (s *session) run(ctx context.Context, out *logPrinter) (*skerryv1.Execution, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	raw := s.terminal && isTerminal(s.app.stdin)
@@ -80,7 +81,7 @@ func (s *session) run(ctx context.Context, cursor uint64) (*skerryv1.Execution, 
 	if s.terminal && s.input {
 		s.start(func() { s.forwardSize(ctx) })
 	}
-	e, err := s.app.follow(ctx, s.clients, s.id, cursor, "")
+	e, err := out.follow(ctx)
 	s.restore()
 	return e, s.ending(ctx, err)
 }
@@ -124,7 +125,7 @@ func (s *session) ending(ctx context.Context, err error) error {
 		return nil
 	case errors.Is(cause, errDetached):
 		return errDetached
-	case errors.Is(cause, context.DeadlineExceeded):
+	case errors.Is(cause, context.DeadlineExceeded), cause == nil && connect.CodeOf(err) == connect.CodeDeadlineExceeded:
 		return context.DeadlineExceeded
 	case cause != nil && !errors.Is(cause, context.Canceled) && !errors.Is(cause, errInterrupted):
 		return fmt.Errorf("execution %s goes on, but it has not got all of its input: %w", s.id, cause)
@@ -144,7 +145,10 @@ func (s *session) forwardInput(ctx context.Context, cancel context.CancelCauseFu
 		defer close(written)
 		failure = s.writeAll(ctx, chunks)
 	})
-	leaves := s.readAll(written, chunks)
+	leaves, err := s.readAll(written, chunks)
+	if err != nil && !s.terminal { // the command must not take a read error for EOF
+		cancel(fmt.Errorf("input: %w", err))
+	}
 	close(chunks)
 	if leaves {
 		select {
@@ -190,7 +194,7 @@ func (s *session) note(format string, args ...any) {
 }
 
 // readAll reads until the end of the input, the keys that leave, or gone.
-func (s *session) readAll(gone <-chan struct{}, chunks chan<- []byte) (leaves bool) {
+func (s *session) readAll(gone <-chan struct{}, chunks chan<- []byte) (leaves bool, err error) {
 	keys := detacher{keys: s.keys}
 	for {
 		buf := make([]byte, 32<<10)
@@ -200,14 +204,14 @@ func (s *session) readAll(gone <-chan struct{}, chunks chan<- []byte) (leaves bo
 			select {
 			case chunks <- data:
 			case <-gone:
-				return false
+				return false, nil
 			}
 		}
-		if leave {
-			return true
+		if leave || errors.Is(err, io.EOF) {
+			return leave, nil
 		}
 		if err != nil {
-			return false
+			return false, err
 		}
 	}
 }

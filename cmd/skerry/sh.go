@@ -210,9 +210,11 @@ func (a *app) start(ctx context.Context, f *runFlags, call submit) error {
 			return err
 		}
 	default:
-		if e, err = a.show(ctx, c, e, deadline); err != nil {
+		out := &logPrinter{app: a, clients: c, id: e.Id, seen: time.Now()}
+		if e, err = show(ctx, out, e, deadline); err != nil {
 			return err
 		}
+		return out.exit(e)
 	}
 	return a.ended(e)
 }
@@ -244,16 +246,16 @@ func (a *app) refresh(ctx context.Context, c *clients, e *skerryv1.Execution, ms
 }
 
 // show follows the output until the end or the deadline.
-func (a *app) show(ctx context.Context, c *clients, e *skerryv1.Execution, deadline time.Time) (*skerryv1.Execution, error) {
+func show(ctx context.Context, out *logPrinter, e *skerryv1.Execution, deadline time.Time) (*skerryv1.Execution, error) {
 	waiting, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	final, err := a.follow(waiting, c, e.Id, 0, "")
+	final, err := out.follow(waiting)
 	if err == nil {
 		return final, nil
 	}
 	// The server, who knows the deadline too, may be the first to see it pass.
 	if ctx.Err() == nil && (waiting.Err() != nil || connect.CodeOf(err) == connect.CodeDeadlineExceeded) {
-		return a.refresh(ctx, c, e, 0)
+		return out.afterWait(ctx)
 	}
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted; execution %s goes on: skerry exec status %s", e.Id, e.Id)

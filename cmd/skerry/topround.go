@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -11,7 +12,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -39,6 +39,8 @@ const (
 	topPage = 100
 	// topAsked bounds the calls of a round that go to single runners.
 	topAsked = 8
+	// runnerLimit is how long a round waits for one runner's devices.
+	runnerLimit = 3 * time.Second
 	// roundLimit is longer than a dead coordinator takes to be given up for the next.
 	roundLimit = 45 * time.Second
 )
@@ -64,7 +66,7 @@ func (w *watcher) round(ctx context.Context) (*overview, error) {
 	o := &overview{runners: res.Msg.Runners, missing: map[string]string{}}
 	var executions, chips, transfers string
 	var parts sync.WaitGroup
-	parts.Go(func() { o.executions, executions = w.executions(ctx, o.runners) })
+	parts.Go(func() { o.executions, executions = w.executions(ctx) })
 	parts.Go(func() { o.chips, chips = w.devices(ctx, o.runners) })
 	parts.Go(func() { o.transfers, transfers = w.transfers(ctx) })
 	parts.Wait()
@@ -79,60 +81,42 @@ func (w *watcher) round(ctx context.Context) (*overview, error) {
 
 const morePages = "the newest only; there are more"
 
-// executions that run or wait. A runner that is down hides those of the others
-// from the list of all, so that then each of them is asked.
-func (w *watcher) executions(ctx context.Context, runners []*skerryv1.Runner) (all []*skerryv1.Execution, missing string) {
-	all, more, err := w.live(ctx, "")
-	if p := problem.Of(err); p.GetReason() == problem.RunnerUnreachable {
-		missing = message(err)
-		up := slices.DeleteFunc(slices.Clone(runners), func(r *skerryv1.Runner) bool { return r.State != skerryv1.RunnerUp })
-		for _, r := range up[:min(len(up), topAsked)] {
-			some, _, err := w.live(ctx, r.Name)
-			if err != nil {
-				missing = message(err)
+// executions that run or wait: the caller's own, with their commands, and for an
+// admin those of others. The lists are requested concurrently, so that a hung
+// runner delays the round once.
+func (w *watcher) executions(ctx context.Context) (all []*skerryv1.Execution, missing string) {
+	asks := []*skerryv1.ListExecutionsRequest{{State: skerryv1.StateRunning}, {State: skerryv1.StateQueued}}
+	if !w.own {
+		asks = append(asks, &skerryv1.ListExecutionsRequest{Everybody: true})
+	}
+	pages, errs := make([]*skerryv1.ListExecutionsResponse, len(asks)), make([]error, len(asks))
+	var calls sync.WaitGroup
+	for i, ask := range asks {
+		ask.Limit, ask.AllowPartial = topPage, true
+		calls.Go(func() {
+			switch res, err := w.clients.executions.ListExecutions(ctx, connect.NewRequest(ask)); {
+			case err == nil:
+				pages[i] = res.Msg
+			case ask.Everybody && connect.CodeOf(err) == connect.CodePermissionDenied:
+				w.own = true
+			default:
+				errs[i] = err
 			}
-			all = append(all, some...)
+		})
+	}
+	calls.Wait()
+	var unreachable []string
+	known, more := map[string]bool{}, false
+	for _, page := range pages {
+		for _, e := range page.GetExecutions() {
+			if !known[e.Id] {
+				all, known[e.Id] = append(all, e), true
+			}
 		}
-		return all, missing
+		unreachable, more = append(unreachable, page.GetUnreachableRunners()...), more || page.GetNextPageToken() != ""
 	}
-	return all, whyMissing(err, more)
-}
-
-// live gives the caller's own, with what they do, and for an admin those of others.
-func (w *watcher) live(ctx context.Context, runner string) (all []*skerryv1.Execution, more bool, err error) {
-	all, more, err = w.mine(ctx, runner)
-	if err != nil || w.own {
-		return all, more, err
-	}
-	res, err := w.clients.executions.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true, Runner: runner, Limit: topPage}))
-	if connect.CodeOf(err) == connect.CodePermissionDenied {
-		w.own = true
-		return all, more, nil
-	}
-	if err != nil {
-		return all, more, err
-	}
-	known := make(map[string]bool, len(all))
-	for _, e := range all {
-		known[e.Id] = true
-	}
-	for _, e := range res.Msg.Executions {
-		if !known[e.Id] {
-			all = append(all, e)
-		}
-	}
-	return all, more || res.Msg.NextPageToken != "", nil
-}
-
-func (w *watcher) mine(ctx context.Context, runner string) (all []*skerryv1.Execution, more bool, err error) {
-	for _, state := range []string{skerryv1.StateRunning, skerryv1.StateQueued} {
-		res, err := w.clients.executions.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{State: state, Runner: runner, Limit: topPage}))
-		if err != nil {
-			return all, more, err
-		}
-		all, more = append(all, res.Msg.Executions...), more || res.Msg.NextPageToken != ""
-	}
-	return all, more, nil
+	slices.Sort(unreachable)
+	return all, strings.Trim(withoutRunners(slices.Compact(unreachable))+"; "+whyMissing(cmp.Or(errs...), more), "; ")
 }
 
 func (w *watcher) transfers(ctx context.Context) (all []*skerryv1.Transfer, missing string) {
@@ -152,8 +136,11 @@ func (w *watcher) transfers(ctx context.Context) (all []*skerryv1.Transfer, miss
 func (w *watcher) devices(ctx context.Context, runners []*skerryv1.Runner) (all []*skerryv1.ListDevicesResponse, missing string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var with []string
+	var with, unreachable []string
 	for _, r := range runners {
+		if r.State != skerryv1.RunnerUp {
+			unreachable = append(unreachable, r.Name)
+		}
 		if r.State == skerryv1.RunnerUp && len(r.Devices) > 0 {
 			with = append(with, r.Name)
 		}
@@ -163,7 +150,13 @@ func (w *watcher) devices(ctx context.Context, runners []*skerryv1.Runner) (all 
 	for range min(len(with), topAsked) {
 		name := with[w.turn%len(with)]
 		w.turn++
-		res, err := w.clients.npu.ListDevices(ctx, connect.NewRequest(&skerryv1.ListDevicesRequest{Runner: name}))
+		limited, cancel := context.WithTimeout(ctx, runnerLimit)
+		res, err := w.clients.npu.ListDevices(limited, connect.NewRequest(&skerryv1.ListDevicesRequest{Runner: name}))
+		cancel()
+		if connect.CodeOf(err) == connect.CodeDeadlineExceeded {
+			unreachable = append(unreachable, name)
+			continue
+		}
 		if err != nil {
 			missing = whyMissing(err, false)
 			continue
@@ -176,7 +169,7 @@ func (w *watcher) devices(ctx context.Context, runners []*skerryv1.Runner) (all 
 			all = append(all, w.chips[name])
 		}
 	}
-	return all, missing
+	return all, cmp.Or(missing, withoutRunners(unreachable))
 }
 
 // whyMissing words why a list is not whole; a token that may not see it is no fault.

@@ -104,7 +104,9 @@ func (s executions) FollowExecutionLogs(ctx context.Context, req *connect.Reques
 	if err != nil {
 		return err
 	}
-	return stream.Send(&skerryv1.FollowExecutionLogsResponse{NextCursor: cursor, End: true, Execution: e})
+	// Retention may have removed the whole log.
+	end := max(cursor, e.GetStdout().GetTotalBytes()+e.GetStderr().GetTotalBytes())
+	return stream.Send(&skerryv1.FollowExecutionLogsResponse{NextCursor: end, DroppedBytes: end - cursor, End: true, Execution: e})
 }
 
 func streamName(s supervisor.Stream) string {
