@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/cmd/skerry/internal/failover"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -116,7 +117,7 @@ func (a *app) clients() (*clients, error) {
 		return nil, err
 	}
 	base := c.base()
-	var options []connect.ClientOption
+	options := []connect.ClientOption{connect.WithInterceptors(failover.RepeatStarts(len(splitEndpoints(c.Endpoint))))}
 	return &clients{
 		executions:   skerryv1connect.NewExecutionServiceClient(doer, base, options...),
 		files:        skerryv1connect.NewFileServiceClient(doer, base, options...),
@@ -154,7 +155,7 @@ func (a *app) httpClient(c savedContext, protocols *http.Protocols) (*http.Clien
 		transport.Protocols = protocols
 	}
 	return &http.Client{
-		Transport: bearer{token: c.Token, next: newFailover(c.Endpoint, transport)},
+		Transport: bearer{token: c.Token, next: failover.New(splitEndpoints(c.Endpoint), transport)},
 		// The API never redirects; a redirect would carry the token elsewhere.
 		CheckRedirect: func(*http.Request, []*http.Request) error {
 			return errors.New("the endpoint redirects; set it to the final address")

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"skerry.internal/cmd/skerry/internal/failover"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // deadEndpoint is one that nothing listens on.
@@ -32,6 +35,9 @@ func TestCallsMoveToAnEndpointThatCanBeDialled(t *testing.T) {
 	}
 	serve := func(name string) *httptest.Server {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/readyz" {
+				return
+			}
 			body, _ := io.ReadAll(r.Body)
 			mu.Lock()
 			defer mu.Unlock()
@@ -44,7 +50,7 @@ func TestCallsMoveToAnEndpointThatCanBeDialled(t *testing.T) {
 		return s
 	}
 	one, two := serve("one"), serve("two")
-	client := &http.Client{Transport: newFailover(deadEndpoint(t)+", "+one.URL+"/,"+two.URL, http.DefaultTransport)}
+	client := &http.Client{Transport: failover.New(splitEndpoints(deadEndpoint(t)+", "+one.URL+"/,"+two.URL), http.DefaultTransport)}
 	post := func(path string) error {
 		// A reader of its own kind has no way to be read twice.
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, one.URL+path, io.NopCloser(strings.NewReader("hello")))
@@ -77,6 +83,21 @@ func TestCallsMoveToAnEndpointThatCanBeDialled(t *testing.T) {
 	var op *net.OpError
 	if err := post("/"); !errors.As(err, &op) {
 		t.Errorf("with all gone: %v", err)
+	}
+}
+
+func TestCommandsPassOverAHungEndpoint(t *testing.T) {
+	hung, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hung.Close()
+	_, handler := skerryv1connect.NewRunnerServiceHandler(partial{})
+	good := httptest.NewServer(handler)
+	defer good.Close()
+	list := "http://" + hung.Addr().String() + ",https://" + hung.Addr().String() + "," + good.URL
+	if code, out, errs := commandAt(t, list, "runner", "list"); code != 0 || !strings.Contains(out, "here") {
+		t.Errorf("exit code %d: %q, %q", code, out, errs)
 	}
 }
 

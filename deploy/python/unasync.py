@@ -22,6 +22,8 @@ WORDS = {
     "AsyncClient": "Client",
     "AsyncCalls": "Calls",
     "AsyncLink": "Link",
+    "AsyncByteStream": "SyncByteStream",
+    "__aiter__": "__iter__",
     "__aenter__": "__enter__",
     "__aexit__": "__exit__",
     "aclose": "close",

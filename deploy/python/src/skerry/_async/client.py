@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 import os
 import tempfile
+import warnings
 from collections.abc import AsyncIterator, Mapping
 from types import TracebackType
 from typing import Any, TypeVar
@@ -50,6 +51,7 @@ class AsyncClient(AsyncCalls):
     async def run(self, command: str, *arguments: str, options: m.RunOptions | None = None) -> m.Execution:
         """Runs a shell command and waits for its end, however long that takes.
 
+        stdout.text and stderr.text hold only the beginning and end of long output; see omitted_bytes.
         A command that fails is no error: see state and verdict. To start one without
         waiting, call executions.run_shell with RunOptions(background=True).
         """
@@ -80,15 +82,20 @@ class AsyncClient(AsyncCalls):
             return (await self.transfers.get_transfer(transfer_id=item.id, wait_ms=_WAIT_MS)).transfer
         return (await self.environments.get_revision(revision_id=item.id, wait_ms=_WAIT_MS)).revision
 
-    async def follow(self, execution_id: str, *, cursor: int = 0, stream: str = "") -> AsyncIterator[m.FollowExecutionLogsResponse]:
+    async def follow(self, execution_id: str, *, cursor: int = 0, stream: str = "", strict: bool = False) -> AsyncIterator[m.FollowExecutionLogsResponse]:
         """Gives output as it comes until the execution has ended; the last page has its
-        record. A broken connection goes on at the same byte."""
+        record. A broken connection goes on at the same byte.
+
+        Output that the runner no longer has is counted in dropped_bytes and causes a
+        RuntimeWarning, or with strict a SkerryError (LIMIT_EXCEEDED).
+        """
         patience, ended = Patience(), False
         while not ended:
             try:
                 async for page in self.executions.follow_execution_logs(execution_id=execution_id, cursor=cursor, stream=stream):
                     patience.answered()
                     cursor, ended = page.next_cursor, page.end
+                    _check_gap(page, strict)
                     yield page
             except SkerryError as e:
                 if not patience.bears(e):
@@ -165,6 +172,17 @@ class AsyncClient(AsyncCalls):
                 os.unlink(f.name)
                 raise
         return info
+
+
+def _check_gap(page: m.FollowExecutionLogsResponse, strict: bool) -> None:
+    if not page.dropped_bytes:
+        return
+    limit = "limits.log_head, limits.log_tail, keep_logs"
+    remedy = "redirect large output to a file in the workspace and download it"
+    text = f"{page.dropped_bytes} bytes of output are no longer kept ({limit}); {remedy}"
+    if strict:
+        raise SkerryError(text, reason="LIMIT_EXCEEDED", code="resource_exhausted", limit=limit, remedy=remedy)
+    warnings.warn(text, RuntimeWarning, stacklevel=3)
 
 
 def _same(sha256: str, file: m.FileInfo) -> None:

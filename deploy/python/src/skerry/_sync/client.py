@@ -7,6 +7,7 @@ import time
 import hashlib
 import os
 import tempfile
+import warnings
 from collections.abc import Iterator, Mapping
 from types import TracebackType
 from typing import Any, TypeVar
@@ -51,6 +52,7 @@ class Client(Calls):
     def run(self, command: str, *arguments: str, options: m.RunOptions | None = None) -> m.Execution:
         """Runs a shell command and waits for its end, however long that takes.
 
+        stdout.text and stderr.text hold only the beginning and end of long output; see omitted_bytes.
         A command that fails is no error: see state and verdict. To start one without
         waiting, call executions.run_shell with RunOptions(background=True).
         """
@@ -81,15 +83,20 @@ class Client(Calls):
             return (self.transfers.get_transfer(transfer_id=item.id, wait_ms=_WAIT_MS)).transfer
         return (self.environments.get_revision(revision_id=item.id, wait_ms=_WAIT_MS)).revision
 
-    def follow(self, execution_id: str, *, cursor: int = 0, stream: str = "") -> Iterator[m.FollowExecutionLogsResponse]:
+    def follow(self, execution_id: str, *, cursor: int = 0, stream: str = "", strict: bool = False) -> Iterator[m.FollowExecutionLogsResponse]:
         """Gives output as it comes until the execution has ended; the last page has its
-        record. A broken connection goes on at the same byte."""
+        record. A broken connection goes on at the same byte.
+
+        Output that the runner no longer has is counted in dropped_bytes and causes a
+        RuntimeWarning, or with strict a SkerryError (LIMIT_EXCEEDED).
+        """
         patience, ended = Patience(), False
         while not ended:
             try:
                 for page in self.executions.follow_execution_logs(execution_id=execution_id, cursor=cursor, stream=stream):
                     patience.answered()
                     cursor, ended = page.next_cursor, page.end
+                    _check_gap(page, strict)
                     yield page
             except SkerryError as e:
                 if not patience.bears(e):
@@ -166,6 +173,17 @@ class Client(Calls):
                 os.unlink(f.name)
                 raise
         return info
+
+
+def _check_gap(page: m.FollowExecutionLogsResponse, strict: bool) -> None:
+    if not page.dropped_bytes:
+        return
+    limit = "limits.log_head, limits.log_tail, keep_logs"
+    remedy = "redirect large output to a file in the workspace and download it"
+    text = f"{page.dropped_bytes} bytes of output are no longer kept ({limit}); {remedy}"
+    if strict:
+        raise SkerryError(text, reason="LIMIT_EXCEEDED", code="resource_exhausted", limit=limit, remedy=remedy)
+    warnings.warn(text, RuntimeWarning, stacklevel=3)
 
 
 def _same(sha256: str, file: m.FileInfo) -> None:

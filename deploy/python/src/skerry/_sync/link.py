@@ -6,48 +6,34 @@ from __future__ import annotations
 import time
 import json
 import secrets
-import ssl
 from collections.abc import Iterator, Mapping
 from typing import Any, TypeVar
 
 import httpx
 
 from ..context import Context
-from ..errors import OUTCOME_UNKNOWN, UNAVAILABLE, SkerryError, from_connect, lost, read
+from ..errors import OUTCOME_UNKNOWN, SkerryError, from_connect, lost, read
 from ..message import Message, decode, encode
 from ..patience import PAUSE_S, Patience
+from ._failover import Failover, words
 
 M = TypeVar("M", bound=Message)
 
 _LAST = 2  # flag of the message that ends a stream
-_DIRECT = ("all://localhost", "all://127.0.0.1", "all://[::1]")
 
 
 class Link:
-    """Carries calls to one of the endpoints of a cluster.
-
-    When one cannot be reached, the next is tried, as then nothing was sent. Later
-    calls begin with the one that answered.
-    """
+    """Carries calls to one of the endpoints of a cluster."""
 
     def __init__(self, context: Context, timeout: float) -> None:
-        self._endpoints = context.endpoints
-        self._first = 0
-        self._http = httpx.Client(
-            headers={"Authorization": f"Bearer {context.token}", "Connect-Protocol-Version": "1"},
-            verify=context.tls(),
-            # Waiting calls hold a connection each; httpx would queue the 101st, and fail it after 5 s.
-            limits=httpx.Limits(max_connections=None, max_keepalive_connections=20),
-            timeout=httpx.Timeout(timeout, connect=10, pool=None),
-            mounts=dict.fromkeys(_DIRECT),  # no proxy of the environment gets what stays on this machine
-        )
+        self._failover = Failover(context, timeout)
 
     def close(self) -> None:
-        self._http.close()
+        self._failover.close()
 
-    def call(self, path: str, request: Mapping[str, Any], answer: type[M]) -> M:
-        """Makes a call once."""
-        response = self.send(path, "application/json", _json(request))
+    def call(self, path: str, request: Mapping[str, Any], answer: type[M], *, keyed: bool = False) -> M:
+        """Makes a call that takes effect at most once. keyed: the caller repeats it if it is lost."""
+        response = self.send(path, "application/json", _json(request), keyed=keyed)
         return decode(answer, read(response.status_code, _body(response)))
 
     def start(self, path: str, request: Mapping[str, Any], answer: type[M], within: str = "") -> M:
@@ -61,7 +47,7 @@ class Link:
         patience, unknown = Patience(), False
         while True:
             try:
-                return self.call(path, plain, answer)
+                return self.call(path, plain, answer, keyed=True)
             except SkerryError as e:
                 unknown = unknown or e.reason == OUTCOME_UNKNOWN
                 if not unknown:
@@ -96,25 +82,12 @@ class Link:
             raise lost("the stream has no answer")
         return results[0]
 
-    def send(self, path: str, kind: str, content: bytes | Iterator[bytes]) -> httpx.Response:
+    def send(self, path: str, kind: str, content: bytes | Iterator[bytes], *, keyed: bool = False) -> httpx.Response:
         """Sends a request and gives the answer, whose body is still to be read."""
-        for i in range(len(self._endpoints)):
-            at = (self._first + i) % len(self._endpoints)
-            url = f"{self._endpoints[at]}/{path}"
-            request = self._http.build_request("POST", url, headers={"Content-Type": kind}, content=content)
-            try:
-                response = self._http.send(request, stream=True)
-            except (httpx.ConnectError, httpx.ConnectTimeout) as e:
-                if i + 1 < len(self._endpoints) and not _untrusted(e):
-                    continue
-                raise SkerryError(f"{url}: {_words(e)}", reason=UNAVAILABLE, code="unavailable", retryable=not _untrusted(e)) from e
-            except httpx.TransportError as e:
-                raise lost(_words(e)) from e
-            self._first = at
-            if response.status_code != 200:
-                read(response.status_code, _body(response))  # raises what it tells of
-            return response
-        raise AssertionError("a context has an endpoint")
+        response = self._failover.send(path, kind, content, keyed)
+        if response.status_code != 200:
+            read(response.status_code, _body(response))  # raises what it tells of
+        return response
 
 
 def envelope(data: bytes) -> bytes:
@@ -130,7 +103,7 @@ def _body(response: httpx.Response) -> bytes:
     try:
         return response.read()
     except httpx.TransportError as e:
-        raise lost(_words(e)) from e
+        raise lost(words(e)) from e
     finally:
         response.close()
 
@@ -151,19 +124,8 @@ def _messages(response: httpx.Response, answer: type[M]) -> Iterator[M]:
                 else:
                     ended = True
     except httpx.TransportError as e:
-        raise lost(_words(e)) from e
+        raise lost(words(e)) from e
     finally:
         response.close()
     if not ended:
         raise lost("the stream ended early")
-
-
-def _words(e: Exception) -> str:
-    return str(e) or type(e).__name__
-
-
-def _untrusted(e: BaseException | None) -> bool:
-    """Whether a certificate is at fault: that is not to be hidden by another endpoint."""
-    while e is not None and not isinstance(e, ssl.SSLError):
-        e = e.__cause__ or e.__context__
-    return e is not None

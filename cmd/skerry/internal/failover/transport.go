@@ -1,0 +1,121 @@
+// Package failover sends API calls to whichever coordinator of a list responds.
+//
+// A call may legitimately stay silent for a long time, so its duration says
+// nothing about the endpoint. Separate probes of /readyz do: one before a call is
+// sent, and more while it is silent.
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"path"
+	"regexp"
+	"sync/atomic"
+)
+
+// errLost marks a call that was sent and may have taken effect.
+var errLost = errors.New("the call may have taken effect")
+
+// repeatable matches the methods that have the same effect when sent twice.
+var repeatable = regexp.MustCompile(`^(Get|List|Read|Follow|Watch|Download|Grep|Glob|Diff|Explain)|^(History|FileHistory|WriteInput|ResizeTerminal)$`)
+
+type transport struct {
+	endpoints []*endpoint
+	next      http.RoundTripper
+	// current is the index of the endpoint to try first.
+	current atomic.Int64
+}
+
+// New returns a transport that ignores a request's host and uses one of the
+// endpoints. With fewer than two it returns next.
+func New(endpoints []string, next http.RoundTripper) http.RoundTripper {
+	t := &transport{next: next}
+	for _, text := range endpoints {
+		if u, err := url.Parse(text); err == nil {
+			t.endpoints = append(t.endpoints, &endpoint{index: len(t.endpoints), url: u, via: next})
+		}
+	}
+	if len(t.endpoints) < 2 {
+		return next
+	}
+	return t
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	safe := repeatable.MatchString(path.Base(r.URL.Path))
+	body := r.Body
+	for left := len(t.endpoints) - 1; ; left-- {
+		to, err := t.choose(r.Context(), safe)
+		if err != nil {
+			if body != nil {
+				_ = body.Close()
+			}
+			return nil, err
+		}
+		res, err := t.send(r, body, to, safe)
+		if err == nil || r.Context().Err() != nil {
+			return res, err
+		}
+		t.leave(to)
+		var op *net.OpError
+		if unsent := errors.As(err, &op) && op.Op == "dial"; !safe && !unsent {
+			return nil, fmt.Errorf("%s: %w; %w", to.url, err, errLost)
+		}
+		if left == 0 || r.GetBody == nil {
+			return nil, err
+		}
+		if body, err = r.GetBody(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// choose probes before every call that could not be sent again.
+func (t *transport) choose(ctx context.Context, safe bool) (*endpoint, error) {
+	order := t.from(int(t.current.Load()))
+	if safe && order[0].silence() < probeInterval {
+		return order[0], nil
+	}
+	to, err := firstReady(ctx, order)
+	if err == nil {
+		t.current.Store(int64(to.index))
+	}
+	return to, err
+}
+
+// from lists all endpoints, beginning at index first.
+func (t *transport) from(first int) (order []*endpoint) {
+	return append(append(order, t.endpoints[first:]...), t.endpoints[:first]...)
+}
+
+// leave makes later calls try e last.
+func (t *transport) leave(e *endpoint) {
+	t.current.CompareAndSwap(int64(e.index), int64((e.index+1)%len(t.endpoints)))
+}
+
+func (t *transport) send(r *http.Request, body io.ReadCloser, to *endpoint, safe bool) (*http.Response, error) {
+	ctx, cancel := context.WithCancelCause(r.Context())
+	out := r.Clone(ctx)
+	out.URL.Scheme, out.URL.Host, out.Host, out.Body = to.url.Scheme, to.url.Host, "", body
+	if body != nil && r.GetBody == nil {
+		out.Body = &watchedBody{ReadCloser: body, from: to}
+	}
+	w := &watchdog{transport: t, on: to}
+	w.resumable.Store(safe || ctx.Value(keyedCall{}) != nil)
+	go w.run(ctx, cancel)
+	res, err := t.next.RoundTrip(out)
+	if err != nil {
+		err = explain(ctx, err)
+		cancel(nil)
+		return nil, err
+	}
+	w.resumable.Store(resumedByCaller.MatchString(r.URL.Path))
+	res.Body = &responseBody{watchedBody{res.Body, to}, func(err error) error { return explain(ctx, err) }, cancel}
+	return res, nil
+}

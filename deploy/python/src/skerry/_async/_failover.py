@@ -1,0 +1,144 @@
+"""Sends requests to whichever endpoint of a cluster responds."""
+
+from __future__ import annotations
+
+import re
+import ssl
+from collections.abc import AsyncIterator, Callable
+from typing import Any, cast
+
+import httpx
+
+from .._watchdog import LONG_S, PROBE_S, Endpoint, Flight, Watchdog
+from ..context import Context
+from ..errors import UNAVAILABLE, SkerryError, lost
+
+_DIRECT = ("all://localhost", "all://127.0.0.1", "all://[::1]")
+# Methods that have the same effect when they are sent twice.
+_REPEATABLE = re.compile(r"/((Get|List|Read|Follow|Watch|Download|Grep|Glob|Diff|Explain)\w*|History|FileHistory|WriteInput|ResizeTerminal)$")
+
+
+class Failover:
+    """Probes /readyz before a call, so that a hung endpoint never receives it."""
+
+    def __init__(self, context: Context, timeout: float) -> None:
+        self._endpoints = [Endpoint(url) for url in context.endpoints]
+        self._first = 0
+        # No proxy of the environment gets what stays on this machine.
+        options: dict[str, Any] = {"verify": context.tls(), "mounts": dict.fromkeys(_DIRECT)}
+        self._watchdog = Watchdog(self._endpoints, lambda: httpx.Client(**options))
+        self._http = httpx.AsyncClient(
+            headers={"Authorization": f"Bearer {context.token}", "Connect-Protocol-Version": "1"},
+            # Waiting calls hold a connection each; httpx would queue the 101st, and fail it after 5 s.
+            limits=httpx.Limits(max_connections=None, max_keepalive_connections=20),
+            timeout=httpx.Timeout(timeout, connect=10, pool=None),
+            **options,
+        )
+
+    async def aclose(self) -> None:
+        self._watchdog.close()
+        await self._http.aclose()
+
+    async def send(self, path: str, kind: str, content: bytes | AsyncIterator[bytes], keyed: bool) -> httpx.Response:
+        """Returns a response whose body is unread. keyed: the caller repeats the call if it is lost."""
+        safe, left = bool(_REPEATABLE.search(path)), len(self._endpoints)
+        while True:
+            endpoint, left = await self._choose(safe), left - 1
+            try:
+                return await self._send(Flight(endpoint, safe or keyed), path, kind, content)
+            except httpx.TransportError as e:
+                self._leave(endpoint)
+                unsent = isinstance(e, httpx.ConnectError | httpx.ConnectTimeout)
+                if left and (safe or unsent) and not _untrusted(e):
+                    continue
+                raise (_unavailable({endpoint: e}) if unsent else lost(words(e))) from e
+
+    async def _send(self, flight: Flight, path: str, kind: str, content: bytes | AsyncIterator[bytes]) -> httpx.Response:
+        to = flight.endpoint
+        request = self._http.build_request("POST", f"{to.url}/{path}", headers={"Content-Type": kind}, content=content, extensions=self._trace(to))
+        self._watchdog.begin(flight)
+        try:
+            response = await self._http.send(request, stream=True)
+        except BaseException:
+            self._watchdog.end(flight)
+            raise
+        flight.resumable = path.endswith("/FollowExecutionLogs")
+        response.stream = _Body(cast(httpx.AsyncByteStream, response.stream), flight, self._watchdog, self._leave)
+        return response
+
+    def _leave(self, endpoint: Endpoint) -> None:
+        """Makes later calls try this endpoint last."""
+        if self._endpoints[self._first] is endpoint:
+            self._first = (self._first + 1) % len(self._endpoints)
+
+    async def _choose(self, safe: bool) -> Endpoint:
+        first = self._first
+        order = self._endpoints[first:] + self._endpoints[:first]
+        if len(order) == 1 or (safe and order[0].silence() < PROBE_S):
+            return order[0]
+        failures: dict[Endpoint, Exception] = {}
+        for timeout in (PROBE_S, LONG_S / len(order)):  # the second round is for a slow network
+            if found := await self._first_ready(order, timeout, failures):
+                self._first = self._endpoints.index(found)
+                return found
+        raise _unavailable(failures)
+
+    async def _first_ready(self, order: list[Endpoint], timeout: float, failures: dict[Endpoint, Exception]) -> Endpoint | None:
+        """If none is ready, one that responds is used: it waits for a leader or explains the failure."""
+        unready = None
+        for endpoint in order:
+            try:
+                response = await self._http.get(f"{endpoint.url}/readyz", timeout=timeout, extensions=self._trace(endpoint))
+            except (httpx.RequestError, ssl.SSLError) as e:
+                if _untrusted(e):
+                    raise _unavailable({endpoint: e}) from e
+                failures[endpoint] = e
+                continue
+            endpoint.responded()
+            if not response.is_server_error:  # a proxy may not route /readyz
+                return endpoint
+            unready = endpoint
+        return unready
+
+    def _trace(self, endpoint: Endpoint) -> dict[str, Any]:
+        async def trace(event: str, info: dict[str, Any]) -> None:
+            if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
+                self._watchdog.connected(endpoint, info["return_value"].get_extra_info("socket"))
+
+        return {"trace": trace} if len(self._endpoints) > 1 else {}
+
+
+class _Body(httpx.AsyncByteStream):
+    """A response body, which is watched until it is closed."""
+
+    def __init__(self, stream: httpx.AsyncByteStream, flight: Flight, watchdog: Watchdog, broken: Callable[[Endpoint], None]) -> None:
+        self._stream, self._flight, self._watchdog, self._broken = stream, flight, watchdog, broken
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        try:
+            async for chunk in self._stream:
+                self._flight.endpoint.responded()
+                yield chunk
+        except httpx.TransportError:
+            self._broken(self._flight.endpoint)
+            raise
+
+    async def aclose(self) -> None:
+        self._watchdog.end(self._flight)
+        await self._stream.aclose()
+
+
+def words(e: Exception) -> str:
+    return str(e) or type(e).__name__
+
+
+def _unavailable(failures: dict[Endpoint, Exception]) -> SkerryError:
+    text = "; ".join(f"{endpoint.url}: {words(e)}" for endpoint, e in failures.items())
+    return SkerryError(text, reason=UNAVAILABLE, code="unavailable", retryable=not any(map(_untrusted, failures.values())))
+
+
+def _untrusted(e: BaseException | None) -> bool:
+    """Whether a certificate is at fault, which another endpoint must not hide."""
+    while e is not None and not isinstance(e, ssl.SSLCertVerificationError):
+        e = e.__cause__ or e.__context__
+    return e is not None
