@@ -51,29 +51,47 @@ lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 	@deploy/scripts/lint-scripts.sh
 	@bin/tools/golangci-lint run $(PACKAGES)
 
-# Tests wait (for disks, elections, ends of processes) more than they compute:
-# one package more than there are processors runs at once, and those that take
-# longest start first, so that none runs alone at the end.
-TEST_JOBS ?= $(shell echo $$(($$(nproc) + 1)))
-# Without what debuggers need, which takes a third of linking; make lint vets.
-TEST_FLAGS := -vet=off -ldflags='-s -w' -p $(TEST_JOBS) -timeout 20m
-LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e/cluster ./e2e ./sandbox/supervisor ./sandbox ./runnerd ./cas)
+# Many tests wait for disks, elections and processes, so more packages and tests
+# run concurrently than there are CPUs. The longest packages start first.
+TEST_JOBS ?= $(shell echo $$(($$(nproc) + 3)))
+TEST_PARALLEL ?= 4
+# Debug information takes a third of the link time; make lint vets.
+TEST_FLAGS = $(GOFLAGS_BUILD) -count=1 -vet=off -ldflags='-s -w' -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 20m
+LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e/cluster ./e2e ./sandbox/supervisor ./sandbox ./cas ./runnerd ./coordinator)
+# As root, a missing prerequisite fails a test. An ordinary user's test skips.
+RUN_TESTS := $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN=$(CURDIR)/bin deploy/scripts/test.sh
+
+.PHONY: build-tests
+build-tests: setup build
+	@go build $(GOFLAGS_BUILD) -o bin/testcluster ./deploy/testcluster
 
 .PHONY: test
-test: setup build ## Install what the tests need and run them all
-	@SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin deploy/scripts/test.sh $(TEST_FLAGS) $(LONGEST) $(PACKAGES)
+test: build-tests ## Install what the tests need and run them
+	@$(RUN_TESTS) $(TEST_FLAGS) $(LONGEST) $(PACKAGES)
+
+.PHONY: test-long test-load test-vm
+test-long: ## Run test-load, then test-vm
+	@$(MAKE) --no-print-directory -j1 test-load test-vm
+
+test-load: TEST_JOBS = 2
+test-load: TEST_PARALLEL = 2
+test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e for a part)
+	@SKERRY_LONG=1 $(RUN_TESTS) -tags long $(TEST_FLAGS) -timeout 60m $(LONGEST) $(PACKAGES)
+
+test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" for a part)
+	@deploy/scripts/setup.sh vmtest
+	@deploy/vmtest/vmtest run $(CASES)
 
 .PHONY: race
-RACE ?= ./runnerd/... ./npu ./envmgr/... ./coordinator/... ./proto/... ./config/... ./cmd/...
-race: build ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
-	@deploy/scripts/setup.sh race
-	@CGO_ENABLED=1 SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin deploy/scripts/test.sh -race $(TEST_FLAGS) -skip "TestI3KilledAtEveryStep|TestF34|TestREnvironment|TestCondaEnvironment|TestUVEnvironment|TestPipEnvironment|TestWheelOfTheWorkspace" $(RACE)
+RACE ?= ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./cmd/...
+race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
+race: TEST_PARALLEL = 2
+race: setup build ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
+	@CGO_ENABLED=1 $(RUN_TESTS) -race $(TEST_FLAGS) -skip "TestI3KilledAtEveryStep|TestF34|TestREnvironment|TestCondaEnvironment|TestUVEnvironment|TestPipEnvironment|TestWheelOfTheWorkspace" $(RACE)
 
-.PHONY: ahead
-ahead: ## Build what make race, vmtest, lint and gen need, for CI to do while tests wait
-	@CGO_ENABLED=1 go build -race $$(go list -f '{{if ne .Name "main"}}{{.ImportPath}}{{end}}' $(RACE))
-	@deploy/vmtest/vmtest image
-	@$(MAKE) --no-print-directory bin/tools/golangci-lint bin/tools/buf
+.PHONY: compat
+compat: bin/tools/buf ## Check that the protobuf and Go APIs are compatible with the release
+	@deploy/scripts/compat.sh
 
 FUZZTIME ?= 20s
 .PHONY: fuzz
@@ -83,10 +101,10 @@ fuzz: ## Run every fuzz target for FUZZTIME (default 20s)
 SOAK ?= 5m
 .PHONY: soak
 soak: build ## For SOAK (default 5m) each: collect garbage beside four writers, break clusters, copy while all are killed
-	@SKERRY_SOAK=$(SOAK) go test -count=1 -timeout 0 -v -run 'TestGCWithWriters$$' ./cas
-	@SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestI9LinearizableUnderFaults$$' ./e2e/cluster
-	@SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestF50TransferWhileAllAreKilled$$' ./e2e/cluster
-	@SKERRY_SOAK=$(SOAK) SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestI8AThousandOnEightChips$$' ./e2e
+	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) go test -count=1 -timeout 0 -v -run 'TestGCWithWriters$$' ./cas
+	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestI9LinearizableUnderFaults$$' ./e2e/cluster
+	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestF50TransferWhileAllAreKilled$$' ./e2e/cluster
+	@SKERRY_BIN=$(CURDIR)/bin go test -tags long -count=1 -timeout 0 -v -run 'TestI8AThousandOnEightChips$$' ./e2e
 
 .PHONY: bench
 bench: setup build ## Measure the budgets, side by side with bare bubblewrap
@@ -98,9 +116,9 @@ sim: build ## Measure a coordinator with 10,000 simulated runners and 1 M worksp
 	@ulimit -n "$$(ulimit -Hn)" && go run ./deploy/sim -bin bin $(SIM)
 
 .PHONY: vmtest
-vmtest: ## Run the limit, verdict and tier tests in a virtual machine with systemd and cgroup v2 (as root)
+vmtest: ## Boot one virtual machine with systemd and cgroup v2, and run the cases for CI (as root)
 	@deploy/scripts/setup.sh vmtest
-	@deploy/vmtest/vmtest run
+	@deploy/vmtest/vmtest run cgroup doctor quota service
 
 .PHONY: demo
 demo: setup-demo build ## Start skerry dev, do real work through it, stop it

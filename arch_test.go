@@ -60,6 +60,7 @@ var mayImport = map[string][]string{
 	"sandbox":     {},
 	"npu":         {},
 	"config":      {},
+	"internal":    {},
 	"daemon":      {},
 	"proto":       {},
 	"envmgr":      {"cas"},

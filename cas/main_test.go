@@ -2,9 +2,12 @@ package cas
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"testing"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // childRoles are what the test binary does when a test starts it again as a
@@ -16,6 +19,7 @@ var childRoles = map[string]func() error{
 }
 
 func TestMain(m *testing.M) {
+	_ = flag.Set("rapid.checks", suitetest.Size("25", "100")) // each check writes a store; the command line overrides this
 	role := os.Getenv("SKERRY_CAS_CHILD")
 	if role == "" {
 		os.Exit(m.Run())

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"go.etcd.io/bbolt"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // metaStore makes a store whose meta.db has several pages, branch pages among
@@ -52,7 +54,7 @@ func TestFlipMetaDB(t *testing.T) {
 	}
 	path := filepath.Join(memoryDir(t), "meta.db") // written thousands of times
 	step := 29
-	if testing.Short() {
+	if !suitetest.Long() {
 		step = 101
 	}
 	named, harmless := 0, 0

@@ -25,6 +25,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 
 	"connectrpc.com/connect"
+	"skerry.internal/internal/suitetest"
 )
 
 // fleetWait is how long a call to a fleet waits for a leader.
@@ -128,15 +129,7 @@ func (f *fleet) add(name string, configure func(*Config)) *node {
 }
 
 // freeAddress is one that nothing listens on at the moment.
-func freeAddress(t testing.TB) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
-}
+func freeAddress(t testing.TB) string { return suitetest.FreeAddress(t) }
 
 // join starts a new node that enters by a join token.
 func (f *fleet) join(name string) *node {
@@ -402,6 +395,8 @@ func (c *fleetConn) Read(p []byte) (int, error) {
 type slowDisk struct {
 	mu   sync.Mutex
 	gate chan struct{}
+	// held counts the writes that had to wait.
+	held atomic.Int32
 }
 
 func newSlowDisk() *slowDisk { return &slowDisk{} }
@@ -437,6 +432,7 @@ func (l hangingLog) StoreLogs(entries []*raft.Log) error {
 	gate := l.disk.gate
 	l.disk.mu.Unlock()
 	if gate != nil {
+		l.disk.held.Add(1)
 		<-gate
 	}
 	return l.LogStore.StoreLogs(entries)

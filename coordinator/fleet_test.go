@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -77,6 +78,7 @@ func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 			// revocation is acknowledged elsewhere.
 			var mu sync.Mutex
 			var revoked time.Time
+			var lateCalls atomic.Int32
 			stop, knocking := context.WithCancel(t.Context())
 			var work sync.WaitGroup
 			for range 4 {
@@ -89,6 +91,9 @@ func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 						mu.Lock()
 						late := !revoked.IsZero() && began.After(revoked)
 						mu.Unlock()
+						if late {
+							lateCalls.Add(1)
+						}
 						if err == nil && late {
 							t.Error("a revoked token passed at the deposed leader")
 						}
@@ -109,7 +114,7 @@ func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 			mu.Lock()
 			revoked = time.Now()
 			mu.Unlock()
-			time.Sleep(500 * time.Millisecond) // knocking goes on
+			f.until("calls after the revocation have returned", func() bool { return lateCalls.Load() >= 4 })
 			if way == "both" {
 				ctx, cancel := context.WithTimeout(t.Context(), fleetWait+5*time.Second)
 				defer cancel()
@@ -231,12 +236,10 @@ func TestNoMajorityNoAnswers(t *testing.T) {
 	f.running()[1].kill()
 	f.running()[0].kill()
 	f.until("the last one does not lead", func() bool { return !left.leads() && !left.Ready() })
-	began := time.Now()
-	if p := problem.Of(left.list(t.Context(), secret)); p.GetReason() != problem.NotLeader || !p.GetRetryable() {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*fleetWait) // its expiry is no NOT_LEADER
+	defer cancel()
+	if p := problem.Of(left.list(ctx, secret)); p.GetReason() != problem.NotLeader || !p.GetRetryable() {
 		t.Errorf("read: %v", p)
-	}
-	if took := time.Since(began); took > 2*fleetWait+time.Second {
-		t.Errorf("the answer took %v", took)
 	}
 	f.node("c1").start()
 	f.until("a majority goes on", func() bool { return left.list(t.Context(), secret) == nil })

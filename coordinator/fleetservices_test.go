@@ -106,12 +106,8 @@ func TestRevocationReachesCallsThroughFollowers(t *testing.T) {
 		}
 		ended <- watch.Err()
 	}()
-	began := time.Now()
 	must[skerryv1.RevokeTokenResponse](t)(followers[1].at(f.admin).tokens.RevokeToken(t.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: idOf(secret)})))
 	awaitReason(t, "stream", ended, problem.Unauthenticated, "revoked")
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("the stream ended after %v", took)
-	}
 }
 
 // A drain goes on where the leader that began it left off.

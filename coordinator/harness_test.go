@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/coordinator/coordinatortest"
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -34,6 +36,9 @@ func TestMain(m *testing.M) {
 	if path := os.Getenv(raftFileEnv); path != "" {
 		openRaftFile(path)
 		return
+	}
+	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" { // benchmarks measure the real disk
+		suitetest.TempInMemory()
 	}
 	goleak.VerifyTestMain(m)
 }

@@ -19,7 +19,7 @@ func TestARunnerThatReturnsAsItIsMarkedDownIsUp(t *testing.T) {
 	t.Cleanup(disk.release)
 	stop()
 	k.until("r1 is away", func() bool { return k.links.get("r1") == nil })
-	time.Sleep(3 * k.cfg.RunnerGrace.D()) // markDown is then waiting for the log, which nothing shows
+	k.until("markDown waits for the log", func() bool { return disk.held.Load() > 0 })
 	ended := make(chan error, 1)
 	go func() { ended <- r1.Run(t.Context(), k.url, token) }()
 	t.Cleanup(func() { <-ended })

@@ -34,6 +34,7 @@ func (d *dev) post(path, token, body string) (int, string) {
 }
 
 func TestHTTPStatus(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	e := d.admin().sh(t, "echo secret")
 	_, other := d.agent("other")
@@ -78,6 +79,7 @@ func TestHTTPStatus(t *testing.T) {
 
 // The answers to "not yours" and "does not exist" are the same.
 func TestNoExistenceLeak(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	mine := d.admin().sh(t, "true")
 	c, token := d.agent("other")
@@ -125,6 +127,7 @@ func TestI7AgentsAreApart(t *testing.T) {
 }
 
 func TestRevokedTokenIsUselessAtOnce(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	res, err := d.admin().tok.CreateToken(t.Context(), connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: "carol"}))
 	if err != nil {
@@ -149,6 +152,7 @@ func TestRevokedTokenIsUselessAtOnce(t *testing.T) {
 }
 
 func TestMetricsAndHealth(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	d.admin().sh(t, "true")
 	base := strings.TrimSuffix(d.ready.MetricsURL, "/metrics")

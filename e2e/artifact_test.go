@@ -40,6 +40,7 @@ func (m *maker) read(t *testing.T, name string) (string, error) {
 // What an agent declares on one runner is read and copied by others of its project
 // when that runner is gone with the workspace, and seen by nobody else.
 func TestArtifactsOutliveTheirRunner(t *testing.T) {
+	t.Parallel()
 	a := newApart(t, "replication: {policy: on_commit}\n", "node1", "node2")
 	alice, bob, eve := a.maker("alice", "lab"), a.maker("bob", "lab"), a.maker("eve", "other")
 	wantState(t, alice.on(t, "node1", `mkdir out; printf 'a,b\n1,2\n' > out/table.csv; head -c 5000000 /dev/zero > out/big; echo s > .env; ln -s out/big link`), "completed", "exited")

@@ -28,6 +28,7 @@ esac
 // F24: an Ascend host whose tool and driver are not where most have them. Its chips
 // pass their probes in real sandboxes, and a command finds them.
 func TestF24AscendHost(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("no device nodes without root")
 	}

@@ -55,7 +55,7 @@ func (o *others) run(t *testing.T, dir string, more []string, program string, ar
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Dir = dir
-	cmd.Env = append(append(os.Environ(), "PYTHONPYCACHEPREFIX="+filepath.Join(o.dir, "pycache"), "SKERRY_CONTEXT="+filepath.Join(o.dir, "none")), more...)
+	cmd.Env = append(append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1", "SKERRY_CONTEXT="+filepath.Join(o.dir, "none")), more...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s %q: %v\n%s", program, args, err, out)
@@ -110,15 +110,6 @@ func TestClients(t *testing.T) {
 		cert, key := certificate(t, t.TempDir())
 		more := append(agent("python"), "SKERRY_TEST_WHEEL="+o.wheel, "SKERRY_TEST_CERTIFICATE="+cert, "SKERRY_TEST_KEY="+key)
 		o.run(t, "../deploy/python/tests", more, o.python, "-m", "unittest")
-	})
-	t.Run("PythonSources", func(t *testing.T) {
-		t.Parallel()
-		o.run(t, "../deploy/python", nil, o.python, "unasync.py", "--check")
-		for _, check := range [][]string{{"check"}, {"format", "--diff"}} {
-			args := append(append([]string{"-m", "ruff"}, check...), "--quiet", "--no-cache", "--config", "pyproject.toml", ".", "../../e2e/clients")
-			o.run(t, "../deploy/python", nil, o.python, args...)
-		}
-		o.run(t, "../deploy/python", nil, o.python, "-m", "mypy", "--cache-dir", filepath.Join(o.dir, "mypy"), "src", "tests", "unasync.py", "examples/analysis.py", "examples/many.py")
 	})
 	t.Run("MCPPython", func(t *testing.T) {
 		t.Parallel()

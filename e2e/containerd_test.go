@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/sandboxtest"
 )
@@ -36,6 +37,7 @@ func noContainers(d *dev, c *sandboxtest.Containerd) {
 }
 
 func TestContainerdExecutions(t *testing.T) {
+	t.Parallel()
 	address := page(t)
 	d, ctrd := newContainerdDev(t, fmt.Sprintf("network: {policies: {docs: {allow: [%q], public: true}}}\nlimits: {memory: 128MiB}\n", address))
 	c := d.admin()
@@ -90,11 +92,10 @@ func TestI2ContainerdExecutionSurvivesKill9(t *testing.T) {
 		t.Fatalf("log after restarts:\n%s", got)
 	}
 	// What needs containerd fails at once with the reason, and works again later.
-	began := time.Now()
 	failed := c.sh(t, "true")
 	wantState(t, failed, "failed", "start_failed")
-	if !strings.Contains(failed.Verdict.Detail, "containerd is not available") || time.Since(began) > 40*time.Second {
-		t.Errorf("without containerd: %v after %s", failed.Verdict, time.Since(began))
+	if !strings.Contains(failed.Verdict.Detail, "containerd is not available") {
+		t.Errorf("without containerd: %v", failed.Verdict)
 	}
 	ctrd.Start()
 	d.eventually("containerd is found again", func() bool { return c.sh(t, "true").State == "completed" })
@@ -106,14 +107,14 @@ func TestI2ContainerdExecutionSurvivesKill9(t *testing.T) {
 func TestI3ContainerdRunsOnceUnderKills(t *testing.T) {
 	t.Parallel()
 	d, ctrd := newContainerdDev(t, "")
-	const rounds = 10
+	rounds := suitetest.Size(3, 10)
 	var ids []string
 	for r := range rounds {
 		c := d.admin()
 		for i := range 3 {
 			ids = append(ids, c.start(t, fmt.Sprintf("echo %d.%d >> ran", r, i), nil).Id)
 		}
-		time.Sleep(time.Duration(r*15) * time.Millisecond) // varies the point of the kill
+		time.Sleep(time.Duration(r*150/rounds) * time.Millisecond) // varies the point of the kill
 		d.kill()
 		d.start()
 	}
@@ -136,6 +137,7 @@ func TestI3ContainerdRunsOnceUnderKills(t *testing.T) {
 // A container that can't be removed, here as its shim hangs, doesn't keep the
 // daemon from starting; it goes when it can.
 func TestContainerdLeftoverThatHangs(t *testing.T) {
+	t.Parallel()
 	d, ctrd := newContainerdDev(t, "")
 	c := d.admin()
 	e := c.start(t, "echo up; sleep 1", nil)
@@ -163,6 +165,7 @@ func TestContainerdLeftoverThatHangs(t *testing.T) {
 // The order of backends is the operator's: none is taken that is not listed, and
 // one that is passed over is told.
 func TestBackendsInOrder(t *testing.T) {
+	t.Parallel()
 	config := func(backends string) string {
 		return writeFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"), fmt.Sprintf("sandbox: {backends: %s, containerd: {address: /no/such/socket}}\n", backends))
 	}

@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
-	mathrand "math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -22,6 +21,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -54,20 +54,7 @@ func certificate(t *testing.T, dir string) (certFile, keyFile string) {
 
 // freePort gives an address that stays free while its server is away: it is
 // below the ports that the kernel gives to connections, which other tests make.
-func freePort(t *testing.T) string {
-	t.Helper()
-	for range 100 {
-		address := fmt.Sprintf("127.0.0.1:%d", 20000+mathrand.IntN(12000))
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			continue
-		}
-		defer l.Close()
-		return address
-	}
-	t.Fatal("no free port from 20000 to 31999")
-	return ""
-}
+func freePort(t *testing.T) string { return suitetest.FreeAddress(t) }
 
 // process is a daemon under test.
 type process struct {

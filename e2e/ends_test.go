@@ -71,6 +71,7 @@ func TestEndsComeOnceOverKill9(t *testing.T) {
 
 // A drain waits, cancels at the deadline and lets nothing new in.
 func TestDrainOfARealRunner(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c, _ := d.agent("ann")
 	long := c.start(t, "sleep 300", nil)

@@ -1,8 +1,9 @@
+//go:build bench
+
 package e2e
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -48,9 +49,6 @@ type environmentBench struct {
 }
 
 func newEnvironmentBench(t *testing.T) *environmentBench {
-	if os.Getenv("SKERRY_BENCH") == "" {
-		t.Skip("measures only with SKERRY_BENCH=1")
-	}
 	envmgrtest.RequireRattler(t)
 	c := envmgrtest.NewChannel(t)
 	c.Add(envmgrtest.Package{Name: "r-base", Version: "4.3.1", Binary: true, Files: map[string]string{"bin/R": "#!/bin/sh\necho R version 4.3.1\n"}})

@@ -11,6 +11,7 @@ import (
 // An admin sees that other agents' executions are there, and ends them, and learns
 // nothing of what they do; agents see nothing of others.
 func TestAdminSeesAndEndsWhatRuns(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	ann, _ := d.agent("ann")
 	bob, _ := d.agent("bob")

@@ -50,6 +50,7 @@ func (c *client) download(t testing.TB, path string) ([]byte, error) {
 }
 
 func TestUploadDownload(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	content := make([]byte, 5<<20+17)
@@ -81,6 +82,7 @@ func TestUploadDownload(t *testing.T) {
 // F17: whatever is named, every call answers with a typed error and nothing
 // outside is read or written.
 func TestF17HostilePathsAreRefused(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	wantState(t, c.sh(t, `ln -s /etc/passwd abs; ln -s ../../../../../../etc/passwd up; ln -s /etc dir; ln -s loop loop; mkfifo fifo; ln -s / root; mkdir d; ln -s . self`), "completed", "exited")
@@ -117,6 +119,7 @@ func TestF17HostilePathsAreRefused(t *testing.T) {
 // A directory is swapped for a symlink to the outside in a loop by the running
 // command while file calls go on.
 func TestF17SwapWhileItRuns(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	c.write(t, "d/f", "inside")
@@ -162,6 +165,7 @@ func TestAWriteWaitsForTheWorkspaceAndSaysSo(t *testing.T) {
 
 // I4: a reader sees the last committed state while a command writes.
 func TestI4ReadersSeeCommittedState(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	c.write(t, "f", "old")
@@ -181,6 +185,7 @@ func TestI4ReadersSeeCommittedState(t *testing.T) {
 
 // F27: the zoo that a command can leave behind.
 func TestF27Zoo(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	e := c.sh(t, `/usr/bin/python3 - <<'P'
@@ -221,6 +226,7 @@ P`)
 
 // A second header is refused: which of the two would hold is not for us to guess.
 func TestUploadTakesOneHeader(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c, _ := d.agent("a")
 	stream := c.files.UploadFile(t.Context())

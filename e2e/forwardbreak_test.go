@@ -26,7 +26,8 @@ def listen(port):
     s = socket.socket(); s.bind(("127.0.0.1", port)); s.listen(128); return s
 def judge(c):
     try:
-        while c.recv(65536): pass
+        while data := c.recv(65536):
+            if b"?" in data: c.sendall(b"!")
         print("clean", flush=True)
     except OSError: print("broken", flush=True)
 def talk(c):
@@ -55,6 +56,7 @@ func (d *dev) judge(c *client) *skerryv1.Execution {
 // Whatever breaks a connection before its end, neither side takes the part for
 // the whole.
 func TestBrokenForwardsLookBroken(t *testing.T) {
+	t.Parallel()
 	d := newDevWith(t, []string{"--listen", freePort(t)})
 	c, token := d.admin(), d.ready.Token // as the command calls
 	e := d.judge(c)
@@ -108,7 +110,10 @@ func TestBrokenForwardsLookBroken(t *testing.T) {
 	_ = conn.Close()
 	verdict("a local client's reset", "broken")
 	conn = local()
-	time.Sleep(200 * time.Millisecond) // the part has passed, most likely
+	_, _ = conn.Write([]byte("?"))
+	if _, err := io.ReadFull(conn, make([]byte, 1)); err != nil {
+		t.Fatalf("the server did not acknowledge: %v", err)
+	}
 	_ = cmd.Process.Kill()
 	verdict("the command was killed", "broken")
 	if _, err := io.ReadAll(conn); !errors.Is(err, syscall.ECONNRESET) {
@@ -124,6 +129,7 @@ func TestBrokenForwardsLookBroken(t *testing.T) {
 // The local client of a port-forward sees the sandbox's end and a server's reset
 // as what they are.
 func TestBrokenForwardsLookBrokenHere(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	e := d.judge(c)
@@ -183,6 +189,7 @@ func TestIdleForwardIsClosed(t *testing.T) {
 // Calls for another agent's execution are answered as for one that is not there,
 // over JSON and over gRPC.
 func TestInteractiveCallsLeakNoExistence(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	ended := c.sh(t, "true") // the two share a workspace

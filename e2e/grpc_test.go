@@ -15,6 +15,7 @@ import (
 // gRPC over HTTP/2 without TLS, as any gRPC client speaks it to a dev set-up:
 // calls, streams both ways and errors.
 func TestGRPCClient(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	_, secret := d.agent("grpc")
 	var h2c http.Protocols

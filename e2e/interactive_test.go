@@ -180,6 +180,7 @@ func TestI2TerminalSurvivesKill9(t *testing.T) {
 
 // Leaving and coming back, and two at once.
 func TestDetachAndAttach(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	first := d.newConsole("sh", "-it", "--detach-keys", "ctrl-p,ctrl-q")
 	first.await("skerry:/workspace$ ")
@@ -224,6 +225,7 @@ func TestDetachAndAttach(t *testing.T) {
 }
 
 func TestConsoleEndsBySignal(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP} {
 		c := d.newConsole("sh", "-it")
@@ -277,6 +279,7 @@ func TestI2StreamedInputSurvivesKill9(t *testing.T) {
 
 // The rules of the calls, over plain JSON.
 func TestInteractiveCalls(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	const service = "/skerry.v1.ExecutionService/"
 	c, token := d.agent("typist")
@@ -358,6 +361,7 @@ func (c *client) startInteractive(t testing.TB, command string, i *skerryv1.Inte
 
 // A command that waits for another one says so to who sits there.
 func TestTerminalTellsWhatIsWaitedFor(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	admin := d.admin()
 	first := admin.start(t, "sleep 1000", nil)

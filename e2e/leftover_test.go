@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -59,9 +60,9 @@ func (d *dev) count(ids []string) (n traces) {
 	return n
 }
 
-// 1,000 short executions, of four agents at a time, under limits and a network
+// Many short executions, of four agents at a time, under limits and a network
 // policy, leave no process, group, mount, socket, directory or descriptor behind.
-func TestAThousandExecutionsLeaveNothing(t *testing.T) {
+func TestManyExecutionsLeaveNothing(t *testing.T) {
 	address := page(t)
 	file := writeFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"),
 		fmt.Sprintf("network: {policies: {web: {allow: [%q], public: true}}}\nlimits: {memory: 256MiB, cpus: 2}\n", address))
@@ -74,8 +75,9 @@ func TestAThousandExecutionsLeaveNothing(t *testing.T) {
 	d.fillPool(agents[0])
 	d.runShort(agents, 8)
 	before := d.count(nil)
-	ids := d.runShort(agents, 1000)
-	if len(ids) != 1000 {
+	n := suitetest.Size(60, 1000)
+	ids := d.runShort(agents, n)
+	if len(ids) != n {
 		t.Fatalf("%d executions ended", len(ids))
 	}
 	var after traces
@@ -156,11 +158,12 @@ func (c *client) short(ctx context.Context, i int) (*skerryv1.Execution, error) 
 	return res.Msg.Execution, nil
 }
 
-// 200 executions at once sleep side by side, each with its own supervisor, and
+// Many executions at once sleep side by side, each with its own supervisor, and
 // end when they are told to.
-func TestTwoHundredAtOnce(t *testing.T) {
+func TestManyExecutionsAtOnce(t *testing.T) {
+	t.Parallel()
 	d := newDev(t, "SKERRY_RUNNERD_SLOTS=256")
-	const n = 200
+	n := suitetest.Size(20, 200)
 	clients, ids := make([]*client, n), make([]string, n)
 	for i := range n {
 		clients[i], _ = d.agent(fmt.Sprint("agent", i))

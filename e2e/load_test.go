@@ -10,6 +10,7 @@ import (
 
 // Lists and placement go by what runs now, also while nothing is committed.
 func TestLoadIsThatOfNow(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	load := func() uint32 {
 		res, err := d.admin().run.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{}))

@@ -108,6 +108,7 @@ func (s mcpSession) wantReason(reason, field, name string, args map[string]any) 
 }
 
 func TestMCPOverStdio(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	s := d.mcp(t)
 	text, e := s.good("run_shell", map[string]any{"command": "echo out $1; echo err >&2; echo made > made.txt; exit 3", "arguments": []string{"arg"}})
@@ -154,6 +155,7 @@ func TestMCPOverStdio(t *testing.T) {
 
 // A whole session by the endpoint of the coordinator, on a real runner.
 func TestMCPOverHTTP(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	_, token := d.agent("remote")
 	s := d.mcpHTTP(t, token)
@@ -244,6 +246,7 @@ func TestMCPFollowsAndCancels(t *testing.T) {
 }
 
 func TestMCPErrors(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	s := d.mcp(t)
 	s.wantReason("NO_RUNNER", "", "run_shell", map[string]any{"command": "true", "npu": 1}) // this host has none
@@ -277,6 +280,7 @@ func TestMCPErrors(t *testing.T) {
 }
 
 func TestMCPNeedsAToken(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	cmd := exec.Command(filepath.Join(binDir, "skerry"), "mcp")
 	cmd.Env = append(d.env(), "SKERRY_CONTEXT="+filepath.Join(d.dir, "none"))

@@ -1,10 +1,11 @@
+//go:build bench
+
 package e2e
 
 import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -18,9 +19,6 @@ import (
 // TestMeasureMCPCalls prints what a call by MCP adds to the same call of the API,
 // for make bench. It judges nothing.
 func TestMeasureMCPCalls(t *testing.T) {
-	if os.Getenv("SKERRY_BENCH") == "" {
-		t.Skip("measures only with SKERRY_BENCH=1")
-	}
 	d := newDev(t)
 	c, token := d.agent("measured")
 	byHTTP, byStdio := d.mcpHTTP(t, token), d.mcp(t, "SKERRY_TOKEN="+token, "SKERRY_ENDPOINT="+d.ready.Endpoint)

@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -215,6 +216,7 @@ func TestNetworkOfASite(t *testing.T) {
 
 // Executions one after the other leave no descriptor or directory behind.
 func TestNetworkLeavesNothing(t *testing.T) {
+	t.Parallel()
 	address := page(t)
 	d := newNetworkDev(t, address)
 	c := d.admin()
@@ -235,7 +237,7 @@ func TestNetworkLeavesNothing(t *testing.T) {
 		return len(entries)
 	}
 	before := fds()
-	for range 50 {
+	for range suitetest.Size(15, 50) {
 		run()
 	}
 	d.eventually("descriptors as before", func() bool { return fds() <= before+2 })

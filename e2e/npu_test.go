@@ -65,6 +65,7 @@ func ids(e *skerryv1.Execution) string {
 const untilStopped = "while [ ! -e stop ]; do sleep 0.02; done"
 
 func TestI8ChipsAreExclusive(t *testing.T) {
+	t.Parallel()
 	d, _ := newNPUs(t, "4")
 	a, _ := d.agent("anna")
 	b, _ := d.agent("ben")
@@ -98,6 +99,7 @@ func TestI8ChipsAreExclusive(t *testing.T) {
 
 // A restart finds the lease of what goes on, and lends its chips to nobody else.
 func TestI2ChipsSurviveKill9(t *testing.T) {
+	t.Parallel()
 	d, _ := newNPUs(t, "2")
 	c := d.admin()
 	running := c.start(t, untilStopped+"; test -c /dev/fakenpu1 && echo still there", &skerryv1.RunOptions{Npu: 2})
@@ -127,6 +129,7 @@ func TestI2ChipsSurviveKill9(t *testing.T) {
 // A chip that fails while it is held stays with its command, is lent to nobody
 // afterwards, and comes back by itself.
 func TestF42ChipFailsWhileHeld(t *testing.T) {
+	t.Parallel()
 	d, state := newNPUs(t, "2")
 	c := d.admin()
 	e := c.start(t, untilStopped, &skerryv1.RunOptions{Npu: 1})

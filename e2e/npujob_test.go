@@ -84,6 +84,7 @@ func (c *client) job(t *testing.T, id string) *skerryv1.Job {
 }
 
 func TestI2JobGoesOnOverARestart(t *testing.T) {
+	t.Parallel()
 	d, _ := newWorkloads(t)
 	c, token := d.agent("anna")
 	c.write(t, "data.txt", "data\n")
@@ -193,6 +194,7 @@ func TestJobConfigsAreCheckedFirst(t *testing.T) {
 }
 
 func TestJobsAreCancelled(t *testing.T) {
+	t.Parallel()
 	d, _ := newWorkloads(t)
 	c, _ := d.agent("anna")
 	c.write(t, "data.txt", "data\n")
@@ -215,6 +217,7 @@ func TestJobsAreCancelled(t *testing.T) {
 
 // A list that a job floods is read as far as it has a meaning.
 func TestI10ListOfResults(t *testing.T) {
+	t.Parallel()
 	d, _ := newWorkloads(t)
 	c, _ := d.agent("anna")
 	c.write(t, "data.txt", "flood\n")

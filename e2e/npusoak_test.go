@@ -1,7 +1,8 @@
+//go:build long
+
 package e2e
 
 import (
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -13,9 +14,6 @@ import (
 // at once, each agent gets its part, and no chip is idle while somebody waits. The
 // allocator alone is held to this in package npu; this is the whole daemon.
 func TestI8AThousandOnEightChips(t *testing.T) {
-	if os.Getenv("SKERRY_SOAK") == "" {
-		t.Skip("takes minutes: make soak")
-	}
 	const agents, each, chips = 20, 50, 8
 	d, _ := newNPUs(t, "8")
 	clients := make([]*client, agents)

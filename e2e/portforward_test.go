@@ -137,6 +137,7 @@ while True: threading.Thread(target=serve, args=(s.accept()[0],), daemon=True).s
 // The call itself: both directions end apart, limits and errors are typed, and
 // the execution's end is the end.
 func TestPortForwardCall(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c, token := d.agent("forwarder")
 	_, other := d.agent("other")

@@ -11,6 +11,7 @@ import (
 // Sandbox users must be able to pass the data directory, and so can everybody on the
 // host: nobody else may read what lies there of agents, tokens and keys.
 func TestI7OthersOnTheHostReadNothing(t *testing.T) {
+	t.Parallel()
 	d := newDev(t, "SKERRY_RUNNERD_NPU_DRIVERS=fake", "SKERRY_RUNNERD_NPU_FAKE=1")
 	c, _ := d.agent("anna")
 	c.write(t, "secret", "x")

@@ -13,6 +13,7 @@ import (
 )
 
 func TestWorkspaceQuota(t *testing.T) {
+	t.Parallel()
 	d := newDev(t, "SKERRY_RUNNERD_LIMITS_WORKSPACE_BYTES=1MiB")
 	c := d.admin()
 	e := c.sh(t, "head -c 2000000 /dev/zero > big; exit 0")
@@ -37,6 +38,7 @@ func TestWorkspaceQuota(t *testing.T) {
 // A command that fills the disk is stopped long before its time limit, and what
 // it left is committed.
 func TestWorkspaceQuotaWhileACommandRuns(t *testing.T) {
+	t.Parallel()
 	d := newDev(t, "SKERRY_RUNNERD_LIMITS_WORKSPACE_BYTES=20MiB")
 	c := d.admin()
 	e := c.sh(t, "while :; do head -c 1M /dev/zero >> big; sleep 0.02; done")
@@ -55,6 +57,7 @@ func TestWorkspaceQuotaWhileACommandRuns(t *testing.T) {
 }
 
 func TestWorkIsRefusedBeforeTheDiskIsFull(t *testing.T) {
+	t.Parallel()
 	d := newDev(t, "SKERRY_RUNNERD_STORE_MIN_FREE=1000000GiB")
 	c := d.admin()
 	_, err := c.ex.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true"}))

@@ -12,6 +12,7 @@ import (
 )
 
 func TestRemoteCacheOfARunner(t *testing.T) {
+	t.Parallel()
 	token := filepath.Join(t.TempDir(), "token")
 	const secret = "a token of more than 32 characters, as is asked"
 	if err := os.WriteFile(token, []byte(secret), 0o600); err != nil {

@@ -18,6 +18,7 @@ import (
 // The daemon is killed while an execution prints: it runs on, its log has every
 // line once, its exit code is right (I2, F05).
 func TestI2ExecutionSurvivesKill9(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	e := c.start(t, `for i in $(seq 5); do echo line $i; done; until [ -e go ]; do sleep 0.05; done; for i in $(seq 6 50); do echo line $i; done; exit 7`, nil)
@@ -47,6 +48,7 @@ func TestI2ExecutionSurvivesKill9(t *testing.T) {
 
 // A limit and its verdict hold for what an earlier daemon started.
 func TestI2LimitsSurviveKill9(t *testing.T) {
+	t.Parallel()
 	d := newDev(t, "SKERRY_RUNNERD_LIMITS_MEMORY=64MiB")
 	c := d.admin()
 	e := c.start(t, `echo up; until [ -e go ]; do sleep 0.05; done; exec python3 -c 'x = bytearray(1 << 30)'`, nil)
@@ -136,6 +138,7 @@ func TestI3NothingIsLostOrRunTwiceUnderKills(t *testing.T) {
 // The supervisor is killed: nothing of the sandbox lives on, the outcome is
 // unknown and never invented (F09), and the workspace goes on.
 func TestI3LostSupervisorIsUnknown(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	e := c.start(t, "echo before > f; while :; do echo x >> g; sleep 0.01; done", nil)
@@ -154,6 +157,7 @@ func TestI3LostSupervisorIsUnknown(t *testing.T) {
 }
 
 func TestStopAndStartInOrder(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	e := c.start(t, "sleep 2; echo end", nil)
@@ -170,6 +174,7 @@ func TestStopAndStartInOrder(t *testing.T) {
 // A daemon that is told to stop while calls wait, a log is followed and the
 // link is up ends in order and soon.
 func TestStopIsPrompt(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	e := c.start(t, "sleep 300", nil)
@@ -207,6 +212,7 @@ func TestStopIsPrompt(t *testing.T) {
 // An execution whose directory somebody removed while it ran is not run again
 // beside itself.
 func TestI3RemovedDirectoryIsNoSecondRun(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c, secret := d.agent("a")
 	id := c.start(t, "echo run >> /workspace/runs; sleep 300", nil).Id
@@ -257,6 +263,7 @@ func TestF14TheCommandFollowsAcrossARestart(t *testing.T) {
 
 // What a command was started with is not left on disk: it may hold secrets.
 func TestInputsAreForgotten(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
 	e := c.wait(t, c.start(t, "cat > /dev/null", &skerryv1.RunOptions{Env: map[string]string{"SECRET": "hunter2-env"}, Stdin: []byte("hunter2-stdin")}).Id)

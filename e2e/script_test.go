@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/rogpeppe/go-internal/testscript"
@@ -24,6 +25,7 @@ import (
 //
 // Beside the commands of testscript there are:
 //
+//	await TEXT PROGRAM...    repeat a program until its stdout contains TEXT
 //	code N PROGRAM ARGS...   run a program that must exit with code N
 //	doctor ARGS...           run skerry doctor, away from the host's containerd
 //	has PATH...              the JSON on stdout has these values (a.b.0.c)
@@ -31,12 +33,13 @@ import (
 //	setenv NAME PATH         keep one of them in the environment
 //	setout NAME              keep the last stdout, without its newline
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	testscript.Run(t, testscript.Params{
 		Dir:   "testdata/script",
 		Setup: d.scriptSetup,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"code": scriptCode, "doctor": scriptDoctor, "has": scriptHas, "is": scriptIs, "setenv": scriptSetenv, "setout": scriptSetout,
+			"await": scriptAwait, "code": scriptCode, "doctor": scriptDoctor, "has": scriptHas, "is": scriptIs, "setenv": scriptSetenv, "setout": scriptSetout,
 		},
 	})
 }
@@ -62,6 +65,19 @@ func (d *dev) scriptSetup(env *testscript.Env) error {
 	env.Setenv("UNLISTED", strings.Replace(d.ready.Endpoint, "http:", "https:", 1)) // ours, but no allowed package index
 	env.Setenv("TZ", "UTC")
 	return nil
+}
+
+func scriptAwait(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) < 2 {
+		ts.Fatalf("usage: await TEXT PROGRAM ARGS...")
+	}
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+		ts.Check(ts.Exec(args[1], args[2:]...))
+		if strings.Contains(ts.ReadFile("stdout"), args[0]) {
+			return
+		}
+	}
+	ts.Fatalf("no %q within a minute", args[0])
 }
 
 func scriptDoctor(ts *testscript.TestScript, _ bool, args []string) {

@@ -15,6 +15,7 @@ import (
 
 // The terminal is as before also when the output goes to a program that ends.
 func TestConsoleWithBrokenOutput(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c := &console{d: d}
 	c.openTerminal()

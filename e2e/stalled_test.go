@@ -42,6 +42,7 @@ while True: held.append(deaf.accept()[0])
 // Connections on which one side does not read hold up nobody else on the link
 // between coordinator and runner (I10).
 func TestStalledForwardsHoldUpNobody(t *testing.T) {
+	t.Parallel()
 	d := newDev(t)
 	c, token := d.agent("staller")
 	c.write(t, "server.py", deafServer)

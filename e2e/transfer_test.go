@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -322,7 +323,7 @@ func (m *mover) hostile(t *testing.T, from, to string) {
 	}
 }
 
-// F50, I3, I4: 10,000 files while source, target and coordinator are killed.
+// F50, I3, I4: thousands of files while source, target and coordinator are killed.
 func TestF50TransferSurvivesKills(t *testing.T) {
 	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
@@ -332,7 +333,7 @@ func TestF50TransferSurvivesKills(t *testing.T) {
 	t.Logf("SKERRY_SEED=%d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	files, kills := 10_000, 12
-	if testing.Short() {
+	if !suitetest.Long() {
 		files, kills = 2_000, 4
 	}
 	a := newApart(t, "", "node1", "node2")

@@ -78,6 +78,7 @@ func scienceChannel(t *testing.T, c *envmgrtest.Channel) envmgrtest.Package {
 
 // A conda environment's whole life, by py-rattler, with pip above it.
 func TestCondaEnvironment(t *testing.T) {
+	t.Parallel()
 	h := newCondaHost(t)
 	version := "python=" + scienceChannel(t, h.channel).Version
 	env, made := h.make(envmgr.CreateRequest{Name: "science", Language: envmgr.Python, Manager: "conda"})

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -82,13 +84,18 @@ func (r *faultReport) askEnvironment(ctx context.Context, d *Daemon) error {
 // daemon at whatever step of taking it up again, each step runs once, the
 // revision becomes the head whole, and nothing is left behind.
 func TestF34ChangeKilledAtEveryStep(t *testing.T) {
+	t.Parallel()
 	sandboxtest.RequireBwrap(t)
 	f := faultyDaemon{faultBuildEnv + "=1"}
 	whole := faultDir(t)
 	f.at(t, whole, 0)
 	report := readReport(t, whole)
 	checkChange(t, report, "no crash")
-	eachStep(t, len(report.Steps), func(t *testing.T, first int) {
+	// Steps repeat. The quick run crashes at the last one of each name.
+	chosen := func(step int) bool {
+		return suitetest.Long() || !slices.Contains(report.Steps[step:], report.Steps[step-1])
+	}
+	eachStep(t, len(report.Steps), chosen, func(t *testing.T, first int) {
 		steps := []int{first}
 		if first%4 == 0 { // and the next daemon at a step that varies with the first
 			steps = append(steps, 1+first*7%23)

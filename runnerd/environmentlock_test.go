@@ -11,6 +11,7 @@ import (
 // A package without a digest in a lock does not keep the digests
 // of the others from being checked.
 func TestLockWithSomeDigests(t *testing.T) {
+	t.Parallel()
 	x := newIndex(t)
 	x.add(wheel("alpha", "1.0", "VALUE = 1\n"))
 	x.add(wheel("beta", "1.5", "NAME = 'beta'\n"))

@@ -116,6 +116,7 @@ func scienceRepository(t *testing.T) *rRepository {
 }
 
 func TestREnvironment(t *testing.T) {
+	t.Parallel()
 	requireR(t)
 	repository := scienceRepository(t)
 	url := repository.serve()
@@ -184,6 +185,7 @@ func (h *environmentHost) changeR(env string, op envmgr.Operation, packages ...s
 
 // Without network, from a directory that sandboxes see.
 func TestREnvironmentOffline(t *testing.T) {
+	t.Parallel()
 	requireR(t)
 	repository := scienceRepository(t)
 	for dir := repository.dir; dir != "/tmp" && dir != "/"; dir = filepath.Dir(dir) { // sandbox users pass

@@ -210,6 +210,7 @@ func names(r envmgr.Revision) string {
 }
 
 func TestPipEnvironment(t *testing.T) {
+	t.Parallel()
 	x := newIndex(t)
 	x.add(wheel("alpha", "1.0", "VALUE = 1\n", "beta>=1"))
 	x.add(wheel("alpha", "2.0", "VALUE = 2\n", "beta>=1"))

@@ -51,6 +51,7 @@ func (h *environmentHost) ended(agent, id string) *skerryv1.Execution {
 // F35: what runs keeps the revision that it started with, whatever becomes of the
 // environment meanwhile; then its directory goes.
 func TestF35RunningCommandsKeepTheirRevision(t *testing.T) {
+	t.Parallel()
 	x := newIndex(t)
 	x.add(wheel("alpha", "1.0", "VALUE = 1\n"))
 	x.add(wheel("alpha", "2.0", "VALUE = 2\n"))
@@ -102,6 +103,7 @@ func (h *environmentHost) find(agent, id string) *skerryv1.Execution {
 
 // Bases are made by admins, used and started from by all, changed by none else.
 func TestBases(t *testing.T) {
+	t.Parallel()
 	x := newIndex(t)
 	x.add(wheel("alpha", "1.0", "VALUE = 1\n"))
 	x.add(wheel("beta", "1.0", "VALUE = 2\n"))
@@ -171,6 +173,7 @@ func third[A, B any](_ A, _ B, err error) error { return err }
 
 // A change that is cancelled, in the queue and while it runs, leaves the head.
 func TestCancelledChanges(t *testing.T) {
+	t.Parallel()
 	x := newIndex(t)
 	x.add(sdist("slow", "1.0", "import time; time.sleep(600)\n"))
 	x.add(wheel("beta", "1.0", ""))
@@ -218,6 +221,7 @@ func TestCancelledChanges(t *testing.T) {
 
 // A wheel that the agent gives is installed by its digest and recorded so.
 func TestWheelOfTheWorkspace(t *testing.T) {
+	t.Parallel()
 	x := newIndex(t)
 	h := openEnvironmentHost(t, t.TempDir(), x, nil, nil)
 	env := h.create("science")
@@ -245,6 +249,7 @@ const uvProgram = "/opt/skerry-tools/uv/bin/uv"
 
 // The same index, packages and checks with uv.
 func TestUVEnvironment(t *testing.T) {
+	t.Parallel()
 	if _, err := os.Stat(uvProgram); err != nil {
 		if os.Getenv(sandboxtest.RequireProbesEnv) != "" {
 			t.Fatal("uv is needed: run deploy/scripts/setup.sh: ", err)

@@ -21,6 +21,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -187,16 +188,20 @@ func readReport(t *testing.T, dir string) faultReport {
 // daemon at whatever step of taking it up again, each command runs once, its own
 // exit code is recorded, and what it wrote is committed.
 func TestI3KilledAtEveryStep(t *testing.T) {
+	t.Parallel()
 	sandboxtest.RequireBwrap(t)
 	want := []string{"accepted", "turn", "sandbox made", "directory made", "started", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
-	faultyDaemon{}.killAtEach(t, want, faultCommands*len(want))
+	faultyDaemon{}.killAtEach(t, want, 1, suitetest.Size(1, faultCommands)*len(want))
 }
 
 // The same with containerd, whose sandboxes are made in a step of their own.
 func TestI3KilledAtEveryStepOnContainerd(t *testing.T) {
+	t.Parallel()
 	c := sandboxtest.StartContainerd(t)
 	want := []string{"accepted", "turn", "sandbox made", "directory made", "started", "begun", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
-	faultyDaemon{faultCtrdEnv + "=" + c.Address}.killAtEach(t, want, len(want))
+	// Only the steps from "started" to "released" involve a container.
+	from, to := slices.Index(want, "started")+1, slices.Index(want, "released")+1
+	faultyDaemon{faultCtrdEnv + "=" + c.Address}.killAtEach(t, want, suitetest.Size(from, 1), suitetest.Size(to, len(want)))
 	for deadline := time.Now().Add(20 * time.Second); len(c.Shims()) > 0; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("containers left: %s", c.Ctr("skerry", "containers", "list"))
@@ -204,15 +209,14 @@ func TestI3KilledAtEveryStepOnContainerd(t *testing.T) {
 	}
 }
 
-// killAtEach crashes at the first so many steps, of which each command makes the
-// wanted ones.
-func (f faultyDaemon) killAtEach(t *testing.T, want []string, many int) {
+// killAtEach crashes at each step in a range. Each command makes the wanted steps.
+func (f faultyDaemon) killAtEach(t *testing.T, want []string, from, to int) {
 	t.Helper()
 	whole := faultDir(t)
 	f.at(t, whole, 0)
 	steps := readReport(t, whole).Steps
 	checkSteps(t, steps, want)
-	eachStep(t, many, func(t *testing.T, first int) {
+	eachStep(t, to, func(step int) bool { return step >= from }, func(t *testing.T, first int) {
 		// The second crash comes at a step that varies with the first.
 		r, when := f.killAt(t, first, 1+first*7%11)
 		checkFaults(t, r, fmt.Sprintf("crash at step %d (%s), %s", first, steps[first-1], when))
@@ -239,11 +243,14 @@ func (f faultyDaemon) killAt(t *testing.T, steps ...int) (r faultReport, when st
 	return readReport(t, dir), fmt.Sprintf("%d crashes\n%s", crashes, said.String())
 }
 
-// eachStep runs the test for the steps from 1 to n, some at the same time, and
+// eachStep runs the test for the chosen steps from 1 to n, some at the same time, and
 // returns when all have ended.
-func eachStep(t *testing.T, n int, test func(t *testing.T, step int)) {
+func eachStep(t *testing.T, n int, chosen func(step int) bool, test func(t *testing.T, step int)) {
 	t.Run("step", func(t *testing.T) {
 		for step := 1; step <= n; step++ {
+			if !chosen(step) {
+				continue
+			}
 			t.Run(fmt.Sprint(step), func(t *testing.T) {
 				t.Parallel()
 				test(t, step)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -238,7 +239,7 @@ func conformMany(t *testing.T, w *world) {
 	}
 	before := w.traces(t)
 	var wg sync.WaitGroup
-	for i := range 64 {
+	for i := range suitetest.Size(8, 64) {
 		wg.Go(func() {
 			policy := w.policy
 			policy.Args = []string{"bash", "-c", fmt.Sprintf("echo %d; sleep 0.3; exit %d", i, i)}

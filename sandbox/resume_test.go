@@ -85,7 +85,6 @@ func TestBeginWithoutContainerd(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Kill()
-	began := time.Now()
 	h, err := supervisor.Start(t.Context(), shimBinary, dir, spec)
 	if err != nil {
 		t.Fatal(err)
@@ -93,12 +92,11 @@ func TestBeginWithoutContainerd(t *testing.T) {
 	if err := w.host.Begin(t.Context(), "ex_gone", h, w.policy); !errors.Is(err, containerd.ErrUnavailable) {
 		t.Errorf("%v", err)
 	}
-	exit, err := h.Wait(t.Context())
+	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
+	defer cancel()
+	exit, err := h.Wait(ctx)
 	if err != nil || exit.Kind != supervisor.KindStartFailed || !strings.Contains(exit.Detail, "containerd is not available") {
 		t.Errorf("%+v, %v", exit, err)
-	}
-	if d := time.Since(began); d > 40*time.Second {
-		t.Errorf("it took %s", d)
 	}
 }
 

@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -75,10 +76,13 @@ func TestI7Sealed(t *testing.T) {
 		if err := errors.Join(err, secret.Chmod(0o644), secret.Close()); err != nil {
 			t.Fatal(err)
 		}
+		var script, want string
 		for name, check := range leakChecks(secret.Name()) {
-			if r := w.shell(t, check.command()); r.stdout != "done\n" || r.Kind != supervisor.KindExited {
-				t.Errorf("%s leaked: %q (%+v)", name, r.stdout, r.Exit)
-			}
+			script += fmt.Sprintf("echo -n %q; (%s)\n", name+": ", check.command())
+			want += name + ": done\n"
+		}
+		if r := w.shell(t, script); r.stdout != want || r.Kind != supervisor.KindExited {
+			t.Errorf("every check must print only \"done\":\n%s(%+v)", r.stdout, r.Exit)
 		}
 		w.requireNoNetwork(t)
 	})

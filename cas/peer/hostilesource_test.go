@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -274,12 +275,15 @@ func TestOrderOfAnswersDoesNotMatter(t *testing.T) {
 }
 
 func TestPullEndsWithItsContext(t *testing.T) {
-	o := newOneFile(noise(1, 5000))
-	ctx, cancel := context.WithCancel(t.Context())
-	src := o.server(func(ctx context.Context, _ func(Slice) error) error { cancel(); <-ctx.Done(); return ctx.Err() })
-	start := time.Now()
-	_, err := Pull(ctx, openStore(t), src, o.root, PullOptions{})
-	if !errors.Is(err, context.Canceled) || time.Since(start) > 10*time.Second {
-		t.Errorf("%v after %s", err, time.Since(start))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		o := newOneFile(noise(1, 5000))
+		ctx, cancel := context.WithCancel(t.Context())
+		src := o.server(func(ctx context.Context, _ func(Slice) error) error { cancel(); <-ctx.Done(); return ctx.Err() })
+		store := openStore(t)
+		start := time.Now() // of the fake clock: no timer may be waited for
+		_, err := Pull(ctx, store, src, o.root, PullOptions{})
+		if !errors.Is(err, context.Canceled) || time.Since(start) != 0 {
+			t.Errorf("%v after %s", err, time.Since(start))
+		}
+	})
 }

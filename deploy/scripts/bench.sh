@@ -8,10 +8,10 @@ bin=${SKERRY_BIN:-bin}
 go run ./deploy/bench -bin "$bin" "$@"
 go test ./npu ./cas ./runnerd/journal ./runnerd/workspace ./sandbox ./sandbox/supervisor -run '^$' -bench . -benchtime 1s
 
-SKERRY_BENCH=1 go test ./e2e -run '^TestMeasureMCPCalls$' -count=1 -v | grep p50
+go test -tags bench ./e2e -run '^TestMeasureMCPCalls$' -count=1 -v | grep p50
 
 # Environments: some 8 GiB below TMPDIR.
-SKERRY_BENCH=1 go test ./e2e -run '^TestMeasureEnvironment' -count=1 -timeout 30m -v | grep -v '^ *time='
+go test -tags bench ./e2e -run '^TestMeasureEnvironment' -count=1 -timeout 30m -v | grep -v '^ *time='
 
 dir=$(mktemp -d "${BENCH_DIR:-/var/tmp}/skerry-bench.XXXXXX")
 trap 'rm -rf "$dir"' EXIT

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Lints the shell and Python files that were added after the baseline commit,
 # committed or not: shellcheck and ruff on all of them, mypy on all but tests.
+# The Python client is checked as a whole.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 baseline=e9883f8
@@ -31,5 +32,11 @@ fi
 for file in "${typed[@]}"; do # one by one, because scripts in different directories may share a name
 	MYPYPATH=deploy/python/src $tools/mypy --config-file $config --cache-dir bin/mypy-cache --follow-imports silent --no-error-summary "$file" || status=1
 done
-echo "lint: checked ${#shell[@]} shell and ${#python[@]} Python files"
+
+cd deploy/python
+$tools/python -B unasync.py --check || status=1
+$tools/ruff check --quiet --no-cache --config pyproject.toml . ../../e2e/clients || status=1
+$tools/ruff format --diff --quiet --no-cache --config pyproject.toml . ../../e2e/clients || status=1
+$tools/mypy --cache-dir ../../bin/mypy-cache --no-error-summary src tests unasync.py examples/analysis.py examples/many.py || status=1
+echo "lint: checked the Python client, ${#shell[@]} shell and ${#python[@]} Python files"
 exit $status

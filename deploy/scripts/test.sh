@@ -17,7 +17,7 @@ if [ $status -ne 0 ]; then
 fi
 skipped=$(awk '
 	/^=== (RUN|CONT|NAME)/ { test = $3 }
-	/_test\.go:[0-9]+: / { reason[test] = $0 }
+	/\.go:[0-9]+: / { reason[test] = $0 }
 	/--- SKIP: / { print "  " $3 ":" reason[$3] }' "$log")
 [ -z "$skipped" ] || printf 'skipped, and why:\n%s\n' "$skipped"
 if [ $status -eq 0 ]; then

@@ -44,6 +44,7 @@ func TestLostRunnersWorkspacesAreReassigned(t *testing.T) {
 
 // Transfers take no more of a runner's network than transfers.bandwidth.
 func TestTransfersKeepToTheBandwidth(t *testing.T) {
+	t.Parallel()
 	const rate, size = 4 << 20, 16 << 20
 	b := up(t, "--coordinators", "1", "--runners", "2", "--runner-set", "transfers.bandwidth=4MiB")
 	secret := b.newAgent("copier")

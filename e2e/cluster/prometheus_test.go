@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -17,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // prom is a real Prometheus that scrapes a cluster each second.
@@ -67,15 +68,7 @@ func (b *testbed) newProm() *prom {
 	return p
 }
 
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
+func freeAddress(t *testing.T) string { return suitetest.FreeAddress(t) }
 
 // scrapeConfig has the jobs that deploy/prometheus/prometheus.yml has.
 func (b *testbed) scrapeConfig() string {

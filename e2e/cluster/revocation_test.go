@@ -15,12 +15,14 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// soon is how fast a revocation must be in force.
-const soon = 5 * time.Second
+// soon is how fast a revocation must be in force. make test loads the host, so
+// there it only has to beat the 30 s after which the held calls end anyway.
+var soon = suitetest.Size(15*time.Second, 5*time.Second)
 
 // bearer adds a token to each call.
 type bearer struct {
@@ -158,8 +160,8 @@ func (b *testbed) revokedTokens() {
 		b.as(revoked.Secret, "ExecutionService/ReadExecutionLogs", map[string]any{"executionId": server.ID}, &out)
 		return len(out.Records) > 0
 	})
+	expiry := time.Now().Add(valid) // at the earliest
 	b.admin("TokenService/CreateToken", map[string]any{"subject": "alice", "expiresS": int(valid.Seconds())}, &expiring)
-	expiry := time.Now().Add(valid)
 	calls := map[string][]held{}
 	for _, name := range b.withRole("coordinator") {
 		for _, tok := range []token{revoked, expiring} {

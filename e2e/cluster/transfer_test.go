@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/suitetest"
 )
 
 type transfer struct {
@@ -87,7 +89,7 @@ func (b *testbed) outcomes(token, id string) map[string]string {
 // many makes small files, symlinks, empty directories, one large file and files
 // of other modes.
 const many = `mkdir -p t/empty t/a/b/hollow; cd t
-for d in $(seq 0 99); do mkdir d$d; for i in $(seq 1 %d); do echo "%s $d $i $RANDOM" > d$d/f$i; done; done
+for d in $(seq 0 %d); do mkdir d$d; for i in $(seq 1 100); do echo "%s $d $i $RANDOM" > d$d/f$i; done; done
 for i in $(seq 1 50); do ln -s ../d1/f$i a/link$i; chmod 755 d2/f$i; chmod 600 d3/f$i; done; ln -s nowhere dangling
 head -c 52428800 /dev/urandom > large`
 
@@ -96,7 +98,8 @@ head -c 52428800 /dev/urandom > large`
 func TestF50TransferWhileAllAreKilled(t *testing.T) {
 	t.Parallel()
 	random := seeded(t)
-	b := up(t)
+	// The limit keeps the transfers in flight for several kills, however fast the host is.
+	b := up(t, "--runner-set", "transfers.bandwidth=12MiB")
 	b.run("partition", "r1", "r3")
 	end := time.Now().Add(soakTime(0))
 	for round := 0; round == 0 || time.Now().Before(end) && !t.Failed(); round++ {
@@ -107,7 +110,7 @@ func TestF50TransferWhileAllAreKilled(t *testing.T) {
 func (b *testbed) transferUnderFire(random *rand.Rand, agent string) {
 	b.t.Helper()
 	jobs := []*job{{b: b, token: agent, to: "r2", route: "direct"}, {b: b, token: agent, to: "r3", route: "relay"}}
-	b.sh(agent, "r1", fmt.Sprintf(many, 100, "a line"))
+	b.sh(agent, "r1", fmt.Sprintf(many, suitetest.Size(19, 99), "a line"))
 	for _, j := range jobs {
 		b.sh(agent, j.to, "echo before > before")
 		j.begin()
@@ -206,7 +209,7 @@ func (j *job) compare(want map[string]entry, outcomes map[string]string) {
 	if len(wrong) > 0 {
 		t.Errorf("%s: %d are wrong, such as %s", j.to, len(wrong), strings.Join(wrong[:min(len(wrong), 5)], "\n"))
 	}
-	sum := "cd t && sha256sum large d1/f1 d99/f100 && find . -type f | wc -l && cat d*/f* | sha256sum"
+	sum := "cd t && sha256sum large d1/f1 d19/f100 && find . -type f | wc -l && cat d*/f* | sha256sum"
 	if here, there := j.b.sh(j.token, j.to, sum).Stdout.Text, j.b.sh(j.token, "r1", sum).Stdout.Text; j.last.State == "completed" && here != there {
 		t.Errorf("%s has %s, want %s", j.to, here, there)
 	}
@@ -233,7 +236,7 @@ func (k *killer) run(jobs []*job) {
 		all.Wait()
 		return !slices.Contains(ended, false)
 	}
-	for end := time.Now().Add(mostKilling); time.Now().Before(end) && !over(); {
+	for end := time.Now().Add(mostKilling); (time.Now().Before(end) || len(k.log) < 2) && !over(); {
 		time.Sleep(upTo(k.random, 50, 900))
 		victim := []string{"r1", "r2", "r3", "leader"}[k.random.IntN(4)]
 		if victim == "leader" {

@@ -37,9 +37,13 @@ func Run(t *testing.T, h Host) {
 	t.Run("Needs", h.needs)
 	t.Run("NeedsOfNone", h.needsOfNone)
 	t.Run("Probe", h.probe)
-	t.Run("Damaged", h.damaged)
+	if h.Damaged != nil {
+		t.Run("Damaged", h.damaged)
+	}
 	t.Run("Cancelled", h.cancelled)
-	t.Run("Hanging", h.hanging)
+	if h.Hanging != nil {
+		t.Run("Hanging", h.hanging)
+	}
 	t.Run("AtOnce", h.atOnce)
 }
 
@@ -229,9 +233,6 @@ func (h Host) probe(t *testing.T) {
 
 // damaged tests that what can't be read of one device is told, and hides no other.
 func (h Host) damaged(t *testing.T) {
-	if h.Damaged == nil {
-		t.Skip("nothing can be damaged")
-	}
 	s, err := h.Damaged(t).Scan(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -275,9 +276,6 @@ func (h Host) cancelled(t *testing.T) {
 // hanging tests that a scan ends with its context whatever its tool does, and that
 // needs don't wait for the tool.
 func (h Host) hanging(t *testing.T) {
-	if h.Hanging == nil {
-		t.Skip("no tool")
-	}
 	d := h.Hanging(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	timer := time.AfterFunc(100*time.Millisecond, cancel)

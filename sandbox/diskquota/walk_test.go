@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/suitetest"
 )
 
 func must(t testing.TB, err error) {
@@ -183,19 +185,20 @@ func TestWalkStaysOnItsMount(t *testing.T) {
 func TestWalkWhileTheTreeChanges(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	write(t, outside+"/big", 4<<20)
-	for i := range 100 {
+	trees := suitetest.Size(10, 100)
+	for i := range trees {
 		must(t, os.MkdirAll(fmt.Sprintf("%s/%d/%s", dir, i, strings.Repeat("x/", 80)), 0o700))
 	}
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		for i := 0; ; i = (i + 1) % 100 {
+		for i := 0; ; i = (i + 1) % trees {
 			select {
 			case <-stop:
 				return
 			default:
 			}
-			a, b := fmt.Sprintf("%s/%d", dir, i), fmt.Sprintf("%s/%d/moved", dir, (i+1)%100)
+			a, b := fmt.Sprintf("%s/%d", dir, i), fmt.Sprintf("%s/%d/moved", dir, (i+1)%trees)
 			if os.Rename(a, b) == nil {
 				_ = os.Symlink(outside, a)
 				_ = os.Remove(a)

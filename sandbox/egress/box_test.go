@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/internal/canarytest"
 	"skerry.internal/sandbox/sandboxtest"
@@ -289,11 +290,8 @@ chmod: OSError 30
 	}
 }
 
-// 200 executions in sandboxes leave no descriptor, file or connection behind.
+// Many executions in sandboxes leave no descriptor, file or connection behind.
 func TestNothingIsLeftBySandboxes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("200 sandboxes take some seconds")
-	}
 	b := newBox(t)
 	address := web(t, hello)
 	f := newFixture(t, nil, nil, nil, address)
@@ -308,7 +306,7 @@ func TestNothingIsLeftBySandboxes(t *testing.T) {
 	}
 	one(0)
 	descriptors := open(t)
-	for i := range 200 {
+	for i := range suitetest.Size(20, 200) {
 		one(i + 1)
 	}
 	eventually(t, "no connection is open", func() bool { return f.conns.Load() == 0 })

@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
@@ -72,32 +73,34 @@ func TestByteLimits(t *testing.T) {
 
 // A tunnel on which nothing moves ends; one that moves one way only does not.
 func TestIdleAndDuration(t *testing.T) {
-	ours, theirs := net.Pipe()
-	defer theirs.Close()
-	f := newFlow(&Policy{IdleTimeout: 200 * time.Millisecond, MaxDuration: time.Hour})
-	c := &flowConn{Conn: ours, f: f}
-	began := time.Now()
-	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) < 150*time.Millisecond {
-		t.Errorf("idle: %v after %s", err, time.Since(began))
-	}
-	f = newFlow(&Policy{IdleTimeout: 200 * time.Millisecond, MaxDuration: 700 * time.Millisecond})
-	c = &flowConn{Conn: ours, f: f}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { // the other way moves all the time
-		defer close(done)
-		for ctx.Err() == nil {
-			_ = f.moved(nil, 1)
-			time.Sleep(5 * time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		ours, theirs := net.Pipe()
+		defer theirs.Close()
+		f := newFlow(&Policy{IdleTimeout: 200 * time.Millisecond, MaxDuration: time.Hour})
+		c := &flowConn{Conn: ours, f: f}
+		began := time.Now()
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != 200*time.Millisecond {
+			t.Errorf("idle: %v after %s", err, time.Since(began))
 		}
-	}()
-	began = time.Now()
-	_, err := c.Read(make([]byte, 1))
-	if d := time.Since(began); !errors.Is(err, os.ErrDeadlineExceeded) || d < 600*time.Millisecond {
-		t.Errorf("duration: %v after %s", err, d)
-	}
-	cancel()
-	<-done
+		f = newFlow(&Policy{IdleTimeout: 200 * time.Millisecond, MaxDuration: 700 * time.Millisecond})
+		c = &flowConn{Conn: ours, f: f}
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan struct{})
+		go func() { // the other way moves all the time
+			defer close(done)
+			for ctx.Err() == nil {
+				_ = f.moved(nil, 1)
+				time.Sleep(5 * time.Millisecond)
+			}
+		}()
+		began = time.Now()
+		_, err := c.Read(make([]byte, 1))
+		if d := time.Since(began); !errors.Is(err, os.ErrDeadlineExceeded) || d != 700*time.Millisecond {
+			t.Errorf("duration: %v after %s", err, d)
+		}
+		cancel()
+		<-done
+	})
 }
 
 // One side's end shortens the time that the other may be silent.

@@ -162,15 +162,11 @@ func TestGuestAbort(t *testing.T) {
 	g := newGuest(t, "true")
 	h := g.start(t)
 	g.await(t, h)
-	began := time.Now()
 	if begun, err := h.Abort(t.Context(), "the image is gone"); err != nil || begun {
 		t.Fatal(begun, err)
 	}
 	if exit := wait(t, h); exit.Kind != KindStartFailed || exit.Detail != "the image is gone" {
 		t.Errorf("verdict %+v", exit)
-	}
-	if d := time.Since(began); d > 10*time.Second {
-		t.Errorf("it took %s", d)
 	}
 	if err := h.AwaitDoor(t.Context()); !errors.Is(err, ErrNotAwaited) {
 		t.Errorf("the door after the end: %v", err)

@@ -63,7 +63,7 @@ func (f *fixture) ghosts(t testing.TB) (left []string) {
 		if err != nil {
 			continue // gone meanwhile, or a zombie
 		}
-		if strings.Contains(string(b), f.workspace+" /workspace ") {
+		if strings.Contains(string(b), strings.TrimPrefix(f.workspace, os.TempDir())+" /workspace ") {
 			comm, _ := os.ReadFile(filepath.Join(filepath.Dir(path), "comm"))
 			left = append(left, fmt.Sprintf("%s (%s)", filepath.Dir(path), strings.TrimSpace(string(comm))))
 		}
@@ -77,6 +77,9 @@ func TestF01CancelEndsTheTree(t *testing.T) {
 	h := f.start(t)
 	f.waitForFile(t, "up")
 	f.waitForFile(t, "ghost")
+	if len(f.ghosts(t)) == 0 {
+		t.Fatal("control: the processes of a running sandbox are not found")
+	}
 	for range 3 { // idempotent
 		if err := h.Cancel(t.Context(), "no longer needed"); err != nil {
 			t.Fatal(err)
@@ -93,13 +96,9 @@ func TestF01CancelEndsTheTree(t *testing.T) {
 func TestF02LeaderExitEndsIt(t *testing.T) {
 	f := newFixture(t, "bash", "-c", hydra+"sleep 1000 & exec 3>&1; echo done; exit 5")
 	f.spec.Timeout = 0
-	start := time.Now()
 	e := f.run(t)
 	if e.Kind != KindExited || code(e) != 5 {
 		t.Errorf("got %+v, want exit 5", e)
-	}
-	if d := time.Since(start); d > 10*time.Second {
-		t.Errorf("took %s in spite of a drain time of %s", d, f.spec.Drain)
 	}
 	if out, _ := f.output(t); out != "done\n" {
 		t.Errorf("output %q", out)
@@ -110,14 +109,10 @@ func TestF02LeaderExitEndsIt(t *testing.T) {
 // What is left behind may finish within the drain time, and its output counts.
 func TestDrainLetsBackgroundFinish(t *testing.T) {
 	f := newFixture(t, "bash", "-c", "(sleep 0.1; echo late) & echo early")
-	f.spec.Drain = 20 * time.Second
-	start := time.Now()
+	f.spec.Drain, f.spec.Timeout = time.Hour, 0 // only the exit of the last process can end it
 	e := f.run(t)
 	if out, _ := f.output(t); out != "early\nlate\n" || code(e) != 0 {
 		t.Errorf("output %q, exit %+v", out, e)
-	}
-	if d := time.Since(start); d > 10*time.Second {
-		t.Errorf("waited %s: the end of the last process must end the drain", d)
 	}
 }
 

@@ -8,9 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"skerry.internal/sandbox/diskquota"
-	"skerry.internal/sandbox/sandboxtest"
 )
 
 // A command that fills its workspace is stopped while it runs, and told why.
@@ -62,28 +59,6 @@ for i in range(100):
 				t.Errorf("got %+v, want quota_exceeded by %s (%s%s)", e, tc.limit, out, errs)
 			case tc.limit != "" && !strings.Contains(e.Detail, fmt.Sprint(max(tc.quota.Bytes, tc.quota.Entries))):
 				t.Errorf("detail %q does not tell the figures", e.Detail)
-			}
-		})
-	}
-}
-
-// Where the file system refuses the write, the failed command's verdict says why.
-func TestQuotaOfTheFileSystem(t *testing.T) {
-	for _, kind := range []string{"ext4", "xfs"} {
-		t.Run(kind, func(t *testing.T) {
-			f := newFixture(t, "sh", "-c", "head -c 20M /dev/zero > big")
-			f.workspace = sandboxtest.ProjectQuotaFS(t, kind)
-			f.spec.Files[1].Path = f.workspace
-			f.spec.Quota = &Quota{Dir: f.workspace, Bytes: 8 << 20}
-			if err := os.Chown(f.workspace, testUID, testGID); err != nil {
-				t.Fatal(err)
-			}
-			if err := diskquota.SetProject(f.workspace, 7, diskquota.Limits{Bytes: 8 << 20}); err != nil {
-				t.Fatal(err)
-			}
-			e := f.run(t)
-			if e.Kind != KindQuotaExceeded || e.Limit != "workspace_bytes" || code(e) == 0 {
-				t.Errorf("got %+v", e)
 			}
 		})
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // I1: with the shim, everything in the sandbox dies; the verdict is lost.
@@ -232,7 +234,7 @@ func TestTornExitIsNone(t *testing.T) {
 // F10 and more: many launches leave no process, zombie or descriptor behind.
 func TestF10ManyLaunchesLeaveNothing(t *testing.T) {
 	n := 200
-	if testing.Short() {
+	if !suitetest.Long() {
 		n = 20
 	}
 	f := newFixture(t, "true")
