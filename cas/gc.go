@@ -78,7 +78,8 @@ type collection struct {
 	mark    uint64 // the highest pack that was there at the start
 	before  uint64 // packs up to this one are in question
 	shallow map[Digest]bool
-	aged    bool // leases were counted down
+	stale   map[Digest]bool // the shallow commits that shallow replaces
+	aged    bool            // leases were counted down
 }
 
 func (g *collection) run() error {
@@ -157,6 +158,11 @@ func (g *collection) begin() (kept []freshTouch, err error) {
 
 // markRoots marks what heads, pins, leases, touches and young packs need.
 func (g *collection) markRoots(kept []freshTouch) error {
+	// Read before the heads: a head created after them must keep its shallow mark.
+	var err error
+	if g.stale, err = g.store.meta.shallow(); err != nil {
+		return err
+	}
 	heads, err := g.store.heads()
 	if err != nil {
 		return err

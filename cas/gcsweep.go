@@ -212,10 +212,8 @@ func (g *collection) record(tx *metaTx, pos position, drop, thin []*packUse) err
 		errs = append(errs, tx.put(bucketEpochs, []byte("sweep"), leBytes(1)))
 	}
 	errs = append(errs, tx.put(bucketEpochs, []byte("mark"), leBytes(g.mark)), tx.put(bucketEpochs, []byte("top"), leBytes(max(g.mark, pos.seq))))
-	old, err := tx.keys(bucketShallow)
-	errs = append(errs, err)
-	for _, k := range old {
-		errs = append(errs, tx.del(bucketShallow, k))
+	for d := range g.stale {
+		errs = append(errs, tx.del(bucketShallow, d.Bytes()))
 	}
 	for d := range g.shallow {
 		errs = append(errs, tx.put(bucketShallow, d.Bytes(), []byte{1}))
