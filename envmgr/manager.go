@@ -81,6 +81,9 @@ type Config struct {
 	Fetcher Fetcher
 	// Ended is told of each change that has ended; may be nil.
 	Ended func(Revision)
+	// Changed is called after the records of an agent change. It must not block and
+	// may be nil.
+	Changed func(agent string)
 	// Kept is told the digests of all wheels that changes under way need; may be nil.
 	Kept func(digests map[string]bool) error
 	// Step is told of each step of a change after which the daemon may crash. It

@@ -137,7 +137,7 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 
 // replaceFailed makes room for the name of an environment that never had a revision.
 func (s *Service) replaceFailed(ctx context.Context, env Environment) error {
-	all, err := s.records.Environments(ctx)
+	all, err := s.active(ctx)
 	if err != nil {
 		return err
 	}

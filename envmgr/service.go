@@ -18,7 +18,7 @@ import (
 // concurrent use.
 type Service struct {
 	cfg      Config
-	records  Records
+	records  *digestingRecords
 	prefixes Prefixes
 	runner   Runner
 	log      *slog.Logger
@@ -62,7 +62,7 @@ func New(cfg Config, records Records, prefixes Prefixes, runner Runner, log *slo
 	if cfg.Step == nil {
 		cfg.Step = func(string) {}
 	}
-	s := &Service{cfg: cfg, records: records, prefixes: prefixes, runner: runner, log: log, builds: map[string]*build{}, lanes: map[string]*lane{}}
+	s := &Service{cfg: cfg, records: &digestingRecords{Records: records, notify: cfg.Changed, digests: map[string]string{}}, prefixes: prefixes, runner: runner, log: log, builds: map[string]*build{}, lanes: map[string]*lane{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -107,7 +107,7 @@ func (s *Service) owned(ctx context.Context, c Caller, id string) (Environment, 
 
 // List gives the environments that the caller may use, by name.
 func (s *Service) List(ctx context.Context, c Caller) ([]Environment, error) {
-	all, err := s.records.Environments(ctx)
+	all, err := s.active(ctx)
 	if err != nil {
 		return nil, err
 	}

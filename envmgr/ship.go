@@ -100,14 +100,8 @@ func (s *Service) adopter(ctx context.Context, ship Shipment) (Manager, error) {
 	if !(StepResult{Packages: ship.Packages, Tools: ship.Tools, Platform: &ship.Platform}).sane() || ship.Tree == "" || ship.Origin == "" {
 		return nil, Refuse(Invalid, "record", "ship it again", "the record of the revision is not as it should be")
 	}
-	machines := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
-	if here := machines[runtime.GOARCH]; ship.Platform.Arch != here || ship.Platform.OS != runtime.GOOS {
-		return nil, Refuse(Incompatible, "runner", "choose a runner of the same kind (skerry runner list)", "the environment is for %s/%s, this runner is %s/%s", ship.Platform.OS, ship.Platform.Arch, runtime.GOOS, here)
-	}
-	if p := ship.Platform.Interpreter; p != "" {
-		if !program(p) {
-			return nil, Refuse(Incompatible, "runner", "have it installed there, or make the environment by conda, which brings its own", "the environment runs on %s, version %s, which this runner has not", p, ship.Platform.Version)
-		}
+	if err := ship.Platform.check(); err != nil {
+		return nil, err
 	}
 	own := ship.Platform.Interpreter == ""
 	for _, m := range s.cfg.Managers {
@@ -116,6 +110,20 @@ func (s *Service) adopter(ctx context.Context, ship Shipment) (Manager, error) {
 		}
 	}
 	return s.manager(ctx, "runner", "", ship.Language)
+}
+
+// check returns an error if this host cannot run files built for the platform.
+func (f Platform) check() error {
+	machines := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}
+	if here := machines[runtime.GOARCH]; f.Arch != here || f.OS != runtime.GOOS {
+		return Refuse(Incompatible, "runner", "choose a runner of the same kind (skerry runner list)", "the environment is for %s/%s, this runner is %s/%s", f.OS, f.Arch, runtime.GOOS, here)
+	}
+	if p := f.Interpreter; p != "" {
+		if !program(p) {
+			return Refuse(Incompatible, "runner", "have it installed there, or make the environment by conda, which brings its own", "the environment runs on %s, version %s, which this runner has not", p, f.Version)
+		}
+	}
+	return nil
 }
 
 // program tells whether the host has a program where sandboxes see the host's. A
@@ -130,7 +138,7 @@ func program(p string) bool {
 
 // follower is the environment that follows the shipped one's, or a new one.
 func (s *Service) follower(ctx context.Context, c Caller, ship Shipment) (Environment, error) {
-	all, err := s.records.Environments(ctx)
+	all, err := s.active(ctx)
 	if err != nil {
 		return Environment{}, err
 	}

@@ -32,6 +32,9 @@ type Environment struct {
 	Created time.Time `json:"created"`
 	// Moves are the latest changes of Head, oldest first.
 	Moves []Move `json:"moves,omitempty"`
+	// Branch is set on the copy that stays behind when a workspace moves. Such an
+	// environment is not listed and does not occupy its name.
+	Branch string `json:"branch,omitempty"`
 }
 
 // maxMoves bounds Environment.Moves.
@@ -102,6 +105,8 @@ type Revision struct {
 	Files    int64             `json:"files,omitempty"`
 	Bytes    int64             `json:"bytes,omitempty"`
 	Pinned   bool              `json:"pinned,omitempty"`
+	// Imported revisions came with a workspace and may not suit this host.
+	Imported bool `json:"imported,omitempty"`
 }
 
 // Change is a request in its checked form.
