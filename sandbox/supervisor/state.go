@@ -60,6 +60,9 @@ func resolve(dir string) (State, error) {
 		return stateOf(exit), nil
 	}
 	id, found, err := readIdentity(dir)
+	if err == nil && found {
+		err = checkNotCopied(dir, id)
+	}
 	if err != nil {
 		return "", err
 	}
