@@ -26,7 +26,15 @@ func (c *Coordinator) routeBranch(ctx context.Context, sel *skerryv1.WorkspaceSe
 	if (sel.GetId() != "" && sel.GetId() != b.GetWorkspace()) || (sel.GetRunner() != "" && sel.GetRunner() != b.GetRunner()) {
 		return target{}, problem.Invalid("workspace.branch", "name the branch alone", "it is of another workspace or runner")
 	}
+	if b.GetState() == skerryv1.BranchLost {
+		return target{}, lostBranch(b)
+	}
 	return c.reach(asWorkspace(b))
+}
+
+func lostBranch(b *raftlogv1.Branch) *problem.Error {
+	return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceLost, "restart the runner with its original data_dir",
+		"runner %q no longer has branch %s", b.GetRunner(), b.GetId())
 }
 
 // asWorkspace is a branch as the workspace that it was.
@@ -85,6 +93,9 @@ func (s workspaceService) ListBranches(ctx context.Context, req *connect.Request
 }
 
 func apiBranch(b *raftlogv1.Branch) *skerryv1.Branch {
+	if b == nil {
+		return nil
+	}
 	out := &skerryv1.Branch{Id: b.GetId(), Workspace: b.GetWorkspace(), Agent: b.GetAgent(), Runner: b.GetRunner(), Epoch: b.GetEpoch(),
 		State: b.GetState(), Created: b.GetCreated()}
 	if b.GetSeq() > 0 {

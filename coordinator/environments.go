@@ -6,7 +6,6 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/proto/ids"
-	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -14,37 +13,6 @@ import (
 // environmentService is EnvironmentService: it routes by the runner that an id
 // carries, and the runner does the work and knows whose an environment is.
 type environmentService struct{ c *Coordinator }
-
-// routeByID finds the runner of an environment, a revision or an output. Ids that
-// are malformed, or of runners that are unknown or not for the token, are all
-// answered alike.
-func (c *Coordinator) routeByID(ctx context.Context, kind ids.Kind, field, text string) (target, error) {
-	what := map[ids.Kind]string{ids.Environment: "environment", ids.Revision: "revision", ids.Output: "output"}[kind]
-	id, err := ids.Parse(kind, text)
-	if err != nil {
-		return target{}, problem.Missing(field, "no such %s", what)
-	}
-	runner := c.state.Read().RunnerByNumber(id.Runner())
-	if runner == nil || !caller(ctx).allows(runner.GetName()) {
-		return target{}, problem.Missing(field, "no such %s", what)
-	}
-	return c.reachRunner(ctx, runner.GetName())
-}
-
-// environmentRunner is where a command that uses an environment runs. named is
-// the runner that the call names; "" for none.
-func (c *Coordinator) environmentRunner(ctx context.Context, id, named string) (string, error) {
-	const field = "options.environmentId"
-	to, err := c.routeByID(ctx, ids.Environment, field, id)
-	if err != nil {
-		return "", err
-	}
-	at := to.workspace.GetRunner()
-	if named != "" && named != at {
-		return "", problem.Invalid(field, "leave the runner out, or use an environment of "+named, "the environment is on runner %q", at)
-	}
-	return at, nil
-}
 
 // reachRunner is a target on a runner where the caller need not have a workspace.
 func (c *Coordinator) reachRunner(ctx context.Context, runner string) (target, error) {
@@ -96,6 +64,9 @@ func (s environmentService) ListEnvironments(ctx context.Context, req *connect.R
 	}
 	if view.Runner(name) == nil {
 		return nil, unknownRunner(view, id, name, "runner")
+	}
+	if err := usable(s.c.awaitRestore(ctx, view.WorkspaceOf(id.subject, name), restoreWait)); err != nil {
+		return nil, err
 	}
 	to, err := s.c.reachRunner(ctx, name)
 	if err != nil {

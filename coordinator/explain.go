@@ -28,7 +28,7 @@ func (c *Coordinator) runnersFor(view state.Reader, agent string) []placement.Ru
 		if l := c.links.get(r.GetName()); l != nil {
 			p.Up, p.Busy = true, busyOf(l)
 			told := l.inventory()
-			p.Environments = told.environments
+			p.Environments, p.LaunchProblem, p.Workspaces = told.environments, told.launchProblem, uint32(max(l.assigned.Load(), 0))
 			if len(told.devices) > 0 {
 				p.Devices = make(map[string]placement.Devices, len(told.devices))
 			}

@@ -101,6 +101,9 @@ func (c *Coordinator) introduce(ctx context.Context, l *runnerLink) error {
 	if err := c.tellKeys(ctx, l); err != nil {
 		return fmt.Errorf("tell grant keys: %w", err)
 	}
+	if err := c.checkStore(ctx, l, expectedOn(c.state.Read(), l.name)); err != nil {
+		return fmt.Errorf("check store: %w", err)
+	}
 	if err := c.fenceRunner(ctx, l); err != nil {
 		return fmt.Errorf("fence workspaces: %w", err)
 	}

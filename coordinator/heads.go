@@ -41,6 +41,7 @@ func (c *Coordinator) followHeads(ctx context.Context, l *runnerLink) error {
 	feed := &headsFeed{c: c, runner: l.name, pending: make(map[string]*raftlogv1.Head), wake: make(chan struct{}, 1)}
 	var done sync.WaitGroup
 	done.Go(func() { feed.run(ctx) })
+	defer feed.flush(ctx)
 	defer done.Wait()
 	defer cancel()
 	for stream.Receive() {
@@ -48,7 +49,7 @@ func (c *Coordinator) followHeads(ctx context.Context, l *runnerLink) error {
 		l.running.Store(msg.GetRunning())
 		l.queued.Store(msg.GetQueued())
 		if msg.GetInventory() || len(msg.GetDevices())+len(msg.GetEnvironments()) > 0 {
-			l.take(msg.GetDevices(), msg.GetEnvironments(), msg.GetServes(), msg.GetRoom())
+			l.take(msg)
 		}
 		feed.offer(msg.GetWorkspaces())
 	}
@@ -66,18 +67,19 @@ type headsFeed struct {
 	wake   chan struct{}
 
 	mu sync.Mutex
-	// Latest news by workspace id.
+	// Latest news by workspace id, until it is committed.
 	pending map[string]*raftlogv1.Head
 }
 
 // offer keeps what is news against the state; it never blocks.
 func (f *headsFeed) offer(list []*skerryv1.Workspace) {
-	view := f.c.state.Read()
 	f.mu.Lock()
+	view := f.c.state.Read()
 	for _, ws := range list {
 		known := view.Workspace(ws.GetId())
-		head := raftHead(ws)
-		if known != nil && f.isNews(view, known, head) {
+		head := recordable(view, ws)
+		// A pending head is about to change the state, so a return to the recorded one is news.
+		if known != nil && (f.isNews(view, known, head) || f.pending[ws.GetId()] != nil && f.pending[ws.GetId()].GetEpoch() == head.GetEpoch()) {
 			f.pending[ws.GetId()] = head
 		}
 	}
@@ -90,8 +92,8 @@ func (f *headsFeed) offer(list []*skerryv1.Workspace) {
 
 // isNews also takes what changes a branch that the runner keeps.
 func (f *headsFeed) isNews(view state.Reader, known *raftlogv1.Workspace, head *raftlogv1.Head) bool {
-	if known.GetRunner() == f.runner {
-		return newsworthy(known, head)
+	if known.GetRunner() == f.runner && known.GetEpoch() == head.GetEpoch() {
+		return usable(known) == nil && newsworthy(known, head)
 	}
 	for _, b := range view.BranchesOfWorkspace(known.GetId()) {
 		if b.GetRunner() == f.runner && b.GetEpoch() == head.GetEpoch() {
@@ -103,7 +105,7 @@ func (f *headsFeed) isNews(view state.Reader, known *raftlogv1.Workspace, head *
 
 // newsworthy leaves out what says only that a workspace without commits is fine.
 func newsworthy(known *raftlogv1.Workspace, head *raftlogv1.Head) bool {
-	if known.GetHead() == nil && head.GetSeq() == 0 && head.GetState() == skerryv1.WorkspaceReady {
+	if known.GetHead() == nil && head.GetSeq() == 0 && head.GetEnvironments() == "" && head.GetState() == skerryv1.WorkspaceReady {
 		return false
 	}
 	return state.Advances(known, head)
@@ -156,6 +158,7 @@ func (f *headsFeed) commit(ctx context.Context, batch []*raftlogv1.Head) error {
 	for {
 		_, err := f.c.node.apply(ctx, cmd)
 		if err == nil {
+			f.committed(batch)
 			return nil
 		}
 		f.c.logger.WarnContext(ctx, "commit heads", "runner", f.runner, "heads", len(batch), "error", err)
@@ -171,21 +174,50 @@ func (f *headsFeed) take() []*raftlogv1.Head {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var batch []*raftlogv1.Head
-	for id, head := range f.pending {
+	for _, head := range f.pending {
 		if len(batch) == maxHeads {
 			break
 		}
 		batch = append(batch, head)
-		delete(f.pending, id)
 	}
 	return batch
+}
+
+func (f *headsFeed) committed(batch []*raftlogv1.Head) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, head := range batch {
+		if f.pending[head.GetWorkspaceId()] == head {
+			delete(f.pending, head.GetWorkspaceId())
+		}
+	}
+}
+
+// flush commits what is pending when a link ends. The runner has acknowledged those
+// commits, so their loss must be noticed if it returns without them.
+func (f *headsFeed) flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), headsRetry)
+	defer cancel()
+	for more := true; more && ctx.Err() == nil && f.c.leads(); {
+		more, _ = f.commitSome(ctx) // commit logs its failures
+	}
+}
+
+// recordable is raftHead without what older coordinators would apply differently.
+func recordable(view state.Reader, ws *skerryv1.Workspace) *raftlogv1.Head {
+	head := raftHead(ws)
+	if !view.Recovers() {
+		head.Environments = ""
+	}
+	return head
 }
 
 // raftHead is what the replicated state keeps of a runner's word, whatever its length.
 func raftHead(ws *skerryv1.Workspace) *raftlogv1.Head {
 	snap := ws.GetHead()
 	return &raftlogv1.Head{WorkspaceId: clipText(ws.GetId(), maxDigest), Epoch: ws.GetEpoch(), Seq: snap.GetSeq(), Digest: clipText(snap.GetDigest(), maxDigest),
-		Parent: clipText(snap.GetParent(), maxDigest), Commit: clipText(snap.GetCommit(), maxDigest), State: clipText(ws.GetState(), maxDigest), Detail: clipText(ws.GetDetail(), maxDetail)}
+		Parent: clipText(snap.GetParent(), maxDigest), Commit: clipText(snap.GetCommit(), maxDigest), State: clipText(ws.GetState(), maxDigest), Detail: clipText(ws.GetDetail(), maxDetail),
+		Environments: clipText(ws.GetEnvironmentsDigest(), maxDigest)}
 }
 
 // clipText cuts at a character's edge.

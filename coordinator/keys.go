@@ -30,7 +30,8 @@ func repeated[Res any](ctx context.Context, c *Coordinator, to target, opts *ske
 			away = b.GetRunner()
 			continue
 		}
-		if res, err := knownAt(former, ask); res != nil || err != nil {
+		// Of several branches on one runner, only those that it still has respond.
+		if res, err := knownAt(former, ask); res != nil || err != nil && problem.Of(err).GetReason() != problem.Fenced {
 			return res, err
 		}
 	}

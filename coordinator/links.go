@@ -27,6 +27,12 @@ type runnerLink struct {
 	// Certificate that the link was opened with; zero: a token.
 	peer pki.Peer
 	conn *link.ClientConn
+	// remote and instance describe the daemon to a duplicate of it.
+	remote, instance string
+	// checked: the runner supports store checks and bundles.
+	checked atomic.Bool
+	// assigned counts the runner's workspaces, including those being created.
+	assigned atomic.Int32
 
 	control      rpc.RunnerControlServiceClient
 	executions   rpc.ExecutionServiceClient
@@ -37,6 +43,7 @@ type runnerLink struct {
 	workspaces   rpc.WorkspaceServiceClient
 	transfers    rpc.TransferControlServiceClient
 	artifacts    rpc.ArtifactControlServiceClient
+	store        rpc.StoreControlServiceClient
 	// Grant keys that it was told, as one text.
 	keysTold atomic.Pointer[string]
 	// Branches of which it was told that they are.
@@ -60,6 +67,8 @@ type inventory struct {
 	// serves are permissions whose calls it serves; none: not known.
 	serves []string
 	room   *skerryv1.HostRoom
+	// launchProblem is why it cannot start commands.
+	launchProblem string
 }
 
 func (l *runnerLink) inventory() inventory {
@@ -77,8 +86,9 @@ const (
 )
 
 // take keeps what a runner tells of its devices and environments.
-func (l *runnerLink) take(devices []*skerryv1.DeviceCount, environments, serves []string, room *skerryv1.HostRoom) {
-	told := &inventory{serves: serves[:min(len(serves), maxServes)], room: room}
+func (l *runnerLink) take(msg *skerryv1.WatchWorkspacesResponse) {
+	devices, environments, serves := msg.GetDevices(), msg.GetEnvironments(), msg.GetServes()
+	told := &inventory{serves: serves[:min(len(serves), maxServes)], room: msg.GetRoom(), launchProblem: clipText(msg.GetLaunchProblem(), maxLabelText)}
 	for _, d := range devices[:min(len(devices), maxDevices)] {
 		if len(d.GetKind()) <= maxLabelText {
 			told.devices = append(told.devices, d)
@@ -104,6 +114,7 @@ func newRunnerLink(name string, number uint32, tokenID string, conn *link.Client
 		outputs:      rpc.NewOutputServiceClient(conn, link.BaseURL, opts...),
 		workspaces:   rpc.NewWorkspaceServiceClient(conn, link.BaseURL, opts...),
 		transfers:    rpc.NewTransferControlServiceClient(conn, link.BaseURL, opts...),
+		store:        rpc.NewStoreControlServiceClient(conn, link.BaseURL, opts...),
 		artifacts:    rpc.NewArtifactControlServiceClient(conn, link.BaseURL, opts...),
 	}
 }
@@ -121,6 +132,8 @@ func (l *runnerLink) ended() bool {
 // linkSet holds the live links, at most one a runner. It is the truth about who
 // is reachable; the replicated state only follows it.
 type linkSet struct {
+	names keyLock // see claim
+
 	mu      sync.RWMutex
 	byName  map[string]*runnerLink
 	closing bool
@@ -178,20 +191,15 @@ func (s *linkSet) begin() bool {
 	return true
 }
 
-// add makes l the link of its runner and closes the one that it replaces.
+// add makes l, which has claimed the name, the link of its runner.
 func (s *linkSet) add(l *runnerLink) bool {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	if s.closing {
-		s.mu.Unlock()
 		return false
 	}
-	old := s.byName[l.name]
 	s.byName[l.name] = l
 	s.stopGrace(l.name)
-	s.mu.Unlock()
-	if old != nil {
-		_ = old.conn.Close()
-	}
 	return true
 }
 

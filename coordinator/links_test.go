@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -68,29 +67,27 @@ func TestShortBreakIsNotCommitted(t *testing.T) {
 	}
 }
 
-func TestNewLinkReplacesOld(t *testing.T) {
+func TestSecondLinkIsRefusedUntilTheFirstEnds(t *testing.T) {
 	k := start(t)
-	k.runner("r1")
-	old := k.links.get("r1")
-	// A second daemon under the same name, as after a half-dead connection.
-	second := newNamed("r1")
-	token := k.token("runner", "r1")
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	conn, _, err := link.Dial(ctx, link.DialConfig{Endpoint: k.url, Token: token, Name: "r1"})
+	cfg := link.DialConfig{Endpoint: k.url, Token: k.token("runner", "r1"), Name: "r1"}
+	first, _, err := link.Dial(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	served := make(chan error, 1)
-	go func() { served <- link.Serve(ctx, conn, second.Handler(ctx)) }()
-	<-old.conn.Done()
-	k.until("new link", func() bool { l := k.links.get("r1"); return l != nil && l != old })
-	if k.RunnersUp() != 1 {
-		t.Errorf("%d links", k.RunnersUp())
+	// A link that does not respond may be the dialler's own, so that may retry.
+	var refused *link.StatusError
+	if _, _, err := link.Dial(t.Context(), cfg); !errors.As(err, &refused) || refused.Status != http.StatusServiceUnavailable {
+		t.Fatalf("beside a silent link: %v", err)
 	}
-	cancel()
-	if err := <-served; err != nil && !errors.Is(err, context.Canceled) {
-		t.Logf("second runner: %v", err) // the first one may have taken its place back
+	first.Close()
+	k.runner("r1")
+	live := k.links.get("r1")
+	k.until("a duplicate is refused", func() bool {
+		_, _, err := link.Dial(t.Context(), cfg)
+		return errors.As(err, &refused) && refused.Status == http.StatusConflict
+	})
+	if k.links.open("r1") != live {
+		t.Error("the duplicate displaced the first link")
 	}
 }
 

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -15,50 +16,97 @@ import (
 )
 
 const (
-	// An admin's move waits so long for the last commits to be copied.
+	// A move that accepts loss waits so long for the last commits to be copied.
 	lastReplicaTimeout = time.Minute
+	// handoverWait is how long a move waits for the new runner before it returns.
+	handoverWait = 20 * time.Second
 )
 
 func moving(ws *raftlogv1.Workspace) *problem.Error {
-	return problem.New(connect.CodeUnavailable, problem.WorkspaceMoving, "repeat the call a little later",
-		"workspace %s was assigned to runner %q, which is restoring it", ws.GetId(), ws.GetRunner()).Retry()
+	return problem.New(connect.CodeUnavailable, problem.WorkspaceMoving, "repeat the call a little later; the restore waits for runners that are down",
+		"workspace %s is being restored on runner %q from the copy on runner %q", ws.GetId(), ws.GetRunner(), cmp.Or(ws.GetRestore().GetRunner(), ws.GetRunner())).Retry()
 }
 
-// ReassignWorkspace gives a workspace to another runner, which restores it from
-// the last replica. Where the old runner is linked, its last commits are copied first.
+// ReassignWorkspace gives a workspace to another runner. If the old runner is
+// linked, the workspace continues from its final state there; otherwise from the
+// last replica. The branch is nil if the old runner has lost the workspace.
 func (c *Coordinator) ReassignWorkspace(ctx context.Context, id, to string, acceptLoss bool) (*raftlogv1.Workspace, *raftlogv1.Branch, error) {
-	ws := c.state.Read().Workspace(id)
-	if ws == nil {
+	before := c.state.Read().Workspace(id)
+	if before == nil {
 		return nil, nil, problem.Missing("workspace", "no such workspace")
 	}
-	to, err := c.newHome(ws, to)
+	ws, err := c.latest(ctx, before)
+	if recovered := before.GetLost() && !ws.GetLost(); err != nil || recovered && (to == "" || to == ws.GetRunner()) {
+		return ws, nil, err
+	}
+	home, err := c.newHome(ws, to)
 	if err != nil {
 		return nil, nil, err
 	}
-	if ws, err = c.latest(ctx, ws); err != nil {
-		return nil, nil, err
+	op := &raftlogv1.ReassignWorkspace{Workspace: id, Epoch: ws.GetEpoch(), To: home.name, AcceptLoss: acceptLoss,
+		BranchId: ids.New(ids.Branch, c.state.Read().Runner(ws.GetRunner()).GetNumber(), c.now()).String()}
+	if op.Handover, err = c.prepareMove(ctx, ws, home, acceptLoss); err != nil {
+		return nil, nil, explainLoss(err)
 	}
-	if ws.GetHead().GetCommit() != ws.GetReplica().GetCommit() && c.links.get(ws.GetRunner()) != nil && ws.GetRestore() == nil {
-		ctx, cancel := context.WithTimeout(ctx, lastReplicaTimeout)
-		err := c.replicateTo(ctx, ws, to)
-		cancel()
-		if err != nil {
-			c.logger.WarnContext(ctx, "last commits not copied before a move", "workspace", id, "error", err)
-		}
-	}
-	branch := ids.New(ids.Branch, c.state.Read().Runner(ws.GetRunner()).GetNumber(), c.now()).String()
-	answer, err := c.node.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{
-		Workspace: id, Epoch: ws.GetEpoch(), To: to, BranchId: branch, AcceptLoss: acceptLoss}}})
+	answer, err := c.node.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: op}})
 	if err != nil {
 		return nil, nil, explainLoss(err)
 	}
-	c.logger.WarnContext(ctx, "workspace assigned anew", "workspace", id, "from", ws.GetRunner(), "to", to, "epoch", answer.GetWorkspace().GetEpoch())
-	return answer.GetWorkspace(), c.state.Read().Branch(branch), nil
+	home.assigned.Add(1)
+	if old := c.links.get(ws.GetRunner()); old != nil {
+		old.assigned.Add(-1)
+	}
+	moved := answer.GetWorkspace()
+	c.logger.WarnContext(ctx, "workspace reassigned", "workspace", id, "from", ws.GetRunner(), "to", home.name, "epoch", moved.GetEpoch())
+	if op.GetHandover() {
+		moved = c.awaitRestore(ctx, moved, handoverWait)
+	}
+	return moved, c.state.Read().Branch(op.GetBranchId()), nil
+}
+
+// prepareMove copies a workspace that is still in use to its new runner, and makes
+// room for it there. handover reports that the old runner can supply the rest.
+func (c *Coordinator) prepareMove(ctx context.Context, ws *raftlogv1.Workspace, home *runnerLink, acceptLoss bool) (handover bool, err error) {
+	if dropsEnvironments(ws, home) && !acceptLoss {
+		return false, problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "choose another runner, or set acceptLoss (--accept-loss) to move without them",
+			"runner %q cannot take the workspace's environments: it has them disabled or needs an upgrade", home.name)
+	}
+	failure := ""
+	if old, err := c.reach(ws); err == nil {
+		if err = c.copyAhead(ctx, ws, home.name, acceptLoss); err != nil {
+			c.logger.WarnContext(ctx, "last commits not copied before a move", "workspace", ws.GetId(), "error", err)
+			failure = "; copying them failed: " + err.Error()
+		}
+		handover = err == nil && movesBundles(c.state.Read(), old.link, home)
+	}
+	if lacks := state.MoveWouldLack(c.state.Read().Workspace(ws.GetId())); lacks != "" && !handover && !acceptLoss {
+		return false, refusal(&raftlogv1.Failure{Reason: problem.ReplicaBehind, Field: "acceptLoss", Message: lacks + failure})
+	}
+	return handover, c.vacate(ctx, ws, home)
+}
+
+func (c *Coordinator) copyAhead(ctx context.Context, ws *raftlogv1.Workspace, to string, acceptLoss bool) error {
+	if !state.Behind(ws) {
+		return nil
+	}
+	if !acceptLoss {
+		return c.replicateTo(ctx, ws, to, true)
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastReplicaTimeout)
+	defer cancel()
+	if c.replicateTo(ctx, ws, to, true) == nil {
+		return nil
+	}
+	return c.replicateTo(ctx, ws, to, false) // a full disk can offer a tree, but not write a bundle
 }
 
 // latest asks the runner of a workspace, where it is linked, for the head, and
 // records it: the replicated one may be a moment behind.
 func (c *Coordinator) latest(ctx context.Context, ws *raftlogv1.Workspace) (*raftlogv1.Workspace, error) {
+	if l := c.links.get(ws.GetRunner()); l != nil && ws.GetLoss() != nil {
+		err := c.checkStore(ctx, l, []expectation{expect(skerryv1.CopyWorkspace, ws, ws.GetHead(), true)})
+		return c.state.Read().Workspace(ws.GetId()), err
+	}
 	to, err := c.reach(ws)
 	if err != nil {
 		return ws, nil //nolint:nilerr // what is known is what there is
@@ -69,7 +117,7 @@ func (c *Coordinator) latest(ctx context.Context, ws *raftlogv1.Workspace) (*raf
 	if err != nil || len(res.Msg.GetWorkspaces()) != 1 {
 		return ws, nil //nolint:nilerr // likewise
 	}
-	head := raftHead(res.Msg.GetWorkspaces()[0])
+	head := recordable(c.state.Read(), res.Msg.GetWorkspaces()[0])
 	if !newsworthy(ws, head) {
 		return ws, nil
 	}
@@ -83,31 +131,9 @@ func (c *Coordinator) latest(ctx context.Context, ws *raftlogv1.Workspace) (*raf
 func explainLoss(err error) error {
 	var e *problem.Error
 	if errors.As(err, &e) && e.Reason == problem.ReplicaBehind {
-		e.Remedy = "bring the old runner back, or set acceptLoss (--accept-loss)"
+		e.Remedy = "bring the old runner back with its data, or set acceptLoss (--accept-loss)"
 	}
 	return err
-}
-
-// newHome checks the runner that was asked for, or chooses one: the one that has
-// the replica, else the one that placement prefers.
-func (c *Coordinator) newHome(ws *raftlogv1.Workspace, to string) (string, error) {
-	view := c.state.Read()
-	fits := func(runner string) bool { return mayTake(view, ws, runner) }
-	switch has := ws.GetReplica().GetRunner(); {
-	case to != "" && view.Runner(to) == nil:
-		return "", unknownRunner(view, identity{role: skerryv1.RoleAdmin}, to, "to")
-	case to != "" && c.links.get(to) == nil:
-		return "", unreachable(to)
-	case to != "":
-		return to, nil
-	case has != "" && fits(has) && c.links.get(has) != nil:
-		return has, nil
-	}
-	if to = c.choose(ws, fits); to == "" {
-		return "", problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runner where the agent has no workspace and no branch of this one",
-			"no runner is up that could take the workspace").Retry()
-	}
-	return to, nil
 }
 
 // moveWorkspaces is a leader's task: it tells old runners what went on elsewhere,
@@ -138,7 +164,7 @@ func (c *Coordinator) fenceRunner(ctx context.Context, l *runnerLink) error {
 	req := &skerryv1.FenceWorkspacesRequest{}
 	var told []string
 	for _, b := range c.state.Read().BranchesOfRunner(l.name) {
-		if _, done := l.fenced.Load(b.GetId()); !done && b.GetState() == skerryv1.BranchAway {
+		if _, done := l.fenced.Load(b.GetId()); !done {
 			req.Fences = append(req.Fences, &skerryv1.Fence{Workspace: b.GetWorkspace(), Epoch: b.GetFence()})
 			told = append(told, b.GetId())
 		}

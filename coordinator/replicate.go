@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,6 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/placement"
-	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -127,7 +127,7 @@ func (r *replicator) begin(ctx context.Context, ws *raftlogv1.Workspace) bool {
 	}
 	r.busy[ws.GetId()] = true
 	r.wg.Go(func() {
-		err := r.c.replicateTo(ctx, ws, "")
+		err := r.c.replicateTo(ctx, ws, "", true)
 		if ctx.Err() == nil {
 			r.c.metrics.replicated(err)
 		}
@@ -145,8 +145,9 @@ func (r *replicator) begin(ctx context.Context, ws *raftlogv1.Workspace) bool {
 }
 
 // replicateTo copies the head of a workspace to a runner, "" for the one that
-// should have it, and records that.
-func (c *Coordinator) replicateTo(ctx context.Context, ws *raftlogv1.Workspace, to string) error {
+// should have it, and records that. With whole, history and environments are copied
+// too, if both runners support it.
+func (c *Coordinator) replicateTo(ctx context.Context, ws *raftlogv1.Workspace, to string, whole bool) error {
 	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
 	if to == "" {
@@ -157,21 +158,26 @@ func (c *Coordinator) replicateTo(ctx context.Context, ws *raftlogv1.Workspace, 
 		return problem.New(connect.CodeUnavailable, problem.NoRunner, "start another runner", "no runner is up to take a replica").Retry()
 	}
 	head := ws.GetHead()
-	from, err := c.offer(ctx, source, to, &skerryv1.OfferReplicaRequest{Workspace: ws.GetId(), Agent: ws.GetAgent(), Epoch: ws.GetEpoch(), Tree: head.GetDigest()})
+	offered, from, err := c.offer(ctx, source, to, &skerryv1.OfferReplicaRequest{Workspace: ws.GetId(), Agent: ws.GetAgent(), Epoch: ws.GetEpoch(),
+		Tree: head.GetDigest(), Commit: head.GetCommit(), Bundle: whole && movesBundles(c.state.Read(), source, target)})
 	if err != nil {
 		return err
 	}
 	if _, err := target.transfers.PullReplica(ctx, connect.NewRequest(&skerryv1.PullReplicaRequest{Workspace: ws.GetId(), Tree: head.GetDigest(), Source: from,
-		Epoch: ws.GetEpoch(), Seq: head.GetSeq()})); err != nil {
+		Epoch: ws.GetEpoch(), Seq: head.GetSeq(), Bundle: offered.GetBundle()})); err != nil {
 		return fmt.Errorf("pull replica to %s: %w", to, err)
 	}
-	replica := &raftlogv1.Replica{Runner: to, Epoch: ws.GetEpoch(), Seq: head.GetSeq(), Digest: head.GetDigest(), Commit: head.GetCommit()}
+	replica := &raftlogv1.Replica{Runner: to, Epoch: ws.GetEpoch(), Seq: head.GetSeq(), Digest: head.GetDigest(), Commit: head.GetCommit(),
+		Environments: clipText(offered.GetEnvironmentsDigest(), maxDigest)}
 	answer, err := c.node.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetReplica{SetReplica: &raftlogv1.SetReplica{Workspace: ws.GetId(), Replica: replica}}})
 	if err != nil {
 		return err
 	}
 	if old := ws.GetReplica().GetRunner(); superseded(answer.GetWorkspace(), old, replica) {
 		c.dropReplica(ctx, ws.GetId(), old, to)
+	}
+	if whole && offered.GetBundle() == "" && head.GetEnvironments() != "" {
+		return fmt.Errorf("environments not copied: runner %s needs an upgrade", to)
 	}
 	return nil
 }
@@ -186,13 +192,13 @@ func superseded(now *raftlogv1.Workspace, old string, replica *raftlogv1.Replica
 }
 
 // offer asks a runner whether it has a tree, and allows another to read it.
-func (c *Coordinator) offer(ctx context.Context, source *runnerLink, to string, req *skerryv1.OfferReplicaRequest) (*skerryv1.PullSource, error) {
+func (c *Coordinator) offer(ctx context.Context, source *runnerLink, to string, req *skerryv1.OfferReplicaRequest) (*skerryv1.OfferReplicaResponse, *skerryv1.PullSource, error) {
 	res, err := source.transfers.OfferReplica(ctx, connect.NewRequest(req))
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", source.name, err)
+		return nil, nil, fmt.Errorf("ask %s: %w", source.name, err)
 	}
-	token, err := c.signGrant(req.GetTree(), source.name, to)
-	return &skerryv1.PullSource{Runner: source.name, Peer: res.Msg.GetPeer(), Grant: token}, err
+	token, err := c.signGrant(cmp.Or(res.Msg.GetBundle(), req.GetTree()), source.name, to)
+	return res.Msg, &skerryv1.PullSource{Runner: source.name, Peer: res.Msg.GetPeer(), Grant: token}, err
 }
 
 // dropReplica lets the runner that had the replica before forget it.
@@ -219,23 +225,10 @@ func (c *Coordinator) replicaRunner(ws *raftlogv1.Workspace) string {
 		return has
 	}
 	view := c.state.Read()
-	if name := c.choose(ws, func(runner string) bool { return mayTake(view, ws, runner) }); name != "" {
+	if name := c.choose(ws, func(runner string) bool { return c.mayTake(view, ws, runner) }); name != "" {
 		return name
 	}
 	return c.choose(ws, func(runner string) bool { return runner != ws.GetRunner() })
-}
-
-// mayTake reports whether a workspace could be assigned to a runner.
-func mayTake(view state.Reader, ws *raftlogv1.Workspace, runner string) bool {
-	if runner == ws.GetRunner() || view.WorkspaceOf(ws.GetAgent(), runner) != nil {
-		return false
-	}
-	for _, b := range view.BranchesOfWorkspace(ws.GetId()) {
-		if b.GetRunner() == runner {
-			return false
-		}
-	}
-	return true
 }
 
 // choose takes, of the runners that fit, the one that placement prefers; "":
@@ -253,7 +246,8 @@ func (c *Coordinator) choose(ws *raftlogv1.Workspace, fits func(runner string) b
 func (c *Coordinator) replicationOf(ws *raftlogv1.Workspace) *skerryv1.Replication {
 	policy, interval := c.policyOf(ws)
 	r := ws.GetReplica()
-	out := &skerryv1.Replication{Policy: policy, Target: ws.GetReplicationTarget(), Runner: r.GetRunner(), Digest: r.GetDigest(), Seq: r.GetSeq(), Time: r.GetTime()}
+	out := &skerryv1.Replication{Policy: policy, Target: ws.GetReplicationTarget(), Runner: r.GetRunner(), Digest: r.GetDigest(), Seq: r.GetSeq(), Time: r.GetTime(),
+		EnvironmentsDigest: r.GetEnvironments()}
 	if policy == skerryv1.ReplicateInterval {
 		out.IntervalS = uint32(interval / time.Second)
 	}

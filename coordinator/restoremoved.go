@@ -2,7 +2,9 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,7 +17,11 @@ import (
 
 const (
 	restoreRetry = 2 * time.Second
-	moveTimeout  = 6 * time.Hour
+	// restoreWait is how long a call waits for its workspace to be restored.
+	restoreWait = 10 * time.Second
+	// maxEnvironmentIDs limits what a runner can put into one workspace record.
+	maxEnvironmentIDs = 16384
+	moveTimeout       = 6 * time.Hour
 	// Workspaces that are restored at once.
 	restoresAtOnce = 16
 )
@@ -74,8 +80,41 @@ func (r *restorer) round(ctx context.Context, waiting []*raftlogv1.Workspace) {
 
 // restorable reports whether the runners are linked that it takes to restore ws.
 func (c *Coordinator) restorable(ws *raftlogv1.Workspace) bool {
-	from := ws.GetRestore().GetRunner()
-	return c.links.get(ws.GetRunner()) != nil && (from == "" || c.links.get(from) != nil)
+	view, from := c.state.Read(), ws.GetRestore().GetRunner()
+	if b := handoverBranch(view, ws); b != nil {
+		from = b.GetRunner()
+	}
+	return !ws.GetLost() && c.links.get(ws.GetRunner()) != nil && (view.Runner(from) == nil || c.links.get(from) != nil)
+}
+
+// handoverBranch returns the branch whose final head a restore should use. It
+// returns nil if there is none or its runner is down, which leaves the replica.
+func handoverBranch(view state.Reader, ws *raftlogv1.Workspace) *raftlogv1.Branch {
+	b := view.Branch(ws.GetHandover())
+	if b.GetState() == skerryv1.BranchLost || view.Runner(b.GetRunner()).GetState() != skerryv1.RunnerUp {
+		return nil
+	}
+	return b
+}
+
+// awaitRestore waits up to limit for a restore in progress, and returns the
+// workspace's record. It never follows the workspace to another runner.
+func (c *Coordinator) awaitRestore(ctx context.Context, ws *raftlogv1.Workspace, limit time.Duration) *raftlogv1.Workspace {
+	if ws.GetRestore() == nil {
+		return ws
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		changed := c.state.Changed()
+		now := c.state.Read().Workspace(ws.GetId())
+		if now.GetRunner() != ws.GetRunner() {
+			return ws
+		}
+		if now.GetRestore() == nil || !c.restorable(now) || !awaitChange(ctx, changed, inboxMoment) {
+			return now
+		}
+	}
 }
 
 // begin reports false when as many as may be are under way.
@@ -105,36 +144,84 @@ func (r *restorer) begin(ctx context.Context, id string) bool {
 	return true
 }
 
-// restoreMoved has the new runner make the workspace what the replica has.
+// restoreMoved has the new runner restore a workspace, and records the result.
 func (c *Coordinator) restoreMoved(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	ws := c.state.Read().Workspace(id)
-	from := ws.GetRestore()
-	if ws == nil || from == nil {
+	view := c.state.Read()
+	ws := view.Workspace(id)
+	if ws.GetRestore() == nil {
 		return nil
 	}
 	l := c.links.get(ws.GetRunner())
 	if l == nil {
 		return unreachable(ws.GetRunner())
 	}
-	req := &skerryv1.AdoptWorkspaceRequest{Workspace: id, Agent: ws.GetAgent(), Epoch: ws.GetEpoch(), Tree: from.GetDigest(), Commit: from.GetCommit(), Seq: from.GetSeq()}
-	if from.GetRunner() != "" && from.GetRunner() != ws.GetRunner() {
-		source := c.links.get(from.GetRunner())
-		if source == nil {
-			return unreachable(from.GetRunner())
-		}
-		offered, err := c.offer(ctx, source, ws.GetRunner(), &skerryv1.OfferReplicaRequest{Workspace: id, Tree: from.GetDigest(), Replica: true})
+	req, err := c.fromHandover(ctx, ws, l)
+	end := &raftlogv1.EndRestore{Workspace: id, Epoch: ws.GetEpoch(), HandedOver: req != nil}
+	if req == nil && err == nil {
+		req, err = c.fromReplica(ctx, ws, l)
+	}
+	if end.SourceMissing = errors.Is(err, errSourceMissing) && view.Recovers(); !end.SourceMissing {
 		if err != nil {
 			return err
 		}
-		req.Source = offered
+		req.Workspace, req.Agent, req.Epoch = id, ws.GetAgent(), ws.GetEpoch()
+		res, err := l.transfers.AdoptWorkspace(ctx, connect.NewRequest(req))
+		if err != nil {
+			return fmt.Errorf("restore at %s: %w", l.name, err)
+		}
+		if end.Head = recordable(view, res.Msg.GetWorkspace()); view.Recovers() {
+			moved := slices.DeleteFunc(res.Msg.GetEnvironmentIds(), func(id string) bool { return len(id) > maxDigest })
+			end.EnvironmentIds = moved[:min(len(moved), maxEnvironmentIDs)]
+		}
 	}
-	res, err := l.transfers.AdoptWorkspace(ctx, connect.NewRequest(req))
-	if err != nil {
-		return fmt.Errorf("restore at %s: %w", l.name, err)
-	}
-	_, err = c.node.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: &raftlogv1.EndRestore{
-		Workspace: id, Epoch: ws.GetEpoch(), Head: raftHead(res.Msg.GetWorkspace())}}})
+	_, err = c.node.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: end}})
 	return err
+}
+
+// fromHandover has the old runner stop its writers and offer its final state. It
+// returns nil if that runner cannot supply it.
+func (c *Coordinator) fromHandover(ctx context.Context, ws *raftlogv1.Workspace, to *runnerLink) (*skerryv1.AdoptWorkspaceRequest, error) {
+	b := handoverBranch(c.state.Read(), ws)
+	if b == nil || !to.checked.Load() {
+		return nil, nil
+	}
+	old := c.links.get(b.GetRunner())
+	if old == nil {
+		return nil, unreachable(b.GetRunner())
+	}
+	offered, source, err := c.offer(ctx, old, to.name, &skerryv1.OfferReplicaRequest{Workspace: ws.GetId(), Agent: ws.GetAgent(), Epoch: b.GetEpoch(), Bundle: true, Final: true})
+	if connect.IsWireError(err) && connect.CodeOf(err) != connect.CodeUnavailable {
+		c.logger.WarnContext(ctx, "handover failed; using the replica", "workspace", ws.GetId(), "error", err)
+		return nil, nil
+	}
+	return adoption(offered.GetHead(), offered, source), err
+}
+
+var errSourceMissing = errors.New("the copy to restore from no longer exists")
+
+func (c *Coordinator) fromReplica(ctx context.Context, ws *raftlogv1.Workspace, to *runnerLink) (*skerryv1.AdoptWorkspaceRequest, error) {
+	view, from := c.state.Read(), ws.GetRestore()
+	holder := c.links.get(from.GetRunner())
+	whole := movesBundles(view, holder, to)
+	switch {
+	case from.GetRunner() == "":
+		return adoption(from, nil, nil), nil
+	case view.Runner(from.GetRunner()) == nil:
+		return nil, errSourceMissing
+	case holder == nil:
+		return nil, unreachable(from.GetRunner())
+	case !whole && (holder == to || from.GetSeq() == 0):
+		return adoption(from, nil, nil), nil
+	}
+	offered, source, err := c.offer(ctx, holder, to.name, &skerryv1.OfferReplicaRequest{Workspace: ws.GetId(), Tree: from.GetDigest(), Commit: from.GetCommit(), Replica: true, Bundle: whole})
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		err = errSourceMissing
+	}
+	return adoption(from, offered, source), err
+}
+
+func adoption(at snapshotRecord, offered *skerryv1.OfferReplicaResponse, source *skerryv1.PullSource) *skerryv1.AdoptWorkspaceRequest {
+	return &skerryv1.AdoptWorkspaceRequest{Tree: at.GetDigest(), Commit: at.GetCommit(), Seq: at.GetSeq(), Bundle: offered.GetBundle(), Source: source}
 }

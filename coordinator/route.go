@@ -152,7 +152,7 @@ func (c *Coordinator) routeSelector(ctx context.Context, sel *skerryv1.Workspace
 	if sel.GetRunner() != "" && sel.GetRunner() != ws.GetRunner() {
 		return target{}, problem.Invalid("workspace.runner", "name only one of id and runner", "the workspace is on another runner")
 	}
-	return c.reach(ws)
+	return c.reach(c.awaitRestore(ctx, ws, restoreWait))
 }
 
 // wish is which runner a call asks for.
@@ -179,7 +179,7 @@ func (c *Coordinator) routeRunner(ctx context.Context, w wish) (target, error) {
 	}
 	if name != "" {
 		if ws := view.WorkspaceOf(id.subject, name); ws != nil {
-			return c.reach(ws)
+			return c.reach(c.awaitRestore(ctx, ws, restoreWait))
 		}
 		if view.Runner(name) == nil {
 			return target{}, unknownRunner(view, id, name, w.field)
@@ -227,8 +227,10 @@ func (c *Coordinator) assign(ctx context.Context, id identity, w wish) (target, 
 	if live == nil {
 		return target{}, unreachable(runner)
 	}
+	live.assigned.Add(1) // before the commit, so that concurrent arrivals spread too
 	ws, err := c.commitWorkspace(ctx, id.subject, runner, live.number)
 	if err != nil {
+		live.assigned.Add(-1)
 		return target{}, cordonRemedy(err)
 	}
 	return c.reach(ws)
@@ -252,13 +254,21 @@ func (c *Coordinator) commitWorkspace(ctx context.Context, agent, runner string,
 	return answer.GetWorkspace(), nil
 }
 
+// usable returns an error for a workspace that is lost or being restored.
+func usable(ws *raftlogv1.Workspace) error {
+	switch {
+	case ws.GetLost():
+		return lostWorkspace(ws)
+	case ws.GetRestore() != nil:
+		return moving(ws)
+	}
+	return nil
+}
+
 // reach gives the live link of a workspace's runner.
 func (c *Coordinator) reach(ws *raftlogv1.Workspace) (target, error) {
-	if ws.GetLost() {
-		return target{}, lostWorkspace(ws)
-	}
-	if ws.GetRestore() != nil {
-		return target{}, moving(ws)
+	if err := usable(ws); err != nil {
+		return target{}, err
 	}
 	live := c.links.get(ws.GetRunner())
 	if live == nil {

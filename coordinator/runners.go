@@ -36,6 +36,13 @@ func (c *Coordinator) serveLink(refuse func(http.ResponseWriter, *http.Request, 
 			refuse(w, r, asProblem(err))
 			return
 		}
+		release, err := c.links.claim(r.Context(), id.subject)
+		if err != nil {
+			c.logger.WarnContext(r.Context(), "link refused", "runner", id.subject, "remote", r.RemoteAddr, "error", err)
+			refuse(w, r, asProblem(err))
+			return
+		}
+		defer release()
 		if !c.links.begin() {
 			refuse(w, r, shuttingDown())
 			return
@@ -52,6 +59,7 @@ func (c *Coordinator) serveLink(refuse func(http.ResponseWriter, *http.Request, 
 		client, err := link.NewClientConn(ctx, conn)
 		if err == nil {
 			l := newRunnerLink(id.subject, number, id.tokenID, client)
+			l.remote = r.RemoteAddr
 			l.coordinators.Store(&endpoints)
 			if id.certificate {
 				l.peer, _ = peerOf(r)
@@ -111,6 +119,7 @@ func (c *Coordinator) runLink(ctx context.Context, l *runnerLink) error {
 	if err := c.introduce(ctx, l); err != nil {
 		return err
 	}
+	l.assigned.Store(int32(len(c.state.Read().WorkspacesOfRunner(l.name))))
 	if !c.links.add(l) {
 		return shuttingDown()
 	}
@@ -157,7 +166,8 @@ func (c *Coordinator) attach(ctx context.Context, l *runnerLink) error {
 	}
 	l.running.Store(told.GetRunning())
 	l.queued.Store(told.GetQueued())
-	l.take(told.GetDevices(), told.GetEnvironments(), nil, nil)
+	l.instance = clipText(res.Msg.GetInstance(), maxDetail)
+	l.take(&skerryv1.WatchWorkspacesResponse{Devices: told.GetDevices(), Environments: told.GetEnvironments()})
 	if known := c.state.Read().Runner(l.name); sameRunner(known, told) {
 		return nil
 	}
@@ -264,7 +274,7 @@ func (c *Coordinator) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {
 		Drain: apiDrain(r, live), VersionSkew: versionSkew(c.version, r.GetVersion())}
 	if live != nil {
 		told := live.inventory()
-		out.Devices, out.Environments, out.Room = told.devices, told.environments, told.room
+		out.Devices, out.Environments, out.Room, out.LaunchProblem = told.devices, told.environments, told.room, told.launchProblem
 		out.State, out.LastSeen = skerryv1.RunnerUp, timestamppb.New(live.conn.LastSeen())
 		out.Running, out.Queued = live.running.Load(), live.queued.Load()
 	}

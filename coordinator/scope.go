@@ -75,7 +75,6 @@ func (id identity) outOfScope(runner, field string) *problem.Error {
 }
 
 func lostWorkspace(ws *raftlogv1.Workspace) *problem.Error {
-	return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceLost,
-		"assign it to another runner from its replica, or name another runner for a new workspace",
-		"runner %q of workspace %s was removed", ws.GetRunner(), ws.GetId())
+	cause, remedy := state.DescribeLoss(ws)
+	return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceLost, remedy, "%s", cause)
 }

@@ -122,11 +122,8 @@ func (c *Coordinator) setEnds(ctx context.Context, t *raftlogv1.Transfer, req *s
 	if !c.mayUse(id, target) {
 		return problem.Missing("target", "no such workspace")
 	}
-	switch {
-	case target.GetRestore() != nil:
-		return moving(target)
-	case target.GetLost():
-		return lostWorkspace(target)
+	if err := usable(target); err != nil {
+		return err
 	}
 	t.TargetRunner, t.TargetEpoch = target.GetRunner(), target.GetEpoch()
 	t.SourceRunner, t.SourceEpoch = source.GetRunner(), source.GetEpoch()
@@ -135,12 +132,15 @@ func (c *Coordinator) setEnds(ctx context.Context, t *raftlogv1.Transfer, req *s
 		if b == nil || b.GetWorkspace() != source.GetId() || !id.allows(b.GetRunner()) {
 			return problem.Missing("sourceBranch", "no such branch of the source workspace")
 		}
+		if b.GetState() == skerryv1.BranchLost {
+			return lostBranch(b)
+		}
 		t.SourceRunner, t.SourceEpoch = b.GetRunner(), b.GetEpoch()
 		if t.Snapshot == "" {
 			t.Snapshot = b.GetDigest()
 		}
-	} else if source.GetRestore() != nil {
-		return moving(source)
+	} else if err := usable(source); err != nil {
+		return err
 	}
 	if sourceLost(view, t) {
 		return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceLost, "assign the workspace to another runner from its replica, or copy from another workspace",

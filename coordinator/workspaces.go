@@ -64,7 +64,7 @@ func (s workspaceService) listAll(view state.Reader, id identity, req *skerryv1.
 
 func (s workspaceService) current(ctx context.Context, ws *raftlogv1.Workspace) *skerryv1.Workspace {
 	known := s.c.knownWorkspace(ws)
-	to, err := s.c.routeSelector(ctx, &skerryv1.WorkspaceSelector{Id: ws.GetId()})
+	to, err := s.c.reach(ws)
 	if err != nil {
 		return known
 	}
@@ -87,7 +87,8 @@ func (c *Coordinator) knownWorkspace(ws *raftlogv1.Workspace) *skerryv1.Workspac
 	out := c.apiWorkspace(ws)
 	switch {
 	case ws.GetLost():
-		out.State, out.Detail = skerryv1.WorkspaceLost, fmt.Sprintf("its runner %q was removed; reassign it from a replica, where it has one", ws.GetRunner())
+		cause, remedy := state.DescribeLoss(ws)
+		out.State, out.Detail = skerryv1.WorkspaceLost, cause+"; "+remedy
 	case out.State == skerryv1.WorkspaceReady && c.links.open(ws.GetRunner()) == nil:
 		out.State, out.Detail = skerryv1.WorkspaceUnreachable, fmt.Sprintf("its runner %q is not connected", ws.GetRunner())
 	}
@@ -102,7 +103,7 @@ func (c *Coordinator) apiWorkspace(ws *raftlogv1.Workspace) *skerryv1.Workspace 
 	if head == nil {
 		return out
 	}
-	out.State, out.Detail = head.GetState(), head.GetDetail()
+	out.State, out.Detail, out.EnvironmentsDigest = head.GetState(), head.GetDetail(), head.GetEnvironments()
 	if head.GetSeq() > 0 {
 		out.Head = &skerryv1.Snapshot{Digest: head.GetDigest(), Parent: head.GetParent(), Commit: head.GetCommit(), Seq: head.GetSeq()}
 	}

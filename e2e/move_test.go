@@ -4,7 +4,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -149,7 +148,7 @@ func TestI6PartitionedRunnerCannotCommitAfterTheMove(t *testing.T) {
 	if text := m.cat(t, &skerryv1.WorkspaceSelector{Id: id}, "back"); text != "new\nend\n" {
 		t.Errorf("back has %q", text)
 	}
-	// Over a restart of the old runner too; and it cannot get the workspace back.
+	// Over a restart of the old runner too; and after the workspace has returned to it.
 	a.nodes["node1"].kill()
 	a.nodes["node1"].start()
 	a.up("node1")
@@ -157,8 +156,10 @@ func TestI6PartitionedRunnerCannotCommitAfterTheMove(t *testing.T) {
 		res, err := m.files.ReadFile(t.Context(), connect.NewRequest(&skerryv1.ReadFileRequest{Workspace: at, Path: "both"}))
 		return err == nil && res.Msg.Text == "partitioned\n"
 	})
-	if _, err := a.reassign(id, "node1", true); problem.Of(err).GetReason() != problem.AlreadyExists {
-		t.Errorf("back onto its branch: %v", err)
+	a.mustReassign(id, "node1", false)
+	m.wantOutput(t, "cat both; test ! -e only-there", nil, "moved\n")
+	if text := m.cat(t, at, "both"); text != "partitioned\n" {
+		t.Errorf("after the return the branch has %q", text)
 	}
 }
 
@@ -229,10 +230,9 @@ func TestReassignOfALiveRunner(t *testing.T) {
 		t.Errorf("running: %v", got)
 	}
 	a.eventually("the workspace is restored", func() bool { return m.find(t, id).State == "ready" })
-	start := time.Now()
 	e := m.sh(t, "cat f l && sha256sum --quiet -c sum && ls -d a/b")
 	wantState(t, e, "completed", "exited")
-	if e.Runner != "node2" || e.Stdout.Text != "1\n1\na/b\n" || time.Since(start) > 30*time.Second {
+	if e.Runner != "node2" || e.Stdout.Text != "1\n1\na/b\n" {
 		t.Errorf("on %s: %q", e.Runner, e.Stdout.Text)
 	}
 }

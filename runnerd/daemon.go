@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
@@ -31,6 +32,8 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/health"
+	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/rpc"
@@ -75,6 +78,9 @@ type Daemon struct {
 	relay        relayWay
 	identity     *identity.Identity
 	membership   *membership
+	owner        owner.Owner
+	health       *health.Monitor
+	suspect      atomic.Bool // see rpc.Config
 	// refresh asks for the next certificate.
 	refresh chan struct{}
 
@@ -127,8 +133,9 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if err := d.openDevices(ctx); err != nil {
 		return err
 	}
+	d.health = health.New(d.tryLaunch, d.deps.Logger)
 	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: launcher.shim, Slots: cfg.slots(),
-		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, Step: d.deps.Step},
+		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step},
 		d.journal, d.workspaces, launcher, d.deps.Logger, d.deps.Metrics)
 	if err != nil {
 		return err
@@ -181,7 +188,8 @@ func (d *Daemon) openCalls() error {
 	}
 	d.handler = rpc.New(rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: launcher.Tier(),
 		TierAtLeast: launcher.atLeast, Networks: launcher.networks(), DefaultTimeout: cfg.DefaultTimeout.D(), MaxTimeout: cfg.MaxTimeout.D(), ForwardIdle: cfg.ForwardIdle.D(),
-		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.setAttached(true) }, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}, d.engine, d.workspaces, d.store, d.deps.Logger).Handler()
+		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
+		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.setAttached(true) }, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}, d.engine, d.workspaces, d.store, d.deps.Logger).Handler()
 	return nil
 }
 
@@ -219,11 +227,16 @@ func (d *Daemon) workspaceConfig() workspace.Config {
 
 // recover restores the runner's number and takes up what had not ended.
 func (d *Daemon) recover(ctx context.Context) error {
+	if err := d.claim(ctx); err != nil {
+		return err
+	}
 	text, err := d.journal.Meta(ctx, metaNumber)
 	if err != nil {
 		return err
 	}
-	if text != "" {
+	if text == "" {
+		d.suspect.Store(true)
+	} else {
 		number, err := strconv.ParseUint(text, 10, 32)
 		if err != nil || number > ids.MaxRunner {
 			return fmt.Errorf("journal has runner number %q", text)
@@ -319,8 +332,11 @@ func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 	defer d.relay.close()
 	cfg.Name, cfg.OnLink = d.cfg.Name, d.onLink
 	var kept sync.WaitGroup
-	kept.Go(func() { keep(ctx) })
 	defer kept.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	kept.Go(func() { keep(ctx) })
+	kept.Go(func() { d.health.Run(ctx) })
 	return link.Run(ctx, cfg, d.handler, d.deps.Logger)
 }
 

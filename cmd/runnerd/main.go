@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/daemon"
+	"skerry.internal/proto/link"
 	"skerry.internal/runnerd"
 )
 
@@ -23,11 +24,18 @@ var version = "0.0.0-dev"
 
 const defaultConfig = "/etc/skerry/runnerd.yaml"
 
+// exitDuplicate stops systemd from restarting a duplicate, which would take over
+// whenever the original reconnects.
+const exitDuplicate = 3
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := command().ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "runnerd:", err)
+		if errors.Is(err, link.ErrDuplicate) {
+			os.Exit(exitDuplicate)
+		}
 		os.Exit(1)
 	}
 }

@@ -65,7 +65,7 @@ func runnerWarning(r *skerryv1.Runner) string {
 	default:
 		notes = append(notes, fmt.Sprintf("%d executions until %s", d.GetRemaining(), stamp(d.GetDeadline())))
 	}
-	for _, text := range []string{r.GetScheduleReason(), r.GetVersionSkew()} {
+	for _, text := range []string{r.GetLaunchProblem(), r.GetScheduleReason(), r.GetVersionSkew()} {
 		if text != "" {
 			notes = append(notes, text)
 		}

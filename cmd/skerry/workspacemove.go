@@ -55,8 +55,10 @@ func (a *app) workspaceReplicate() *cobra.Command {
 func (a *app) workspaceReassign() *cobra.Command {
 	req := &skerryv1.ReassignWorkspaceRequest{}
 	c := &cobra.Command{
-		Use: "reassign WORKSPACE", Short: "Give a workspace to another runner, from its last replica (needs an admin token)",
-		Long:    "What the old runner has is kept as a branch when it returns. Without --accept-loss nothing is done while it has commits that the replica lacks.",
+		Use: "reassign WORKSPACE", Short: "Move a workspace to another runner, or recover a lost one (needs an admin token)",
+		Long: "Files, retained history and environments move together. Running commands are cancelled.\n" +
+			"If the old runner is down or has lost the workspace, the best remaining copy is used; an outdated one needs --accept-loss.\n" +
+			"What the old runner has stays readable as a branch.",
 		Example: "  skerry workspace reassign ws_01...\n  skerry workspace reassign ws_01... --to node18 --accept-loss", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, err := a.clients()
@@ -72,12 +74,19 @@ func (a *app) workspaceReassign() *cobra.Command {
 				return a.printJSON(res.Msg)
 			}
 			w, b := res.Msg.GetWorkspace(), res.Msg.GetBranch()
-			_, err = fmt.Fprintf(a.stdout, "%s is on %s under epoch %d; what %s has is branch %s\n", w.Id, w.Runner, w.Epoch, b.Runner, b.Id)
+			text := fmt.Sprintf("%s is on %s under epoch %d", w.Id, w.Runner, w.Epoch)
+			if b != nil {
+				text += fmt.Sprintf("; what %s has is branch %s", b.Runner, b.Id)
+			}
+			if w.State == skerryv1.WorkspaceRestoring {
+				fmt.Fprintln(a.stderr, "The restore is in progress. Keep the runners up until skerry workspace list --all shows it as ready.")
+			}
+			_, err = fmt.Fprintln(a.stdout, text)
 			return err
 		},
 	}
 	c.Flags().StringVar(&req.To, "to", "", "the new runner (default: the one with the replica, else chosen)")
-	c.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "go on without commits that only the old runner has")
+	c.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "continue from an outdated copy, or empty if there is none")
 	return c
 }
 

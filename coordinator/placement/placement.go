@@ -15,7 +15,8 @@ import (
 
 // Policies: what decides between runners that are equally near to the data.
 const (
-	// Spread takes the least busy runner.
+	// Spread takes the least busy runner and, of equally busy ones, the one with the
+	// fewest workspaces per slot.
 	Spread = "spread"
 	// Pack fills the busiest one that still has a free slot, so that others stay
 	// empty for large work.
@@ -40,6 +41,10 @@ type Runner struct {
 	Replicas int
 	// Occupied: the agent has a workspace there already.
 	Occupied bool
+	// Workspaces is how many it has, of all agents.
+	Workspaces uint32
+	// LaunchProblem is why it cannot start commands; "": it can.
+	LaunchProblem string
 }
 
 // Devices are counted alike: each is as good as another.
@@ -66,6 +71,7 @@ const (
 	Down        Reason = "down"
 	Cordoned    Reason = "cordoned"
 	Draining    Reason = "draining"
+	Unhealthy   Reason = "unhealthy"
 	Occupied    Reason = "workspace"
 	Label       Reason = "label"
 	Tier        Reason = "tier"
@@ -137,6 +143,8 @@ func why(r Runner, req Request) (Reason, string) {
 		return Cordoned, "it takes no new workspaces (skerry runner uncordon)"
 	case r.Schedule != "":
 		return Draining, "it is " + r.Schedule + " and takes no work (skerry runner uncordon)"
+	case r.LaunchProblem != "":
+		return Unhealthy, r.LaunchProblem
 	case r.Occupied:
 		return Occupied, "the agent has a workspace there already"
 	}
@@ -171,6 +179,8 @@ func prefer(a, b Runner, req Request) int {
 	load := compareLoad(a, b)
 	if req.Policy == Pack {
 		load = -load
+	} else if load == 0 {
+		load = cmp.Compare(uint64(a.Workspaces)*uint64(slots(b)), uint64(b.Workspaces)*uint64(slots(a)))
 	}
 	return cmp.Or(falseFirst(waits(a, req), waits(b, req)), cmp.Compare(b.Replicas, a.Replicas), falseFirst(full(a), full(b)), load, cmp.Compare(a.Name, b.Name))
 }
@@ -216,5 +226,9 @@ func weights(r Runner, req Request) []string {
 	} else if req.Policy == Pack {
 		busy += ": fuller ones first"
 	}
-	return append(out, busy)
+	out = append(out, busy)
+	if r.Workspaces > 0 && req.Policy != Pack {
+		out = append(out, fmt.Sprintf("workspaces: %d", r.Workspaces))
+	}
+	return out
 }

@@ -19,6 +19,9 @@ const (
 	EntryExecutionEnd = "execution_end"
 	EntryTimer        = "timer"
 	EntryTransferEnd  = "transfer_end"
+
+	EntryWorkspaceLost     = "workspace_lost"
+	EntryWorkspaceRestored = "workspace_restored"
 )
 
 const (

@@ -15,7 +15,7 @@ func drawMove(t *rapid.T, cmd *raftlogv1.Command) {
 	runner := rapid.SampledFrom([]string{"", "r1", "r2", "r3"}).Draw(t, "runner")
 	epoch, seq := rapid.Uint64Range(0, 3).Draw(t, "epoch"), rapid.Uint64Range(0, 5).Draw(t, "seq")
 	state := rapid.SampledFrom([]string{"", "queued", "running", "completed", "partial", "unknown"}).Draw(t, "state")
-	switch rapid.IntRange(0, 8).Draw(t, "move") {
+	switch rapid.IntRange(0, 12).Draw(t, "move") {
 	case 0:
 		cmd.Op = &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{Transfer: &raftlogv1.Transfer{Id: id("tr"), Agent: "ann",
 			Source: id("ws"), Target: id("ws"), TargetRunner: runner, IdempotencyKey: rapid.SampledFrom([]string{"", "k"}).Draw(t, "key")}}}
@@ -33,6 +33,15 @@ func drawMove(t *rapid.T, cmd *raftlogv1.Command) {
 		cmd.Op = &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{Workspace: id("ws"), Epoch: epoch, To: runner, BranchId: id("br"), AcceptLoss: seq > 1}}
 	case 7:
 		cmd.Op = &raftlogv1.Command_EndRestore{EndRestore: &raftlogv1.EndRestore{Workspace: id("ws"), Epoch: epoch, Head: &raftlogv1.Head{Epoch: epoch, Seq: seq}}}
+	case 9:
+		cmd.Op = &raftlogv1.Command_RaiseVersion{RaiseVersion: &raftlogv1.RaiseVersion{Version: recoveryVersion}}
+	case 10:
+		cmd.Op = &raftlogv1.Command_RecordStore{RecordStore: &raftlogv1.RecordStore{Runner: runner, StoreId: id("store"), Findings: []*raftlogv1.Finding{{
+			Kind: rapid.SampledFrom([]string{"workspace", "branch", "replica"}).Draw(t, "kind"), Workspace: id("ws"), Epoch: epoch, Intact: seq > 3, BranchId: id("br")}}}}
+	case 11:
+		cmd.Op = &raftlogv1.Command_RemoveWorkspace{RemoveWorkspace: &raftlogv1.RemoveWorkspace{Workspace: id("ws"), Epoch: epoch}}
+	case 12:
+		cmd.Op = &raftlogv1.Command_EndRestore{EndRestore: &raftlogv1.EndRestore{Workspace: id("ws"), Epoch: epoch, SourceMissing: seq > 2, EnvironmentIds: []string{id("env")}}}
 	case 8:
 		cmd.Op = &raftlogv1.Command_UpdateBranches{UpdateBranches: &raftlogv1.UpdateBranches{Runner: runner, Heads: []*raftlogv1.Head{{WorkspaceId: id("ws"), Epoch: epoch, Seq: seq,
 			State: rapid.SampledFrom([]string{"ready", "fenced"}).Draw(t, "head")}}}}
@@ -40,7 +49,7 @@ func drawMove(t *rapid.T, cmd *raftlogv1.Command) {
 }
 
 // checkMoves: a workspace is on one runner, each runner that had it before keeps
-// one branch of a lower epoch, and indexes show what records say.
+// one branch for each lower epoch, and indexes show what records say.
 func checkMoves(t *rapid.T, r Reader) {
 	open := map[string]bool{}
 	for _, tr := range r.OpenTransfers() {
@@ -58,10 +67,10 @@ func checkMoves(t *rapid.T, r Reader) {
 		}
 		seen := map[string]bool{w.GetRunner(): true}
 		for _, b := range r.BranchesOfWorkspace(w.GetId()) {
-			if seen[b.GetRunner()] || b.GetEpoch() >= w.GetEpoch() || b.GetFence() != b.GetEpoch()+1 || b.GetAgent() != w.GetAgent() {
+			if seen[b.GetRunner()] && !r.Recovers() || seen[fmt.Sprint(b.GetRunner(), "@", b.GetEpoch())] || b.GetEpoch() >= w.GetEpoch() || b.GetFence() != b.GetEpoch()+1 || b.GetAgent() != w.GetAgent() {
 				t.Fatalf("branch %v of workspace %v", b, w)
 			}
-			seen[b.GetRunner()] = true
+			seen[b.GetRunner()], seen[fmt.Sprint(b.GetRunner(), "@", b.GetEpoch())] = true, true
 		}
 		if head := w.GetHead(); head != nil && head.GetEpoch() > w.GetEpoch() {
 			t.Fatalf("workspace %v has a head of a later epoch", w)

@@ -52,10 +52,12 @@ func restoreIndex() *memdb.IndexSchema {
 	}))
 }
 
-// Behind reports whether the workspace has a commit that its replica has not.
+// Behind reports whether the workspace has a commit or an environment that its
+// replica lacks, and can be copied from its runner.
 func Behind(w *raftlogv1.Workspace) bool {
-	same := w.GetReplica() != nil && w.GetHead().GetCommit() == w.GetReplica().GetCommit()
-	return w.GetHead().GetSeq() > 0 && !same && w.GetRestore() == nil
+	used := w.GetHead().GetSeq() > 0 || w.GetHead().GetEnvironments() != "" || w.GetReplica().GetEnvironments() != ""
+	same := w.GetReplica() != nil && current(w, w.GetReplica())
+	return used && !same && w.GetRestore() == nil && !w.GetLost()
 }
 
 // Branch finds a branch by id.
@@ -174,93 +176,8 @@ func (p processor) setReplica(cmd *raftlogv1.Command, op *raftlogv1.SetReplica) 
 		(w.GetReplica().GetEpoch() == replica.GetEpoch() && w.GetReplica().GetSeq() > replica.GetSeq())
 	if !stale {
 		w = proto.CloneOf(w)
-		w.Replica = proto.CloneOf(replica)
+		w.Replica, w.MissingReplica = proto.CloneOf(replica), nil
 		w.Replica.Time = cmd.GetTime()
-		p.put(tableWorkspaces, w)
-	}
-	return workspaceAnswer(w)
-}
-
-// reassignWorkspace gives a workspace to another runner under the next epoch.
-// What the old one has becomes a branch.
-func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.ReassignWorkspace) *raftlogv1.Answer {
-	w := p.Workspace(op.GetWorkspace())
-	if w == nil {
-		return refuse(problem.NotFound, "workspace", "no workspace %q", op.GetWorkspace())
-	}
-	if refusal := p.mayMove(w, op); refusal != nil {
-		return refusal
-	}
-	head, old := w.GetHead(), w.GetRunner()
-	p.put(tableBranches, &raftlogv1.Branch{Id: op.GetBranchId(), Workspace: w.GetId(), Agent: w.GetAgent(), Runner: old, Epoch: w.GetEpoch(),
-		Fence: w.GetEpoch() + 1, Seq: head.GetSeq(), Digest: head.GetDigest(), Commit: head.GetCommit(), State: skerryv1.BranchAway, Created: cmd.GetTime()})
-	w = proto.CloneOf(w)
-	w.Epoch++
-	w.Lost = false
-	w.Runner, w.Restore = op.GetTo(), source(w)
-	w.Head = &raftlogv1.Head{WorkspaceId: w.GetId(), Epoch: w.GetEpoch(), Seq: w.Restore.GetSeq(), Digest: w.Restore.GetDigest(), Commit: w.Restore.GetCommit(),
-		State: skerryv1.WorkspaceRestoring}
-	if w.GetReplica().GetRunner() == op.GetTo() {
-		w.Replica = nil // what is there becomes the workspace itself
-	}
-	p.put(tableWorkspaces, w)
-	if agent := p.Agent(w.GetAgent()); agent.GetDefaultRunner() == old {
-		agent = proto.CloneOf(agent)
-		agent.DefaultRunner = op.GetTo()
-		p.put(tableAgents, agent)
-	}
-	return workspaceAnswer(w)
-}
-
-// source is what a moved workspace goes on from: its replica. One that was being
-// restored goes on from what it was to be restored from.
-func source(w *raftlogv1.Workspace) *raftlogv1.Replica {
-	switch {
-	case w.GetReplica() != nil:
-		return proto.CloneOf(w.GetReplica())
-	case w.GetRestore() != nil:
-		return proto.CloneOf(w.GetRestore())
-	}
-	return &raftlogv1.Replica{}
-}
-
-func (p processor) mayMove(w *raftlogv1.Workspace, op *raftlogv1.ReassignWorkspace) *raftlogv1.Answer {
-	branches := p.BranchesOfWorkspace(w.GetId())
-	switch {
-	case op.GetBranchId() == "" || p.Branch(op.GetBranchId()) != nil:
-		return refuse(problem.InvalidArgument, "branchId", "is empty or used")
-	case w.GetEpoch() != op.GetEpoch():
-		return refuse(problem.Fenced, "workspace", "the workspace is at epoch %d, not %d", w.GetEpoch(), op.GetEpoch())
-	case p.Runner(op.GetTo()) == nil:
-		return refuse(problem.NoRunner, "to", "no runner %q", op.GetTo())
-	case w.GetRunner() == op.GetTo():
-		return refuse(problem.InvalidArgument, "to", "the workspace is on runner %q", op.GetTo())
-	case p.WorkspaceOf(w.GetAgent(), op.GetTo()) != nil:
-		return refuse(problem.AlreadyExists, "to", "the agent has another workspace on runner %q", op.GetTo())
-	case len(branches) >= MaxBranches:
-		return refuse(problem.LimitExceeded, "workspace", "the workspace has %d branches", len(branches))
-	}
-	for _, b := range branches {
-		if b.GetRunner() == op.GetTo() {
-			return refuse(problem.AlreadyExists, "to", "runner %q holds branch %s of the workspace", op.GetTo(), b.GetId())
-		}
-	}
-	if from := source(w); !op.GetAcceptLoss() && from.GetCommit() != w.GetHead().GetCommit() {
-		return refuse(problem.ReplicaBehind, "acceptLoss", "commits %d to %d of the workspace are on runner %q alone; they would come back with it as a branch",
-			from.GetSeq()+1, w.GetHead().GetSeq(), w.GetRunner())
-	}
-	return nil
-}
-
-// endRestore opens a moved workspace for calls.
-func (p processor) endRestore(op *raftlogv1.EndRestore) *raftlogv1.Answer {
-	w := p.Workspace(op.GetWorkspace())
-	if w == nil {
-		return refuse(problem.NotFound, "workspace", "no workspace %q", op.GetWorkspace())
-	}
-	if w.GetEpoch() == op.GetEpoch() && w.GetRestore() != nil {
-		w = proto.CloneOf(w)
-		w.Restore, w.Head = nil, proto.CloneOf(op.GetHead())
 		p.put(tableWorkspaces, w)
 	}
 	return workspaceAnswer(w)
@@ -283,27 +200,34 @@ func (p processor) updateBranches(op *raftlogv1.UpdateBranches) *raftlogv1.Answe
 // that was news. A runner keeps a branch from the moment on when it knows that
 // it has one, which its state says.
 func (p processor) updateBranch(runner string, head *raftlogv1.Head) bool {
-	for _, b := range p.BranchesOfWorkspace(head.GetWorkspaceId()) {
-		if b.GetRunner() != runner || b.GetEpoch() != head.GetEpoch() {
-			continue
-		}
-		if !NewsOfBranch(b, head) {
-			return false
-		}
-		b = proto.CloneOf(b)
-		b.Seq, b.Digest, b.Commit = head.GetSeq(), head.GetDigest(), head.GetCommit()
-		if head.GetState() == skerryv1.WorkspaceFenced {
-			b.State = skerryv1.BranchKept
-		}
-		p.put(tableBranches, b)
-		return true
+	b := p.branchAt(head.GetWorkspaceId(), runner, head.GetEpoch())
+	if b == nil || !NewsOfBranch(b, head) {
+		return false
 	}
-	return false
+	b = proto.CloneOf(b)
+	b.Seq, b.Digest, b.Commit = head.GetSeq(), head.GetDigest(), head.GetCommit()
+	if head.GetState() == skerryv1.WorkspaceFenced {
+		b.State = skerryv1.BranchKept
+	}
+	p.put(tableBranches, b)
+	return true
+}
+
+func (r Reader) branchAt(workspace, runner string, epoch uint64) *raftlogv1.Branch {
+	for _, b := range r.BranchesOfWorkspace(workspace) {
+		if b.GetRunner() == runner && b.GetEpoch() == epoch {
+			return b
+		}
+	}
+	return nil
 }
 
 // NewsOfBranch reports whether a head of a branch is later than the one that is
 // known, or the first that its runner tells knowing that it is a branch.
 func NewsOfBranch(b *raftlogv1.Branch, head *raftlogv1.Head) bool {
+	if b.GetState() == skerryv1.BranchLost {
+		return false
+	}
 	if head.GetSeq() != b.GetSeq() {
 		return head.GetSeq() > b.GetSeq()
 	}

@@ -156,7 +156,7 @@ func (p processor) updateHeads(op *raftlogv1.UpdateHeads) *raftlogv1.Answer {
 	var done raftlogv1.HeadsUpdated
 	for _, head := range op.GetHeads() {
 		ws := p.Workspace(head.GetWorkspaceId())
-		if ws != nil && ws.GetRunner() != op.GetRunner() && p.updateBranch(op.GetRunner(), head) {
+		if ws != nil && ws.GetEpoch() != head.GetEpoch() && p.updateBranch(op.GetRunner(), head) {
 			done.Changed++
 			continue
 		}
@@ -175,7 +175,7 @@ func (p processor) updateHeads(op *raftlogv1.UpdateHeads) *raftlogv1.Answer {
 // Advances reports whether head is news of ws: of its epoch and a later commit,
 // or the same commit in another state. Everything else is stale or forged.
 func Advances(ws *raftlogv1.Workspace, head *raftlogv1.Head) bool {
-	if head.GetEpoch() != ws.GetEpoch() {
+	if head.GetEpoch() != ws.GetEpoch() || ws.GetLoss() != nil {
 		return false
 	}
 	old := ws.GetHead()
@@ -186,5 +186,5 @@ func Advances(ws *raftlogv1.Workspace, head *raftlogv1.Head) bool {
 		return head.GetSeq() > old.GetSeq()
 	}
 	sameCommit := head.GetDigest() == old.GetDigest() && head.GetCommit() == old.GetCommit()
-	return sameCommit && (head.GetState() != old.GetState() || head.GetDetail() != old.GetDetail())
+	return sameCommit && (head.GetState() != old.GetState() || head.GetDetail() != old.GetDetail() || head.GetEnvironments() != old.GetEnvironments())
 }

@@ -141,7 +141,11 @@ func (p processor) dispatchTransfer(cmd *raftlogv1.Command) *raftlogv1.Answer {
 	case *raftlogv1.Command_ReassignWorkspace:
 		return p.reassignWorkspace(cmd, op.ReassignWorkspace)
 	case *raftlogv1.Command_EndRestore:
-		return p.endRestore(op.EndRestore)
+		return p.endRestore(cmd, op.EndRestore)
+	case *raftlogv1.Command_RecordStore:
+		return p.recordStore(cmd, op.RecordStore)
+	case *raftlogv1.Command_RemoveWorkspace:
+		return p.removeWorkspace(op.RemoveWorkspace)
 	case *raftlogv1.Command_UpdateBranches:
 		return p.updateBranches(op.UpdateBranches)
 	case *raftlogv1.Command_DeclareArtifact:

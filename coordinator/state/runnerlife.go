@@ -47,8 +47,11 @@ func (p processor) removeRunner(cmd *raftlogv1.Command, op *raftlogv1.RemoveRunn
 	}
 	for _, ws := range p.WorkspacesOfRunner(runner.GetName()) {
 		ws = proto.CloneOf(ws)
-		ws.Lost = true
+		ws.Lost, ws.Loss = true, nil
 		p.put(tableWorkspaces, ws)
+	}
+	if p.Recovers() {
+		p.forgetReplicas(runner.GetName())
 	}
 	for _, token := range p.TokensOf(runner.GetName()) {
 		if token.GetRole() == skerryv1.RoleRunner {

@@ -65,7 +65,7 @@ func newDB(replicates bool) *memdb.MemDB {
 		tableRunners:    table(tableRunners, byID((*raftlogv1.Runner).GetName), number),
 		tableAgents:     agentsTable(),
 		tableTokens:     tokensTable(),
-		tableWorkspaces: table(tableWorkspaces, byID((*raftlogv1.Workspace).GetId), pair, runner, behindIndex(replicates), restoreIndex()),
+		tableWorkspaces: table(tableWorkspaces, byID((*raftlogv1.Workspace).GetId), pair, runner, behindIndex(replicates), restoreIndex(), replicaIndex(), environmentIndex()),
 		tableMembers:    memberTable(),
 		tableTimers:     timersTable(),
 		tableInboxes:    table(tableInboxes, byID((*raftlogv1.Inbox).GetAgent)),

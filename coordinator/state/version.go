@@ -6,7 +6,7 @@ import (
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 4
+const HighestCommand = 5
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -16,6 +16,8 @@ const (
 	familyVersion = 3
 	// artifactVersion has artifacts.
 	artifactVersion = 4
+	// recoveryVersion has store checks, handovers and environments that move.
+	recoveryVersion = 5
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -38,6 +40,8 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 		return scopedVersion
 	case *raftlogv1.Command_DeclareArtifact, *raftlogv1.Command_DeleteArtifact, *raftlogv1.Command_UpdateArtifactCopies:
 		return artifactVersion
+	case *raftlogv1.Command_RecordStore, *raftlogv1.Command_RemoveWorkspace:
+		return recoveryVersion
 	default:
 		return HighestCommand
 	}

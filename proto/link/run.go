@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -37,6 +38,9 @@ type RunConfig struct {
 	Learned func() []string
 }
 
+// ErrDuplicate means that another daemon already serves as this runner.
+var ErrDuplicate = errors.New("duplicate runner")
+
 // steady is how long a link must last for the next dial to start afresh;
 // a coordinator that accepts and drops is not hammered.
 const steady = 10 * time.Second
@@ -57,7 +61,7 @@ func failuresAfter(failures int, lasted time.Duration) int {
 
 // Run keeps one link open, dialling again with jittered back-off (0.1 s to
 // 5 s), until ctx ends; it then returns nil. It fails at once only when cfg is
-// unusable.
+// unusable, or with ErrDuplicate.
 func Run(ctx context.Context, cfg RunConfig, handler http.Handler, logger *slog.Logger) error {
 	if len(cfg.Endpoints) == 0 {
 		return errors.New("no coordinator endpoint is configured")
@@ -71,6 +75,9 @@ func Run(ctx context.Context, cfg RunConfig, handler http.Handler, logger *slog.
 	for next := 0; ctx.Err() == nil; next++ {
 		endpoint := pick(r.endpoints(), next, r.failed)
 		lasted, err := r.once(ctx, endpoint)
+		if refusal := (*StatusError)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusConflict {
+			return fmt.Errorf("%w: %s", ErrDuplicate, refusal.Message)
+		}
 		r.failed[endpoint]++
 		if lasted > 0 {
 			delete(r.failed, endpoint)

@@ -88,6 +88,9 @@ func (r Records) Save(ctx context.Context, env *envmgr.Environment, revisions ..
 			return fmt.Errorf("save environment: %w", err)
 		}
 		stored = &journal.Environment{ID: env.ID, Agent: env.Agent, Name: envmgr.FoldName(env.Name), Body: body}
+		if env.Branch != "" {
+			stored.Name += "/" + env.ID // no valid name has a slash
+		}
 	}
 	var list []journal.Revision
 	for _, rev := range revisions {

@@ -145,6 +145,9 @@ type Config struct {
 	// executions the logs are kept.
 	KeepLogs       time.Duration
 	KeepExecutions int
+	// LaunchFailed is called when an execution fails in a way that the host may have
+	// caused. It must not block and may be nil.
+	LaunchFailed func()
 	// Now is the clock; nil: time.Now.
 	Now func() time.Time
 	// Step is told of each step after which the daemon may crash. It is for tests,

@@ -32,12 +32,16 @@ func (e *Engine) Recover(ctx context.Context, workspaces map[string]*workspace.W
 	if err != nil {
 		return err
 	}
+	disowned, err := e.journal.Meta(ctx, metaDisowned)
+	if err != nil {
+		return err
+	}
 	seen := map[string]bool{}
 	for _, o := range open {
 		ws := o.Record.Workspace
 		first := !seen[ws]
 		seen[ws] = true
-		lost := first && rebooted
+		lost := first && rebooted || o.Record.Id <= disowned
 		if first && !lost {
 			if lost, err = e.abandoned(o.Record.Id); err != nil {
 				return fmt.Errorf("recover execution %s: %w", o.Record.Id, err)
@@ -55,6 +59,20 @@ func (e *Engine) Recover(ctx context.Context, workspaces map[string]*workspace.W
 		}
 	}
 	return nil
+}
+
+// metaDisowned holds the id of the last execution that a copied journal came with.
+const metaDisowned = "disowned_through"
+
+// Disown makes Recover end all executions accepted so far as unknown, without
+// starting or signalling any. It is for a copied data directory: they may have run,
+// or still run, from the original.
+func (e *Engine) Disown(ctx context.Context) error {
+	last, err := e.journal.LastExecution(ctx)
+	if err != nil {
+		return err
+	}
+	return e.journal.SetMeta(ctx, map[string]string{metaDisowned: last})
 }
 
 // settle lets the next in the queue be a commit of what a crash may have left
@@ -180,7 +198,7 @@ func (e *Engine) runLost(x *live) {
 		return
 	}
 	exit := supervisor.Exit{Kind: supervisor.KindLost, Ended: e.cfg.Now(),
-		Detail: "the host was restarted, or the execution's records removed, before the end was committed; how far it came is not known"}
+		Detail: "the host was restarted, or the execution's records removed or copied, before the end was committed; how far it came is not known"}
 	if committed, ok := e.commit(x, exit, func() {}); ok {
 		e.finish(x, exit, committed)
 	}

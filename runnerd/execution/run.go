@@ -35,6 +35,9 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 		if !ok {
 			return
 		}
+		if exit.Kind == supervisor.KindStartFailed && exit.Code == nil && e.cfg.LaunchFailed != nil {
+			e.cfg.LaunchFailed()
+		}
 		e.cfg.step("ended")
 		e.launcher.Release(x.record.Id)
 		e.cfg.step("released")
@@ -68,6 +71,9 @@ func (e *Engine) turn(x *live, started bool) turn {
 		return turnCancelled
 	case <-e.ctx.Done():
 		return turnClosed
+	}
+	if !started && x.w.Fenced() { // accepted just before the fence
+		return turnCancelled
 	}
 	if x.launch.Devices != nil {
 		e.acquire(x, started)
@@ -117,6 +123,9 @@ func overQuota(exit supervisor.Exit, c workspace.Committed) supervisor.Exit {
 
 func cancelledBeforeStart(x *live) supervisor.Exit {
 	reason, _ := x.cancelReason()
+	if reason == "" && x.w.Fenced() {
+		reason = "fenced: the workspace was assigned to another runner"
+	}
 	detail := "cancelled before it started"
 	if reason != "" {
 		detail += ": " + reason

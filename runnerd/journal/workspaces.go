@@ -58,6 +58,14 @@ func (j *Journal) SetWorkspaceState(ctx context.Context, id, state, detail strin
 	})
 }
 
+// RenewWorkspace records that a fenced workspace is being restored under a later epoch.
+func (j *Journal) RenewWorkspace(ctx context.Context, id string, epoch uint64) error {
+	return j.update(ctx, func(tx *sql.Tx) error {
+		_, err := tx.Exec("UPDATE workspaces SET epoch = ?, state = ?, detail = '' WHERE id = ?", epoch, skerryv1.WorkspaceRestoring, id)
+		return err
+	})
+}
+
 // DeleteWorkspace forgets a workspace, if there is one.
 func (j *Journal) DeleteWorkspace(ctx context.Context, id string) error {
 	return j.update(ctx, func(tx *sql.Tx) error {

@@ -24,7 +24,7 @@ func (s control) Attach(ctx context.Context, req *connect.Request[skerryv1.Attac
 		return nil, err
 	}
 	running, queued := s.engine.Load()
-	return connect.NewResponse(&skerryv1.AttachResponse{Runner: &skerryv1.Runner{
+	return connect.NewResponse(&skerryv1.AttachResponse{Instance: s.cfg.Instance, Runner: &skerryv1.Runner{
 		Name: s.cfg.Name, Number: req.Msg.RunnerNumber, State: skerryv1.RunnerUp, Tier: s.cfg.Tier, Labels: s.cfg.Labels,
 		Version: s.cfg.Version, Slots: uint32(s.cfg.Slots), Running: uint32(running), Queued: uint32(queued),
 	}}), nil
@@ -72,6 +72,9 @@ func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) er
 	running, queued := t.services.engine.Load()
 	out.Running, out.Queued = uint32(running), uint32(queued)
 	now := &skerryv1.WatchWorkspacesResponse{Environments: t.services.bases(), Devices: t.services.deviceCounts(), Serves: t.services.serves(), Room: t.room.get(t.services.cfg.Data), Inventory: true}
+	if check := t.services.cfg.LaunchProblem; check != nil {
+		now.LaunchProblem = check()
+	}
 	news := !proto.Equal(now, t.inventory)
 	if !always && !news && out.GetRunning() == t.running && out.GetQueued() == t.queued {
 		return nil

@@ -31,6 +31,12 @@ func (s environmentCalls) mayBegin(ctx context.Context, h http.Header, agent, ke
 	if key != "" && !keyPattern.MatchString(key) {
 		return problem.Invalid("idempotencyKey", "use 1 to 128 of A-Z a-z 0-9 . _ : -", "is not a valid key")
 	}
+	// An open workspace reports its environments, which gets them replicated.
+	if id := h.Get(skerryv1.HeaderWorkspace); id != "" && s.workspaces.Open(id) == nil {
+		if _, err := s.workspaceOf(ctx, h); err != nil {
+			return err
+		}
+	}
 	why := h.Get(skerryv1.HeaderOnlyKnown)
 	if why == "" || s.cfg.Environments.Known(ctx, agent, key) {
 		return nil

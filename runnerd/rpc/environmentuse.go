@@ -31,7 +31,10 @@ func (s *Services) environmentHead(ctx context.Context, h http.Header, field, id
 	if err != nil {
 		return env, rev, err
 	}
-	if env, rev, err = s.cfg.Environments.Head(ctx, c, id); err != nil {
+	if env, rev, err = s.cfg.Environments.Head(ctx, c, id); err == nil {
+		err = rev.CheckHost()
+	}
+	if err != nil {
 		err = inField(field, err)
 	}
 	return env, rev, err

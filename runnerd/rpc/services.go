@@ -23,6 +23,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/transfer"
@@ -69,6 +70,13 @@ type Config struct {
 	Refresh func()
 	// Coordinators is told the endpoints of all coordinators when they change.
 	Coordinators func([]string)
+	// Instance names this daemon in the error that a duplicate of it gets.
+	Instance string
+	// Suspect reports whether the journal is new or a copy that no coordinator has
+	// accepted yet. It may be nil.
+	Suspect func() bool
+	// LaunchProblem returns why commands cannot start, or "". It may be nil.
+	LaunchProblem func() string
 }
 
 // Services implements the runner's side of the API.
@@ -77,12 +85,14 @@ type Services struct {
 	engine     *execution.Engine
 	workspaces *workspace.Manager
 	store      *cas.Store
+	mover      move.Mover
 	log        *slog.Logger
 }
 
 // New makes the services.
 func New(cfg Config, engine *execution.Engine, workspaces *workspace.Manager, store *cas.Store, log *slog.Logger) *Services {
-	return &Services{cfg: cfg, engine: engine, workspaces: workspaces, store: store, log: log}
+	return &Services{cfg: cfg, engine: engine, workspaces: workspaces, store: store, log: log,
+		mover: move.Mover{Store: store, Workspaces: workspaces, Transfers: cfg.Transfers, Engine: engine, Environments: cfg.Environments, Suspect: cfg.Suspect, Log: log}}
 }
 
 // Handler serves all services. It trusts the Skerry headers, so that it must be
@@ -99,6 +109,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{Services: s}, options...))
 	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(control{s}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{s}, options...))
+	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{s, keeper.New(s.store, s.workspaces)}, options...))
 	if s.cfg.Environments != nil {
 		mux.Handle(skerryv1connect.NewEnvironmentServiceHandler(environmentCalls{s}, options...))

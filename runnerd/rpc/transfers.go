@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"connectrpc.com/connect"
@@ -51,7 +50,7 @@ func (s transfers) ListTransferFiles(ctx context.Context, req *connect.Request[s
 
 // OfferReplica implements TransferControlService.
 func (s transfers) OfferReplica(ctx context.Context, req *connect.Request[skerryv1.OfferReplicaRequest]) (*connect.Response[skerryv1.OfferReplicaResponse], error) {
-	res, err := s.cfg.Transfers.Offer(ctx, req.Msg)
+	res, err := s.mover.Offer(ctx, req.Msg)
 	return answer(res, err)
 }
 
@@ -68,11 +67,12 @@ func (s transfers) DropReplica(ctx context.Context, req *connect.Request[skerryv
 
 // AdoptWorkspace implements TransferControlService.
 func (s transfers) AdoptWorkspace(ctx context.Context, req *connect.Request[skerryv1.AdoptWorkspaceRequest]) (*connect.Response[skerryv1.AdoptWorkspaceResponse], error) {
-	w, err := s.cfg.Transfers.Adopt(ctx, req.Msg)
+	res, err := s.mover.Adopt(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.AdoptWorkspaceResponse{Workspace: s.status(w)}), nil
+	res.Workspace.Runner = s.cfg.Name
+	return connect.NewResponse(res), nil
 }
 
 // FenceWorkspaces implements TransferControlService. What runs in a workspace
@@ -84,18 +84,21 @@ func (s transfers) FenceWorkspaces(ctx context.Context, req *connect.Request[ske
 		if w == nil {
 			continue
 		}
-		fenced, err := w.Fence(ctx, f.GetEpoch())
+		if f.GetIfUnused() {
+			if err := w.FenceUnused(ctx, f.GetEpoch()); err != nil {
+				return nil, err
+			}
+		}
+		if _, err := s.mover.Fence(ctx, w, f.GetEpoch()); err != nil {
+			return nil, err
+		}
+		branch, err := s.workspaces.AtEpoch(ctx, w.ID, min(w.Epoch(), f.GetEpoch()-1))
 		if err != nil {
 			return nil, err
 		}
-		if !fenced {
-			continue
+		if branch != nil {
+			out.Workspaces = append(out.Workspaces, s.status(branch))
 		}
-		reason := fmt.Sprintf("fenced: workspace %s was assigned to another runner under epoch %d", w.ID, f.GetEpoch())
-		if err := s.engine.CancelWorkspace(ctx, w.ID, reason); err != nil {
-			s.log.Error("executions of a fenced workspace not cancelled", "workspace", w.ID, "err", err)
-		}
-		out.Workspaces = append(out.Workspaces, s.status(w))
 	}
 	return connect.NewResponse(out), nil
 }

@@ -28,7 +28,7 @@ func (s workspaces) ListWorkspaces(ctx context.Context, req *connect.Request[ske
 }
 
 func (s *Services) status(w *workspace.Workspace) *skerryv1.Workspace {
-	status := w.Status()
+	status := s.mover.Status(context.Background(), w)
 	status.Runner = s.cfg.Name
 	return status
 }

@@ -11,6 +11,7 @@ import (
 	"skerry.internal/cas/peer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/bundle"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -60,22 +61,38 @@ func (m *Manager) keepsReplica(ctx context.Context, id string, tree cas.Digest) 
 	return err == nil, nil
 }
 
-// PullReplica brings a tree here and keeps it in the place of the one before.
+// PullReplica brings a tree, or a bundle with it, here and keeps it in the place of
+// the one before.
 func (m *Manager) PullReplica(ctx context.Context, req *skerryv1.PullReplicaRequest) (*skerryv1.PullReplicaResponse, error) {
-	tree, err := cas.ParseDigest(req.GetTree())
-	if err != nil || tree.IsZero() {
-		return nil, problem.Invalid("tree", "send a digest", "is no digest")
-	}
 	leave, err := m.replicas.enter(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	name := replicaPin(req.GetWorkspace())
-	if kept, err := m.store.PinnedTree(ctx, name); err == nil && kept == tree {
+	id := req.GetWorkspace()
+	if req.GetBundle() == "" {
+		return m.pinReplica(ctx, replicaPin(id), req.GetTree(), req.GetSource())
+	}
+	out, err := m.pinReplica(ctx, bundle.Pin(id), req.GetBundle(), req.GetSource())
+	if err == nil && req.GetTree() != "" {
+		_, err = m.pinReplica(ctx, replicaPin(id), req.GetTree(), nil)
+	}
+	return out, err
+}
+
+// pinReplica pins a tree of the source, which may be this runner.
+func (m *Manager) pinReplica(ctx context.Context, pin, digest string, source *skerryv1.PullSource) (*skerryv1.PullReplicaResponse, error) {
+	tree, err := cas.ParseDigest(digest)
+	if err != nil || tree.IsZero() {
+		return nil, problem.Invalid("tree", "send a digest", "is no digest")
+	}
+	if kept, err := m.store.PinnedTree(ctx, pin); err == nil && kept == tree {
 		return &skerryv1.PullReplicaResponse{}, nil
 	}
-	route, n, err := m.fetch(ctx, m.pulls, tree, req.GetSource(), peer.PullOptions{Pin: name})
+	if from := source.GetRunner(); from == "" || from == m.cfg.Name {
+		return &skerryv1.PullReplicaResponse{}, m.store.Pin(ctx, pin, tree)
+	}
+	route, n, err := m.fetch(ctx, m.pulls, tree, source, peer.PullOptions{Pin: pin, MaxDepth: bundle.MaxDepth})
 	if err != nil {
 		return nil, err
 	}
@@ -152,8 +169,10 @@ func pullProblem(err error) error {
 
 // DropReplica lets go of a replica.
 func (m *Manager) DropReplica(ctx context.Context, id string) error {
-	if err := m.store.Unpin(ctx, replicaPin(id)); err != nil && !errors.Is(err, cas.ErrNotFound) {
-		return err
+	for _, pin := range []string{replicaPin(id), bundle.Pin(id)} {
+		if err := m.store.Unpin(ctx, pin); err != nil && !errors.Is(err, cas.ErrNotFound) {
+			return err
+		}
 	}
 	m.replicas.forget(id)
 	return nil

@@ -95,6 +95,12 @@ func (k *Keeper) Admit(ctx context.Context) error {
 	return e
 }
 
+// Exceeded returns the limit for which Admit refuses work, or "" if none is known.
+func (k *Keeper) Exceeded(ctx context.Context) string {
+	limit, _ := k.passed(ctx)
+	return limit
+}
+
 // passed words the limit that the host's room passes; "": none.
 func (k *Keeper) passed(ctx context.Context) (limit string, err error) {
 	now, err := k.space.get(ctx)

@@ -3,10 +3,12 @@ package workspace
 import (
 	"context"
 	"errors"
+	"iter"
 	"strings"
 
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // History lists commits, newest first, from the head or from a page token.
@@ -36,28 +38,60 @@ func (w *Workspace) History(ctx context.Context, pageToken string, limit int) (l
 	return log, next, nil
 }
 
+// commits yields the retained history, newest first.
+func (w *Workspace) commits(ctx context.Context) iter.Seq2[cas.Commit, error] {
+	return func(yield func(cas.Commit, error) bool) {
+		head := w.Head().Commit
+		for d := head; !d.IsZero(); {
+			c, err := w.manager.store.ReadCommit(ctx, d)
+			if errors.Is(err, cas.ErrNotFound) && d != head {
+				return // older commits have expired
+			}
+			if !yield(c, err) {
+				return
+			}
+			d = c.Parent
+		}
+	}
+}
+
+// Ancestor returns a commit of the retained history.
+func (w *Workspace) Ancestor(ctx context.Context, commit cas.Digest) (cas.Commit, error) {
+	for c, err := range w.commits(ctx) {
+		if err != nil || c.Digest == commit {
+			return c, err
+		}
+	}
+	return cas.Commit{}, problem.Missing("commit", "no commit %s in this workspace's history", commit)
+}
+
+// Descends reports whether the head is the given snapshot or follows from it. A
+// snapshot older than the retained history cannot be compared and counts as an ancestor.
+func (w *Workspace) Descends(ctx context.Context, from *skerryv1.Snapshot) (bool, error) {
+	if from.GetSeq() == 0 {
+		return true, nil
+	}
+	for c, err := range w.commits(ctx) {
+		if err != nil {
+			return false, err
+		}
+		if c.Seq <= from.GetSeq()+1 {
+			return c.Digest.String() == from.GetCommit() || c.Parent.String() == from.GetCommit(), nil
+		}
+	}
+	return w.Head().Seq > from.GetSeq(), nil
+}
+
 // CommitOf finds the newest commit of this workspace that made the tree; the
 // zero Commit for the zero tree.
 func (w *Workspace) CommitOf(ctx context.Context, tree cas.Digest) (cas.Commit, error) {
-	head := w.Head().Commit
-	for from := head; !from.IsZero(); {
-		page, err := w.manager.store.Log(ctx, from, 256)
-		if errors.Is(err, cas.ErrNotFound) && from != head { // where a collection cut the history
-			break
-		}
-		if err != nil {
-			return cas.Commit{}, err
-		}
-		from = cas.Digest{}
-		for _, c := range page {
-			if c.Tree == tree {
-				return c, nil
-			}
-			from = c.Parent
-		}
-	}
 	if tree.IsZero() {
 		return cas.Commit{}, nil
+	}
+	for c, err := range w.commits(ctx) {
+		if err != nil || c.Tree == tree {
+			return c, err
+		}
 	}
 	return cas.Commit{}, problem.Missing("snapshot", "no snapshot %s in this workspace's history", tree)
 }
@@ -76,21 +110,17 @@ const minDigestPrefix = 8
 
 // treeWith finds the one tree in this workspace's history whose digest begins so.
 func (w *Workspace) treeWith(ctx context.Context, hex string) (found cas.Digest, err error) {
-	for from := w.Head().Commit; !from.IsZero(); {
-		page, err := w.manager.store.Log(ctx, from, 256)
+	for c, err := range w.commits(ctx) {
 		if err != nil {
 			return cas.Digest{}, err
 		}
-		from = cas.Digest{}
-		for _, c := range page {
-			if strings.HasPrefix(c.Tree.Hex(), hex) {
-				if !found.IsZero() && found != c.Tree {
-					return cas.Digest{}, problem.Invalid("snapshot", "give more digits", "%s is the beginning of several snapshots' digests", hex)
-				}
-				found = c.Tree
-			}
-			from = c.Parent
+		if !strings.HasPrefix(c.Tree.Hex(), hex) {
+			continue
 		}
+		if !found.IsZero() && found != c.Tree {
+			return cas.Digest{}, problem.Invalid("snapshot", "give more digits", "%s is the beginning of several snapshots' digests", hex)
+		}
+		found = c.Tree
 	}
 	if found.IsZero() {
 		return found, problem.Missing("snapshot", "no snapshot %s in this workspace's history", hex)

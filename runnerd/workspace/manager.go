@@ -96,6 +96,11 @@ func (m *Manager) Get(ctx context.Context, id, agent string, epoch uint64) (*Wor
 	if w != nil && w.Agent == agent && w.Epoch() == epoch {
 		return w, nil
 	}
+	if w != nil && w.Agent == agent {
+		if branch, err := m.AtEpoch(ctx, id, epoch); branch != nil || err != nil {
+			return branch, err
+		}
+	}
 	record, err := m.journal.EnsureWorkspace(ctx, id, agent, epoch)
 	switch {
 	case errors.Is(err, journal.ErrFenced):
@@ -151,26 +156,44 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 		}
 		w.UID, w.GID = int(uid), int(uid)
 	}
-	head, err := m.store.Head(ctx, r.ID)
-	if err != nil && !errors.Is(err, cas.ErrNotFound) {
-		return nil, err
+	err := w.readHead(ctx, r.ID)
+	if err == nil && w.head.Seq == 0 && w.Fenced() { // SetAside may have been interrupted
+		err = w.readHead(ctx, w.BranchName())
+		w.aside.Store(w.head.Seq > 0)
 	}
-	if w.head = head; head.Seq > 0 {
-		if w.last, err = m.store.ReadCommit(ctx, head.Commit); err != nil {
-			return nil, err
-		}
+	if err == nil {
+		err = errors.Join(w.makeDirs(ctx), w.setProject())
 	}
-	if err := errors.Join(w.makeDirs(), w.setProject()); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	m.open[r.ID] = w
 	return w, nil
 }
 
+// readHead loads the head of that name from the store, if it exists.
+func (w *Workspace) readHead(ctx context.Context, name string) error {
+	head, err := w.manager.store.Head(ctx, name)
+	if errors.Is(err, cas.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	last, err := w.manager.store.ReadCommit(ctx, head.Commit)
+	if err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.head, w.last = head, last
+	return nil
+}
+
 // makeDirs creates what is missing. The tree belongs to the agent alone. Its
 // parents can be passed by every user but not listed, which saves the sandbox a
 // mount namespace.
-func (w *Workspace) makeDirs() error {
+func (w *Workspace) makeDirs(ctx context.Context) error {
 	if err := os.MkdirAll(w.dir, 0o711); err != nil {
 		return err
 	}
@@ -183,6 +206,13 @@ func (w *Workspace) makeDirs() error {
 	}
 	if err := cas.EndRestores(w.Tree()); err != nil || w.manager.cfg.Scratch {
 		return err // a tree that is not shown has no directory
+	}
+	// No agent can remove the directory itself. An empty one would be committed.
+	if !w.Shown() && w.head.Seq > 0 && !w.Fenced() {
+		w.manager.log.Warn("workspace directory is missing; restoring it from the last snapshot", "workspace", w.ID)
+		if err := w.restoreAll(ctx, w.head.Tree); err != nil {
+			return fmt.Errorf("restore the missing directory: %w", err)
+		}
 	}
 	return w.MakeTree()
 }
@@ -262,6 +292,18 @@ func (m *Manager) list() []*Workspace {
 // Announce tells those that watch that what is told along with the workspace
 // has changed, such as how much runs here.
 func (w *Workspace) Announce() { w.manager.publish(w) }
+
+// AnnounceAgent announces each open workspace of an agent.
+func (m *Manager) AnnounceAgent(agent string) {
+	m.mu.Lock()
+	all := m.list()
+	m.mu.Unlock()
+	for _, w := range all {
+		if w.Agent == agent {
+			w.Announce()
+		}
+	}
+}
 
 func (m *Manager) publish(w *Workspace) {
 	m.mu.Lock()

@@ -2,6 +2,7 @@ package workspace
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"connectrpc.com/connect"
@@ -67,17 +68,11 @@ func (w *Workspace) origin() cas.Commit {
 // lies in the store, and goes on with its history. A zero commit makes it begin
 // empty. The caller holds the lane. Adopting again does nothing.
 func (w *Workspace) Adopt(ctx context.Context, from cas.Commit) error {
-	if w.Head().Seq > 0 {
-		return nil
-	}
-	if from.Tree.IsZero() {
-		if w.Writable() != nil {
-			w.setState(ctx, skerryv1.WorkspaceReady, "")
-		}
-		return nil
+	if w.Adopted() || from.Tree.IsZero() {
+		return w.endAdoption(ctx)
 	}
 	// Until it is committed nobody takes what lies there for the workspace.
-	w.setState(ctx, skerryv1.WorkspaceRestoring, "it is being restored from a replica")
+	w.setState(ctx, skerryv1.WorkspaceRestoring, restoringDetail)
 	if err := w.restoreAll(ctx, from.Tree); err != nil {
 		return noRoom(err)
 	}
@@ -86,4 +81,38 @@ func (w *Workspace) Adopt(ctx context.Context, from cas.Commit) error {
 	w.mu.Unlock()
 	_, err := w.Commit(context.WithoutCancel(ctx), "adoption:"+from.Digest.String())
 	return err
+}
+
+const restoringDetail = "it is being restored from a replica"
+
+// endAdoption opens a workspace that has nothing left to restore.
+func (w *Workspace) endAdoption(ctx context.Context) error {
+	if w.Status().GetState() != skerryv1.WorkspaceRestoring {
+		return nil
+	}
+	if w.Head().Seq == 0 { // the files belong to an earlier epoch
+		if err := errors.Join(w.Clear(), w.MakeTree()); err != nil {
+			return err
+		}
+	}
+	w.setState(ctx, skerryv1.WorkspaceReady, "")
+	return nil
+}
+
+// Adopted reports whether the workspace has a commit of its current epoch.
+func (w *Workspace) Adopted() bool { return w.Head().Epoch >= w.Epoch() }
+
+// Inherit gives a workspace the history up to a commit of another runner. Adopt
+// must follow with the same commit. It does nothing once that has happened.
+func (w *Workspace) Inherit(ctx context.Context, history, commit cas.Digest) error {
+	return w.exclusively(ctx, func() error {
+		if w.Adopted() {
+			return nil
+		}
+		w.setState(ctx, skerryv1.WorkspaceRestoring, restoringDetail)
+		if err := w.manager.store.ImportHistory(ctx, w.ID, history, commit); err != nil {
+			return err
+		}
+		return w.readHead(ctx, w.ID)
+	})
 }

@@ -164,7 +164,7 @@ func TestInterruptedRestoreIsEnded(t *testing.T) {
 	if err := os.Chmod(left+"/half", 0o500); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.makeDirs(); err != nil {
+	if err := w.makeDirs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := listing(t, w); got != want {

@@ -43,7 +43,7 @@ func TestRestoreOverDeepLockedDirectories(t *testing.T) {
 	if w.Head().Tree.String() != first.Snapshot.Digest {
 		t.Errorf("head %v", w.Head())
 	}
-	if err := w.makeDirs(); err != nil {
+	if err := w.makeDirs(t.Context()); err != nil {
 		t.Errorf("next start: %v", err)
 	}
 }
@@ -214,7 +214,7 @@ func TestRestoreOnAFullDisk(t *testing.T) {
 		t.Skipf("no file system can be mounted here: %v", err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(w.dir, unix.MNT_DETACH) })
-	if err := w.makeDirs(); err != nil {
+	if err := w.makeDirs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	shell(t, w, `head -c 1M /dev/urandom >one`)

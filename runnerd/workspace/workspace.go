@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -36,6 +37,8 @@ type Workspace struct {
 	repair chan struct{}
 	// tally of what the directory takes of the disk.
 	tally diskquota.Tally
+	// aside: the directory, head and record now belong to a later epoch.
+	aside atomic.Bool
 
 	mu     sync.Mutex
 	tried  chan struct{} // closed and renewed at the end of each Commit
@@ -148,6 +151,9 @@ type Committed struct {
 // writers until Repair.
 func (w *Workspace) Commit(ctx context.Context, source string) (Committed, error) {
 	defer w.noteTried()
+	if w.aside.Load() {
+		return Committed{}, fencedError(w.ID)
+	}
 	c, err := w.commit(ctx, source)
 	if err != nil {
 		w.manager.log.Error("commit failed", "workspace", w.ID, "source", source, "err", err)

@@ -229,7 +229,7 @@ func (x *PlacementCandidate) GetReasons() []string {
 type PlacementRejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Runner string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
-	// "down", "cordoned", "draining", "out_of_scope", "label", "tier", "npu", "environment" or "workspace".
+	// "down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "environment" or "workspace".
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -810,7 +810,9 @@ type Runner struct {
 	// Why its version and the coordinator's should not stay together; empty: they may.
 	VersionSkew string `protobuf:"bytes,25,opt,name=version_skew,json=versionSkew,proto3" json:"version_skew,omitempty"`
 	// As the runner last told; unset while it is down.
-	Room          *HostRoom `protobuf:"bytes,26,opt,name=room,proto3" json:"room,omitempty"`
+	Room *HostRoom `protobuf:"bytes,26,opt,name=room,proto3" json:"room,omitempty"`
+	// Why the runner cannot start commands. It gets no new agents while this is set.
+	LaunchProblem string `protobuf:"bytes,27,opt,name=launch_problem,json=launchProblem,proto3" json:"launch_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -962,6 +964,13 @@ func (x *Runner) GetRoom() *HostRoom {
 		return x.Room
 	}
 	return nil
+}
+
+func (x *Runner) GetLaunchProblem() string {
+	if x != nil {
+		return x.LaunchProblem
+	}
+	return ""
 }
 
 // HostRoom is what a host has of memory, and of the disk that the runner's data lies
@@ -1820,8 +1829,10 @@ func (x *AttachRequest) GetRunnerNumber() uint32 {
 }
 
 type AttachResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Runner        *Runner                `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Runner *Runner                `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
+	// Process id, host and data directory of the daemon, for error messages.
+	Instance      string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1861,6 +1872,13 @@ func (x *AttachResponse) GetRunner() *Runner {
 		return x.Runner
 	}
 	return nil
+}
+
+func (x *AttachResponse) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
 }
 
 type WatchWorkspacesRequest struct {
@@ -1912,8 +1930,10 @@ type WatchWorkspacesResponse struct {
 	Inventory bool `protobuf:"varint,22,opt,name=inventory,proto3" json:"inventory,omitempty"`
 	// Permissions whose calls it serves, such as "environments"; told with the
 	// inventory. Empty: an older runner, of which it is not known.
-	Serves        []string  `protobuf:"bytes,23,rep,name=serves,proto3" json:"serves,omitempty"`
-	Room          *HostRoom `protobuf:"bytes,24,opt,name=room,proto3" json:"room,omitempty"`
+	Serves []string  `protobuf:"bytes,23,rep,name=serves,proto3" json:"serves,omitempty"`
+	Room   *HostRoom `protobuf:"bytes,24,opt,name=room,proto3" json:"room,omitempty"`
+	// As in Runner. Part of the inventory.
+	LaunchProblem string `protobuf:"bytes,25,opt,name=launch_problem,json=launchProblem,proto3" json:"launch_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2004,6 +2024,13 @@ func (x *WatchWorkspacesResponse) GetRoom() *HostRoom {
 	return nil
 }
 
+func (x *WatchWorkspacesResponse) GetLaunchProblem() string {
+	if x != nil {
+		return x.LaunchProblem
+	}
+	return ""
+}
+
 var File_skerry_v1_runner_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runner_proto_rawDesc = "" +
@@ -2056,7 +2083,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\"\x14\n" +
 	"\x12ListRunnersRequest\"B\n" +
 	"\x13ListRunnersResponse\x12+\n" +
-	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\x80\x05\n" +
+	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\xa7\x05\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -2075,7 +2102,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\adevices\x18\x17 \x03(\v2\x16.skerry.v1.DeviceCountR\adevices\x12\"\n" +
 	"\fenvironments\x18\x18 \x03(\tR\fenvironments\x12!\n" +
 	"\fversion_skew\x18\x19 \x01(\tR\vversionSkew\x12'\n" +
-	"\x04room\x18\x1a \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x1a9\n" +
+	"\x04room\x18\x1a \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x12%\n" +
+	"\x0elaunch_problem\x18\x1b \x01(\tR\rlaunchProblem\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"t\n" +
@@ -2134,10 +2162,11 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\rAttachRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
-	"\rrunner_number\x18\x02 \x01(\rR\frunnerNumber\";\n" +
+	"\rrunner_number\x18\x02 \x01(\rR\frunnerNumber\"W\n" +
 	"\x0eAttachResponse\x12)\n" +
-	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\"\x18\n" +
-	"\x16WatchWorkspacesRequest\"\xb6\x02\n" +
+	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\x12\x1a\n" +
+	"\binstance\x18\x02 \x01(\tR\binstance\"\x18\n" +
+	"\x16WatchWorkspacesRequest\"\xdd\x02\n" +
 	"\x17WatchWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
@@ -2148,7 +2177,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\fenvironments\x18\x15 \x03(\tR\fenvironments\x12\x1c\n" +
 	"\tinventory\x18\x16 \x01(\bR\tinventory\x12\x16\n" +
 	"\x06serves\x18\x17 \x03(\tR\x06serves\x12'\n" +
-	"\x04room\x18\x18 \x01(\v2\x13.skerry.v1.HostRoomR\x04room2\x81\x04\n" +
+	"\x04room\x18\x18 \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x12%\n" +
+	"\x0elaunch_problem\x18\x19 \x01(\tR\rlaunchProblem2\x81\x04\n" +
 	"\rRunnerService\x12L\n" +
 	"\vListRunners\x12\x1d.skerry.v1.ListRunnersRequest\x1a\x1e.skerry.v1.ListRunnersResponse\x12[\n" +
 	"\x10ExplainPlacement\x12\".skerry.v1.ExplainPlacementRequest\x1a#.skerry.v1.ExplainPlacementResponse\x12O\n" +

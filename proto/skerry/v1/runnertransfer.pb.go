@@ -1011,7 +1011,13 @@ type OfferReplicaRequest struct {
 	// Digest of a tree that must be the head's.
 	Tree string `protobuf:"bytes,4,opt,name=tree,proto3" json:"tree,omitempty"`
 	// Pinned is given instead of workspace's head: a replica that this runner holds.
-	Replica       bool `protobuf:"varint,5,opt,name=replica,proto3" json:"replica,omitempty"`
+	Replica bool `protobuf:"varint,5,opt,name=replica,proto3" json:"replica,omitempty"`
+	// Offer a bundle: the tree with its history and the workspace's environments.
+	Bundle bool `protobuf:"varint,6,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	// The commit of tree, for a bundle.
+	Commit string `protobuf:"bytes,7,opt,name=commit,proto3" json:"commit,omitempty"`
+	// The workspace is fenced. Wait for its writers and offer a bundle of its final head.
+	Final         bool `protobuf:"varint,8,opt,name=final,proto3" json:"final,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1081,9 +1087,36 @@ func (x *OfferReplicaRequest) GetReplica() bool {
 	return false
 }
 
+func (x *OfferReplicaRequest) GetBundle() bool {
+	if x != nil {
+		return x.Bundle
+	}
+	return false
+}
+
+func (x *OfferReplicaRequest) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *OfferReplicaRequest) GetFinal() bool {
+	if x != nil {
+		return x.Final
+	}
+	return false
+}
+
 type OfferReplicaResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Peer          *PeerAddress           `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Peer  *PeerAddress           `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
+	// Root of the bundle. Empty if only the tree is available.
+	Bundle string `protobuf:"bytes,2,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	// Identifies the environments in a bundle of a workspace.
+	EnvironmentsDigest string `protobuf:"bytes,3,opt,name=environments_digest,json=environmentsDigest,proto3" json:"environments_digest,omitempty"`
+	// The final head, if requested.
+	Head          *Snapshot `protobuf:"bytes,4,opt,name=head,proto3" json:"head,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1125,6 +1158,27 @@ func (x *OfferReplicaResponse) GetPeer() *PeerAddress {
 	return nil
 }
 
+func (x *OfferReplicaResponse) GetBundle() string {
+	if x != nil {
+		return x.Bundle
+	}
+	return ""
+}
+
+func (x *OfferReplicaResponse) GetEnvironmentsDigest() string {
+	if x != nil {
+		return x.EnvironmentsDigest
+	}
+	return ""
+}
+
+func (x *OfferReplicaResponse) GetHead() *Snapshot {
+	if x != nil {
+		return x.Head
+	}
+	return nil
+}
+
 type PullReplicaRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
@@ -1132,8 +1186,10 @@ type PullReplicaRequest struct {
 	Source    *PullSource            `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
 	// Which commit the tree is of. One older than another that was asked for is
 	// refused, so that of two requests on their way the newest wins. 0: not known.
-	Epoch         uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Seq           uint64 `protobuf:"varint,5,opt,name=seq,proto3" json:"seq,omitempty"`
+	Epoch uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Seq   uint64 `protobuf:"varint,5,opt,name=seq,proto3" json:"seq,omitempty"`
+	// A bundle that contains tree. If set, the grant is for the bundle.
+	Bundle        string `protobuf:"bytes,6,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1201,6 +1257,13 @@ func (x *PullReplicaRequest) GetSeq() uint64 {
 		return x.Seq
 	}
 	return 0
+}
+
+func (x *PullReplicaRequest) GetBundle() string {
+	if x != nil {
+		return x.Bundle
+	}
+	return ""
 }
 
 type PullReplicaResponse struct {
@@ -1341,10 +1404,12 @@ type AdoptWorkspaceRequest struct {
 	Agent     string                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
 	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// What it continues from; empty: it starts empty.
-	Tree          string      `protobuf:"bytes,4,opt,name=tree,proto3" json:"tree,omitempty"`
-	Commit        string      `protobuf:"bytes,5,opt,name=commit,proto3" json:"commit,omitempty"`
-	Seq           uint64      `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
-	Source        *PullSource `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`
+	Tree   string      `protobuf:"bytes,4,opt,name=tree,proto3" json:"tree,omitempty"`
+	Commit string      `protobuf:"bytes,5,opt,name=commit,proto3" json:"commit,omitempty"`
+	Seq    uint64      `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
+	Source *PullSource `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`
+	// As in PullReplicaRequest.
+	Bundle        string `protobuf:"bytes,8,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1428,11 +1493,20 @@ func (x *AdoptWorkspaceRequest) GetSource() *PullSource {
 	return nil
 }
 
+func (x *AdoptWorkspaceRequest) GetBundle() string {
+	if x != nil {
+		return x.Bundle
+	}
+	return ""
+}
+
 type AdoptWorkspaceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workspace     *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	// Ids of the workspace's environments and their revisions.
+	EnvironmentIds []string `protobuf:"bytes,2,rep,name=environment_ids,json=environmentIds,proto3" json:"environment_ids,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *AdoptWorkspaceResponse) Reset() {
@@ -1468,6 +1542,13 @@ func (*AdoptWorkspaceResponse) Descriptor() ([]byte, []int) {
 func (x *AdoptWorkspaceResponse) GetWorkspace() *Workspace {
 	if x != nil {
 		return x.Workspace
+	}
+	return nil
+}
+
+func (x *AdoptWorkspaceResponse) GetEnvironmentIds() []string {
+	if x != nil {
+		return x.EnvironmentIds
 	}
 	return nil
 }
@@ -1521,7 +1602,10 @@ type Fence struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	// Epoch under which it went on.
-	Epoch         uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// Fence it only if it is idle and never held a file, and leave its environments
+	// in use. Otherwise the call fails with ALREADY_EXISTS.
+	IfUnused      bool `protobuf:"varint,3,opt,name=if_unused,json=ifUnused,proto3" json:"if_unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1568,6 +1652,13 @@ func (x *Fence) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *Fence) GetIfUnused() bool {
+	if x != nil {
+		return x.IfUnused
+	}
+	return false
 }
 
 type FenceWorkspacesResponse struct {
@@ -1933,27 +2024,34 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x19ListTransferFilesResponse\x121\n" +
 	"\x06status\x18\x01 \x01(\v2\x19.skerry.v1.TransferStatusR\x06status\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.skerry.v1.TransferFileR\x05files\x12\x12\n" +
-	"\x04next\x18\x03 \x01(\x04R\x04next\"\x8d\x01\n" +
+	"\x04next\x18\x03 \x01(\x04R\x04next\"\xd3\x01\n" +
 	"\x13OfferReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x12\n" +
 	"\x04tree\x18\x04 \x01(\tR\x04tree\x12\x18\n" +
-	"\areplica\x18\x05 \x01(\bR\areplica\"B\n" +
+	"\areplica\x18\x05 \x01(\bR\areplica\x12\x16\n" +
+	"\x06bundle\x18\x06 \x01(\bR\x06bundle\x12\x16\n" +
+	"\x06commit\x18\a \x01(\tR\x06commit\x12\x14\n" +
+	"\x05final\x18\b \x01(\bR\x05final\"\xb4\x01\n" +
 	"\x14OfferReplicaResponse\x12*\n" +
-	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"\x9d\x01\n" +
+	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x16\n" +
+	"\x06bundle\x18\x02 \x01(\tR\x06bundle\x12/\n" +
+	"\x13environments_digest\x18\x03 \x01(\tR\x12environmentsDigest\x12'\n" +
+	"\x04head\x18\x04 \x01(\v2\x13.skerry.v1.SnapshotR\x04head\"\xb5\x01\n" +
 	"\x12PullReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x12-\n" +
 	"\x06source\x18\x03 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x10\n" +
-	"\x03seq\x18\x05 \x01(\x04R\x03seq\"A\n" +
+	"\x03seq\x18\x05 \x01(\x04R\x03seq\x12\x16\n" +
+	"\x06bundle\x18\x06 \x01(\tR\x06bundle\"A\n" +
 	"\x13PullReplicaResponse\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05route\x18\x02 \x01(\tR\x05route\"2\n" +
 	"\x12DropReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"\x15\n" +
-	"\x13DropReplicaResponse\"\xce\x01\n" +
+	"\x13DropReplicaResponse\"\xe6\x01\n" +
 	"\x15AdoptWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
@@ -1961,14 +2059,17 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x04tree\x18\x04 \x01(\tR\x04tree\x12\x16\n" +
 	"\x06commit\x18\x05 \x01(\tR\x06commit\x12\x10\n" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12-\n" +
-	"\x06source\x18\a \x01(\v2\x15.skerry.v1.PullSourceR\x06source\"L\n" +
+	"\x06source\x18\a \x01(\v2\x15.skerry.v1.PullSourceR\x06source\x12\x16\n" +
+	"\x06bundle\x18\b \x01(\tR\x06bundle\"u\n" +
 	"\x16AdoptWorkspaceResponse\x122\n" +
-	"\tworkspace\x18\x01 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\"B\n" +
+	"\tworkspace\x18\x01 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12'\n" +
+	"\x0fenvironment_ids\x18\x02 \x03(\tR\x0eenvironmentIds\"B\n" +
 	"\x16FenceWorkspacesRequest\x12(\n" +
-	"\x06fences\x18\x01 \x03(\v2\x10.skerry.v1.FenceR\x06fences\";\n" +
+	"\x06fences\x18\x01 \x03(\v2\x10.skerry.v1.FenceR\x06fences\"X\n" +
 	"\x05Fence\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"O\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1b\n" +
+	"\tif_unused\x18\x03 \x01(\bR\bifUnused\"O\n" +
 	"\x17FenceWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
@@ -2056,9 +2157,10 @@ var file_skerry_v1_runnertransfer_proto_goTypes = []any{
 	(*TransferProblem)(nil),           // 32: skerry.v1.TransferProblem
 	(*TransferCounts)(nil),            // 33: skerry.v1.TransferCounts
 	(*TransferFile)(nil),              // 34: skerry.v1.TransferFile
-	(*Workspace)(nil),                 // 35: skerry.v1.Workspace
-	(*Environment)(nil),               // 36: skerry.v1.Environment
-	(*EnvironmentRevision)(nil),       // 37: skerry.v1.EnvironmentRevision
+	(*Snapshot)(nil),                  // 35: skerry.v1.Snapshot
+	(*Workspace)(nil),                 // 36: skerry.v1.Workspace
+	(*Environment)(nil),               // 37: skerry.v1.Environment
+	(*EnvironmentRevision)(nil),       // 38: skerry.v1.EnvironmentRevision
 }
 var file_skerry_v1_runnertransfer_proto_depIdxs = []int32{
 	31, // 0: skerry.v1.PrepareTransferRequest.mappings:type_name -> skerry.v1.TransferMapping
@@ -2076,46 +2178,47 @@ var file_skerry_v1_runnertransfer_proto_depIdxs = []int32{
 	11, // 12: skerry.v1.ListTransferFilesResponse.status:type_name -> skerry.v1.TransferStatus
 	34, // 13: skerry.v1.ListTransferFilesResponse.files:type_name -> skerry.v1.TransferFile
 	2,  // 14: skerry.v1.OfferReplicaResponse.peer:type_name -> skerry.v1.PeerAddress
-	8,  // 15: skerry.v1.PullReplicaRequest.source:type_name -> skerry.v1.PullSource
-	8,  // 16: skerry.v1.AdoptWorkspaceRequest.source:type_name -> skerry.v1.PullSource
-	35, // 17: skerry.v1.AdoptWorkspaceResponse.workspace:type_name -> skerry.v1.Workspace
-	25, // 18: skerry.v1.FenceWorkspacesRequest.fences:type_name -> skerry.v1.Fence
-	35, // 19: skerry.v1.FenceWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
-	2,  // 20: skerry.v1.OfferEnvironmentResponse.peer:type_name -> skerry.v1.PeerAddress
-	8,  // 21: skerry.v1.AdoptEnvironmentRequest.source:type_name -> skerry.v1.PullSource
-	36, // 22: skerry.v1.AdoptEnvironmentResponse.environment:type_name -> skerry.v1.Environment
-	37, // 23: skerry.v1.AdoptEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	0,  // 24: skerry.v1.TransferControlService.SetGrantKeys:input_type -> skerry.v1.SetGrantKeysRequest
-	3,  // 25: skerry.v1.TransferControlService.PrepareTransfer:input_type -> skerry.v1.PrepareTransferRequest
-	6,  // 26: skerry.v1.TransferControlService.ReleaseTransfer:input_type -> skerry.v1.ReleaseTransferRequest
-	9,  // 27: skerry.v1.TransferControlService.RunTransfer:input_type -> skerry.v1.RunTransferRequest
-	12, // 28: skerry.v1.TransferControlService.StopTransfer:input_type -> skerry.v1.StopTransferRequest
-	14, // 29: skerry.v1.TransferControlService.ListTransferFiles:input_type -> skerry.v1.ListTransferFilesRequest
-	16, // 30: skerry.v1.TransferControlService.OfferReplica:input_type -> skerry.v1.OfferReplicaRequest
-	18, // 31: skerry.v1.TransferControlService.PullReplica:input_type -> skerry.v1.PullReplicaRequest
-	20, // 32: skerry.v1.TransferControlService.DropReplica:input_type -> skerry.v1.DropReplicaRequest
-	22, // 33: skerry.v1.TransferControlService.AdoptWorkspace:input_type -> skerry.v1.AdoptWorkspaceRequest
-	27, // 34: skerry.v1.TransferControlService.OfferEnvironment:input_type -> skerry.v1.OfferEnvironmentRequest
-	29, // 35: skerry.v1.TransferControlService.AdoptEnvironment:input_type -> skerry.v1.AdoptEnvironmentRequest
-	24, // 36: skerry.v1.TransferControlService.FenceWorkspaces:input_type -> skerry.v1.FenceWorkspacesRequest
-	1,  // 37: skerry.v1.TransferControlService.SetGrantKeys:output_type -> skerry.v1.SetGrantKeysResponse
-	4,  // 38: skerry.v1.TransferControlService.PrepareTransfer:output_type -> skerry.v1.PrepareTransferResponse
-	7,  // 39: skerry.v1.TransferControlService.ReleaseTransfer:output_type -> skerry.v1.ReleaseTransferResponse
-	10, // 40: skerry.v1.TransferControlService.RunTransfer:output_type -> skerry.v1.RunTransferResponse
-	13, // 41: skerry.v1.TransferControlService.StopTransfer:output_type -> skerry.v1.StopTransferResponse
-	15, // 42: skerry.v1.TransferControlService.ListTransferFiles:output_type -> skerry.v1.ListTransferFilesResponse
-	17, // 43: skerry.v1.TransferControlService.OfferReplica:output_type -> skerry.v1.OfferReplicaResponse
-	19, // 44: skerry.v1.TransferControlService.PullReplica:output_type -> skerry.v1.PullReplicaResponse
-	21, // 45: skerry.v1.TransferControlService.DropReplica:output_type -> skerry.v1.DropReplicaResponse
-	23, // 46: skerry.v1.TransferControlService.AdoptWorkspace:output_type -> skerry.v1.AdoptWorkspaceResponse
-	28, // 47: skerry.v1.TransferControlService.OfferEnvironment:output_type -> skerry.v1.OfferEnvironmentResponse
-	30, // 48: skerry.v1.TransferControlService.AdoptEnvironment:output_type -> skerry.v1.AdoptEnvironmentResponse
-	26, // 49: skerry.v1.TransferControlService.FenceWorkspaces:output_type -> skerry.v1.FenceWorkspacesResponse
-	37, // [37:50] is the sub-list for method output_type
-	24, // [24:37] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	35, // 15: skerry.v1.OfferReplicaResponse.head:type_name -> skerry.v1.Snapshot
+	8,  // 16: skerry.v1.PullReplicaRequest.source:type_name -> skerry.v1.PullSource
+	8,  // 17: skerry.v1.AdoptWorkspaceRequest.source:type_name -> skerry.v1.PullSource
+	36, // 18: skerry.v1.AdoptWorkspaceResponse.workspace:type_name -> skerry.v1.Workspace
+	25, // 19: skerry.v1.FenceWorkspacesRequest.fences:type_name -> skerry.v1.Fence
+	36, // 20: skerry.v1.FenceWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	2,  // 21: skerry.v1.OfferEnvironmentResponse.peer:type_name -> skerry.v1.PeerAddress
+	8,  // 22: skerry.v1.AdoptEnvironmentRequest.source:type_name -> skerry.v1.PullSource
+	37, // 23: skerry.v1.AdoptEnvironmentResponse.environment:type_name -> skerry.v1.Environment
+	38, // 24: skerry.v1.AdoptEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	0,  // 25: skerry.v1.TransferControlService.SetGrantKeys:input_type -> skerry.v1.SetGrantKeysRequest
+	3,  // 26: skerry.v1.TransferControlService.PrepareTransfer:input_type -> skerry.v1.PrepareTransferRequest
+	6,  // 27: skerry.v1.TransferControlService.ReleaseTransfer:input_type -> skerry.v1.ReleaseTransferRequest
+	9,  // 28: skerry.v1.TransferControlService.RunTransfer:input_type -> skerry.v1.RunTransferRequest
+	12, // 29: skerry.v1.TransferControlService.StopTransfer:input_type -> skerry.v1.StopTransferRequest
+	14, // 30: skerry.v1.TransferControlService.ListTransferFiles:input_type -> skerry.v1.ListTransferFilesRequest
+	16, // 31: skerry.v1.TransferControlService.OfferReplica:input_type -> skerry.v1.OfferReplicaRequest
+	18, // 32: skerry.v1.TransferControlService.PullReplica:input_type -> skerry.v1.PullReplicaRequest
+	20, // 33: skerry.v1.TransferControlService.DropReplica:input_type -> skerry.v1.DropReplicaRequest
+	22, // 34: skerry.v1.TransferControlService.AdoptWorkspace:input_type -> skerry.v1.AdoptWorkspaceRequest
+	27, // 35: skerry.v1.TransferControlService.OfferEnvironment:input_type -> skerry.v1.OfferEnvironmentRequest
+	29, // 36: skerry.v1.TransferControlService.AdoptEnvironment:input_type -> skerry.v1.AdoptEnvironmentRequest
+	24, // 37: skerry.v1.TransferControlService.FenceWorkspaces:input_type -> skerry.v1.FenceWorkspacesRequest
+	1,  // 38: skerry.v1.TransferControlService.SetGrantKeys:output_type -> skerry.v1.SetGrantKeysResponse
+	4,  // 39: skerry.v1.TransferControlService.PrepareTransfer:output_type -> skerry.v1.PrepareTransferResponse
+	7,  // 40: skerry.v1.TransferControlService.ReleaseTransfer:output_type -> skerry.v1.ReleaseTransferResponse
+	10, // 41: skerry.v1.TransferControlService.RunTransfer:output_type -> skerry.v1.RunTransferResponse
+	13, // 42: skerry.v1.TransferControlService.StopTransfer:output_type -> skerry.v1.StopTransferResponse
+	15, // 43: skerry.v1.TransferControlService.ListTransferFiles:output_type -> skerry.v1.ListTransferFilesResponse
+	17, // 44: skerry.v1.TransferControlService.OfferReplica:output_type -> skerry.v1.OfferReplicaResponse
+	19, // 45: skerry.v1.TransferControlService.PullReplica:output_type -> skerry.v1.PullReplicaResponse
+	21, // 46: skerry.v1.TransferControlService.DropReplica:output_type -> skerry.v1.DropReplicaResponse
+	23, // 47: skerry.v1.TransferControlService.AdoptWorkspace:output_type -> skerry.v1.AdoptWorkspaceResponse
+	28, // 48: skerry.v1.TransferControlService.OfferEnvironment:output_type -> skerry.v1.OfferEnvironmentResponse
+	30, // 49: skerry.v1.TransferControlService.AdoptEnvironment:output_type -> skerry.v1.AdoptEnvironmentResponse
+	26, // 50: skerry.v1.TransferControlService.FenceWorkspaces:output_type -> skerry.v1.FenceWorkspacesResponse
+	38, // [38:51] is the sub-list for method output_type
+	25, // [25:38] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnertransfer_proto_init() }

@@ -106,6 +106,8 @@ const (
 const (
 	BranchAway = "away"
 	BranchKept = "kept"
+	// BranchLost is a branch that its runner no longer has.
+	BranchLost = "lost"
 )
 
 // Roles of a token.
@@ -172,3 +174,10 @@ func Outline(e *Execution) *Execution {
 	return &Execution{Id: e.GetId(), Agent: e.GetAgent(), Runner: e.GetRunner(), Workspace: e.GetWorkspace(), State: e.GetState(), Tier: e.GetTier(), Backend: e.GetBackend(),
 		Times: e.GetTimes(), QueuePosition: e.GetQueuePosition(), Devices: e.GetDevices()}
 }
+
+// Kinds of ExpectedCopy.
+const (
+	CopyWorkspace = "workspace"
+	CopyBranch    = "branch"
+	CopyReplica   = "replica"
+)

@@ -123,7 +123,8 @@ type Branch struct {
 	Epoch uint64 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Latest commit; before the runner has returned, the last that was known.
 	Head *Snapshot `protobuf:"bytes,6,opt,name=head,proto3" json:"head,omitempty"`
-	// "away" until the runner has returned and kept it, then "kept".
+	// "away" until the runner has returned and kept it, then "kept". "lost" if the
+	// runner no longer has it.
 	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	Created       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created,proto3" json:"created,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -399,7 +400,7 @@ func (x *ReassignWorkspaceRequest) GetAcceptLoss() bool {
 type ReassignWorkspaceResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	// What the old runner has.
+	// What the old runner has. Unset if it lost the workspace entirely.
 	Branch        *Branch `protobuf:"bytes,2,opt,name=branch,proto3" json:"branch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -458,12 +459,14 @@ type Replication struct {
 	// Asked for; empty: any.
 	Target string `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
 	// Runner that has the replica; empty: none.
-	Runner        string                 `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
-	Digest        string                 `protobuf:"bytes,5,opt,name=digest,proto3" json:"digest,omitempty"`
-	Seq           uint64                 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
-	Time          *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=time,proto3" json:"time,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Runner string                 `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
+	Digest string                 `protobuf:"bytes,5,opt,name=digest,proto3" json:"digest,omitempty"`
+	Seq    uint64                 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
+	Time   *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=time,proto3" json:"time,omitempty"`
+	// As in Workspace, for the environments that the replica has.
+	EnvironmentsDigest string `protobuf:"bytes,8,opt,name=environments_digest,json=environmentsDigest,proto3" json:"environments_digest,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Replication) Reset() {
@@ -543,6 +546,13 @@ func (x *Replication) GetTime() *timestamppb.Timestamp {
 		return x.Time
 	}
 	return nil
+}
+
+func (x *Replication) GetEnvironmentsDigest() string {
+	if x != nil {
+		return x.EnvironmentsDigest
+	}
+	return ""
 }
 
 type ListWorkspacesRequest struct {
@@ -1280,15 +1290,17 @@ type Workspace struct {
 	// Latest committed snapshot; unset before the first.
 	Head *Snapshot `protobuf:"bytes,5,opt,name=head,proto3" json:"head,omitempty"`
 	// "ready", "needs_repair", "restoring" (after it was assigned anew) or "fenced" (a branch);
-	// in lists also "unreachable" (its runner is not connected) and "lost" (its runner was removed).
+	// in lists also "unreachable" (its runner is not connected) and "lost" (its runner was removed or lost the data).
 	State string `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
 	// Why it is not ready.
 	Detail string `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Unset where the runner was not asked.
-	Usage         *WorkspaceUsage `protobuf:"bytes,8,opt,name=usage,proto3" json:"usage,omitempty"`
-	Replication   *Replication    `protobuf:"bytes,40,opt,name=replication,proto3" json:"replication,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Usage       *WorkspaceUsage `protobuf:"bytes,8,opt,name=usage,proto3" json:"usage,omitempty"`
+	Replication *Replication    `protobuf:"bytes,40,opt,name=replication,proto3" json:"replication,omitempty"`
+	// Changes whenever the workspace's environments change. Empty if it has none.
+	EnvironmentsDigest string `protobuf:"bytes,41,opt,name=environments_digest,json=environmentsDigest,proto3" json:"environments_digest,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Workspace) Reset() {
@@ -1382,6 +1394,13 @@ func (x *Workspace) GetReplication() *Replication {
 		return x.Replication
 	}
 	return nil
+}
+
+func (x *Workspace) GetEnvironmentsDigest() string {
+	if x != nil {
+		return x.EnvironmentsDigest
+	}
+	return ""
 }
 
 // Snapshot is a committed Merkle tree.
@@ -1822,7 +1841,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"acceptLoss\"z\n" +
 	"\x19ReassignWorkspaceResponse\x122\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12)\n" +
-	"\x06branch\x18\x02 \x01(\v2\x11.skerry.v1.BranchR\x06branch\"\xce\x01\n" +
+	"\x06branch\x18\x02 \x01(\v2\x11.skerry.v1.BranchR\x06branch\"\xff\x01\n" +
 	"\vReplication\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1d\n" +
 	"\n" +
@@ -1831,7 +1850,8 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x06runner\x18\x04 \x01(\tR\x06runner\x12\x16\n" +
 	"\x06digest\x18\x05 \x01(\tR\x06digest\x12\x10\n" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12.\n" +
-	"\x04time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x98\x01\n" +
+	"\x04time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12/\n" +
+	"\x13environments_digest\x18\b \x01(\tR\x12environmentsDigest\"\x98\x01\n" +
 	"\x15ListWorkspacesRequest\x12 \n" +
 	"\vdescendants\x18\x14 \x01(\bR\vdescendants\x12\x10\n" +
 	"\x03all\x18\x15 \x01(\bR\x03all\x12\x16\n" +
@@ -1882,7 +1902,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x03 \x01(\x04R\bmaxBytes\x12\x1f\n" +
 	"\vmax_entries\x18\x04 \x01(\x04R\n" +
 	"maxEntries\x12\x12\n" +
-	"\x04over\x18\x05 \x01(\tR\x04over\"\xa1\x02\n" +
+	"\x04over\x18\x05 \x01(\tR\x04over\"\xd2\x02\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -1892,7 +1912,8 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x05state\x18\x06 \x01(\tR\x05state\x12\x16\n" +
 	"\x06detail\x18\a \x01(\tR\x06detail\x12/\n" +
 	"\x05usage\x18\b \x01(\v2\x19.skerry.v1.WorkspaceUsageR\x05usage\x128\n" +
-	"\vreplication\x18( \x01(\v2\x16.skerry.v1.ReplicationR\vreplication\"\xb6\x02\n" +
+	"\vreplication\x18( \x01(\v2\x16.skerry.v1.ReplicationR\vreplication\x12/\n" +
+	"\x13environments_digest\x18) \x01(\tR\x12environmentsDigest\"\xb6\x02\n" +
 	"\bSnapshot\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\tR\x06parent\x12\x16\n" +

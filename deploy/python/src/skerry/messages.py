@@ -1313,7 +1313,7 @@ class InboxEntry(Message):
     time: datetime.datetime | None = None
 
     kind: str = ""
-    """"execution_end", "timer" or "transfer_end"."""
+    """"execution_end", "timer", "transfer_end", "workspace_lost" or "workspace_restored"."""
 
     text: str = ""
 
@@ -1703,6 +1703,9 @@ class Runner(Message):
     room: HostRoom = unset(HostRoom)
     """As the runner last told; unset while it is down."""
 
+    launch_problem: str = ""
+    """Why the runner cannot start commands. It gets no new agents while this is set."""
+
 
 class ListRunnersResponse(Message):
     """ListRunnersResponse."""
@@ -1725,7 +1728,7 @@ class PlacementRejection(Message):
     runner: str = ""
 
     reason: str = ""
-    """"down", "cordoned", "draining", "out_of_scope", "label", "tier", "npu", "environment" or "workspace"."""
+    """"down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "environment" or "workspace"."""
 
     message: str = ""
 
@@ -2073,6 +2076,9 @@ class Replication(Message):
 
     time: datetime.datetime | None = None
 
+    environments_digest: str = ""
+    """As in Workspace, for the environments that the replica has."""
+
 
 class Workspace(Message):
     """Workspace is the persistent directory of one agent on one runner."""
@@ -2090,7 +2096,7 @@ class Workspace(Message):
 
     state: str = ""
     """"ready", "needs_repair", "restoring" (after it was assigned anew) or "fenced" (a branch);
-    in lists also "unreachable" (its runner is not connected) and "lost" (its runner was removed)."""
+    in lists also "unreachable" (its runner is not connected) and "lost" (its runner was removed or lost the data)."""
 
     detail: str = ""
     """Why it is not ready."""
@@ -2099,6 +2105,9 @@ class Workspace(Message):
     """Unset where the runner was not asked."""
 
     replication: Replication = unset(Replication)
+
+    environments_digest: str = ""
+    """Changes whenever the workspace's environments change. Empty if it has none."""
 
 
 class ListWorkspacesResponse(Message):
@@ -2161,7 +2170,8 @@ class Branch(Message):
     """Latest commit; before the runner has returned, the last that was known."""
 
     state: str = ""
-    """"away" until the runner has returned and kept it, then "kept"."""
+    """"away" until the runner has returned and kept it, then "kept". "lost" if the
+    runner no longer has it."""
 
     created: datetime.datetime | None = None
 
@@ -2184,4 +2194,4 @@ class ReassignWorkspaceResponse(Message):
     workspace: Workspace = unset(Workspace)
 
     branch: Branch = unset(Branch)
-    """What the old runner has."""
+    """What the old runner has. Unset if it lost the workspace entirely."""

@@ -70,6 +70,8 @@ type Command struct {
 	//	*Command_ReassignWorkspace
 	//	*Command_EndRestore
 	//	*Command_UpdateBranches
+	//	*Command_RecordStore
+	//	*Command_RemoveWorkspace
 	//	*Command_DeclareArtifact
 	//	*Command_DeleteArtifact
 	//	*Command_UpdateArtifactCopies
@@ -451,6 +453,24 @@ func (x *Command) GetUpdateBranches() *UpdateBranches {
 	return nil
 }
 
+func (x *Command) GetRecordStore() *RecordStore {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RecordStore); ok {
+			return x.RecordStore
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRemoveWorkspace() *RemoveWorkspace {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RemoveWorkspace); ok {
+			return x.RemoveWorkspace
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetDeclareArtifact() *DeclareArtifact {
 	if x != nil {
 		if x, ok := x.Op.(*Command_DeclareArtifact); ok {
@@ -622,6 +642,14 @@ type Command_UpdateBranches struct {
 	UpdateBranches *UpdateBranches `protobuf:"bytes,48,opt,name=update_branches,json=updateBranches,proto3,oneof"`
 }
 
+type Command_RecordStore struct {
+	RecordStore *RecordStore `protobuf:"bytes,49,opt,name=record_store,json=recordStore,proto3,oneof"`
+}
+
+type Command_RemoveWorkspace struct {
+	RemoveWorkspace *RemoveWorkspace `protobuf:"bytes,50,opt,name=remove_workspace,json=removeWorkspace,proto3,oneof"`
+}
+
 type Command_DeclareArtifact struct {
 	DeclareArtifact *DeclareArtifact `protobuf:"bytes,60,opt,name=declare_artifact,json=declareArtifact,proto3,oneof"`
 }
@@ -703,6 +731,10 @@ func (*Command_ReassignWorkspace) isCommand_Op() {}
 func (*Command_EndRestore) isCommand_Op() {}
 
 func (*Command_UpdateBranches) isCommand_Op() {}
+
+func (*Command_RecordStore) isCommand_Op() {}
+
+func (*Command_RemoveWorkspace) isCommand_Op() {}
 
 func (*Command_DeclareArtifact) isCommand_Op() {}
 
@@ -1329,15 +1361,17 @@ func (x *UpdateHeads) GetHeads() []*Head {
 }
 
 type Head struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	WorkspaceId   string                 `protobuf:"bytes,1,opt,name=workspace_id,json=workspaceId,proto3" json:"workspace_id,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Seq           uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
-	Digest        string                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
-	Parent        string                 `protobuf:"bytes,5,opt,name=parent,proto3" json:"parent,omitempty"`
-	Commit        string                 `protobuf:"bytes,6,opt,name=commit,proto3" json:"commit,omitempty"`
-	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	Detail        string                 `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	WorkspaceId string                 `protobuf:"bytes,1,opt,name=workspace_id,json=workspaceId,proto3" json:"workspace_id,omitempty"`
+	Epoch       uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Seq         uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
+	Digest      string                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
+	Parent      string                 `protobuf:"bytes,5,opt,name=parent,proto3" json:"parent,omitempty"`
+	Commit      string                 `protobuf:"bytes,6,opt,name=commit,proto3" json:"commit,omitempty"`
+	State       string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
+	Detail      string                 `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Digest of the workspace's environments. Since version 5.
+	Environments  string `protobuf:"bytes,9,opt,name=environments,proto3" json:"environments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1424,6 +1458,13 @@ func (x *Head) GetState() string {
 func (x *Head) GetDetail() string {
 	if x != nil {
 		return x.Detail
+	}
+	return ""
+}
+
+func (x *Head) GetEnvironments() string {
+	if x != nil {
+		return x.Environments
 	}
 	return ""
 }
@@ -2748,10 +2789,12 @@ type ReassignWorkspace struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	// Epoch that it must have.
-	Epoch         uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	To            string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
-	BranchId      string `protobuf:"bytes,4,opt,name=branch_id,json=branchId,proto3" json:"branch_id,omitempty"`
-	AcceptLoss    bool   `protobuf:"varint,5,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
+	Epoch      uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	To         string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	BranchId   string `protobuf:"bytes,4,opt,name=branch_id,json=branchId,proto3" json:"branch_id,omitempty"`
+	AcceptLoss bool   `protobuf:"varint,5,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
+	// The old runner is connected and supplies its final head. Since version 5.
+	Handover      bool `protobuf:"varint,6,opt,name=handover,proto3" json:"handover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2821,11 +2864,24 @@ func (x *ReassignWorkspace) GetAcceptLoss() bool {
 	return false
 }
 
+func (x *ReassignWorkspace) GetHandover() bool {
+	if x != nil {
+		return x.Handover
+	}
+	return false
+}
+
 type EndRestore struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workspace     string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Head          *Head                  `protobuf:"bytes,3,opt,name=head,proto3" json:"head,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Epoch     uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Head      *Head                  `protobuf:"bytes,3,opt,name=head,proto3" json:"head,omitempty"`
+	// The fields below exist since version 5.
+	EnvironmentIds []string `protobuf:"bytes,4,rep,name=environment_ids,json=environmentIds,proto3" json:"environment_ids,omitempty"`
+	// The workspace continues from the old runner's final head, so nothing is missing.
+	HandedOver bool `protobuf:"varint,5,opt,name=handed_over,json=handedOver,proto3" json:"handed_over,omitempty"`
+	// The restore failed because its source no longer has the data.
+	SourceMissing bool `protobuf:"varint,6,opt,name=source_missing,json=sourceMissing,proto3" json:"source_missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2881,6 +2937,27 @@ func (x *EndRestore) GetHead() *Head {
 	return nil
 }
 
+func (x *EndRestore) GetEnvironmentIds() []string {
+	if x != nil {
+		return x.EnvironmentIds
+	}
+	return nil
+}
+
+func (x *EndRestore) GetHandedOver() bool {
+	if x != nil {
+		return x.HandedOver
+	}
+	return false
+}
+
+func (x *EndRestore) GetSourceMissing() bool {
+	if x != nil {
+		return x.SourceMissing
+	}
+	return false
+}
+
 type UpdateBranches struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Runner        string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
@@ -2933,6 +3010,210 @@ func (x *UpdateBranches) GetHeads() []*Head {
 	return nil
 }
 
+// RecordStore records where a runner's store differs from the state.
+type RecordStore struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Runner string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
+	// Empty: unchanged.
+	StoreId       string     `protobuf:"bytes,2,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	Findings      []*Finding `protobuf:"bytes,3,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordStore) Reset() {
+	*x = RecordStore{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordStore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordStore) ProtoMessage() {}
+
+func (x *RecordStore) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordStore.ProtoReflect.Descriptor instead.
+func (*RecordStore) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *RecordStore) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *RecordStore) GetStoreId() string {
+	if x != nil {
+		return x.StoreId
+	}
+	return ""
+}
+
+func (x *RecordStore) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+// Finding is the result of checking one copy of a workspace. It is ignored if the
+// copy has moved since the check.
+type Finding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "workspace", "branch" or "replica".
+	Kind      string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Workspace string `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Epoch     uint64 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Intact    bool   `protobuf:"varint,4,opt,name=intact,proto3" json:"intact,omitempty"`
+	// As in Loss, with the id to use if it becomes a branch.
+	Found         *Replica `protobuf:"bytes,5,opt,name=found,proto3" json:"found,omitempty"`
+	BranchId      string   `protobuf:"bytes,6,opt,name=branch_id,json=branchId,proto3" json:"branch_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Finding) Reset() {
+	*x = Finding{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Finding) ProtoMessage() {}
+
+func (x *Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Finding.ProtoReflect.Descriptor instead.
+func (*Finding) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Finding) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Finding) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *Finding) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Finding) GetIntact() bool {
+	if x != nil {
+		return x.Intact
+	}
+	return false
+}
+
+func (x *Finding) GetFound() *Replica {
+	if x != nil {
+		return x.Found
+	}
+	return nil
+}
+
+func (x *Finding) GetBranchId() string {
+	if x != nil {
+		return x.BranchId
+	}
+	return ""
+}
+
+// RemoveWorkspace deletes a workspace without branches that its runner has
+// fenced as unused.
+type RemoveWorkspace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Workspace     string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveWorkspace) Reset() {
+	*x = RemoveWorkspace{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveWorkspace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveWorkspace) ProtoMessage() {}
+
+func (x *RemoveWorkspace) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveWorkspace.ProtoReflect.Descriptor instead.
+func (*RemoveWorkspace) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *RemoveWorkspace) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *RemoveWorkspace) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
 // DeclareArtifact makes a version of an artifact, whose bytes a runner keeps already.
 type DeclareArtifact struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2953,7 +3234,7 @@ type DeclareArtifact struct {
 
 func (x *DeclareArtifact) Reset() {
 	*x = DeclareArtifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3246,7 @@ func (x *DeclareArtifact) String() string {
 func (*DeclareArtifact) ProtoMessage() {}
 
 func (x *DeclareArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3259,7 @@ func (x *DeclareArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareArtifact.ProtoReflect.Descriptor instead.
 func (*DeclareArtifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeclareArtifact) GetVersion() *ArtifactVersion {
@@ -3034,7 +3315,7 @@ type DeleteArtifact struct {
 
 func (x *DeleteArtifact) Reset() {
 	*x = DeleteArtifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3046,7 +3327,7 @@ func (x *DeleteArtifact) String() string {
 func (*DeleteArtifact) ProtoMessage() {}
 
 func (x *DeleteArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3059,7 +3340,7 @@ func (x *DeleteArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteArtifact.ProtoReflect.Descriptor instead.
 func (*DeleteArtifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DeleteArtifact) GetId() string {
@@ -3088,7 +3369,7 @@ type UpdateArtifactCopies struct {
 
 func (x *UpdateArtifactCopies) Reset() {
 	*x = UpdateArtifactCopies{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3381,7 @@ func (x *UpdateArtifactCopies) String() string {
 func (*UpdateArtifactCopies) ProtoMessage() {}
 
 func (x *UpdateArtifactCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3394,7 @@ func (x *UpdateArtifactCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateArtifactCopies.ProtoReflect.Descriptor instead.
 func (*UpdateArtifactCopies) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *UpdateArtifactCopies) GetRunner() string {
@@ -3157,7 +3438,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3169,7 +3450,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3182,7 +3463,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Artifact) GetId() string {
@@ -3284,7 +3565,7 @@ type ArtifactVersion struct {
 
 func (x *ArtifactVersion) Reset() {
 	*x = ArtifactVersion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3577,7 @@ func (x *ArtifactVersion) String() string {
 func (*ArtifactVersion) ProtoMessage() {}
 
 func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3590,7 @@ func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactVersion.ProtoReflect.Descriptor instead.
 func (*ArtifactVersion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ArtifactVersion) GetId() string {
@@ -3444,7 +3725,7 @@ type ArtifactUsage struct {
 
 func (x *ArtifactUsage) Reset() {
 	*x = ArtifactUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +3737,7 @@ func (x *ArtifactUsage) String() string {
 func (*ArtifactUsage) ProtoMessage() {}
 
 func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3469,7 +3750,7 @@ func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactUsage.ProtoReflect.Descriptor instead.
 func (*ArtifactUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ArtifactUsage) GetProject() string {
@@ -3515,7 +3796,7 @@ type AuthorityKey struct {
 
 func (x *AuthorityKey) Reset() {
 	*x = AuthorityKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3527,7 +3808,7 @@ func (x *AuthorityKey) String() string {
 func (*AuthorityKey) ProtoMessage() {}
 
 func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3540,7 +3821,7 @@ func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityKey.ProtoReflect.Descriptor instead.
 func (*AuthorityKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AuthorityKey) GetCertificate() []byte {
@@ -3578,7 +3859,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3590,7 +3871,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3603,7 +3884,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Authority) GetGeneration() uint64 {
@@ -3654,7 +3935,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +3947,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +3960,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JoinToken) GetId() string {
@@ -3770,7 +4051,7 @@ type CertificateHolder struct {
 
 func (x *CertificateHolder) Reset() {
 	*x = CertificateHolder{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +4063,7 @@ func (x *CertificateHolder) String() string {
 func (*CertificateHolder) ProtoMessage() {}
 
 func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +4076,7 @@ func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateHolder.ProtoReflect.Descriptor instead.
 func (*CertificateHolder) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CertificateHolder) GetRole() string {
@@ -3870,15 +4151,17 @@ type Runner struct {
 	// The last drain; unset once the runner takes work again.
 	Drain *Drain `protobuf:"bytes,22,opt,name=drain,proto3" json:"drain,omitempty"`
 	// How far ends of executions were taken over, and from which log of the runner.
-	EndLog        string `protobuf:"bytes,23,opt,name=end_log,json=endLog,proto3" json:"end_log,omitempty"`
-	EndSeq        uint64 `protobuf:"varint,24,opt,name=end_seq,json=endSeq,proto3" json:"end_seq,omitempty"`
+	EndLog string `protobuf:"bytes,23,opt,name=end_log,json=endLog,proto3" json:"end_log,omitempty"`
+	EndSeq uint64 `protobuf:"varint,24,opt,name=end_seq,json=endSeq,proto3" json:"end_seq,omitempty"`
+	// Identity of its content store.
+	StoreId       string `protobuf:"bytes,25,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Runner) Reset() {
 	*x = Runner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +4173,7 @@ func (x *Runner) String() string {
 func (*Runner) ProtoMessage() {}
 
 func (x *Runner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +4186,7 @@ func (x *Runner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runner.ProtoReflect.Descriptor instead.
 func (*Runner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Runner) GetName() string {
@@ -3997,6 +4280,13 @@ func (x *Runner) GetEndSeq() uint64 {
 	return 0
 }
 
+func (x *Runner) GetStoreId() string {
+	if x != nil {
+		return x.StoreId
+	}
+	return ""
+}
+
 // Drain is the emptying of a runner and what came of it.
 type Drain struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -4016,7 +4306,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4028,7 +4318,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4041,7 +4331,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Drain) GetId() string {
@@ -4116,7 +4406,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4128,7 +4418,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4141,7 +4431,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Agent) GetName() string {
@@ -4202,7 +4492,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4504,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4517,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Timer) GetId() string {
@@ -4289,7 +4579,7 @@ type Inbox struct {
 
 func (x *Inbox) Reset() {
 	*x = Inbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4301,7 +4591,7 @@ func (x *Inbox) String() string {
 func (*Inbox) ProtoMessage() {}
 
 func (x *Inbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4314,7 +4604,7 @@ func (x *Inbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbox.ProtoReflect.Descriptor instead.
 func (*Inbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Inbox) GetAgent() string {
@@ -4357,7 +4647,7 @@ type InboxEntry struct {
 	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
 	Seq   uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	Time  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
-	// "execution_end", "timer" or "transfer_end".
+	// "execution_end", "timer", "transfer_end", "workspace_lost" or "workspace_restored".
 	Kind string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
 	// What it is about: the execution, timer or transfer.
@@ -4368,7 +4658,7 @@ type InboxEntry struct {
 
 func (x *InboxEntry) Reset() {
 	*x = InboxEntry{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4380,7 +4670,7 @@ func (x *InboxEntry) String() string {
 func (*InboxEntry) ProtoMessage() {}
 
 func (x *InboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4393,7 +4683,7 @@ func (x *InboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InboxEntry.ProtoReflect.Descriptor instead.
 func (*InboxEntry) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *InboxEntry) GetAgent() string {
@@ -4466,7 +4756,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4768,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4781,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Token) GetId() string {
@@ -4600,7 +4890,7 @@ type Workspace struct {
 	Epoch   uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Head    *Head                  `protobuf:"bytes,5,opt,name=head,proto3" json:"head,omitempty"`
 	Created *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=created,proto3" json:"created,omitempty"`
-	// Its runner was removed.
+	// Its runner was removed or, if loss is set, no longer has it.
 	Lost bool `protobuf:"varint,20,opt,name=lost,proto3" json:"lost,omitempty"`
 	// "none", "on_commit", "interval"; empty: as configured.
 	ReplicationPolicy    string   `protobuf:"bytes,40,opt,name=replication_policy,json=replicationPolicy,proto3" json:"replication_policy,omitempty"`
@@ -4608,14 +4898,21 @@ type Workspace struct {
 	ReplicationTarget    string   `protobuf:"bytes,42,opt,name=replication_target,json=replicationTarget,proto3" json:"replication_target,omitempty"`
 	Replica              *Replica `protobuf:"bytes,43,opt,name=replica,proto3" json:"replica,omitempty"`
 	// Set after a re-assignment until the new runner has restored the directory.
-	Restore       *Replica `protobuf:"bytes,44,opt,name=restore,proto3" json:"restore,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Restore *Replica `protobuf:"bytes,44,opt,name=restore,proto3" json:"restore,omitempty"`
+	Loss    *Loss    `protobuf:"bytes,45,opt,name=loss,proto3" json:"loss,omitempty"`
+	// A replica that its runner did not have at the last check. It may come back.
+	MissingReplica *Replica `protobuf:"bytes,46,opt,name=missing_replica,json=missingReplica,proto3" json:"missing_replica,omitempty"`
+	// During a restore: the branch whose final head is preferred to restore.
+	Handover string `protobuf:"bytes,47,opt,name=handover,proto3" json:"handover,omitempty"`
+	// Environments and revisions that moved here. Their ids name another runner.
+	EnvironmentIds []string `protobuf:"bytes,48,rep,name=environment_ids,json=environmentIds,proto3" json:"environment_ids,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4627,7 +4924,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4640,7 +4937,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Workspace) GetId() string {
@@ -4727,23 +5024,99 @@ func (x *Workspace) GetRestore() *Replica {
 	return nil
 }
 
+func (x *Workspace) GetLoss() *Loss {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
+}
+
+func (x *Workspace) GetMissingReplica() *Replica {
+	if x != nil {
+		return x.MissingReplica
+	}
+	return nil
+}
+
+func (x *Workspace) GetHandover() string {
+	if x != nil {
+		return x.Handover
+	}
+	return ""
+}
+
+func (x *Workspace) GetEnvironmentIds() []string {
+	if x != nil {
+		return x.EnvironmentIds
+	}
+	return nil
+}
+
+// Loss records that a runner does not have the recorded head of a workspace.
+type Loss struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// An older or diverged state that the runner has instead, if any.
+	Found         *Replica `protobuf:"bytes,1,opt,name=found,proto3" json:"found,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Loss) Reset() {
+	*x = Loss{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Loss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Loss) ProtoMessage() {}
+
+func (x *Loss) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Loss.ProtoReflect.Descriptor instead.
+func (*Loss) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *Loss) GetFound() *Replica {
+	if x != nil {
+		return x.Found
+	}
+	return nil
+}
+
 // Replica is a copy of a workspace's head on another runner.
 type Replica struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Runner string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
 	// Epoch and number of the commit that was copied.
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Seq           uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
-	Digest        string                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
-	Commit        string                 `protobuf:"bytes,5,opt,name=commit,proto3" json:"commit,omitempty"`
-	Time          *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
+	Epoch  uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Seq    uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
+	Digest string                 `protobuf:"bytes,4,opt,name=digest,proto3" json:"digest,omitempty"`
+	Commit string                 `protobuf:"bytes,5,opt,name=commit,proto3" json:"commit,omitempty"`
+	Time   *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
+	// As in Head.
+	Environments  string `protobuf:"bytes,7,opt,name=environments,proto3" json:"environments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4755,7 +5128,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4768,7 +5141,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Replica) GetRunner() string {
@@ -4813,6 +5186,13 @@ func (x *Replica) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Replica) GetEnvironments() string {
+	if x != nil {
+		return x.Environments
+	}
+	return ""
+}
+
 // Branch is what a runner has of a workspace that was assigned to another.
 type Branch struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -4826,7 +5206,7 @@ type Branch struct {
 	Seq    uint64 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`
 	Digest string `protobuf:"bytes,8,opt,name=digest,proto3" json:"digest,omitempty"`
 	Commit string `protobuf:"bytes,9,opt,name=commit,proto3" json:"commit,omitempty"`
-	// "away" or "kept".
+	// "away", "kept" or "lost".
 	State         string                 `protobuf:"bytes,10,opt,name=state,proto3" json:"state,omitempty"`
 	Created       *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=created,proto3" json:"created,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4835,7 +5215,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4847,7 +5227,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4860,7 +5240,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Branch) GetId() string {
@@ -4953,7 +5333,7 @@ type GrantKey struct {
 
 func (x *GrantKey) Reset() {
 	*x = GrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4965,7 +5345,7 @@ func (x *GrantKey) String() string {
 func (*GrantKey) ProtoMessage() {}
 
 func (x *GrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4978,7 +5358,7 @@ func (x *GrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantKey.ProtoReflect.Descriptor instead.
 func (*GrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GrantKey) GetSeed() []byte {
@@ -5036,7 +5416,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5048,7 +5428,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5061,7 +5441,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Transfer) GetId() string {
@@ -5249,7 +5629,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5261,7 +5641,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5274,7 +5654,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Mapping) GetSource() string {
@@ -5305,7 +5685,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5317,7 +5697,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5330,7 +5710,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Counts) GetPending() uint64 {
@@ -5388,7 +5768,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5400,7 +5780,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5413,7 +5793,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Applied) GetId() string {
@@ -5473,7 +5853,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5485,7 +5865,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5498,7 +5878,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Answer) GetResult() isAnswer_Result {
@@ -5779,7 +6159,7 @@ type ArtifactDeclared struct {
 
 func (x *ArtifactDeclared) Reset() {
 	*x = ArtifactDeclared{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5791,7 +6171,7 @@ func (x *ArtifactDeclared) String() string {
 func (*ArtifactDeclared) ProtoMessage() {}
 
 func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5804,7 +6184,7 @@ func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactDeclared.ProtoReflect.Descriptor instead.
 func (*ArtifactDeclared) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ArtifactDeclared) GetArtifact() *Artifact {
@@ -5831,7 +6211,7 @@ type Counted struct {
 
 func (x *Counted) Reset() {
 	*x = Counted{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5843,7 +6223,7 @@ func (x *Counted) String() string {
 func (*Counted) ProtoMessage() {}
 
 func (x *Counted) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5856,7 +6236,7 @@ func (x *Counted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counted.ProtoReflect.Descriptor instead.
 func (*Counted) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Counted) GetChanged() uint32 {
@@ -5881,7 +6261,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5893,7 +6273,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5906,7 +6286,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Failure) GetReason() string {
@@ -5948,7 +6328,7 @@ type HeadsUpdated struct {
 
 func (x *HeadsUpdated) Reset() {
 	*x = HeadsUpdated{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5960,7 +6340,7 @@ func (x *HeadsUpdated) String() string {
 func (*HeadsUpdated) ProtoMessage() {}
 
 func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5973,7 +6353,7 @@ func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadsUpdated.ProtoReflect.Descriptor instead.
 func (*HeadsUpdated) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *HeadsUpdated) GetChanged() uint32 {
@@ -6020,7 +6400,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6032,7 +6412,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6045,7 +6425,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -6346,7 +6726,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6358,7 +6738,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6371,7 +6751,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -6420,7 +6800,7 @@ var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf7\x16\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\x18\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -6467,7 +6847,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x12reassign_workspace\x18. \x01(\v2$.skerry.raftlog.v1.ReassignWorkspaceH\x00R\x11reassignWorkspace\x12@\n" +
 	"\vend_restore\x18/ \x01(\v2\x1d.skerry.raftlog.v1.EndRestoreH\x00R\n" +
 	"endRestore\x12L\n" +
-	"\x0fupdate_branches\x180 \x01(\v2!.skerry.raftlog.v1.UpdateBranchesH\x00R\x0eupdateBranches\x12O\n" +
+	"\x0fupdate_branches\x180 \x01(\v2!.skerry.raftlog.v1.UpdateBranchesH\x00R\x0eupdateBranches\x12C\n" +
+	"\frecord_store\x181 \x01(\v2\x1e.skerry.raftlog.v1.RecordStoreH\x00R\vrecordStore\x12O\n" +
+	"\x10remove_workspace\x182 \x01(\v2\".skerry.raftlog.v1.RemoveWorkspaceH\x00R\x0fremoveWorkspace\x12O\n" +
 	"\x10declare_artifact\x18< \x01(\v2\".skerry.raftlog.v1.DeclareArtifactH\x00R\x0fdeclareArtifact\x12L\n" +
 	"\x0fdelete_artifact\x18= \x01(\v2!.skerry.raftlog.v1.DeleteArtifactH\x00R\x0edeleteArtifact\x12_\n" +
 	"\x16update_artifact_copies\x18> \x01(\v2'.skerry.raftlog.v1.UpdateArtifactCopiesH\x00R\x14updateArtifactCopiesB\x04\n" +
@@ -6514,7 +6896,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06runner\x18\x03 \x01(\tR\x06runner\"T\n" +
 	"\vUpdateHeads\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12-\n" +
-	"\x05heads\x18\x02 \x03(\v2\x17.skerry.raftlog.v1.HeadR\x05heads\"\xc7\x01\n" +
+	"\x05heads\x18\x02 \x03(\v2\x17.skerry.raftlog.v1.HeadR\x05heads\"\xeb\x01\n" +
 	"\x04Head\x12!\n" +
 	"\fworkspace_id\x18\x01 \x01(\tR\vworkspaceId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
@@ -6523,7 +6905,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06parent\x18\x05 \x01(\tR\x06parent\x12\x16\n" +
 	"\x06commit\x18\x06 \x01(\tR\x06commit\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
-	"\x06detail\x18\b \x01(\tR\x06detail\"a\n" +
+	"\x06detail\x18\b \x01(\tR\x06detail\x12\"\n" +
+	"\fenvironments\x18\t \x01(\tR\fenvironments\"a\n" +
 	"\rInitAuthority\x121\n" +
 	"\x03key\x18\x01 \x01(\v2\x1f.skerry.raftlog.v1.AuthorityKeyR\x03key\x12\x1d\n" +
 	"\n" +
@@ -6610,22 +6993,41 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"SetReplica\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x124\n" +
-	"\areplica\x18\x02 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\"\x95\x01\n" +
+	"\areplica\x18\x02 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\"\xb1\x01\n" +
 	"\x11ReassignWorkspace\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x0e\n" +
 	"\x02to\x18\x03 \x01(\tR\x02to\x12\x1b\n" +
 	"\tbranch_id\x18\x04 \x01(\tR\bbranchId\x12\x1f\n" +
 	"\vaccept_loss\x18\x05 \x01(\bR\n" +
-	"acceptLoss\"m\n" +
+	"acceptLoss\x12\x1a\n" +
+	"\bhandover\x18\x06 \x01(\bR\bhandover\"\xde\x01\n" +
 	"\n" +
 	"EndRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12+\n" +
-	"\x04head\x18\x03 \x01(\v2\x17.skerry.raftlog.v1.HeadR\x04head\"W\n" +
+	"\x04head\x18\x03 \x01(\v2\x17.skerry.raftlog.v1.HeadR\x04head\x12'\n" +
+	"\x0fenvironment_ids\x18\x04 \x03(\tR\x0eenvironmentIds\x12\x1f\n" +
+	"\vhanded_over\x18\x05 \x01(\bR\n" +
+	"handedOver\x12%\n" +
+	"\x0esource_missing\x18\x06 \x01(\bR\rsourceMissing\"W\n" +
 	"\x0eUpdateBranches\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12-\n" +
-	"\x05heads\x18\x02 \x03(\v2\x17.skerry.raftlog.v1.HeadR\x05heads\"\xe8\x01\n" +
+	"\x05heads\x18\x02 \x03(\v2\x17.skerry.raftlog.v1.HeadR\x05heads\"x\n" +
+	"\vRecordStore\x12\x16\n" +
+	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x19\n" +
+	"\bstore_id\x18\x02 \x01(\tR\astoreId\x126\n" +
+	"\bfindings\x18\x03 \x03(\v2\x1a.skerry.raftlog.v1.FindingR\bfindings\"\xb8\x01\n" +
+	"\aFinding\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06intact\x18\x04 \x01(\bR\x06intact\x120\n" +
+	"\x05found\x18\x05 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x05found\x12\x1b\n" +
+	"\tbranch_id\x18\x06 \x01(\tR\bbranchId\"E\n" +
+	"\x0fRemoveWorkspace\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\xe8\x01\n" +
 	"\x0fDeclareArtifact\x12<\n" +
 	"\aversion\x18\x01 \x01(\v2\".skerry.raftlog.v1.ArtifactVersionR\aversion\x12\x1f\n" +
 	"\vartifact_id\x18\x02 \x01(\tR\n" +
@@ -6713,7 +7115,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\a \x01(\fR\x03key\x122\n" +
-	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\xe5\x03\n" +
+	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\x80\x04\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -6727,7 +7129,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0fschedule_reason\x18\x15 \x01(\tR\x0escheduleReason\x12.\n" +
 	"\x05drain\x18\x16 \x01(\v2\x18.skerry.raftlog.v1.DrainR\x05drain\x12\x17\n" +
 	"\aend_log\x18\x17 \x01(\tR\x06endLog\x12\x17\n" +
-	"\aend_seq\x18\x18 \x01(\x04R\x06endSeq\x1a9\n" +
+	"\aend_seq\x18\x18 \x01(\x04R\x06endSeq\x12\x19\n" +
+	"\bstore_id\x18\x19 \x01(\tR\astoreId\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x02\n" +
@@ -6783,7 +7186,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vpermissions\x18\x14 \x03(\tR\vpermissions\x12\x18\n" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
 	"\x06parent\x18\x16 \x01(\tR\x06parent\x12\x14\n" +
-	"\x05depth\x18\x17 \x01(\rR\x05depth\"\xd6\x03\n" +
+	"\x05depth\x18\x17 \x01(\rR\x05depth\"\x8d\x05\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -6796,14 +7199,21 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x16replication_interval_s\x18) \x01(\rR\x14replicationIntervalS\x12-\n" +
 	"\x12replication_target\x18* \x01(\tR\x11replicationTarget\x124\n" +
 	"\areplica\x18+ \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\x124\n" +
-	"\arestore\x18, \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\arestore\"\xa9\x01\n" +
+	"\arestore\x18, \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\arestore\x12+\n" +
+	"\x04loss\x18- \x01(\v2\x17.skerry.raftlog.v1.LossR\x04loss\x12C\n" +
+	"\x0fmissing_replica\x18. \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x0emissingReplica\x12\x1a\n" +
+	"\bhandover\x18/ \x01(\tR\bhandover\x12'\n" +
+	"\x0fenvironment_ids\x180 \x03(\tR\x0eenvironmentIds\"8\n" +
+	"\x04Loss\x120\n" +
+	"\x05found\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x05found\"\xcd\x01\n" +
 	"\aReplica\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06digest\x18\x04 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06commit\x18\x05 \x01(\tR\x06commit\x12.\n" +
-	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x9e\x02\n" +
+	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\"\n" +
+	"\fenvironments\x18\a \x01(\tR\fenvironments\"\x9e\x02\n" +
 	"\x06Branch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
@@ -6943,7 +7353,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -6984,44 +7394,48 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*ReassignWorkspace)(nil),     // 36: skerry.raftlog.v1.ReassignWorkspace
 	(*EndRestore)(nil),            // 37: skerry.raftlog.v1.EndRestore
 	(*UpdateBranches)(nil),        // 38: skerry.raftlog.v1.UpdateBranches
-	(*DeclareArtifact)(nil),       // 39: skerry.raftlog.v1.DeclareArtifact
-	(*DeleteArtifact)(nil),        // 40: skerry.raftlog.v1.DeleteArtifact
-	(*UpdateArtifactCopies)(nil),  // 41: skerry.raftlog.v1.UpdateArtifactCopies
-	(*Artifact)(nil),              // 42: skerry.raftlog.v1.Artifact
-	(*ArtifactVersion)(nil),       // 43: skerry.raftlog.v1.ArtifactVersion
-	(*ArtifactUsage)(nil),         // 44: skerry.raftlog.v1.ArtifactUsage
-	(*AuthorityKey)(nil),          // 45: skerry.raftlog.v1.AuthorityKey
-	(*Authority)(nil),             // 46: skerry.raftlog.v1.Authority
-	(*JoinToken)(nil),             // 47: skerry.raftlog.v1.JoinToken
-	(*CertificateHolder)(nil),     // 48: skerry.raftlog.v1.CertificateHolder
-	(*Runner)(nil),                // 49: skerry.raftlog.v1.Runner
-	(*Drain)(nil),                 // 50: skerry.raftlog.v1.Drain
-	(*Agent)(nil),                 // 51: skerry.raftlog.v1.Agent
-	(*Timer)(nil),                 // 52: skerry.raftlog.v1.Timer
-	(*Inbox)(nil),                 // 53: skerry.raftlog.v1.Inbox
-	(*InboxEntry)(nil),            // 54: skerry.raftlog.v1.InboxEntry
-	(*Token)(nil),                 // 55: skerry.raftlog.v1.Token
-	(*Workspace)(nil),             // 56: skerry.raftlog.v1.Workspace
-	(*Replica)(nil),               // 57: skerry.raftlog.v1.Replica
-	(*Branch)(nil),                // 58: skerry.raftlog.v1.Branch
-	(*GrantKey)(nil),              // 59: skerry.raftlog.v1.GrantKey
-	(*Transfer)(nil),              // 60: skerry.raftlog.v1.Transfer
-	(*Mapping)(nil),               // 61: skerry.raftlog.v1.Mapping
-	(*Counts)(nil),                // 62: skerry.raftlog.v1.Counts
-	(*Applied)(nil),               // 63: skerry.raftlog.v1.Applied
-	(*Answer)(nil),                // 64: skerry.raftlog.v1.Answer
-	(*ArtifactDeclared)(nil),      // 65: skerry.raftlog.v1.ArtifactDeclared
-	(*Counted)(nil),               // 66: skerry.raftlog.v1.Counted
-	(*Failure)(nil),               // 67: skerry.raftlog.v1.Failure
-	(*HeadsUpdated)(nil),          // 68: skerry.raftlog.v1.HeadsUpdated
-	(*SnapshotRecord)(nil),        // 69: skerry.raftlog.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),        // 70: skerry.raftlog.v1.SnapshotHeader
-	nil,                           // 71: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 72: skerry.raftlog.v1.Runner.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 73: google.protobuf.Timestamp
+	(*RecordStore)(nil),           // 39: skerry.raftlog.v1.RecordStore
+	(*Finding)(nil),               // 40: skerry.raftlog.v1.Finding
+	(*RemoveWorkspace)(nil),       // 41: skerry.raftlog.v1.RemoveWorkspace
+	(*DeclareArtifact)(nil),       // 42: skerry.raftlog.v1.DeclareArtifact
+	(*DeleteArtifact)(nil),        // 43: skerry.raftlog.v1.DeleteArtifact
+	(*UpdateArtifactCopies)(nil),  // 44: skerry.raftlog.v1.UpdateArtifactCopies
+	(*Artifact)(nil),              // 45: skerry.raftlog.v1.Artifact
+	(*ArtifactVersion)(nil),       // 46: skerry.raftlog.v1.ArtifactVersion
+	(*ArtifactUsage)(nil),         // 47: skerry.raftlog.v1.ArtifactUsage
+	(*AuthorityKey)(nil),          // 48: skerry.raftlog.v1.AuthorityKey
+	(*Authority)(nil),             // 49: skerry.raftlog.v1.Authority
+	(*JoinToken)(nil),             // 50: skerry.raftlog.v1.JoinToken
+	(*CertificateHolder)(nil),     // 51: skerry.raftlog.v1.CertificateHolder
+	(*Runner)(nil),                // 52: skerry.raftlog.v1.Runner
+	(*Drain)(nil),                 // 53: skerry.raftlog.v1.Drain
+	(*Agent)(nil),                 // 54: skerry.raftlog.v1.Agent
+	(*Timer)(nil),                 // 55: skerry.raftlog.v1.Timer
+	(*Inbox)(nil),                 // 56: skerry.raftlog.v1.Inbox
+	(*InboxEntry)(nil),            // 57: skerry.raftlog.v1.InboxEntry
+	(*Token)(nil),                 // 58: skerry.raftlog.v1.Token
+	(*Workspace)(nil),             // 59: skerry.raftlog.v1.Workspace
+	(*Loss)(nil),                  // 60: skerry.raftlog.v1.Loss
+	(*Replica)(nil),               // 61: skerry.raftlog.v1.Replica
+	(*Branch)(nil),                // 62: skerry.raftlog.v1.Branch
+	(*GrantKey)(nil),              // 63: skerry.raftlog.v1.GrantKey
+	(*Transfer)(nil),              // 64: skerry.raftlog.v1.Transfer
+	(*Mapping)(nil),               // 65: skerry.raftlog.v1.Mapping
+	(*Counts)(nil),                // 66: skerry.raftlog.v1.Counts
+	(*Applied)(nil),               // 67: skerry.raftlog.v1.Applied
+	(*Answer)(nil),                // 68: skerry.raftlog.v1.Answer
+	(*ArtifactDeclared)(nil),      // 69: skerry.raftlog.v1.ArtifactDeclared
+	(*Counted)(nil),               // 70: skerry.raftlog.v1.Counted
+	(*Failure)(nil),               // 71: skerry.raftlog.v1.Failure
+	(*HeadsUpdated)(nil),          // 72: skerry.raftlog.v1.HeadsUpdated
+	(*SnapshotRecord)(nil),        // 73: skerry.raftlog.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),        // 74: skerry.raftlog.v1.SnapshotHeader
+	nil,                           // 75: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 76: skerry.raftlog.v1.Runner.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 77: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	73,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	77,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -7057,112 +7471,119 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	36,  // 33: skerry.raftlog.v1.Command.reassign_workspace:type_name -> skerry.raftlog.v1.ReassignWorkspace
 	37,  // 34: skerry.raftlog.v1.Command.end_restore:type_name -> skerry.raftlog.v1.EndRestore
 	38,  // 35: skerry.raftlog.v1.Command.update_branches:type_name -> skerry.raftlog.v1.UpdateBranches
-	39,  // 36: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
-	40,  // 37: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
-	41,  // 38: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
-	4,   // 39: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	73,  // 40: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	73,  // 41: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	71,  // 42: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	55,  // 43: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 44: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	45,  // 45: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	45,  // 46: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	47,  // 47: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	48,  // 48: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	55,  // 49: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	73,  // 50: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	50,  // 51: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	52,  // 52: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	28,  // 53: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	60,  // 54: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	62,  // 55: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	59,  // 56: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	57,  // 57: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 58: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 59: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	43,  // 60: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	73,  // 61: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	73,  // 62: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	45,  // 63: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	73,  // 64: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	73,  // 65: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	73,  // 66: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	73,  // 67: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	73,  // 68: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	73,  // 69: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	73,  // 70: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	73,  // 71: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	72,  // 72: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	73,  // 73: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	50,  // 74: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	73,  // 75: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	73,  // 76: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	73,  // 77: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	73,  // 78: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	73,  // 79: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	73,  // 80: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	73,  // 81: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	73,  // 82: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	73,  // 83: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	73,  // 84: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	73,  // 85: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 86: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	73,  // 87: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	57,  // 88: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	57,  // 89: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	73,  // 90: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	73,  // 91: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	73,  // 92: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	61,  // 93: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	62,  // 94: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	73,  // 95: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	73,  // 96: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	73,  // 97: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	73,  // 98: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	67,  // 99: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	49,  // 100: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	55,  // 101: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	56,  // 102: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	70,  // 103: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	68,  // 104: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 105: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	48,  // 106: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	46,  // 107: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	47,  // 108: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	51,  // 109: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	52,  // 110: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	66,  // 111: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	60,  // 112: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	58,  // 113: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	65,  // 114: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	42,  // 115: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	42,  // 116: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	43,  // 117: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	70,  // 118: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	49,  // 119: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	51,  // 120: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	55,  // 121: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	56,  // 122: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	63,  // 123: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 124: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	48,  // 125: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	46,  // 126: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	47,  // 127: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	52,  // 128: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	53,  // 129: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	54,  // 130: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	60,  // 131: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	58,  // 132: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	42,  // 133: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	43,  // 134: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	44,  // 135: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	59,  // 136: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	137, // [137:137] is the sub-list for method output_type
-	137, // [137:137] is the sub-list for method input_type
-	137, // [137:137] is the sub-list for extension type_name
-	137, // [137:137] is the sub-list for extension extendee
-	0,   // [0:137] is the sub-list for field type_name
+	39,  // 36: skerry.raftlog.v1.Command.record_store:type_name -> skerry.raftlog.v1.RecordStore
+	41,  // 37: skerry.raftlog.v1.Command.remove_workspace:type_name -> skerry.raftlog.v1.RemoveWorkspace
+	42,  // 38: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
+	43,  // 39: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
+	44,  // 40: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
+	4,   // 41: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	77,  // 42: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	77,  // 43: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	75,  // 44: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	58,  // 45: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 46: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	48,  // 47: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	48,  // 48: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	50,  // 49: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	51,  // 50: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	58,  // 51: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	77,  // 52: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	53,  // 53: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	55,  // 54: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	28,  // 55: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	64,  // 56: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	66,  // 57: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	63,  // 58: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	61,  // 59: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 60: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 61: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	40,  // 62: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	61,  // 63: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	46,  // 64: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	77,  // 65: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	77,  // 66: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	48,  // 67: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	77,  // 68: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	77,  // 69: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	77,  // 70: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	77,  // 71: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	77,  // 72: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	77,  // 73: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	77,  // 74: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	77,  // 75: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	76,  // 76: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	77,  // 77: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	53,  // 78: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	77,  // 79: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	77,  // 80: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	77,  // 81: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	77,  // 82: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	77,  // 83: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	77,  // 84: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	77,  // 85: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	77,  // 86: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	77,  // 87: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	77,  // 88: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	77,  // 89: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 90: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	77,  // 91: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	61,  // 92: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	61,  // 93: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	60,  // 94: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	61,  // 95: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	61,  // 96: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	77,  // 97: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	77,  // 98: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	77,  // 99: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	65,  // 100: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	66,  // 101: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	77,  // 102: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	77,  // 103: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	77,  // 104: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	77,  // 105: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	71,  // 106: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	52,  // 107: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	58,  // 108: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	59,  // 109: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	74,  // 110: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	72,  // 111: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 112: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	51,  // 113: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	49,  // 114: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	50,  // 115: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	54,  // 116: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	55,  // 117: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	70,  // 118: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	64,  // 119: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	62,  // 120: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	69,  // 121: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	45,  // 122: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	45,  // 123: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	46,  // 124: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	74,  // 125: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	52,  // 126: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	54,  // 127: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	58,  // 128: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	59,  // 129: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	67,  // 130: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 131: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	51,  // 132: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	49,  // 133: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	50,  // 134: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	55,  // 135: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	56,  // 136: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	57,  // 137: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	64,  // 138: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	62,  // 139: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	45,  // 140: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	46,  // 141: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	47,  // 142: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	63,  // 143: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	144, // [144:144] is the sub-list for method output_type
+	144, // [144:144] is the sub-list for method input_type
+	144, // [144:144] is the sub-list for extension type_name
+	144, // [144:144] is the sub-list for extension extendee
+	0,   // [0:144] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -7206,11 +7627,13 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_ReassignWorkspace)(nil),
 		(*Command_EndRestore)(nil),
 		(*Command_UpdateBranches)(nil),
+		(*Command_RecordStore)(nil),
+		(*Command_RemoveWorkspace)(nil),
 		(*Command_DeclareArtifact)(nil),
 		(*Command_DeleteArtifact)(nil),
 		(*Command_UpdateArtifactCopies)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[64].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[68].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
 		(*Answer_Token)(nil),
@@ -7229,7 +7652,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_ArtifactDeclared)(nil),
 		(*Answer_Artifact)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[69].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[73].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Runner)(nil),
 		(*SnapshotRecord_Agent)(nil),
@@ -7255,7 +7678,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   73,
+			NumMessages:   77,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,137 @@
+package state
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/go-memdb"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const indexReplica = "replica" // workspaces by the runner of their replica
+
+func replicaIndex() *memdb.IndexSchema {
+	return some(byText(indexReplica, false, 1, func(w *raftlogv1.Workspace) []string { return []string{LastReplica(w).GetRunner()} }))
+}
+
+// LastReplica returns the last recorded replica, even if it is missing.
+func LastReplica(w *raftlogv1.Workspace) *raftlogv1.Replica {
+	if w.GetReplica() != nil {
+		return w.GetReplica()
+	}
+	return w.GetMissingReplica()
+}
+
+// ReplicatedTo lists the workspaces whose LastReplica is on a runner.
+func (r Reader) ReplicatedTo(runner string) []*raftlogv1.Workspace {
+	return all[raftlogv1.Workspace](r.txn, tableWorkspaces, indexReplica, runner)
+}
+
+// Recovers reports whether all coordinators support store checks, handovers and
+// environments that follow their workspace.
+func (r Reader) Recovers() bool { return r.ActiveVersion() >= recoveryVersion }
+
+// DescribeLoss says why a workspace is lost and how to get it back.
+func DescribeLoss(w *raftlogv1.Workspace) (cause, remedy string) {
+	reassign := "skerry workspace reassign " + w.GetId()
+	switch from := source(w); {
+	case current(w, from):
+		remedy = "an admin can restore it with: " + reassign
+	case from.GetSeq() == 0:
+		remedy = "an admin can start it empty with: " + reassign + " --accept-loss"
+	default:
+		remedy = fmt.Sprintf("an admin can continue from snapshot %d on runner %q with: %s --accept-loss", from.GetSeq(), from.GetRunner(), reassign)
+	}
+	if w.GetLoss() == nil {
+		return fmt.Sprintf("runner %q of workspace %s was removed", w.GetRunner(), w.GetId()), remedy
+	}
+	return fmt.Sprintf("runner %q no longer has the latest state of workspace %s (snapshot %d): a data_dir was wiped, replaced or restored from a backup",
+		w.GetRunner(), w.GetId(), w.GetHead().GetSeq()), "restart the runner with its original data_dir, or " + remedy
+}
+
+// recordStore applies the result of checking a runner's store.
+func (p processor) recordStore(cmd *raftlogv1.Command, op *raftlogv1.RecordStore) *raftlogv1.Answer {
+	runner := proto.CloneOf(p.Runner(op.GetRunner()))
+	if runner == nil {
+		return refuse(problem.NoRunner, "runner", "no runner %q", op.GetRunner())
+	}
+	if op.GetStoreId() != "" {
+		runner.StoreId = op.GetStoreId()
+	}
+	p.put(tableRunners, runner) // also wakes the task that restores workspaces
+	for _, f := range op.GetFindings() {
+		switch w := proto.CloneOf(p.Workspace(f.GetWorkspace())); {
+		case w == nil:
+		case f.GetKind() == skerryv1.CopyBranch:
+			p.recordBranch(op.GetRunner(), f)
+		case f.GetKind() == skerryv1.CopyReplica:
+			p.recordReplica(cmd, w, op.GetRunner(), f)
+		case w.GetRunner() == op.GetRunner():
+			p.recordWorkspace(cmd, w, f)
+		}
+	}
+	return counted(len(op.GetFindings()))
+}
+
+func (p processor) recordWorkspace(cmd *raftlogv1.Command, w *raftlogv1.Workspace, f *raftlogv1.Finding) {
+	if w.GetEpoch() != f.GetEpoch() || w.GetRestore() != nil {
+		return
+	}
+	wasLost := w.GetLost()
+	w.Lost, w.Loss = !f.GetIntact(), nil
+	if w.GetLost() {
+		w.Loss = &raftlogv1.Loss{Found: proto.CloneOf(f.GetFound())}
+	}
+	if recovering := p.putOrRecover(cmd, w, f.GetBranchId()); !recovering && w.GetLost() && !wasLost {
+		p.notifyLoss(cmd, w)
+	}
+}
+
+func (p processor) recordReplica(cmd *raftlogv1.Command, w *raftlogv1.Workspace, runner string, f *raftlogv1.Finding) {
+	replica := LastReplica(w)
+	if replica.GetRunner() != runner {
+		return
+	}
+	w.Replica, w.MissingReplica = nil, replica
+	if f.GetIntact() {
+		w.Replica, w.MissingReplica = replica, nil
+	}
+	p.putOrRecover(cmd, w, f.GetBranchId())
+}
+
+func (p processor) recordBranch(runner string, f *raftlogv1.Finding) {
+	b := proto.CloneOf(p.branchAt(f.GetWorkspace(), runner, f.GetEpoch()))
+	if b == nil {
+		return
+	}
+	b.State = skerryv1.BranchLost
+	if f.GetIntact() {
+		b.State = skerryv1.BranchAway // until the runner confirms the fence
+	}
+	p.put(tableBranches, b)
+}
+
+// putOrRecover stores w. If its runner lost it and a complete copy exists, it also
+// starts a restore on the same runner.
+func (p processor) putOrRecover(cmd *raftlogv1.Command, w *raftlogv1.Workspace, branchID string) (recovering bool) {
+	op := &raftlogv1.ReassignWorkspace{Workspace: w.GetId(), Epoch: w.GetEpoch(), To: w.GetRunner(), BranchId: branchID}
+	p.put(tableWorkspaces, w)
+	return w.GetLoss() != nil && p.reassignWorkspace(cmd, op).GetFailure() == nil
+}
+
+func (p processor) notifyLoss(cmd *raftlogv1.Command, w *raftlogv1.Workspace) {
+	cause, remedy := DescribeLoss(w)
+	p.deliver(w.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: EntryWorkspaceLost, Id: w.GetId(), Text: cause + "; " + remedy})
+}
+
+// forgetReplicas marks the replicas on a removed runner as missing.
+func (p processor) forgetReplicas(runner string) {
+	for _, w := range p.ReplicatedTo(runner) {
+		w = proto.CloneOf(w)
+		w.Replica, w.MissingReplica = nil, LastReplica(w)
+		p.put(tableWorkspaces, w)
+	}
+}

@@ -1,0 +1,127 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/ids"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	copiesPerCheck = 512
+	checkTimeout   = time.Minute
+)
+
+// expectation is a copy that the state places on a runner.
+type expectation struct {
+	copy    *skerryv1.ExpectedCopy
+	missing bool // at the last check
+}
+
+// snapshotRecord is a recorded head, replica or branch.
+type snapshotRecord interface {
+	GetSeq() uint64
+	GetDigest() string
+	GetCommit() string
+}
+
+func expect(kind string, ws *raftlogv1.Workspace, at snapshotRecord, missing bool) expectation {
+	return expectation{missing: missing, copy: &skerryv1.ExpectedCopy{Kind: kind, Workspace: ws.GetId(), Agent: ws.GetAgent(), Epoch: ws.GetEpoch(),
+		Head: &skerryv1.Snapshot{Seq: at.GetSeq(), Digest: at.GetDigest(), Commit: at.GetCommit()}, EnvironmentsDigest: ws.GetHead().GetEnvironments()}}
+}
+
+// expectedOn lists everything that a runner should have.
+func expectedOn(view state.Reader, runner string) (all []expectation) {
+	for _, ws := range view.ReplicatedTo(runner) {
+		all = append(all, expect(skerryv1.CopyReplica, ws, state.LastReplica(ws), ws.GetReplica() == nil))
+	}
+	for _, b := range view.BranchesOfRunner(runner) {
+		all = append(all, expect(skerryv1.CopyBranch, asWorkspace(b), b, b.GetState() == skerryv1.BranchLost))
+	}
+	for _, ws := range view.WorkspacesOfRunner(runner) {
+		ofRemovedRunner := ws.GetLost() && ws.GetLoss() == nil
+		if ws.GetRestore() == nil && !ofRemovedRunner {
+			all = append(all, expect(skerryv1.CopyWorkspace, ws, ws.GetHead(), ws.GetLost()))
+		}
+	}
+	return all
+}
+
+// checkStore compares a runner's store with the state and records the differences.
+// It runs before the runner gets calls or reports heads. A store cannot be replaced
+// while its daemon runs, so all later heads descend from the checked ones.
+func (c *Coordinator) checkStore(ctx context.Context, l *runnerLink, expected []expectation) error {
+	recorded := c.state.Read().Runner(l.name).GetStoreId()
+	for last := false; !last; {
+		page := expected[:min(len(expected), copiesPerCheck)]
+		expected = expected[len(page):]
+		last = len(expected) == 0
+		op, err := c.checkCopies(ctx, l, recorded, page)
+		if connect.CodeOf(err) == connect.CodeUnimplemented {
+			return nil // an older runner
+		}
+		if err != nil {
+			return err
+		}
+		// The identity comes last, so that an interrupted check is repeated in full.
+		if !last || op.GetStoreId() == recorded || !c.state.Read().Recovers() {
+			op.StoreId = ""
+		}
+		if op.GetStoreId() == "" && len(op.GetFindings()) == 0 {
+			continue
+		}
+		if _, err := c.node.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RecordStore{RecordStore: op}}); err != nil {
+			return err
+		}
+	}
+	l.checked.Store(true)
+	return nil
+}
+
+func (c *Coordinator) checkCopies(ctx context.Context, l *runnerLink, storeID string, page []expectation) (*raftlogv1.RecordStore, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	req := &skerryv1.CheckStoreRequest{StoreId: storeID}
+	for _, e := range page {
+		req.Copies = append(req.Copies, e.copy)
+	}
+	res, err := l.store.CheckStore(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, err
+	}
+	if n := len(res.Msg.GetCopies()); n != len(page) {
+		return nil, fmt.Errorf("the runner checked %d of %d copies", n, len(page))
+	}
+	op := &raftlogv1.RecordStore{Runner: l.name, StoreId: clipText(res.Msg.GetStoreId(), maxDigest)}
+	for i, got := range res.Msg.GetCopies() {
+		want := page[i].copy
+		// Only a lost workspace keeps a runner out while the cluster cannot record it.
+		lost := !got.GetIntact() && want.GetKind() == skerryv1.CopyWorkspace
+		if changed := got.GetIntact() == page[i].missing; !lost && (!changed || !c.state.Read().Recovers()) {
+			continue
+		}
+		c.logger.WarnContext(ctx, "runner's store differs from the record", "runner", l.name, "kind", want.GetKind(), "workspace", want.GetWorkspace(), "intact", got.GetIntact())
+		op.Findings = append(op.Findings, &raftlogv1.Finding{Kind: want.GetKind(), Workspace: want.GetWorkspace(), Epoch: want.GetEpoch(),
+			Intact: got.GetIntact(), Found: foundCopy(l.name, got.GetFound()), BranchId: ids.New(ids.Branch, l.number, c.now()).String()})
+	}
+	return op, nil
+}
+
+func foundCopy(runner string, ws *skerryv1.Workspace) *raftlogv1.Replica {
+	head := raftHead(ws)
+	if head.GetSeq() == 0 && head.GetEnvironments() == "" {
+		return nil
+	}
+	return &raftlogv1.Replica{Runner: runner, Epoch: head.GetEpoch(), Seq: head.GetSeq(), Digest: head.GetDigest(), Commit: head.GetCommit(), Environments: head.GetEnvironments()}
+}
+
+// movesBundles reports whether history and environments can move between two runners.
+func movesBundles(view state.Reader, from, to *runnerLink) bool {
+	return view.Recovers() && from != nil && to != nil && from.checked.Load() && to.checked.Load()
+}

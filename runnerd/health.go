@@ -1,0 +1,39 @@
+package runnerd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/supervisor"
+)
+
+const trialTimeout = 30 * time.Second
+
+// tryLaunch runs an empty command with the configured mounts and limits.
+func (d *Daemon) tryLaunch(ctx context.Context) error {
+	limits := d.cfg.Limits
+	policy := sandbox.Policy{Args: []string{"bash", "-c", ":"}, TmpBytes: int64(limits.TmpBytes), ShmBytes: int64(limits.ShmBytes),
+		Limits: sandbox.Limits{CPUs: limits.CPUs, MemoryBytes: int64(limits.Memory), MaxProcs: int64(limits.Processes), NoFile: limits.OpenFiles}}
+	for _, p := range d.cfg.Sandbox.ReadOnly {
+		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: p, Target: p})
+	}
+	exit, _, err := d.launcher.host.Try(ctx, policy, trialTimeout)
+	if err == nil && exit.Kind != supervisor.KindExited {
+		err = fmt.Errorf("%s: %s", exit.Kind, exit.Detail)
+	}
+	return err
+}
+
+// launchProblem returns why new work cannot start, or "". Agents see the text, so
+// it names no host path.
+func (d *Daemon) launchProblem() string {
+	if d.health.Failing() {
+		return "cannot start sandboxes; the runner's log has the cause"
+	}
+	if limit := d.keeper.Exceeded(context.Background()); limit != "" {
+		return "no free space for new work: " + limit
+	}
+	return ""
+}
