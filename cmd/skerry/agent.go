@@ -40,7 +40,8 @@ func (a *app) agentList() *cobra.Command {
 }
 
 func (a *app) agentArchive() *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	c := &cobra.Command{
 		Use: "archive NAME", Short: "Revoke an agent's tokens, cancel its timers and empty its inbox, for good (needs an admin token)", Args: cobra.ExactArgs(1),
 		Example: "  skerry agent archive alice",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,7 +49,7 @@ func (a *app) agentArchive() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			res, err := c.agents.ArchiveAgent(cmd.Context(), connect.NewRequest(&skerryv1.ArchiveAgentRequest{Agent: args[0]}))
+			res, err := c.agents.ArchiveAgent(cmd.Context(), connect.NewRequest(&skerryv1.ArchiveAgentRequest{Agent: args[0], Force: force}))
 			if err != nil {
 				return err
 			}
@@ -59,4 +60,6 @@ func (a *app) agentArchive() *cobra.Command {
 			return err
 		},
 	}
+	c.Flags().BoolVar(&force, "force", false, "allow archiving the agent that has the last valid admin token")
+	return c
 }
