@@ -26,7 +26,7 @@ func passOn(ctx context.Context, c Executions, key string) {
 	}
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), cancelTime)
 	defer stop()
-	res, err := c.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{Limit: listedExecutions}))
+	res, err := c.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{Limit: listedExecutions, AllowPartial: true}))
 	if err != nil {
 		return // it goes on, as after every lost answer
 	}

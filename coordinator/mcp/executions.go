@@ -51,7 +51,7 @@ func executionStatus(c Executions) tool {
 }
 
 func listExecutions(ctx context.Context, c Executions, state string) (*result, error) {
-	res, err := c.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{State: state, Limit: listedExecutions}))
+	res, err := c.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{State: state, Limit: listedExecutions, AllowPartial: true}))
 	if err != nil {
 		return nil, err
 	}

@@ -142,7 +142,7 @@ func writeOutput(out *strings.Builder, name string, o *skerryv1.Output) {
 // executionList shows what tells executions apart; the rest is one call away.
 func executionList(page *skerryv1.ListExecutionsResponse, state string) (*result, error) {
 	more := page.NextPageToken != ""
-	out := &skerryv1.ListExecutionsResponse{}
+	out := &skerryv1.ListExecutionsResponse{UnreachableRunners: page.UnreachableRunners}
 	var rows strings.Builder
 	for _, e := range page.Executions {
 		b := summary(e)
@@ -160,6 +160,9 @@ func executionList(page *skerryv1.ListExecutionsResponse, state string) (*result
 	head := fmt.Sprintf("%d %sexecutions, newest first\n", len(out.Executions), state)
 	if more {
 		head = fmt.Sprintf("the newest %d %sexecutions; there are more: use state to list fewer kinds\n", len(out.Executions), state)
+	}
+	if len(out.UnreachableRunners) > 0 {
+		head += "partial list; unreachable runners: " + clipText(strings.Join(out.UnreachableRunners, ", "), 500) + "\n"
 	}
 	return message(out, head+rows.String())
 }

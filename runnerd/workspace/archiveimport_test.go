@@ -72,3 +72,10 @@ func TestImportFollowsNoSymlink(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 }
+
+func TestPlaceBelowATopLevelDotDirectory(t *testing.T) {
+	w := newBed(t).workspace(t)
+	if errs := place(t, w, false, Placement{".github/workflows/ci.yml", file(t, w, "x", 0o644)}); errs[0] != nil {
+		t.Error(errs[0])
+	}
+}

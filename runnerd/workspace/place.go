@@ -412,8 +412,7 @@ func (v *treeView) set(p string, x cas.Entry) {
 			v.dirs[made] = map[string]cas.Entry{}
 		}
 	}
-	above := strings.TrimPrefix(path.Dir(p), ".")
-	v.dirs[above][path.Base(p)] = x
+	v.dirs[made][path.Base(p)] = x
 	if x.Type == cas.TypeDir {
 		v.dirs[p] = map[string]cas.Entry{}
 	}
