@@ -104,7 +104,7 @@ func (c *Coordinator) copyAhead(ctx context.Context, ws *raftlogv1.Workspace, to
 // records it: the replicated one may be a moment behind.
 func (c *Coordinator) latest(ctx context.Context, ws *raftlogv1.Workspace) (*raftlogv1.Workspace, error) {
 	if l := c.links.get(ws.GetRunner()); l != nil && ws.GetLoss() != nil {
-		err := c.checkStore(ctx, l, []expectation{expect(skerryv1.CopyWorkspace, ws, ws.GetHead(), true)})
+		err := c.checkStore(ctx, l, []*skerryv1.ExpectedCopy{expect(skerryv1.CopyWorkspace, ws, ws.GetHead(), true)})
 		return c.state.Read().Workspace(ws.GetId()), err
 	}
 	to, err := c.reach(ws)

@@ -18,12 +18,6 @@ const (
 	checkTimeout   = time.Minute
 )
 
-// expectation is a copy that the state places on a runner.
-type expectation struct {
-	copy    *skerryv1.ExpectedCopy
-	missing bool // at the last check
-}
-
 // snapshotRecord is a recorded head, replica or branch.
 type snapshotRecord interface {
 	GetSeq() uint64
@@ -31,13 +25,13 @@ type snapshotRecord interface {
 	GetCommit() string
 }
 
-func expect(kind string, ws *raftlogv1.Workspace, at snapshotRecord, missing bool) expectation {
-	return expectation{missing: missing, copy: &skerryv1.ExpectedCopy{Kind: kind, Workspace: ws.GetId(), Agent: ws.GetAgent(), Epoch: ws.GetEpoch(),
-		Head: &skerryv1.Snapshot{Seq: at.GetSeq(), Digest: at.GetDigest(), Commit: at.GetCommit()}, EnvironmentsDigest: ws.GetHead().GetEnvironments()}}
+func expect(kind string, ws *raftlogv1.Workspace, at snapshotRecord, missing bool) *skerryv1.ExpectedCopy {
+	return &skerryv1.ExpectedCopy{Missing: missing, Kind: kind, Workspace: ws.GetId(), Agent: ws.GetAgent(), Epoch: ws.GetEpoch(),
+		Head: &skerryv1.Snapshot{Seq: at.GetSeq(), Digest: at.GetDigest(), Commit: at.GetCommit()}, EnvironmentsDigest: ws.GetHead().GetEnvironments()}
 }
 
 // expectedOn lists everything that a runner should have.
-func expectedOn(view state.Reader, runner string) (all []expectation) {
+func expectedOn(view state.Reader, runner string) (all []*skerryv1.ExpectedCopy) {
 	for _, ws := range view.ReplicatedTo(runner) {
 		all = append(all, expect(skerryv1.CopyReplica, ws, state.LastReplica(ws), ws.GetReplica() == nil))
 	}
@@ -56,7 +50,7 @@ func expectedOn(view state.Reader, runner string) (all []expectation) {
 // checkStore compares a runner's store with the state and records the differences.
 // It runs before the runner gets calls or reports heads. A store cannot be replaced
 // while its daemon runs, so all later heads descend from the checked ones.
-func (c *Coordinator) checkStore(ctx context.Context, l *runnerLink, expected []expectation) error {
+func (c *Coordinator) checkStore(ctx context.Context, l *runnerLink, expected []*skerryv1.ExpectedCopy) error {
 	recorded := c.state.Read().Runner(l.name).GetStoreId()
 	for last := false; !last; {
 		page := expected[:min(len(expected), copiesPerCheck)]
@@ -84,13 +78,10 @@ func (c *Coordinator) checkStore(ctx context.Context, l *runnerLink, expected []
 	return nil
 }
 
-func (c *Coordinator) checkCopies(ctx context.Context, l *runnerLink, storeID string, page []expectation) (*raftlogv1.RecordStore, error) {
+func (c *Coordinator) checkCopies(ctx context.Context, l *runnerLink, storeID string, page []*skerryv1.ExpectedCopy) (*raftlogv1.RecordStore, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	req := &skerryv1.CheckStoreRequest{StoreId: storeID}
-	for _, e := range page {
-		req.Copies = append(req.Copies, e.copy)
-	}
+	req := &skerryv1.CheckStoreRequest{StoreId: storeID, Copies: page}
 	res, err := l.store.CheckStore(ctx, connect.NewRequest(req))
 	if err != nil {
 		return nil, err
@@ -100,13 +91,13 @@ func (c *Coordinator) checkCopies(ctx context.Context, l *runnerLink, storeID st
 	}
 	op := &raftlogv1.RecordStore{Runner: l.name, StoreId: clipText(res.Msg.GetStoreId(), maxDigest)}
 	for i, got := range res.Msg.GetCopies() {
-		want := page[i].copy
+		want := page[i]
 		// Only a lost workspace keeps a runner out while the cluster cannot record it.
 		lost := !got.GetIntact() && want.GetKind() == skerryv1.CopyWorkspace
-		if changed := got.GetIntact() == page[i].missing; !lost && (!changed || !c.state.Read().Recovers()) {
+		if changed := got.GetIntact() == want.GetMissing(); !lost && (!changed || !c.state.Read().Recovers()) {
 			continue
 		}
-		c.logger.WarnContext(ctx, "runner's store differs from the record", "runner", l.name, "kind", want.GetKind(), "workspace", want.GetWorkspace(), "intact", got.GetIntact())
+		c.logger.WarnContext(ctx, "copy on a runner was lost or found", "runner", l.name, "kind", want.GetKind(), "workspace", want.GetWorkspace(), "intact", got.GetIntact())
 		op.Findings = append(op.Findings, &raftlogv1.Finding{Kind: want.GetKind(), Workspace: want.GetWorkspace(), Epoch: want.GetEpoch(),
 			Intact: got.GetIntact(), Found: foundCopy(l.name, got.GetFound()), BranchId: ids.New(ids.Branch, l.number, c.now()).String()})
 	}

@@ -206,3 +206,25 @@ func TestSecondDaemonIsRefusedAndKillsNothing(t *testing.T) {
 	c.wantOutput(t, "ls stop", nil, "stop\n")
 	wantState(t, c.wait(t, running.Id), "completed", "exited")
 }
+
+func TestRevertedEnvironmentsNeedAcceptLoss(t *testing.T) {
+	t.Parallel()
+	a := newApart(t, "", "one")
+	k := a.keeper("ada")
+	id := k.sh(t, "touch f").Workspace
+	a.restartAfter("one", "cp -a one backup")
+	made, err := k.env.CreateEnvironment(t.Context(), connect.NewRequest(&skerryv1.CreateEnvironmentRequest{Name: "science", Language: "python"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	k.ended(made.Msg.Revision)
+	for _, script := range []string{"rm -r one; mv backup one", ""} {
+		a.restartAfter("one", script)
+		k.wantLost(t, "environments")
+		if _, err := a.reassign(id, "", false); problem.Of(err).GetReason() != problem.ReplicaBehind {
+			t.Fatalf("reassign without acceptLoss: %v", err)
+		}
+	}
+	a.mustReassign(id, "", true)
+	k.wantOutput(t, "ls", nil, "f\n")
+}

@@ -229,7 +229,7 @@ func (p processor) useJoinToken(cmd *raftlogv1.Command, op *raftlogv1.IssueCerti
 	case token.GetName() != "" && token.GetName() != holder.GetName():
 		return refuse(problem.PermissionDenied, "name", "the token is for %q", token.GetName())
 	case token.GetUsed() != nil && !again:
-		return refuse(problem.Unauthenticated, "token", "it was used already, by %q", token.GetUsedBy())
+		return refuse(problem.Unauthenticated, "token", "it was used already, by %q; a reimaged node needs a new join token created for its name", token.GetUsedBy())
 	case token.GetUsed() != nil && Denied(known, token.GetUsed()):
 		// Its repetition would give back what the denial took.
 		return refuse(problem.Unauthenticated, "token", "the certificates of %s %q were denied after it was used", holder.GetRole(), holder.GetName())

@@ -40,6 +40,8 @@ func DescribeLoss(w *raftlogv1.Workspace) (cause, remedy string) {
 	switch from := source(w); {
 	case current(w, from):
 		remedy = "an admin can restore it with: " + reassign
+	case from.GetCommit() == w.GetHead().GetCommit():
+		remedy = "an admin can continue with all files, but without the latest changes to environments, with: " + reassign + " --accept-loss"
 	case from.GetSeq() == 0:
 		remedy = "an admin can start it empty with: " + reassign + " --accept-loss"
 	default:
@@ -49,7 +51,7 @@ func DescribeLoss(w *raftlogv1.Workspace) (cause, remedy string) {
 		return fmt.Sprintf("runner %q of workspace %s was removed", w.GetRunner(), w.GetId()), remedy
 	}
 	return fmt.Sprintf("runner %q no longer has the latest state of workspace %s (snapshot %d): a data_dir was wiped, replaced or restored from a backup",
-		w.GetRunner(), w.GetId(), w.GetHead().GetSeq()), "restart the runner with its original data_dir, or " + remedy
+		w.GetRunner(), w.GetId(), w.GetHead().GetSeq()), "restart the runner with the data_dir that it last used, or " + remedy
 }
 
 // recordStore applies the result of checking a runner's store.

@@ -146,6 +146,9 @@ func MoveWouldLack(w *raftlogv1.Workspace) string {
 	if from.GetCommit() == w.GetHead().GetCommit() {
 		what = "the latest changes to the workspace's environments"
 	}
+	if from.GetSeq() == 0 && w.GetHead().GetSeq() > 0 {
+		what = "there is no replica, so the workspace would start empty: " + what
+	}
 	if w.GetLoss() != nil {
 		return fmt.Sprintf("%s were lost on runner %q", what, w.GetRunner())
 	}

@@ -173,10 +173,10 @@ func (w *writer) write(awaitReplica bool) {
 	name := fmt.Sprint("f", w.written)
 	var out struct{ Snapshot snapshot }
 	w.b.as(w.token, "FileService/WriteFile", map[string]any{"path": name, "text": name, "ifExists": "overwrite"}, &out)
-	w.files[name] = uint64(out.Snapshot.Seq)
+	w.files[name] = out.Snapshot.Seq
 	w.b.until("replica", func() bool {
 		r := w.workspace().Replication
-		w.replicated = uint64(r.Seq)
+		w.replicated = r.Seq
 		return !awaitReplica || w.policy == "none" || r.Digest == out.Snapshot.Digest
 	})
 }

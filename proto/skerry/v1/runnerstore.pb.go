@@ -86,8 +86,10 @@ type ExpectedCopy struct {
 	Head *Snapshot `protobuf:"bytes,5,opt,name=head,proto3" json:"head,omitempty"`
 	// As in Workspace.
 	EnvironmentsDigest string `protobuf:"bytes,6,opt,name=environments_digest,json=environmentsDigest,proto3" json:"environments_digest,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// It was not intact at the last check.
+	Missing       bool `protobuf:"varint,7,opt,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExpectedCopy) Reset() {
@@ -160,6 +162,13 @@ func (x *ExpectedCopy) GetEnvironmentsDigest() string {
 		return x.EnvironmentsDigest
 	}
 	return ""
+}
+
+func (x *ExpectedCopy) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
 }
 
 type CheckStoreResponse struct {
@@ -276,14 +285,15 @@ const file_skerry_v1_runnerstore_proto_rawDesc = "" +
 	"\x1bskerry/v1/runnerstore.proto\x12\tskerry.v1\x1a\x19skerry/v1/workspace.proto\"_\n" +
 	"\x11CheckStoreRequest\x12\x19\n" +
 	"\bstore_id\x18\x01 \x01(\tR\astoreId\x12/\n" +
-	"\x06copies\x18\x02 \x03(\v2\x17.skerry.v1.ExpectedCopyR\x06copies\"\xc6\x01\n" +
+	"\x06copies\x18\x02 \x03(\v2\x17.skerry.v1.ExpectedCopyR\x06copies\"\xe0\x01\n" +
 	"\fExpectedCopy\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x03 \x01(\tR\x05agent\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12'\n" +
 	"\x04head\x18\x05 \x01(\v2\x13.skerry.v1.SnapshotR\x04head\x12/\n" +
-	"\x13environments_digest\x18\x06 \x01(\tR\x12environmentsDigest\"_\n" +
+	"\x13environments_digest\x18\x06 \x01(\tR\x12environmentsDigest\x12\x18\n" +
+	"\amissing\x18\a \x01(\bR\amissing\"_\n" +
 	"\x12CheckStoreResponse\x12\x19\n" +
 	"\bstore_id\x18\x01 \x01(\tR\astoreId\x12.\n" +
 	"\x06copies\x18\x02 \x03(\v2\x16.skerry.v1.CheckedCopyR\x06copies\"Q\n" +

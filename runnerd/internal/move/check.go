@@ -60,7 +60,8 @@ func (m Mover) checkWorkspace(ctx context.Context, want *skerryv1.ExpectedCopy, 
 	descends, err := w.Descends(ctx, want.GetHead())
 	status := m.Status(ctx, w)
 	// Digests have no order. In the journal that reported one, a different one is newer.
-	reverted := want.GetEnvironmentsDigest() != "" && want.GetEnvironmentsDigest() != status.GetEnvironmentsDigest() && m.Suspect != nil && m.Suspect()
+	suspect := want.GetMissing() || m.Suspect != nil && m.Suspect()
+	reverted := suspect && want.GetEnvironmentsDigest() != "" && want.GetEnvironmentsDigest() != status.GetEnvironmentsDigest()
 	if got.Intact = descends && !reverted && w.Epoch() >= want.GetEpoch(); !got.Intact {
 		got.Found = status
 	}
