@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -17,10 +18,25 @@ func copyStore(t testing.TB, from string) string {
 
 func copyStoreTo(t testing.TB, to, from string) string {
 	t.Helper()
-	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
+	if err := os.CopyFS(to, emptyReserve{os.DirFS(from)}); err != nil {
 		t.Fatal(err)
 	}
+	if info, err := os.Stat(filepath.Join(from, "reserve")); err == nil {
+		if err := os.Truncate(filepath.Join(to, "reserve"), info.Size()); err != nil {
+			t.Fatal(err)
+		}
+	}
 	return to
+}
+
+// emptyReserve hides the zeros of a store's reserve, which would be most of a copy.
+type emptyReserve struct{ fs.FS }
+
+func (e emptyReserve) Open(name string) (fs.File, error) {
+	if name == "reserve" {
+		return os.Open(os.DevNull)
+	}
+	return e.FS.Open(name)
 }
 
 func onlyPack(t testing.TB, dir string, seq uint64) string {

@@ -26,9 +26,13 @@ func restore(t testing.TB, s *Store, tree Digest, dest string, o RestoreOptions)
 func TestRestoreSeedsTheCache(t *testing.T) {
 	base := t.TempDir()
 	zoo, out := filepath.Join(base, "zoo"), filepath.Join(base, "out")
+	unshut(t, base)
 	skipped, err := buildZoo(zoo, 200)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if os.Getuid() != 0 {
+		skipped = append(skipped, "mode-0000", "shut")
 	}
 	s := openStore(t, filepath.Join(base, "store"), Config{})
 	tree := snapshot(t, s, zoo, "").Tree

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // buildZoo fills dir with everything a workspace may hold that breaks naive
@@ -282,7 +284,7 @@ func TestZoo(t *testing.T) {
 	if os.Getuid() != 0 {
 		unreadable = []string{"mode-0000", "shut"}
 	}
-	if err := checkZoo(base, 10_000, unreadable); err != nil {
+	if err := checkZoo(base, suitetest.Size(1000, 10_000), unreadable); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -311,12 +311,7 @@ func TestF14FollowMissesAndRepeatsNothing(t *testing.T) {
 func TestI10MemoryIsBounded(t *testing.T) {
 	t.Parallel()
 	d := newDev(t, "SKERRY_RUNNERD_LIMITS_MEMORY=256MiB")
-	if !strings.Contains(d.said(`msg=sandbox .*tier=(\S+)`)[1], "cgroup") {
-		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" && os.Geteuid() == 0 {
-			t.Fatal("no writable control groups here, though they are required")
-		}
-		t.Skip("this host has no writable control groups: nothing can hold the memory of an execution")
-	}
+	d.requireCgroups()
 	c := d.admin()
 	e := c.wait(t, c.start(t, `/usr/bin/python3 -c '
 x = []
@@ -324,5 +319,15 @@ while True: x.append(bytearray(16 << 20))'`, &skerryv1.RunOptions{TimeoutS: 120}
 	wantState(t, e, "failed", "oom_killed")
 	if got := c.sh(t, "echo fine"); got.Stdout.Text != "fine\n" {
 		t.Fatal("the runner does not work any more")
+	}
+}
+
+func (d *dev) requireCgroups() {
+	d.t.Helper()
+	if !strings.Contains(d.said(`msg=sandbox .*tier=(\S+)`)[1], "cgroup") {
+		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" && os.Geteuid() == 0 {
+			d.t.Fatal("no writable control groups here, though they are required")
+		}
+		d.t.Skip("this host has no writable control groups: nothing can hold the memory of an execution")
 	}
 }

@@ -50,6 +50,7 @@ func TestI2ExecutionSurvivesKill9(t *testing.T) {
 func TestI2LimitsSurviveKill9(t *testing.T) {
 	t.Parallel()
 	d := newDev(t, "SKERRY_RUNNERD_LIMITS_MEMORY=64MiB")
+	d.requireCgroups()
 	c := d.admin()
 	e := c.start(t, `echo up; until [ -e go ]; do sleep 0.05; done; exec python3 -c 'x = bytearray(1 << 30)'`, nil)
 	d.eventually("it runs", func() bool { return c.log(t, e.Id, "") == "up\n" })

@@ -13,7 +13,7 @@ isolate=$(cd "$(dirname "$0")" && pwd)/isolate.sh
 go test -v "${apart[@]}" "$@" >"$log" 2>&1
 status=$?
 if [ $status -ne 0 ]; then
-	grep -vE '^(=== |[[:space:]]*--- PASS|[[:space:]]*--- SKIP)' "$log" | grep -v 'no test files' | tail -n 600
+	grep -avE '^(=== |[[:space:]]*--- PASS|[[:space:]]*--- SKIP)' "$log" | grep -av 'no test files' | tail -n 600 | cut -c1-1000
 fi
 skipped=$(awk '
 	/^=== (RUN|CONT|NAME)/ { test = $3 }
@@ -21,7 +21,7 @@ skipped=$(awk '
 	/--- SKIP: / { print "  " $3 ":" reason[$3] }' "$log")
 [ -z "$skipped" ] || printf 'skipped, and why:\n%s\n' "$skipped"
 if [ $status -eq 0 ]; then
-	grep -E '^ok[[:space:]]' "$log"
+	grep -aE '^ok[[:space:]]' "$log"
 else
 	echo 'what failed, and the last that it said:'
 	awk -v keep=12 '

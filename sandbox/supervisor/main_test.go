@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -26,7 +27,7 @@ func TestMain(m *testing.M) {
 
 // The same as an ordinary user, without change of user or staged mounts.
 func TestAsOrdinaryUser(t *testing.T) {
-	sandboxtest.AsOrdinaryUser(t, shimBinary, "Guest|Verdicts|Output|Cancel|F0|Limits|Killed|Void|Reach|Fork|Usage|QuotaStops")
+	sandboxtest.AsOrdinaryUser(t, shimBinary, "Guest|Verdicts|Output|Cancel|F0|Limits|Killed|Void|Reach|Fork|Usage"+suitetest.Size("", "|QuotaStops"))
 }
 
 const (
