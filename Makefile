@@ -60,6 +60,9 @@ TEST_FLAGS = $(GOFLAGS_BUILD) -count=1 -vet=off -ldflags='-s -w' -p $(TEST_JOBS)
 LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e/cluster ./e2e ./sandbox/supervisor ./sandbox ./cas ./runnerd ./coordinator)
 # As root, a missing prerequisite fails a test. An ordinary user's test skips.
 RUN_TESTS := $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN=$(CURDIR)/bin deploy/scripts/test.sh
+# These tests of ./runnerd spend their time in pip, conda and R, which the race
+# detector does not slow down. CI runs them once, in make race.
+INSTALLER_TESTS := ^Test((Pip|Conda|R)Environment|LockWithSomeDigests|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision)$$
 
 .PHONY: build-tests
 build-tests: setup build
@@ -67,7 +70,8 @@ build-tests: setup build
 
 .PHONY: test
 test: build-tests ## Install what the tests need and run them
-	@$(RUN_TESTS) $(TEST_FLAGS) $(LONGEST) $(PACKAGES)
+	@$(RUN_TESTS) $(TEST_FLAGS) -skip '$(INSTALLER_TESTS)' $(LONGEST) $(PACKAGES)
+	@echo 'make race adds the longer pip, conda and R tests; make test-long adds load and VM tests'
 
 .PHONY: test-long test-load test-vm
 test-long: ## Run test-load, then test-vm
@@ -83,11 +87,11 @@ test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" fo
 	@deploy/vmtest/vmtest run $(CASES)
 
 .PHONY: race
-RACE ?= ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./cmd/...
+RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./cmd/...
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 race: TEST_PARALLEL = 2
 race: setup build ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
-	@CGO_ENABLED=1 $(RUN_TESTS) -race $(TEST_FLAGS) -skip "TestI3KilledAtEveryStep|TestF34|TestREnvironment|TestCondaEnvironment|TestUVEnvironment|TestPipEnvironment|TestWheelOfTheWorkspace" $(RACE)
+	@CGO_ENABLED=1 $(RUN_TESTS) -race $(TEST_FLAGS) -skip "TestI3KilledAtEveryStep|TestF34|TestREnvironmentOffline|TestUVEnvironment" $(RACE)
 
 .PHONY: compat
 compat: bin/tools/buf ## Check that the protobuf and Go APIs are compatible with the release
