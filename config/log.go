@@ -7,9 +7,9 @@ import (
 
 // Log says what a daemon logs and how.
 type Log struct {
-	// Level is debug, info, warn or error.
+	// Minimum level to log: debug, info, warn or error.
 	Level string `yaml:"level"`
-	// Format is text or json.
+	// Log format: text or json.
 	Format string `yaml:"format"`
 }
 

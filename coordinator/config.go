@@ -20,25 +20,21 @@ const DefaultConfigPath = "/etc/skerry/coordinator.yaml"
 
 // Config of one coordinator. DefaultConfig gives the values to start from.
 type Config struct {
-	// Name is this coordinator's in its cluster, for ever: it stands in the log.
+	// Name of this coordinator in its cluster. It is recorded in the Raft log and cannot change.
 	Name string `yaml:"name"`
-	// DataDir holds the Raft log, snapshots and, after the first start, admin.token.
+	// Directory for the Raft log, snapshots and, after the first start, admin.token. Use a local disk.
 	DataDir string `yaml:"data_dir"`
-	// Listen is host:port of the API and of runners' links. Without TLS only a
-	// loopback address is accepted.
+	// Address (host:port) for the API and runner connections. Without TLS it must be a loopback address.
 	Listen string `yaml:"listen"`
-	// MetricsListen is host:port of /metrics, /healthz and /readyz; empty: none.
-	// It answers without a token.
+	// Address (host:port) of /metrics, /healthz and /readyz, which need no token. Empty disables it.
 	MetricsListen string `yaml:"metrics_listen"`
-	// Advertise is https://host:port of the API as the other coordinators reach
-	// it; for a cluster only.
+	// URL (https://host:port) at which other members reach this coordinator's API. Required with cluster.listen.
 	Advertise string  `yaml:"advertise"`
 	Cluster   Cluster `yaml:"cluster"`
 	TLS       TLS     `yaml:"tls"`
 	Raft      Raft    `yaml:"raft"`
 	Limits    Limits  `yaml:"limits"`
-	// RunnerGrace is how long a runner whose link ended counts as up, in the hope
-	// that it dials again at once.
+	// How long a disconnected runner still counts as up, so that it can reconnect.
 	RunnerGrace config.Duration `yaml:"runner_grace"`
 	Placement   Placement       `yaml:"placement"`
 	Replication Replication     `yaml:"replication"`
@@ -47,23 +43,19 @@ type Config struct {
 
 // Placement says how a runner is chosen for an agent's first workspace.
 type Placement struct {
-	// Policy is spread (the least busy runner) or pack (the busiest one that has a
-	// free slot).
+	// Which runner gets an agent's first workspace: spread (the least busy) or pack (the busiest with a free slot).
 	Policy string `yaml:"policy"`
 }
 
 // TLS says how the API is served.
 type TLS struct {
-	// CertFile and KeyFile are the certificate that agents see; both empty: the
-	// cluster's own, or no TLS.
+	// PEM certificate presented to clients. If empty, the API uses a certificate from the cluster CA, or no TLS.
 	CertFile string `yaml:"cert_file"`
-	KeyFile  string `yaml:"key_file"`
-	// Cluster serves TLS with the certificate of the cluster's own authority, which
-	// runners that join insist on. A coordinator that is one of several does so
-	// always.
+	// PEM private key for cert_file.
+	KeyFile string `yaml:"key_file"`
+	// Serve TLS with a certificate from the cluster CA. Runners that use a join token require it. Always on with cluster.listen.
 	Cluster bool `yaml:"cluster"`
-	// Names are further names and addresses that the cluster's certificate is to be
-	// good for.
+	// Additional DNS names and IP addresses for the certificate from the cluster CA.
 	Names []string `yaml:"names"`
 }
 
@@ -72,22 +64,19 @@ func (t TLS) Enabled() bool { return t.CertFile != "" }
 
 // Raft tunes the replicated log.
 type Raft struct {
-	// HeartbeatTimeout without a leader starts an election; ElectionTimeout
-	// without a result starts another. 0: 50ms for a lone coordinator, 700ms in a
-	// cluster.
+	// Time without contact from a leader before an election starts. 0 means 50ms for a single coordinator, 700ms in a cluster.
 	HeartbeatTimeout config.Duration `yaml:"heartbeat_timeout"`
-	ElectionTimeout  config.Duration `yaml:"election_timeout"`
-	// A snapshot is taken when, checked each SnapshotInterval, at least
-	// SnapshotThreshold entries came since the last; TrailingLogs entries stay, so
-	// that a follower that was away shortly, or spent the time with restoring a
-	// snapshot, needs no other snapshot.
-	SnapshotInterval  config.Duration `yaml:"snapshot_interval"`
-	SnapshotThreshold uint64          `yaml:"snapshot_threshold"`
-	TrailingLogs      uint64          `yaml:"trailing_logs"`
-	// ApplyTimeout bounds how long a change waits to be taken up by the log.
+	// Time before an undecided election restarts. 0 means 50ms or 700ms likewise, but at least heartbeat_timeout.
+	ElectionTimeout config.Duration `yaml:"election_timeout"`
+	// How often to check whether a Raft snapshot is due.
+	SnapshotInterval config.Duration `yaml:"snapshot_interval"`
+	// Number of new log entries that makes a snapshot due.
+	SnapshotThreshold uint64 `yaml:"snapshot_threshold"`
+	// Log entries kept after a snapshot, so that a lagging follower can catch up without another snapshot.
+	TrailingLogs uint64 `yaml:"trailing_logs"`
+	// Maximum time that a change waits to enter the log.
 	ApplyTimeout config.Duration `yaml:"apply_timeout"`
-	// StallTimeout is how long a write to the log may take before a leader gives
-	// way to the others; for a cluster only.
+	// Maximum duration of a log write before the leader steps down. Applies only in a cluster.
 	StallTimeout config.Duration `yaml:"stall_timeout"`
 }
 
@@ -101,14 +90,15 @@ const defaultTrailing = 32768
 
 // Limits bound what callers can make the coordinator hold.
 type Limits struct {
+	// Maximum size of a request, from 64KiB to 1GiB.
 	MaxRequest config.Bytes `yaml:"max_request"`
-	MaxHeader  config.Bytes `yaml:"max_header"`
-	// MaxInFlight is the number of calls at once, waiting ones included.
+	// Maximum size of a request's headers, from 4KiB to 16MiB.
+	MaxHeader config.Bytes `yaml:"max_header"`
+	// Maximum number of concurrent calls, including waiting ones.
 	MaxInFlight uint32 `yaml:"max_in_flight"`
-	// ProjectArtifacts is what the versions of a project's artifacts may have
-	// together, on the disks of runners; 0: no limit.
+	// Maximum total size of one project's artifact versions on runners' disks. 0 means unlimited.
 	ProjectArtifacts config.Bytes `yaml:"project_artifacts"`
-	// ShutdownGrace is what running calls get to end when the daemon stops.
+	// Time that calls in flight get to finish when the daemon stops.
 	ShutdownGrace config.Duration `yaml:"shutdown_grace"`
 }
 

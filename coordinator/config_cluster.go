@@ -11,20 +11,19 @@ import (
 // Cluster says how this coordinator belongs to a cluster of several. Listen
 // empty: it is the only one.
 type Cluster struct {
-	// Listen is host:port of Raft, mutually authenticated by the cluster's
-	// certificates; Advertise is how the others reach it, Listen when empty.
-	Listen    string `yaml:"listen"`
+	// Address (host:port) for Raft, which uses mutual TLS. Empty means a single coordinator.
+	Listen string `yaml:"listen"`
+	// Address at which other coordinators reach Raft. Empty means cluster.listen.
 	Advertise string `yaml:"advertise"`
-	// Bootstrap makes a new cluster, Join enters an existing one through any of
-	// these coordinators. Both act on an empty data_dir alone.
-	Bootstrap     bool     `yaml:"bootstrap"`
-	Join          []string `yaml:"join"`
-	JoinTokenFile string   `yaml:"join_token_file"`
-	// Stabilization is how long a joined coordinator must have followed the log
-	// closely before it gets a vote.
+	// Create a new cluster. Applies only when data_dir is empty.
+	Bootstrap bool `yaml:"bootstrap"`
+	// Coordinators through which to join an existing cluster. Applies only when data_dir is empty.
+	Join []string `yaml:"join"`
+	// File with a token from "skerry cluster join-token --coordinator".
+	JoinTokenFile string `yaml:"join_token_file"`
+	// How long a new coordinator must keep up with the log before it becomes a voter.
 	Stabilization config.Duration `yaml:"stabilization"`
-	// RemoveDeadAfter takes a coordinator that has not answered for so long out of
-	// the cluster; 0: only "skerry cluster remove" does.
+	// Remove a coordinator that is unreachable for this long (at least 1m). 0 leaves that to "skerry cluster remove".
 	RemoveDeadAfter config.Duration `yaml:"remove_dead_after"`
 }
 

@@ -10,12 +10,12 @@ import (
 // Replication says how heads of workspaces are copied that name no policy of
 // their own, and what becomes of those on a lost runner.
 type Replication struct {
-	// Policy is none, on_commit or interval; Interval goes with the last.
-	Policy   string          `yaml:"policy"`
+	// When to copy a workspace without its own policy to another runner: none, on_commit or interval.
+	Policy string `yaml:"policy"`
+	// Time between copies under the interval policy, at least 10s.
 	Interval config.Duration `yaml:"interval"`
-	// ReassignAfter is how long a runner must be down until its workspaces are
-	// assigned to others from their replicas; 0: never without an admin. Commits
-	// after the replica come back as a branch, should the runner.
+	// Move workspaces to their replicas once their runner is down for this long (at least 10s). 0 leaves that to an admin. If the
+	// runner returns, its newer commits become a branch.
 	ReassignAfter config.Duration `yaml:"reassign_after"`
 }
 

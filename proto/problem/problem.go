@@ -13,57 +13,145 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Reasons. docs/api.md explains each; clients switch on them, so they never change.
+// Reasons. Clients switch on them, so they never change. docs/reference/errors.md is
+// generated from their comments, which have the form "Name (code): Meaning. Remedy: Action."
 const (
-	InvalidArgument      = "INVALID_ARGUMENT"
-	LimitExceeded        = "LIMIT_EXCEEDED"
-	Unauthenticated      = "UNAUTHENTICATED"
-	PermissionDenied     = "PERMISSION_DENIED"
-	NotFound             = "NOT_FOUND"
-	AlreadyExists        = "ALREADY_EXISTS"
-	NotAFile             = "NOT_A_FILE"
-	PathOutside          = "PATH_OUTSIDE_WORKSPACE"
-	PathSensitive        = "PATH_SENSITIVE"
-	DigestMismatch       = "DIGEST_MISMATCH"
-	IdempotencyMismatch  = "IDEMPOTENCY_KEY_REUSED"
-	WorkspaceBusy        = "WORKSPACE_BUSY"
+	// InvalidArgument (invalid_argument): A request field has an invalid value. Remedy: Correct the value that `field` names.
+	InvalidArgument = "INVALID_ARGUMENT"
+	// LimitExceeded (resource_exhausted): A size, count or quota limit was exceeded; `limit` names it. Remedy: Ask for less, delete
+	// files or raise the limit. The store.* limits mean that the runner is low on space. It collects garbage automatically, which
+	// frees bytes and objects but few inodes; free disk space or keep fewer snapshots.
+	LimitExceeded = "LIMIT_EXCEEDED"
+	// Unauthenticated (unauthenticated): The token is missing, wrong, expired or revoked, possibly during the call. Remedy: Use a
+	// valid token. If no admin token works, run `coordinator admin-token`.
+	Unauthenticated = "UNAUTHENTICATED"
+	// PermissionDenied (permission_denied): The token's role, permissions or runner scope do not allow the call. Remedy: Check
+	// `skerry token show` and ask an admin for a suitable token.
+	PermissionDenied = "PERMISSION_DENIED"
+	// NotFound (not_found): The object does not exist or belongs to someone else. Remedy: Check the name or ID.
+	NotFound = "NOT_FOUND"
+	// AlreadyExists (already_exists): The file or name already exists. Remedy: Choose another name, or ask to overwrite the file.
+	AlreadyExists = "ALREADY_EXISTS"
+	// NotAFile (failed_precondition): The path has the wrong type, such as a directory where a file is needed, or the reverse.
+	// Remedy: Use another path, or a recursive operation.
+	NotAFile = "NOT_A_FILE"
+	// PathOutside (invalid_argument): The path leads outside the workspace, possibly through a symlink. Remedy: Use a relative path
+	// inside the workspace.
+	PathOutside = "PATH_OUTSIDE_WORKSPACE"
+	// PathSensitive (permission_denied): The path has a protected name, such as .ssh or .env. Remedy: Use another name, or see
+	// allow_secret_paths in the runner's configuration.
+	PathSensitive = "PATH_SENSITIVE"
+	// DigestMismatch (invalid_argument): The content does not have the expected digest. Remedy: Check the digest and send the
+	// content again.
+	DigestMismatch = "DIGEST_MISMATCH"
+	// IdempotencyMismatch (already_exists): The idempotency key was used for a different request. Remedy: Use a new key.
+	IdempotencyMismatch = "IDEMPOTENCY_KEY_REUSED"
+	// WorkspaceBusy (unavailable): An execution holds the workspace. Remedy: Retry after it ends, or cancel it.
+	WorkspaceBusy = "WORKSPACE_BUSY"
+	// WorkspaceNeedsRepair (failed_precondition): A commit failed because of a full disk or a damaged store. The files are intact,
+	// but writes and commands are refused. Remedy: Fix the cause (`skerry file rm` still works), then run `skerry workspace repair`
+	// as that agent.
 	WorkspaceNeedsRepair = "WORKSPACE_NEEDS_REPAIR"
-	WorkspaceQueueFull   = "WORKSPACE_QUEUE_FULL"
-	Fenced               = "WORKSPACE_FENCED"
-	NoRunner             = "NO_RUNNER"
-	RunnerUnreachable    = "RUNNER_UNREACHABLE"
-	OutcomeUnknown       = "OUTCOME_UNKNOWN"
-	NotLeader            = "NOT_LEADER"
-	AuthorityChanged     = "AUTHORITY_CHANGED"
-	TierUnavailable      = "TIER_UNAVAILABLE"
-	Unsupported          = "UNSUPPORTED"
-	ShuttingDown         = "SHUTTING_DOWN"
-	StoreFailed          = "STORE_FAILED"
-	NotInteractive       = "NOT_INTERACTIVE"
-	InputConflict        = "INPUT_CONFLICT"
-	NotRunning           = "EXECUTION_NOT_RUNNING"
-	NotEnded             = "JOB_NOT_ENDED"
-	ConfigInvalid        = "JOB_CONFIG_INVALID"
-	NotUnique            = "TEXT_NOT_UNIQUE"
-	PortClosed           = "PORT_CLOSED"
-	UpgradePending       = "UPGRADE_PENDING"
-	MemberRemoved        = "MEMBER_REMOVED"
-	QuorumAtRisk         = "QUORUM_AT_RISK"
-	SnapshotDamaged      = "SNAPSHOT_DAMAGED"
-	AgentArchived        = "AGENT_ARCHIVED"
-	RunnerCordoned       = "RUNNER_CORDONED"
-	RunnerDraining       = "RUNNER_DRAINING"
-	RunnerInUse          = "RUNNER_IN_USE"
-	WorkspaceLost        = "WORKSPACE_LOST"
-	VersionSkew          = "VERSION_SKEW"
-	FileConflict         = "FILE_CONFLICT"
-	WorkspaceMoving      = "WORKSPACE_MOVING"
-	ReplicaBehind        = "REPLICA_BEHIND"
-	SourceNotAllowed     = "SOURCE_NOT_ALLOWED"
-	EnvironmentNotReady  = "ENVIRONMENT_NOT_READY"
-	VersionConflict      = "VERSION_CONFLICT"
-	ArtifactLost         = "ARTIFACT_LOST"
-	Internal             = "INTERNAL"
+	// WorkspaceQueueFull (resource_exhausted): Too many requests are waiting for the workspace. Remedy: Retry later, or raise
+	// limits.workspace_queue.
+	WorkspaceQueueFull = "WORKSPACE_QUEUE_FULL"
+	// Fenced (aborted): The workspace was reassigned to another runner. The old copy is a read-only branch. Remedy: Write to the
+	// workspace on its new runner.
+	Fenced = "WORKSPACE_FENCED"
+	// NoRunner (not_found, unavailable): The runner does not exist, or no suitable runner is available. Remedy: Check `skerry
+	// runner list` and `skerry runner explain`.
+	NoRunner = "NO_RUNNER"
+	// RunnerUnreachable (unavailable): The runner is not connected. Remedy: Retry; it reconnects automatically. Otherwise check the
+	// runnerd log.
+	RunnerUnreachable = "RUNNER_UNREACHABLE"
+	// OutcomeUnknown (unknown, unavailable): The connection broke during a change, which may have been applied. Remedy: Retry with
+	// the same idempotency key.
+	OutcomeUnknown = "OUTCOME_UNKNOWN"
+	// NotLeader (unavailable): No coordinator is the leader. Nothing was changed. Remedy: Retry. If it lasts more than a few
+	// seconds, quorum is lost: start the coordinators that are down.
+	NotLeader = "NOT_LEADER"
+	// AuthorityChanged (aborted, permission_denied): The cluster CA was rotated during the call. Remedy: Retry.
+	AuthorityChanged = "AUTHORITY_CHANGED"
+	// TierUnavailable (failed_precondition): The runner's sandbox is weaker than requested. Remedy: Use another runner, or run
+	// `runnerd doctor` to see what the host lacks.
+	TierUnavailable = "TIER_UNAVAILABLE"
+	// Unsupported (failed_precondition, unimplemented): The feature is not available, or the token has no such network policy.
+	// Remedy: Check the runner's version and configuration, and the token's network policies.
+	Unsupported = "UNSUPPORTED"
+	// ShuttingDown (unavailable): The daemon is stopping. Remedy: Retry.
+	ShuttingDown = "SHUTTING_DOWN"
+	// StoreFailed (data_loss, internal, unavailable): A store has a damaged object or cannot access its disk. Remedy: Check the
+	// daemon's log and disk. On a stopped runner, `runnerd cas verify` lists what is affected.
+	StoreFailed = "STORE_FAILED"
+	// NotInteractive (failed_precondition): The execution accepts no input or has no terminal. Remedy: Start it with --interactive
+	// or --tty.
+	NotInteractive = "NOT_INTERACTIVE"
+	// InputConflict (aborted): Another client wrote input first. Remedy: Continue at the offset in `expected`.
+	InputConflict = "INPUT_CONFLICT"
+	// NotRunning (failed_precondition): The execution has ended or is still queued. Remedy: Retry if it is queued.
+	NotRunning = "EXECUTION_NOT_RUNNING"
+	// NotEnded (failed_precondition): The job has no result yet. Remedy: Retry after it ends.
+	NotEnded = "JOB_NOT_ENDED"
+	// ConfigInvalid (invalid_argument): The file at configPath is not JSON or does not match the workload's schema. Remedy: Correct
+	// the value at the JSON pointer that follows configPath in `field`.
+	ConfigInvalid = "JOB_CONFIG_INVALID"
+	// NotUnique (failed_precondition): The text to replace occurs several times; the message has the count. Remedy: Include more
+	// surrounding text, or replace all occurrences.
+	NotUnique = "TEXT_NOT_UNIQUE"
+	// PortClosed (unavailable): Nothing listens on that sandbox port, or the server broke the connection. Remedy: Check the port
+	// and the server.
+	PortClosed = "PORT_CLOSED"
+	// UpgradePending (failed_precondition): A coordinator is too old for this change. Remedy: Find it with `skerry cluster
+	// members`, upgrade or remove it, and retry.
+	UpgradePending = "UPGRADE_PENDING"
+	// MemberRemoved (failed_precondition): The coordinator was removed from the cluster. Remedy: To rejoin, empty its data_dir and
+	// give it a new join token.
+	MemberRemoved = "MEMBER_REMOVED"
+	// QuorumAtRisk (failed_precondition): Too few healthy coordinators would remain. Remedy: Start or add coordinators first.
+	QuorumAtRisk = "QUORUM_AT_RISK"
+	// SnapshotDamaged (invalid_argument): The cluster snapshot is unreadable or has the wrong size or checksum. Remedy: Use another
+	// backup.
+	SnapshotDamaged = "SNAPSHOT_DAMAGED"
+	// AgentArchived (failed_precondition): The agent is archived and cannot get tokens. Remedy: Use a new agent name.
+	AgentArchived = "AGENT_ARCHIVED"
+	// LastAdminToken (failed_precondition): Revoking the token or archiving the agent would leave no valid admin token. Remedy:
+	// Create another admin token first, or set force.
+	LastAdminToken = "LAST_ADMIN_TOKEN"
+	// RunnerCordoned (failed_precondition): The runner accepts no new workspaces; `skerry runner list` shows why. Remedy: Use
+	// another runner, or run `skerry runner uncordon`.
+	RunnerCordoned = "RUNNER_CORDONED"
+	// RunnerDraining (unavailable): The runner accepts no new workspaces or executions. Remedy: Use another runner, or retry after
+	// `skerry runner uncordon`.
+	RunnerDraining = "RUNNER_DRAINING"
+	// RunnerInUse (failed_precondition): The runner is up and not drained, or has the only copy of the data that the message names.
+	// Remedy: Drain it and reassign its workspaces before you remove it.
+	RunnerInUse = "RUNNER_IN_USE"
+	// WorkspaceLost (failed_precondition): The workspace's runner was removed or lost its data. Remedy: Recover it with `skerry
+	// workspace reassign`; see docs/recovery.md.
+	WorkspaceLost = "WORKSPACE_LOST"
+	// VersionSkew (failed_precondition): The runner has a different major version. Remedy: Install matching versions.
+	VersionSkew = "VERSION_SKEW"
+	// FileConflict (already_exists): A different file exists at the destination of a transfer or artifact copy. Transfers report
+	// this per file. Remedy: Overwrite it or choose another destination.
+	FileConflict = "FILE_CONFLICT"
+	// WorkspaceMoving (unavailable): The workspace is being restored on its new runner. Remedy: Retry.
+	WorkspaceMoving = "WORKSPACE_MOVING"
+	// ReplicaBehind (failed_precondition): Some commits exist only on the old runner. Remedy: Bring that runner back, or reassign
+	// with --accept-loss.
+	ReplicaBehind = "REPLICA_BEHIND"
+	// SourceNotAllowed (permission_denied): The runner does not allow this package source. Remedy: Use another, or extend
+	// environments.allow_indexes or environments.allow_channels.
+	SourceNotAllowed = "SOURCE_NOT_ALLOWED"
+	// EnvironmentNotReady (failed_precondition): The environment or revision is not ready for use. Remedy: Check `skerry env
+	// history`; wait for the build or use a ready revision.
+	EnvironmentNotReady = "ENVIRONMENT_NOT_READY"
+	// VersionConflict (aborted, failed_precondition): baseVersionId is not the artifact's latest version. Remedy: Base the change
+	// on the version in `expected`.
+	VersionConflict = "VERSION_CONFLICT"
+	// ArtifactLost (data_loss): No runner has the artifact's content any more. Remedy: Recreate the file and declare it again.
+	ArtifactLost = "ARTIFACT_LOST"
+	// Internal (internal): A daemon failed unexpectedly. Remedy: Find the cause in its log.
+	Internal = "INTERNAL"
 )
 
 // Error is a typed error of the API.
@@ -118,7 +206,7 @@ func Missing(field, format string, args ...any) *Error {
 
 // Draining refuses to start something on a runner that is draining or drained.
 func Draining(runner, schedule string) *Error {
-	return New(connect.CodeUnavailable, RunnerDraining, "name another runner, or repeat the call when it takes work again (skerry runner list)",
+	return New(connect.CodeUnavailable, RunnerDraining, "use another runner, or retry after an admin uncordons this one",
 		"runner %q is %s and starts nothing new", runner, schedule).Retry()
 }
 
@@ -152,7 +240,7 @@ func Connect(err error) error {
 		return connect.NewError(connect.CodeDeadlineExceeded, errors.New("the deadline of the call passed"))
 	default:
 		e = &Error{Code: connect.CodeInternal, Reason: Internal, Message: "internal error",
-			Remedy: "the daemon's log has the cause under this request"}
+			Remedy: "an admin can find the cause in the daemon's log"}
 	}
 	out := connect.NewError(e.Code, errors.New(e.Error()))
 	if detail, derr := connect.NewErrorDetail(e.Proto()); derr == nil {
