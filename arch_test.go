@@ -54,7 +54,7 @@ func area(path string) string {
 }
 
 // mayImport is the architecture: which areas of the module each may import
-// beside itself. What is not listed may import nothing of ours.
+// beside itself and internal. What is not listed may import nothing of ours.
 var mayImport = map[string][]string{
 	"cas":         {},
 	"sandbox":     {},
@@ -82,7 +82,7 @@ func TestImportRules(t *testing.T) {
 			t.Errorf("%s: area %q has no import rule", p.ImportPath, from)
 		}
 		for _, dep := range p.Imports {
-			if to := area(dep); to != "" && to != from && !slices.Contains(allowed, to) {
+			if to := area(dep); to != "" && to != from && to != "internal" && !slices.Contains(allowed, to) {
 				t.Errorf("%s imports %s: %s may import %v alone", p.ImportPath, dep, from, allowed)
 			}
 		}

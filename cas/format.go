@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 const formatVersion = 1
@@ -110,5 +112,5 @@ func createFormat(path, packDir string) (storeFormat, error) {
 	if err != nil {
 		return f, err
 	}
-	return f, writeFileDurably(path, append(b, '\n'))
+	return f, atomicfile.Write(path, append(b, '\n'), 0o600)
 }

@@ -51,32 +51,6 @@ type indexRun struct {
 
 func indexName(first, last uint64) string { return fmt.Sprintf("%016x-%016x.idx", first, last) }
 
-// writeFileDurably replaces path in one step: temporary file, write, fsync,
-// close, rename, fsync of the directory.
-func writeFileDurably(path string, data []byte) (err error) {
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, ".tmp-*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(f.Name())
-		}
-	}()
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err = os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return syncDir(dir)
-}
-
 // openIndexRun maps and checks the whole run.
 func openIndexRun(path string) (*indexRun, error) {
 	f, err := os.Open(path)

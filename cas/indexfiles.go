@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 // indexFile is an index run's file, by its name.
@@ -87,7 +89,7 @@ func (s *Store) loadRuns() error {
 		}
 	}
 	if removed {
-		return syncDir(s.indexDir())
+		return atomicfile.SyncDir(s.indexDir())
 	}
 	return nil
 }

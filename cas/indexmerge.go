@@ -8,6 +8,8 @@ import (
 	"math"
 	"os"
 	"sync"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 // mergeRatio sets how many index runs there may be: the newer ones together
@@ -122,7 +124,7 @@ func (s *Store) removeRuns(old []*indexRun) error {
 	if err := s.cfg.faults.at("merged runs removed"); err != nil {
 		return err
 	}
-	return syncDir(s.indexDir())
+	return atomicfile.SyncDir(s.indexDir())
 }
 
 // mergeFrom returns the first of the runs that are to become one, given the

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 // runSource is what an index run is made of.
@@ -93,7 +95,7 @@ func saveIndexRun(path string, first, last uint64, src *runSource, faults faults
 	if err := faults.at("fsync index directory"); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return atomicfile.SyncDir(dir)
 }
 
 // writeRun writes the whole file, as docs/cas-format.md has it.

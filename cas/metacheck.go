@@ -5,9 +5,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 
 	"go.etcd.io/bbolt"
+
+	"skerry.internal/internal/boltfile"
 )
 
 // MetaError names what is damaged in meta.db. It matches ErrCorrupt.
@@ -31,6 +34,10 @@ func (e *MetaError) Error() string {
 
 // Unwrap makes errors.Is(err, ErrCorrupt) true.
 func (e *MetaError) Unwrap() error { return ErrCorrupt }
+
+func newMetaFile(r io.ReaderAt, size int64) *boltfile.File {
+	return boltfile.New(r, size, func(d boltfile.Damage) error { return (*MetaError)(&d) })
+}
 
 // bucketSum counts a bucket's keys and adds up the hashes of its keys with
 // their values, so that a lost, added or stale one shows.
@@ -106,18 +113,18 @@ func checkMetaFile(path string, tx *bbolt.Tx) (map[string]bucketSum, error) {
 		return nil, err
 	}
 	m := newMetaFile(f, info.Size())
-	root, err := m.readRoots()
+	root, err := m.Root()
 	for n := 0; tx != nil && err != nil && n < 100; n++ { // a commit may just be writing them
-		root, err = m.readRoots()
+		root, err = m.Root()
 	}
 	if err != nil {
 		return nil, err
 	}
 	if tx != nil {
-		root.root, m.high = uint64(tx.Cursor().Bucket().Root()), uint64(tx.Size()/m.pageSize)
+		root.Page, m.Pages = uint64(tx.Cursor().Bucket().Root()), uint64(tx.Size()/m.PageSize)
 	}
 	c := &metaCheck{actual: make(map[string]*bucketSum), stored: make(map[string]bucketSum)}
-	if err := m.buckets(root.root, c.begin, c.value); err != nil {
+	if err := m.Buckets(root.Page, c.begin, c.value); err != nil {
 		return nil, err
 	}
 	switch {

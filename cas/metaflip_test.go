@@ -113,15 +113,15 @@ func usedPages(t *testing.T, path string) []int {
 		t.Fatal(err)
 	}
 	m := newMetaFile(f, info.Size())
-	root, err := m.readRoots()
+	root, err := m.Root()
 	if err == nil {
-		err = m.buckets(root.root, func(string) {}, func(string, []byte, []byte) error { return nil })
+		err = m.Buckets(root.Page, func(string) {}, func(string, []byte, []byte) error { return nil })
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	used := []int{0, 1}
-	for id := range maps.Keys(m.seen) {
+	for id := range maps.Keys(m.Seen) {
 		used = append(used, int(id))
 	}
 	return used
@@ -202,11 +202,11 @@ func TestDamagedMetaDB(t *testing.T) {
 
 func newerMeta(b []byte) int {
 	m := newMetaFile(bytes.NewReader(b), int64(len(b)))
-	root, err := m.readRoots()
+	root, err := m.Root()
 	if err != nil {
 		return 0
 	}
-	return int(root.txid % 2)
+	return int(root.TxID % 2)
 }
 
 // TestDamageWhileOpen: damage of a file in use is found by Verify and by the

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 
 	"go.etcd.io/bbolt"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 // createMeta makes an empty meta.db. One that is to be filled by a recovery
@@ -47,7 +49,7 @@ func makeMeta(path string, fill func(*metaTx) error) error {
 	if err := os.Rename(tmp, path); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
 // upgradeMeta gives the values of a meta.db of version 1 their checksums.
@@ -62,12 +64,12 @@ func upgradeMeta(path string) error {
 		return err
 	}
 	m := newMetaFile(f, info.Size())
-	root, err := m.readRoots()
+	root, err := m.Root()
 	if err != nil {
 		return err
 	}
 	return makeMeta(path, func(t *metaTx) error {
-		return m.buckets(root.root, func(string) {}, func(name string, key, value []byte) error {
+		return m.Buckets(root.Page, func(string) {}, func(name string, key, value []byte) error {
 			if name == string(bucketMeta) {
 				return nil
 			}

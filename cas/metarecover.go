@@ -65,12 +65,12 @@ func salvageMeta(path string) metaRemains {
 		return all
 	}
 	m := newMetaFile(f, info.Size())
-	m.tolerate = true
-	root, ok := m.anyRoot()
+	m.Tolerate = true
+	root, ok := m.AnyRoot()
 	if !ok {
 		return all
 	}
-	_ = m.buckets(root.root, func(string) {}, func(name string, key, sealed []byte) error {
+	_ = m.Buckets(root.Page, func(string) {}, func(name string, key, sealed []byte) error {
 		if value, ok := unsealValue([]byte(name), key, sealed); ok {
 			if all[name] == nil {
 				all[name] = make(map[string][]byte)
@@ -80,18 +80,6 @@ func salvageMeta(path string) metaRemains {
 		return nil
 	})
 	return all
-}
-
-// anyRoot reads the newer of the good meta pages. Should the page size be lost
-// with the first one, the usual sizes are tried.
-func (m *metaFile) anyRoot() (best boltRoot, ok bool) {
-	for _, at := range []int64{0, 4096, 16384, 65536} {
-		if r, err := m.readRoot(0, at); err == nil && (!ok || r.txid > best.txid) {
-			best, ok = r, true
-		}
-	}
-	m.pageSize, m.high = best.pageSize, best.high
-	return best, ok
 }
 
 // metaRecovery fills a new meta.db.

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 const (
@@ -91,7 +93,7 @@ func createPack(dir string, seq uint64, uuid [16]byte) (*os.File, error) {
 		err = unix.Fdatasync(int(f.Fd()))
 	}
 	if err == nil {
-		err = syncDir(dir)
+		err = atomicfile.SyncDir(dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close(), os.Remove(f.Name()))
@@ -113,13 +115,4 @@ func readPackHeader(f *os.File, seq uint64, uuid [16]byte) error {
 		return fmt.Errorf("%s belongs to pack %016x of store %x: %w", packName(seq), h.seq, h.uuid, ErrCorrupt)
 	}
 	return nil
-}
-
-// syncDir makes the names in dir durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

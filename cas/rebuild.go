@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 // rebuildSealed indexes a pack that is complete.
@@ -151,7 +153,7 @@ func (s *Store) removeOtherRuns(runs []*indexRun) error {
 			err = errors.Join(err, s.cfg.faults.at("remove old run"), os.Remove(f.path))
 		}
 	}
-	return errors.Join(err, syncDir(s.indexDir()))
+	return errors.Join(err, atomicfile.SyncDir(s.indexDir()))
 }
 
 // scanPacks opens each pack up to the end of its records in turn.

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 // RestoreOptions says how to restore.
@@ -145,7 +147,7 @@ func (o *RestoreOptions) swap(temp, dest string) (replaced bool, err error) {
 		err = ErrExist
 	}
 	if err == nil {
-		err = syncDir(filepath.Dir(dest))
+		err = atomicfile.SyncDir(filepath.Dir(dest))
 	}
 	return replaced, err
 }
@@ -186,7 +188,7 @@ func EndRestores(dest string) error {
 		if filepath.Ext(name) == asideSuffix {
 			err := unix.Renameat2(unix.AT_FDCWD, name, unix.AT_FDCWD, dest, unix.RENAME_NOREPLACE)
 			if err == nil {
-				err = syncDir(parent)
+				err = atomicfile.SyncDir(parent)
 			}
 			if err != nil && !errors.Is(err, unix.EEXIST) {
 				return fmt.Errorf("put %s back: %w", dest, err)

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 const (
@@ -42,7 +44,7 @@ func (s *Store) trashPacks(seqs []uint64) error {
 			return err
 		}
 	}
-	return errors.Join(syncDir(s.packDir()), syncDir(s.trashDir()))
+	return errors.Join(atomicfile.SyncDir(s.packDir()), atomicfile.SyncDir(s.trashDir()))
 }
 
 // emptyTrash frees the packs that earlier collections removed.
@@ -108,7 +110,7 @@ func (s *Store) thinRun(run *indexRun) error {
 		if err := s.cfg.faults.at("remove index run"); err != nil {
 			return err
 		}
-		return errors.Join(os.Remove(path), syncDir(s.indexDir()))
+		return errors.Join(os.Remove(path), atomicfile.SyncDir(s.indexDir()))
 	}
 	now, err := createIndexRun(s.indexDir(), run.first, run.last, liveEntries([]*indexRun{run}, goOn), s.cfg.faults)
 	if err != nil {

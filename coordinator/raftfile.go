@@ -9,6 +9,9 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/boltfile"
 )
 
 // ErrDamagedLog is returned by New when the Raft log's file is not what was
@@ -53,4 +56,42 @@ func recoverDamage(path string, err *error) {
 	if cause := recover(); cause != nil {
 		*err = damagedLog(path, cause)
 	}
+}
+
+// entriesBucket is where the Raft library stores log entries.
+const entriesBucket = "logs"
+
+// checkLogFile checks all pages in use and the checksum of each log entry. It skips
+// a file that another process has open.
+func checkLogFile(path string) error {
+	f, err := os.Open(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("open raft log: %w", err)
+	}
+	defer f.Close()
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+		return nil
+	}
+	info, err := f.Stat()
+	if err != nil || info.Size() == 0 {
+		return err
+	}
+	file := boltfile.New(f, info.Size(), func(d boltfile.Damage) error { return fmt.Errorf("page %d, bucket %q: %s", d.Page, d.Bucket, d.Reason) })
+	root, ok := file.AnyRoot()
+	if !ok {
+		return damagedLog(path, "no valid header")
+	}
+	err = file.Buckets(root.Page, func(string) {}, func(bucket string, key, value []byte) error {
+		if bucket != entriesBucket {
+			return nil
+		}
+		return checkStored(key, value)
+	})
+	if err != nil {
+		return damagedLog(path, err)
+	}
+	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 )
 
+const notifyEnv = "NOTIFY_SOCKET"
+
 func TestNotifyReady(t *testing.T) {
 	t.Setenv(notifyEnv, "")
 	if err := NotifyReady(); err != nil {

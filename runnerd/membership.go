@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/atomicfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
@@ -82,19 +83,11 @@ func (m *membership) learn(endpoints []string) {
 	m.mu.Unlock()
 	text, err := json.Marshal(endpoints)
 	if err == nil {
-		err = replaceFile(m.path(), text)
+		err = atomicfile.Write(m.path(), text, 0o600)
 	}
 	if err != nil {
 		m.d.deps.Logger.Warn("learned coordinators not kept", "error", err)
 	}
-}
-
-func replaceFile(path string, text []byte) error {
-	tmp := path + ".tmp"
-	if err := os.WriteFile(tmp, text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
 }
 
 // enter gives what links are dialled with, and what keeps that fresh. A runner

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 // Processors spreads executions with a CPU limit over the processors that the
@@ -143,19 +145,5 @@ func writeOnline(path string, n int) error {
 	if n > 1 {
 		text = fmt.Sprintf("0-%d\n", n-1)
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".online-")
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	if cerr := f.Chmod(0o444); err == nil {
-		err = cerr
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	return err
+	return atomicfile.Write(path, []byte(text), 0o444)
 }

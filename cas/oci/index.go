@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/atomicfile"
 )
 
 // The library that writes blobs writes index.json in place and as it knew it:
@@ -112,17 +113,8 @@ func replaceJSON(dir, name string, v any) error {
 	if err != nil {
 		return err
 	}
-	tmp, err := os.CreateTemp(dir, ".index-*")
-	if err != nil {
+	if err := atomicfile.Write(filepath.Join(dir, name), content, 0o644); err != nil {
 		return err
-	}
-	_, err = tmp.Write(content)
-	err = errors.Join(err, tmp.Chmod(0o644), tmp.Sync(), tmp.Close())
-	if err == nil {
-		err = os.Rename(tmp.Name(), filepath.Join(dir, name))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(tmp.Name()))
 	}
 	return syncLayout(dir)
 }

@@ -21,6 +21,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"skerry.internal/internal/atomicfile"
 )
 
 const (
@@ -282,27 +284,6 @@ func ParseCertificates(text []byte) ([]*x509.Certificate, error) {
 }
 
 // WriteSecret replaces path durably; nobody else can ever read it.
-func WriteSecret(path string, text []byte) (err error) {
-	dir := filepath.Dir(path)
-	f, err := os.CreateTemp(dir, ".identity-*") // mode 0600
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, werr := f.Write(text)
-	if err := errors.Join(werr, f.Chmod(fileMode), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+func WriteSecret(path string, text []byte) error {
+	return atomicfile.Write(path, text, fileMode)
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/atomicfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"
@@ -188,11 +189,7 @@ func (s *Steps) result(w *workspace.Workspace, step string) ([]byte, error) {
 	if b, err = readResult(w.Scratch()); err != nil || b == nil {
 		return nil, err
 	}
-	temp := kept + ".new"
-	if err := os.WriteFile(temp, b, 0o600); err != nil {
-		return nil, err
-	}
-	return b, os.Rename(temp, kept)
+	return b, atomicfile.Write(kept, b, 0o600)
 }
 
 // readResult reads a file that hostile code may have made: a regular one, of a

@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/atomicfile"
 )
 
 // A path log tells which commits changed a path without reading them: per commit
@@ -99,10 +100,7 @@ func halvePathLog(name string) error {
 			break
 		}
 	}
-	if err := os.WriteFile(name+".new", all[at:], 0o600); err != nil {
-		return err
-	}
-	return os.Rename(name+".new", name)
+	return atomicfile.Write(name, all[at:], 0o600)
 }
 
 // pathRecord is one commit's, within the bytes of the log.
