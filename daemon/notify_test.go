@@ -31,7 +31,7 @@ func TestNotifyReady(t *testing.T) {
 	}
 	b := make([]byte, 64)
 	n, err := l.Read(b)
-	if err != nil || string(b[:n]) != "READY=1\n" {
+	if err != nil || string(b[:n]) != "READY=1" {
 		t.Errorf("got %q, %v", b[:n], err)
 	}
 	if os.Getenv(notifyEnv) != "" {
