@@ -8,14 +8,11 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/adminsocket"
+	"skerry.internal/coordinator/internal/rules"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// recoveryPath issues an admin token. It is served on the admin socket, and on
-// the API port to other coordinators.
-const recoveryPath = "/skerry/v1/admin-token"
 
 type (
 	tokenRequest  = connect.Request[skerryv1.CreateTokenRequest]
@@ -38,9 +35,9 @@ func IssueAdminToken(ctx context.Context, dataDir, agent string) (string, error)
 	return res.Msg.GetSecret(), nil
 }
 
-// requestAdminToken calls recoveryPath. The transport chooses the server.
+// requestAdminToken calls rules.RecoveryPath. The transport chooses the server.
 func requestAdminToken(ctx context.Context, transport http.RoundTripper, scheme, agent string) (*tokenResponse, error) {
-	client := connect.NewClient[skerryv1.CreateTokenRequest, skerryv1.CreateTokenResponse](httpDoer{transport}, scheme+"://"+pki.ServerName+recoveryPath)
+	client := connect.NewClient[skerryv1.CreateTokenRequest, skerryv1.CreateTokenResponse](httpDoer{transport}, scheme+"://"+pki.ServerName+rules.RecoveryPath)
 	res, err := client.CallUnary(ctx, connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: agent}))
 	if err != nil {
 		return nil, err
@@ -58,7 +55,7 @@ func (a adminRecovery) start(ctx context.Context) {
 		a.c.logger.WarnContext(ctx, "no admin socket: coordinator admin-token is unavailable until a restart", "error", err)
 		return
 	}
-	server := newServer(connect.NewUnaryHandler(recoveryPath, a.fromSocket, connect.WithInterceptors(observer(a))), a.c.cfg.Limits, a.c.logger)
+	server := newServer(connect.NewUnaryHandler(rules.RecoveryPath, a.fromSocket, connect.WithInterceptors(observer(a))), a.c.cfg.Limits, a.c.logger)
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	a.c.work.Go(func() { _ = server.Serve(ln) })
 }

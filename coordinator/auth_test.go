@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"
@@ -47,12 +48,12 @@ func TestEveryCallHasARule(t *testing.T) {
 		t.Fatalf("only %d calls found", len(all))
 	}
 	for _, procedure := range all {
-		if len(rules[procedure].roles) == 0 && !rules[procedure].open {
-			t.Errorf("%s has no rule in auth.go", procedure)
+		if len(rules.For(procedure).Roles()) == 0 && !rules.For(procedure).Open() {
+			t.Errorf("%s has no rule option in its proto file", procedure)
 		}
 	}
-	for path := range rules {
-		if path != link.Path && path != mcpPath && path != recoveryPath && path != peerv1connect.PeerServiceFetchProcedure && !slices.Contains(all, path) {
+	for path := range rules.All() {
+		if path != link.Path && path != rules.MCPPath && path != rules.RecoveryPath && path != peerv1connect.PeerServiceFetchProcedure && !slices.Contains(all, path) {
 			t.Errorf("rule for %s, which is no call", path)
 		}
 	}
@@ -95,10 +96,10 @@ func TestAuthMatrix(t *testing.T) {
 		{"admin", admin, ""},
 	}
 	for _, procedure := range procedures() {
-		if rules[procedure].open {
+		if rules.For(procedure).Open() {
 			continue
 		}
-		allows := func(role string) bool { return slices.Contains(rules[procedure].roles, role) }
+		allows := func(role string) bool { return slices.Contains(rules.For(procedure).Roles(), role) }
 		for _, tt := range tokens {
 			want := tt.reason
 			if tt.name == "runner" && allows(tt.name) { // a grant says the rest

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/coordinatortest"
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -191,7 +192,7 @@ func BenchmarkMCPGet(b *testing.B) {
 	body := fmt.Sprintf(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"execution_status","arguments":{"execution_id":%q}}}`, r.AddExecution("ann", time.Now()))
 	b.ResetTimer()
 	for b.Loop() {
-		req, err := http.NewRequestWithContext(b.Context(), http.MethodPost, k.url+mcpPath, strings.NewReader(body))
+		req, err := http.NewRequestWithContext(b.Context(), http.MethodPost, k.url+rules.MCPPath, strings.NewReader(body))
 		if err != nil {
 			b.Fatal(err)
 		}

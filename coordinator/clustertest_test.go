@@ -25,6 +25,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 
 	"connectrpc.com/connect"
+
 	"skerry.internal/internal/suitetest"
 )
 

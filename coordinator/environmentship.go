@@ -39,9 +39,7 @@ func (s environmentService) ShipEnvironment(ctx context.Context, req *connect.Re
 	}
 	adopt := &skerryv1.AdoptEnvironmentRequest{Record: offer.Msg.GetRecord(), Source: &skerryv1.PullSource{Runner: from, Peer: offer.Msg.GetPeer(), Grant: token},
 		Name: m.GetName(), IdempotencyKey: m.GetIdempotencyKey(), WaitMs: m.WaitMs}
-	res, err := begun(ctx, s.c, target, m.GetIdempotencyKey(), adopt, func(l *runnerLink) unary[skerryv1.AdoptEnvironmentRequest, skerryv1.AdoptEnvironmentResponse] {
-		return l.transfers.AdoptEnvironment
-	})
+	res, err := begun(ctx, s.c, target, m.GetIdempotencyKey(), adopt, target.link.transfers.AdoptEnvironment)
 	if err != nil {
 		return nil, err
 	}

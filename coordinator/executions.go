@@ -10,6 +10,7 @@ import (
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 const (
@@ -18,7 +19,10 @@ const (
 )
 
 // executionService is ExecutionService: it routes, the runners do the work.
-type executionService struct{ c *Coordinator }
+type executionService struct {
+	rpc.UnimplementedExecutionServiceHandler // forwarded by rule
+	c                                        *Coordinator
+}
 
 // RunShell implements ExecutionServiceHandler.
 func (s executionService) RunShell(ctx context.Context, req *connect.Request[skerryv1.RunShellRequest]) (*connect.Response[skerryv1.RunShellResponse], error) {
@@ -79,39 +83,6 @@ func (s executionService) start(ctx context.Context, opts *skerryv1.RunOptions) 
 	}
 	end, err = s.c.beginStart(&to, opts.GetIdempotencyKey() != "")
 	return to, end, err
-}
-
-// GetExecution implements ExecutionServiceHandler.
-func (s executionService) GetExecution(ctx context.Context, req *connect.Request[skerryv1.GetExecutionRequest]) (*connect.Response[skerryv1.GetExecutionResponse], error) {
-	to, err := s.c.routeExecution(ctx, req.Msg.GetExecutionId())
-	if err != nil {
-		return nil, err
-	}
-	res, err := forward(ctx, to, req.Msg, to.link.executions.GetExecution, reads)
-	if err == nil {
-		s.c.saw(ctx, res.Msg.GetExecution())
-	}
-	return res, err
-}
-
-// ReadExecutionLogs implements ExecutionServiceHandler.
-func (s executionService) ReadExecutionLogs(ctx context.Context, req *connect.Request[skerryv1.ReadExecutionLogsRequest]) (*connect.Response[skerryv1.ReadExecutionLogsResponse], error) {
-	to, err := s.c.routeExecution(ctx, req.Msg.GetExecutionId())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.executions.ReadExecutionLogs, reads)
-}
-
-// FollowExecutionLogs implements ExecutionServiceHandler.
-func (s executionService) FollowExecutionLogs(ctx context.Context, req *connect.Request[skerryv1.FollowExecutionLogsRequest], out *connect.ServerStream[skerryv1.FollowExecutionLogsResponse]) error {
-	to, err := s.c.routeExecution(ctx, req.Msg.GetExecutionId())
-	if err != nil {
-		return err
-	}
-	return relay(ctx, to, req.Msg, out, to.link.executions.FollowExecutionLogs, func(msg *skerryv1.FollowExecutionLogsResponse) {
-		s.c.saw(ctx, msg.GetExecution())
-	})
 }
 
 // CancelExecution implements ExecutionServiceHandler.

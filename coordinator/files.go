@@ -9,81 +9,13 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // fileService is FileService.
-type fileService struct{ c *Coordinator }
-
-// ListFiles implements FileServiceHandler.
-func (s fileService) ListFiles(ctx context.Context, req *connect.Request[skerryv1.ListFilesRequest]) (*connect.Response[skerryv1.ListFilesResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.files.ListFiles, reads)
-}
-
-// ReadFile implements FileServiceHandler.
-func (s fileService) ReadFile(ctx context.Context, req *connect.Request[skerryv1.ReadFileRequest]) (*connect.Response[skerryv1.ReadFileResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.files.ReadFile, reads)
-}
-
-// FileHistory implements FileServiceHandler.
-func (s fileService) FileHistory(ctx context.Context, req *connect.Request[skerryv1.FileHistoryRequest]) (*connect.Response[skerryv1.FileHistoryResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.files.FileHistory, reads)
-}
-
-// DeleteFile implements FileServiceHandler. Deleting twice is another answer.
-func (s fileService) DeleteFile(ctx context.Context, req *connect.Request[skerryv1.DeleteFileRequest]) (*connect.Response[skerryv1.DeleteFileResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.files.DeleteFile, appending)
-}
-
-// WriteFile implements FileServiceHandler.
-func (s fileService) WriteFile(ctx context.Context, req *connect.Request[skerryv1.WriteFileRequest]) (*connect.Response[skerryv1.WriteFileResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.files.WriteFile, byMode(req.Msg.GetIfExists()))
-}
-
-// EditFile implements FileServiceHandler. An edit done twice is another answer.
-func (s fileService) EditFile(ctx context.Context, req *connect.Request[skerryv1.EditFileRequest]) (*connect.Response[skerryv1.EditFileResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.files.EditFile, appending)
-}
-
-// GrepFiles implements FileServiceHandler.
-func (s fileService) GrepFiles(ctx context.Context, req *connect.Request[skerryv1.GrepFilesRequest]) (*connect.Response[skerryv1.GrepFilesResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.files.GrepFiles, reads)
-}
-
-// GlobFiles implements FileServiceHandler.
-func (s fileService) GlobFiles(ctx context.Context, req *connect.Request[skerryv1.GlobFilesRequest]) (*connect.Response[skerryv1.GlobFilesResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.files.GlobFiles, reads)
+type fileService struct {
+	rpc.UnimplementedFileServiceHandler // forwarded by rule
+	c                                   *Coordinator
 }
 
 // byMode is the effect of writing a file: the same whole content twice is the
@@ -93,15 +25,6 @@ func byMode(ifExists string) effect {
 		return repeatable
 	}
 	return appending
-}
-
-// DownloadFile implements FileServiceHandler.
-func (s fileService) DownloadFile(ctx context.Context, req *connect.Request[skerryv1.DownloadFileRequest], out *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return err
-	}
-	return relay(ctx, to, req.Msg, out, to.link.files.DownloadFile)
 }
 
 // UploadFile implements FileServiceHandler. The header routes the stream.

@@ -20,11 +20,10 @@ type effect struct {
 
 var (
 	reads      = effect{}
-	repeatable = effect{changes: true, safe: true, remedy: "repeat the call"}
-	sameOffset = effect{changes: true, safe: true, remedy: "repeat the call with the same offset"}
+	repeatable = effect{changes: true, safe: true, remedy: "repeat the call with the same arguments"}
 	keyed      = effect{changes: true, safe: true, remedy: "repeat the call with the same idempotencyKey"}
-	unkeyed    = effect{changes: true, remedy: "look at the executions before you repeat the call; with an idempotencyKey repeating is safe"}
-	appending  = effect{changes: true, remedy: "look at the file before you repeat the call"}
+	unkeyed    = effect{changes: true, remedy: "check whether the work started before you repeat the call; an idempotencyKey makes repeating safe"}
+	appending  = effect{changes: true, remedy: "check whether the file changed before you repeat the call"}
 )
 
 // byKey is the effect of a call that starts an execution.
@@ -46,34 +45,6 @@ func forward[Req, Res any](ctx context.Context, to target, msg *Req, call unary[
 		return nil, to.failure(ctx, err, e)
 	}
 	return connect.NewResponse(res.Msg), nil
-}
-
-// relay passes a stream from the runner on to the caller, a message at a time:
-// the next is taken only when the caller's connection took the last. Each of
-// passed is told of every message that it took.
-func relay[Req, Res any](ctx context.Context, to target, msg *Req, out *connect.ServerStream[Res],
-	call func(context.Context, *connect.Request[Req]) (*connect.ServerStreamForClient[Res], error), passed ...func(*Res)) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	req := connect.NewRequest(msg)
-	to.address(ctx, req.Header())
-	in, err := call(ctx, req)
-	if err != nil {
-		return to.failure(ctx, err, reads)
-	}
-	defer func() { _ = in.Close() }()
-	for in.Receive() {
-		if err := out.Send(in.Msg()); err != nil {
-			return err
-		}
-		for _, note := range passed {
-			note(in.Msg())
-		}
-	}
-	if err := in.Err(); err != nil {
-		return to.failure(ctx, err, reads)
-	}
-	return nil
 }
 
 // failure passes an error that the runner answered on as it is, and words one

@@ -13,24 +13,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// WriteInput implements ExecutionServiceHandler.
-func (s executionService) WriteInput(ctx context.Context, req *connect.Request[skerryv1.WriteInputRequest]) (*connect.Response[skerryv1.WriteInputResponse], error) {
-	to, err := s.c.routeOwnExecution(ctx, req.Msg.GetExecutionId())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.executions.WriteInput, sameOffset)
-}
-
-// ResizeTerminal implements ExecutionServiceHandler.
-func (s executionService) ResizeTerminal(ctx context.Context, req *connect.Request[skerryv1.ResizeTerminalRequest]) (*connect.Response[skerryv1.ResizeTerminalResponse], error) {
-	to, err := s.c.routeOwnExecution(ctx, req.Msg.GetExecutionId())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.executions.ResizeTerminal, repeatable)
-}
-
 type forwardStream = connect.BidiStream[skerryv1.PortForwardRequest, skerryv1.PortForwardResponse]
 
 // PortForward implements ExecutionServiceHandler.

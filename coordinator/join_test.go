@@ -15,6 +15,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
@@ -116,8 +117,8 @@ func TestCertificateOfARunnerMakesNoOtherCalls(t *testing.T) {
 	id := k.join("r1")
 	transport := &http.Transport{TLSClientConfig: id.ClientTLS(pki.RoleCoordinator), ForceAttemptHTTP2: true}
 	defer transport.CloseIdleConnections()
-	for procedure, rule := range rules {
-		if rule.open || slices.Contains(rule.roles, skerryv1.RoleRunner) {
+	for procedure, rule := range rules.All() {
+		if rule.Open() || slices.Contains(rule.Roles(), skerryv1.RoleRunner) {
 			continue
 		}
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, k.url+procedure, strings.NewReader("{}"))

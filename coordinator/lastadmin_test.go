@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -106,7 +107,7 @@ func TestRecoveryOnEveryMember(t *testing.T) {
 		// A follower must not lend its certificate to API callers.
 		api := &cluster{t: t, url: n.cfg.Advertise, http1: n.client(false)}
 		for token, want := range map[string]int{"": http.StatusUnauthorized, agent: http.StatusForbidden} {
-			if status, body := api.post(recoveryPath, token, `{"subject":"ann"}`); status != want {
+			if status, body := api.post(rules.RecoveryPath, token, `{"subject":"ann"}`); status != want {
 				t.Errorf("API port of %s: %d %s, want %d", n.name, status, body, want)
 			}
 		}

@@ -8,10 +8,11 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/rules"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
-	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
@@ -22,9 +23,6 @@ const (
 	headerNotLeader = "Skerry-Not-Leader"
 )
 
-// local are the calls that each coordinator answers itself.
-var local = map[string]bool{rpc.MemberServiceGetMemberStatsProcedure: true}
-
 // leading lets a call pass on the leader, where nobody else can lead at the
 // moment of its coming, and passes it on to the leader elsewhere. So whatever
 // is decided behind it, who the caller is included, rests on all acknowledged
@@ -33,7 +31,7 @@ func (c *Coordinator) leading(next http.Handler) http.Handler {
 	refuse := c.refuser()
 	proxy := c.duplex(c.newLeaderProxy(refuse))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if local[r.URL.Path] {
+		if rules.For(r.URL.Path).GetRoute() == skerryv1.Route_ROUTE_LOCAL {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -89,7 +87,7 @@ func (n *raftNode) notLeader(why string) *problem.Error {
 
 // ended words the end of a call under way when leadership is lost.
 func ended(path string, cause error) *problem.Error {
-	if rules[path].reads || path == link.Path {
+	if rules.For(path).Reads() || path == link.Path {
 		return notLeader("leadership changed during the call").Because(cause)
 	}
 	return outcomeUnknown("leadership changed during the call").Because(cause)

@@ -39,7 +39,6 @@ type runnerLink struct {
 	files        rpc.FileServiceClient
 	environments rpc.EnvironmentServiceClient
 	npu          rpc.NPUServiceClient
-	outputs      rpc.OutputServiceClient
 	workspaces   rpc.WorkspaceServiceClient
 	transfers    rpc.TransferControlServiceClient
 	artifacts    rpc.ArtifactControlServiceClient
@@ -111,7 +110,6 @@ func newRunnerLink(name string, number uint32, tokenID string, conn *link.Client
 		files:        rpc.NewFileServiceClient(conn, link.BaseURL, opts...),
 		environments: rpc.NewEnvironmentServiceClient(conn, link.BaseURL, opts...),
 		npu:          rpc.NewNPUServiceClient(conn, link.BaseURL, opts...),
-		outputs:      rpc.NewOutputServiceClient(conn, link.BaseURL, opts...),
 		workspaces:   rpc.NewWorkspaceServiceClient(conn, link.BaseURL, opts...),
 		transfers:    rpc.NewTransferControlServiceClient(conn, link.BaseURL, opts...),
 		store:        rpc.NewStoreControlServiceClient(conn, link.BaseURL, opts...),

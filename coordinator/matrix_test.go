@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -346,7 +347,7 @@ func TestMatrixOfOtherAgents(t *testing.T) {
 			body := e.fill(c.body)
 			reason, answer := e.call(procedure, token, body, c.limit())
 			switch {
-			case rules[procedure].open:
+			case rules.For(procedure).Open():
 				if reason == "" {
 					t.Errorf("%s as %s: %s", procedure, who, answer)
 				}
@@ -367,9 +368,9 @@ func TestMatrixOfOtherAgents(t *testing.T) {
 // A token that lacks a permission makes none of the calls that need it.
 func TestMatrixOfPermissions(t *testing.T) {
 	e := newEstate(t)
-	for _, permission := range permissions {
+	for _, permission := range rules.Permissions {
 		var others []string
-		for _, p := range permissions {
+		for _, p := range rules.Permissions {
 			if p != permission {
 				others = append(others, p)
 			}
@@ -378,12 +379,12 @@ func TestMatrixOfPermissions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for procedure, rule := range rules {
-			if procedure == link.Path || !slices.Contains(rule.roles, skerryv1.RoleAgent) {
+		for procedure, rule := range rules.All() {
+			if procedure == link.Path || !slices.Contains(rule.Roles(), skerryv1.RoleAgent) {
 				continue
 			}
 			want := ""
-			if rule.needs == permission {
+			if rule.GetPermission() == permission {
 				want = problem.PermissionDenied
 			}
 			status, body := e.post(procedure, secret, `{"malformed`)
@@ -410,12 +411,12 @@ func TestMatrixOfRunners(t *testing.T) {
 				t.Errorf("%s on a runner that does not exist: %q: %s", procedure, reason, answer)
 			}
 		}
-		if slices.ContainsFunc(byID, func(name string) bool { return strings.Contains(c.body, name) }) && slices.Contains(rules[procedure].roles, skerryv1.RoleAgent) {
+		if slices.ContainsFunc(byID, func(name string) bool { return strings.Contains(c.body, name) }) && slices.Contains(rules.For(procedure).Roles(), skerryv1.RoleAgent) {
 			if reason, answer := e.call(procedure, scoped, e.fill(c.body), callLimit); reason != problem.NotFound {
 				t.Errorf("%s by id: %q: %s", procedure, reason, answer)
 			}
 		}
-		if c.want == "" && !rules[procedure].open {
+		if c.want == "" && !rules.For(procedure).Open() {
 			reason, answer := e.call(procedure, scoped, e.fill(c.body), c.limit())
 			if reason != "" || strings.Contains(answer, e.things["$WS"]) || strings.Contains(answer, e.things["$EX"]) || strings.Contains(answer, `"far"`) && strings.Contains(procedure, "Runner") {
 				t.Errorf("%s in scope: %q: %s", procedure, reason, answer)
@@ -470,5 +471,19 @@ func TestOnlyAdminsListWorkspacesOfAll(t *testing.T) {
 		connect.NewRequest(&skerryv1.ListWorkspacesRequest{All: true, Runner: "far"})))
 	if len(res.GetWorkspaces()) != 1 || res.GetWorkspaces()[0].GetId() != e.things["$WS"] {
 		t.Errorf("on far: %v", res)
+	}
+}
+
+// An RPC that is forwarded by workspace needs no cell: the same probes fit all.
+func init() {
+	for procedure, rule := range rules.All() {
+		name := methodLabel(procedure)
+		if _, listed := matrix[name]; listed || rule.GetRoute() != skerryv1.Route_ROUTE_WORKSPACE {
+			continue
+		}
+		matrix[name] = forbidden
+		if rule.GetRole() == skerryv1.Role_ROLE_AGENT {
+			matrix[name] = cell{body: byWorkspace, want: problem.NotFound, named: onRunner}
+		}
 	}
 }

@@ -13,12 +13,10 @@ import (
 	"connectrpc.com/connect"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/mcp"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
-
-// mcpPath is where clients of the Model Context Protocol call.
-const mcpPath = "/mcp"
 
 type (
 	authorizationKey struct{}
@@ -113,7 +111,7 @@ func (s *mcpServers) choose(r *http.Request) *sdk.Server {
 
 // offered are the permissions that the caller's token has and some runner serves.
 func (c *Coordinator) offered(id identity) (out []string) {
-	for _, p := range permissions {
+	for _, p := range rules.Permissions {
 		if id.may(p) && c.served(id, p) {
 			out = append(out, p)
 		}

@@ -13,6 +13,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -36,7 +37,7 @@ func (k *cluster) mcpWith(token string, options *sdk.ClientOptions) (*sdk.Client
 	transport := &http.Transport{}
 	k.t.Cleanup(transport.CloseIdleConnections)
 	s, err := sdk.NewClient(&sdk.Implementation{Name: "test", Version: "1"}, options).Connect(k.t.Context(),
-		&sdk.StreamableClientTransport{Endpoint: k.url + mcpPath, HTTPClient: &http.Client{Transport: tokenTransport{transport, token}}, MaxRetries: -1}, nil)
+		&sdk.StreamableClientTransport{Endpoint: k.url + rules.MCPPath, HTTPClient: &http.Client{Transport: tokenTransport{transport, token}}, MaxRetries: -1}, nil)
 	if err == nil {
 		k.t.Cleanup(func() { _ = s.Close() })
 	}
@@ -166,7 +167,7 @@ func TestHostileMCPClientsHurtNobody(t *testing.T) {
 					body = half
 					once()
 				}
-				req, err := http.NewRequestWithContext(ctx, http.MethodPost, k.url+mcpPath, body)
+				req, err := http.NewRequestWithContext(ctx, http.MethodPost, k.url+rules.MCPPath, body)
 				if err != nil {
 					t.Error(err)
 					return
@@ -243,7 +244,7 @@ func TestMCPClientsHearOfTheirInbox(t *testing.T) {
 
 func TestMCPTakesNoBatches(t *testing.T) {
 	k := start(t)
-	if status, body := k.post(mcpPath, k.token("agent", "ann"), ` [{"jsonrpc":"2.0","id":1,"method":"ping"}]`); status != http.StatusBadRequest || !strings.Contains(body, "one message") {
+	if status, body := k.post(rules.MCPPath, k.token("agent", "ann"), ` [{"jsonrpc":"2.0","id":1,"method":"ping"}]`); status != http.StatusBadRequest || !strings.Contains(body, "one message") {
 		t.Errorf("%d %s", status, body)
 	}
 }
@@ -261,7 +262,7 @@ func TestMCPAnswersInTheFormThatAClientTakes(t *testing.T) {
 		{"text/html", "", ""},
 	} {
 		for meta, want := range map[string]string{"": c.plain, `"_meta":{"progressToken":1}`: c.progress} {
-			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, k.url+mcpPath, strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"ping","params":{`+meta+`}}`))
+			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, k.url+rules.MCPPath, strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"ping","params":{`+meta+`}}`))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -10,11 +10,15 @@ import (
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // npuService is NPUService: it routes, by runner or by the runner that a job's id
 // carries.
-type npuService struct{ c *Coordinator }
+type npuService struct {
+	rpc.UnimplementedNPUServiceHandler // forwarded by rule
+	c                                  *Coordinator
+}
 
 // deviceRunner is a target on the named runner, else on the one that the agent
 // uses, else on the first with devices; none at all: ok is false.
@@ -144,9 +148,7 @@ func (s npuService) SubmitJob(ctx context.Context, req *connect.Request[skerryv1
 	if err != nil {
 		return nil, err
 	}
-	res, err := begun(ctx, s.c, to, req.Msg.GetIdempotencyKey(), req.Msg, func(l *runnerLink) unary[skerryv1.SubmitJobRequest, skerryv1.SubmitJobResponse] {
-		return l.npu.SubmitJob
-	})
+	res, err := begun(ctx, s.c, to, req.Msg.GetIdempotencyKey(), req.Msg, to.link.npu.SubmitJob)
 	if err == nil {
 		s.c.saw(ctx, res.Msg.GetJob().GetExecution())
 	}
@@ -160,47 +162,17 @@ func moveField(err error, field string) error {
 	return e
 }
 
-// onJob asks the runner of a job, which knows whose it is.
-func onJob[Req, Res any](ctx context.Context, c *Coordinator, job string, msg *Req, e effect, call func(*runnerLink) unary[Req, Res]) (*connect.Response[Res], error) {
-	id, err := ids.Parse(ids.Job, job)
-	if err != nil {
-		return nil, noJob()
-	}
-	to, err := c.routeExecution(ctx, id.As(ids.Execution).String())
-	if err != nil {
-		if asProblem(err).Reason == problem.NotFound {
-			return nil, noJob()
-		}
-		return nil, err
-	}
-	return forward(ctx, to, msg, call(to.link), e)
-}
-
 func noJob() *problem.Error { return problem.Missing("jobId", "no such job") }
 
-// GetJob implements NPUServiceHandler.
-func (s npuService) GetJob(ctx context.Context, req *connect.Request[skerryv1.GetJobRequest]) (*connect.Response[skerryv1.GetJobResponse], error) {
-	res, err := onJob(ctx, s.c, req.Msg.GetJobId(), req.Msg, reads, func(l *runnerLink) unary[skerryv1.GetJobRequest, skerryv1.GetJobResponse] { return l.npu.GetJob })
-	if err == nil {
-		s.c.saw(ctx, res.Msg.GetJob().GetExecution())
+// routeJob finds the runner of a job, which knows whose it is.
+func (c *Coordinator) routeJob(ctx context.Context, job string) (target, error) {
+	id, err := ids.Parse(ids.Job, job)
+	if err != nil {
+		return target{}, noJob()
 	}
-	return res, err
-}
-
-// CancelJob implements NPUServiceHandler.
-func (s npuService) CancelJob(ctx context.Context, req *connect.Request[skerryv1.CancelJobRequest]) (*connect.Response[skerryv1.CancelJobResponse], error) {
-	res, err := onJob(ctx, s.c, req.Msg.GetJobId(), req.Msg, repeatable, func(l *runnerLink) unary[skerryv1.CancelJobRequest, skerryv1.CancelJobResponse] {
-		return l.npu.CancelJob
-	})
-	if err == nil {
-		s.c.saw(ctx, res.Msg.GetJob().GetExecution())
+	to, err := c.routeExecution(ctx, id.As(ids.Execution).String())
+	if err != nil && asProblem(err).Reason == problem.NotFound {
+		return target{}, noJob()
 	}
-	return res, err
-}
-
-// GetJobResult implements NPUServiceHandler.
-func (s npuService) GetJobResult(ctx context.Context, req *connect.Request[skerryv1.GetJobResultRequest]) (*connect.Response[skerryv1.GetJobResultResponse], error) {
-	return onJob(ctx, s.c, req.Msg.GetJobId(), req.Msg, reads, func(l *runnerLink) unary[skerryv1.GetJobResultRequest, skerryv1.GetJobResultResponse] {
-		return l.npu.GetJobResult
-	})
+	return to, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"
@@ -34,10 +35,6 @@ const (
 	maxFrame = 32 << 10
 )
 
-// clientStreams are the calls whose request body has no bound in all.
-var clientStreams = map[string]bool{rpc.FileServiceUploadFileProcedure: true, rpc.ExecutionServicePortForwardProcedure: true,
-	rpc.ClusterServiceRestoreSnapshotProcedure: true}
-
 // routes builds the handler: health for everyone, all else behind a token.
 func (c *Coordinator) routes() http.Handler {
 	maxRequest := int(c.cfg.Limits.MaxRequest)
@@ -46,12 +43,12 @@ func (c *Coordinator) routes() http.Handler {
 		connect.WithRecover(c.recovered),
 	}, wire.HandlerOptions(maxRequest)...)
 	calls := http.NewServeMux()
-	calls.Handle(rpc.NewExecutionServiceHandler(executionService{c}, opts...))
-	calls.Handle(rpc.NewFileServiceHandler(fileService{c}, opts...))
-	calls.Handle(rpc.NewEnvironmentServiceHandler(environmentService{c}, opts...))
-	calls.Handle(rpc.NewNPUServiceHandler(npuService{c}, opts...))
-	calls.Handle(rpc.NewOutputServiceHandler(outputService{c}, opts...))
-	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaceService{c}, opts...))
+	calls.Handle(rpc.NewExecutionServiceHandler(executionService{c: c}, opts...))
+	calls.Handle(rpc.NewFileServiceHandler(fileService{c: c}, opts...))
+	calls.Handle(rpc.NewEnvironmentServiceHandler(environmentService{c: c}, opts...))
+	calls.Handle(rpc.NewNPUServiceHandler(npuService{c: c}, opts...))
+	c.forwardByRule(calls, opts...)
+	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaceService{c: c}, opts...))
 	calls.Handle(rpc.NewRunnerServiceHandler(runnerService{c}, opts...))
 	calls.Handle(rpc.NewTokenServiceHandler(tokenService{c}, opts...))
 	calls.Handle(rpc.NewAgentServiceHandler(agentService{c}, opts...))
@@ -63,9 +60,9 @@ func (c *Coordinator) routes() http.Handler {
 	calls.Handle(rpc.NewTransferServiceHandler(transferService{c}, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(artifactService{c}, opts...))
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.serveFetch())
-	calls.Handle(recoveryPath, connect.NewUnaryHandler(recoveryPath, adminRecovery{c}.fromMember, opts...))
+	calls.Handle(rules.RecoveryPath, connect.NewUnaryHandler(rules.RecoveryPath, adminRecovery{c}.fromMember, opts...))
 	calls.Handle(link.Path, c.serveLink(c.refuser()))
-	calls.Handle(mcpPath, c.serveMCP(c.authorize(calls)))
+	calls.Handle(rules.MCPPath, c.serveMCP(c.authorize(calls)))
 
 	mux := http.NewServeMux()
 	mux.Handle("/", withRequest(c.bound(c.leading(c.authorize(c.duplex(calls))), maxRequest)))
@@ -88,9 +85,9 @@ func (c *Coordinator) bound(next http.Handler, maxRequest int) http.Handler {
 			refuse(w, r, problem.Limit("", fmt.Sprintf("%d calls at once", most), "repeat the call a little later").Retry())
 			return
 		}
-		if !clientStreams[r.URL.Path] {
+		if !rules.For(r.URL.Path).StreamsRequests() {
 			timeout := wire.BodyTimeout
-			if rules[r.URL.Path].open {
+			if rules.For(r.URL.Path).Open() {
 				timeout = openBodyTimeout
 			}
 			defer wire.LimitUnary(w, r, maxRequest, timeout)()

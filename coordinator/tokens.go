@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -27,9 +28,6 @@ const (
 	maxPolicies    = 64
 	maxRunners     = 64
 )
-
-// permissions are those that a token can name.
-var permissions = []string{skerryv1.PermissionFiles, skerryv1.PermissionShell, skerryv1.PermissionEnvironments, skerryv1.PermissionNPU, skerryv1.PermissionTransfer}
 
 // runnerPattern is a runner's name with stars for any text.
 var runnerPattern = regexp.MustCompile(`^[a-z0-9*][a-z0-9._*-]{0,62}$`)
@@ -163,12 +161,12 @@ func checkScope(role string, req *skerryv1.CreateTokenRequest) error {
 		return problem.Limit("runners", "64 names or patterns", "use patterns such as gpu-*")
 	case req.GetParent() != "" && !namePattern.MatchString(req.GetParent()):
 		return problem.Invalid("parent", nameRemedy, "is no valid name")
-	case len(req.GetPermissions()) > len(permissions):
+	case len(req.GetPermissions()) > len(rules.Permissions):
 		return problem.Limit("permissions", "5 permissions", "name each once")
 	}
 	for i, permission := range req.GetPermissions() {
-		if !slices.Contains(permissions, permission) {
-			return problem.Invalid(fmt.Sprintf("permissions[%d]", i), "use "+strings.Join(permissions, ", "), "%.64q is no permission", permission)
+		if !slices.Contains(rules.Permissions, permission) {
+			return problem.Invalid(fmt.Sprintf("permissions[%d]", i), "use "+strings.Join(rules.Permissions, ", "), "%.64q is no permission", permission)
 		}
 	}
 	for i, pattern := range req.GetRunners() {

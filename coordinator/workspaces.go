@@ -11,10 +11,14 @@ import (
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // workspaceService is WorkspaceService.
-type workspaceService struct{ c *Coordinator }
+type workspaceService struct {
+	rpc.UnimplementedWorkspaceServiceHandler // forwarded by rule
+	c                                        *Coordinator
+}
 
 // ListWorkspaces implements WorkspaceServiceHandler. A runner that is linked
 // tells its workspace's state itself, since the replicated one may be a moment
@@ -108,40 +112,4 @@ func (c *Coordinator) apiWorkspace(ws *raftlogv1.Workspace) *skerryv1.Workspace 
 		out.Head = &skerryv1.Snapshot{Digest: head.GetDigest(), Parent: head.GetParent(), Commit: head.GetCommit(), Seq: head.GetSeq()}
 	}
 	return out
-}
-
-// Diff implements WorkspaceServiceHandler.
-func (s workspaceService) Diff(ctx context.Context, req *connect.Request[skerryv1.DiffRequest]) (*connect.Response[skerryv1.DiffResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.workspaces.Diff, reads)
-}
-
-// History implements WorkspaceServiceHandler.
-func (s workspaceService) History(ctx context.Context, req *connect.Request[skerryv1.HistoryRequest]) (*connect.Response[skerryv1.HistoryResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.workspaces.History, reads)
-}
-
-// RestoreWorkspace implements WorkspaceServiceHandler.
-func (s workspaceService) RestoreWorkspace(ctx context.Context, req *connect.Request[skerryv1.RestoreWorkspaceRequest]) (*connect.Response[skerryv1.RestoreWorkspaceResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.workspaces.RestoreWorkspace, repeatable)
-}
-
-// RepairWorkspace implements WorkspaceServiceHandler.
-func (s workspaceService) RepairWorkspace(ctx context.Context, req *connect.Request[skerryv1.RepairWorkspaceRequest]) (*connect.Response[skerryv1.RepairWorkspaceResponse], error) {
-	to, err := s.c.routeSelector(ctx, req.Msg.GetWorkspace())
-	if err != nil {
-		return nil, err
-	}
-	return forward(ctx, to, req.Msg, to.link.workspaces.RepairWorkspace, repeatable)
 }

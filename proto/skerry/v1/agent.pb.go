@@ -289,7 +289,7 @@ var File_skerry_v1_agent_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_agent_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/agent.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x13\n" +
+	"\x15skerry/v1/agent.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\x13\n" +
 	"\x11ListAgentsRequest\">\n" +
 	"\x12ListAgentsResponse\x12(\n" +
 	"\x06agents\x18\x01 \x03(\v2\x10.skerry.v1.AgentR\x06agents\"A\n" +
@@ -304,11 +304,13 @@ const file_skerry_v1_agent_proto_rawDesc = "" +
 	"\x06parent\x18\x03 \x01(\tR\x06parent\x12\x16\n" +
 	"\x06runner\x18\x04 \x01(\tR\x06runner\x124\n" +
 	"\acreated\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x126\n" +
-	"\barchived\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\barchived2\xaa\x01\n" +
-	"\fAgentService\x12I\n" +
+	"\barchived\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\barchived2\xc2\x01\n" +
+	"\fAgentService\x12U\n" +
 	"\n" +
-	"ListAgents\x12\x1c.skerry.v1.ListAgentsRequest\x1a\x1d.skerry.v1.ListAgentsResponse\x12O\n" +
-	"\fArchiveAgent\x12\x1e.skerry.v1.ArchiveAgentRequest\x1a\x1f.skerry.v1.ArchiveAgentResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"ListAgents\x12\x1c.skerry.v1.ListAgentsRequest\x1a\x1d.skerry.v1.ListAgentsResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12[\n" +
+	"\fArchiveAgent\x12\x1e.skerry.v1.ArchiveAgentRequest\x1a\x1f.skerry.v1.ArchiveAgentResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_agent_proto_rawDescOnce sync.Once
@@ -352,6 +354,7 @@ func file_skerry_v1_agent_proto_init() {
 	if File_skerry_v1_agent_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1478,7 +1478,7 @@ var File_skerry_v1_artifact_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/artifact.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17skerry/v1/problem.proto\x1a\x19skerry/v1/workspace.proto\"\x9c\x02\n" +
+	"\x18skerry/v1/artifact.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17skerry/v1/problem.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x9c\x02\n" +
 	"\bArtifact\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x12\n" +
@@ -1588,15 +1588,22 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x15DeleteArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\"I\n" +
 	"\x16DeleteArtifactResponse\x12/\n" +
-	"\bartifact\x18\x01 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact2\xe8\x04\n" +
-	"\x0fArtifactService\x12[\n" +
-	"\x10DeclareArtifacts\x12\".skerry.v1.DeclareArtifactsRequest\x1a#.skerry.v1.DeclareArtifactsResponse\x12R\n" +
-	"\rListArtifacts\x12\x1f.skerry.v1.ListArtifactsRequest\x1a .skerry.v1.ListArtifactsResponse\x12L\n" +
-	"\vGetArtifact\x12\x1d.skerry.v1.GetArtifactRequest\x1a\x1e.skerry.v1.GetArtifactResponse\x12O\n" +
-	"\fReadArtifact\x12\x1e.skerry.v1.ReadArtifactRequest\x1a\x1f.skerry.v1.ReadArtifactResponse\x12]\n" +
-	"\x10DownloadArtifact\x12\".skerry.v1.DownloadArtifactRequest\x1a#.skerry.v1.DownloadArtifactResponse0\x01\x12O\n" +
-	"\fCopyArtifact\x12\x1e.skerry.v1.CopyArtifactRequest\x1a\x1f.skerry.v1.CopyArtifactResponse\x12U\n" +
-	"\x0eDeleteArtifact\x12 .skerry.v1.DeleteArtifactRequest\x1a!.skerry.v1.DeleteArtifactResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\bartifact\x18\x01 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact2\xbc\x05\n" +
+	"\x0fArtifactService\x12g\n" +
+	"\x10DeclareArtifacts\x12\".skerry.v1.DeclareArtifactsRequest\x1a#.skerry.v1.DeclareArtifactsResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x03\x12^\n" +
+	"\rListArtifacts\x12\x1f.skerry.v1.ListArtifactsRequest\x1a .skerry.v1.ListArtifactsResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12X\n" +
+	"\vGetArtifact\x12\x1d.skerry.v1.GetArtifactRequest\x1a\x1e.skerry.v1.GetArtifactResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12[\n" +
+	"\fReadArtifact\x12\x1e.skerry.v1.ReadArtifactRequest\x1a\x1f.skerry.v1.ReadArtifactResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x03\x12i\n" +
+	"\x10DownloadArtifact\x12\".skerry.v1.DownloadArtifactRequest\x1a#.skerry.v1.DownloadArtifactResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x030\x01\x12[\n" +
+	"\fCopyArtifact\x12\x1e.skerry.v1.CopyArtifactRequest\x1a\x1f.skerry.v1.CopyArtifactResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x03\x12a\n" +
+	"\x0eDeleteArtifact\x12 .skerry.v1.DeleteArtifactRequest\x1a!.skerry.v1.DeleteArtifactResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_artifact_proto_rawDescOnce sync.Once
@@ -1686,6 +1693,7 @@ func file_skerry_v1_artifact_proto_init() {
 		return
 	}
 	file_skerry_v1_problem_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_artifact_proto_msgTypes[15].OneofWrappers = []any{
 		(*DownloadArtifactResponse_Header)(nil),

@@ -1202,7 +1202,7 @@ var File_skerry_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x17skerry/v1/cluster.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc4\x02\n" +
+	"\x17skerry/v1/cluster.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\xc4\x02\n" +
 	"\rClusterMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1a\n" +
@@ -1281,17 +1281,25 @@ const file_skerry_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"last_index\x18\x04 \x01(\x04R\tlastIndex\x12\x1b\n" +
 	"\tno_leader\x18\x05 \x01(\bR\bnoLeader\x12!\n" +
-	"\fdisk_problem\x18\x06 \x01(\tR\vdiskProblem2\xf5\x04\n" +
-	"\x0eClusterService\x12[\n" +
-	"\x10GetClusterStatus\x12\".skerry.v1.GetClusterStatusRequest\x1a#.skerry.v1.GetClusterStatusResponse\x12L\n" +
-	"\vListMembers\x12\x1d.skerry.v1.ListMembersRequest\x1a\x1e.skerry.v1.ListMembersResponse\x12O\n" +
-	"\fRemoveMember\x12\x1e.skerry.v1.RemoveMemberRequest\x1a\x1f.skerry.v1.RemoveMemberResponse\x12a\n" +
-	"\x12TransferLeadership\x12$.skerry.v1.TransferLeadershipRequest\x1a%.skerry.v1.TransferLeadershipResponse\x12Q\n" +
-	"\fSaveSnapshot\x12\x1e.skerry.v1.SaveSnapshotRequest\x1a\x1f.skerry.v1.SaveSnapshotResponse0\x01\x12Z\n" +
-	"\x0fRestoreSnapshot\x12!.skerry.v1.RestoreSnapshotRequest\x1a\".skerry.v1.RestoreSnapshotResponse(\x01\x12U\n" +
-	"\x0eAnnounceMember\x12 .skerry.v1.AnnounceMemberRequest\x1a!.skerry.v1.AnnounceMemberResponse2f\n" +
-	"\rMemberService\x12U\n" +
-	"\x0eGetMemberStats\x12 .skerry.v1.GetMemberStatsRequest\x1a!.skerry.v1.GetMemberStatsResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\fdisk_problem\x18\x06 \x01(\tR\vdiskProblem2\xc9\x05\n" +
+	"\x0eClusterService\x12g\n" +
+	"\x10GetClusterStatus\x12\".skerry.v1.GetClusterStatusRequest\x1a#.skerry.v1.GetClusterStatusResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x01 \x01\x12X\n" +
+	"\vListMembers\x12\x1d.skerry.v1.ListMembersRequest\x1a\x1e.skerry.v1.ListMembersResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x01 \x01\x12[\n" +
+	"\fRemoveMember\x12\x1e.skerry.v1.RemoveMemberRequest\x1a\x1f.skerry.v1.RemoveMemberResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x02 \x01\x12m\n" +
+	"\x12TransferLeadership\x12$.skerry.v1.TransferLeadershipRequest\x1a%.skerry.v1.TransferLeadershipResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01\x12]\n" +
+	"\fSaveSnapshot\x12\x1e.skerry.v1.SaveSnapshotRequest\x1a\x1f.skerry.v1.SaveSnapshotResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x01 \x010\x01\x12f\n" +
+	"\x0fRestoreSnapshot\x12!.skerry.v1.RestoreSnapshotRequest\x1a\".skerry.v1.RestoreSnapshotResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01(\x01\x12a\n" +
+	"\x0eAnnounceMember\x12 .skerry.v1.AnnounceMemberRequest\x1a!.skerry.v1.AnnounceMemberResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x05\x18\x02 \x012r\n" +
+	"\rMemberService\x12a\n" +
+	"\x0eGetMemberStats\x12 .skerry.v1.GetMemberStatsRequest\x1a!.skerry.v1.GetMemberStatsResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x04\x18\x01 \x02B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_cluster_proto_rawDescOnce sync.Once
@@ -1363,6 +1371,7 @@ func file_skerry_v1_cluster_proto_init() {
 	if File_skerry_v1_cluster_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_cluster_proto_msgTypes[0].OneofWrappers = []any{}
 	file_skerry_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Info)(nil),

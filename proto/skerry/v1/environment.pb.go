@@ -2575,7 +2575,7 @@ var File_skerry_v1_environment_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\n" +
-	"\x1bskerry/v1/environment.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"1\n" +
+	"\x1bskerry/v1/environment.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"1\n" +
 	"\x17ListEnvironmentsRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"V\n" +
 	"\x18ListEnvironmentsResponse\x12:\n" +
@@ -2790,23 +2790,22 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1f\n" +
 	"\vrevision_id\x18\x03 \x01(\tR\n" +
 	"revisionId\x12\x1a\n" +
-	"\brevision\x18\x04 \x01(\rR\brevision2\x83\n" +
-	"\n" +
-	"\x12EnvironmentService\x12[\n" +
-	"\x10ListEnvironments\x12\".skerry.v1.ListEnvironmentsRequest\x1a#.skerry.v1.ListEnvironmentsResponse\x12^\n" +
-	"\x11CreateEnvironment\x12#.skerry.v1.CreateEnvironmentRequest\x1a$.skerry.v1.CreateEnvironmentResponse\x12X\n" +
-	"\x0fInstallPackages\x12!.skerry.v1.InstallPackagesRequest\x1a\".skerry.v1.InstallPackagesResponse\x12^\n" +
-	"\x11UninstallPackages\x12#.skerry.v1.UninstallPackagesRequest\x1a$.skerry.v1.UninstallPackagesResponse\x12a\n" +
-	"\x12RebuildEnvironment\x12$.skerry.v1.RebuildEnvironmentRequest\x1a%.skerry.v1.RebuildEnvironmentResponse\x12L\n" +
-	"\vGetRevision\x12\x1d.skerry.v1.GetRevisionRequest\x1a\x1e.skerry.v1.GetRevisionResponse\x12R\n" +
-	"\rListRevisions\x12\x1f.skerry.v1.ListRevisionsRequest\x1a .skerry.v1.ListRevisionsResponse\x12R\n" +
-	"\rDiffRevisions\x12\x1f.skerry.v1.DiffRevisionsRequest\x1a .skerry.v1.DiffRevisionsResponse\x12d\n" +
-	"\x13RollbackEnvironment\x12%.skerry.v1.RollbackEnvironmentRequest\x1a&.skerry.v1.RollbackEnvironmentResponse\x12^\n" +
-	"\x11ExportEnvironment\x12#.skerry.v1.ExportEnvironmentRequest\x1a$.skerry.v1.ExportEnvironmentResponse\x12L\n" +
-	"\vPinRevision\x12\x1d.skerry.v1.PinRevisionRequest\x1a\x1e.skerry.v1.PinRevisionResponse\x12O\n" +
-	"\fCancelChange\x12\x1e.skerry.v1.CancelChangeRequest\x1a\x1f.skerry.v1.CancelChangeResponse\x12X\n" +
-	"\x0fShipEnvironment\x12!.skerry.v1.ShipEnvironmentRequest\x1a\".skerry.v1.ShipEnvironmentResponse\x12^\n" +
-	"\x11DeleteEnvironment\x12#.skerry.v1.DeleteEnvironmentRequest\x1a$.skerry.v1.DeleteEnvironmentResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\brevision\x18\x04 \x01(\rR\brevision2\xf7\f\n" +
+	"\x12EnvironmentService\x12u\n" +
+	"\x10ListEnvironments\x12\".skerry.v1.ListEnvironmentsRequest\x1a#.skerry.v1.ListEnvironmentsResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x01 \x03\x12x\n" +
+	"\x11CreateEnvironment\x12#.skerry.v1.CreateEnvironmentRequest\x1a$.skerry.v1.CreateEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x05 \x03\x12r\n" +
+	"\x0fInstallPackages\x12!.skerry.v1.InstallPackagesRequest\x1a\".skerry.v1.InstallPackagesResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x05 \b\x12x\n" +
+	"\x11UninstallPackages\x12#.skerry.v1.UninstallPackagesRequest\x1a$.skerry.v1.UninstallPackagesResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x05 \b\x12{\n" +
+	"\x12RebuildEnvironment\x12$.skerry.v1.RebuildEnvironmentRequest\x1a%.skerry.v1.RebuildEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x05 \b\x12f\n" +
+	"\vGetRevision\x12\x1d.skerry.v1.GetRevisionRequest\x1a\x1e.skerry.v1.GetRevisionResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x01 \t\x12l\n" +
+	"\rListRevisions\x12\x1f.skerry.v1.ListRevisionsRequest\x1a .skerry.v1.ListRevisionsResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x01 \b\x12t\n" +
+	"\rDiffRevisions\x12\x1f.skerry.v1.DiffRevisionsRequest\x1a .skerry.v1.DiffRevisionsResponse\" \xe2\x84\x1c\x1c\b\x01\x12\fenvironments\x18\x01 \t*\x06before\x12~\n" +
+	"\x13RollbackEnvironment\x12%.skerry.v1.RollbackEnvironmentRequest\x1a&.skerry.v1.RollbackEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \b\x12x\n" +
+	"\x11ExportEnvironment\x12#.skerry.v1.ExportEnvironmentRequest\x1a$.skerry.v1.ExportEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x01 \b\x12f\n" +
+	"\vPinRevision\x12\x1d.skerry.v1.PinRevisionRequest\x1a\x1e.skerry.v1.PinRevisionResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \t\x12i\n" +
+	"\fCancelChange\x12\x1e.skerry.v1.CancelChangeRequest\x1a\x1f.skerry.v1.CancelChangeResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \t\x12r\n" +
+	"\x0fShipEnvironment\x12!.skerry.v1.ShipEnvironmentRequest\x1a\".skerry.v1.ShipEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x05 \x03\x12x\n" +
+	"\x11DeleteEnvironment\x12#.skerry.v1.DeleteEnvironmentRequest\x1a$.skerry.v1.DeleteEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \bB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_environment_proto_rawDescOnce sync.Once
@@ -2935,6 +2934,7 @@ func file_skerry_v1_environment_proto_init() {
 	if File_skerry_v1_environment_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_environment_proto_msgTypes[2].OneofWrappers = []any{}
 	file_skerry_v1_environment_proto_msgTypes[4].OneofWrappers = []any{}
 	file_skerry_v1_environment_proto_msgTypes[6].OneofWrappers = []any{}

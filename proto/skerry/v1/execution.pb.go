@@ -2460,7 +2460,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/workspace.proto\"\xd7\x04\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xd7\x04\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2668,20 +2668,22 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\baccepted\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\baccepted\x124\n" +
 	"\astarted\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x120\n" +
 	"\x05ended\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x128\n" +
-	"\tcommitted\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcommitted2\xe0\x06\n" +
-	"\x10ExecutionService\x12C\n" +
-	"\bRunShell\x12\x1a.skerry.v1.RunShellRequest\x1a\x1b.skerry.v1.RunShellResponse\x12I\n" +
+	"\tcommitted\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tcommitted2\x86\b\n" +
+	"\x10ExecutionService\x12V\n" +
+	"\bRunShell\x12\x1a.skerry.v1.RunShellRequest\x1a\x1b.skerry.v1.RunShellResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x03\x12\\\n" +
 	"\n" +
-	"RunCommand\x12\x1c.skerry.v1.RunCommandRequest\x1a\x1d.skerry.v1.RunCommandResponse\x12O\n" +
-	"\fGetExecution\x12\x1e.skerry.v1.GetExecutionRequest\x1a\x1f.skerry.v1.GetExecutionResponse\x12U\n" +
-	"\x0eListExecutions\x12 .skerry.v1.ListExecutionsRequest\x1a!.skerry.v1.ListExecutionsResponse\x12^\n" +
-	"\x11ReadExecutionLogs\x12#.skerry.v1.ReadExecutionLogsRequest\x1a$.skerry.v1.ReadExecutionLogsResponse\x12f\n" +
-	"\x13FollowExecutionLogs\x12%.skerry.v1.FollowExecutionLogsRequest\x1a&.skerry.v1.FollowExecutionLogsResponse0\x01\x12X\n" +
-	"\x0fCancelExecution\x12!.skerry.v1.CancelExecutionRequest\x1a\".skerry.v1.CancelExecutionResponse\x12I\n" +
+	"RunCommand\x12\x1c.skerry.v1.RunCommandRequest\x1a\x1d.skerry.v1.RunCommandResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x03\x12]\n" +
+	"\fGetExecution\x12\x1e.skerry.v1.GetExecutionRequest\x1a\x1f.skerry.v1.GetExecutionResponse\"\f\xe2\x84\x1c\b\b\x01\x18\x01 \x050\x01\x12a\n" +
+	"\x0eListExecutions\x12 .skerry.v1.ListExecutionsRequest\x1a!.skerry.v1.ListExecutionsResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x03\x12j\n" +
+	"\x11ReadExecutionLogs\x12#.skerry.v1.ReadExecutionLogsRequest\x1a$.skerry.v1.ReadExecutionLogsResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x05\x12t\n" +
+	"\x13FollowExecutionLogs\x12%.skerry.v1.FollowExecutionLogsRequest\x1a&.skerry.v1.FollowExecutionLogsResponse\"\f\xe2\x84\x1c\b\b\x01\x18\x01 \x050\x010\x01\x12k\n" +
+	"\x0fCancelExecution\x12!.skerry.v1.CancelExecutionRequest\x1a\".skerry.v1.CancelExecutionResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \x03\x12\\\n" +
 	"\n" +
-	"WriteInput\x12\x1c.skerry.v1.WriteInputRequest\x1a\x1d.skerry.v1.WriteInputResponse\x12U\n" +
-	"\x0eResizeTerminal\x12 .skerry.v1.ResizeTerminalRequest\x1a!.skerry.v1.ResizeTerminalResponse\x12P\n" +
-	"\vPortForward\x12\x1d.skerry.v1.PortForwardRequest\x1a\x1e.skerry.v1.PortForwardResponse(\x010\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"WriteInput\x12\x1c.skerry.v1.WriteInputRequest\x1a\x1d.skerry.v1.WriteInputResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \x06\x12h\n" +
+	"\x0eResizeTerminal\x12 .skerry.v1.ResizeTerminalRequest\x1a!.skerry.v1.ResizeTerminalResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \x06\x12c\n" +
+	"\vPortForward\x12\x1d.skerry.v1.PortForwardRequest\x1a\x1e.skerry.v1.PortForwardResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x03 \x03(\x010\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_execution_proto_rawDescOnce sync.Once
@@ -2798,6 +2800,7 @@ func file_skerry_v1_execution_proto_init() {
 		return
 	}
 	file_skerry_v1_environment_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_execution_proto_msgTypes[0].OneofWrappers = []any{}
 	file_skerry_v1_execution_proto_msgTypes[7].OneofWrappers = []any{}

@@ -2376,7 +2376,7 @@ var File_skerry_v1_file_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x19skerry/v1/workspace.proto\"\xe5\x01\n" +
+	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xe5\x01\n" +
 	"\x10ListFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -2560,21 +2560,32 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\rsource_runner\x18\x03 \x01(\tR\fsourceRunner\x12\x1f\n" +
 	"\vsource_path\x18\x04 \x01(\tR\n" +
 	"sourcePath\x12'\n" +
-	"\x0fsource_snapshot\x18\x05 \x01(\tR\x0esourceSnapshot2\xd0\x06\n" +
-	"\vFileService\x12F\n" +
-	"\tListFiles\x12\x1b.skerry.v1.ListFilesRequest\x1a\x1c.skerry.v1.ListFilesResponse\x12C\n" +
-	"\bReadFile\x12\x1a.skerry.v1.ReadFileRequest\x1a\x1b.skerry.v1.ReadFileResponse\x12F\n" +
-	"\tWriteFile\x12\x1b.skerry.v1.WriteFileRequest\x1a\x1c.skerry.v1.WriteFileResponse\x12K\n" +
+	"\x0fsource_snapshot\x18\x05 \x01(\tR\x0esourceSnapshot2\xd4\a\n" +
+	"\vFileService\x12R\n" +
+	"\tListFiles\x12\x1b.skerry.v1.ListFilesRequest\x1a\x1c.skerry.v1.ListFilesResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12O\n" +
+	"\bReadFile\x12\x1a.skerry.v1.ReadFileRequest\x1a\x1b.skerry.v1.ReadFileResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12R\n" +
+	"\tWriteFile\x12\x1b.skerry.v1.WriteFileRequest\x1a\x1c.skerry.v1.WriteFileResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x04 \x04\x12W\n" +
 	"\n" +
-	"UploadFile\x12\x1c.skerry.v1.UploadFileRequest\x1a\x1d.skerry.v1.UploadFileResponse(\x01\x12Q\n" +
-	"\fDownloadFile\x12\x1e.skerry.v1.DownloadFileRequest\x1a\x1f.skerry.v1.DownloadFileResponse0\x01\x12I\n" +
+	"UploadFile\x12\x1c.skerry.v1.UploadFileRequest\x1a\x1d.skerry.v1.UploadFileResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x04 \x03(\x01\x12]\n" +
+	"\fDownloadFile\x12\x1e.skerry.v1.DownloadFileRequest\x1a\x1f.skerry.v1.DownloadFileResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x040\x01\x12U\n" +
 	"\n" +
-	"DeleteFile\x12\x1c.skerry.v1.DeleteFileRequest\x1a\x1d.skerry.v1.DeleteFileResponse\x12L\n" +
-	"\vFileHistory\x12\x1d.skerry.v1.FileHistoryRequest\x1a\x1e.skerry.v1.FileHistoryResponse\x12C\n" +
-	"\bEditFile\x12\x1a.skerry.v1.EditFileRequest\x1a\x1b.skerry.v1.EditFileResponse\x12F\n" +
-	"\tGrepFiles\x12\x1b.skerry.v1.GrepFilesRequest\x1a\x1c.skerry.v1.GrepFilesResponse\x12F\n" +
-	"\tGlobFiles\x12\x1b.skerry.v1.GlobFilesRequest\x1a\x1c.skerry.v1.GlobFilesResponse\x12^\n" +
-	"\x11GetFileProvenance\x12#.skerry.v1.GetFileProvenanceRequest\x1a$.skerry.v1.GetFileProvenanceResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"DeleteFile\x12\x1c.skerry.v1.DeleteFileRequest\x1a\x1d.skerry.v1.DeleteFileResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x04\x12X\n" +
+	"\vFileHistory\x12\x1d.skerry.v1.FileHistoryRequest\x1a\x1e.skerry.v1.FileHistoryResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12O\n" +
+	"\bEditFile\x12\x1a.skerry.v1.EditFileRequest\x1a\x1b.skerry.v1.EditFileResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x04\x12R\n" +
+	"\tGrepFiles\x12\x1b.skerry.v1.GrepFilesRequest\x1a\x1c.skerry.v1.GrepFilesResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12R\n" +
+	"\tGlobFiles\x12\x1b.skerry.v1.GlobFilesRequest\x1a\x1c.skerry.v1.GlobFilesResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12j\n" +
+	"\x11GetFileProvenance\x12#.skerry.v1.GetFileProvenanceRequest\x1a$.skerry.v1.GetFileProvenanceResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x03B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_file_proto_rawDescOnce sync.Once
@@ -2709,6 +2720,7 @@ func file_skerry_v1_file_proto_init() {
 	file_skerry_v1_artifact_proto_init()
 	file_skerry_v1_environment_proto_init()
 	file_skerry_v1_execution_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_file_proto_msgTypes[5].OneofWrappers = []any{
 		(*WriteFileRequest_Text)(nil),

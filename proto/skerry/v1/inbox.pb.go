@@ -343,7 +343,7 @@ var File_skerry_v1_inbox_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_inbox_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/inbox.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"W\n" +
+	"\x15skerry/v1/inbox.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"W\n" +
 	"\x10ReadInboxRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x17\n" +
 	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x14\n" +
@@ -367,11 +367,13 @@ const file_skerry_v1_inbox_proto_rawDesc = "" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x0e\n" +
-	"\x02id\x18\x05 \x01(\tR\x02id2\xa3\x01\n" +
-	"\fInboxService\x12F\n" +
-	"\tReadInbox\x12\x1b.skerry.v1.ReadInboxRequest\x1a\x1c.skerry.v1.ReadInboxResponse\x12K\n" +
+	"\x02id\x18\x05 \x01(\tR\x02id2\xbb\x01\n" +
+	"\fInboxService\x12R\n" +
+	"\tReadInbox\x12\x1b.skerry.v1.ReadInboxRequest\x1a\x1c.skerry.v1.ReadInboxResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12W\n" +
 	"\n" +
-	"WatchInbox\x12\x1c.skerry.v1.WatchInboxRequest\x1a\x1d.skerry.v1.WatchInboxResponse0\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"WatchInbox\x12\x1c.skerry.v1.WatchInboxRequest\x1a\x1d.skerry.v1.WatchInboxResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x010\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_inbox_proto_rawDescOnce sync.Once
@@ -414,6 +416,7 @@ func file_skerry_v1_inbox_proto_init() {
 	if File_skerry_v1_inbox_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1092,7 +1092,7 @@ var File_skerry_v1_join_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_join_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/join.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"g\n" +
+	"\x14skerry/v1/join.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"g\n" +
 	"\vJoinRequest\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1161,17 +1161,25 @@ const file_skerry_v1_join_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"J\n" +
 	"\x12DenyMemberResponse\x124\n" +
-	"\x06holder\x18\x01 \x01(\v2\x1c.skerry.v1.CertificateHolderR\x06holder2\x83\x05\n" +
-	"\vJoinService\x127\n" +
-	"\x04Join\x12\x16.skerry.v1.JoinRequest\x1a\x17.skerry.v1.JoinResponse\x12:\n" +
-	"\x05Renew\x12\x17.skerry.v1.RenewRequest\x1a\x18.skerry.v1.RenewResponse\x12X\n" +
-	"\x0fCreateJoinToken\x12!.skerry.v1.CreateJoinTokenRequest\x1a\".skerry.v1.CreateJoinTokenResponse\x12U\n" +
-	"\x0eListJoinTokens\x12 .skerry.v1.ListJoinTokensRequest\x1a!.skerry.v1.ListJoinTokensResponse\x12X\n" +
-	"\x0fRevokeJoinToken\x12!.skerry.v1.RevokeJoinTokenRequest\x1a\".skerry.v1.RevokeJoinTokenResponse\x12O\n" +
-	"\fGetAuthority\x12\x1e.skerry.v1.GetAuthorityRequest\x1a\x1f.skerry.v1.GetAuthorityResponse\x12X\n" +
-	"\x0fRotateAuthority\x12!.skerry.v1.RotateAuthorityRequest\x1a\".skerry.v1.RotateAuthorityResponse\x12I\n" +
+	"\x06holder\x18\x01 \x01(\v2\x1c.skerry.v1.CertificateHolderR\x06holder2\xe3\x05\n" +
+	"\vJoinService\x12C\n" +
+	"\x04Join\x12\x16.skerry.v1.JoinRequest\x1a\x17.skerry.v1.JoinResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x05\x18\x02 \x01\x12F\n" +
+	"\x05Renew\x12\x17.skerry.v1.RenewRequest\x1a\x18.skerry.v1.RenewResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x05\x18\x02 \x01\x12d\n" +
+	"\x0fCreateJoinToken\x12!.skerry.v1.CreateJoinTokenRequest\x1a\".skerry.v1.CreateJoinTokenResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01\x12a\n" +
+	"\x0eListJoinTokens\x12 .skerry.v1.ListJoinTokensRequest\x1a!.skerry.v1.ListJoinTokensResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x01 \x01\x12d\n" +
+	"\x0fRevokeJoinToken\x12!.skerry.v1.RevokeJoinTokenRequest\x1a\".skerry.v1.RevokeJoinTokenResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01\x12[\n" +
+	"\fGetAuthority\x12\x1e.skerry.v1.GetAuthorityRequest\x1a\x1f.skerry.v1.GetAuthorityResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x01 \x01\x12d\n" +
+	"\x0fRotateAuthority\x12!.skerry.v1.RotateAuthorityRequest\x1a\".skerry.v1.RotateAuthorityResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01\x12U\n" +
 	"\n" +
-	"DenyMember\x12\x1c.skerry.v1.DenyMemberRequest\x1a\x1d.skerry.v1.DenyMemberResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"DenyMember\x12\x1c.skerry.v1.DenyMemberRequest\x1a\x1d.skerry.v1.DenyMemberResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_join_proto_rawDescOnce sync.Once
@@ -1252,6 +1260,7 @@ func file_skerry_v1_join_proto_init() {
 	if File_skerry_v1_join_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

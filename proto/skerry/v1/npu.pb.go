@@ -1656,7 +1656,7 @@ var File_skerry_v1_npu_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\n" +
-	"\x13skerry/v1/npu.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\",\n" +
+	"\x13skerry/v1/npu.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\",\n" +
 	"\x12ListDevicesRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"\xa2\x02\n" +
 	"\x13ListDevicesResponse\x12\x16\n" +
@@ -1798,18 +1798,19 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x1f\n" +
 	"\vconfig_path\x18\x04 \x01(\tR\n" +
 	"configPath\x122\n" +
-	"\texecution\x18\x05 \x01(\v2\x14.skerry.v1.ExecutionR\texecution2\xb8\x05\n" +
+	"\texecution\x18\x05 \x01(\v2\x14.skerry.v1.ExecutionR\texecution2\xd0\x06\n" +
 	"\n" +
-	"NPUService\x12L\n" +
-	"\vListDevices\x12\x1d.skerry.v1.ListDevicesRequest\x1a\x1e.skerry.v1.ListDevicesResponse\x12L\n" +
-	"\vDrainDevice\x12\x1d.skerry.v1.DrainDeviceRequest\x1a\x1e.skerry.v1.DrainDeviceResponse\x12U\n" +
-	"\x0eGetDeviceUsage\x12 .skerry.v1.GetDeviceUsageRequest\x1a!.skerry.v1.GetDeviceUsageResponse\x12R\n" +
-	"\rListWorkloads\x12\x1f.skerry.v1.ListWorkloadsRequest\x1a .skerry.v1.ListWorkloadsResponse\x12F\n" +
-	"\tSubmitJob\x12\x1b.skerry.v1.SubmitJobRequest\x1a\x1c.skerry.v1.SubmitJobResponse\x12=\n" +
-	"\x06GetJob\x12\x18.skerry.v1.GetJobRequest\x1a\x19.skerry.v1.GetJobResponse\x12C\n" +
-	"\bListJobs\x12\x1a.skerry.v1.ListJobsRequest\x1a\x1b.skerry.v1.ListJobsResponse\x12F\n" +
-	"\tCancelJob\x12\x1b.skerry.v1.CancelJobRequest\x1a\x1c.skerry.v1.CancelJobResponse\x12O\n" +
-	"\fGetJobResult\x12\x1e.skerry.v1.GetJobResultRequest\x1a\x1f.skerry.v1.GetJobResultResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"NPUService\x12]\n" +
+	"\vListDevices\x12\x1d.skerry.v1.ListDevicesRequest\x1a\x1e.skerry.v1.ListDevicesResponse\"\x0f\xe2\x84\x1c\v\b\x01\x12\x03npu\x18\x01 \x03\x12X\n" +
+	"\vDrainDevice\x12\x1d.skerry.v1.DrainDeviceRequest\x1a\x1e.skerry.v1.DrainDeviceResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x02 \x03\x12f\n" +
+	"\x0eGetDeviceUsage\x12 .skerry.v1.GetDeviceUsageRequest\x1a!.skerry.v1.GetDeviceUsageResponse\"\x0f\xe2\x84\x1c\v\b\x01\x12\x03npu\x18\x01 \x03\x12c\n" +
+	"\rListWorkloads\x12\x1f.skerry.v1.ListWorkloadsRequest\x1a .skerry.v1.ListWorkloadsResponse\"\x0f\xe2\x84\x1c\v\b\x01\x12\x03npu\x18\x01 \x03\x12W\n" +
+	"\tSubmitJob\x12\x1b.skerry.v1.SubmitJobRequest\x1a\x1c.skerry.v1.SubmitJobResponse\"\x0f\xe2\x84\x1c\v\b\x01\x12\x03npu\x18\x05 \x03\x12P\n" +
+	"\x06GetJob\x12\x18.skerry.v1.GetJobRequest\x1a\x19.skerry.v1.GetJobResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x03npu\x18\x01 \a0\x01\x12T\n" +
+	"\bListJobs\x12\x1a.skerry.v1.ListJobsRequest\x1a\x1b.skerry.v1.ListJobsResponse\"\x0f\xe2\x84\x1c\v\b\x01\x12\x03npu\x18\x01 \x03\x12Y\n" +
+	"\tCancelJob\x12\x1b.skerry.v1.CancelJobRequest\x1a\x1c.skerry.v1.CancelJobResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x03npu\x18\x02 \a0\x01\x12`\n" +
+	"\fGetJobResult\x12\x1e.skerry.v1.GetJobResultRequest\x1a\x1f.skerry.v1.GetJobResultResponse\"\x0f\xe2\x84\x1c\v\b\x01\x12\x03npu\x18\x01 \aB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_npu_proto_rawDescOnce sync.Once
@@ -1901,6 +1902,7 @@ func file_skerry_v1_npu_proto_init() {
 		return
 	}
 	file_skerry_v1_execution_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_npu_proto_msgTypes[2].OneofWrappers = []any{}
 	file_skerry_v1_npu_proto_msgTypes[12].OneofWrappers = []any{}
 	file_skerry_v1_npu_proto_msgTypes[14].OneofWrappers = []any{}

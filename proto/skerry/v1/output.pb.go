@@ -412,7 +412,7 @@ var File_skerry_v1_output_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_output_proto_rawDesc = "" +
 	"\n" +
-	"\x16skerry/v1/output.proto\x12\tskerry.v1\x1a\x19skerry/v1/workspace.proto\"c\n" +
+	"\x16skerry/v1/output.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"c\n" +
 	"\x11SaveOutputRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"&\n" +
@@ -450,12 +450,15 @@ const file_skerry_v1_output_proto_rawDesc = "" +
 	"\x04line\x18\x01 \x01(\x04R\x04line\x12\x1f\n" +
 	"\vchar_offset\x18\x02 \x01(\x04R\n" +
 	"charOffset\x12\x12\n" +
-	"\x04text\x18\x03 \x01(\tR\x04text2\xa5\x01\n" +
-	"\rOutputService\x12I\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text2\xbd\x01\n" +
+	"\rOutputService\x12U\n" +
 	"\n" +
-	"SaveOutput\x12\x1c.skerry.v1.SaveOutputRequest\x1a\x1d.skerry.v1.SaveOutputResponse\x12I\n" +
+	"SaveOutput\x12\x1c.skerry.v1.SaveOutputRequest\x1a\x1d.skerry.v1.SaveOutputResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x04\x12U\n" +
 	"\n" +
-	"ReadOutput\x12\x1c.skerry.v1.ReadOutputRequest\x1a\x1d.skerry.v1.ReadOutputResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"ReadOutput\x12\x1c.skerry.v1.ReadOutputRequest\x1a\x1d.skerry.v1.ReadOutputResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \n" +
+	"B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_output_proto_rawDescOnce sync.Once
@@ -497,6 +500,7 @@ func file_skerry_v1_output_proto_init() {
 	if File_skerry_v1_output_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_output_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}

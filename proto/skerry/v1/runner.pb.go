@@ -2035,7 +2035,7 @@ var File_skerry_v1_runner_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\n" +
-	"\x16skerry/v1/runner.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/workspace.proto\"\x89\x01\n" +
+	"\x16skerry/v1/runner.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x89\x01\n" +
 	"\x17ExplainPlacementRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1a\n" +
 	"\bselector\x18\x02 \x03(\tR\bselector\x12\x12\n" +
@@ -2178,14 +2178,20 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\tinventory\x18\x16 \x01(\bR\tinventory\x12\x16\n" +
 	"\x06serves\x18\x17 \x03(\tR\x06serves\x12'\n" +
 	"\x04room\x18\x18 \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x12%\n" +
-	"\x0elaunch_problem\x18\x19 \x01(\tR\rlaunchProblem2\x81\x04\n" +
-	"\rRunnerService\x12L\n" +
-	"\vListRunners\x12\x1d.skerry.v1.ListRunnersRequest\x1a\x1e.skerry.v1.ListRunnersResponse\x12[\n" +
-	"\x10ExplainPlacement\x12\".skerry.v1.ExplainPlacementRequest\x1a#.skerry.v1.ExplainPlacementResponse\x12O\n" +
-	"\fCordonRunner\x12\x1e.skerry.v1.CordonRunnerRequest\x1a\x1f.skerry.v1.CordonRunnerResponse\x12U\n" +
-	"\x0eUncordonRunner\x12 .skerry.v1.UncordonRunnerRequest\x1a!.skerry.v1.UncordonRunnerResponse\x12L\n" +
-	"\vDrainRunner\x12\x1d.skerry.v1.DrainRunnerRequest\x1a\x1e.skerry.v1.DrainRunnerResponse\x12O\n" +
-	"\fRemoveRunner\x12\x1e.skerry.v1.RemoveRunnerRequest\x1a\x1f.skerry.v1.RemoveRunnerResponse2\xd7\x04\n" +
+	"\x0elaunch_problem\x18\x19 \x01(\tR\rlaunchProblem2\xc9\x04\n" +
+	"\rRunnerService\x12X\n" +
+	"\vListRunners\x12\x1d.skerry.v1.ListRunnersRequest\x1a\x1e.skerry.v1.ListRunnersResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12g\n" +
+	"\x10ExplainPlacement\x12\".skerry.v1.ExplainPlacementRequest\x1a#.skerry.v1.ExplainPlacementResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12[\n" +
+	"\fCordonRunner\x12\x1e.skerry.v1.CordonRunnerRequest\x1a\x1f.skerry.v1.CordonRunnerResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x02 \x01\x12a\n" +
+	"\x0eUncordonRunner\x12 .skerry.v1.UncordonRunnerRequest\x1a!.skerry.v1.UncordonRunnerResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x02 \x01\x12X\n" +
+	"\vDrainRunner\x12\x1d.skerry.v1.DrainRunnerRequest\x1a\x1e.skerry.v1.DrainRunnerResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01\x12[\n" +
+	"\fRemoveRunner\x12\x1e.skerry.v1.RemoveRunnerRequest\x1a\x1f.skerry.v1.RemoveRunnerResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x012\xd7\x04\n" +
 	"\x14RunnerControlService\x12=\n" +
 	"\x06Attach\x12\x18.skerry.v1.AttachRequest\x1a\x19.skerry.v1.AttachResponse\x12Z\n" +
 	"\x0fWatchWorkspaces\x12!.skerry.v1.WatchWorkspacesRequest\x1a\".skerry.v1.WatchWorkspacesResponse0\x01\x12a\n" +
@@ -2306,6 +2312,7 @@ func file_skerry_v1_runner_proto_init() {
 	if File_skerry_v1_runner_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runner_proto_msgTypes[8].OneofWrappers = []any{}
 	file_skerry_v1_runner_proto_msgTypes[20].OneofWrappers = []any{}

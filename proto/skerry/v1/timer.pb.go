@@ -387,7 +387,7 @@ var File_skerry_v1_timer_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_timer_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/timer.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"|\n" +
+	"\x15skerry/v1/timer.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"|\n" +
 	"\x12CreateTimerRequest\x12\x19\n" +
 	"\bafter_ms\x18\x01 \x01(\x04R\aafterMs\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\tR\x02at\x12\x18\n" +
@@ -407,12 +407,15 @@ const file_skerry_v1_timer_proto_rawDesc = "" +
 	"\x03due\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12!\n" +
 	"\fexecution_id\x18\x04 \x01(\tR\vexecutionId\x124\n" +
-	"\acreated\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\acreated2\xf5\x01\n" +
-	"\fTimerService\x12L\n" +
-	"\vCreateTimer\x12\x1d.skerry.v1.CreateTimerRequest\x1a\x1e.skerry.v1.CreateTimerResponse\x12I\n" +
+	"\acreated\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\acreated2\x99\x02\n" +
+	"\fTimerService\x12X\n" +
+	"\vCreateTimer\x12\x1d.skerry.v1.CreateTimerRequest\x1a\x1e.skerry.v1.CreateTimerResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x01\x12U\n" +
 	"\n" +
-	"ListTimers\x12\x1c.skerry.v1.ListTimersRequest\x1a\x1d.skerry.v1.ListTimersResponse\x12L\n" +
-	"\vCancelTimer\x12\x1d.skerry.v1.CancelTimerRequest\x1a\x1e.skerry.v1.CancelTimerResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"ListTimers\x12\x1c.skerry.v1.ListTimersRequest\x1a\x1d.skerry.v1.ListTimersResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12X\n" +
+	"\vCancelTimer\x12\x1d.skerry.v1.CancelTimerRequest\x1a\x1e.skerry.v1.CancelTimerResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_timer_proto_rawDescOnce sync.Once
@@ -461,6 +464,7 @@ func file_skerry_v1_timer_proto_init() {
 	if File_skerry_v1_timer_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -601,7 +601,7 @@ var File_skerry_v1_token_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_token_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/token.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x02\n" +
+	"\x15skerry/v1/token.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\x9a\x02\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
@@ -639,13 +639,17 @@ const file_skerry_v1_token_proto_rawDesc = "" +
 	"\x10network_policies\x18\t \x03(\tR\x0fnetworkPolicies\x12 \n" +
 	"\vpermissions\x18\x14 \x03(\tR\vpermissions\x12\x18\n" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
-	"\x06parent\x18\x16 \x01(\tR\x06parent2\xc3\x02\n" +
-	"\fTokenService\x12L\n" +
-	"\vCreateToken\x12\x1d.skerry.v1.CreateTokenRequest\x1a\x1e.skerry.v1.CreateTokenResponse\x12I\n" +
+	"\x06parent\x18\x16 \x01(\tR\x06parent2\xf3\x02\n" +
+	"\fTokenService\x12X\n" +
+	"\vCreateToken\x12\x1d.skerry.v1.CreateTokenRequest\x1a\x1e.skerry.v1.CreateTokenResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x01\x12U\n" +
 	"\n" +
-	"ListTokens\x12\x1c.skerry.v1.ListTokensRequest\x1a\x1d.skerry.v1.ListTokensResponse\x12L\n" +
-	"\vRevokeToken\x12\x1d.skerry.v1.RevokeTokenRequest\x1a\x1e.skerry.v1.RevokeTokenResponse\x12L\n" +
-	"\vGetOwnToken\x12\x1d.skerry.v1.GetOwnTokenRequest\x1a\x1e.skerry.v1.GetOwnTokenResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"ListTokens\x12\x1c.skerry.v1.ListTokensRequest\x1a\x1d.skerry.v1.ListTokensResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12X\n" +
+	"\vRevokeToken\x12\x1d.skerry.v1.RevokeTokenRequest\x1a\x1e.skerry.v1.RevokeTokenResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x01\x12X\n" +
+	"\vGetOwnToken\x12\x1d.skerry.v1.GetOwnTokenRequest\x1a\x1e.skerry.v1.GetOwnTokenResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_token_proto_rawDescOnce sync.Once
@@ -700,6 +704,7 @@ func file_skerry_v1_token_proto_init() {
 	if File_skerry_v1_token_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

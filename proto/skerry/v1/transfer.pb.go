@@ -1218,7 +1218,7 @@ var File_skerry_v1_transfer_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_transfer_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/transfer.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"A\n" +
+	"\x18skerry/v1/transfer.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"A\n" +
 	"\x0fTransferMapping\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\"\x91\x02\n" +
@@ -1312,13 +1312,13 @@ const file_skerry_v1_transfer_proto_rawDesc = "" +
 	"\x04type\x18\x03 \x01(\tR\x04type\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\tR\x05state\x124\n" +
-	"\aproblem\x18\x06 \x01(\v2\x1a.skerry.v1.TransferProblemR\aproblem2\xcd\x03\n" +
-	"\x0fTransferService\x12R\n" +
-	"\rStartTransfer\x12\x1f.skerry.v1.StartTransferRequest\x1a .skerry.v1.StartTransferResponse\x12L\n" +
-	"\vGetTransfer\x12\x1d.skerry.v1.GetTransferRequest\x1a\x1e.skerry.v1.GetTransferResponse\x12R\n" +
-	"\rListTransfers\x12\x1f.skerry.v1.ListTransfersRequest\x1a .skerry.v1.ListTransfersResponse\x12U\n" +
-	"\x0eCancelTransfer\x12 .skerry.v1.CancelTransferRequest\x1a!.skerry.v1.CancelTransferResponse\x12m\n" +
-	"\x16ListTransferWorkspaces\x12(.skerry.v1.ListTransferWorkspacesRequest\x1a).skerry.v1.ListTransferWorkspacesResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\aproblem\x18\x06 \x01(\v2\x1a.skerry.v1.TransferProblemR\aproblem2\xbc\x04\n" +
+	"\x0fTransferService\x12h\n" +
+	"\rStartTransfer\x12\x1f.skerry.v1.StartTransferRequest\x1a .skerry.v1.StartTransferResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x05 \x01\x12b\n" +
+	"\vGetTransfer\x12\x1d.skerry.v1.GetTransferRequest\x1a\x1e.skerry.v1.GetTransferResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x01 \x01\x12h\n" +
+	"\rListTransfers\x12\x1f.skerry.v1.ListTransfersRequest\x1a .skerry.v1.ListTransfersResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x01 \x01\x12k\n" +
+	"\x0eCancelTransfer\x12 .skerry.v1.CancelTransferRequest\x1a!.skerry.v1.CancelTransferResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x02 \x01\x12\x83\x01\n" +
+	"\x16ListTransferWorkspaces\x12(.skerry.v1.ListTransferWorkspacesRequest\x1a).skerry.v1.ListTransferWorkspacesResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x01 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_transfer_proto_rawDescOnce sync.Once
@@ -1392,6 +1392,7 @@ func file_skerry_v1_transfer_proto_init() {
 	if File_skerry_v1_transfer_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1812,7 +1812,7 @@ var File_skerry_v1_workspace_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/workspace.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"3\n" +
+	"\x19skerry/v1/workspace.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"3\n" +
 	"\x13ListBranchesRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"E\n" +
 	"\x14ListBranchesResponse\x12-\n" +
@@ -1946,16 +1946,24 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\rcreated_count\x18\x04 \x01(\rR\fcreatedCount\x12%\n" +
 	"\x0emodified_count\x18\x05 \x01(\rR\rmodifiedCount\x12#\n" +
 	"\rdeleted_count\x18\x06 \x01(\rR\fdeletedCount\x12\x1c\n" +
-	"\ttruncated\x18\a \x01(\bR\ttruncated2\xa3\x05\n" +
-	"\x10WorkspaceService\x12U\n" +
-	"\x0eListWorkspaces\x12 .skerry.v1.ListWorkspacesRequest\x1a!.skerry.v1.ListWorkspacesResponse\x127\n" +
-	"\x04Diff\x12\x16.skerry.v1.DiffRequest\x1a\x17.skerry.v1.DiffResponse\x12@\n" +
-	"\aHistory\x12\x19.skerry.v1.HistoryRequest\x1a\x1a.skerry.v1.HistoryResponse\x12X\n" +
-	"\x0fRepairWorkspace\x12!.skerry.v1.RepairWorkspaceRequest\x1a\".skerry.v1.RepairWorkspaceResponse\x12[\n" +
-	"\x10RestoreWorkspace\x12\".skerry.v1.RestoreWorkspaceRequest\x1a#.skerry.v1.RestoreWorkspaceResponse\x12O\n" +
-	"\fListBranches\x12\x1e.skerry.v1.ListBranchesRequest\x1a\x1f.skerry.v1.ListBranchesResponse\x12U\n" +
-	"\x0eSetReplication\x12 .skerry.v1.SetReplicationRequest\x1a!.skerry.v1.SetReplicationResponse\x12^\n" +
-	"\x11ReassignWorkspace\x12#.skerry.v1.ReassignWorkspaceRequest\x1a$.skerry.v1.ReassignWorkspaceResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\ttruncated\x18\a \x01(\bR\ttruncated2\x83\x06\n" +
+	"\x10WorkspaceService\x12a\n" +
+	"\x0eListWorkspaces\x12 .skerry.v1.ListWorkspacesRequest\x1a!.skerry.v1.ListWorkspacesResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x03\x12C\n" +
+	"\x04Diff\x12\x16.skerry.v1.DiffRequest\x1a\x17.skerry.v1.DiffResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12L\n" +
+	"\aHistory\x12\x19.skerry.v1.HistoryRequest\x1a\x1a.skerry.v1.HistoryResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12d\n" +
+	"\x0fRepairWorkspace\x12!.skerry.v1.RepairWorkspaceRequest\x1a\".skerry.v1.RepairWorkspaceResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x04\x12g\n" +
+	"\x10RestoreWorkspace\x12\".skerry.v1.RestoreWorkspaceRequest\x1a#.skerry.v1.RestoreWorkspaceResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x04\x12[\n" +
+	"\fListBranches\x12\x1e.skerry.v1.ListBranchesRequest\x1a\x1f.skerry.v1.ListBranchesResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12a\n" +
+	"\x0eSetReplication\x12 .skerry.v1.SetReplicationRequest\x1a!.skerry.v1.SetReplicationResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x01\x12j\n" +
+	"\x11ReassignWorkspace\x12#.skerry.v1.ReassignWorkspaceRequest\x1a$.skerry.v1.ReassignWorkspaceResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_workspace_proto_rawDescOnce sync.Once
@@ -2052,6 +2060,7 @@ func file_skerry_v1_workspace_proto_init() {
 	if File_skerry_v1_workspace_proto != nil {
 		return
 	}
+	file_skerry_v1_rule_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -12,6 +12,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
+	_ "skerry.internal/proto/skerry/v1"
 	sync "sync"
 	unsafe "unsafe"
 )
@@ -289,7 +290,7 @@ var File_skerry_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_skerry_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/peer/v1/peer.proto\x12\x0eskerry.peer.v1\"}\n" +
+	"\x19skerry/peer/v1/peer.proto\x12\x0eskerry.peer.v1\x1a\x14skerry/v1/rule.proto\"}\n" +
 	"\fFetchRequest\x12\x14\n" +
 	"\x05grant\x18\x01 \x01(\tR\x05grant\x12 \n" +
 	"\vdirectories\x18\x02 \x01(\fR\vdirectories\x12\x1f\n" +
@@ -307,9 +308,10 @@ const file_skerry_peer_v1_peer_proto_rawDesc = "" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"6\n" +
 	"\x04Done\x12\x18\n" +
 	"\aobjects\x18\x01 \x01(\x03R\aobjects\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes2U\n" +
-	"\vPeerService\x12F\n" +
-	"\x05Fetch\x12\x1c.skerry.peer.v1.FetchRequest\x1a\x1d.skerry.peer.v1.FetchResponse0\x01B-Z+skerry.internal/proto/skerry/peer/v1;peerv1b\x06proto3"
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes2a\n" +
+	"\vPeerService\x12R\n" +
+	"\x05Fetch\x12\x1c.skerry.peer.v1.FetchRequest\x1a\x1d.skerry.peer.v1.FetchResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x03\x18\x01 \x030\x01B-Z+skerry.internal/proto/skerry/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_skerry_peer_v1_peer_proto_rawDescOnce sync.Once

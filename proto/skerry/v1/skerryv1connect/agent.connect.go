@@ -42,11 +42,11 @@ const (
 
 // AgentServiceClient is a client for the skerry.v1.AgentService service.
 type AgentServiceClient interface {
-	// ListAgents gives admins all agents, an agent itself and its descendants.
+	// ListAgents lists the caller's agent and its descendants. Admins see all agents.
 	ListAgents(context.Context, *connect.Request[v1.ListAgentsRequest]) (*connect.Response[v1.ListAgentsResponse], error)
-	// ArchiveAgent ends what an agent may do and what wakes it: its tokens (and
-	// those made with them) are revoked, its timers cancelled, its inbox emptied for
-	// good. Its executions, workspaces and their files stay. Admins only.
+	// ArchiveAgent revokes an agent's tokens and the tokens created with them, cancels
+	// its timers and permanently empties its inbox. Its executions, workspaces and
+	// files remain.
 	ArchiveAgent(context.Context, *connect.Request[v1.ArchiveAgentRequest]) (*connect.Response[v1.ArchiveAgentResponse], error)
 }
 
@@ -94,11 +94,11 @@ func (c *agentServiceClient) ArchiveAgent(ctx context.Context, req *connect.Requ
 
 // AgentServiceHandler is an implementation of the skerry.v1.AgentService service.
 type AgentServiceHandler interface {
-	// ListAgents gives admins all agents, an agent itself and its descendants.
+	// ListAgents lists the caller's agent and its descendants. Admins see all agents.
 	ListAgents(context.Context, *connect.Request[v1.ListAgentsRequest]) (*connect.Response[v1.ListAgentsResponse], error)
-	// ArchiveAgent ends what an agent may do and what wakes it: its tokens (and
-	// those made with them) are revoked, its timers cancelled, its inbox emptied for
-	// good. Its executions, workspaces and their files stay. Admins only.
+	// ArchiveAgent revokes an agent's tokens and the tokens created with them, cancels
+	// its timers and permanently empties its inbox. Its executions, workspaces and
+	// files remain.
 	ArchiveAgent(context.Context, *connect.Request[v1.ArchiveAgentRequest]) (*connect.Response[v1.ArchiveAgentResponse], error)
 }
 

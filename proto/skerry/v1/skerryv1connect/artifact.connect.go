@@ -58,22 +58,22 @@ const (
 
 // ArtifactServiceClient is a client for the skerry.v1.ArtifactService service.
 type ArtifactServiceClient interface {
-	// DeclareArtifacts makes a version of each file from its committed bytes. Each
-	// file succeeds or fails by itself.
+	// DeclareArtifacts creates a version from each file's committed content. Each file
+	// succeeds or fails independently.
 	DeclareArtifacts(context.Context, *connect.Request[v1.DeclareArtifactsRequest]) (*connect.Response[v1.DeclareArtifactsResponse], error)
 	// ListArtifacts lists the artifacts of the caller's project by name.
 	ListArtifacts(context.Context, *connect.Request[v1.ListArtifactsRequest]) (*connect.Response[v1.ListArtifactsResponse], error)
-	// GetArtifact gives an artifact and a page of its versions, newest first.
+	// GetArtifact returns an artifact and a page of its versions, newest first.
 	GetArtifact(context.Context, *connect.Request[v1.GetArtifactRequest]) (*connect.Response[v1.GetArtifactResponse], error)
-	// ReadArtifact gives one page of text, as ReadFile does.
+	// ReadArtifact returns one page of text, as ReadFile does.
 	ReadArtifact(context.Context, *connect.Request[v1.ReadArtifactRequest]) (*connect.Response[v1.ReadArtifactResponse], error)
 	// DownloadArtifact streams the bytes: one header, then data.
 	DownloadArtifact(context.Context, *connect.Request[v1.DownloadArtifactRequest]) (*connect.ServerStreamForClient[v1.DownloadArtifactResponse], error)
-	// CopyArtifact puts a version's file into a workspace of the caller and commits
-	// it. It answers when that is done.
+	// CopyArtifact copies a version into one of the caller's workspaces, and returns
+	// after the commit.
 	CopyArtifact(context.Context, *connect.Request[v1.CopyArtifactRequest]) (*connect.Response[v1.CopyArtifactResponse], error)
-	// DeleteArtifact removes an artifact, or one of its older versions. The agent
-	// that made the artifact may, its ancestors, and admins.
+	// DeleteArtifact deletes an artifact or one of its older versions. Only its
+	// creator, the creator's ancestors and admins may do so.
 	DeleteArtifact(context.Context, *connect.Request[v1.DeleteArtifactRequest]) (*connect.Response[v1.DeleteArtifactResponse], error)
 }
 
@@ -181,22 +181,22 @@ func (c *artifactServiceClient) DeleteArtifact(ctx context.Context, req *connect
 
 // ArtifactServiceHandler is an implementation of the skerry.v1.ArtifactService service.
 type ArtifactServiceHandler interface {
-	// DeclareArtifacts makes a version of each file from its committed bytes. Each
-	// file succeeds or fails by itself.
+	// DeclareArtifacts creates a version from each file's committed content. Each file
+	// succeeds or fails independently.
 	DeclareArtifacts(context.Context, *connect.Request[v1.DeclareArtifactsRequest]) (*connect.Response[v1.DeclareArtifactsResponse], error)
 	// ListArtifacts lists the artifacts of the caller's project by name.
 	ListArtifacts(context.Context, *connect.Request[v1.ListArtifactsRequest]) (*connect.Response[v1.ListArtifactsResponse], error)
-	// GetArtifact gives an artifact and a page of its versions, newest first.
+	// GetArtifact returns an artifact and a page of its versions, newest first.
 	GetArtifact(context.Context, *connect.Request[v1.GetArtifactRequest]) (*connect.Response[v1.GetArtifactResponse], error)
-	// ReadArtifact gives one page of text, as ReadFile does.
+	// ReadArtifact returns one page of text, as ReadFile does.
 	ReadArtifact(context.Context, *connect.Request[v1.ReadArtifactRequest]) (*connect.Response[v1.ReadArtifactResponse], error)
 	// DownloadArtifact streams the bytes: one header, then data.
 	DownloadArtifact(context.Context, *connect.Request[v1.DownloadArtifactRequest], *connect.ServerStream[v1.DownloadArtifactResponse]) error
-	// CopyArtifact puts a version's file into a workspace of the caller and commits
-	// it. It answers when that is done.
+	// CopyArtifact copies a version into one of the caller's workspaces, and returns
+	// after the commit.
 	CopyArtifact(context.Context, *connect.Request[v1.CopyArtifactRequest]) (*connect.Response[v1.CopyArtifactResponse], error)
-	// DeleteArtifact removes an artifact, or one of its older versions. The agent
-	// that made the artifact may, its ancestors, and admins.
+	// DeleteArtifact deletes an artifact or one of its older versions. Only its
+	// creator, the creator's ancestors and admins may do so.
 	DeleteArtifact(context.Context, *connect.Request[v1.DeleteArtifactRequest]) (*connect.Response[v1.DeleteArtifactResponse], error)
 }
 

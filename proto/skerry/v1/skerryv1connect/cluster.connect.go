@@ -63,19 +63,23 @@ const (
 
 // ClusterServiceClient is a client for the skerry.v1.ClusterService service.
 type ClusterServiceClient interface {
+	// GetClusterStatus returns the leader, the Raft log position and the health of each
+	// coordinator.
 	GetClusterStatus(context.Context, *connect.Request[v1.GetClusterStatusRequest]) (*connect.Response[v1.GetClusterStatusResponse], error)
+	// ListMembers lists the coordinators.
 	ListMembers(context.Context, *connect.Request[v1.ListMembersRequest]) (*connect.Response[v1.ListMembersResponse], error)
-	// RemoveMember takes a coordinator out of the cluster for ever. It is refused
-	// when too few of those that stay are healthy.
+	// RemoveMember permanently removes a coordinator. It fails if too few healthy
+	// voters would remain.
 	RemoveMember(context.Context, *connect.Request[v1.RemoveMemberRequest]) (*connect.Response[v1.RemoveMemberResponse], error)
+	// TransferLeadership makes another coordinator the leader.
 	TransferLeadership(context.Context, *connect.Request[v1.TransferLeadershipRequest]) (*connect.Response[v1.TransferLeadershipResponse], error)
 	// SaveSnapshot streams the replicated state: its header, then the data.
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest]) (*connect.ServerStreamForClient[v1.SaveSnapshotResponse], error)
 	// RestoreSnapshot replaces the replicated state of the whole cluster. The
 	// first message holds the header, the others the data.
 	RestoreSnapshot(context.Context) *connect.ClientStreamForClient[v1.RestoreSnapshotRequest, v1.RestoreSnapshotResponse]
-	// AnnounceMember is how coordinators tell the leader of themselves; nobody
-	// else may call it.
+	// AnnounceMember reports a coordinator's addresses and version to the leader. It
+	// requires a coordinator's certificate.
 	AnnounceMember(context.Context, *connect.Request[v1.AnnounceMemberRequest]) (*connect.Response[v1.AnnounceMemberResponse], error)
 }
 
@@ -183,19 +187,23 @@ func (c *clusterServiceClient) AnnounceMember(ctx context.Context, req *connect.
 
 // ClusterServiceHandler is an implementation of the skerry.v1.ClusterService service.
 type ClusterServiceHandler interface {
+	// GetClusterStatus returns the leader, the Raft log position and the health of each
+	// coordinator.
 	GetClusterStatus(context.Context, *connect.Request[v1.GetClusterStatusRequest]) (*connect.Response[v1.GetClusterStatusResponse], error)
+	// ListMembers lists the coordinators.
 	ListMembers(context.Context, *connect.Request[v1.ListMembersRequest]) (*connect.Response[v1.ListMembersResponse], error)
-	// RemoveMember takes a coordinator out of the cluster for ever. It is refused
-	// when too few of those that stay are healthy.
+	// RemoveMember permanently removes a coordinator. It fails if too few healthy
+	// voters would remain.
 	RemoveMember(context.Context, *connect.Request[v1.RemoveMemberRequest]) (*connect.Response[v1.RemoveMemberResponse], error)
+	// TransferLeadership makes another coordinator the leader.
 	TransferLeadership(context.Context, *connect.Request[v1.TransferLeadershipRequest]) (*connect.Response[v1.TransferLeadershipResponse], error)
 	// SaveSnapshot streams the replicated state: its header, then the data.
 	SaveSnapshot(context.Context, *connect.Request[v1.SaveSnapshotRequest], *connect.ServerStream[v1.SaveSnapshotResponse]) error
 	// RestoreSnapshot replaces the replicated state of the whole cluster. The
 	// first message holds the header, the others the data.
 	RestoreSnapshot(context.Context, *connect.ClientStream[v1.RestoreSnapshotRequest]) (*connect.Response[v1.RestoreSnapshotResponse], error)
-	// AnnounceMember is how coordinators tell the leader of themselves; nobody
-	// else may call it.
+	// AnnounceMember reports a coordinator's addresses and version to the leader. It
+	// requires a coordinator's certificate.
 	AnnounceMember(context.Context, *connect.Request[v1.AnnounceMemberRequest]) (*connect.Response[v1.AnnounceMemberResponse], error)
 }
 
@@ -303,6 +311,7 @@ func (UnimplementedClusterServiceHandler) AnnounceMember(context.Context, *conne
 
 // MemberServiceClient is a client for the skerry.v1.MemberService service.
 type MemberServiceClient interface {
+	// GetMemberStats returns the coordinator's log position and disk health.
 	GetMemberStats(context.Context, *connect.Request[v1.GetMemberStatsRequest]) (*connect.Response[v1.GetMemberStatsResponse], error)
 }
 
@@ -338,6 +347,7 @@ func (c *memberServiceClient) GetMemberStats(ctx context.Context, req *connect.R
 
 // MemberServiceHandler is an implementation of the skerry.v1.MemberService service.
 type MemberServiceHandler interface {
+	// GetMemberStats returns the coordinator's log position and disk health.
 	GetMemberStats(context.Context, *connect.Request[v1.GetMemberStatsRequest]) (*connect.Response[v1.GetMemberStatsResponse], error)
 }
 

@@ -79,30 +79,34 @@ const (
 
 // EnvironmentServiceClient is a client for the skerry.v1.EnvironmentService service.
 type EnvironmentServiceClient interface {
+	// ListEnvironments lists the environments on one runner.
 	ListEnvironments(context.Context, *connect.Request[v1.ListEnvironmentsRequest]) (*connect.Response[v1.ListEnvironmentsResponse], error)
+	// CreateEnvironment creates an environment.
 	CreateEnvironment(context.Context, *connect.Request[v1.CreateEnvironmentRequest]) (*connect.Response[v1.CreateEnvironmentResponse], error)
+	// InstallPackages creates a revision with additional packages.
 	InstallPackages(context.Context, *connect.Request[v1.InstallPackagesRequest]) (*connect.Response[v1.InstallPackagesResponse], error)
+	// UninstallPackages creates a revision without the named packages.
 	UninstallPackages(context.Context, *connect.Request[v1.UninstallPackagesRequest]) (*connect.Response[v1.UninstallPackagesResponse], error)
-	// RebuildEnvironment makes a revision from nothing but a lock file.
+	// RebuildEnvironment builds a revision from a lock file alone.
 	RebuildEnvironment(context.Context, *connect.Request[v1.RebuildEnvironmentRequest]) (*connect.Response[v1.RebuildEnvironmentResponse], error)
-	// GetRevision reads one revision, waiting up to wait_ms for its end.
+	// GetRevision reads one revision, waiting up to wait_ms for it to finish.
 	GetRevision(context.Context, *connect.Request[v1.GetRevisionRequest]) (*connect.Response[v1.GetRevisionResponse], error)
-	// ListRevisions gives an environment's history, newest first, without packages.
+	// ListRevisions returns an environment's history, newest first, without packages.
 	ListRevisions(context.Context, *connect.Request[v1.ListRevisionsRequest]) (*connect.Response[v1.ListRevisionsResponse], error)
+	// DiffRevisions compares the packages of two revisions.
 	DiffRevisions(context.Context, *connect.Request[v1.DiffRevisionsRequest]) (*connect.Response[v1.DiffRevisionsResponse], error)
 	// RollbackEnvironment makes an older revision the head again.
 	RollbackEnvironment(context.Context, *connect.Request[v1.RollbackEnvironmentRequest]) (*connect.Response[v1.RollbackEnvironmentResponse], error)
-	// ExportEnvironment gives a revision as a file that names its packages.
+	// ExportEnvironment returns a file that lists a revision's packages.
 	ExportEnvironment(context.Context, *connect.Request[v1.ExportEnvironmentRequest]) (*connect.Response[v1.ExportEnvironmentResponse], error)
-	// PinRevision keeps a revision from being removed with age, or no longer.
+	// PinRevision protects a revision from expiry, or removes that protection.
 	PinRevision(context.Context, *connect.Request[v1.PinRevisionRequest]) (*connect.Response[v1.PinRevisionResponse], error)
-	// CancelChange ends a change. One that has ended is left as it is.
+	// CancelChange cancels a change. It has no effect on a finished change.
 	CancelChange(context.Context, *connect.Request[v1.CancelChangeRequest]) (*connect.Response[v1.CancelChangeResponse], error)
-	// ShipEnvironment carries a revision to another runner, as a new environment
-	// there or, when it was shipped before, as the next revision of that. Only what
-	// the other does not have is moved.
+	// ShipEnvironment copies a revision to another runner: as a new environment the
+	// first time, and as its next revision afterwards. Only missing data is sent.
 	ShipEnvironment(context.Context, *connect.Request[v1.ShipEnvironmentRequest]) (*connect.Response[v1.ShipEnvironmentResponse], error)
-	// DeleteEnvironment forgets an environment. Executions that use it go on.
+	// DeleteEnvironment deletes an environment. Executions that use it continue.
 	DeleteEnvironment(context.Context, *connect.Request[v1.DeleteEnvironmentRequest]) (*connect.Response[v1.DeleteEnvironmentResponse], error)
 }
 
@@ -294,30 +298,34 @@ func (c *environmentServiceClient) DeleteEnvironment(ctx context.Context, req *c
 
 // EnvironmentServiceHandler is an implementation of the skerry.v1.EnvironmentService service.
 type EnvironmentServiceHandler interface {
+	// ListEnvironments lists the environments on one runner.
 	ListEnvironments(context.Context, *connect.Request[v1.ListEnvironmentsRequest]) (*connect.Response[v1.ListEnvironmentsResponse], error)
+	// CreateEnvironment creates an environment.
 	CreateEnvironment(context.Context, *connect.Request[v1.CreateEnvironmentRequest]) (*connect.Response[v1.CreateEnvironmentResponse], error)
+	// InstallPackages creates a revision with additional packages.
 	InstallPackages(context.Context, *connect.Request[v1.InstallPackagesRequest]) (*connect.Response[v1.InstallPackagesResponse], error)
+	// UninstallPackages creates a revision without the named packages.
 	UninstallPackages(context.Context, *connect.Request[v1.UninstallPackagesRequest]) (*connect.Response[v1.UninstallPackagesResponse], error)
-	// RebuildEnvironment makes a revision from nothing but a lock file.
+	// RebuildEnvironment builds a revision from a lock file alone.
 	RebuildEnvironment(context.Context, *connect.Request[v1.RebuildEnvironmentRequest]) (*connect.Response[v1.RebuildEnvironmentResponse], error)
-	// GetRevision reads one revision, waiting up to wait_ms for its end.
+	// GetRevision reads one revision, waiting up to wait_ms for it to finish.
 	GetRevision(context.Context, *connect.Request[v1.GetRevisionRequest]) (*connect.Response[v1.GetRevisionResponse], error)
-	// ListRevisions gives an environment's history, newest first, without packages.
+	// ListRevisions returns an environment's history, newest first, without packages.
 	ListRevisions(context.Context, *connect.Request[v1.ListRevisionsRequest]) (*connect.Response[v1.ListRevisionsResponse], error)
+	// DiffRevisions compares the packages of two revisions.
 	DiffRevisions(context.Context, *connect.Request[v1.DiffRevisionsRequest]) (*connect.Response[v1.DiffRevisionsResponse], error)
 	// RollbackEnvironment makes an older revision the head again.
 	RollbackEnvironment(context.Context, *connect.Request[v1.RollbackEnvironmentRequest]) (*connect.Response[v1.RollbackEnvironmentResponse], error)
-	// ExportEnvironment gives a revision as a file that names its packages.
+	// ExportEnvironment returns a file that lists a revision's packages.
 	ExportEnvironment(context.Context, *connect.Request[v1.ExportEnvironmentRequest]) (*connect.Response[v1.ExportEnvironmentResponse], error)
-	// PinRevision keeps a revision from being removed with age, or no longer.
+	// PinRevision protects a revision from expiry, or removes that protection.
 	PinRevision(context.Context, *connect.Request[v1.PinRevisionRequest]) (*connect.Response[v1.PinRevisionResponse], error)
-	// CancelChange ends a change. One that has ended is left as it is.
+	// CancelChange cancels a change. It has no effect on a finished change.
 	CancelChange(context.Context, *connect.Request[v1.CancelChangeRequest]) (*connect.Response[v1.CancelChangeResponse], error)
-	// ShipEnvironment carries a revision to another runner, as a new environment
-	// there or, when it was shipped before, as the next revision of that. Only what
-	// the other does not have is moved.
+	// ShipEnvironment copies a revision to another runner: as a new environment the
+	// first time, and as its next revision afterwards. Only missing data is sent.
 	ShipEnvironment(context.Context, *connect.Request[v1.ShipEnvironmentRequest]) (*connect.Response[v1.ShipEnvironmentResponse], error)
-	// DeleteEnvironment forgets an environment. Executions that use it go on.
+	// DeleteEnvironment deletes an environment. Executions that use it continue.
 	DeleteEnvironment(context.Context, *connect.Request[v1.DeleteEnvironmentRequest]) (*connect.Response[v1.DeleteEnvironmentResponse], error)
 }
 

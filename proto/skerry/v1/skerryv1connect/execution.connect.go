@@ -71,25 +71,25 @@ type ExecutionServiceClient interface {
 	RunShell(context.Context, *connect.Request[v1.RunShellRequest]) (*connect.Response[v1.RunShellResponse], error)
 	// RunCommand runs a program without a shell.
 	RunCommand(context.Context, *connect.Request[v1.RunCommandRequest]) (*connect.Response[v1.RunCommandResponse], error)
-	// GetExecution reads one execution, waiting up to wait_ms for its end.
+	// GetExecution reads one execution, waiting up to wait_ms for it to finish.
 	GetExecution(context.Context, *connect.Request[v1.GetExecutionRequest]) (*connect.Response[v1.GetExecutionResponse], error)
 	// ListExecutions lists the agent's executions, newest first.
 	ListExecutions(context.Context, *connect.Request[v1.ListExecutionsRequest]) (*connect.Response[v1.ListExecutionsResponse], error)
-	// ReadExecutionLogs reads one bounded page of raw output.
+	// ReadExecutionLogs returns one page of raw output.
 	ReadExecutionLogs(context.Context, *connect.Request[v1.ReadExecutionLogsRequest]) (*connect.Response[v1.ReadExecutionLogsResponse], error)
 	// FollowExecutionLogs streams output from a cursor until the execution has
 	// ended and every byte was sent. The last message has end set.
 	FollowExecutionLogs(context.Context, *connect.Request[v1.FollowExecutionLogsRequest]) (*connect.ServerStreamForClient[v1.FollowExecutionLogsResponse], error)
-	// CancelExecution ends the whole process tree. It answers when the execution
-	// is terminal or wait_ms has passed; cancelling twice is no error.
+	// CancelExecution stops the whole process tree. It returns when the execution has
+	// finished or wait_ms has passed.
 	CancelExecution(context.Context, *connect.Request[v1.CancelExecutionRequest]) (*connect.Response[v1.CancelExecutionResponse], error)
-	// WriteInput writes to the standard input of an interactive execution. To
-	// repeat a call with the same offset and writer is harmless.
+	// WriteInput writes to the standard input of an interactive execution. It is safe
+	// to repeat with the same offset and writer.
 	WriteInput(context.Context, *connect.Request[v1.WriteInputRequest]) (*connect.Response[v1.WriteInputResponse], error)
 	// ResizeTerminal sets the size of an execution's terminal.
 	ResizeTerminal(context.Context, *connect.Request[v1.ResizeTerminalRequest]) (*connect.Response[v1.ResizeTerminalResponse], error)
-	// PortForward is one connection to a port of the sandbox's loopback. It needs
-	// HTTP/2: the Connect protocol's stream, or gRPC.
+	// PortForward carries one connection to a loopback port in the sandbox. It needs
+	// Connect streaming or gRPC over HTTP/2.
 	PortForward(context.Context) *connect.BidiStreamForClient[v1.PortForwardRequest, v1.PortForwardResponse]
 }
 
@@ -237,25 +237,25 @@ type ExecutionServiceHandler interface {
 	RunShell(context.Context, *connect.Request[v1.RunShellRequest]) (*connect.Response[v1.RunShellResponse], error)
 	// RunCommand runs a program without a shell.
 	RunCommand(context.Context, *connect.Request[v1.RunCommandRequest]) (*connect.Response[v1.RunCommandResponse], error)
-	// GetExecution reads one execution, waiting up to wait_ms for its end.
+	// GetExecution reads one execution, waiting up to wait_ms for it to finish.
 	GetExecution(context.Context, *connect.Request[v1.GetExecutionRequest]) (*connect.Response[v1.GetExecutionResponse], error)
 	// ListExecutions lists the agent's executions, newest first.
 	ListExecutions(context.Context, *connect.Request[v1.ListExecutionsRequest]) (*connect.Response[v1.ListExecutionsResponse], error)
-	// ReadExecutionLogs reads one bounded page of raw output.
+	// ReadExecutionLogs returns one page of raw output.
 	ReadExecutionLogs(context.Context, *connect.Request[v1.ReadExecutionLogsRequest]) (*connect.Response[v1.ReadExecutionLogsResponse], error)
 	// FollowExecutionLogs streams output from a cursor until the execution has
 	// ended and every byte was sent. The last message has end set.
 	FollowExecutionLogs(context.Context, *connect.Request[v1.FollowExecutionLogsRequest], *connect.ServerStream[v1.FollowExecutionLogsResponse]) error
-	// CancelExecution ends the whole process tree. It answers when the execution
-	// is terminal or wait_ms has passed; cancelling twice is no error.
+	// CancelExecution stops the whole process tree. It returns when the execution has
+	// finished or wait_ms has passed.
 	CancelExecution(context.Context, *connect.Request[v1.CancelExecutionRequest]) (*connect.Response[v1.CancelExecutionResponse], error)
-	// WriteInput writes to the standard input of an interactive execution. To
-	// repeat a call with the same offset and writer is harmless.
+	// WriteInput writes to the standard input of an interactive execution. It is safe
+	// to repeat with the same offset and writer.
 	WriteInput(context.Context, *connect.Request[v1.WriteInputRequest]) (*connect.Response[v1.WriteInputResponse], error)
 	// ResizeTerminal sets the size of an execution's terminal.
 	ResizeTerminal(context.Context, *connect.Request[v1.ResizeTerminalRequest]) (*connect.Response[v1.ResizeTerminalResponse], error)
-	// PortForward is one connection to a port of the sandbox's loopback. It needs
-	// HTTP/2: the Connect protocol's stream, or gRPC.
+	// PortForward carries one connection to a loopback port in the sandbox. It needs
+	// Connect streaming or gRPC over HTTP/2.
 	PortForward(context.Context, *connect.BidiStream[v1.PortForwardRequest, v1.PortForwardResponse]) error
 }
 

@@ -61,9 +61,10 @@ const (
 
 // FileServiceClient is a client for the skerry.v1.FileService service.
 type FileServiceClient interface {
+	// ListFiles lists the entries of a directory.
 	ListFiles(context.Context, *connect.Request[v1.ListFilesRequest]) (*connect.Response[v1.ListFilesResponse], error)
-	// ReadFile gives one page of text: at most 2000 lines or 40 KiB. A binary
-	// file gives its media type, size and SHA-256, never a body.
+	// ReadFile returns at most 2000 lines or 40 KiB of text. For a binary file it
+	// returns only the media type, size and SHA-256.
 	ReadFile(context.Context, *connect.Request[v1.ReadFileRequest]) (*connect.Response[v1.ReadFileResponse], error)
 	// WriteFile writes at most 8 MiB atomically, creates parents and commits.
 	WriteFile(context.Context, *connect.Request[v1.WriteFileRequest]) (*connect.Response[v1.WriteFileResponse], error)
@@ -71,9 +72,9 @@ type FileServiceClient interface {
 	UploadFile(context.Context) *connect.ClientStreamForClient[v1.UploadFileRequest, v1.UploadFileResponse]
 	// DownloadFile streams raw bytes: one header, then data.
 	DownloadFile(context.Context, *connect.Request[v1.DownloadFileRequest]) (*connect.ServerStreamForClient[v1.DownloadFileResponse], error)
-	// DeleteFile takes a file, symlink or directory out and commits. It also works
-	// in a workspace that needs repair, so that an agent can make room when its own
-	// command has filled the disk; the repair then commits.
+	// DeleteFile deletes a file, symlink or directory and commits. It also works in a
+	// workspace that needs repair, so an agent can free a full disk; the repair then
+	// commits.
 	DeleteFile(context.Context, *connect.Request[v1.DeleteFileRequest]) (*connect.Response[v1.DeleteFileResponse], error)
 	// FileHistory lists the commits that changed one path, newest first.
 	FileHistory(context.Context, *connect.Request[v1.FileHistoryRequest]) (*connect.Response[v1.FileHistoryResponse], error)
@@ -83,7 +84,8 @@ type FileServiceClient interface {
 	GrepFiles(context.Context, *connect.Request[v1.GrepFilesRequest]) (*connect.Response[v1.GrepFilesResponse], error)
 	// GlobFiles finds files by name, newest first.
 	GlobFiles(context.Context, *connect.Request[v1.GlobFilesRequest]) (*connect.Response[v1.GlobFilesResponse], error)
-	// GetFileProvenance tells what made a file, as far as its history is kept.
+	// GetFileProvenance reports what produced a file, as far back as history is
+	// retained.
 	GetFileProvenance(context.Context, *connect.Request[v1.GetFileProvenanceRequest]) (*connect.Response[v1.GetFileProvenanceResponse], error)
 }
 
@@ -239,9 +241,10 @@ func (c *fileServiceClient) GetFileProvenance(ctx context.Context, req *connect.
 
 // FileServiceHandler is an implementation of the skerry.v1.FileService service.
 type FileServiceHandler interface {
+	// ListFiles lists the entries of a directory.
 	ListFiles(context.Context, *connect.Request[v1.ListFilesRequest]) (*connect.Response[v1.ListFilesResponse], error)
-	// ReadFile gives one page of text: at most 2000 lines or 40 KiB. A binary
-	// file gives its media type, size and SHA-256, never a body.
+	// ReadFile returns at most 2000 lines or 40 KiB of text. For a binary file it
+	// returns only the media type, size and SHA-256.
 	ReadFile(context.Context, *connect.Request[v1.ReadFileRequest]) (*connect.Response[v1.ReadFileResponse], error)
 	// WriteFile writes at most 8 MiB atomically, creates parents and commits.
 	WriteFile(context.Context, *connect.Request[v1.WriteFileRequest]) (*connect.Response[v1.WriteFileResponse], error)
@@ -249,9 +252,9 @@ type FileServiceHandler interface {
 	UploadFile(context.Context, *connect.ClientStream[v1.UploadFileRequest]) (*connect.Response[v1.UploadFileResponse], error)
 	// DownloadFile streams raw bytes: one header, then data.
 	DownloadFile(context.Context, *connect.Request[v1.DownloadFileRequest], *connect.ServerStream[v1.DownloadFileResponse]) error
-	// DeleteFile takes a file, symlink or directory out and commits. It also works
-	// in a workspace that needs repair, so that an agent can make room when its own
-	// command has filled the disk; the repair then commits.
+	// DeleteFile deletes a file, symlink or directory and commits. It also works in a
+	// workspace that needs repair, so an agent can free a full disk; the repair then
+	// commits.
 	DeleteFile(context.Context, *connect.Request[v1.DeleteFileRequest]) (*connect.Response[v1.DeleteFileResponse], error)
 	// FileHistory lists the commits that changed one path, newest first.
 	FileHistory(context.Context, *connect.Request[v1.FileHistoryRequest]) (*connect.Response[v1.FileHistoryResponse], error)
@@ -261,7 +264,8 @@ type FileServiceHandler interface {
 	GrepFiles(context.Context, *connect.Request[v1.GrepFilesRequest]) (*connect.Response[v1.GrepFilesResponse], error)
 	// GlobFiles finds files by name, newest first.
 	GlobFiles(context.Context, *connect.Request[v1.GlobFilesRequest]) (*connect.Response[v1.GlobFilesResponse], error)
-	// GetFileProvenance tells what made a file, as far as its history is kept.
+	// GetFileProvenance reports what produced a file, as far back as history is
+	// retained.
 	GetFileProvenance(context.Context, *connect.Request[v1.GetFileProvenanceRequest]) (*connect.Response[v1.GetFileProvenanceResponse], error)
 }
 

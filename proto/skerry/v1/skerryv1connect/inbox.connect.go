@@ -41,11 +41,11 @@ const (
 
 // InboxServiceClient is a client for the skerry.v1.InboxService service.
 type InboxServiceClient interface {
-	// ReadInbox acknowledges what stands at or before a cursor and gives what
-	// follows, waiting up to wait_ms for the first entry.
+	// ReadInbox acknowledges the entries up to a cursor and returns later ones. It
+	// waits up to wait_ms for the first.
 	ReadInbox(context.Context, *connect.Request[v1.ReadInboxRequest]) (*connect.Response[v1.ReadInboxResponse], error)
-	// WatchInbox streams what follows a cursor, then each new entry. The first
-	// message comes at once and may have none. It acknowledges nothing.
+	// WatchInbox streams the entries after a cursor without acknowledging them. The
+	// first message is sent immediately and may be empty.
 	WatchInbox(context.Context, *connect.Request[v1.WatchInboxRequest]) (*connect.ServerStreamForClient[v1.WatchInboxResponse], error)
 }
 
@@ -93,11 +93,11 @@ func (c *inboxServiceClient) WatchInbox(ctx context.Context, req *connect.Reques
 
 // InboxServiceHandler is an implementation of the skerry.v1.InboxService service.
 type InboxServiceHandler interface {
-	// ReadInbox acknowledges what stands at or before a cursor and gives what
-	// follows, waiting up to wait_ms for the first entry.
+	// ReadInbox acknowledges the entries up to a cursor and returns later ones. It
+	// waits up to wait_ms for the first.
 	ReadInbox(context.Context, *connect.Request[v1.ReadInboxRequest]) (*connect.Response[v1.ReadInboxResponse], error)
-	// WatchInbox streams what follows a cursor, then each new entry. The first
-	// message comes at once and may have none. It acknowledges nothing.
+	// WatchInbox streams the entries after a cursor without acknowledging them. The
+	// first message is sent immediately and may be empty.
 	WatchInbox(context.Context, *connect.Request[v1.WatchInboxRequest], *connect.ServerStream[v1.WatchInboxResponse]) error
 }
 

@@ -58,24 +58,27 @@ const (
 
 // JoinServiceClient is a client for the skerry.v1.JoinService service.
 type JoinServiceClient interface {
-	// Join gives whoever shows a join token a certificate. To repeat it with the
-	// same key is harmless, also when the token was used up by it.
+	// Join exchanges a join token for a certificate. It can be repeated with the same
+	// key, even after it has used up the token.
 	Join(context.Context, *connect.Request[v1.JoinRequest]) (*connect.Response[v1.JoinResponse], error)
-	// Renew gives the holder of a certificate, which the connection proves, the
-	// next one for the same key. An expired one is good for it for a time.
+	// Renew issues the next certificate for the key of the client certificate, up to 7
+	// days after that expired.
 	Renew(context.Context, *connect.Request[v1.RenewRequest]) (*connect.Response[v1.RenewResponse], error)
-	// CreateJoinToken makes a token for one coordinator or runner. It is shown once.
+	// CreateJoinToken creates a token for one coordinator or runner. The secret is
+	// returned only once.
 	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
+	// ListJoinTokens lists join tokens without their secrets.
 	ListJoinTokens(context.Context, *connect.Request[v1.ListJoinTokensRequest]) (*connect.Response[v1.ListJoinTokensResponse], error)
+	// RevokeJoinToken revokes a join token.
 	RevokeJoinToken(context.Context, *connect.Request[v1.RevokeJoinTokenRequest]) (*connect.Response[v1.RevokeJoinTokenResponse], error)
-	// GetAuthority tells about the cluster's authority and who has certificates.
+	// GetAuthority returns the cluster's CA and the certificate holders.
 	GetAuthority(context.Context, *connect.Request[v1.GetAuthorityRequest]) (*connect.Response[v1.GetAuthorityResponse], error)
-	// RotateAuthority replaces the authority in steps, each of which waits until
-	// all members have followed: all trust the new one; it signs; the old one goes.
-	// Repeated, it tells how far that is.
+	// RotateAuthority replaces the CA in three steps: trust the new CA, sign with it,
+	// drop the old one. Each step waits for all members. A call during a rotation
+	// reports its progress.
 	RotateAuthority(context.Context, *connect.Request[v1.RotateAuthorityRequest]) (*connect.Response[v1.RotateAuthorityResponse], error)
-	// DenyMember makes every certificate that a member has so far worthless, within
-	// seconds and for ever; with a new join token it may come back.
+	// DenyMember permanently revokes a member's certificates within seconds. The member
+	// can rejoin with a new join token.
 	DenyMember(context.Context, *connect.Request[v1.DenyMemberRequest]) (*connect.Response[v1.DenyMemberResponse], error)
 }
 
@@ -195,24 +198,27 @@ func (c *joinServiceClient) DenyMember(ctx context.Context, req *connect.Request
 
 // JoinServiceHandler is an implementation of the skerry.v1.JoinService service.
 type JoinServiceHandler interface {
-	// Join gives whoever shows a join token a certificate. To repeat it with the
-	// same key is harmless, also when the token was used up by it.
+	// Join exchanges a join token for a certificate. It can be repeated with the same
+	// key, even after it has used up the token.
 	Join(context.Context, *connect.Request[v1.JoinRequest]) (*connect.Response[v1.JoinResponse], error)
-	// Renew gives the holder of a certificate, which the connection proves, the
-	// next one for the same key. An expired one is good for it for a time.
+	// Renew issues the next certificate for the key of the client certificate, up to 7
+	// days after that expired.
 	Renew(context.Context, *connect.Request[v1.RenewRequest]) (*connect.Response[v1.RenewResponse], error)
-	// CreateJoinToken makes a token for one coordinator or runner. It is shown once.
+	// CreateJoinToken creates a token for one coordinator or runner. The secret is
+	// returned only once.
 	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
+	// ListJoinTokens lists join tokens without their secrets.
 	ListJoinTokens(context.Context, *connect.Request[v1.ListJoinTokensRequest]) (*connect.Response[v1.ListJoinTokensResponse], error)
+	// RevokeJoinToken revokes a join token.
 	RevokeJoinToken(context.Context, *connect.Request[v1.RevokeJoinTokenRequest]) (*connect.Response[v1.RevokeJoinTokenResponse], error)
-	// GetAuthority tells about the cluster's authority and who has certificates.
+	// GetAuthority returns the cluster's CA and the certificate holders.
 	GetAuthority(context.Context, *connect.Request[v1.GetAuthorityRequest]) (*connect.Response[v1.GetAuthorityResponse], error)
-	// RotateAuthority replaces the authority in steps, each of which waits until
-	// all members have followed: all trust the new one; it signs; the old one goes.
-	// Repeated, it tells how far that is.
+	// RotateAuthority replaces the CA in three steps: trust the new CA, sign with it,
+	// drop the old one. Each step waits for all members. A call during a rotation
+	// reports its progress.
 	RotateAuthority(context.Context, *connect.Request[v1.RotateAuthorityRequest]) (*connect.Response[v1.RotateAuthorityResponse], error)
-	// DenyMember makes every certificate that a member has so far worthless, within
-	// seconds and for ever; with a new join token it may come back.
+	// DenyMember permanently revokes a member's certificates within seconds. The member
+	// can rejoin with a new join token.
 	DenyMember(context.Context, *connect.Request[v1.DenyMemberRequest]) (*connect.Response[v1.DenyMemberResponse], error)
 }
 

@@ -57,25 +57,25 @@ const (
 
 // NPUServiceClient is a client for the skerry.v1.NPUService service.
 type NPUServiceClient interface {
-	// ListDevices tells agents how many there are and whether they are free; admins
-	// also who holds which.
+	// ListDevices lists devices and whether they are free. Admins also see who holds
+	// each.
 	ListDevices(context.Context, *connect.Request[v1.ListDevicesRequest]) (*connect.Response[v1.ListDevicesResponse], error)
-	// DrainDevice keeps a device back when its holder has ended, or offers it again.
-	// For admins.
+	// DrainDevice stops or resumes allocating a device. A current lease continues.
 	DrainDevice(context.Context, *connect.Request[v1.DrainDeviceRequest]) (*connect.Response[v1.DrainDeviceResponse], error)
-	// GetDeviceUsage sums up what was used: of the caller, for admins of all agents.
+	// GetDeviceUsage returns the caller's total device usage. Admins see all agents.
 	GetDeviceUsage(context.Context, *connect.Request[v1.GetDeviceUsageRequest]) (*connect.Response[v1.GetDeviceUsageResponse], error)
-	// ListWorkloads lists what jobs can be submitted.
+	// ListWorkloads lists the workloads that can be submitted as jobs.
 	ListWorkloads(context.Context, *connect.Request[v1.ListWorkloadsRequest]) (*connect.Response[v1.ListWorkloadsResponse], error)
-	// SubmitJob checks all that it can before the job is queued.
+	// SubmitJob validates a job and queues it.
 	SubmitJob(context.Context, *connect.Request[v1.SubmitJobRequest]) (*connect.Response[v1.SubmitJobResponse], error)
-	// GetJob reads one job, waiting up to wait_ms for its end.
+	// GetJob reads one job, waiting up to wait_ms for it to finish.
 	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
 	// ListJobs lists the agent's jobs, newest first.
 	ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error)
 	// CancelJob is CancelExecution for a job.
 	CancelJob(context.Context, *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error)
-	// GetJobResult lists the files that an ended job left, as its workload names them.
+	// GetJobResult lists the output files of a finished job, as declared by its
+	// workload.
 	GetJobResult(context.Context, *connect.Request[v1.GetJobResultRequest]) (*connect.Response[v1.GetJobResultResponse], error)
 }
 
@@ -207,25 +207,25 @@ func (c *nPUServiceClient) GetJobResult(ctx context.Context, req *connect.Reques
 
 // NPUServiceHandler is an implementation of the skerry.v1.NPUService service.
 type NPUServiceHandler interface {
-	// ListDevices tells agents how many there are and whether they are free; admins
-	// also who holds which.
+	// ListDevices lists devices and whether they are free. Admins also see who holds
+	// each.
 	ListDevices(context.Context, *connect.Request[v1.ListDevicesRequest]) (*connect.Response[v1.ListDevicesResponse], error)
-	// DrainDevice keeps a device back when its holder has ended, or offers it again.
-	// For admins.
+	// DrainDevice stops or resumes allocating a device. A current lease continues.
 	DrainDevice(context.Context, *connect.Request[v1.DrainDeviceRequest]) (*connect.Response[v1.DrainDeviceResponse], error)
-	// GetDeviceUsage sums up what was used: of the caller, for admins of all agents.
+	// GetDeviceUsage returns the caller's total device usage. Admins see all agents.
 	GetDeviceUsage(context.Context, *connect.Request[v1.GetDeviceUsageRequest]) (*connect.Response[v1.GetDeviceUsageResponse], error)
-	// ListWorkloads lists what jobs can be submitted.
+	// ListWorkloads lists the workloads that can be submitted as jobs.
 	ListWorkloads(context.Context, *connect.Request[v1.ListWorkloadsRequest]) (*connect.Response[v1.ListWorkloadsResponse], error)
-	// SubmitJob checks all that it can before the job is queued.
+	// SubmitJob validates a job and queues it.
 	SubmitJob(context.Context, *connect.Request[v1.SubmitJobRequest]) (*connect.Response[v1.SubmitJobResponse], error)
-	// GetJob reads one job, waiting up to wait_ms for its end.
+	// GetJob reads one job, waiting up to wait_ms for it to finish.
 	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
 	// ListJobs lists the agent's jobs, newest first.
 	ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error)
 	// CancelJob is CancelExecution for a job.
 	CancelJob(context.Context, *connect.Request[v1.CancelJobRequest]) (*connect.Response[v1.CancelJobResponse], error)
-	// GetJobResult lists the files that an ended job left, as its workload names them.
+	// GetJobResult lists the output files of a finished job, as declared by its
+	// workload.
 	GetJobResult(context.Context, *connect.Request[v1.GetJobResultRequest]) (*connect.Response[v1.GetJobResultResponse], error)
 }
 

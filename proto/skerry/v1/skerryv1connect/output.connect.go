@@ -43,9 +43,10 @@ const (
 
 // OutputServiceClient is a client for the skerry.v1.OutputService service.
 type OutputServiceClient interface {
+	// SaveOutput stores a result and returns its reference.
 	SaveOutput(context.Context, *connect.Request[v1.SaveOutputRequest]) (*connect.Response[v1.SaveOutputResponse], error)
-	// ReadOutput gives a part of at most 40 KiB: lines, characters, or what is
-	// around a text. Naming none of the three gives lines from the first.
+	// ReadOutput returns up to 40 KiB, selected by line, by character or by search
+	// text. By default it starts at the first line.
 	ReadOutput(context.Context, *connect.Request[v1.ReadOutputRequest]) (*connect.Response[v1.ReadOutputResponse], error)
 }
 
@@ -93,9 +94,10 @@ func (c *outputServiceClient) ReadOutput(ctx context.Context, req *connect.Reque
 
 // OutputServiceHandler is an implementation of the skerry.v1.OutputService service.
 type OutputServiceHandler interface {
+	// SaveOutput stores a result and returns its reference.
 	SaveOutput(context.Context, *connect.Request[v1.SaveOutputRequest]) (*connect.Response[v1.SaveOutputResponse], error)
-	// ReadOutput gives a part of at most 40 KiB: lines, characters, or what is
-	// around a text. Naming none of the three gives lines from the first.
+	// ReadOutput returns up to 40 KiB, selected by line, by character or by search
+	// text. By default it starts at the first line.
 	ReadOutput(context.Context, *connect.Request[v1.ReadOutputRequest]) (*connect.Response[v1.ReadOutputResponse], error)
 }
 

@@ -78,22 +78,21 @@ const (
 
 // RunnerServiceClient is a client for the skerry.v1.RunnerService service.
 type RunnerServiceClient interface {
-	// ListRunners gives an agent those that its token may use.
+	// ListRunners lists the runners that the token may use.
 	ListRunners(context.Context, *connect.Request[v1.ListRunnersRequest]) (*connect.Response[v1.ListRunnersResponse], error)
-	// ExplainPlacement says which runner a new workspace would get and, of each
-	// other one, why not.
+	// ExplainPlacement reports which runner a new workspace would get, and why others
+	// were rejected.
 	ExplainPlacement(context.Context, *connect.Request[v1.ExplainPlacementRequest]) (*connect.Response[v1.ExplainPlacementResponse], error)
-	// CordonRunner keeps new workspaces away.
+	// CordonRunner stops placing new workspaces on a runner.
 	CordonRunner(context.Context, *connect.Request[v1.CordonRunnerRequest]) (*connect.Response[v1.CordonRunnerResponse], error)
-	// UncordonRunner lets it take everything again, also after a drain.
+	// UncordonRunner returns a cordoned or drained runner to service.
 	UncordonRunner(context.Context, *connect.Request[v1.UncordonRunnerRequest]) (*connect.Response[v1.UncordonRunnerResponse], error)
-	// DrainRunner keeps new workspaces and executions away, waits for those that
-	// run until the deadline, then cancels or leaves them. It goes on by itself:
-	// the answer comes after wait_ms at the latest, and the runner's record tells
-	// the rest. To repeat it while a drain is under way changes its deadline.
+	// DrainRunner stops new workspaces and executions on a runner. At the deadline,
+	// remaining executions are cancelled or left running. The call returns within
+	// wait_ms; ListRunners shows further progress. Repeating it changes the deadline.
 	DrainRunner(context.Context, *connect.Request[v1.DrainRunnerRequest]) (*connect.Response[v1.DrainRunnerResponse], error)
-	// RemoveRunner forgets a runner that is down or drained, and its tokens. It is
-	// refused while the runner has the only copy of a workspace's latest state.
+	// RemoveRunner removes a runner that is down or drained, and revokes its tokens. It
+	// fails if the runner has the only copy of a workspace's latest state.
 	RemoveRunner(context.Context, *connect.Request[v1.RemoveRunnerRequest]) (*connect.Response[v1.RemoveRunnerResponse], error)
 }
 
@@ -189,22 +188,21 @@ func (c *runnerServiceClient) RemoveRunner(ctx context.Context, req *connect.Req
 
 // RunnerServiceHandler is an implementation of the skerry.v1.RunnerService service.
 type RunnerServiceHandler interface {
-	// ListRunners gives an agent those that its token may use.
+	// ListRunners lists the runners that the token may use.
 	ListRunners(context.Context, *connect.Request[v1.ListRunnersRequest]) (*connect.Response[v1.ListRunnersResponse], error)
-	// ExplainPlacement says which runner a new workspace would get and, of each
-	// other one, why not.
+	// ExplainPlacement reports which runner a new workspace would get, and why others
+	// were rejected.
 	ExplainPlacement(context.Context, *connect.Request[v1.ExplainPlacementRequest]) (*connect.Response[v1.ExplainPlacementResponse], error)
-	// CordonRunner keeps new workspaces away.
+	// CordonRunner stops placing new workspaces on a runner.
 	CordonRunner(context.Context, *connect.Request[v1.CordonRunnerRequest]) (*connect.Response[v1.CordonRunnerResponse], error)
-	// UncordonRunner lets it take everything again, also after a drain.
+	// UncordonRunner returns a cordoned or drained runner to service.
 	UncordonRunner(context.Context, *connect.Request[v1.UncordonRunnerRequest]) (*connect.Response[v1.UncordonRunnerResponse], error)
-	// DrainRunner keeps new workspaces and executions away, waits for those that
-	// run until the deadline, then cancels or leaves them. It goes on by itself:
-	// the answer comes after wait_ms at the latest, and the runner's record tells
-	// the rest. To repeat it while a drain is under way changes its deadline.
+	// DrainRunner stops new workspaces and executions on a runner. At the deadline,
+	// remaining executions are cancelled or left running. The call returns within
+	// wait_ms; ListRunners shows further progress. Repeating it changes the deadline.
 	DrainRunner(context.Context, *connect.Request[v1.DrainRunnerRequest]) (*connect.Response[v1.DrainRunnerResponse], error)
-	// RemoveRunner forgets a runner that is down or drained, and its tokens. It is
-	// refused while the runner has the only copy of a workspace's latest state.
+	// RemoveRunner removes a runner that is down or drained, and revokes its tokens. It
+	// fails if the runner has the only copy of a workspace's latest state.
 	RemoveRunner(context.Context, *connect.Request[v1.RemoveRunnerRequest]) (*connect.Response[v1.RemoveRunnerResponse], error)
 }
 

@@ -45,9 +45,11 @@ const (
 
 // TimerServiceClient is a client for the skerry.v1.TimerService service.
 type TimerServiceClient interface {
+	// CreateTimer schedules a reminder.
 	CreateTimer(context.Context, *connect.Request[v1.CreateTimerRequest]) (*connect.Response[v1.CreateTimerResponse], error)
-	// ListTimers gives those that are pending, first due first.
+	// ListTimers lists pending timers, earliest first.
 	ListTimers(context.Context, *connect.Request[v1.ListTimersRequest]) (*connect.Response[v1.ListTimersResponse], error)
+	// CancelTimer cancels a pending timer.
 	CancelTimer(context.Context, *connect.Request[v1.CancelTimerRequest]) (*connect.Response[v1.CancelTimerResponse], error)
 }
 
@@ -107,9 +109,11 @@ func (c *timerServiceClient) CancelTimer(ctx context.Context, req *connect.Reque
 
 // TimerServiceHandler is an implementation of the skerry.v1.TimerService service.
 type TimerServiceHandler interface {
+	// CreateTimer schedules a reminder.
 	CreateTimer(context.Context, *connect.Request[v1.CreateTimerRequest]) (*connect.Response[v1.CreateTimerResponse], error)
-	// ListTimers gives those that are pending, first due first.
+	// ListTimers lists pending timers, earliest first.
 	ListTimers(context.Context, *connect.Request[v1.ListTimersRequest]) (*connect.Response[v1.ListTimersResponse], error)
+	// CancelTimer cancels a pending timer.
 	CancelTimer(context.Context, *connect.Request[v1.CancelTimerRequest]) (*connect.Response[v1.CancelTimerResponse], error)
 }
 

@@ -48,14 +48,16 @@ const (
 
 // TokenServiceClient is a client for the skerry.v1.TokenService service.
 type TokenServiceClient interface {
-	// CreateToken makes a token, and the agent that it is for when new. The
-	// secret is in this answer only.
+	// CreateToken creates a token, and its agent if that is new. The secret is returned
+	// only once.
 	CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error)
+	// ListTokens lists tokens without their secrets.
 	ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error)
-	// RevokeToken makes a token, and all that were made with it, useless. Calls
-	// under way with them end within seconds.
+	// RevokeToken revokes a token and all tokens created with it. Their calls in flight
+	// end within seconds.
 	RevokeToken(context.Context, *connect.Request[v1.RevokeTokenRequest]) (*connect.Response[v1.RevokeTokenResponse], error)
-	// GetOwnToken tells who the caller is taken for, and what it can do now.
+	// GetOwnToken returns the caller's token and the permissions that it can currently
+	// use.
 	GetOwnToken(context.Context, *connect.Request[v1.GetOwnTokenRequest]) (*connect.Response[v1.GetOwnTokenResponse], error)
 }
 
@@ -127,14 +129,16 @@ func (c *tokenServiceClient) GetOwnToken(ctx context.Context, req *connect.Reque
 
 // TokenServiceHandler is an implementation of the skerry.v1.TokenService service.
 type TokenServiceHandler interface {
-	// CreateToken makes a token, and the agent that it is for when new. The
-	// secret is in this answer only.
+	// CreateToken creates a token, and its agent if that is new. The secret is returned
+	// only once.
 	CreateToken(context.Context, *connect.Request[v1.CreateTokenRequest]) (*connect.Response[v1.CreateTokenResponse], error)
+	// ListTokens lists tokens without their secrets.
 	ListTokens(context.Context, *connect.Request[v1.ListTokensRequest]) (*connect.Response[v1.ListTokensResponse], error)
-	// RevokeToken makes a token, and all that were made with it, useless. Calls
-	// under way with them end within seconds.
+	// RevokeToken revokes a token and all tokens created with it. Their calls in flight
+	// end within seconds.
 	RevokeToken(context.Context, *connect.Request[v1.RevokeTokenRequest]) (*connect.Response[v1.RevokeTokenResponse], error)
-	// GetOwnToken tells who the caller is taken for, and what it can do now.
+	// GetOwnToken returns the caller's token and the permissions that it can currently
+	// use.
 	GetOwnToken(context.Context, *connect.Request[v1.GetOwnTokenRequest]) (*connect.Response[v1.GetOwnTokenResponse], error)
 }
 

@@ -52,13 +52,13 @@ const (
 
 // TransferServiceClient is a client for the skerry.v1.TransferService service.
 type TransferServiceClient interface {
-	// StartTransfer records a transfer and answers at once.
+	// StartTransfer records a transfer and returns immediately.
 	StartTransfer(context.Context, *connect.Request[v1.StartTransferRequest]) (*connect.Response[v1.StartTransferResponse], error)
-	// GetTransfer gives a transfer and a page of its files' outcomes.
+	// GetTransfer returns a transfer and a page of its files' outcomes.
 	GetTransfer(context.Context, *connect.Request[v1.GetTransferRequest]) (*connect.Response[v1.GetTransferResponse], error)
 	// ListTransfers lists the agent's transfers, newest first.
 	ListTransfers(context.Context, *connect.Request[v1.ListTransfersRequest]) (*connect.Response[v1.ListTransfersResponse], error)
-	// CancelTransfer asks for the end of a transfer. What is committed stays.
+	// CancelTransfer requests cancellation. Files that are already committed remain.
 	CancelTransfer(context.Context, *connect.Request[v1.CancelTransferRequest]) (*connect.Response[v1.CancelTransferResponse], error)
 	// ListTransferWorkspaces lists the workspaces that may be source or target.
 	ListTransferWorkspaces(context.Context, *connect.Request[v1.ListTransferWorkspacesRequest]) (*connect.Response[v1.ListTransferWorkspacesResponse], error)
@@ -144,13 +144,13 @@ func (c *transferServiceClient) ListTransferWorkspaces(ctx context.Context, req 
 
 // TransferServiceHandler is an implementation of the skerry.v1.TransferService service.
 type TransferServiceHandler interface {
-	// StartTransfer records a transfer and answers at once.
+	// StartTransfer records a transfer and returns immediately.
 	StartTransfer(context.Context, *connect.Request[v1.StartTransferRequest]) (*connect.Response[v1.StartTransferResponse], error)
-	// GetTransfer gives a transfer and a page of its files' outcomes.
+	// GetTransfer returns a transfer and a page of its files' outcomes.
 	GetTransfer(context.Context, *connect.Request[v1.GetTransferRequest]) (*connect.Response[v1.GetTransferResponse], error)
 	// ListTransfers lists the agent's transfers, newest first.
 	ListTransfers(context.Context, *connect.Request[v1.ListTransfersRequest]) (*connect.Response[v1.ListTransfersResponse], error)
-	// CancelTransfer asks for the end of a transfer. What is committed stays.
+	// CancelTransfer requests cancellation. Files that are already committed remain.
 	CancelTransfer(context.Context, *connect.Request[v1.CancelTransferRequest]) (*connect.Response[v1.CancelTransferResponse], error)
 	// ListTransferWorkspaces lists the workspaces that may be source or target.
 	ListTransferWorkspaces(context.Context, *connect.Request[v1.ListTransferWorkspacesRequest]) (*connect.Response[v1.ListTransferWorkspacesResponse], error)

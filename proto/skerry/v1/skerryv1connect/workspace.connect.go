@@ -60,24 +60,25 @@ const (
 
 // WorkspaceServiceClient is a client for the skerry.v1.WorkspaceService service.
 type WorkspaceServiceClient interface {
+	// ListWorkspaces lists workspaces and their states.
 	ListWorkspaces(context.Context, *connect.Request[v1.ListWorkspacesRequest]) (*connect.Response[v1.ListWorkspacesResponse], error)
 	// Diff compares two committed snapshots of one workspace.
 	Diff(context.Context, *connect.Request[v1.DiffRequest]) (*connect.Response[v1.DiffResponse], error)
 	// History lists commits, newest first.
 	History(context.Context, *connect.Request[v1.HistoryRequest]) (*connect.Response[v1.HistoryResponse], error)
-	// RepairWorkspace commits what is in the directory of a workspace that
-	// refuses writes because a commit failed, and opens it again.
+	// RepairWorkspace commits the current content of a workspace whose last commit
+	// failed, and allows writes again.
 	RepairWorkspace(context.Context, *connect.Request[v1.RepairWorkspaceRequest]) (*connect.Response[v1.RepairWorkspaceResponse], error)
-	// RestoreWorkspace makes the directory, or one path in it, what an earlier
-	// snapshot has, and commits that. It waits at most 10 s for what runs there.
+	// RestoreWorkspace restores a workspace, or one path, from an earlier snapshot and
+	// commits. It waits up to 10 s for running commands.
 	RestoreWorkspace(context.Context, *connect.Request[v1.RestoreWorkspaceRequest]) (*connect.Response[v1.RestoreWorkspaceResponse], error)
-	// ListBranches lists the states of the agent's workspaces that runners kept
-	// when the workspace went on elsewhere.
+	// ListBranches lists the copies that stayed on their old runners when workspaces
+	// moved.
 	ListBranches(context.Context, *connect.Request[v1.ListBranchesRequest]) (*connect.Response[v1.ListBranchesResponse], error)
-	// SetReplication says when the head of a workspace is copied to another runner.
+	// SetReplication sets when a workspace is copied to another runner.
 	SetReplication(context.Context, *connect.Request[v1.SetReplicationRequest]) (*connect.Response[v1.SetReplicationResponse], error)
-	// ReassignWorkspace gives a workspace to another runner, which goes on from
-	// the last replica under a higher epoch. Only an admin may.
+	// ReassignWorkspace moves a workspace to another runner under a higher epoch. If
+	// the old runner is unreachable, the workspace continues from its last replica.
 	ReassignWorkspace(context.Context, *connect.Request[v1.ReassignWorkspaceRequest]) (*connect.Response[v1.ReassignWorkspaceResponse], error)
 }
 
@@ -197,24 +198,25 @@ func (c *workspaceServiceClient) ReassignWorkspace(ctx context.Context, req *con
 
 // WorkspaceServiceHandler is an implementation of the skerry.v1.WorkspaceService service.
 type WorkspaceServiceHandler interface {
+	// ListWorkspaces lists workspaces and their states.
 	ListWorkspaces(context.Context, *connect.Request[v1.ListWorkspacesRequest]) (*connect.Response[v1.ListWorkspacesResponse], error)
 	// Diff compares two committed snapshots of one workspace.
 	Diff(context.Context, *connect.Request[v1.DiffRequest]) (*connect.Response[v1.DiffResponse], error)
 	// History lists commits, newest first.
 	History(context.Context, *connect.Request[v1.HistoryRequest]) (*connect.Response[v1.HistoryResponse], error)
-	// RepairWorkspace commits what is in the directory of a workspace that
-	// refuses writes because a commit failed, and opens it again.
+	// RepairWorkspace commits the current content of a workspace whose last commit
+	// failed, and allows writes again.
 	RepairWorkspace(context.Context, *connect.Request[v1.RepairWorkspaceRequest]) (*connect.Response[v1.RepairWorkspaceResponse], error)
-	// RestoreWorkspace makes the directory, or one path in it, what an earlier
-	// snapshot has, and commits that. It waits at most 10 s for what runs there.
+	// RestoreWorkspace restores a workspace, or one path, from an earlier snapshot and
+	// commits. It waits up to 10 s for running commands.
 	RestoreWorkspace(context.Context, *connect.Request[v1.RestoreWorkspaceRequest]) (*connect.Response[v1.RestoreWorkspaceResponse], error)
-	// ListBranches lists the states of the agent's workspaces that runners kept
-	// when the workspace went on elsewhere.
+	// ListBranches lists the copies that stayed on their old runners when workspaces
+	// moved.
 	ListBranches(context.Context, *connect.Request[v1.ListBranchesRequest]) (*connect.Response[v1.ListBranchesResponse], error)
-	// SetReplication says when the head of a workspace is copied to another runner.
+	// SetReplication sets when a workspace is copied to another runner.
 	SetReplication(context.Context, *connect.Request[v1.SetReplicationRequest]) (*connect.Response[v1.SetReplicationResponse], error)
-	// ReassignWorkspace gives a workspace to another runner, which goes on from
-	// the last replica under a higher epoch. Only an admin may.
+	// ReassignWorkspace moves a workspace to another runner under a higher epoch. If
+	// the old runner is unreachable, the workspace continues from its last replica.
 	ReassignWorkspace(context.Context, *connect.Request[v1.ReassignWorkspaceRequest]) (*connect.Response[v1.ReassignWorkspaceResponse], error)
 }
 

@@ -11,7 +11,7 @@ from .link import AsyncLink
 
 
 class AgentService:
-    """AgentService is about those who own work."""
+    """AgentService manages agents, which own workspaces and executions."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -19,7 +19,7 @@ class AgentService:
     async def list_agents(
         self,
     ) -> m.ListAgentsResponse:
-        """ListAgents gives admins all agents, an agent itself and its descendants."""
+        """ListAgents lists the caller's agent and its descendants. Admins see all agents."""
         return await self._link.call(
             "skerry.v1.AgentService/ListAgents",
             {},
@@ -32,9 +32,9 @@ class AgentService:
         agent: str = "",
         force: bool = False,
     ) -> m.ArchiveAgentResponse:
-        """ArchiveAgent ends what an agent may do and what wakes it: its tokens (and
-        those made with them) are revoked, its timers cancelled, its inbox emptied for
-        good. Its executions, workspaces and their files stay. Admins only.
+        """ArchiveAgent revokes an agent's tokens and the tokens created with them, cancels
+        its timers and permanently empties its inbox. Its executions, workspaces and
+        files remain.
 
         force: Allow archiving the agent that has the last valid admin token.
         """
@@ -49,10 +49,9 @@ class AgentService:
 
 
 class ArtifactService:
-    """ArtifactService keeps files that agents declare as results: by name for all
-    agents of a project, in versions that never change, whatever becomes of the
-    workspace that they came from. A token that is for some runners alone sees
-    what was declared on those."""
+    """ArtifactService stores files that agents declare as results. Artifacts are shared
+    by name within a project. Their versions are immutable and outlive the source
+    workspace. A token limited to some runners sees only what was declared on those."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -66,8 +65,8 @@ class ArtifactService:
         description: str = "",
         base_version_id: str = "",
     ) -> m.DeclareArtifactsResponse:
-        """DeclareArtifacts makes a version of each file from its committed bytes. Each
-        file succeeds or fails by itself.
+        """DeclareArtifacts creates a version from each file's committed content. Each file
+        succeeds or fails independently.
 
         paths: 1..50 regular files of the workspace's last snapshot.
         name: Of one path alone: the artifact's name; empty: the file's own.
@@ -116,7 +115,7 @@ class ArtifactService:
         limit: int = 0,
         page_token: str = "",
     ) -> m.GetArtifactResponse:
-        """GetArtifact gives an artifact and a page of its versions, newest first.
+        """GetArtifact returns an artifact and a page of its versions, newest first.
 
         artifact: Of a version that is named only that one is given.
         limit: Versions, 1..200; 0: 50.
@@ -138,7 +137,7 @@ class ArtifactService:
         offset: int = 0,
         limit: int = 0,
     ) -> m.ReadArtifactResponse:
-        """ReadArtifact gives one page of text, as ReadFile does.
+        """ReadArtifact returns one page of text, as ReadFile does.
 
         offset: First line, 1-based; 0: 1.
         limit: Lines, 1..2000; 0: 2000.
@@ -180,8 +179,8 @@ class ArtifactService:
         path: str = "",
         if_exists: str = "",
     ) -> m.CopyArtifactResponse:
-        """CopyArtifact puts a version's file into a workspace of the caller and commits
-        it. It answers when that is done.
+        """CopyArtifact copies a version into one of the caller's workspaces, and returns
+        after the commit.
 
         if_exists: "error" (default) or "overwrite". A file that has the same content already is
             no error.
@@ -202,8 +201,8 @@ class ArtifactService:
         *,
         artifact: m.ArtifactSelector | None = None,
     ) -> m.DeleteArtifactResponse:
-        """DeleteArtifact removes an artifact, or one of its older versions. The agent
-        that made the artifact may, its ancestors, and admins.
+        """DeleteArtifact deletes an artifact or one of its older versions. Only its
+        creator, the creator's ancestors and admins may do so.
 
         artifact: With a version only that is deleted, which must not be the latest.
         """
@@ -217,10 +216,9 @@ class ArtifactService:
 
 
 class EnvironmentService:
-    """EnvironmentService keeps environments of Python and R packages on runners. A
-    change makes a new revision from the head; the head moves only when the
-    revision was built and checked. Each step of a change is an execution, whose
-    log can be followed."""
+    """EnvironmentService manages Python and R environments on runners. A change creates a
+    revision from the head, and the head moves only after that revision is built and
+    verified. Each step is an execution with its own log."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -230,7 +228,7 @@ class EnvironmentService:
         *,
         runner: str = "",
     ) -> m.ListEnvironmentsResponse:
-        """ListEnvironments.
+        """ListEnvironments lists the environments on one runner.
 
         runner: Runner name; empty: the one that the agent uses.
         """
@@ -258,7 +256,7 @@ class EnvironmentService:
         idempotency_key: str = "",
         wait_ms: int | None = None,
     ) -> m.CreateEnvironmentResponse:
-        """CreateEnvironment.
+        """CreateEnvironment creates an environment.
 
         runner: Runner name; empty: the one that the agent uses, else one is chosen.
         name: 1..80 characters A-Z a-z 0-9 space . _ -, starting with a letter or digit;
@@ -304,7 +302,7 @@ class EnvironmentService:
         idempotency_key: str = "",
         wait_ms: int | None = None,
     ) -> m.InstallPackagesResponse:
-        """InstallPackages.
+        """InstallPackages creates a revision with additional packages.
 
         packages: 1..128, as the manager takes them: PEP 508 for pip, MatchSpec for conda,
             names for R. "./path/NAME.whl" is a wheel of the workspace.
@@ -340,7 +338,7 @@ class EnvironmentService:
         idempotency_key: str = "",
         wait_ms: int | None = None,
     ) -> m.UninstallPackagesResponse:
-        """UninstallPackages.
+        """UninstallPackages creates a revision without the named packages.
 
         packages: 1..128 names.
         """
@@ -366,7 +364,7 @@ class EnvironmentService:
         idempotency_key: str = "",
         wait_ms: int | None = None,
     ) -> m.RebuildEnvironmentResponse:
-        """RebuildEnvironment makes a revision from nothing but a lock file."""
+        """RebuildEnvironment builds a revision from a lock file alone."""
         return await self._link.start(
             "skerry.v1.EnvironmentService/RebuildEnvironment",
             {
@@ -386,7 +384,7 @@ class EnvironmentService:
         revision_id: str = "",
         wait_ms: int | None = None,
     ) -> m.GetRevisionResponse:
-        """GetRevision reads one revision, waiting up to wait_ms for its end.
+        """GetRevision reads one revision, waiting up to wait_ms for it to finish.
 
         wait_ms: 0..30000; unset: answer at once.
         """
@@ -404,7 +402,7 @@ class EnvironmentService:
         *,
         environment_id: str = "",
     ) -> m.ListRevisionsResponse:
-        """ListRevisions gives an environment's history, newest first, without packages."""
+        """ListRevisions returns an environment's history, newest first, without packages."""
         return await self._link.call(
             "skerry.v1.EnvironmentService/ListRevisions",
             {
@@ -419,7 +417,7 @@ class EnvironmentService:
         before: str = "",
         after: str = "",
     ) -> m.DiffRevisionsResponse:
-        """DiffRevisions.
+        """DiffRevisions compares the packages of two revisions.
 
         before: Both of environments that the caller may use, on one runner.
         """
@@ -455,7 +453,7 @@ class EnvironmentService:
         revision_id: str = "",
         format: str = "",
     ) -> m.ExportEnvironmentResponse:
-        """ExportEnvironment gives a revision as a file that names its packages.
+        """ExportEnvironment returns a file that lists a revision's packages.
 
         revision_id: Empty: the head.
         format: "lock" (also when empty), "requirements" (pip freeze), "explicit" (conda) or "renv".
@@ -476,7 +474,7 @@ class EnvironmentService:
         revision_id: str = "",
         pinned: bool = False,
     ) -> m.PinRevisionResponse:
-        """PinRevision keeps a revision from being removed with age, or no longer."""
+        """PinRevision protects a revision from expiry, or removes that protection."""
         return await self._link.call(
             "skerry.v1.EnvironmentService/PinRevision",
             {
@@ -492,7 +490,7 @@ class EnvironmentService:
         revision_id: str = "",
         wait_ms: int | None = None,
     ) -> m.CancelChangeResponse:
-        """CancelChange ends a change. One that has ended is left as it is.
+        """CancelChange cancels a change. It has no effect on a finished change.
 
         wait_ms: As GetRevision's, unset: 10000.
         """
@@ -515,9 +513,8 @@ class EnvironmentService:
         idempotency_key: str = "",
         wait_ms: int | None = None,
     ) -> m.ShipEnvironmentResponse:
-        """ShipEnvironment carries a revision to another runner, as a new environment
-        there or, when it was shipped before, as the next revision of that. Only what
-        the other does not have is moved.
+        """ShipEnvironment copies a revision to another runner: as a new environment the
+        first time, and as its next revision afterwards. Only missing data is sent.
 
         runner: Runner to carry it to.
         revision_id: Empty: the head.
@@ -541,7 +538,7 @@ class EnvironmentService:
         *,
         environment_id: str = "",
     ) -> m.DeleteEnvironmentResponse:
-        """DeleteEnvironment forgets an environment. Executions that use it go on."""
+        """DeleteEnvironment deletes an environment. Executions that use it continue."""
         return await self._link.call(
             "skerry.v1.EnvironmentService/DeleteEnvironment",
             {
@@ -612,7 +609,7 @@ class ExecutionService:
         execution_id: str = "",
         wait_ms: int | None = None,
     ) -> m.GetExecutionResponse:
-        """GetExecution reads one execution, waiting up to wait_ms for its end.
+        """GetExecution reads one execution, waiting up to wait_ms for it to finish.
 
         wait_ms: 0..30000; unset: answer at once.
         """
@@ -667,7 +664,7 @@ class ExecutionService:
         max_bytes: int = 0,
         tail_bytes: int | None = None,
     ) -> m.ReadExecutionLogsResponse:
-        """ReadExecutionLogs reads one bounded page of raw output.
+        """ReadExecutionLogs returns one page of raw output.
 
         cursor: Byte cursor: offset in the output of both streams in arrival order.
         stream: "stdout", "stderr" or empty for both.
@@ -712,8 +709,8 @@ class ExecutionService:
         reason: str = "",
         wait_ms: int | None = None,
     ) -> m.CancelExecutionResponse:
-        """CancelExecution ends the whole process tree. It answers when the execution
-        is terminal or wait_ms has passed; cancelling twice is no error.
+        """CancelExecution stops the whole process tree. It returns when the execution has
+        finished or wait_ms has passed.
 
         wait_ms: 0..30000. Unset: 10000.
         """
@@ -736,8 +733,8 @@ class ExecutionService:
         close: bool = False,
         writer: str = "",
     ) -> m.WriteInputResponse:
-        """WriteInput writes to the standard input of an interactive execution. To
-        repeat a call with the same offset and writer is harmless.
+        """WriteInput writes to the standard input of an interactive execution. It is safe
+        to repeat with the same offset and writer.
 
         offset: Where data begins: how many bytes of input the execution has had so far, of
             all writers. Bytes before that are not written twice.
@@ -800,7 +797,7 @@ class FileService:
         page_token: str = "",
         snapshot: str = "",
     ) -> m.ListFilesResponse:
-        """ListFiles.
+        """ListFiles lists the entries of a directory.
 
         glob: Match on the path relative to `path`; `**` crosses directories. A pattern
             with a slash looks into directories without `recursive` too.
@@ -830,8 +827,8 @@ class FileService:
         limit: int = 0,
         snapshot: str = "",
     ) -> m.ReadFileResponse:
-        """ReadFile gives one page of text: at most 2000 lines or 40 KiB. A binary
-        file gives its media type, size and SHA-256, never a body.
+        """ReadFile returns at most 2000 lines or 40 KiB of text. For a binary file it
+        returns only the media type, size and SHA-256.
 
         offset: First line, 1-based; 0: 1.
         limit: Lines, 1..2000; 0: 2000.
@@ -909,9 +906,9 @@ class FileService:
         path: str = "",
         recursive: bool = False,
     ) -> m.DeleteFileResponse:
-        """DeleteFile takes a file, symlink or directory out and commits. It also works
-        in a workspace that needs repair, so that an agent can make room when its own
-        command has filled the disk; the repair then commits.
+        """DeleteFile deletes a file, symlink or directory and commits. It also works in a
+        workspace that needs repair, so an agent can free a full disk; the repair then
+        commits.
 
         recursive: Needed for a directory.
         """
@@ -1048,7 +1045,8 @@ class FileService:
         limit: int = 0,
         page_token: str = "",
     ) -> m.GetFileProvenanceResponse:
-        """GetFileProvenance tells what made a file, as far as its history is kept.
+        """GetFileProvenance reports what produced a file, as far back as history is
+        retained.
 
         limit: 1..100; 0: 20.
         """
@@ -1065,9 +1063,8 @@ class FileService:
 
 
 class InboxService:
-    """InboxService is what an agent should know of: ends of executions that it has
-    not seen, timers that fired, ends of transfers; each once. What is read is
-    acknowledged by reading on."""
+    """InboxService notifies an agent, once each, of finished executions that it has not
+    seen, fired timers and finished transfers."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -1079,8 +1076,8 @@ class InboxService:
         wait_ms: int = 0,
         limit: int = 0,
     ) -> m.ReadInboxResponse:
-        """ReadInbox acknowledges what stands at or before a cursor and gives what
-        follows, waiting up to wait_ms for the first entry.
+        """ReadInbox acknowledges the entries up to a cursor and returns later ones. It
+        waits up to wait_ms for the first.
 
         after: next_cursor of an earlier answer; 0: from the oldest that is not acknowledged.
         wait_ms: 0..30000.
@@ -1101,8 +1098,8 @@ class InboxService:
         *,
         after: int = 0,
     ) -> AsyncIterator[m.WatchInboxResponse]:
-        """WatchInbox streams what follows a cursor, then each new entry. The first
-        message comes at once and may have none. It acknowledges nothing."""
+        """WatchInbox streams the entries after a cursor without acknowledging them. The
+        first message is sent immediately and may be empty."""
         return self._link.stream(
             "skerry.v1.InboxService/WatchInbox",
             {
@@ -1113,9 +1110,9 @@ class InboxService:
 
 
 class NPUService:
-    """NPUService tells of a runner's accelerators, and runs the workloads that its
-    operator allows on them. A job is an execution whose command the operator wrote:
-    its log is that of its execution."""
+    """NPUService reports a runner's accelerators and runs operator-approved workloads on
+    them. A job is an execution of the operator's command, and shares that execution's
+    log."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -1125,8 +1122,8 @@ class NPUService:
         *,
         runner: str = "",
     ) -> m.ListDevicesResponse:
-        """ListDevices tells agents how many there are and whether they are free; admins
-        also who holds which.
+        """ListDevices lists devices and whether they are free. Admins also see who holds
+        each.
 
         runner: Runner name; empty: the one that the agent uses.
         """
@@ -1145,8 +1142,7 @@ class NPUService:
         device_id: str = "",
         drained: bool = False,
     ) -> m.DrainDeviceResponse:
-        """DrainDevice keeps a device back when its holder has ended, or offers it again.
-        For admins.
+        """DrainDevice stops or resumes allocating a device. A current lease continues.
 
         drained: False: offer it again.
         """
@@ -1167,7 +1163,7 @@ class NPUService:
         from_: datetime.datetime | None = None,
         to: datetime.datetime | None = None,
     ) -> m.GetDeviceUsageResponse:
-        """GetDeviceUsage sums up what was used: of the caller, for admins of all agents.
+        """GetDeviceUsage returns the caller's total device usage. Admins see all agents.
 
         runner: Runner name; empty: the one that the agent uses.
         from_: Unset: 30 days before to.
@@ -1188,7 +1184,7 @@ class NPUService:
         *,
         runner: str = "",
     ) -> m.ListWorkloadsResponse:
-        """ListWorkloads lists what jobs can be submitted.
+        """ListWorkloads lists the workloads that can be submitted as jobs.
 
         runner: Runner name; empty: the one that the agent uses.
         """
@@ -1212,7 +1208,7 @@ class NPUService:
         idempotency_key: str = "",
         wait_ms: int | None = None,
     ) -> m.SubmitJobResponse:
-        """SubmitJob checks all that it can before the job is queued.
+        """SubmitJob validates a job and queues it.
 
         runner: Runner name; empty: the one that the agent uses, else one is chosen.
         environment_id: Its revision at this time is used. Ids of revisions are refused.
@@ -1242,7 +1238,7 @@ class NPUService:
         job_id: str = "",
         wait_ms: int | None = None,
     ) -> m.GetJobResponse:
-        """GetJob reads one job, waiting up to wait_ms for its end.
+        """GetJob reads one job, waiting up to wait_ms for it to finish.
 
         wait_ms: 0..30000; unset: answer at once.
         """
@@ -1303,7 +1299,8 @@ class NPUService:
         *,
         job_id: str = "",
     ) -> m.GetJobResultResponse:
-        """GetJobResult lists the files that an ended job left, as its workload names them."""
+        """GetJobResult lists the output files of a finished job, as declared by its
+        workload."""
         return await self._link.call(
             "skerry.v1.NPUService/GetJobResult",
             {
@@ -1314,9 +1311,9 @@ class NPUService:
 
 
 class OutputService:
-    """OutputService keeps long results of tools, so that an agent can look at one
-    again after it has left its context. A runner keeps the latest 200 of an agent,
-    32 MiB together, as long as it keeps logs."""
+    """OutputService stores long tool results so that an agent can read them again. A
+    runner keeps each agent's latest 200, up to 32 MiB in total, for as long as it
+    keeps logs."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -1327,7 +1324,7 @@ class OutputService:
         workspace: m.WorkspaceSelector | None = None,
         text: str = "",
     ) -> m.SaveOutputResponse:
-        """SaveOutput.
+        """SaveOutput stores a result and returns its reference.
 
         workspace: Its runner keeps the output.
         text: 1 byte to 4 MiB.
@@ -1354,8 +1351,8 @@ class OutputService:
         max_matches: int = 0,
         case_sensitive: bool = False,
     ) -> m.ReadOutputResponse:
-        """ReadOutput gives a part of at most 40 KiB: lines, characters, or what is
-        around a text. Naming none of the three gives lines from the first.
+        """ReadOutput returns up to 40 KiB, selected by line, by character or by search
+        text. By default it starts at the first line.
 
         offset: First line, 1-based, and how many: 1..2000; 0: 2000.
         char_offset: First character, 0-based, and how many: 1..40960; 0: 40960.
@@ -1382,7 +1379,7 @@ class OutputService:
 
 
 class RunnerService:
-    """RunnerService tells about runners and, to admins, decides what they get."""
+    """RunnerService lists runners and controls what is scheduled on them."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -1390,7 +1387,7 @@ class RunnerService:
     async def list_runners(
         self,
     ) -> m.ListRunnersResponse:
-        """ListRunners gives an agent those that its token may use."""
+        """ListRunners lists the runners that the token may use."""
         return await self._link.call(
             "skerry.v1.RunnerService/ListRunners",
             {},
@@ -1406,8 +1403,8 @@ class RunnerService:
         npu: int = 0,
         policy: str = "",
     ) -> m.ExplainPlacementResponse:
-        """ExplainPlacement says which runner a new workspace would get and, of each
-        other one, why not.
+        """ExplainPlacement reports which runner a new workspace would get, and why others
+        were rejected.
 
         agent: For this agent; empty: the caller. Others are for admins.
         selector: Conditions as in RunOptions.runner_selector.
@@ -1433,7 +1430,7 @@ class RunnerService:
         runner: str = "",
         reason: str = "",
     ) -> m.CordonRunnerResponse:
-        """CordonRunner keeps new workspaces away.
+        """CordonRunner stops placing new workspaces on a runner.
 
         reason: For people, at most 256 bytes.
         """
@@ -1451,7 +1448,7 @@ class RunnerService:
         *,
         runner: str = "",
     ) -> m.UncordonRunnerResponse:
-        """UncordonRunner lets it take everything again, also after a drain."""
+        """UncordonRunner returns a cordoned or drained runner to service."""
         return await self._link.call(
             "skerry.v1.RunnerService/UncordonRunner",
             {
@@ -1469,10 +1466,9 @@ class RunnerService:
         leave_running: bool = False,
         wait_ms: int = 0,
     ) -> m.DrainRunnerResponse:
-        """DrainRunner keeps new workspaces and executions away, waits for those that
-        run until the deadline, then cancels or leaves them. It goes on by itself:
-        the answer comes after wait_ms at the latest, and the runner's record tells
-        the rest. To repeat it while a drain is under way changes its deadline.
+        """DrainRunner stops new workspaces and executions on a runner. At the deadline,
+        remaining executions are cancelled or left running. The call returns within
+        wait_ms; ListRunners shows further progress. Repeating it changes the deadline.
 
         reason: For people, at most 256 bytes.
         deadline_s: How long to wait for what runs, 0..604800 s. Unset: 3600.
@@ -1497,8 +1493,8 @@ class RunnerService:
         runner: str = "",
         force: bool = False,
     ) -> m.RemoveRunnerResponse:
-        """RemoveRunner forgets a runner that is down or drained, and its tokens. It is
-        refused while the runner has the only copy of a workspace's latest state.
+        """RemoveRunner removes a runner that is down or drained, and revokes its tokens. It
+        fails if the runner has the only copy of a workspace's latest state.
 
         force: Also while it is up, or has the only copy of something.
         """
@@ -1513,8 +1509,8 @@ class RunnerService:
 
 
 class TimerService:
-    """TimerService keeps an agent's reminders. Each goes into the agent's inbox
-    once, when it is due by the coordinators' clock, whichever coordinator leads."""
+    """TimerService manages reminders. A timer adds one inbox entry when it is due by the
+    leader's clock, even across a failover."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -1527,7 +1523,7 @@ class TimerService:
         message: str = "",
         execution_id: str = "",
     ) -> m.CreateTimerResponse:
-        """CreateTimer.
+        """CreateTimer schedules a reminder.
 
         after_ms: Exactly one of after_ms (1..31622400000) and at (RFC 3339 with a zone, not in
             the past, at most 366 days ahead).
@@ -1548,7 +1544,7 @@ class TimerService:
     async def list_timers(
         self,
     ) -> m.ListTimersResponse:
-        """ListTimers gives those that are pending, first due first."""
+        """ListTimers lists pending timers, earliest first."""
         return await self._link.call(
             "skerry.v1.TimerService/ListTimers",
             {},
@@ -1560,7 +1556,7 @@ class TimerService:
         *,
         timer_id: str = "",
     ) -> m.CancelTimerResponse:
-        """CancelTimer."""
+        """CancelTimer cancels a pending timer."""
         return await self._link.call(
             "skerry.v1.TimerService/CancelTimer",
             {
@@ -1571,11 +1567,11 @@ class TimerService:
 
 
 class TokenService:
-    """TokenService manages bearer tokens. An admin's token makes any. An agent's
-    makes tokens for its own agent and for children of it, never wider than itself
-    in permissions, runners, network policies or validity; lists and revokes those
-    that it made (and, unless it was so made itself, all of its agent's and of its
-    agent's descendants)."""
+    """TokenService manages bearer tokens. An admin can create any token. An agent can
+    create tokens for itself and its children, within its own permissions, runners,
+    network policies and lifetime. An agent token can list and revoke the tokens that
+    it created. If an admin issued it, that extends to all tokens of the agent and its
+    descendants."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -1593,8 +1589,8 @@ class TokenService:
         runners: Sequence[str] = (),
         parent: str = "",
     ) -> m.CreateTokenResponse:
-        """CreateToken makes a token, and the agent that it is for when new. The
-        secret is in this answer only.
+        """CreateToken creates a token, and its agent if that is new. The secret is returned
+        only once.
 
         role: "agent" (default), "admin" or "runner".
         subject: Agent name for role "agent"; runner name for role "runner". 1..63 of a-z 0-9 - _ .
@@ -1628,7 +1624,7 @@ class TokenService:
     async def list_tokens(
         self,
     ) -> m.ListTokensResponse:
-        """ListTokens."""
+        """ListTokens lists tokens without their secrets."""
         return await self._link.call(
             "skerry.v1.TokenService/ListTokens",
             {},
@@ -1641,8 +1637,8 @@ class TokenService:
         token_id: str = "",
         force: bool = False,
     ) -> m.RevokeTokenResponse:
-        """RevokeToken makes a token, and all that were made with it, useless. Calls
-        under way with them end within seconds.
+        """RevokeToken revokes a token and all tokens created with it. Their calls in flight
+        end within seconds.
 
         force: Allow revoking the last valid admin token.
         """
@@ -1658,7 +1654,8 @@ class TokenService:
     async def get_own_token(
         self,
     ) -> m.GetOwnTokenResponse:
-        """GetOwnToken tells who the caller is taken for, and what it can do now."""
+        """GetOwnToken returns the caller's token and the permissions that it can currently
+        use."""
         return await self._link.call(
             "skerry.v1.TokenService/GetOwnToken",
             {},
@@ -1667,9 +1664,8 @@ class TokenService:
 
 
 class TransferService:
-    """TransferService copies files from a committed snapshot of one workspace into
-    another one of the agent's. A transfer is durable: it goes on over restarts of
-    the source, the target and the coordinators."""
+    """TransferService copies files from a committed snapshot to another of the agent's
+    workspaces. A transfer survives restarts of both runners and of the coordinators."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -1685,7 +1681,7 @@ class TransferService:
         source_branch: str = "",
         idempotency_key: str = "",
     ) -> m.StartTransferResponse:
-        """StartTransfer records a transfer and answers at once.
+        """StartTransfer records a transfer and returns immediately.
 
         source: Workspace ids.
         mappings: 1..50. No target may be another one, or lie in it.
@@ -1718,7 +1714,7 @@ class TransferService:
         page_token: str = "",
         file_state: str = "",
     ) -> m.GetTransferResponse:
-        """GetTransfer gives a transfer and a page of its files' outcomes.
+        """GetTransfer returns a transfer and a page of its files' outcomes.
 
         wait_ms: Wait so long for the end, 0..30000.
         file_limit: Files a page, 1..1000; 0: 200.
@@ -1763,7 +1759,7 @@ class TransferService:
         *,
         transfer_id: str = "",
     ) -> m.CancelTransferResponse:
-        """CancelTransfer asks for the end of a transfer. What is committed stays."""
+        """CancelTransfer requests cancellation. Files that are already committed remain."""
         return await self._link.call(
             "skerry.v1.TransferService/CancelTransfer",
             {
@@ -1784,7 +1780,7 @@ class TransferService:
 
 
 class WorkspaceService:
-    """WorkspaceService answers about committed workspace states."""
+    """WorkspaceService manages workspaces and their committed history."""
 
     def __init__(self, link: AsyncLink) -> None:
         self._link = link
@@ -1798,7 +1794,7 @@ class WorkspaceService:
         limit: int = 0,
         page_token: str = "",
     ) -> m.ListWorkspacesResponse:
-        """ListWorkspaces.
+        """ListWorkspaces lists workspaces and their states.
 
         descendants: Those of child agents, and their children, too.
         all: Those of all agents, as they were last reported; for admins.
@@ -1868,8 +1864,8 @@ class WorkspaceService:
         *,
         workspace: m.WorkspaceSelector | None = None,
     ) -> m.RepairWorkspaceResponse:
-        """RepairWorkspace commits what is in the directory of a workspace that
-        refuses writes because a commit failed, and opens it again."""
+        """RepairWorkspace commits the current content of a workspace whose last commit
+        failed, and allows writes again."""
         return await self._link.call(
             "skerry.v1.WorkspaceService/RepairWorkspace",
             {
@@ -1885,8 +1881,8 @@ class WorkspaceService:
         snapshot: str = "",
         path: str = "",
     ) -> m.RestoreWorkspaceResponse:
-        """RestoreWorkspace makes the directory, or one path in it, what an earlier
-        snapshot has, and commits that. It waits at most 10 s for what runs there.
+        """RestoreWorkspace restores a workspace, or one path, from an earlier snapshot and
+        commits. It waits up to 10 s for running commands.
 
         snapshot: Snapshot digest, as History shows it.
         path: What to restore: a file, symlink or directory; empty: everything. What is
@@ -1907,8 +1903,8 @@ class WorkspaceService:
         *,
         workspace: str = "",
     ) -> m.ListBranchesResponse:
-        """ListBranches lists the states of the agent's workspaces that runners kept
-        when the workspace went on elsewhere.
+        """ListBranches lists the copies that stayed on their old runners when workspaces
+        moved.
 
         workspace: Workspace id; empty: of all.
         """
@@ -1928,7 +1924,7 @@ class WorkspaceService:
         interval_s: int = 0,
         target: str = "",
     ) -> m.SetReplicationResponse:
-        """SetReplication says when the head of a workspace is copied to another runner.
+        """SetReplication sets when a workspace is copied to another runner.
 
         workspace: Workspace id.
         policy: "none", "on_commit", "interval", or empty: as the coordinators are configured.
@@ -1953,8 +1949,8 @@ class WorkspaceService:
         to: str = "",
         accept_loss: bool = False,
     ) -> m.ReassignWorkspaceResponse:
-        """ReassignWorkspace gives a workspace to another runner, which goes on from
-        the last replica under a higher epoch. Only an admin may.
+        """ReassignWorkspace moves a workspace to another runner under a higher epoch. If
+        the old runner is unreachable, the workspace continues from its last replica.
 
         workspace: Workspace id.
         to: Runner; empty: the one that has the replica, else one that placement chooses.
