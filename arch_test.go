@@ -66,7 +66,8 @@ var mayImport = map[string][]string{
 	"envmgr":      {"cas"},
 	"runnerd":     {"sandbox", "npu", "cas", "envmgr", "proto", "config"},
 	"coordinator": {"proto", "config"},
-	"cmd":         {"runnerd", "coordinator", "sandbox", "cas", "proto", "config", "daemon"},
+	"client":      {"proto"},
+	"cmd":         {"client", "runnerd", "coordinator", "sandbox", "cas", "proto", "config", "daemon"},
 	"deploy":      {"proto"},
 	"e2e":         {"proto"},
 }
@@ -94,8 +95,25 @@ func TestOnlyTheCommandSeesBothDaemons(t *testing.T) {
 		has := func(part string) bool {
 			return slices.ContainsFunc(p.Deps, func(d string) bool { return area(d) == part })
 		}
-		if has("runnerd") && has("coordinator") && p.ImportPath != module+"cmd/skerry" {
+		if has("runnerd") && has("coordinator") && p.ImportPath != module+"cmd/skerry" && p.ImportPath != module+"cmd/skerry/internal/local" {
 			t.Errorf("%s depends on both daemons", p.ImportPath)
+		}
+	}
+}
+
+// Only package local may pull the daemons into skerry, so that the rest is portable.
+func TestCommandsAreClients(t *testing.T) {
+	const commands = module + "cmd/skerry/internal/"
+	for _, p := range packages(t) {
+		name, ok := strings.CutPrefix(p.ImportPath, commands)
+		if !ok || name == "local" {
+			continue
+		}
+		for _, dep := range p.Imports {
+			portable := slices.Contains([]string{"", "client", "proto", "config", "internal", "cmd"}, area(dep)) || dep == module+"coordinator/mcp"
+			if !portable || dep == "net/http" || dep == commands+"local" {
+				t.Errorf("%s imports %s: commands reach the daemons through package client", p.ImportPath, dep)
+			}
 		}
 	}
 }

@@ -51,7 +51,7 @@ type unpacker struct {
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	isTop := h.Name == "." && h.Typeflag == tar.TypeDir
-	inside := h.Name != "." && filepath.IsLocal(h.Name) && path.Clean(h.Name) == h.Name && u.dirs[path.Dir(h.Name)]
+	inside := h.Name != "." && filepath.IsLocal(h.Name) && path.Clean(filepath.ToSlash(h.Name)) == h.Name && u.dirs[path.Dir(h.Name)]
 	if !isTop && !inside {
 		return errors.New("the archive names a path outside its directories")
 	}

@@ -1,0 +1,66 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func TestSavedTokenGoesOnlyToItsEndpoints(t *testing.T) {
+	t.Setenv("SKERRY_CONTEXT", filepath.Join(t.TempDir(), "new", "context.json"))
+	t.Setenv("SKERRY_TOKEN", "")
+	path, err := Config{Endpoint: "https://a:1,https://b:2", Token: "saved"}.Save()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
+		t.Errorf("context file: %v, %v", info, err)
+	}
+	for endpoint, want := range map[string]string{"": "saved", "https://b:2": "saved", "https://c:3": ""} {
+		t.Setenv("SKERRY_ENDPOINT", endpoint)
+		if cfg, err := LoadConfig(Config{}); cfg.Token != want || (err != nil) != (want == "") {
+			t.Errorf("%q: token %q, %v", endpoint, cfg.Token, err)
+		}
+	}
+}
+
+// flakyLogs ends the stream after every byte.
+type flakyLogs struct {
+	skerryv1connect.UnimplementedExecutionServiceHandler
+}
+
+func (flakyLogs) FollowExecutionLogs(_ context.Context, req *connect.Request[skerryv1.FollowExecutionLogsRequest], out *connect.ServerStream[skerryv1.FollowExecutionLogsResponse]) error {
+	at := req.Msg.Cursor
+	return out.Send(&skerryv1.FollowExecutionLogsResponse{Records: []*skerryv1.LogRecord{{Data: []byte{"ab"[at]}}},
+		NextCursor: at + 1, End: at == 1, Execution: &skerryv1.Execution{Id: "ex_1"}})
+}
+
+func TestFollowLogs(t *testing.T) {
+	_, handler := skerryv1connect.NewExecutionServiceHandler(flakyLogs{})
+	server := httptest.NewServer(handler)
+	defer server.Close()
+	c, err := New(Config{Endpoint: server.URL, Token: "x"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	// A handler's error ends the call, even one that looks temporary.
+	for want, stop := range map[string]error{"ab": nil, "a": connect.NewError(connect.CodeUnavailable, errors.New("stop"))} {
+		req, got := &skerryv1.FollowExecutionLogsRequest{}, ""
+		e, err := c.FollowLogs(t.Context(), req, func(page *skerryv1.FollowExecutionLogsResponse) error {
+			got += string(page.Records[0].Data)
+			return stop
+		})
+		if got != want || !errors.Is(err, stop) || (e == nil) != (stop != nil) || req.Cursor != 0 {
+			t.Errorf("read %q, want %q: %v, %v, request %v", got, want, e, err, req)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package client
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"skerry.internal/internal/clientfile"
+)
+
+// Config says which cluster to call, and as whom.
+type Config struct {
+	// Endpoint is a coordinator's URL, or several separated by commas.
+	Endpoint string
+	// Token is the bearer token of an agent or admin.
+	Token string
+	// CAFile has the PEM certificates to trust for https. Empty means the system's.
+	CAFile string
+	// ContextFile is read by LoadConfig and written by Save. Empty means
+	// $SKERRY_CONTEXT, or else skerry/context.json in [os.UserConfigDir].
+	ContextFile string
+}
+
+// savedContext is the content of the context file.
+type savedContext struct {
+	Endpoint string `json:"endpoint"`
+	Token    string `json:"token"`
+}
+
+// LoadConfig fills the empty fields of c as the skerry command does: from
+// SKERRY_ENDPOINT, SKERRY_TOKEN and SKERRY_CA_FILE, then from the context file.
+// A saved token is used only for the endpoints that it was saved with.
+func LoadConfig(c Config) (Config, error) {
+	c.Endpoint = cmp.Or(c.Endpoint, os.Getenv("SKERRY_ENDPOINT"))
+	c.Token = cmp.Or(c.Token, os.Getenv("SKERRY_TOKEN"))
+	c.CAFile = cmp.Or(c.CAFile, os.Getenv("SKERRY_CA_FILE"))
+	if c.Endpoint != "" && c.Token != "" {
+		return c, c.check()
+	}
+	saved, err := c.read()
+	if err != nil {
+		return c, err
+	}
+	if c.Token == "" && within(c.Endpoint, saved.Endpoint) {
+		c.Token = saved.Token
+	}
+	c.Endpoint = cmp.Or(c.Endpoint, saved.Endpoint)
+	return c, c.check()
+}
+
+// Save replaces the context file with c's endpoint and token, and returns its
+// path. The file has mode 0600.
+func (c Config) Save() (path string, err error) {
+	if path, err = c.path(); err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return "", fmt.Errorf("write context: %w", err)
+	}
+	return path, clientfile.WriteSecret(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(savedContext{c.Endpoint, c.Token}) })
+}
+
+func (c Config) path() (string, error) {
+	if path := cmp.Or(c.ContextFile, os.Getenv("SKERRY_CONTEXT")); path != "" {
+		return path, nil
+	}
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return "", fmt.Errorf("cannot locate the context file: %w; set SKERRY_CONTEXT", err)
+	}
+	return filepath.Join(dir, "skerry", "context.json"), nil
+}
+
+func (c Config) read() (saved savedContext, err error) {
+	path, err := c.path()
+	if err != nil {
+		return saved, err
+	}
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return saved, nil
+	}
+	if err != nil {
+		return saved, fmt.Errorf("read context: %w", err)
+	}
+	if err := json.Unmarshal(b, &saved); err != nil {
+		return saved, fmt.Errorf("read context %s: %w; delete it, or start skerry dev, which writes it", path, err)
+	}
+	return saved, nil
+}
+
+func (c Config) check() error {
+	switch {
+	case len(splitEndpoints(c.Endpoint)) == 0:
+		return errors.New("no endpoint; set SKERRY_ENDPOINT and SKERRY_TOKEN, or start one here with: skerry dev")
+	case c.Token == "":
+		return fmt.Errorf("no token for %s; set SKERRY_TOKEN; a saved token goes only to its own endpoint", c.Endpoint)
+	}
+	return checkEndpoints(c.Endpoint)
+}

@@ -1,0 +1,51 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+)
+
+// splitEndpoints gives the endpoints of a list that is separated by commas.
+func splitEndpoints(text string) []string {
+	var out []string
+	for _, part := range strings.Split(text, ",") {
+		if part = strings.TrimRight(strings.TrimSpace(part), "/"); part != "" {
+			out = append(out, part)
+		}
+	}
+	return out
+}
+
+// checkEndpoints refuses what cannot be called, and lists whose members a call
+// could not be moved between.
+func checkEndpoints(text string) error {
+	list := splitEndpoints(text)
+	for _, endpoint := range list {
+		u, err := url.Parse(endpoint)
+		switch {
+		case err == nil && u.User != nil:
+			return errors.New("endpoint: has a user name; the token alone says who calls")
+		case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "":
+			return fmt.Errorf("endpoint: %q is no URL such as https://skerry.example:7420", endpoint)
+		case len(list) > 1 && u.Path != "":
+			return fmt.Errorf("endpoint: %q has a path; several endpoints must have none", endpoint)
+		}
+	}
+	return nil
+}
+
+// within reports whether all endpoints of a list are in another.
+func within(list, all string) bool {
+	known := make(map[string]bool)
+	for _, endpoint := range splitEndpoints(all) {
+		known[endpoint] = true
+	}
+	for _, endpoint := range splitEndpoints(list) {
+		if !known[endpoint] {
+			return false
+		}
+	}
+	return true
+}

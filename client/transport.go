@@ -1,0 +1,63 @@
+package client
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
+
+	"skerry.internal/client/internal/failover"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// transport authenticates calls and sends them to an endpoint that responds.
+type transport struct {
+	token string
+	// duplex insists on HTTP/2, which bidirectional streams need.
+	calls, duplex http.RoundTripper
+	pools         []*http.Transport
+	// reached is set by the first successful response.
+	reached atomic.Bool
+}
+
+func newTransport(cfg Config) (*transport, error) {
+	calls := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true}
+	if standard, ok := http.DefaultTransport.(*http.Transport); ok {
+		calls = standard.Clone()
+	}
+	if cfg.CAFile != "" {
+		pem, err := os.ReadFile(cfg.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("ca-file: %w", err)
+		}
+		pool := x509.NewCertPool()
+		if !pool.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("ca-file: %s has no PEM certificate", cfg.CAFile)
+		}
+		calls.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
+	}
+	duplex := calls.Clone()
+	duplex.Protocols = new(http.Protocols)
+	duplex.Protocols.SetHTTP2(true)
+	duplex.Protocols.SetUnencryptedHTTP2(true)
+	endpoints := splitEndpoints(cfg.Endpoint)
+	return &transport{token: cfg.Token, calls: failover.New(endpoints, calls), duplex: failover.New(endpoints, duplex), pools: []*http.Transport{calls, duplex}}, nil
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+t.token)
+	next := t.calls
+	if strings.HasSuffix(r.URL.Path, skerryv1connect.ExecutionServicePortForwardProcedure) {
+		next = t.duplex
+	}
+	res, err := next.RoundTrip(r)
+	if err == nil && res.StatusCode == http.StatusOK {
+		t.reached.Store(true)
+	}
+	return res, err
+}

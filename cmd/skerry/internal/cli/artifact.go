@@ -1,0 +1,251 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/clientfile"
+	"skerry.internal/proto/ids"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func artifactCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "artifact", Short: "Keep files as results that the agents of a project share",
+		Example: "  skerry artifact declare results/report.md\n  skerry artifact list\n  skerry artifact get report.md"}
+	c.AddCommand(artifactDeclare(a), artifactList(a), artifactShow(a), artifactRead(a), artifactGet(a), artifactCopy(a), artifactDelete(a))
+	return group(c)
+}
+
+// artifactNamed takes the name of an artifact, or its id, which no name looks like.
+func artifactNamed(text string, version uint32) *skerryv1.ArtifactSelector {
+	if _, err := ids.Parse(ids.Artifact, text); err == nil {
+		return &skerryv1.ArtifactSelector{Id: text, Version: version}
+	}
+	return &skerryv1.ArtifactSelector{Name: text, Version: version}
+}
+
+func versionFlag(c *cobra.Command, version *uint32, usage string) {
+	c.Flags().Uint32Var(version, "version", 0, usage)
+}
+
+func artifactDeclare(a *app) *cobra.Command {
+	req, runner, workspace := &skerryv1.DeclareArtifactsRequest{}, "", ""
+	c := &cobra.Command{
+		Use: "declare PATH...", Short: "Make a version of each file, from its committed bytes",
+		Long: "Make a version of each file of the workspace, from its committed bytes. A changed file that is declared again becomes the next version of its artifact. " +
+			"The exit code is 0 only if all files were declared.",
+		Example: "  skerry artifact declare results/report.md --description 'what we found'\n  skerry artifact declare new.csv --name table.csv --base av_01...",
+		Args:    cobra.MinimumNArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Paths, req.Workspace = args, &skerryv1.WorkspaceSelector{Runner: runner, Id: workspace}
+			res, err := c.Artifacts.DeclareArtifacts(cmd.Context(), connect.NewRequest(req))
+			if err != nil {
+				return err
+			}
+			return showDeclared(a, res.Msg)
+		}),
+	}
+	c.Flags().StringVar(&req.Name, "name", "", "name of the artifact, for one file (default: the file's)")
+	c.Flags().StringVar(&req.Description, "description", "", "what it is")
+	c.Flags().StringVar(&req.BaseVersionId, "base", "", "id of the latest version, which this one follows, for one file")
+	c.Flags().StringVar(&runner, "runner", "", "the workspace on this runner (default: the one that the agent uses)")
+	c.Flags().StringVar(&workspace, "workspace", "", "the workspace with this id")
+	return c
+}
+
+func showDeclared(a *app, res *skerryv1.DeclareArtifactsResponse) error {
+	rows, failed := [][]string{{"PATH", "ARTIFACT", "VERSION", "ID", "SIZE", "WHY NOT"}}, false
+	for _, d := range res.Results {
+		v, why := d.GetArtifact().GetLatest(), "-"
+		if p := d.Problem; p != nil {
+			failed = true
+			rows = append(rows, []string{d.Path, "-", "-", "-", "-", strings.TrimSuffix(d.Message+"; "+p.Remedy, "; ")})
+			continue
+		}
+		if d.Unchanged {
+			why = "it had these bytes already"
+		}
+		rows = append(rows, []string{d.Path, d.Artifact.Name, fmt.Sprint(v.Number), v.Id, fmt.Sprint(v.Size), why})
+	}
+	show := func() error { return a.table(rows) }
+	if a.json {
+		show = func() error { return a.printJSON(res) }
+	}
+	if err := show(); err != nil || !failed {
+		return err
+	}
+	return &exitError{code: 1}
+}
+
+func artifactList(a *app) *cobra.Command {
+	req := &skerryv1.ListArtifactsRequest{}
+	c := &cobra.Command{
+		Use: "list", Short: "List the project's artifacts by name", Example: "  skerry artifact list", Args: cobra.NoArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.Artifacts.ListArtifacts, req, func(res *skerryv1.ListArtifactsResponse) (err error) {
+				rows := [][]string{{"NAME", "VERSION", "SIZE", "KIND", "DECLARED", "BY", "ON", "STATE"}}
+				for _, x := range res.Artifacts {
+					v := x.GetLatest()
+					rows = append(rows, []string{x.Name, fmt.Sprint(v.GetNumber()), fmt.Sprint(v.GetSize()), v.GetPreview(), display.Stamp(v.GetCreated()), v.GetOrigin().GetAgent(), v.GetOrigin().GetRunner(), v.GetState()})
+				}
+				if err := a.table(rows); err != nil || res.NextPageToken == "" {
+					return err
+				}
+				_, err = fmt.Fprintf(a.stderr, "more: --page %q\n", res.NextPageToken)
+				return err
+			})
+		}),
+	}
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 200)")
+	pageFlag(c, &req.PageToken)
+	c.Flags().StringVar(&req.Project, "project", "", "of this project, for admins")
+	return c
+}
+
+func artifactShow(a *app) *cobra.Command {
+	req := &skerryv1.GetArtifactRequest{}
+	c := &cobra.Command{
+		Use: "show NAME", Short: "Show an artifact and its versions, newest first", Example: "  skerry artifact show report.md", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Artifact = artifactNamed(args[0], 0)
+			return call(cmd, a, c.Artifacts.GetArtifact, req, func(res *skerryv1.GetArtifactResponse) error {
+				x := res.Artifact
+				if _, err := fmt.Fprintf(a.stdout, "%s  %s  %d versions, %d bytes, made by %s\n", display.OneLine(x.Name), x.Id, x.Versions, x.Bytes, x.Agent); err != nil {
+					return err
+				}
+				if x.Description != "" {
+					_, _ = fmt.Fprintln(a.stdout, display.OneLine(x.Description))
+				}
+				rows := [][]string{{"VERSION", "ID", "DECLARED", "SIZE", "DIGEST", "BY", "FROM", "KEPT ON", "STATE"}}
+				for _, v := range res.Versions {
+					o := v.GetOrigin()
+					rows = append(rows, []string{fmt.Sprint(v.Number), v.Id, display.Stamp(v.Created), fmt.Sprint(v.Size), short(v.Digest), o.GetAgent(),
+						o.GetWorkspace() + ":" + o.GetPath(), display.OrDash(strings.Join(v.Runners, ", ")), v.State})
+				}
+				return a.page(rows, res.NextPageToken)
+			})
+		}),
+	}
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many versions (default 50, at most 200)")
+	pageFlag(c, &req.PageToken)
+	return c
+}
+
+func artifactRead(a *app) *cobra.Command {
+	var version uint32
+	c := &cobra.Command{
+		Use: "read NAME", Short: "Print an artifact", Example: "  skerry artifact read report.md --version 2", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if a.json {
+				res, err := c.Artifacts.ReadArtifact(cmd.Context(), connect.NewRequest(&skerryv1.ReadArtifactRequest{Artifact: artifactNamed(args[0], version)}))
+				if err != nil {
+					return err
+				}
+				return a.printJSON(res.Msg)
+			}
+			_, err := downloadArtifact(cmd.Context(), c, artifactNamed(args[0], version), a.stdout)
+			return err
+		}),
+	}
+	versionFlag(c, &version, "this version (default: the latest)")
+	return c
+}
+
+// downloadArtifact streams a version to w and checks its digest.
+func downloadArtifact(ctx context.Context, c *client.Client, sel *skerryv1.ArtifactSelector, w io.Writer) (*skerryv1.ArtifactVersion, error) {
+	stream, err := c.Artifacts.DownloadArtifact(ctx, connect.NewRequest(&skerryv1.DownloadArtifactRequest{Artifact: sel}))
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = stream.Close() }()
+	sum := sha256.New()
+	var v *skerryv1.ArtifactVersion
+	for stream.Receive() {
+		if h := stream.Msg().GetHeader(); h != nil {
+			v = h
+			continue
+		}
+		sum.Write(stream.Msg().GetData())
+		if _, err := w.Write(stream.Msg().GetData()); err != nil {
+			return nil, err
+		}
+	}
+	if err := stream.Err(); err != nil {
+		return nil, err
+	}
+	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); v == nil || got != v.Digest {
+		return nil, fmt.Errorf("received %s, not %s; the download is damaged or incomplete", got, v.GetDigest())
+	}
+	return v, nil
+}
+
+func artifactGet(a *app) *cobra.Command {
+	var version uint32
+	var local string
+	c := &cobra.Command{
+		Use: "get NAME", Short: "Copy an artifact here", Example: "  skerry artifact get report.md -o /tmp/report.md", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			var v *skerryv1.ArtifactVersion
+			err := clientfile.Write(cmp.Or(local, filepath.Base(args[0])), 0o644, func(f *os.File) (err error) {
+				v, err = downloadArtifact(cmd.Context(), c, artifactNamed(args[0], version), f)
+				return err
+			})
+			if err != nil || !a.json {
+				return err
+			}
+			return a.printJSON(v)
+		}),
+	}
+	versionFlag(c, &version, "this version (default: the latest)")
+	c.Flags().StringVarP(&local, "output", "o", "", "file that it is to be (default: the artifact's name, here)")
+	return c
+}
+
+func artifactCopy(a *app) *cobra.Command {
+	req, runner, workspace, version := &skerryv1.CopyArtifactRequest{}, "", "", uint32(0)
+	c := &cobra.Command{
+		Use: "copy NAME --to PATH", Short: "Put an artifact into a workspace and commit it", Example: "  skerry artifact copy table.csv --to input/table.csv", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Artifact, req.Workspace = artifactNamed(args[0], version), &skerryv1.WorkspaceSelector{Runner: runner, Id: workspace}
+			return call(cmd, a, c.Artifacts.CopyArtifact, req, func(res *skerryv1.CopyArtifactResponse) error {
+				return a.printf("%s  %d bytes  %s\n", display.OneLine(res.Path), res.Size, res.Digest)
+			})
+		}),
+	}
+	versionFlag(c, &version, "this version (default: the latest)")
+	c.Flags().StringVar(&req.Path, "to", "", "file in the workspace that it is to be")
+	c.Flags().StringVar(&req.IfExists, "if-exists", "error", "error or overwrite")
+	c.Flags().StringVar(&runner, "runner", "", "the workspace on this runner (default: the one that the agent uses)")
+	c.Flags().StringVar(&workspace, "workspace", "", "the workspace with this id")
+	choices(c, "if-exists", "error", "overwrite")
+	_ = c.MarkFlagRequired("to")
+	return c
+}
+
+func artifactDelete(a *app) *cobra.Command {
+	var version uint32
+	c := &cobra.Command{
+		Use: "delete NAME", Short: "Delete an artifact with all its versions, or one older version", Example: "  skerry artifact delete table.csv --version 1", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			res, err := c.Artifacts.DeleteArtifact(cmd.Context(), connect.NewRequest(&skerryv1.DeleteArtifactRequest{Artifact: artifactNamed(args[0], version)}))
+			if err != nil || !a.json {
+				return err
+			}
+			return a.printJSON(res.Msg)
+		}),
+	}
+	versionFlag(c, &version, "this version alone, which must not be the latest")
+	return c
+}

@@ -1,0 +1,266 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func envCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "env", Short: "Make, change and look at environments of Python and R packages",
+		Long: "Environments are kept on a runner as revisions. A change works on a copy of the head revision, is checked, and becomes the head only when\n" +
+			"all went well; what runs keeps the revision that it started with. Use one with: skerry sh --env ID",
+		Example: "  skerry env create --name science --language python\n  skerry env install env_01... 'numpy>=1.26' pandas"}
+	c.AddCommand(envList(a), envCreate(a), envInstall(a), envUninstall(a), envRebuild(a), envHistory(a), envShow(a), envDiff(a),
+		envRollback(a), envExport(a), envPin(a, "pin", true), envPin(a, "unpin", false), envCancel(a), envShip(a), envDelete(a))
+	return group(c)
+}
+
+func envList(a *app) *cobra.Command {
+	var runner string
+	c := &cobra.Command{
+		Use: "list", Short: "List the environments that you may use on a runner", Args: cobra.NoArgs, Example: "  skerry env list\n  skerry env list --runner gpu1",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.Environments.ListEnvironments, &skerryv1.ListEnvironmentsRequest{Runner: runner}, func(res *skerryv1.ListEnvironmentsResponse) error {
+				rows := [][]string{{"ID", "NAME", "LANGUAGE", "MANAGER", "STATE", "REVISION", "RUNNER", "OWNER"}}
+				for _, e := range res.Environments {
+					owner := e.Agent
+					if e.Shared {
+						owner += " (base)"
+					}
+					rows = append(rows, []string{e.Id, e.Name, e.Language, e.Manager, e.State, fmt.Sprint(e.HeadNumber), e.Runner, owner})
+				}
+				return a.table(rows)
+			})
+		}),
+	}
+	runnerFlag(c, &runner)
+	return c
+}
+
+func envCreate(a *app) *cobra.Command {
+	req := &skerryv1.CreateEnvironmentRequest{}
+	var f changeFlags
+	var lock string
+	c := &cobra.Command{
+		Use: "create --name NAME", Short: "Make an environment", Args: cobra.NoArgs,
+		Example: "  skerry env create --name science --language python\n  skerry env create --name mine --base env_01...\n  skerry env create --name again --lock skerry.lock.json\n  skerry env create --name genes --language r --manager conda --channel bioconda --channel conda-forge",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			var err error
+			if req.Lock, err = readLock(lock); err != nil {
+				return err
+			}
+			req.Manager, req.Channels, req.IndexUrl, req.IdempotencyKey, req.WaitMs = f.manager, f.channels, f.index, f.key, f.firstWait()
+			return change(cmd.Context(), a, c, f, c.Environments.CreateEnvironment, req)
+		}),
+	}
+	flags := c.Flags()
+	flags.StringVar(&req.Name, "name", "", "its name, unique among yours on the runner")
+	flags.StringVar(&req.Language, "language", "", "python or r (default: the base's or the lock's)")
+	flags.StringVar(&req.Base, "base", "", "environment to start from")
+	flags.StringVar(&req.Python, "python", "", "version of Python, such as 3.11 (default: the manager's choice)")
+	flags.StringVar(&req.Runner, "runner", "", "runner to make it on (default: the one that the agent uses)")
+	flags.BoolVar(&req.Shared, "shared", false, "make it a base that all agents of the runner may use (admins)")
+	flags.StringVar(&lock, "lock", "", "lock file to build, as export wrote it")
+	f.register(flags)
+	_ = c.MarkFlagRequired("name")
+	choices(c, "language", "python", "r")
+	return c
+}
+
+func readLock(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	b, err := os.ReadFile(path)
+	if err == nil && len(b) == 0 {
+		err = errors.New("is empty")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("lock: %w", err)
+	}
+	return b, nil
+}
+
+func envInstall(a *app) *cobra.Command {
+	req := &skerryv1.InstallPackagesRequest{}
+	var f changeFlags
+	c := &cobra.Command{
+		Use: "install ID PACKAGE...", Short: "Install packages into an environment", Args: cobra.MinimumNArgs(2),
+		Long:    "Install packages into an environment. A package is named as its manager takes it; ./path/NAME.whl is a wheel of the workspace.",
+		Example: "  skerry env install env_01... 'numpy>=1.26,<3' 'pandas[parquet]'\n  skerry env install env_01... ./dist/mine-1.0-py3-none-any.whl\n  skerry env install env_01... 'samtools>=1.19' --channel bioconda --channel conda-forge",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.EnvironmentId, req.Packages = args[0], args[1:]
+			req.Manager, req.Channels, req.IndexUrl, req.IdempotencyKey, req.WaitMs = f.manager, f.channels, f.index, f.key, f.firstWait()
+			return change(cmd.Context(), a, c, f, c.Environments.InstallPackages, req)
+		}),
+	}
+	f.register(c.Flags())
+	c.Flags().BoolVar(&req.SkipImport, "skip-import", false, "don't import what was installed, to check it")
+	c.Flags().BoolVar(&req.OnlyBinary, "only-binary", false, "refuse packages that must be built from source, or run a script when they are linked (conda)")
+	return c
+}
+
+func envUninstall(a *app) *cobra.Command {
+	var f changeFlags
+	c := &cobra.Command{
+		Use: "uninstall ID PACKAGE...", Short: "Remove packages from an environment", Args: cobra.MinimumNArgs(2), Example: "  skerry env uninstall env_01... pandas",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return change(cmd.Context(), a, c, f, c.Environments.UninstallPackages, &skerryv1.UninstallPackagesRequest{EnvironmentId: args[0], Packages: args[1:],
+				Manager: f.manager, IdempotencyKey: f.key, WaitMs: f.firstWait()})
+		}),
+	}
+	f.registerWait(c.Flags())
+	c.Flags().StringVar(&f.manager, "manager", "", "package manager (default: the environment's)")
+	return c
+}
+
+func envRebuild(a *app) *cobra.Command {
+	var f changeFlags
+	var lock string
+	c := &cobra.Command{
+		Use: "rebuild ID --lock FILE", Short: "Make an environment what a lock file says", Args: cobra.ExactArgs(1), Example: "  skerry env rebuild env_01... --lock skerry.lock.json",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			b, err := readLock(lock)
+			if err != nil {
+				return err
+			}
+			return change(cmd.Context(), a, c, f, c.Environments.RebuildEnvironment, &skerryv1.RebuildEnvironmentRequest{EnvironmentId: args[0], Lock: b,
+				Channels: f.channels, IndexUrl: f.index, IdempotencyKey: f.key, WaitMs: f.firstWait()})
+		}),
+	}
+	f.register(c.Flags())
+	c.Flags().StringVar(&lock, "lock", "", "lock file, as export wrote it")
+	_ = c.MarkFlagRequired("lock")
+	return c
+}
+
+func envHistory(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "history ID", Short: "List the revisions of an environment, newest first", Args: cobra.ExactArgs(1), Example: "  skerry env history env_01...",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Environments.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: args[0]}, func(res *skerryv1.ListRevisionsResponse) error {
+				rows := [][]string{{"", "NUMBER", "REVISION", "STATE", "OPERATION", "PACKAGES", "SIZE", "ENDED", "ASKED"}}
+				for _, r := range res.Revisions {
+					head := ""
+					if r.Id == res.Environment.GetHead() {
+						head = "*"
+					}
+					state := r.State
+					if r.Pinned {
+						state += ", pinned"
+					}
+					asked := strings.Join(r.PackagesAsked, " ")
+					if r.Failure != nil {
+						asked += ": " + brief(r.Failure.Detail)
+					}
+					rows = append(rows, []string{head, fmt.Sprint(r.Number), r.Id, state, r.Operation, fmt.Sprint(r.PackageCount), display.Size(r.Bytes), display.Stamp(r.Ended), display.OrDash(asked)})
+				}
+				return a.table(rows)
+			})
+		}),
+	}
+}
+
+func envDiff(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "diff REVISION REVISION", Short: "Show which packages two revisions have differently", Args: cobra.ExactArgs(2), Example: "  skerry env diff rev_01... rev_02...",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Environments.DiffRevisions, &skerryv1.DiffRevisionsRequest{Before: args[0], After: args[1]}, func(res *skerryv1.DiffRevisionsResponse) error {
+				rows := [][]string{{"PACKAGE", "MANAGER", "BEFORE", "AFTER"}}
+				for _, d := range res.Changes {
+					one := d.After
+					if one == nil {
+						one = d.Before
+					}
+					rows = append(rows, []string{one.GetName(), one.GetManager(), versionText(d.Before), versionText(d.After)})
+				}
+				return a.table(rows)
+			})
+		}),
+	}
+}
+
+func versionText(p *skerryv1.EnvironmentPackage) string {
+	switch {
+	case p == nil:
+		return "-"
+	case p.Build != "":
+		return p.Version + " " + p.Build
+	}
+	return p.Version
+}
+
+func envRollback(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "rollback ID REVISION", Short: "Make an older revision the head again", Args: cobra.ExactArgs(2), Example: "  skerry env rollback env_01... rev_01...",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Environments.RollbackEnvironment, &skerryv1.RollbackEnvironmentRequest{EnvironmentId: args[0], RevisionId: args[1]}, func(res *skerryv1.RollbackEnvironmentResponse) error {
+				return a.printf("%s is at revision %d, %s\n", res.Environment.GetName(), res.Environment.GetHeadNumber(), res.Environment.GetHead())
+			})
+		}),
+	}
+}
+
+func envExport(a *app) *cobra.Command {
+	req := &skerryv1.ExportEnvironmentRequest{}
+	c := &cobra.Command{
+		Use: "export ID", Short: "Write an environment as a lock file to standard output", Args: cobra.ExactArgs(1),
+		Example: "  skerry env export env_01... > skerry.lock.json\n  skerry env export env_01... --format requirements",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.EnvironmentId = args[0]
+			return call(cmd, a, c.Environments.ExportEnvironment, req, func(res *skerryv1.ExportEnvironmentResponse) (err error) {
+				_, err = a.stdout.Write(res.Content)
+				return err
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.RevisionId, "revision", "", "revision to export (default: the head)")
+	c.Flags().StringVar(&req.Format, "format", "lock", "lock, requirements (pip freeze), explicit (conda) or renv")
+	choices(c, "format", "lock", "requirements", "explicit", "renv")
+	return c
+}
+
+func envPin(a *app, name string, pinned bool) *cobra.Command {
+	short := "Keep a revision from being removed with age"
+	if !pinned {
+		short = "Let a pinned revision be removed with age again"
+	}
+	return &cobra.Command{
+		Use: name + " REVISION", Short: short, Args: cobra.ExactArgs(1), Example: "  skerry env " + name + " rev_01...",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Environments.PinRevision, &skerryv1.PinRevisionRequest{RevisionId: args[0], Pinned: pinned}, func(res *skerryv1.PinRevisionResponse) error {
+				return a.printf("%s %sned\n", res.Revision.GetId(), name)
+			})
+		}),
+	}
+}
+
+func envCancel(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "cancel REVISION", Short: "Cancel a change that is under way", Args: cobra.ExactArgs(1), Example: "  skerry env cancel rev_01...",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Environments.CancelChange, &skerryv1.CancelChangeRequest{RevisionId: args[0]}, func(res *skerryv1.CancelChangeResponse) error {
+				return a.printf("%s is %s\n", res.Revision.GetId(), res.Revision.GetState())
+			})
+		}),
+	}
+}
+
+func envDelete(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "delete ID", Short: "Delete an environment; what runs with it goes on", Args: cobra.ExactArgs(1), Example: "  skerry env delete env_01...",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Environments.DeleteEnvironment, &skerryv1.DeleteEnvironmentRequest{EnvironmentId: args[0]}, func(res *skerryv1.DeleteEnvironmentResponse) error {
+				return a.printf("%s deleted\n", args[0])
+			})
+		}),
+	}
+}

@@ -1,0 +1,180 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// changeFlags are what the commands that change an environment have in common.
+type changeFlags struct {
+	manager    string
+	channels   []string
+	index      string
+	key        string
+	background bool
+	quiet      bool
+}
+
+func (f *changeFlags) register(flags *pflag.FlagSet) {
+	f.registerWait(flags)
+	flags.StringVar(&f.manager, "manager", "", "pip, uv, conda or cran (default: the environment's)")
+	flags.StringArrayVar(&f.channels, "channel", nil, "conda channel, of those that the runner allows (repeatable)")
+	flags.StringVar(&f.index, "index-url", "", "package index for pip, of those that the runner allows")
+}
+
+func (f *changeFlags) registerWait(flags *pflag.FlagSet) {
+	flags.StringVar(&f.key, "idempotency-key", "", "change at most once for this key")
+	flags.BoolVar(&f.background, "background", false, "do not wait; print the revision's id")
+	flags.BoolVar(&f.quiet, "quiet", false, "don't show the output of the steps while they run")
+}
+
+// firstWait: the first answer comes at once, with what is to be followed.
+func (f *changeFlags) firstWait() *uint32 { return new(uint32) }
+
+// slice of a wait for a change.
+const changeWait = 2 * time.Second
+
+// changed follows a change to its end, the output of its steps on standard
+// error, and prints the revision. One that did not become ready is an error.
+func changed(ctx context.Context, a *app, c *client.Client, f changeFlags, env *skerryv1.Environment, rev *skerryv1.EnvironmentRevision) error {
+	if f.background {
+		if a.json {
+			return a.printJSON(&skerryv1.GetRevisionResponse{Environment: env, Revision: rev})
+		}
+		return a.printf("%s\n%s\n", env.GetId(), rev.GetId())
+	}
+	steps := *a
+	steps.stdout, steps.json = a.stderr, false
+	line := a.progress(rev.GetOperation(), 0)
+	defer line.clear()
+	shown := 0
+	for rev.GetState() == "building" {
+		ms := waitMS(changeWait)
+		if line != nil {
+			ms = 1000
+		}
+		res, err := c.Environments.GetRevision(ctx, connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: rev.GetId(), WaitMs: &ms}))
+		if err != nil {
+			return fmt.Errorf("the change goes on; look with: skerry env show %s: %w", rev.GetId(), err)
+		}
+		env, rev = res.Msg.Environment, res.Msg.Revision
+		line.step(changeStep(rev))
+		for ; !f.quiet && shown < len(rev.GetSteps()); shown++ {
+			step := rev.GetSteps()[shown]
+			line.clear()
+			_, _ = fmt.Fprintf(a.stderr, "skerry: step %s, %s\n", step.GetName(), step.GetExecutionId())
+			out := &logPrinter{app: &steps, api: c, id: step.GetExecutionId()}
+			if _, err := out.follow(ctx); err != nil && ctx.Err() != nil {
+				return err
+			}
+		}
+	}
+	line.clear()
+	if a.json {
+		if err := a.printJSON(&skerryv1.GetRevisionResponse{Environment: env, Revision: rev}); err != nil {
+			return err
+		}
+	} else if err := printRevision(a, env, rev); err != nil {
+		return err
+	}
+	if rev.GetState() != "ready" {
+		return &exitError{code: 1}
+	}
+	return nil
+}
+
+// changeStep names what a change does now.
+func changeStep(rev *skerryv1.EnvironmentRevision) string {
+	if steps := rev.GetSteps(); len(steps) > 0 {
+		return fmt.Sprintf("%s: step %d, %s", rev.GetOperation(), len(steps), steps[len(steps)-1].GetName())
+	}
+	return rev.GetOperation()
+}
+
+func envShow(a *app) *cobra.Command {
+	var wait time.Duration
+	c := &cobra.Command{
+		Use: "show REVISION", Short: "Show a revision with all its packages", Args: cobra.ExactArgs(1), Example: "  skerry env show rev_01...\n  skerry env show rev_01... --wait 10m",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			deadline := time.Now().Add(wait)
+			for {
+				ms := waitMS(time.Until(deadline))
+				res, err := c.Environments.GetRevision(cmd.Context(), connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: args[0], WaitMs: &ms}))
+				switch {
+				case err != nil:
+					return err
+				case res.Msg.Revision.GetState() == "building" && time.Until(deadline) > 0:
+					continue
+				case a.json:
+					return a.printJSON(res.Msg)
+				}
+				return printRevision(a, res.Msg.Environment, res.Msg.Revision)
+			}
+		}),
+	}
+	c.Flags().DurationVar(&wait, "wait", 0, "wait for the end of its change at most this long")
+	return c
+}
+
+// printRevision shows a revision for people.
+func printRevision(a *app, env *skerryv1.Environment, rev *skerryv1.EnvironmentRevision) error {
+	rows := [][]string{{"environment", env.GetId() + "  " + env.GetName()}, {"revision", fmt.Sprintf("%s  number %d, %s", rev.GetId(), rev.GetNumber(), rev.GetState())},
+		{"operation", rev.GetOperation() + " by " + rev.GetManager()}}
+	add := func(name, value string) {
+		if value != "" {
+			rows = append(rows, []string{name, value})
+		}
+	}
+	if f := rev.GetFailure(); f != nil {
+		add("failed", f.GetReason()+" "+f.GetStep())
+		add("why", f.GetDetail())
+		add("remedy", f.GetRemedy())
+	}
+	for _, s := range rev.GetSteps() {
+		add("step "+s.GetName(), s.GetExecutionId())
+	}
+	if rev.GetShippedFrom() != "" {
+		add("shipped from", fmt.Sprintf("%s, %s moved (%s)", rev.GetShippedFrom(), display.Size(rev.GetShippedBytes()), display.OrDash(rev.GetRoute())))
+	}
+	if p := rev.GetPlatform(); p != nil {
+		add("platform", fmt.Sprintf("%s/%s %s, version %s %s", p.GetOs(), p.GetArch(), p.GetLibc(), p.GetVersion(), p.GetInterpreter()))
+	}
+	if rev.GetState() == "ready" {
+		add("size", fmt.Sprintf("%s in %d files", display.Size(rev.GetBytes()), rev.GetFiles()))
+		add("digest", rev.GetDigest())
+	}
+	if err := a.table(rows); err != nil || len(rev.GetPackages()) == 0 {
+		return err
+	}
+	list := [][]string{{"PACKAGE", "VERSION", "MANAGER", "SOURCE"}}
+	for _, p := range rev.GetPackages() {
+		name := p.GetName()
+		if p.GetRequested() {
+			name += " *"
+		}
+		list = append(list, []string{name, versionText(p), p.GetManager(), display.OrDash(p.GetSource())})
+	}
+	return a.table(list)
+}
+
+// change starts a change of an environment and follows it.
+func change[Req, Res any, Started interface {
+	*Res
+	GetEnvironment() *skerryv1.Environment
+	GetRevision() *skerryv1.EnvironmentRevision
+}](ctx context.Context, a *app, c *client.Client, f changeFlags, start unary[Req, Res], req *Req) error {
+	res, err := start(ctx, connect.NewRequest(req))
+	if err != nil {
+		return err
+	}
+	return changed(ctx, a, c, f, Started(res.Msg).GetEnvironment(), Started(res.Msg).GetRevision())
+}

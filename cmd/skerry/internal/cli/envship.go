@@ -1,0 +1,28 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func envShip(a *app) *cobra.Command {
+	req := &skerryv1.ShipEnvironmentRequest{}
+	var f changeFlags
+	c := &cobra.Command{
+		Use: "ship ID --to RUNNER", Short: "Carry an environment to another runner", Args: cobra.ExactArgs(1),
+		Long:    "Carry an environment to another runner, which needs no network for it. Shipping it again makes the next revision of what was made there.",
+		Example: "  skerry env ship env_01... --to gpu2",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.EnvironmentId, req.IdempotencyKey, req.WaitMs = args[0], f.key, f.firstWait()
+			return change(cmd.Context(), a, c, f, c.Environments.ShipEnvironment, req)
+		}),
+	}
+	f.registerWait(c.Flags())
+	c.Flags().StringVar(&req.Runner, "to", "", "runner to carry it to")
+	c.Flags().StringVar(&req.RevisionId, "revision", "", "revision to carry (default: the head)")
+	c.Flags().StringVar(&req.Name, "name", "", "name that a new environment there gets (default: the same)")
+	_ = c.MarkFlagRequired("to")
+	return c
+}

@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func execCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "exec", Short: "Look at executions and end them", Example: "  skerry exec list --state running"}
+	c.AddCommand(execList(a), execStatus(a), execLogs(a), execAttach(a), execCancel(a))
+	return group(c)
+}
+
+func execList(a *app) *cobra.Command {
+	req := &skerryv1.ListExecutionsRequest{AllowPartial: true}
+	c := &cobra.Command{
+		Use: "list", Short: "List the agent's executions, newest first", Example: "  skerry exec list --state failed --limit 10", Args: cobra.NoArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.Executions.ListExecutions, req, func(res *skerryv1.ListExecutionsResponse) error {
+				defer a.warnUnreachable(res.UnreachableRunners)
+				rows := [][]string{{"ID", "STATE", "VERDICT", "AGENT", "RUNNER", "ACCEPTED", "COMMAND"}}
+				for _, e := range res.Executions {
+					rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), commandText(e.Command)})
+				}
+				return a.page(rows, res.NextPageToken)
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.State, "state", "", "queued, running, completed, failed, cancelled or unknown")
+	c.Flags().StringVar(&req.Runner, "runner", "", "only this runner")
+	c.Flags().BoolVar(&req.Everybody, "everybody", false, "what all agents have queued or running, for admins")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 200)")
+	pageFlag(c, &req.PageToken)
+	choices(c, "state", skerryv1.StateQueued, skerryv1.StateRunning, skerryv1.StateCompleted, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown)
+	return c
+}
+
+func execStatus(a *app) *cobra.Command {
+	var wait time.Duration
+	c := &cobra.Command{
+		Use: "status ID", Short: "Show one execution", Example: "  skerry exec status ex_01... --wait 1m", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			ms := waitMS(wait)
+			deadline := time.Now().Add(wait)
+			res, err := c.Executions.GetExecution(cmd.Context(), connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: args[0], WaitMs: &ms}))
+			if err != nil {
+				return err
+			}
+			e, err := awaitUntil(cmd.Context(), c, res.Msg.Execution, deadline)
+			if err != nil {
+				return err
+			}
+			return printExecution(a, e)
+		}),
+	}
+	c.Flags().DurationVar(&wait, "wait", 0, "wait for its end at most this long")
+	return c
+}
+
+func printExecution(a *app, e *skerryv1.Execution) error {
+	if a.json {
+		return a.printJSON(e)
+	}
+	t := e.GetTimes()
+	rows := [][]string{
+		{"id", e.Id}, {"state", e.State}, {"verdict", display.VerdictText(e)}, {"detail", display.OrDash(e.GetVerdict().GetDetail())},
+		{"command", commandText(e.Command)}, {"agent", e.Agent}, {"runner", e.Runner}, {"workspace", e.Workspace}, {"tier", e.Tier}, {"backend", e.Backend},
+		{"accepted", display.Stamp(t.GetAccepted())}, {"started", display.Stamp(t.GetStarted())}, {"ended", display.Stamp(t.GetEnded())},
+		{"snapshot", display.OrDash(e.GetSnapshot().GetDigest())}, {"parent", display.OrDash(e.GetSnapshot().GetParent())},
+		{"changes", fmt.Sprintf("%d created, %d modified, %d deleted", e.GetChanges().GetCreatedCount(), e.GetChanges().GetModifiedCount(), e.GetChanges().GetDeletedCount())},
+	}
+	if lost := notStored(e.GetSnapshot()); lost != "" {
+		rows = append(rows, []string{"not stored", lost})
+	}
+	if len(e.Devices) > 0 {
+		rows = append(rows, []string{"chips", devicesText(e)})
+	}
+	if e.WaitingFor != "" {
+		rows = append(rows, []string{"waits for", e.WaitingFor})
+	}
+	if e.Problem != "" {
+		rows = append(rows, []string{"problem", e.Problem})
+	}
+	if err := a.table(rows); err != nil {
+		return err
+	}
+	printChanges(a.stdout, e.Changes)
+	return nil
+}
+
+func execLogs(a *app) *cobra.Command {
+	var follow bool
+	var tail uint32
+	req := &skerryv1.ReadExecutionLogsRequest{}
+	c := &cobra.Command{
+		Use: "logs ID", Short: "Print an execution's output", Long: "Print an execution's output, every byte as it is. To type to the execution use skerry exec attach; to read its latest output as text, skerry top.",
+		Example: "  skerry exec logs --follow ex_01...", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if cmd.Flags().Changed("tail") {
+				req.TailBytes = &tail
+			}
+			out := &logPrinter{app: a, api: c, id: args[0], cursor: req.Cursor, stream: req.Stream}
+			return out.logs(cmd.Context(), follow, req.TailBytes)
+		}),
+	}
+	c.Flags().BoolVar(&follow, "follow", false, "go on until the execution has ended")
+	c.Flags().Uint64Var(&req.Cursor, "cursor", 0, "start at this byte of the output")
+	c.Flags().StringVar(&req.Stream, "stream", "", "only stdout or stderr")
+	c.Flags().Uint32Var(&tail, "tail", 0, "start this many bytes before the end")
+	choices(c, "stream", "stdout", "stderr")
+	return c
+}
+
+// resumeFor is how long a command retries while the daemons are unreachable.
+const resumeFor = time.Minute
+
+const resumePause = 300 * time.Millisecond
+
+func execCancel(a *app) *cobra.Command {
+	var wait time.Duration
+	var reason string
+	c := &cobra.Command{
+		Use: "cancel ID", Short: "End an execution with all its processes", Example: "  skerry exec cancel ex_01... --reason 'wrong input'", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			ms := waitMS(wait)
+			deadline := time.Now().Add(wait)
+			res, err := c.Executions.CancelExecution(cmd.Context(), connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: args[0], Reason: reason, WaitMs: &ms}))
+			if err != nil {
+				return err
+			}
+			e, err := awaitUntil(cmd.Context(), c, res.Msg.Execution, deadline)
+			if err != nil {
+				return err
+			}
+			if err := printExecution(a, e); err != nil || skerryv1.Terminal(e.State) {
+				return err
+			}
+			return &exitError{code: exitStillRunning}
+		}),
+	}
+	c.Flags().DurationVar(&wait, "wait", 30*time.Second, "how long to wait for its end")
+	c.Flags().StringVar(&reason, "reason", "", "kept in the record")
+	return c
+}

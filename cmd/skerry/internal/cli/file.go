@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func fileCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "file", Short: "List, find, read and write workspace files", Example: "  skerry file put data.csv input/data.csv"}
+	of := workspaceFlags(c)
+	c.AddCommand(fileList(a, of), fileCat(a, of), filePut(a, of), fileGet(a, of), fileRemove(a, of), fileHistory(a, of),
+		fileEdit(a, of), fileGrep(a, of), fileGlob(a, of), fileProvenance(a, of))
+	return group(c)
+}
+
+type selector func() *skerryv1.WorkspaceSelector
+
+// workspaceFlags lets the commands below c choose a workspace.
+func workspaceFlags(c *cobra.Command) selector {
+	s := &skerryv1.WorkspaceSelector{}
+	c.PersistentFlags().StringVar(&s.Runner, "runner", "", "the workspace on this runner (default: the one that the agent uses)")
+	c.PersistentFlags().StringVar(&s.Id, "workspace", "", "the workspace with this id")
+	c.PersistentFlags().StringVar(&s.Branch, "branch", "", "this branch of a workspace, for reading")
+	return func() *skerryv1.WorkspaceSelector { return s }
+}
+
+func fileList(a *app, workspace selector) *cobra.Command {
+	req := &skerryv1.ListFilesRequest{}
+	c := &cobra.Command{
+		Use: "ls [PATH]", Short: "List files of the last snapshot", Example: "  skerry file ls --recursive --glob '**/*.csv'", Args: cobra.MaximumNArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace = workspace()
+			if len(args) > 0 {
+				req.Path = args[0]
+			}
+			return call(cmd, a, c.Files.ListFiles, req, func(res *skerryv1.ListFilesResponse) error {
+				var rows [][]string
+				for _, f := range res.Files {
+					name := f.Path
+					if f.Type == "symlink" {
+						name += " -> " + f.SymlinkTarget
+					}
+					rows = append(rows, []string{f.Type, fmt.Sprintf("%04o", f.Mode), fmt.Sprint(f.Size), display.Stamp(f.Mtime), name})
+				}
+				return a.page(rows, res.NextPageToken)
+			})
+		}),
+	}
+	c.Flags().BoolVarP(&req.Recursive, "recursive", "r", false, "also what lies in directories below")
+	c.Flags().StringVar(&req.Glob, "glob", "", "only what matches; ** crosses directories")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (at most 500)")
+	pageFlag(c, &req.PageToken)
+	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
+	return c
+}
+
+func fileCat(a *app, workspace selector) *cobra.Command {
+	req := &skerryv1.ReadFileRequest{}
+	c := &cobra.Command{
+		Use: "cat PATH", Short: "Print a file of the last snapshot", Example: "  skerry file cat result.csv\n  skerry file cat huge.log --offset 100000 --limit 50", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace, req.Path = workspace(), args[0]
+			if a.json || req.Offset > 0 || req.Limit > 0 {
+				return catLines(cmd.Context(), a, c, req)
+			}
+			d, err := openDownload(cmd.Context(), c, &skerryv1.DownloadFileRequest{Workspace: req.Workspace, Path: req.Path, Snapshot: req.Snapshot})
+			if err != nil {
+				return err
+			}
+			defer d.close()
+			return d.copyTo(a.stdout, nil)
+		}),
+	}
+	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
+	c.Flags().Uint64Var(&req.Offset, "offset", 0, "first line, from 1")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many lines (at most 2000)")
+	return c
+}
+
+// catLines prints a page of a text file and says where the next one begins.
+func catLines(ctx context.Context, a *app, c *client.Client, req *skerryv1.ReadFileRequest) error {
+	res, err := c.Files.ReadFile(ctx, connect.NewRequest(req))
+	switch {
+	case err != nil:
+		return err
+	case a.json:
+		return a.printJSON(res.Msg)
+	case res.Msg.Binary:
+		return fmt.Errorf("%s is no text (%s) and has no lines; leave --offset and --limit out", req.Path, res.Msg.MediaType)
+	}
+	if _, err := fmt.Fprint(a.stdout, res.Msg.Text); err != nil {
+		return err
+	}
+	if n := res.Msg.OmittedBytes; n > 0 {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: %d bytes of a long line were left out\n", n)
+	}
+	if res.Msg.NextOffset > 0 {
+		_, err = fmt.Fprintf(a.stderr, "more: --offset %d\n", res.Msg.NextOffset)
+	}
+	return err
+}
+
+func fileHistory(a *app, workspace selector) *cobra.Command {
+	req := &skerryv1.FileHistoryRequest{}
+	c := &cobra.Command{
+		Use: "history PATH", Short: "List the snapshots that changed a path, newest first", Example: "  skerry file history results/table.csv", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace, req.Path = workspace(), args[0]
+			return call(cmd, a, c.Files.FileHistory, req, func(res *skerryv1.FileHistoryResponse) error {
+				rows := [][]string{{"SEQ", "TIME", "CHANGE", "SIZE", "DIGEST", "SNAPSHOT", "MADE BY"}}
+				for _, r := range res.Revisions {
+					rows = append(rows, []string{fmt.Sprint(r.GetRevision().GetSnapshot().GetSeq()), display.Stamp(r.GetRevision().GetTime()), r.Change, fmt.Sprint(r.GetFile().GetSize()),
+						short(r.GetFile().GetDigest()), short(r.GetRevision().GetSnapshot().GetDigest()), r.GetRevision().GetSourceKind() + " " + r.GetRevision().GetSource()})
+				}
+				return a.page(rows, res.NextPageToken)
+			})
+		}),
+	}
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 1000)")
+	pageFlag(c, &req.PageToken)
+	return c
+}
+
+func fileRemove(a *app, workspace selector) *cobra.Command {
+	req := &skerryv1.DeleteFileRequest{}
+	c := &cobra.Command{
+		Use: "rm PATH", Short: "Delete a file, symlink or directory",
+		Long: "Delete a file, symlink or directory. It also works in a workspace that needs repair, to make room on a full disk:\n" +
+			"run `skerry workspace repair` afterwards.",
+		Example: "  skerry file rm --recursive scratch", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace, req.Path = workspace(), args[0]
+			return call(cmd, a, c.Files.DeleteFile, req, func(res *skerryv1.DeleteFileResponse) (err error) {
+				if res.Snapshot == nil {
+					_, err = fmt.Fprintln(a.stderr, "deleted; now run: skerry workspace repair")
+				}
+				return err
+			})
+		}),
+	}
+	c.Flags().BoolVarP(&req.Recursive, "recursive", "r", false, "delete a directory with all below it")
+	return c
+}

@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func fileGrep(a *app, workspace selector) *cobra.Command {
+	req := &skerryv1.GrepFilesRequest{}
+	c := &cobra.Command{
+		Use: "grep PATTERN [PATH]", Short: "Find lines of text files of the last snapshot", Args: cobra.RangeArgs(1, 2),
+		Long: "Find lines that have the text PATTERN, in upper or lower case, in text files of the last snapshot.\n" +
+			"Binary files, symlinks and names that may hold credentials are left out.",
+		Example: "  skerry file grep 'out of memory' logs\n  skerry file grep --regex --glob '**/*.py' '^def \\w+'",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace, req.Pattern = workspace(), args[0]
+			if len(args) > 1 {
+				req.Path = args[1]
+			}
+			return call(cmd, a, c.Files.GrepFiles, req, func(res *skerryv1.GrepFilesResponse) (err error) {
+				for _, m := range res.Matches {
+					cut := ""
+					if m.OmittedBytes > 0 {
+						cut = fmt.Sprintf(" [... %d bytes omitted]", m.OmittedBytes)
+					}
+					if _, err := fmt.Fprintf(a.stdout, "%s:%d:%s%s\n", display.OneLine(m.Path), m.Line, display.OneLine(m.Text), cut); err != nil {
+						return err
+					}
+				}
+				if res.NextPageToken != "" {
+					_, err = fmt.Fprintf(a.stderr, "more: --page %s\n", res.NextPageToken)
+				}
+				return err
+			})
+		}),
+	}
+	c.Flags().BoolVarP(&req.Regex, "regex", "E", false, "PATTERN is a regular expression of RE2's syntax")
+	c.Flags().BoolVar(&req.CaseSensitive, "case-sensitive", false, "upper and lower case differ")
+	c.Flags().StringVar(&req.Glob, "glob", "", "only files that match; ** crosses directories")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many lines (default 100, at most 1000)")
+	pageFlag(c, &req.PageToken)
+	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
+	return c
+}
+
+func fileGlob(a *app, workspace selector) *cobra.Command {
+	req := &skerryv1.GlobFilesRequest{}
+	c := &cobra.Command{
+		Use: "glob PATTERN [PATH]", Short: "Find files of the last snapshot by name, newest first", Example: "  skerry file glob '**/*.csv' results", Args: cobra.RangeArgs(1, 2),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace, req.Pattern = workspace(), args[0]
+			if len(args) > 1 {
+				req.Path = args[1]
+			}
+			return call(cmd, a, c.Files.GlobFiles, req, func(res *skerryv1.GlobFilesResponse) (err error) {
+				for _, f := range res.Files {
+					if _, err := fmt.Fprintln(a.stdout, display.OneLine(f.Path)); err != nil {
+						return err
+					}
+				}
+				if n := uint64(len(res.Files)); n < res.Total {
+					_, err = fmt.Fprintf(a.stderr, "the newest %d of %d: --limit for more\n", n, res.Total)
+				}
+				return err
+			})
+		}),
+	}
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 200, at most 1000)")
+	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
+	return c
+}
+
+func fileEdit(a *app, workspace selector) *cobra.Command {
+	req := &skerryv1.EditFileRequest{}
+	c := &cobra.Command{
+		Use: "edit PATH --old TEXT --new TEXT", Short: "Replace an exact text in a file", Args: cobra.ExactArgs(1),
+		Long:    "Replace an exact text in a file and commit it. The text must be in the file once, unless --all is given.",
+		Example: "  skerry file edit job.yaml --old 'epochs: 10' --new 'epochs: 20'",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace, req.Path = workspace(), args[0]
+			return call(cmd, a, c.Files.EditFile, req, func(res *skerryv1.EditFileResponse) error {
+				return a.printf("%s  %d replaced  %s\n", display.OneLine(res.File.Path), res.Replacements, res.File.Digest)
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.OldString, "old", "", "the text to replace, exactly")
+	c.Flags().StringVar(&req.NewString, "new", "", "what to put in its place")
+	c.Flags().BoolVar(&req.ReplaceAll, "all", false, "replace it everywhere in the file")
+	return c
+}

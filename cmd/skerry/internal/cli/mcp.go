@@ -1,0 +1,99 @@
+package cli
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/coordinator/mcp"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func mcpCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "mcp", Short: "Serve the agent's tools by the Model Context Protocol on standard input and output", Args: cobra.NoArgs,
+		Long: "An MCP client starts this program and speaks with it over its standard input and output; see docs/mcp.md.\n" +
+			"The endpoint and the token come from where all commands take them. Executions go on when the client ends.",
+		Example: "  skerry mcp\n  SKERRY_ENDPOINT=https://skerry.example:7420 SKERRY_TOKEN=... skerry mcp",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return serveMCP(cmd.Context(), a)
+		},
+	}
+}
+
+// serveMCP ends with the input, or at once with ctx: nothing is lost, since
+// what runs does not depend on this program.
+func serveMCP(ctx context.Context, a *app) error {
+	saved, err := client.LoadConfig(a.config)
+	if err != nil {
+		return err
+	}
+	c, err := client.New(saved)
+	if err != nil {
+		return err
+	}
+	logger := slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	offered := offeredTools(ctx, c)
+	server := mcp.NewServer(mcp.Clients{Starter: c.Executions, Executions: c.Executions, Files: c.Files, Timers: c.Timers, Transfers: c.Transfers, Environments: c.Environments, NPU: c.NPU, Outputs: c.Outputs, Artifacts: c.Artifacts,
+		Inbox: followedInbox{c.Inbox}},
+		mcp.Config{Version: a.Version, Secrets: []string{saved.Token}, Logger: logger, Offers: offered, Subscriptions: mcp.Subscribed,
+			Cancelled: func() bool { return ctx.Err() == nil }})
+	ended := make(chan error, 1)
+	go func() { ended <- server.Run(ctx, mcp.Stdio(a.stdin, a.stdout)) }()
+	select {
+	case err := <-ended:
+		if ctx.Err() != nil {
+			return nil //nolint:nilerr // stopped by a signal
+		}
+		return err
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// offerTime bounds how long a client waits for its tools while no coordinator answers.
+const offerTime = 5 * time.Second
+
+// offeredTools asks what the token may use and some runner serves. While that can't
+// be known all tools are offered, and say what is wrong when they are called.
+func offeredTools(ctx context.Context, c *client.Client) func(permission string) bool {
+	ctx, cancel := context.WithTimeout(ctx, offerTime)
+	defer cancel()
+	res, err := c.Tokens.GetOwnToken(ctx, connect.NewRequest(&skerryv1.GetOwnTokenRequest{}))
+	if err != nil {
+		return nil
+	}
+	return func(permission string) bool { return slices.Contains(res.Msg.Offered, permission) }
+}
+
+// followedInbox is the agent's inbox for MCP clients.
+type followedInbox struct {
+	skerryv1connect.InboxServiceClient
+}
+
+// Follow implements mcp.Inbox.
+func (f followedInbox) Follow(ctx context.Context, news func()) {
+	const pause = 2 * time.Second // until the next attempt, while no coordinator answers
+	after := uint64(0)
+	for ctx.Err() == nil {
+		if stream, err := f.WatchInbox(ctx, connect.NewRequest(&skerryv1.WatchInboxRequest{After: after})); err == nil {
+			for stream.Receive() {
+				if len(stream.Msg().Entries) > 0 {
+					after = stream.Msg().NextCursor
+					news()
+				}
+			}
+			_ = stream.Close()
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		}
+	}
+}

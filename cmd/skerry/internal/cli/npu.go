@@ -1,0 +1,207 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/proto/ids"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func npuCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "npu", Short: "Run allowed workloads on accelerator chips, and see who holds which",
+		Long:    "A runner lends its chips (NPUs, GPUs) exclusively: to commands (skerry sh --npu N), and to jobs, which run workloads that the runner's operator wrote.",
+		Example: "  skerry npu devices\n  skerry npu submit npu.smoke_test\n  skerry sh --npu 2 'npu-smi info'"}
+	c.AddCommand(npuDevices(a), npuLeases(a), npuUsage(a), npuDrain(a, "drain", true), npuDrain(a, "undrain", false), npuWorkloads(a),
+		npuSubmit(a), npuList(a), npuStatus(a), npuLogs(a), npuResult(a), npuCancel(a))
+	return group(c)
+}
+
+func listDevices(ctx context.Context, a *app, runner string) (*skerryv1.ListDevicesResponse, error) {
+	c, err := a.connect()
+	if err != nil {
+		return nil, err
+	}
+	res, err := c.NPU.ListDevices(ctx, connect.NewRequest(&skerryv1.ListDevicesRequest{Runner: runner}))
+	if err != nil {
+		return nil, err
+	}
+	if !a.json {
+		a.warnUnreachable(res.Msg.UnreachableRunners)
+	}
+	return res.Msg, nil
+}
+
+func npuDevices(a *app) *cobra.Command {
+	var runner string
+	c := &cobra.Command{
+		Use: "devices", Short: "List a runner's chips and whether they are free", Args: cobra.NoArgs, Example: "  skerry npu devices --runner npu1",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			res, err := listDevices(cmd.Context(), a, runner)
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return a.printJSON(res)
+			}
+			rows := [][]string{{"ID", "MODEL", "STATE", "HEALTH", "MEMORY", "BUSY", "TEMPERATURE", "WHY"}}
+			for _, d := range res.Devices {
+				state := d.State
+				if d.Drained && state != "drained" {
+					state += " (to be drained)"
+				}
+				rows = append(rows, []string{d.Id, d.Model, state, d.Health, display.Gibibytes(d.MemoryBytes), display.Measured(d.Utilization, "%.0f %%"), display.Measured(d.TemperatureCelsius, "%.0f C"), display.OrDash(d.Fault)})
+			}
+			if err := a.table(rows); err != nil {
+				return err
+			}
+			for driver, fault := range res.Faults {
+				_, _ = fmt.Fprintf(a.stderr, "skerry: the devices of %s can't be read: %s\n", driver, display.OneLine(fault))
+			}
+			if res.Queued > 0 {
+				_, err = fmt.Fprintf(a.stderr, "%d requests wait\n", res.Queued)
+			}
+			return err
+		},
+	}
+	runnerFlag(c, &runner)
+	return c
+}
+
+func runnerFlag(c *cobra.Command, runner *string) {
+	c.Flags().StringVar(runner, "runner", "", "runner to ask (default: the one that the agent uses)")
+}
+
+func npuLeases(a *app) *cobra.Command {
+	var runner string
+	c := &cobra.Command{
+		Use: "leases", Short: "List who holds which chips (your own; for admins, all)", Args: cobra.NoArgs, Example: "  skerry npu leases --runner npu1",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			res, err := listDevices(cmd.Context(), a, runner)
+			if err != nil {
+				return err
+			}
+			held := &skerryv1.ListDevicesResponse{Runner: res.Runner, Queued: res.Queued}
+			rows := [][]string{{"DEVICE", "EXECUTION", "AGENT", "WORKLOAD", "SINCE"}}
+			for _, d := range res.Devices {
+				if l := d.Lease; l != nil {
+					held.Devices = append(held.Devices, d)
+					rows = append(rows, []string{d.Id, l.ExecutionId, l.Agent, display.OrDash(l.WorkloadId), display.Stamp(l.Since)})
+				}
+			}
+			if a.json {
+				return a.printJSON(held)
+			}
+			return a.table(rows)
+		},
+	}
+	runnerFlag(c, &runner)
+	return c
+}
+
+func npuUsage(a *app) *cobra.Command {
+	req := &skerryv1.GetDeviceUsageRequest{}
+	var last time.Duration
+	c := &cobra.Command{
+		Use: "usage", Short: "Sum up the chip-hours that were used (your own; for admins, all)", Args: cobra.NoArgs, Example: "  skerry npu usage --last 168h",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			if last <= 0 {
+				return errors.New("last: must be over 0")
+			}
+			req.From = timestamppb.New(time.Now().Add(-last))
+			return call(cmd, a, c.NPU.GetDeviceUsage, req, func(res *skerryv1.GetDeviceUsageResponse) error {
+				rows := [][]string{{"AGENT", "WORKLOAD", "LEASES", "CHIP-HOURS"}}
+				for _, u := range res.Usage {
+					rows = append(rows, []string{u.Agent, display.OrDash(u.WorkloadId), fmt.Sprint(u.Leases), fmt.Sprintf("%.2f", u.DeviceSeconds/3600)})
+				}
+				return a.table(rows)
+			})
+		}),
+	}
+	runnerFlag(c, &req.Runner)
+	c.Flags().DurationVar(&last, "last", 30*24*time.Hour, "how far back")
+	return c
+}
+
+func npuDrain(a *app, name string, drained bool) *cobra.Command {
+	req := &skerryv1.DrainDeviceRequest{Drained: drained}
+	short := "Keep a chip back; what holds it goes on (admins)"
+	if !drained {
+		short = "Offer a drained chip again (admins)"
+	}
+	c := &cobra.Command{
+		Use: name + " DEVICE --runner RUNNER", Short: short, Args: cobra.ExactArgs(1), Example: "  skerry npu " + name + " ascend3 --runner npu1",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.DeviceId = args[0]
+			return call(cmd, a, c.NPU.DrainDevice, req, func(res *skerryv1.DrainDeviceResponse) error {
+				return a.println(res.Device.State)
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Runner, "runner", "", "the chip's runner")
+	_ = c.MarkFlagRequired("runner")
+	return c
+}
+
+func npuWorkloads(a *app) *cobra.Command {
+	req := &skerryv1.ListWorkloadsRequest{}
+	c := &cobra.Command{
+		Use: "workloads", Short: "List the workloads that jobs can run", Args: cobra.NoArgs, Example: "  skerry npu workloads\n  skerry npu workloads --json | jq -r '.workloads[0].configSchema'",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.NPU.ListWorkloads, req, func(res *skerryv1.ListWorkloadsResponse) error {
+				rows := [][]string{{"ID", "CHIPS", "CONFIGURATION", "ENVIRONMENT", "WHAT"}}
+				for _, w := range res.Workloads {
+					what := w.Label
+					if w.Unavailable != "" {
+						what += " (not now: " + w.Unavailable + ")"
+					}
+					rows = append(rows, []string{w.Id, chipsText(w), needText(w.ConfigSchema != "", w.ConfigRequired), needText(w.EnvironmentRequired, w.EnvironmentRequired), what})
+				}
+				if err := a.table(rows); err != nil {
+					return err
+				}
+				for _, p := range res.Problems {
+					_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(p))
+				}
+				return nil
+			})
+		}),
+	}
+	runnerFlag(c, &req.Runner)
+	return c
+}
+
+func chipsText(w *skerryv1.Workload) string {
+	if w.MinDevices == w.MaxDevices {
+		return fmt.Sprint(w.MinDevices)
+	}
+	return fmt.Sprintf("%d to %d", w.MinDevices, w.MaxDevices)
+}
+
+func needText(takes, needs bool) string {
+	switch {
+	case needs:
+		return "needed"
+	case takes:
+		return "possible"
+	}
+	return "-"
+}
+
+// jobExecution is the execution that a job is.
+func jobExecution(job string) (string, error) {
+	id, err := ids.Parse(ids.Job, job)
+	if err != nil {
+		return "", fmt.Errorf("%q is no id of a job; see: skerry npu list", strings.ToValidUTF8(job, ""))
+	}
+	return id.As(ids.Execution).String(), nil
+}

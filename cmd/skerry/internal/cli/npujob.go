@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func npuSubmit(a *app) *cobra.Command {
+	req := &skerryv1.SubmitJobRequest{}
+	var wait time.Duration
+	c := &cobra.Command{
+		Use: "submit WORKLOAD", Short: "Queue a job", Args: cobra.ExactArgs(1),
+		Long:    "Queue a job. With --wait the exit code is the job's own, or 124 when it still runs then.",
+		Example: "  skerry npu submit npu.smoke_test --wait 1m\n  skerry npu submit antibody.protenix.v1 --env env_01... --config design.json --chips 4",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			ms, deadline := waitMS(wait), time.Now().Add(wait)
+			req.WorkloadId, req.WaitMs = args[0], &ms
+			res, err := c.NPU.SubmitJob(cmd.Context(), connect.NewRequest(req))
+			if err != nil {
+				return err
+			}
+			job, err := awaitJob(cmd.Context(), c, res.Msg.Job, deadline)
+			if err != nil {
+				return err
+			}
+			if wait == 0 && !a.json {
+				return a.println(job.Id)
+			}
+			if err := printJob(a, job); err != nil || wait == 0 {
+				return err
+			}
+			return ended(a, job.Execution)
+		}),
+	}
+	flags := c.Flags()
+	runnerFlag(c, &req.Runner)
+	flags.StringVar(&req.EnvironmentId, "env", "", "environment that it runs in (skerry env list)")
+	flags.StringVar(&req.ConfigPath, "config", "", "its configuration, a file of the workspace")
+	flags.Uint32Var(&req.Devices, "chips", 0, "how many chips (default: the workload's)")
+	flags.Int32Var(&req.Priority, "priority", 0, "-10 to 10 among your own jobs")
+	flags.StringVar(&req.IdempotencyKey, "idempotency-key", "", "run at most once for this key")
+	flags.DurationVar(&wait, "wait", 0, "wait for its end at most this long")
+	return c
+}
+
+// awaitJob waits for a job's end until a time.
+func awaitJob(ctx context.Context, c *client.Client, job *skerryv1.Job, deadline time.Time) (*skerryv1.Job, error) {
+	for !skerryv1.Terminal(job.GetExecution().GetState()) {
+		left := time.Until(deadline)
+		if left <= 0 {
+			break
+		}
+		ms := waitMS(left)
+		res, err := c.NPU.GetJob(ctx, connect.NewRequest(&skerryv1.GetJobRequest{JobId: job.Id, WaitMs: &ms}))
+		if err != nil {
+			return nil, err
+		}
+		job = res.Msg.Job
+	}
+	return job, nil
+}
+
+func printJob(a *app, job *skerryv1.Job) error {
+	if a.json {
+		return a.printJSON(job)
+	}
+	e := job.Execution
+	rows := [][]string{{"id", job.Id}, {"workload", job.WorkloadId}, {"state", job.State}, {"verdict", display.VerdictText(e)}, {"detail", display.OrDash(e.GetVerdict().GetDetail())},
+		{"configuration", display.OrDash(job.ConfigPath)}, {"runner", e.GetRunner()}, {"chips", devicesText(e)},
+		{"accepted", display.Stamp(e.GetTimes().GetAccepted())}, {"started", display.Stamp(e.GetTimes().GetStarted())}, {"ended", display.Stamp(e.GetTimes().GetEnded())}}
+	if e.GetWaitingFor() != "" {
+		rows = append(rows, []string{"waits for", e.GetWaitingFor()})
+	}
+	return a.table(rows)
+}
+
+func devicesText(e *skerryv1.Execution) string {
+	text := ""
+	for _, d := range e.GetDevices() {
+		text += " " + d.Id
+	}
+	return display.OrDash(strings.TrimSpace(text))
+}
+
+func npuList(a *app) *cobra.Command {
+	req := &skerryv1.ListJobsRequest{}
+	c := &cobra.Command{
+		Use: "list", Short: "List your jobs, newest first", Args: cobra.NoArgs, Example: "  skerry npu list --limit 10",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.NPU.ListJobs, req, func(res *skerryv1.ListJobsResponse) error {
+				defer a.warnUnreachable(res.UnreachableRunners)
+				rows := [][]string{{"ID", "WORKLOAD", "STATE", "VERDICT", "CHIPS", "ACCEPTED"}}
+				for _, j := range res.Jobs {
+					rows = append(rows, []string{j.Id, j.WorkloadId, j.State, display.VerdictText(j.Execution), devicesText(j.Execution), display.Stamp(j.Execution.GetTimes().GetAccepted())})
+				}
+				return a.page(rows, res.NextPageToken)
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Runner, "runner", "", "only this runner")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 200)")
+	pageFlag(c, &req.PageToken)
+	return c
+}
+
+func npuStatus(a *app) *cobra.Command {
+	var wait time.Duration
+	c := &cobra.Command{
+		Use: "status JOB", Short: "Show one job", Args: cobra.ExactArgs(1), Example: "  skerry npu status job_01... --wait 10m",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			ms, deadline := waitMS(wait), time.Now().Add(wait)
+			res, err := c.NPU.GetJob(cmd.Context(), connect.NewRequest(&skerryv1.GetJobRequest{JobId: args[0], WaitMs: &ms}))
+			if err != nil {
+				return err
+			}
+			job, err := awaitJob(cmd.Context(), c, res.Msg.Job, deadline)
+			if err != nil {
+				return err
+			}
+			return printJob(a, job)
+		}),
+	}
+	c.Flags().DurationVar(&wait, "wait", 0, "wait for its end at most this long")
+	return c
+}
+
+func npuLogs(a *app) *cobra.Command {
+	var follow bool
+	var cursor uint64
+	c := &cobra.Command{
+		Use: "logs JOB", Short: "Print a job's output", Args: cobra.ExactArgs(1), Example: "  skerry npu logs --follow job_01...",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			id, err := jobExecution(args[0])
+			if err != nil {
+				return err
+			}
+			out := &logPrinter{app: a, api: c, id: id, cursor: cursor}
+			return out.logs(cmd.Context(), follow, nil)
+		}),
+	}
+	c.Flags().BoolVar(&follow, "follow", false, "go on until the job has ended")
+	c.Flags().Uint64Var(&cursor, "cursor", 0, "start at this byte of the output")
+	return c
+}
+
+func npuResult(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "result JOB", Short: "List the files that an ended job left; read them with: skerry file cat PATH", Args: cobra.ExactArgs(1), Example: "  skerry npu result job_01...",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.NPU.GetJobResult, &skerryv1.GetJobResultRequest{JobId: args[0]}, func(res *skerryv1.GetJobResultResponse) (err error) {
+				rows := [][]string{{"SIZE", "PATH"}}
+				for _, f := range res.Files {
+					rows = append(rows, []string{fmt.Sprint(f.Size), f.Path})
+				}
+				err = a.table(rows)
+				if res.Truncated {
+					_, _ = fmt.Fprintf(a.stderr, "the first %d files; there are more\n", len(res.Files))
+				}
+				for _, name := range res.Missing {
+					_, _ = fmt.Fprintf(a.stderr, "the job lists %q, which is no file of the workspace\n", name)
+				}
+				return err
+			})
+		}),
+	}
+}
+
+func npuCancel(a *app) *cobra.Command {
+	req := &skerryv1.CancelJobRequest{}
+	c := &cobra.Command{
+		Use: "cancel JOB", Short: "End a job, or take it from the queue", Args: cobra.ExactArgs(1), Example: "  skerry npu cancel job_01... --reason 'wrong input'",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.JobId = args[0]
+			res, err := c.NPU.CancelJob(cmd.Context(), connect.NewRequest(req))
+			if err != nil {
+				return err
+			}
+			job, err := awaitJob(cmd.Context(), c, res.Msg.Job, time.Now().Add(30*time.Second))
+			if err != nil {
+				return err
+			}
+			if err := printJob(a, job); err != nil || skerryv1.Terminal(job.GetExecution().GetState()) {
+				return err
+			}
+			return &exitError{code: exitStillRunning}
+		}),
+	}
+	c.Flags().StringVar(&req.Reason, "reason", "", "kept in the record")
+	return c
+}

@@ -1,0 +1,106 @@
+package cli
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func tokenCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "token", Short: "Make, list and revoke tokens", Example: "  skerry token create --agent alice --expires 720h"}
+	c.AddCommand(tokenCreate(a), tokenShow(a), tokenList(a), tokenRevoke(a))
+	return group(c)
+}
+
+func tokenCreate(a *app) *cobra.Command {
+	req := &skerryv1.CreateTokenRequest{}
+	var agent, runner string
+	var admin bool
+	var expires time.Duration
+	c := &cobra.Command{
+		Use: "create", Short: "Make a token; its secret is shown once", Args: cobra.NoArgs,
+		Long: "An admin makes any token. An agent makes tokens for itself and for children of it, which are new names or children already;\n" +
+			"they are never wider than its own in permissions, runners, network policies and validity, and end with it.",
+		Example: "  skerry token create --agent alice --project genomics --expires 720h\n  skerry token create --agent alice --network pypi --network conda\n  skerry token create --agent helper --permission shell --runner-scope 'gpu-*' --expires 2h\n  skerry token create --runner node17",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			switch {
+			case (agent == "") == (runner == ""):
+				return errors.New("give exactly one of --agent and --runner")
+			case runner != "":
+				req.Role, req.Subject = skerryv1.RoleRunner, runner
+			case admin:
+				req.Role, req.Subject = skerryv1.RoleAdmin, agent
+			default:
+				req.Role, req.Subject = skerryv1.RoleAgent, agent
+			}
+			if expires < 0 || (expires > 0 && expires < time.Second) {
+				return errors.New("expires: must be at least 1s")
+			}
+			req.ExpiresS = uint64(expires / time.Second)
+			return call(cmd, a, c.Tokens.CreateToken, req, func(res *skerryv1.CreateTokenResponse) error {
+				return a.println(res.Secret)
+			})
+		}),
+	}
+	c.Flags().StringVar(&agent, "agent", "", "agent that the token is for")
+	c.Flags().StringVar(&runner, "runner", "", "runner that the token is for")
+	c.Flags().BoolVar(&admin, "admin", false, "the agent's token may also manage tokens")
+	c.Flags().StringVar(&req.Project, "project", "", "project of a new agent")
+	c.Flags().DurationVar(&expires, "expires", 0, "validity (default: until revoked)")
+	c.Flags().StringSliceVar(&req.NetworkPolicies, "network", nil, "network policy that the agent's token may name (repeatable)")
+	c.Flags().StringSliceVar(&req.Permissions, "permission", nil, "what the agent's token may do beside files: shell, environments, npu, transfer (repeatable; default: all)")
+	c.Flags().StringSliceVar(&req.Runners, "runner-scope", nil, "runner that the agent's token may use, by name or pattern (repeatable; default: all)")
+	c.Flags().StringVar(&req.Parent, "parent", "", "agent that a new agent is a child of (for admins)")
+	choices(c, "permission", "files", "shell", "environments", "npu", "transfer")
+	c.Flags().StringVar(&req.Description, "description", "", "what it is for")
+	return c
+}
+
+func tokenShow(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "show", Short: "Tell whose token this is and what it can do now", Example: "  skerry token show", Args: cobra.NoArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.Tokens.GetOwnToken, &skerryv1.GetOwnTokenRequest{}, func(res *skerryv1.GetOwnTokenResponse) error {
+				t := res.Token
+				return a.table([][]string{{"ID", t.Id}, {"ROLE", t.Role}, {"FOR", display.OrDash(t.Subject)}, {"PROJECT", display.OrDash(t.Project)}, {"EXPIRES", display.Stamp(t.Expires)},
+					{"CAN USE NOW", strings.Join(res.Offered, ",")}, {"RUNNERS", display.OrDash(strings.Join(t.Runners, ","))}, {"NETWORK", display.OrDash(strings.Join(t.NetworkPolicies, ","))}})
+			})
+		}),
+	}
+}
+
+func tokenList(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List tokens, without their secrets", Example: "  skerry token list", Args: cobra.NoArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.Tokens.ListTokens, &skerryv1.ListTokensRequest{}, func(res *skerryv1.ListTokensResponse) error {
+				rows := [][]string{{"ID", "ROLE", "FOR", "CREATED", "EXPIRES", "REVOKED", "PERMISSIONS", "RUNNERS", "NETWORK", "PARENT", "DESCRIPTION"}}
+				for _, t := range res.Tokens {
+					rows = append(rows, []string{t.Id, t.Role, t.Subject, display.Stamp(t.Created), display.Stamp(t.Expires), display.Stamp(t.Revoked),
+						display.OrDash(strings.Join(t.Permissions, ",")), display.OrDash(strings.Join(t.Runners, ",")), display.OrDash(strings.Join(t.NetworkPolicies, ",")), display.OrDash(t.Parent), display.OrDash(t.Description)})
+				}
+				return a.table(rows)
+			})
+		}),
+	}
+}
+
+func tokenRevoke(a *app) *cobra.Command {
+	var force bool
+	c := &cobra.Command{
+		Use: "revoke ID", Short: "Make a token useless at once", Example: "  skerry token revoke tk_01...", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Tokens.RevokeToken, &skerryv1.RevokeTokenRequest{TokenId: args[0], Force: force}, func(res *skerryv1.RevokeTokenResponse) error {
+				return a.printf("%s revoked\n", res.Token.Id)
+			})
+		}),
+	}
+	c.Flags().BoolVar(&force, "force", false, "allow revoking the last valid admin token")
+	return c
+}

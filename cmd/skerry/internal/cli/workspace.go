@@ -1,0 +1,146 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func workspaceCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "workspace", Short: "Show workspaces, their history and what changed", Example: "  skerry workspace history"}
+	of := workspaceFlags(c)
+	c.AddCommand(workspaceList(a), workspaceHistory(a, of), workspaceDiff(a, of), workspaceRestore(a, of), workspaceRepair(a, of),
+		workspaceReplicate(a), workspaceReassign(a), workspaceBranches(a))
+	return group(c)
+}
+
+func workspaceList(a *app) *cobra.Command {
+	req := &skerryv1.ListWorkspacesRequest{}
+	c := &cobra.Command{
+		Use: "list", Short: "List the agent's workspaces, or with --all everybody's (needs an admin token)", Args: cobra.NoArgs,
+		Example: "  skerry workspace list --json\n  skerry workspace list --all --runner node17",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			res, err := listWorkspaces(cmd.Context(), c, req)
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return a.printJSON(res)
+			}
+			rows := [][]string{{"ID", "RUNNER", "STATE", "EPOCH", "COMMITS", "HEAD"}}
+			if req.All {
+				rows[0] = append(rows[0], "AGENT")
+			}
+			for i, w := range res.Workspaces {
+				rows = append(rows, []string{w.Id, w.Runner, w.State, fmt.Sprint(w.Epoch), fmt.Sprint(w.GetHead().GetSeq()), short(w.GetHead().GetDigest())})
+				if req.All {
+					rows[i+1] = append(rows[i+1], w.Agent)
+				}
+			}
+			return a.table(rows)
+		}),
+	}
+	c.Flags().BoolVar(&req.All, "all", false, "of all agents, as they were last reported")
+	c.Flags().StringVar(&req.Runner, "runner", "", "only those on this runner")
+	return c
+}
+
+// listWorkspaces gathers all pages.
+func listWorkspaces(ctx context.Context, c *client.Client, req *skerryv1.ListWorkspacesRequest) (*skerryv1.ListWorkspacesResponse, error) {
+	out := &skerryv1.ListWorkspacesResponse{}
+	for {
+		res, err := c.Workspaces.ListWorkspaces(ctx, connect.NewRequest(req))
+		if err != nil {
+			return nil, err
+		}
+		out.Workspaces = append(out.Workspaces, res.Msg.Workspaces...)
+		if req.PageToken = res.Msg.NextPageToken; req.PageToken == "" {
+			return out, nil
+		}
+	}
+}
+
+func workspaceHistory(a *app, of selector) *cobra.Command {
+	req := &skerryv1.HistoryRequest{}
+	c := &cobra.Command{
+		Use: "history", Short: "List snapshots, newest first, and what made them", Example: "  skerry workspace history --limit 5", Args: cobra.NoArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			req.Workspace = of()
+			return call(cmd, a, c.Workspaces.History, req, func(res *skerryv1.HistoryResponse) error {
+				rows := [][]string{{"SEQ", "TIME", "SNAPSHOT", "FILES", "BYTES", "MADE BY"}}
+				for _, r := range res.Revisions {
+					rows = append(rows, []string{fmt.Sprint(r.Snapshot.Seq), display.Stamp(r.Time), short(r.Snapshot.Digest), fmt.Sprint(r.Snapshot.Files),
+						fmt.Sprint(r.Snapshot.Bytes), r.SourceKind + " " + r.Source})
+				}
+				return a.page(rows, res.NextPageToken)
+			})
+		}),
+	}
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 1000)")
+	pageFlag(c, &req.PageToken)
+	return c
+}
+
+func workspaceDiff(a *app, of selector) *cobra.Command {
+	req := &skerryv1.DiffRequest{}
+	c := &cobra.Command{
+		Use: "diff [FROM [TO]]", Short: "List files that differ between two snapshots",
+		Long:    "Without arguments: what the last snapshot changed. With FROM alone: what changed from there to the last snapshot.",
+		Example: "  skerry workspace diff\n  skerry workspace diff sha256:1f0c... sha256:9ab2...", Args: cobra.MaximumNArgs(2),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace = of()
+			if len(args) > 0 {
+				req.From = args[0]
+			}
+			if len(args) > 1 {
+				req.To = args[1]
+			}
+			return call(cmd, a, c.Workspaces.Diff, req, func(res *skerryv1.DiffResponse) error {
+				printChanges(a.stdout, res.Changes)
+				return nil
+			})
+		}),
+	}
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many paths (default 1000, at most 10000)")
+	return c
+}
+
+func workspaceRestore(a *app, of selector) *cobra.Command {
+	req := &skerryv1.RestoreWorkspaceRequest{}
+	c := &cobra.Command{
+		Use: "restore SNAPSHOT", Short: "Bring the workspace, or one path of it, back to an earlier snapshot",
+		Long:    "What is replaced stays in the history: restore the snapshot before to undo it.",
+		Example: "  skerry workspace restore sha256:1f0c...\n  skerry workspace restore sha256:1f0c... --path results/table.csv", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if cmd.Flags().Changed("path") && req.Path == "" {
+				return usage(cmd, errors.New("--path is empty; leave it out to restore the whole workspace"))
+			}
+			req.Workspace, req.Snapshot = of(), args[0]
+			return call(cmd, a, c.Workspaces.RestoreWorkspace, req, func(res *skerryv1.RestoreWorkspaceResponse) error {
+				printChanges(a.stdout, res.Changes)
+				return nil
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Path, "path", "", "only this file, symlink or directory")
+	return c
+}
+
+func workspaceRepair(a *app, of selector) *cobra.Command {
+	return &cobra.Command{
+		Use: "repair", Short: "Commit a workspace that refuses writes since a commit failed, and open it again",
+		Example: "  skerry workspace repair", Args: cobra.NoArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.Workspaces.RepairWorkspace, &skerryv1.RepairWorkspaceRequest{Workspace: of()}, func(res *skerryv1.RepairWorkspaceResponse) error {
+				return a.printf("%s is %s\n", res.Workspace.Id, res.Workspace.State)
+			})
+		}),
+	}
+}

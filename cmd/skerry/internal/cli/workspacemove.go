@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func workspaceReplicate(a *app) *cobra.Command {
+	req := &skerryv1.SetReplicationRequest{}
+	var every time.Duration
+	c := &cobra.Command{
+		Use: "replicate WORKSPACE", Short: "Say when a workspace's snapshots are copied to another runner",
+		Example: "  skerry workspace replicate ws_01... --policy on_commit\n  skerry workspace replicate ws_01... --every 10m --to node18", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if cmd.Flags().Changed("every") {
+				if every < time.Second || every/time.Second > math.MaxUint32 {
+					return usage(cmd, fmt.Errorf("--every %s is out of range; use 10s to 168h", every))
+				}
+				if req.Policy != "" && req.Policy != skerryv1.ReplicateInterval {
+					return usage(cmd, errors.New("--every goes with --policy interval alone"))
+				}
+				req.Policy, req.IntervalS = skerryv1.ReplicateInterval, uint32(every/time.Second)
+			}
+			req.Workspace = args[0]
+			return call(cmd, a, c.Workspaces.SetReplication, req, func(res *skerryv1.SetReplicationResponse) error {
+				r := res.GetWorkspace().GetReplication()
+				return a.printf("%s: policy %s, replica %s of commit %d\n", args[0], r.GetPolicy(), display.OrDash(r.GetRunner()), r.GetSeq())
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Policy, "policy", "", "none, on_commit or interval (default: as the coordinators are configured)")
+	c.Flags().DurationVar(&every, "every", 0, "at most so old (policy interval)")
+	c.Flags().StringVar(&req.Target, "to", "", "the runner that gets the replica (default: chosen)")
+	choices(c, "policy", skerryv1.ReplicateNone, skerryv1.ReplicateOnCommit, skerryv1.ReplicateInterval)
+	return c
+}
+
+func workspaceReassign(a *app) *cobra.Command {
+	req := &skerryv1.ReassignWorkspaceRequest{}
+	c := &cobra.Command{
+		Use: "reassign WORKSPACE", Short: "Move a workspace to another runner, or recover a lost one (needs an admin token)",
+		Long: "Files, retained history and environments move together. Running commands are cancelled.\n" +
+			"If the old runner is down or has lost the workspace, the best remaining copy is used; an outdated one needs --accept-loss.\n" +
+			"What the old runner has stays readable as a branch.",
+		Example: "  skerry workspace reassign ws_01...\n  skerry workspace reassign ws_01... --to node18 --accept-loss", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Workspace = args[0]
+			return call(cmd, a, c.Workspaces.ReassignWorkspace, req, func(res *skerryv1.ReassignWorkspaceResponse) error {
+				w, b := res.GetWorkspace(), res.GetBranch()
+				text := fmt.Sprintf("%s is on %s under epoch %d", w.Id, w.Runner, w.Epoch)
+				if b != nil {
+					text += fmt.Sprintf("; what %s has is branch %s", b.Runner, b.Id)
+				}
+				if w.State == skerryv1.WorkspaceRestoring {
+					fmt.Fprintln(a.stderr, "The restore is in progress. Keep the runners up until skerry workspace list --all shows it as ready.")
+				}
+				return a.println(text)
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.To, "to", "", "the new runner (default: the one with the replica, else chosen)")
+	c.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "continue from an outdated copy, or empty if there is none")
+	return c
+}
+
+func workspaceBranches(a *app) *cobra.Command {
+	req := &skerryv1.ListBranchesRequest{}
+	c := &cobra.Command{
+		Use: "branches [WORKSPACE]", Short: "List what runners kept of workspaces that went on elsewhere",
+		Example: "  skerry workspace branches\n  skerry transfer start ws_01...:results ws_01... --branch br_01...", Args: cobra.MaximumNArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if len(args) > 0 {
+				req.Workspace = args[0]
+			}
+			return call(cmd, a, c.Workspaces.ListBranches, req, func(res *skerryv1.ListBranchesResponse) error {
+				rows := [][]string{{"ID", "WORKSPACE", "RUNNER", "STATE", "EPOCH", "COMMITS", "HEAD", "SINCE"}}
+				for _, b := range res.Branches {
+					rows = append(rows, []string{b.Id, b.Workspace, b.Runner, b.State, fmt.Sprint(b.Epoch), fmt.Sprint(b.GetHead().GetSeq()), short(b.GetHead().GetDigest()), display.Stamp(b.Created)})
+				}
+				return a.table(rows)
+			})
+		}),
+	}
+	return c
+}

@@ -1,0 +1,92 @@
+package display
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Message is an error's text without the codes that Connect puts into it. It may
+// hold names that an agent chose, so that on a terminal it must pass OneLine.
+func Message(err error) string {
+	var wireError *connect.Error
+	if !errors.As(err, &wireError) {
+		return err.Error()
+	}
+	text := wireError.Message()
+	if wireError.Code() == connect.CodeUnavailable && problem.Of(err) == nil {
+		text = "the coordinator cannot be reached: " + text + "; " + unreachableRemedy(err)
+	}
+	return strings.Replace(err.Error(), wireError.Error(), text, 1)
+}
+
+// CommandStart returns the first characters of a command.
+func CommandStart(c *skerryv1.Command, most int) string {
+	text := c.GetShell()
+	switch {
+	case c.GetScriptPath() != "":
+		text = strings.Join(append([]string{c.ScriptPath}, c.Arguments...), " ")
+	case len(c.GetArgv()) > 0:
+		text = strings.Join(c.Argv, " ")
+	}
+	if r := []rune(text); len(r) > most {
+		text = string(r[:most]) + "..."
+	}
+	return text
+}
+
+// VerdictText summarizes how an execution ended.
+func VerdictText(e *skerryv1.Execution) string {
+	v := e.Verdict
+	switch {
+	case v == nil:
+		return "-"
+	case v.ExitCode != nil:
+		return fmt.Sprintf("%s %d", v.Kind, *v.ExitCode)
+	case v.Signal != "":
+		return v.Kind + " " + v.Signal
+	}
+	return v.Kind
+}
+
+// RunnerWarning is what keeps work away from a runner, or may.
+func RunnerWarning(r *skerryv1.Runner) string {
+	var notes []string
+	switch d := r.GetDrain(); {
+	case d == nil:
+	case d.GetEnded() != nil:
+		notes = append(notes, d.GetDetail())
+	default:
+		notes = append(notes, fmt.Sprintf("%d executions until %s", d.GetRemaining(), Stamp(d.GetDeadline())))
+	}
+	for _, text := range []string{r.GetLaunchProblem(), r.GetScheduleReason(), r.GetVersionSkew()} {
+		if text != "" {
+			notes = append(notes, text)
+		}
+	}
+	return strings.Join(notes, "; ")
+}
+
+// WithoutRunners names the runners that a partial list omits.
+func WithoutRunners(runners []string) string {
+	if len(runners) == 0 {
+		return ""
+	}
+	return "partial list; unreachable runners: " + OneLine(strings.Join(runners, ", "))
+}
+
+// unreachableRemedy tells a certificate that nobody vouches for from a host that
+// does not answer.
+func unreachableRemedy(err error) string {
+	var unknown x509.UnknownAuthorityError
+	if errors.As(err, &unknown) {
+		return "name its certificate authority with --ca-file or SKERRY_CA_FILE (docs/operations.md, A cluster of coordinators)"
+	}
+	return "check the endpoint, or start one here with: skerry dev"
+}

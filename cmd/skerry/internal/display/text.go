@@ -1,0 +1,103 @@
+// Package display formats values for the terminal, for both the commands and top.
+package display
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+
+	"github.com/charmbracelet/x/ansi"
+	"google.golang.org/protobuf/types/known/timestamppb"
+)
+
+// OneLine makes text that agents chose harmless for a terminal and a table.
+func OneLine(s string) string {
+	return strings.Map(func(r rune) rune {
+		// Controls, and the characters that reorder a line's others.
+		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) || unicode.Is(unicode.Bidi_Control, r) || r == '\u2028' || r == '\u2029' {
+			return '\u00b7'
+		}
+		return r
+	}, s)
+}
+
+// OrDash shows an empty value as a dash.
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+// Stamp formats a time in the local zone.
+func Stamp(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return "-"
+	}
+	return t.AsTime().Local().Format(time.DateTime)
+}
+
+// Size is a count of bytes for people.
+func Size(n uint64) string {
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	f, u := float64(n), 0
+	for ; f >= 1024 && u < len(units)-1; u++ {
+		f /= 1024
+	}
+	if u == 0 {
+		return fmt.Sprintf("%d B", n)
+	}
+	return fmt.Sprintf("%.1f %s", f, units[u])
+}
+
+// Gibibytes formats a memory size; 0 means unknown.
+func Gibibytes(n uint64) string {
+	if n == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.0f GiB", float64(n)/(1<<30))
+}
+
+// Measured formats a reading that may be missing.
+func Measured(v *float64, format string) string {
+	if v == nil {
+		return "-"
+	}
+	return fmt.Sprintf(format, *v)
+}
+
+// Fit cuts a line at the width of the terminal, and marks that.
+func Fit(text string, width int) string { return ansi.Truncate(text, max(width, 0), "\u2026") }
+
+// Table prints rows with aligned columns; the first is the header.
+func Table(out io.Writer, rows [][]string) error {
+	w := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
+	for _, row := range rows {
+		for i := range row {
+			row[i] = OneLine(row[i])
+		}
+		if _, err := fmt.Fprintln(w, strings.Join(row, "\t")); err != nil {
+			return err
+		}
+	}
+	return w.Flush()
+}
+
+// Elapsed is a time span in its two largest units.
+func Elapsed(d time.Duration) string {
+	d = max(d, 0)
+	s := int64(d / time.Second)
+	text := fmt.Sprintf("%ds", s)
+	switch {
+	case s >= 86400:
+		text = fmt.Sprintf("%dd%dh", s/86400, s%86400/3600)
+	case s >= 3600:
+		text = fmt.Sprintf("%dh%dm", s/3600, s%3600/60)
+	case s >= 60:
+		text = fmt.Sprintf("%dm%ds", s/60, s%60)
+	}
+	return text
+}

@@ -1,0 +1,175 @@
+//go:build linux
+
+// Package local runs the daemons' code inside skerry, for skerry dev and skerry doctor.
+package local
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/errgroup"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/cli"
+	"skerry.internal/config"
+	"skerry.internal/coordinator"
+	"skerry.internal/daemon"
+	"skerry.internal/internal/clientfile"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd"
+	"skerry.internal/sandbox"
+)
+
+// devRunner is the runner's name and devAgent the agent of the token in a dev set-up.
+const (
+	devRunner = "local"
+	devAgent  = "dev"
+)
+
+// ready is what --ready-file has once a call would succeed.
+type ready struct {
+	Endpoint   string `json:"endpoint"`
+	Token      string `json:"token"`
+	MetricsURL string `json:"metricsUrl"`
+	PID        int    `json:"pid"`
+}
+
+// devServer is the coordinator and the runner of one data directory.
+type devServer struct {
+	log      *slog.Logger
+	registry *prometheus.Registry
+	coord    *coordinator.Coordinator
+	runner   *runnerd.Daemon
+}
+
+// Host implements cli.Host.
+type Host struct{}
+
+// Doctor implements cli.Host.
+func (Host) Doctor(ctx context.Context) (any, bool, error) {
+	report, err := runnerd.Doctor(ctx, runnerd.DefaultConfig())
+	return report, err == nil && report.Tier != sandbox.TierNone, err
+}
+
+// Dev implements cli.Host.
+func (Host) Dev(ctx context.Context, f cli.DevOptions) error {
+	if err := f.Log.Validate("log"); err != nil {
+		return err
+	}
+	data, err := filepath.Abs(f.Data)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(data, 0o711); err != nil {
+		return err
+	}
+	if f.ReadyFile != "" { // an old one would tell a lie
+		if err := os.Remove(f.ReadyFile); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	s := &devServer{log: f.Log.New(f.Stderr), registry: daemon.NewRegistry("dev", f.Version)}
+	api, err := net.Listen("tcp", f.Listen)
+	if err != nil {
+		return fmt.Errorf("listen: %w", err)
+	}
+	defer func() { _ = api.Close() }()
+	metrics, err := net.Listen("tcp", f.MetricsListen)
+	if err != nil {
+		return fmt.Errorf("metrics-listen: %w", err)
+	}
+	defer func() { _ = metrics.Close() }()
+	if err := s.open(ctx, data, f, "http://"+api.Addr().String()); err != nil {
+		return err
+	}
+	return errors.Join(s.serve(ctx, f, api, metrics, data), s.close())
+}
+
+func (s *devServer) open(ctx context.Context, data string, f cli.DevOptions, endpoint string) (err error) {
+	cc := coordinator.DefaultConfig()
+	cc.DataDir, cc.Listen, cc.MetricsListen = filepath.Join(data, "coordinator"), f.Listen, ""
+	if s.coord, err = coordinator.New(ctx, cc, coordinator.Deps{Logger: s.log, Registerer: s.registry, Version: f.Version}); err != nil {
+		return fmt.Errorf("coordinator: %w", err)
+	}
+	rc := runnerd.DefaultConfig()
+	fix := func() {
+		rc.DataDir, rc.Name, rc.Coordinators, rc.MetricsListen = filepath.Join(data, "runner"), devRunner, []string{endpoint}, ""
+	}
+	fix() // a host's name need not be a runner's, and Load checks it
+	if err := config.Load(&rc, config.Source{Path: f.RunnerConfig, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}); err != nil {
+		return errors.Join(fmt.Errorf("runner: %w", err), s.close())
+	}
+	fix()
+	if f.FakeNPUs > 0 {
+		rc.NPU.Drivers, rc.NPU.Fake = []string{"fake"}, f.FakeNPUs
+	}
+	if s.runner, err = runnerd.New(ctx, rc, runnerd.Deps{Logger: s.log, Metrics: s.registry, Version: f.Version}); err != nil {
+		return errors.Join(fmt.Errorf("runner: %w", err), s.close())
+	}
+	return nil
+}
+
+func (s *devServer) close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	var errs []error
+	if s.runner != nil {
+		errs = append(errs, s.runner.Close())
+	}
+	if s.coord != nil {
+		errs = append(errs, s.coord.Close(ctx))
+	}
+	return errors.Join(errs...)
+}
+
+// serve runs until ctx ends. The runner dials the coordinator as it would from
+// another host.
+func (s *devServer) serve(ctx context.Context, f cli.DevOptions, api, metrics net.Listener, data string) error {
+	endpoint := "http://" + api.Addr().String()
+	runnerToken, err := s.coord.EnsureToken(ctx, filepath.Join(data, "runner.token"), skerryv1.RoleRunner, devRunner)
+	if err != nil {
+		return err
+	}
+	token, err := s.coord.EnsureToken(ctx, filepath.Join(data, "dev.token"), skerryv1.RoleAdmin, devAgent)
+	if err != nil {
+		return err
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return s.coord.Serve(ctx, api) })
+	group.Go(func() error { return daemon.ServeMetrics(ctx, metrics, s.registry, s.coord.HealthHandler()) })
+	group.Go(func() error {
+		return s.runner.Run(ctx, func() (string, error) { return runnerToken, nil })
+	})
+	group.Go(func() error {
+		return s.announce(ctx, f, ready{Endpoint: endpoint, Token: token, MetricsURL: "http://" + metrics.Addr().String() + "/metrics", PID: os.Getpid()})
+	})
+	return group.Wait()
+}
+
+// announce waits until a call would succeed and then says so.
+func (s *devServer) announce(ctx context.Context, f cli.DevOptions, r ready) error {
+	if err := s.runner.AwaitAttached(ctx); err != nil {
+		return nil //nolint:nilerr // stopped before it was ready
+	}
+	path, err := client.Config{Endpoint: r.Endpoint, Token: r.Token, ContextFile: f.ContextFile}.Save()
+	if err != nil { // a host without a home can still use the ready file
+		s.log.Warn("context not saved", "err", err)
+	}
+	if f.ReadyFile != "" {
+		if err := clientfile.WriteSecret(f.ReadyFile, func(w io.Writer) error { return json.NewEncoder(w).Encode(r) }); err != nil {
+			return fmt.Errorf("ready-file: %w", err)
+		}
+		context.AfterFunc(ctx, func() { _ = os.Remove(f.ReadyFile) }) // from now on it would be a lie
+	}
+	s.log.Info("ready", "endpoint", r.Endpoint, "metrics", r.MetricsURL, "context", path)
+	return nil
+}
