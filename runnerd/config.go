@@ -24,70 +24,64 @@ const EnvPrefix = "SKERRY_RUNNERD_"
 // Config is /etc/skerry/runnerd.yaml. Every key can be overridden by an
 // environment variable SKERRY_RUNNERD_<KEY> and by a flag.
 type Config struct {
-	// DataDir holds the journal, the store, workspaces and executions. It needs
-	// a local file system.
+	// Directory for the journal, store, workspaces and executions. It must be on a local file system.
 	DataDir string `yaml:"data_dir"`
-	// Name of the runner; it must be the subject of its token.
+	// Name of the runner. It must match the subject of its token.
 	Name string `yaml:"name"`
-	// Labels for placement.
+	// Labels that placement selectors match.
 	Labels map[string]string `yaml:"labels"`
-	// Coordinators are endpoints to dial, tried in turn.
+	// Coordinator URLs, tried in turn. At least one is required.
 	Coordinators []string `yaml:"coordinators"`
-	// JoinTokenFile has a join token, by which a runner without a certificate gets
-	// one; afterwards the file may go. Where it is named, or there is a certificate,
-	// coordinators must be https and TokenFile is not used.
+	// File with a join token, which the runner exchanges for a certificate; the file can then be deleted. With a join token or
+	// certificate, coordinators must use https and token_file is ignored.
 	JoinTokenFile string `yaml:"join_token_file"`
-	// TokenFile has the runner token.
+	// File with the runner token.
 	TokenFile string `yaml:"token_file"`
-	// Proxy is the URL of the HTTP proxy to reach coordinators by; empty: as
-	// HTTPS_PROXY and NO_PROXY say; "none": no proxy.
+	// URL of an HTTP proxy for reaching coordinators. Empty follows HTTPS_PROXY and NO_PROXY; "none" connects directly.
 	Proxy string `yaml:"proxy"`
-	// TLS settings for https coordinators.
-	TLS TLS `yaml:"tls"`
-	// MetricsListen serves /metrics, /healthz and /readyz; empty: not served.
+	TLS   TLS    `yaml:"tls"`
+	// Address (host:port) of /metrics, /healthz and /readyz. Empty disables it.
 	MetricsListen string     `yaml:"metrics_listen"`
 	Log           config.Log `yaml:"log"`
-	// Slots is how many executions run at once; 0: four for each core, at least 8.
+	// Maximum number of concurrent executions. 0 means four per CPU, but at least 8.
 	Slots int `yaml:"slots"`
-	// DefaultTimeout and MaxTimeout are the wall-clock limits of an execution.
+	// Wall-clock limit of an execution that sets none.
 	DefaultTimeout config.Duration `yaml:"default_timeout"`
-	MaxTimeout     config.Duration `yaml:"max_timeout"`
-	// Grace is the time from SIGTERM to SIGKILL.
-	Grace config.Duration `yaml:"grace"`
-	// AgentUIDs are the host uids that agents run under when the daemon is root.
-	AgentUIDs UIDs   `yaml:"agent_uids"`
-	Limits    Limits `yaml:"limits"`
-	Store     Store  `yaml:"store"`
-	REAPI     REAPI  `yaml:"reapi"`
-	// Network has the network policies that executions may run under.
-	Network Network `yaml:"network"`
-	// Peer is where other runners read this one's store; Transfers bounds that.
-	Peer      Peer      `yaml:"peer"`
-	Transfers Transfers `yaml:"transfers"`
-	// AllowSecretPaths lets file calls touch names such as .ssh and .env.
-	AllowSecretPaths bool    `yaml:"allow_secret_paths"`
-	Sandbox          Sandbox `yaml:"sandbox"`
-	// Environments of Python and R packages.
-	Environments Environments `yaml:"environments"`
-	// NPU is about accelerators, NPUs and others.
-	NPU NPU `yaml:"npu"`
-	// KeepLogs is how long the log of an ended execution is kept, KeepExecutions
-	// of how many executions at most.
-	KeepLogs       config.Duration `yaml:"keep_logs"`
-	KeepExecutions int             `yaml:"keep_executions"`
-	// ForwardIdle is how long a forwarded connection may carry nothing.
+	// Longest wall-clock limit that an execution may request.
+	MaxTimeout config.Duration `yaml:"max_timeout"`
+	// Time between SIGTERM and SIGKILL.
+	Grace     config.Duration `yaml:"grace"`
+	AgentUIDs UIDs            `yaml:"agent_uids"`
+	Limits    Limits          `yaml:"limits"`
+	Store     Store           `yaml:"store"`
+	REAPI     REAPI           `yaml:"reapi"`
+	Network   Network         `yaml:"network"`
+	Peer      Peer            `yaml:"peer"`
+	Transfers Transfers       `yaml:"transfers"`
+	// Let the file API access protected names such as .ssh and .env.
+	AllowSecretPaths bool         `yaml:"allow_secret_paths"`
+	Sandbox          Sandbox      `yaml:"sandbox"`
+	Environments     Environments `yaml:"environments"`
+	NPU              NPU          `yaml:"npu"`
+	// How long to keep the output of a finished execution.
+	KeepLogs config.Duration `yaml:"keep_logs"`
+	// Maximum number of finished executions whose output is kept.
+	KeepExecutions int `yaml:"keep_executions"`
+	// Time after which an idle port-forward connection is closed.
 	ForwardIdle config.Duration `yaml:"forward_idle"`
 }
 
 // TLS says whom to trust.
 type TLS struct {
-	// CAFile has the certificates that a coordinator's must chain to; empty: the system's.
+	// PEM file of CAs to trust for coordinators. Empty means the system's CAs.
 	CAFile string `yaml:"ca_file"`
 }
 
 // UIDs is a range of uids that nothing else on the host uses.
 type UIDs struct {
+	// First host UID for agents when the daemon runs as root. Nothing else on the host may use the range.
 	First uint32 `yaml:"first"`
+	// Number of UIDs in the range.
 	Count uint32 `yaml:"count"`
 }
 
@@ -95,73 +89,79 @@ type UIDs struct {
 // for queues, uploads and what each execution has a limit of at any rate: there
 // 0 of processes, open_files, tmp_bytes and shm_bytes is the default.
 type Limits struct {
-	// Memory of one execution in all; 0: no limit, and the host's out-of-memory
-	// killer takes sandboxes first. A limit costs each launch the entry into a
-	// control group, some milliseconds with version 1.
-	Memory    config.Bytes `yaml:"memory"`
-	Processes uint64       `yaml:"processes"`
-	// CPUs of one execution: a quota of processor time; code sees as many
-	// processors, rounded up. 0: no limit.
+	// Memory limit per execution, enforced by cgroups (v1, v2 or both; "runnerd doctor" shows which limits work). With v1 it adds a
+	// few milliseconds to each launch. 0 means unlimited; the host's OOM killer then picks sandboxes first.
+	Memory config.Bytes `yaml:"memory"`
+	// Maximum number of processes per execution, enforced by cgroups. 0 means the default.
+	Processes uint64 `yaml:"processes"`
+	// CPU quota per execution, enforced by cgroups. Programs see this many CPUs, rounded up. 0 means unlimited.
 	CPUs float64 `yaml:"cpus"`
-	// ThreadsHint is told to libraries (OMP_NUM_THREADS and its like) where CPUs
-	// is 0; 0: nothing is told, and they start a thread for each processor.
-	ThreadsHint int    `yaml:"threads_hint"`
-	OpenFiles   uint64 `yaml:"open_files"`
-	// FileBytes bounds each file, holes included: a snapshot reads them all.
+	// Value of OMP_NUM_THREADS and similar variables when cpus is 0, unless the agent sets them. With 0 they are unset, and
+	// libraries start one thread per CPU.
+	ThreadsHint int `yaml:"threads_hint"`
+	// Maximum open files per process (an rlimit). 0 means the default.
+	OpenFiles uint64 `yaml:"open_files"`
+	// Maximum size of a file (an rlimit), including holes, which snapshots read. 0 means unlimited.
 	FileBytes config.Bytes `yaml:"file_bytes"`
-	TmpBytes  config.Bytes `yaml:"tmp_bytes"`
-	ShmBytes  config.Bytes `yaml:"shm_bytes"`
-	// LogHead and LogTail bound what is kept of an execution's output.
+	// Size of each sandbox's in-memory /tmp. 0 means the default.
+	TmpBytes config.Bytes `yaml:"tmp_bytes"`
+	// Size of each sandbox's in-memory /dev/shm. 0 means the default.
+	ShmBytes config.Bytes `yaml:"shm_bytes"`
+	// How much of the beginning of an execution's output is kept.
 	LogHead config.Bytes `yaml:"log_head"`
+	// How much of the end of an execution's output is kept.
 	LogTail config.Bytes `yaml:"log_tail"`
-	// WorkspaceQueue bounds the writers that wait for one workspace.
+	// Maximum number of writers waiting for one workspace.
 	WorkspaceQueue int `yaml:"workspace_queue"`
-	// UploadBytes bounds one written or uploaded file.
+	// Maximum size of a written or uploaded file.
 	UploadBytes config.Bytes `yaml:"upload_bytes"`
-	// WorkspaceBytes and WorkspaceEntries are the quotas of one workspace. A
-	// command that leaves it over one ends with verdict quota_exceeded; its files
-	// are kept, and writes are refused until there is room again.
-	WorkspaceBytes   config.Bytes `yaml:"workspace_bytes"`
-	WorkspaceEntries uint64       `yaml:"workspace_entries"`
-	// ProjectQuota "auto" sets both also as a project quota where the file system
-	// of data_dir enforces them (ext4 or xfs mounted with prjquota, daemon root);
-	// "off" never.
+	// Size quota per workspace, checked while a command runs and at each commit. A command that exceeds it ends as quota_exceeded.
+	// Its files are kept, and writes are refused until space is freed. 0 means unlimited.
+	WorkspaceBytes config.Bytes `yaml:"workspace_bytes"`
+	// Quota of files and directories per workspace, enforced like workspace_bytes. 0 means unlimited.
+	WorkspaceEntries uint64 `yaml:"workspace_entries"`
+	// With auto, the file system also enforces both quotas if it can (ext4 or XFS with prjquota, daemon as root). With off, it
+	// never does.
 	ProjectQuota string `yaml:"project_quota"`
 }
 
 // Store says how the content store is kept in order.
 type Store struct {
-	// CollectEvery is the time between two collections; 0: under pressure only.
+	// Time between garbage collections. 0 collects only when space is low.
 	CollectEvery config.Duration `yaml:"collect_every"`
-	// KeepSnapshots is how many of its latest snapshots each workspace keeps, and
-	// MinSnapshots how many when space is short; at least 2. 0: all of them.
+	// Recent snapshots to keep per workspace, at least 2. 0 keeps all.
 	KeepSnapshots int `yaml:"keep_snapshots"`
-	MinSnapshots  int `yaml:"min_snapshots"`
-	// ScrubEvery is the time between two readings of the whole store, at most
-	// ScrubRate bytes a second; 0: never.
+	// Replaces keep_snapshots when space is low: free space is under 1.5 times min_free, or the store is over 90% of max_bytes or
+	// max_objects. The runner then collects garbage immediately, at most once a minute.
+	MinSnapshots int `yaml:"min_snapshots"`
+	// Time between scrubs, which read and verify every record. 0 disables them.
 	ScrubEvery config.Duration `yaml:"scrub_every"`
-	ScrubRate  config.Bytes    `yaml:"scrub_rate"`
-	// MaxBytes and MaxObjects bound the store on disk; 0: no bound. MinFree and MinFreeInodes
-	// are kept free of the data directory's file system. New work is refused when
-	// there is less.
-	MaxBytes      config.Bytes `yaml:"max_bytes"`
-	MaxObjects    uint64       `yaml:"max_objects"`
-	MinFree       config.Bytes `yaml:"min_free"`
-	MinFreeInodes uint64       `yaml:"min_free_inodes"`
+	// Maximum bytes per second that a scrub reads.
+	ScrubRate config.Bytes `yaml:"scrub_rate"`
+	// Maximum size of the store on disk. 0 means unlimited.
+	MaxBytes config.Bytes `yaml:"max_bytes"`
+	// Maximum number of objects in the store. 0 means unlimited.
+	MaxObjects uint64 `yaml:"max_objects"`
+	// New work is refused when the file system of data_dir has less free space than this.
+	MinFree config.Bytes `yaml:"min_free"`
+	// New work is refused when that file system has fewer free inodes than this.
+	MinFreeInodes uint64 `yaml:"min_free_inodes"`
 }
 
 // REAPI is the remote cache for build tools; see docs/interop.md.
 type REAPI struct {
-	// Listen is where it is served; empty: not at all. Without a certificate it
-	// must be a loopback address.
+	// Address of the Remote Execution API build cache. Empty disables it. Without TLS it must be a loopback address.
 	Listen string `yaml:"listen"`
-	// TokenFile has the token that clients show.
+	// File with the token that clients must send.
 	TokenFile string `yaml:"token_file"`
-	CertFile  string `yaml:"cert_file"`
-	KeyFile   string `yaml:"key_file"`
-	// MaxBytes and MaxBlobs bound what is kept; then the least recently used goes.
+	// PEM certificate for TLS.
+	CertFile string `yaml:"cert_file"`
+	// PEM private key for cert_file.
+	KeyFile string `yaml:"key_file"`
+	// Maximum size of the cache. The least recently used blobs are evicted.
 	MaxBytes config.Bytes `yaml:"max_bytes"`
-	MaxBlobs uint64       `yaml:"max_blobs"`
+	// Maximum number of cached blobs.
+	MaxBlobs uint64 `yaml:"max_blobs"`
 }
 
 // Bounds of limits: the kernel's least quota is a millisecond in a period of a

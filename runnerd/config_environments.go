@@ -15,59 +15,55 @@ import (
 
 // Environments says how environments of Python and R packages are kept.
 type Environments struct {
-	// Enabled lets agents have them.
+	// Let agents create Python and R environments.
 	Enabled bool `yaml:"enabled"`
-	// Python is the host's interpreter that new environments use. It needs the
-	// modules venv and pip, and must lie where sandboxes see it.
+	// Interpreter for new environments. It needs the venv and pip modules and must be visible in sandboxes.
 	Python string `yaml:"python"`
-	// UV is the program uv, where sandboxes see it; empty: not used.
+	// Path of uv, which must be visible in sandboxes. Empty disables it.
 	UV string `yaml:"uv"`
-	// R is the host's R, where sandboxes see it; where there is none, R environments
-	// are refused.
+	// Path of R, which must be visible in sandboxes. Without it, R environments are refused.
 	R string `yaml:"r"`
-	// CRAN and Bioconductor are repositories of R packages in the place of the
-	// preset's: https, http or file URLs, of directories below sandbox.read_only.
-	CRAN         string `yaml:"cran"`
+	// CRAN repository instead of the preset's: an https or http URL, or a file URL below sandbox.read_only.
+	CRAN string `yaml:"cran"`
+	// Bioconductor repository instead of the preset's, in the same form as cran.
 	Bioconductor string `yaml:"bioconductor"`
-	// Conda is micromamba, mamba or conda; Rattler the directory that py-rattler was
-	// installed in, which needs Python. Below sandbox.read_only or /usr. Where neither is
-	// set a command line in PATH is used that sandboxes see.
-	Conda   string `yaml:"conda"`
+	// Path of micromamba, mamba or conda, below /usr or sandbox.read_only. If this and rattler are empty, PATH is searched.
+	Conda string `yaml:"conda"`
+	// Directory where py-rattler is installed, below /usr or sandbox.read_only. It needs python.
 	Rattler string `yaml:"rattler"`
-	// AllowChannels are conda channels, names or URLs, that agents may name beside
-	// conda-forge. A file URL is a directory below sandbox.read_only.
+	// Conda channels (names or URLs) allowed besides conda-forge. A file URL must be below sandbox.read_only.
 	AllowChannels []string `yaml:"allow_channels"`
-	// Preset of sources: official, which is what the host's tools are configured
-	// for, tuna, ustc or huawei.
+	// Package mirrors: official (as the host's tools are configured), tuna, ustc or huawei.
 	Preset string `yaml:"preset"`
-	// Offline: packages come from directories of the host alone.
+	// Install packages only from directories on the host.
 	Offline bool `yaml:"offline"`
-	// AllowIndexes are Python indexes that agents may name beside the presets'.
+	// Python package indexes allowed besides those of the presets.
 	AllowIndexes []string `yaml:"allow_indexes"`
-	// ExtraHosts may be reached by installs beside the hosts of the sources, as
-	// name:port or address:port: where an index keeps its files elsewhere.
+	// Additional host:port pairs that installs may reach, for indexes that serve their files from another host.
 	ExtraHosts []string `yaml:"extra_hosts"`
-	// FindLinks are directories with wheels; sandbox.read_only must show them.
+	// Directories of wheels, below sandbox.read_only.
 	FindLinks []string `yaml:"find_links"`
-	// Timeout of one step of a change.
+	// Time limit for each step of an environment change.
 	Timeout config.Duration `yaml:"timeout"`
-	// PerAgent bounds the environments of one agent, Queue the changes that wait for
-	// one environment, KeepRevisions the revisions of each beside head and pinned ones.
-	PerAgent      int `yaml:"per_agent"`
-	Queue         int `yaml:"queue"`
-	KeepRevisions int `yaml:"keep_revisions"`
-	// Limits of one environment and of the steps that change it.
-	Limits EnvironmentLimits `yaml:"limits"`
+	// Maximum number of environments per agent.
+	PerAgent int `yaml:"per_agent"`
+	// Maximum number of queued changes per environment.
+	Queue int `yaml:"queue"`
+	// Revisions to keep per environment, besides the head and pinned ones.
+	KeepRevisions int               `yaml:"keep_revisions"`
+	Limits        EnvironmentLimits `yaml:"limits"`
 }
 
 // EnvironmentLimits bound a change of an environment; 0: no limit.
 type EnvironmentLimits struct {
-	CPUs   float64      `yaml:"cpus"`
+	// CPU quota of an environment change. 0 means unlimited.
+	CPUs float64 `yaml:"cpus"`
+	// Memory limit of an environment change. 0 means unlimited.
 	Memory config.Bytes `yaml:"memory"`
-	// Bytes and Entries of one environment, with what a change needs on the disk
-	// while it runs.
-	Bytes   config.Bytes `yaml:"bytes"`
-	Entries uint64       `yaml:"entries"`
+	// Maximum size of an environment, including temporary files during a change. 0 means unlimited.
+	Bytes config.Bytes `yaml:"bytes"`
+	// Maximum number of files and directories, counted likewise. 0 means unlimited.
+	Entries uint64 `yaml:"entries"`
 }
 
 func defaultEnvironments() Environments {

@@ -14,21 +14,23 @@ import (
 // AddedHeader is a credential that the gateway puts into plain http requests; no
 // sandbox sees it.
 type AddedHeader struct {
-	// Host is a rule as in allow: the header is for these targets alone.
+	// Targets that get the header, in the syntax of an allow rule.
 	Host string `yaml:"host"`
+	// Name of the header.
 	Name string `yaml:"name"`
-	// Prefix goes before the value, such as "Bearer ".
+	// Text before the value, such as "Bearer ".
 	Prefix string `yaml:"prefix"`
-	// ValueFile has the value, one line; it is read anew for each request.
+	// File with the value on one line. It is read for each request.
 	ValueFile string `yaml:"value_file"`
 }
 
 // GivenSecret is a value that a command gets in a variable or a file.
 type GivenSecret struct {
-	// Env is the variable's name; or File the name of a file in /run/secrets.
-	Env  string `yaml:"env"`
+	// Environment variable that receives the secret. Set either env or file.
+	Env string `yaml:"env"`
+	// Name of the file in /run/secrets that receives the secret.
 	File string `yaml:"file"`
-	// ValueFile has the value, up to 32 KiB; it is read when a command starts.
+	// File with the value, up to 32 KiB. It is read when a command starts.
 	ValueFile string `yaml:"value_file"`
 }
 

@@ -15,54 +15,51 @@ import (
 
 // Network says what sandboxes may reach; see docs/security.md.
 type Network struct {
-	// Default is the policy of calls that name none: "none" or a public one.
+	// Policy for executions that request none: "none" or a public policy.
 	Default string `yaml:"default"`
-	// MaxConnections of all executions together; 0: 1024.
+	// Maximum concurrent connections of all executions together. 0 means 1024.
 	MaxConnections int `yaml:"max_connections"`
-	// Policies by name. "none" always exists, and is not listed.
-	Policies map[string]NetworkPolicy `yaml:"policies"`
-	// UpstreamProxy is the site's own proxy, if servers can be reached by it only.
-	UpstreamProxy UpstreamProxy `yaml:"upstream_proxy"`
-	// DenyAddresses are prefixes that no name may lead to, though their addresses
-	// are public: floating addresses of this host, the site's own networks.
+	// Network policies by name; "none" is built in. Changes need a restart and then also apply to running executions.
+	Policies      map[string]NetworkPolicy `yaml:"policies"`
+	UpstreamProxy UpstreamProxy            `yaml:"upstream_proxy"`
+	// Public ranges that allowed names must not resolve to, such as this host's floating IPs or the site's networks.
 	DenyAddresses []netip.Prefix `yaml:"deny_addresses"`
-	// NAT64Prefixes are the site's own, beside 64:ff9b::/96 and 64:ff9b:1::/48.
+	// The site's NAT64 prefixes, besides 64:ff9b::/96 and 64:ff9b:1::/48.
 	NAT64Prefixes []netip.Prefix `yaml:"nat64_prefixes"`
 }
 
 // NetworkPolicy is an allowlist with its limits, which hold for each execution.
 type NetworkPolicy struct {
-	// Allow has rules: name, name:port, *.suffix, *.suffix:port, address:port. A
-	// rule without a port means 443 and 80. Addresses that are not public are
-	// reached only where a rule has the very address and port.
+	// Allowed targets: `name`, `name:port`, `*.suffix`, `*.suffix:port` or `address:port`. No port means 443 and 80. A non-public
+	// address needs a rule with its exact address and port.
 	Allow []string `yaml:"allow"`
-	// Public lets every token name the policy; else a token must list it.
+	// Let every token use the policy. Otherwise a token must list it.
 	Public bool `yaml:"public"`
-	// MaxConnections at once, 1 to 256; 0: 64.
+	// Maximum concurrent connections per execution, up to 256. 0 means 64.
 	MaxConnections int `yaml:"max_connections"`
-	// MaxBytesDown and MaxBytesUp in all; 0: 64GiB and 8GiB.
+	// Maximum total download per execution. 0 means 64GiB.
 	MaxBytesDown config.Bytes `yaml:"max_bytes_down"`
-	MaxBytesUp   config.Bytes `yaml:"max_bytes_up"`
-	// IdleTimeout of a connection; 0: 5m. MaxDuration of one; 0: 12h.
+	// Maximum total upload per execution. 0 means 8GiB.
+	MaxBytesUp config.Bytes `yaml:"max_bytes_up"`
+	// Time after which an idle connection is closed. 0 means 5m.
 	IdleTimeout config.Duration `yaml:"idle_timeout"`
+	// Maximum lifetime of a connection. 0 means 12h.
 	MaxDuration config.Duration `yaml:"max_duration"`
-	// Headers that the gateway adds to plain http requests.
+	// Headers that the gateway adds to plain HTTP requests. Sandboxes never see them.
 	Headers []AddedHeader `yaml:"headers"`
-	// Secrets that commands under the policy get, at most 16.
+	// Secrets given to commands under this policy, at most 16.
 	Secrets []GivenSecret `yaml:"secrets"`
 }
 
 // UpstreamProxy leads all requests that policies allow through another proxy.
 type UpstreamProxy struct {
-	// URL is http://host:port or https://host:port; empty: no proxy.
+	// Site proxy for allowed sandbox traffic, as http://host:port or https://host:port. Empty means none.
 	URL string `yaml:"url"`
-	// NoProxy has names, .suffixes and addresses that are reached directly.
+	// Names, .suffixes and addresses to reach directly.
 	NoProxy []string `yaml:"no_proxy"`
-	// AuthFile has USER:PASSWORD for the proxy.
+	// File with USER:PASSWORD for the proxy.
 	AuthFile string `yaml:"auth_file"`
-	// AcceptUncheckedAddresses must be true with a URL: the proxy resolves names,
-	// so that an allowed name that resolves to a private address is reached if the
-	// proxy reaches it.
+	// Must be true if url is set. It acknowledges that the proxy resolves names, so an allowed name can lead to a private address.
 	AcceptUncheckedAddresses bool `yaml:"accept_unchecked_addresses"`
 }
 

@@ -20,66 +20,66 @@ import (
 
 // NPU says which accelerators there are for agents, and who comes first.
 type NPU struct {
-	// Drivers find devices: ascend, nvidia, cdi, fake; auto: those of ascend and
-	// nvidia whose tools the host has. An empty list offers none.
+	// Device drivers: ascend, nvidia, cdi, fake, or auto (ascend and nvidia, if their tools are installed). Empty disables devices.
 	Drivers []string `yaml:"drivers"`
-	// Fake is how many devices the driver fake pretends, for trying out.
+	// Number of devices that the fake driver simulates.
 	Fake int `yaml:"fake"`
-	// FakeState is a directory whose files say what is wrong with which of them.
-	FakeState string `yaml:"fake_state"`
-	// Ascend says where the vendor's files are, if not at their usual places.
-	Ascend AscendPaths `yaml:"ascend"`
-	// Nvidia and CDI are the same for their drivers.
-	Nvidia NvidiaPaths `yaml:"nvidia"`
-	CDI    CDI         `yaml:"cdi"`
-	// MetricsAgents lets the metrics name the agents that hold chips.
+	// Directory of files that inject faults into fake devices.
+	FakeState string      `yaml:"fake_state"`
+	Ascend    AscendPaths `yaml:"ascend"`
+	Nvidia    NvidiaPaths `yaml:"nvidia"`
+	CDI       CDI         `yaml:"cdi"`
+	// Include agent names in the skerry_npu_held metric.
 	MetricsAgents bool `yaml:"metrics_agents"`
-	// ScanEvery is how often the host's tools are asked for the devices' state.
+	// How often to poll device state.
 	ScanEvery config.Duration `yaml:"scan_every"`
-	// Workloads is a directory of manifests (*.yaml) of what agents may run as jobs,
-	// beside the built-in ones; empty: there is none.
+	// Directory of workload manifests (*.yaml), added to the built-in ones.
 	Workloads string `yaml:"workloads"`
-	// Assets are files and directories of the host that manifests name, by their names.
+	// Host paths of the assets that manifests use, by name.
 	Assets map[string]string `yaml:"assets"`
-	// Weights of agents that get more, or less, than others while all wait; unnamed: 1.
+	// Fair-share weights by agent name. Other agents have weight 1.
 	Weights map[string]float64 `yaml:"weights"`
-	// PerAgent bounds the devices that one agent and its children hold at once; 0: all.
+	// Maximum number of devices that an agent and its children hold concurrently. 0 means unlimited.
 	PerAgent int `yaml:"per_agent"`
-	// ReserveAfter is how long a request that does not fit waits until free devices are
-	// kept for it.
+	// How long a request that does not fit waits before free devices are reserved for it.
 	ReserveAfter config.Duration `yaml:"reserve_after"`
 }
 
 // AscendPaths are files of the host; empty: the vendor's places.
 type AscendPaths struct {
-	Dev     string `yaml:"dev"`
-	SMI     string `yaml:"npu_smi"`
-	Driver  string `yaml:"driver"`
+	// Directory of device nodes. Empty means /dev.
+	Dev string `yaml:"dev"`
+	// Path of npu-smi. Empty means /usr/local/bin/npu-smi or /usr/local/sbin/npu-smi.
+	SMI string `yaml:"npu_smi"`
+	// Driver directory. Empty means /usr/local/Ascend/driver.
+	Driver string `yaml:"driver"`
+	// Toolkit directory. Empty means /usr/local/Ascend/ascend-toolkit/latest.
 	Toolkit string `yaml:"toolkit"`
-	// Mounts are further paths that commands with devices see read-only.
+	// Additional paths mounted read-only for commands with devices.
 	Mounts []string `yaml:"mounts"`
 }
 
 // NvidiaPaths are files of the host; empty: the vendor's places.
 type NvidiaPaths struct {
-	Dev  string `yaml:"dev"`
+	// Directory of device nodes. Empty means /dev.
+	Dev string `yaml:"dev"`
+	// Directory of the driver's procfs files. Empty means /proc/driver/nvidia.
 	Proc string `yaml:"proc"`
-	SMI  string `yaml:"nvidia_smi"`
-	// Libraries are directories with the driver's libraries that the system's loader
-	// does not search.
+	// Path of nvidia-smi. Empty means the standard location.
+	SMI string `yaml:"nvidia_smi"`
+	// Directories of driver libraries outside the loader's search path.
 	Libraries []string `yaml:"libraries"`
-	// Mounts are further paths that commands with devices see read-only.
+	// Additional paths mounted read-only for commands with devices.
 	Mounts []string `yaml:"mounts"`
 }
 
 // CDI says which specifications of the Container Device Interface are followed.
 type CDI struct {
-	// Dirs have them; empty: /etc/cdi and /var/run/cdi.
+	// Directories of Container Device Interface specifications. Empty means /etc/cdi and /var/run/cdi.
 	Dirs []string `yaml:"dirs"`
-	// Kinds are those that are offered, such as "vendor.com/class"; empty: all but
-	// those that other drivers find.
+	// Device kinds to offer, such as "vendor.com/class". Empty means all that no other driver finds.
 	Kinds []string `yaml:"kinds"`
-	// IgnoreHooks are names of hooks without which the devices work, too.
+	// Names of CDI hooks that are safe to skip.
 	IgnoreHooks []string `yaml:"ignore_hooks"`
 }
 

@@ -21,17 +21,17 @@ import (
 // Peer says where other runners read this one's store directly. They and it
 // show certificates of the cluster.
 type Peer struct {
-	// Listen is host:port; empty: they go by a coordinator alone.
+	// Address (host:port) for direct transfers to other runners, over mutual TLS. If empty, a coordinator relays them.
 	Listen string `yaml:"listen"`
-	// Advertise is host:port as others reach it; empty: as Listen.
+	// Address at which other runners reach this one. Empty means peer.listen.
 	Advertise string `yaml:"advertise"`
 }
 
 // Transfers bounds what other workspaces and runners may cost this one.
 type Transfers struct {
-	// MaxRunning is how many transfers into this runner run at once; more wait.
+	// Maximum number of concurrent incoming transfers. Others wait.
 	MaxRunning int `yaml:"max_running"`
-	// Bandwidth in bytes a second, each way; 0: no bound.
+	// Maximum bytes per second in each direction. 0 means unlimited.
 	Bandwidth config.Bytes `yaml:"bandwidth"`
 }
 

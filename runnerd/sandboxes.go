@@ -17,32 +17,30 @@ import (
 
 // Sandbox says how sandboxes are made.
 type Sandbox struct {
-	// Backends are tried in this order, and the first that works and reaches
-	// RequireTier makes all sandboxes: bubblewrap, containerd.
-	Backends []string `yaml:"backends"`
-	// Containerd is used if Backends names it.
+	// Backends to try in order: bubblewrap, containerd. The first that works and meets require_tier runs all sandboxes.
+	Backends   []string   `yaml:"backends"`
 	Containerd Containerd `yaml:"containerd"`
-	// Bwrap is the bubblewrap program; empty: found in PATH.
+	// Path of bubblewrap. Empty searches PATH.
 	Bwrap string `yaml:"bwrap"`
-	// Shim is runnerd-shim; empty: beside the daemon's own program.
+	// Path of runnerd-shim. Empty means the directory of runnerd.
 	Shim string `yaml:"shim"`
-	// RequireTier makes the daemon refuse to start on a host that gives less.
+	// Minimum sandbox tier. The daemon refuses to start on a host that provides less.
 	RequireTier string `yaml:"require_tier"`
-	// ReadOnly are host paths that every sandbox sees read-only beside the system's.
+	// Additional host paths mounted read-only in every sandbox.
 	ReadOnly []string `yaml:"read_only"`
 }
 
 // Containerd says which containerd makes sandboxes.
 type Containerd struct {
-	// Address of its socket.
+	// Path of the containerd socket.
 	Address string `yaml:"address"`
-	// Namespace that the containers, and the image, are in.
+	// Namespace for the containers and the image.
 	Namespace string `yaml:"namespace"`
-	// Runtime is the name of its runtime.
+	// Name of the containerd runtime.
 	Runtime string `yaml:"runtime"`
-	// Rootfs is host, for the host's read-only system as with bubblewrap, or image.
+	// Root file system: host (the host's system directories, read-only, as with bubblewrap) or image.
 	Rootfs string `yaml:"rootfs"`
-	// Image of the namespace, with rootfs image. It is not pulled.
+	// Image to use when rootfs is image. It must already be in the namespace; it is not pulled.
 	Image string `yaml:"image"`
 	// Snapshotter that unpacks the image.
 	Snapshotter string `yaml:"snapshotter"`
