@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/pem"
 	"errors"
 	"net/http/httptest"
 	"os"
@@ -62,5 +63,32 @@ func TestFollowLogs(t *testing.T) {
 		if got != want || !errors.Is(err, stop) || (e == nil) != (stop != nil) || req.Cursor != 0 {
 			t.Errorf("read %q, want %q: %v, %v, request %v", got, want, e, err, req)
 		}
+	}
+}
+
+func (flakyLogs) PortForward(_ context.Context, stream *connect.BidiStream[skerryv1.PortForwardRequest, skerryv1.PortForwardResponse]) error {
+	return stream.Send(&skerryv1.PortForwardResponse{Data: []byte(stream.RequestHeader().Get("Authorization"))})
+}
+
+func TestPortForwardOverTLS(t *testing.T) {
+	_, handler := skerryv1connect.NewExecutionServiceHandler(flakyLogs{})
+	server := httptest.NewUnstartedServer(handler)
+	server.EnableHTTP2 = true
+	server.StartTLS()
+	defer server.Close()
+	ca := filepath.Join(t.TempDir(), "ca.pem")
+	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, err := New(Config{Endpoint: server.URL, Token: "x", CAFile: ca})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	stream := c.Executions.PortForward(t.Context())
+	defer stream.CloseResponse()
+	_ = stream.CloseRequest()
+	if res, err := stream.Receive(); string(res.GetData()) != "Bearer x" {
+		t.Errorf("%v, %v", res, err)
 	}
 }

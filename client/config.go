@@ -99,7 +99,7 @@ func (c Config) check() error {
 	case len(splitEndpoints(c.Endpoint)) == 0:
 		return errors.New("no endpoint; set SKERRY_ENDPOINT and SKERRY_TOKEN, or start one here with: skerry dev")
 	case c.Token == "":
-		return fmt.Errorf("no token for %s; set SKERRY_TOKEN; a saved token goes only to its own endpoint", c.Endpoint)
+		return fmt.Errorf("no token for %s; set SKERRY_TOKEN; a saved token continuesly to its own endpoint", c.Endpoint)
 	}
 	return checkEndpoints(c.Endpoint)
 }

@@ -26,9 +26,9 @@ func checkEndpoints(text string) error {
 		u, err := url.Parse(endpoint)
 		switch {
 		case err == nil && u.User != nil:
-			return errors.New("endpoint: has a user name; the token alone says who calls")
+			return errors.New("endpoint: must not contain a user name; the token identifies the caller")
 		case err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "":
-			return fmt.Errorf("endpoint: %q is no URL such as https://skerry.example:7420", endpoint)
+			return fmt.Errorf("endpoint: %q is not a URL such as https://skerry.example:7420", endpoint)
 		case len(list) > 1 && u.Path != "":
 			return fmt.Errorf("endpoint: %q has a path; several endpoints must have none", endpoint)
 		}

@@ -91,7 +91,7 @@ func TestEndpointLists(t *testing.T) {
 		{"https://a:1/path/", ""},
 		{"https://a:1, https://b:2/", ""},
 		{"https://a:1,https://b:2/path", "has a path"},
-		{"https://a:1,b:2", "is no URL"},
+		{"https://a:1,b:2", "is not a URL"},
 		{"https://me@a:1", "user name"},
 	} {
 		err := checkEndpoints(tt.list)

@@ -14,15 +14,30 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"regexp"
 	"sync/atomic"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // errLost marks a call that was sent and may have taken effect.
 var errLost = errors.New("the call may have taken effect")
 
-// repeatable matches the methods that have the same effect when sent twice.
-var repeatable = regexp.MustCompile(`^(Get|List|Read|Follow|Watch|Download|Grep|Glob|Diff|Explain)|^(History|FileHistory|WriteInput|ResizeTerminal)$`)
+// repeatable reports whether a procedure is sent again without asking the caller.
+// Of the idempotent changes only terminal input is: another, such as a restore,
+// could undo what happened in between.
+func repeatable(procedure string) bool {
+	service, name := path.Split(procedure)
+	method, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(path.Base(service) + "." + name))
+	if err != nil {
+		return false
+	}
+	rule, _ := proto.GetExtension(method.Options(), skerryv1.E_Rule).(*skerryv1.Rule)
+	return rule.GetEffect() == skerryv1.Effect_EFFECT_READ || name == "WriteInput" || name == "ResizeTerminal"
+}
 
 type transport struct {
 	endpoints []*endpoint
@@ -48,7 +63,7 @@ func New(endpoints []string, next http.RoundTripper) http.RoundTripper {
 
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	safe := repeatable.MatchString(path.Base(r.URL.Path))
+	safe := repeatable(r.URL.Path)
 	body := r.Body
 	for left := len(t.endpoints) - 1; ; left-- {
 		to, err := t.choose(r.Context(), safe)
