@@ -28,7 +28,7 @@ type casFlags struct {
 func casCommand() *cobra.Command {
 	f := &casFlags{}
 	c := &cobra.Command{
-		Use: "cas", Short: "Work on a content-addressed store without a daemon",
+		Use: "cas", Short: "Inspect and maintain a content-addressed store while its daemon is stopped",
 		Example: "  runnerd cas snapshot ~/project --store /var/backups/store\n" +
 			"  runnerd cas ls --store /var/backups/store\n" +
 			"  runnerd cas restore cli:/home/me/project /tmp/copy --store /var/backups/store",
@@ -90,7 +90,7 @@ func resolveTree(ctx context.Context, s *cas.Store, ref string) (cas.Digest, err
 		return resolveName(ctx, s, ref)
 	}
 	if d.IsZero() {
-		return d, fmt.Errorf("%s is all zeros, which is no object's digest: %w", ref, cas.ErrNotFound)
+		return d, fmt.Errorf("%s is all zeros, which is not a valid digest: %w", ref, cas.ErrNotFound)
 	}
 	if c, err := s.ReadCommit(ctx, d); err == nil {
 		return c.Tree, nil

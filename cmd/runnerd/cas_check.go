@@ -107,11 +107,11 @@ func (r *verifyReport) wrong() error {
 		n    int64
 		what string
 	}{
-		{int64(len(r.LostPacks)), "packs lost (put them back, or see `cas rm`)"},
+		{int64(len(r.LostPacks)), "packs lost (restore them, or see `cas rm`)"},
 		{int64(len(r.Damaged)), "records damaged"},
-		{int64(len(r.Missing)), "objects missing (put the same content in again, or see `cas rm`)"},
-		{r.Unindexed, "records not indexed (`cas rebuild` cures it)"},
-		{int64(len(r.Indexes)), "index runs damaged (`cas rebuild` cures it)"},
+		{int64(len(r.Missing)), "objects missing (store the same content again, or see `cas rm`)"},
+		{r.Unindexed, "records not indexed (`cas rebuild` fixes it)"},
+		{int64(len(r.Indexes)), "index runs damaged (`cas rebuild` fixes it)"},
 	} {
 		if x.n > 0 {
 			found = append(found, fmt.Sprintf("%d %s", x.n, x.what))
@@ -125,8 +125,8 @@ func (r *verifyReport) wrong() error {
 
 func casVerify(f *casFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "verify", Short: "Read the whole store and name what is damaged or missing",
-		Long:    "Read the whole store, check every digest, follow every head, pin and lease, and name what is damaged or missing. Fails when there is any.",
+		Use: "verify", Short: "Check the store for damaged or missing objects",
+		Long:    "Read the whole store, check every digest and follow every head, pin and lease. List damaged or missing objects, and fail if there are any.",
 		Example: "  runnerd cas verify --store S --json", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			start := time.Now()
@@ -153,7 +153,7 @@ func casVerify(f *casFlags) *cobra.Command {
 
 func casRebuild(f *casFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "rebuild", Short: "Make every index anew from the packs",
+		Use: "rebuild", Short: "Rebuild all indexes from the pack files",
 		Example: "  runnerd cas rebuild --store S", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
@@ -182,10 +182,10 @@ func casGC(f *casFlags) *cobra.Command {
 	var keep int
 	var grace bool
 	c := &cobra.Command{
-		Use: "gc", Short: "Remove what no head needs",
-		Long: "Remove what no head, pin or lease needs, and give the space back at once. With --grace what was written since the\n" +
-			"last collection stays, and what is removed lies in DIR/trash until the next. Nothing is removed when a directory, chunk\n" +
-			"list or commit that is needed is damaged or lost: heal it, or let go of what needs it with `cas rm`.",
+		Use: "gc", Short: "Remove unreferenced objects",
+		Long: "Remove objects that no head, pin or lease references, and free their space immediately. With --grace, objects written since\n" +
+			"the last run are kept, and removed data stays in DIR/trash until the next run. Nothing is removed while a referenced directory,\n" +
+			"chunk list or commit is damaged or missing: restore it, or drop the reference with runnerd cas rm.",
 		Example: "  runnerd cas gc --keep 10 --store S", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if keep < 0 {
@@ -201,15 +201,15 @@ func casGC(f *casFlags) *cobra.Command {
 					_, err := fmt.Fprintf(w, "%d objects removed, %d kept; %d packs removed, %d bytes freed, %d bytes moved; %.3f s\n",
 						r.Removed, r.Kept, r.PacksRemoved, r.BytesFreed, r.BytesMoved, r.Seconds)
 					if err == nil && r.Missing > 0 {
-						_, err = fmt.Fprintf(w, "%d contents of files are needed and not in the store; `runnerd cas verify` names the files\n", r.Missing)
+						_, err = fmt.Fprintf(w, "the content of %d files is missing from the store; `runnerd cas verify` lists them\n", r.Missing)
 					}
 					return err
 				})
 			})
 		},
 	}
-	c.Flags().IntVar(&keep, "keep", 0, "how many of each head's latest commits to keep; 0: all")
-	c.Flags().BoolVar(&grace, "grace", false, "keep what was written since the last collection, and fill the trash instead of freeing")
+	c.Flags().IntVar(&keep, "keep", 0, "number of recent commits to keep for each head; 0 keeps all")
+	c.Flags().BoolVar(&grace, "grace", false, "keep objects written since the last run, and move removed data to the trash")
 	return c
 }
 
@@ -224,7 +224,7 @@ type statsReport struct {
 
 func casStats(f *casFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "stats", Short: "Tell how large the store is",
+		Use: "stats", Short: "Show the size of the store",
 		Example: "  runnerd cas stats --store S --json", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withStore(cmd.Context(), false, func(s *cas.Store) error { return f.printStats(cmd, s) })

@@ -70,9 +70,9 @@ func (l *entryLine) text(w io.Writer) error {
 
 func casList(f *casFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "ls [DIGEST [PATH]]", Short: "List the heads, pins and leases, or what a tree holds",
-		Long: "List the heads, pins and leases, or what a tree holds below PATH. DIGEST is that of a tree or a commit, a head's name,\n" +
-			"pin:NAME or lease:NAME, here and with the other commands. With --json each line is one object.",
+		Use: "ls [DIGEST [PATH]]", Short: "List heads, pins and leases, or the contents of a tree",
+		Long: "List the store's references (heads, pins and leases), or the contents of a tree below PATH. In all cas commands, DIGEST is\n" +
+			"a tree or commit digest, a head's name, pin:NAME or lease:NAME. With --json, each line is one object.",
 		Example: "  runnerd cas ls --store S\n  runnerd cas ls pin:project --store S\n  runnerd cas ls cli:/home/me/project src --store S", Args: cobra.MaximumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
@@ -145,7 +145,7 @@ func (f *casFlags) listPinned(cmd *cobra.Command, s *cas.Store, out io.Writer) e
 
 func casDiff(f *casFlags) *cobra.Command {
 	return &cobra.Command{
-		Use: "diff OLD NEW", Short: "List what differs between two trees",
+		Use: "diff OLD NEW", Short: "Compare two trees",
 		Long:    "List what was created, modified or deleted from one tree to another. With --json each line is one object.",
 		Example: "  runnerd cas diff sha256:... cli:/home/me/project --store S", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

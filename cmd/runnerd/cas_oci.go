@@ -28,9 +28,9 @@ type exportReport struct {
 func casExport(f *casFlags) *cobra.Command {
 	o := oci.ExportOptions{}
 	c := &cobra.Command{
-		Use: "export DIGEST LAYOUT", Short: "Write a tree as a container image into an OCI image layout",
-		Long: "Write a tree as a container image of one layer into an OCI image layout, a directory that is made when it is not there.\n" +
-			"DIGEST is that of a tree or a commit, or a head's name. Equal trees and options give equal images.",
+		Use: "export DIGEST LAYOUT", Short: "Export a tree as an OCI image",
+		Long: "Export a tree as a single-layer image to an OCI layout directory, which is created if necessary.\n" +
+			"DIGEST is a tree or commit digest, or a head's name. The same tree and options produce the same image.",
 		Example: "  runnerd cas export sha256:... /tmp/layout --tag results --at /workspace --store /var/backups/store\n" +
 			"  skopeo copy oci:/tmp/layout:results docker-archive:results.tar", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -54,8 +54,8 @@ func casExport(f *casFlags) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&o.Tag, "tag", "latest", "name of the image in the layout")
-	c.Flags().StringVar(&o.At, "at", "/", "directory of the image that the tree becomes")
-	c.Flags().StringVar(&o.Compression, "compress", oci.Gzip, "gzip, zstd or none")
+	c.Flags().StringVar(&o.At, "at", "/", "path of the tree inside the image")
+	c.Flags().StringVar(&o.Compression, "compress", oci.Gzip, "layer compression: gzip, zstd or none")
 	c.Flags().StringVar(&o.Platform, "platform", "", "OS/ARCH or OS/ARCH/VARIANT (default: this host's)")
 	c.Flags().StringSliceVar(&o.Entrypoint, "entrypoint", nil, "program and arguments, separated by commas")
 	c.Flags().StringVar(&o.WorkingDir, "workdir", "", "working directory in the image")
@@ -88,9 +88,9 @@ func casImport(f *casFlags) *cobra.Command {
 	o := oci.ImportOptions{}
 	var head string
 	c := &cobra.Command{
-		Use: "import LAYOUT", Short: "Store a container image of an OCI image layout as a tree",
-		Long: "Store a container image of an OCI image layout as a tree, the next commit of a head. All layers are applied, and every\n" +
-			"digest is checked. Owners, set-id bits, extended attributes other than user.* and devices are not kept.",
+		Use: "import LAYOUT", Short: "Import an OCI image as a tree",
+		Long: "Import an image from an OCI layout directory as the next commit of a head. All layers are applied and all digests checked.\n" +
+			"Owners, setuid and setgid bits, device nodes and extended attributes other than user.* are dropped.",
 		Example: "  skopeo copy docker-archive:image.tar oci:/tmp/layout:image\n" +
 			"  runnerd cas import /tmp/layout --tag image --store /var/backups/store", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -121,8 +121,8 @@ func casImport(f *casFlags) *cobra.Command {
 	}
 	c.Flags().StringVar(&o.Tag, "tag", "", "the image's tag or digest (default: the only image)")
 	c.Flags().StringVar(&o.Platform, "platform", "", "OS/ARCH or OS/ARCH/VARIANT to take from a multi-platform image (default: this host's)")
-	c.Flags().Int64Var(&o.MaxBytes, "max-bytes", 0, "bytes that the image may unpack to (default 1 TiB)")
-	c.Flags().Int64Var(&o.MaxEntries, "max-entries", 0, "files, directories and links that it may have (default 20 million)")
+	c.Flags().Int64Var(&o.MaxBytes, "max-bytes", 0, "maximum unpacked size in bytes (default 1 TiB)")
+	c.Flags().Int64Var(&o.MaxEntries, "max-entries", 0, "maximum number of files, directories and links (default 20 million)")
 	c.Flags().StringVar(&head, "head", "", `the head to commit to (default "oci:", the absolute path of LAYOUT, ":" and the tag)`)
 	return c
 }

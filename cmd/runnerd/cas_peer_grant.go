@@ -32,8 +32,8 @@ type keyReport struct {
 
 func casKeygen(f *casFlags) *cobra.Command {
 	return needsNoStore(&cobra.Command{
-		Use: "keygen FILE", Short: "Make a key that signs grants",
-		Long:    "Make an Ed25519 key that signs grants: the private half in FILE, the public half, for those that serve, in FILE.pub.",
+		Use: "keygen FILE", Short: "Generate a key for signing grants",
+		Long:    "Generate an Ed25519 key for signing grants. The private key is written to FILE, and the public key, which servers need, to FILE.pub.",
 		Example: "  runnerd cas keygen grant.key", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			public, key, err := ed25519.GenerateKey(nil)
@@ -86,9 +86,9 @@ func casGrant(f *casFlags) *cobra.Command {
 	var key, tree, audience, source, most string
 	var life time.Duration
 	c := needsNoStore(&cobra.Command{
-		Use: "grant", Short: "Sign a token that allows reading one tree of a store",
-		Long: "Sign a token that allows one receiver to read one tree of one source for a time. Who holds the token may use it,\n" +
-			"unless the source authenticates receivers by certificates.",
+		Use: "grant", Short: "Sign a grant: a token for reading one tree",
+		Long: "Sign a grant: a temporary token that lets one receiver read one tree from one source. Anyone who has it can use it,\n" +
+			"unless the source requires client certificates.",
 		Example: "  runnerd cas grant --key grant.key --tree sha256:... --for node7 --expires 1h >grant", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			signer, err := signingKey(key)
@@ -119,9 +119,9 @@ func casGrant(f *casFlags) *cobra.Command {
 	c.Flags().StringVar(&key, "key", "", "file of the signing key; default: the key itself in $"+signingKeyEnv)
 	c.Flags().StringVar(&tree, "tree", "", "digest of the tree (required)")
 	c.Flags().StringVar(&audience, "for", "", "name of the receiver (required)")
-	c.Flags().StringVar(&source, "source", "store", "name of the source, as its serve --name has it")
+	c.Flags().StringVar(&source, "source", "store", "name of the source, as given to serve --name")
 	c.Flags().DurationVar(&life, "expires", time.Hour, "how long the grant is valid; at most 168h")
-	c.Flags().StringVar(&most, "max-bytes", "", "how many bytes may be sent for it in all, such as 10GiB (default: no limit)")
+	c.Flags().StringVar(&most, "max-bytes", "", "maximum total size to send under this grant, such as 10GiB (default: no limit)")
 	_ = c.MarkFlagRequired("tree")
 	_ = c.MarkFlagRequired("for")
 	return c

@@ -39,9 +39,9 @@ type pullReport struct {
 func casPull(f *casFlags) *cobra.Command {
 	o := &pullFlags{}
 	c := &cobra.Command{
-		Use: "pull", Short: "Bring a tree from another store, sending only what is lacking",
-		Long: "Bring the tree that a grant is for from a store that serves. Only what this store does not have is sent; after an\n" +
-			"interruption the same command goes on where it was. Without --pin the tree stays until a collection finds no use for it.",
+		Use: "pull", Short: "Fetch a tree from another store",
+		Long: "Fetch the tree that a grant names from another store. Only missing objects are sent, so repeating an interrupted pull\n" +
+			"resumes it. Without --pin, garbage collection may remove the tree.",
 		Example: "  runnerd cas pull --from http://127.0.0.1:7500 --grant @grant --store S --pin project --json", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			start := time.Now()
@@ -63,12 +63,12 @@ func casPull(f *casFlags) *cobra.Command {
 	}
 	c.Flags().StringVar(&o.from, "from", "", "URL of the source; http:// for loopback only (required)")
 	c.Flags().StringVar(&o.grant, "grant", "", "@FILE that holds the grant, or the grant itself; default: $"+grantEnv)
-	c.Flags().StringVar(&o.pin, "pin", "", "keep the tree under this name")
-	c.Flags().StringVar(&o.bandwidth, "bandwidth", "", "bytes a second to receive at most, such as 10MiB (default: no limit)")
+	c.Flags().StringVar(&o.pin, "pin", "", "protect the tree from garbage collection with a pin of this name")
+	c.Flags().StringVar(&o.bandwidth, "bandwidth", "", "maximum bytes per second to receive, such as 10MiB (default: no limit)")
 	c.Flags().BoolVar(&o.progress, "progress", false, "print progress as lines of JSON on stderr")
-	c.Flags().StringVar(&o.tls.ca, "tls-ca", "", "certificates in PEM that may sign the source's (default: the system's)")
+	c.Flags().StringVar(&o.tls.ca, "tls-ca", "", "PEM file of CAs to trust (default: the system's CAs)")
 	c.Flags().StringVar(&o.tls.cert, "tls-cert", "", "this receiver's certificate in PEM")
-	c.Flags().StringVar(&o.tls.key, "tls-key", "", "its key in PEM")
+	c.Flags().StringVar(&o.tls.key, "tls-key", "", "PEM private key for --tls-cert")
 	_ = c.MarkFlagRequired("from")
 	return c
 }
@@ -108,7 +108,7 @@ func (o *pullFlags) tlsConfig() (*tls.Config, error) {
 	case "https":
 	case "http":
 		if ip := net.ParseIP(u.Hostname()); u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
-			return nil, fmt.Errorf("--from %s: the grant would pass in the clear; use https, or a loopback address", o.from)
+			return nil, fmt.Errorf("--from %s: the grant would be sent in the clear; use https, or a loopback address", o.from)
 		}
 		if o.tls != (tlsFlags{}) {
 			return nil, errors.New("--tls-ca, --tls-cert and --tls-key need an https:// URL")

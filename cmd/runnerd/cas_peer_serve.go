@@ -66,9 +66,9 @@ type serveReport struct {
 func casServe(f *casFlags) *cobra.Command {
 	o := &serveFlags{}
 	c := &cobra.Command{
-		Use: "serve", Short: "Let receivers pull trees that they have grants for",
-		Long: "Let receivers pull trees that they have grants for, until it is interrupted. Without TLS it listens on loopback only.\n" +
-			"With --tls-client-ca a receiver needs a certificate whose common name is the one in its grant.",
+		Use: "serve", Short: "Serve trees to receivers that have a grant",
+		Long: "Serve trees to receivers that have a grant, until interrupted. Without TLS, only loopback addresses are allowed.\n" +
+			"With --tls-client-ca, the common name of a receiver's certificate must match its grant.",
 		Example: "  runnerd cas serve --store S --listen 127.0.0.1:7500 --grant-key grant.key.pub\n" +
 			"  runnerd cas serve --store S --listen :7500 --grant-key grant.key.pub --tls-cert c.pem --tls-key k.pem --tls-client-ca ca.pem", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -82,13 +82,13 @@ func casServe(f *casFlags) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&o.listen, "listen", "127.0.0.1:0", "address; without TLS it must be a loopback one")
-	c.Flags().StringVar(&o.name, "name", "store", "this source's name, which grants must have")
-	c.Flags().StringArrayVar(&o.keys, "grant-key", nil, "file of a public key that may sign grants; repeat it while a key is replaced (required)")
-	c.Flags().StringVar(&o.bandwidth, "bandwidth", "", "bytes a second to send at most, such as 10MiB (default: no limit)")
+	c.Flags().StringVar(&o.listen, "listen", "127.0.0.1:0", "address to listen on; must be loopback without TLS")
+	c.Flags().StringVar(&o.name, "name", "store", "name of this source; grants must match it")
+	c.Flags().StringArrayVar(&o.keys, "grant-key", nil, "public key file for verifying grants; repeatable for key rotation (required)")
+	c.Flags().StringVar(&o.bandwidth, "bandwidth", "", "maximum bytes per second to send, such as 10MiB (default: no limit)")
 	c.Flags().StringVar(&o.tls.cert, "tls-cert", "", "certificate chain in PEM")
-	c.Flags().StringVar(&o.tls.key, "tls-key", "", "its key in PEM")
-	c.Flags().StringVar(&o.tls.ca, "tls-client-ca", "", "require receivers' certificates, signed by one in this file")
+	c.Flags().StringVar(&o.tls.key, "tls-key", "", "PEM private key for --tls-cert")
+	c.Flags().StringVar(&o.tls.ca, "tls-client-ca", "", "require client certificates signed by a CA in this file")
 	_ = c.MarkFlagRequired("grant-key")
 	return c
 }

@@ -22,9 +22,9 @@ type reapiReport struct {
 func casREAPI(f *casFlags) *cobra.Command {
 	o := reapi.ServerConfig{}
 	c := &cobra.Command{
-		Use: "reapi", Short: "Serve a remote cache by the Remote Execution API",
-		Long: "Serve a remote cache by the Remote Execution API v2 (ContentAddressableStorage, ByteStream, Capabilities), until it is interrupted.\n" +
-			"Clients see what clients put, and nothing else of the store. Without TLS it listens on loopback only.",
+		Use: "reapi", Short: "Serve a build cache over the Remote Execution API",
+		Long: "Serve a build cache over the Remote Execution API v2 (ContentAddressableStorage, ByteStream, Capabilities), until interrupted.\n" +
+			"Clients can read only blobs uploaded through this API. Without TLS, only loopback addresses are allowed.",
 		Example: "  (umask 077; head -c 24 /dev/urandom | base64 >token)\n  runnerd cas reapi --store S --listen 127.0.0.1:8980 --token-file token", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withStore(cmd.Context(), true, func(s *cas.Store) error {
@@ -41,12 +41,12 @@ func casREAPI(f *casFlags) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:0", "address; without TLS it must be a loopback one")
-	c.Flags().StringVar(&o.TokenFile, "token-file", "", "file with the token that clients must show (required)")
+	c.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:0", "address to listen on; must be loopback without TLS")
+	c.Flags().StringVar(&o.TokenFile, "token-file", "", "file with the token that clients must send (required)")
 	c.Flags().StringVar(&o.CertFile, "tls-cert", "", "certificate chain in PEM")
-	c.Flags().StringVar(&o.KeyFile, "tls-key", "", "its key in PEM")
-	c.Flags().Int64Var(&o.MaxBytes, "max-bytes", 0, "bytes to keep (default 64 GiB)")
-	c.Flags().Int64Var(&o.MaxBlobs, "max-blobs", 0, "blobs to keep (default 1 million)")
+	c.Flags().StringVar(&o.KeyFile, "tls-key", "", "PEM private key for --tls-cert")
+	c.Flags().Int64Var(&o.MaxBytes, "max-bytes", 0, "maximum cache size in bytes (default 64 GiB)")
+	c.Flags().Int64Var(&o.MaxBlobs, "max-blobs", 0, "maximum number of cached blobs (default 1 million)")
 	_ = c.MarkFlagRequired("token-file")
 	return c
 }

@@ -22,10 +22,9 @@ type removedLine struct {
 func casRemove(f *casFlags) *cobra.Command {
 	var r removedLine
 	c := &cobra.Command{
-		Use: "rm (--head NAME | --pin NAME | --lease NAME)", Short: "Let go of a head, a pin or a lease",
-		Long: "Let go of a head, a pin or a lease, so that a collection may remove what nothing else needs; nothing is removed before.\n" +
-			"Also the way out when something was lost for good: `cas verify` names what needs it, and collections refuse until\n" +
-			"it is there again or let go of.",
+		Use: "rm (--head NAME | --pin NAME | --lease NAME)", Short: "Remove a head, pin or lease",
+		Long: "Remove a head, pin or lease. The next garbage collection deletes the objects that nothing else references.\n" +
+			"After permanent data loss, remove the references that runnerd cas verify reports, so that garbage collection can run again.",
 		Example: "  runnerd cas rm --head cli:/home/me/project --store S\n  runnerd cas rm --pin project --store S --json", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
@@ -39,9 +38,9 @@ func casRemove(f *casFlags) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&r.Head, "head", "", "the head to forget; its commits go with the next collection")
-	c.Flags().StringVar(&r.Pin, "pin", "", "the pin to end")
-	c.Flags().StringVar(&r.Lease, "lease", "", "the lease to end")
+	c.Flags().StringVar(&r.Head, "head", "", "head to remove")
+	c.Flags().StringVar(&r.Pin, "pin", "", "pin to remove")
+	c.Flags().StringVar(&r.Lease, "lease", "", "lease to remove")
 	c.MarkFlagsOneRequired("head", "pin", "lease")
 	c.MarkFlagsMutuallyExclusive("head", "pin", "lease")
 	return c
@@ -77,6 +76,6 @@ func (r *removedLine) text(w io.Writer) error {
 	case r.Lease != "":
 		kind, name = "lease", r.Lease
 	}
-	_, err := fmt.Fprintf(w, "let go of %s %q, which kept %s\n", kind, name, r.Digest)
+	_, err := fmt.Fprintf(w, "removed %s %q, which kept %s\n", kind, name, r.Digest)
 	return err
 }

@@ -83,9 +83,9 @@ func casSnapshot(f *casFlags) *cobra.Command {
 	var head string
 	var trust bool
 	c := &cobra.Command{
-		Use: "snapshot DIR", Short: "Store a directory durably, as the next commit of a head",
-		Long: "Store a directory durably, as the next commit of a head. When nothing changed since the head's last commit,\n" +
-			"no commit is made. Special files and what cannot be read are recorded by name and counted as skipped.",
+		Use: "snapshot DIR", Short: "Snapshot a directory as the next commit of a head",
+		Long: "Snapshot a directory durably as the next commit of a head (a named history). If nothing changed, no commit is made.\n" +
+			"Special and unreadable files are recorded by name and counted as skipped.",
 		Example: "  runnerd cas snapshot ~/project --store /var/backups/store --json", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			start := time.Now()
@@ -106,7 +106,7 @@ func casSnapshot(f *casFlags) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&head, "head", "", `the head to commit to (default "cli:" and the absolute path of DIR)`)
-	c.Flags().BoolVar(&trust, "trust-cache", false, "do not read a few of the files that the stat cache vouches for")
+	c.Flags().BoolVar(&trust, "trust-cache", false, "skip the spot check of files that the stat cache reports as unchanged")
 	return c
 }
 
@@ -186,9 +186,9 @@ type restoreReport struct {
 func casRestore(f *casFlags) *cobra.Command {
 	o := cas.RestoreOptions{}
 	c := &cobra.Command{
-		Use: "restore DIGEST DIR", Short: "Write a tree to a directory",
-		Long: "Write a tree to a directory that does not exist or is empty (or see --replace). DIGEST is that of a tree or a commit,\n" +
-			"or a head's name. The directory appears whole and durable, or stays as it was. A snapshot of it reads nothing anew.",
+		Use: "restore DIGEST DIR", Short: "Restore a tree to a directory",
+		Long: "Restore a tree atomically and durably. Without --replace, DIR must be empty or absent. DIGEST is a tree or commit digest,\n" +
+			"or a head's name. The stat cache is filled, so the next snapshot need not read the files again.",
 		Example: "  runnerd cas restore sha256:... /tmp/copy --store /var/backups/store\n" +
 			"  runnerd cas restore cli:/home/me/project /tmp/src --path src --store /var/backups/store", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -220,10 +220,10 @@ func casRestore(f *casFlags) *cobra.Command {
 			return f.print(cmd.OutOrStdout(), r, r.text)
 		},
 	}
-	c.Flags().BoolVar(&o.Replace, "replace", false, "let DIR hold something: exchange it for the tree in one step, and remove it")
-	c.Flags().StringVar(&o.Path, "path", "", "restore only this of the tree: a directory's content, or a file or symlink into DIR")
-	c.Flags().IntVar(&o.UID, "uid", -1, "owner of all that is restored (default: the caller)")
-	c.Flags().IntVar(&o.GID, "gid", -1, "group of all that is restored (default: the caller's)")
+	c.Flags().BoolVar(&o.Replace, "replace", false, "atomically replace DIR and delete its old contents")
+	c.Flags().StringVar(&o.Path, "path", "", "restore only this path into DIR: a directory's contents, a file or a symlink")
+	c.Flags().IntVar(&o.UID, "uid", -1, "owner of the restored files (default: the current user)")
+	c.Flags().IntVar(&o.GID, "gid", -1, "group of the restored files (default: the current group)")
 	return c
 }
 

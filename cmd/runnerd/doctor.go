@@ -17,7 +17,7 @@ func doctor() *cobra.Command {
 	var asJSON bool
 	var path string
 	c := &cobra.Command{
-		Use: "doctor", Short: "Probe what sandboxes this host gives and tell how to get more",
+		Use: "doctor", Short: "Check this host's sandbox support and suggest fixes",
 		Example: "  runnerd doctor --json\n  runnerd doctor --config /etc/skerry/runnerd.yaml", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := runnerd.DefaultConfig()
@@ -42,6 +42,6 @@ func doctor() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
-	c.Flags().StringVar(&path, "config", "", "configuration whose sandbox settings are probed; empty: the defaults")
+	c.Flags().StringVar(&path, "config", "", "configuration file whose sandbox settings to check (default: built-in settings)")
 	return c
 }

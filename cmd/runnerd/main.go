@@ -65,11 +65,11 @@ func command() *cobra.Command {
 			return serve(cmd.Context(), cfg)
 		},
 	}
-	c.Flags().StringVar(&path, "config", defaultConfig, "YAML file; SKERRY_RUNNERD_<KEY> and flags override it")
+	c.Flags().StringVar(&path, "config", defaultConfig, "YAML configuration file; SKERRY_RUNNERD_<KEY> variables and flags override it")
 	c.Flags().StringVar(&dataDir, "data-dir", "", "overrides data_dir")
 	c.Flags().StringVar(&name, "name", "", "overrides name")
 	c.Flags().StringVar(&metricsListen, "metrics-listen", "", "overrides metrics_listen")
-	c.Flags().BoolVar(&printConfig, "print-config", false, "print what is in force and exit")
+	c.Flags().BoolVar(&printConfig, "print-config", false, "print the effective configuration and exit")
 	c.AddCommand(doctor(), casCommand(), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), version) },
@@ -88,7 +88,7 @@ func serve(ctx context.Context, cfg runnerd.Config) error {
 		return err
 	}
 	if err := daemon.NotifyReady(); err != nil {
-		log.Warn("systemd not told", "err", err)
+		log.Warn("cannot notify systemd", "err", err)
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	if cfg.MetricsListen != "" {

@@ -16,7 +16,7 @@ func agentCommand(a *app) *cobra.Command {
 
 func agentList(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List agents: all for an admin, else this one and its descendants", Example: "  skerry agent list --json", Args: cobra.NoArgs,
+		Use: "list", Short: "List this agent and its descendants, or all agents for an admin", Example: "  skerry agent list --json", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Agents.ListAgents, &skerryv1.ListAgentsRequest{}, func(res *skerryv1.ListAgentsResponse) error {
 				rows := [][]string{{"NAME", "PROJECT", "PARENT", "RUNNER", "CREATED", "ARCHIVED"}}
@@ -32,7 +32,7 @@ func agentList(a *app) *cobra.Command {
 func agentArchive(a *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
-		Use: "archive NAME", Short: "Revoke an agent's tokens, cancel its timers and empty its inbox, for good (needs an admin token)", Args: cobra.ExactArgs(1),
+		Use: "archive NAME", Short: "Permanently revoke an agent's tokens, cancel its timers and empty its inbox (admin only)", Args: cobra.ExactArgs(1),
 		Example: "  skerry agent archive alice",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Agents.ArchiveAgent, &skerryv1.ArchiveAgentRequest{Agent: args[0], Force: force}, func(res *skerryv1.ArchiveAgentResponse) error {

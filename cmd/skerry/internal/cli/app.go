@@ -90,11 +90,11 @@ func (a *app) command() *cobra.Command {
 		PersistentPreRun: func(*cobra.Command, []string) { a.begun = true },
 	}
 	flags := root.PersistentFlags()
-	flags.BoolVar(&a.json, "json", false, "print the API message as JSON")
-	flags.StringVar(&a.config.Endpoint, "endpoint", "", "coordinator to call, or several separated by commas, of which the first that responds is used (else SKERRY_ENDPOINT, else the context file)")
-	flags.StringVar(&a.config.Token, "token", "", "bearer token (else SKERRY_TOKEN, else the context file); SKERRY_TOKEN keeps it out of ps")
-	flags.StringVar(&a.config.ContextFile, "context", "", "context file (else SKERRY_CONTEXT, else skerry/context.json in the user's configuration)")
-	flags.StringVar(&a.config.CAFile, "ca-file", "", "PEM certificates that an https endpoint must chain to (else SKERRY_CA_FILE, else the system's)")
+	flags.BoolVar(&a.json, "json", false, "print the response as JSON")
+	flags.StringVar(&a.config.Endpoint, "endpoint", "", "coordinator URL, or several separated by commas for failover (default: $SKERRY_ENDPOINT, then the context file)")
+	flags.StringVar(&a.config.Token, "token", "", "bearer token; visible in ps, so prefer the variable (default: $SKERRY_TOKEN, then the context file)")
+	flags.StringVar(&a.config.ContextFile, "context", "", "file with a saved endpoint and token (default: $SKERRY_CONTEXT, then skerry/context.json in the user's configuration directory)")
+	flags.StringVar(&a.config.CAFile, "ca-file", "", "PEM file of CAs to trust for https (default: $SKERRY_CA_FILE, then the system's CAs)")
 	root.AddCommand(shCommand(a), runCommand(a), execCommand(a), topCommand(a), portForwardCommand(a), fileCommand(a), workspaceCommand(a), transferCommand(a), artifactCommand(a),
 		runnerCommand(a), tokenCommand(a), agentCommand(a), envCommand(a), npuCommand(a), timerCommand(a), inboxCommand(a), clusterCommand(a), devCommand(a), outputCommand(a), mcpCommand(a), doctorCommand(a), versionCommand(a))
 	completeFrom(a, root)

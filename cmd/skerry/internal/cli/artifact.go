@@ -22,7 +22,7 @@ import (
 )
 
 func artifactCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "artifact", Short: "Keep files as results that the agents of a project share",
+	c := &cobra.Command{Use: "artifact", Short: "Share versioned result files within a project",
 		Example: "  skerry artifact declare results/report.md\n  skerry artifact list\n  skerry artifact get report.md"}
 	c.AddCommand(artifactDeclare(a), artifactList(a), artifactShow(a), artifactRead(a), artifactGet(a), artifactCopy(a), artifactDelete(a))
 	return group(c)
@@ -43,8 +43,8 @@ func versionFlag(c *cobra.Command, version *uint32, usage string) {
 func artifactDeclare(a *app) *cobra.Command {
 	req, runner, workspace := &skerryv1.DeclareArtifactsRequest{}, "", ""
 	c := &cobra.Command{
-		Use: "declare PATH...", Short: "Make a version of each file, from its committed bytes",
-		Long: "Make a version of each file of the workspace, from its committed bytes. A changed file that is declared again becomes the next version of its artifact. " +
+		Use: "declare PATH...", Short: "Publish workspace files as artifacts",
+		Long: "Publish the committed content of workspace files as artifacts. Declaring a changed file again adds a version.\n" +
 			"The exit code is 0 only if all files were declared.",
 		Example: "  skerry artifact declare results/report.md --description 'what we found'\n  skerry artifact declare new.csv --name table.csv --base av_01...",
 		Args:    cobra.MinimumNArgs(1),
@@ -57,11 +57,11 @@ func artifactDeclare(a *app) *cobra.Command {
 			return showDeclared(a, res.Msg)
 		}),
 	}
-	c.Flags().StringVar(&req.Name, "name", "", "name of the artifact, for one file (default: the file's)")
-	c.Flags().StringVar(&req.Description, "description", "", "what it is")
-	c.Flags().StringVar(&req.BaseVersionId, "base", "", "id of the latest version, which this one follows, for one file")
-	c.Flags().StringVar(&runner, "runner", "", "the workspace on this runner (default: the one that the agent uses)")
-	c.Flags().StringVar(&workspace, "workspace", "", "the workspace with this id")
+	c.Flags().StringVar(&req.Name, "name", "", "artifact name, for a single file (default: the file name)")
+	c.Flags().StringVar(&req.Description, "description", "", "description of the artifact")
+	c.Flags().StringVar(&req.BaseVersionId, "base", "", "fail unless this version ID is the latest, for a single file")
+	c.Flags().StringVar(&runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
+	c.Flags().StringVar(&workspace, "workspace", "", "use the workspace with this ID")
 	return c
 }
 
@@ -75,7 +75,7 @@ func showDeclared(a *app, res *skerryv1.DeclareArtifactsResponse) error {
 			continue
 		}
 		if d.Unchanged {
-			why = "it had these bytes already"
+			why = "content is unchanged"
 		}
 		rows = append(rows, []string{d.Path, d.Artifact.Name, fmt.Sprint(v.Number), v.Id, fmt.Sprint(v.Size), why})
 	}
@@ -108,9 +108,9 @@ func artifactList(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 200)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 50, at most 200)")
 	pageFlag(c, &req.PageToken)
-	c.Flags().StringVar(&req.Project, "project", "", "of this project, for admins")
+	c.Flags().StringVar(&req.Project, "project", "", "list this project's artifacts (admin only)")
 	return c
 }
 
@@ -138,7 +138,7 @@ func artifactShow(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many versions (default 50, at most 200)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of versions (default 50, at most 200)")
 	pageFlag(c, &req.PageToken)
 	return c
 }
@@ -159,7 +159,7 @@ func artifactRead(a *app) *cobra.Command {
 			return err
 		}),
 	}
-	versionFlag(c, &version, "this version (default: the latest)")
+	versionFlag(c, &version, "version number (default: the latest)")
 	return c
 }
 
@@ -195,7 +195,7 @@ func artifactGet(a *app) *cobra.Command {
 	var version uint32
 	var local string
 	c := &cobra.Command{
-		Use: "get NAME", Short: "Copy an artifact here", Example: "  skerry artifact get report.md -o /tmp/report.md", Args: cobra.ExactArgs(1),
+		Use: "get NAME", Short: "Download an artifact", Example: "  skerry artifact get report.md -o /tmp/report.md", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			var v *skerryv1.ArtifactVersion
 			err := clientfile.Write(cmp.Or(local, filepath.Base(args[0])), 0o644, func(f *os.File) (err error) {
@@ -208,15 +208,15 @@ func artifactGet(a *app) *cobra.Command {
 			return a.printJSON(v)
 		}),
 	}
-	versionFlag(c, &version, "this version (default: the latest)")
-	c.Flags().StringVarP(&local, "output", "o", "", "file that it is to be (default: the artifact's name, here)")
+	versionFlag(c, &version, "version number (default: the latest)")
+	c.Flags().StringVarP(&local, "output", "o", "", "local file to write (default: the artifact's name)")
 	return c
 }
 
 func artifactCopy(a *app) *cobra.Command {
 	req, runner, workspace, version := &skerryv1.CopyArtifactRequest{}, "", "", uint32(0)
 	c := &cobra.Command{
-		Use: "copy NAME --to PATH", Short: "Put an artifact into a workspace and commit it", Example: "  skerry artifact copy table.csv --to input/table.csv", Args: cobra.ExactArgs(1),
+		Use: "copy NAME --to PATH", Short: "Copy an artifact into a workspace", Example: "  skerry artifact copy table.csv --to input/table.csv", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Artifact, req.Workspace = artifactNamed(args[0], version), &skerryv1.WorkspaceSelector{Runner: runner, Id: workspace}
 			return call(cmd, a, c.Artifacts.CopyArtifact, req, func(res *skerryv1.CopyArtifactResponse) error {
@@ -224,11 +224,11 @@ func artifactCopy(a *app) *cobra.Command {
 			})
 		}),
 	}
-	versionFlag(c, &version, "this version (default: the latest)")
-	c.Flags().StringVar(&req.Path, "to", "", "file in the workspace that it is to be")
-	c.Flags().StringVar(&req.IfExists, "if-exists", "error", "error or overwrite")
-	c.Flags().StringVar(&runner, "runner", "", "the workspace on this runner (default: the one that the agent uses)")
-	c.Flags().StringVar(&workspace, "workspace", "", "the workspace with this id")
+	versionFlag(c, &version, "version number (default: the latest)")
+	c.Flags().StringVar(&req.Path, "to", "", "destination path in the workspace")
+	c.Flags().StringVar(&req.IfExists, "if-exists", "error", "action if the destination exists: error or overwrite")
+	c.Flags().StringVar(&runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
+	c.Flags().StringVar(&workspace, "workspace", "", "use the workspace with this ID")
 	choices(c, "if-exists", "error", "overwrite")
 	_ = c.MarkFlagRequired("to")
 	return c
@@ -246,6 +246,6 @@ func artifactDelete(a *app) *cobra.Command {
 			return a.printJSON(res.Msg)
 		}),
 	}
-	versionFlag(c, &version, "this version alone, which must not be the latest")
+	versionFlag(c, &version, "delete only this version, which must not be the latest")
 	return c
 }

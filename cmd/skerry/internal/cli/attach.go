@@ -25,9 +25,9 @@ type interactiveFlags struct {
 
 func (f *interactiveFlags) register(flags *pflag.FlagSet) {
 	f.set = flags
-	flags.BoolVarP(&f.stdin, "interactive", "i", false, "pass standard input on as it comes, of any length")
+	flags.BoolVarP(&f.stdin, "interactive", "i", false, "stream standard input to the command")
 	flags.BoolVarP(&f.terminal, "tty", "t", false, "give the command a terminal")
-	flags.StringVar(&f.keys, "detach-keys", defaultDetachKeys, "keys that leave the command running, with -it; empty: none")
+	flags.StringVar(&f.keys, "detach-keys", defaultDetachKeys, "key sequence that detaches, with -it; empty disables it")
 }
 
 func (f *interactiveFlags) any() bool { return f.stdin || f.terminal }
@@ -40,7 +40,7 @@ func (f *interactiveFlags) check(a *app, run *runFlags) error {
 	case a.json && !run.background:
 		return errors.New("json: an interactive command's output is not JSON; with --background the record is printed")
 	case f.terminal && f.stdin && !run.background && !isTerminal(a.stdin):
-		return errors.New("tty: standard input is no terminal; leave -t out to pipe input to the command")
+		return errors.New("tty: standard input is not a terminal; omit -t to pipe input to the command")
 	}
 	_, err := parseKeys(f.keys)
 	return err
@@ -76,7 +76,7 @@ func attend(ctx, waiting context.Context, a *app, s *session, cursor uint64) err
 	e, err := s.run(waiting, out)
 	switch {
 	case errors.Is(err, errDetached):
-		_, err := fmt.Fprintf(a.stderr, "\nskerry: detached; execution %s goes on; attach again with: skerry exec attach %s\n", s.id, s.id)
+		_, err := fmt.Fprintf(a.stderr, "\nskerry: detached; execution %s continues; attach again with: skerry exec attach %s\n", s.id, s.id)
 		return err
 	case errors.Is(err, context.DeadlineExceeded):
 		e, err = out.afterWait(ctx)
@@ -91,10 +91,10 @@ func execAttach(a *app) *cobra.Command {
 	var fromStart, noStdin bool
 	var keys string
 	c := &cobra.Command{
-		Use: "attach ID", Short: "Join this terminal to a running execution",
-		Long: "Join this terminal to a running execution: follow its output and, if it was started with --interactive or --tty, type to it.\n" +
-			"It ends with the execution, whose exit code it gives, or with the detach keys, which leave it running. Several may be attached at once.\n" +
-			"What it prints reaches the terminal as it is; to read it as text, use skerry top.",
+		Use: "attach ID", Short: "Attach this terminal to a running execution",
+		Long: "Follow an execution's output and, if it was started with --interactive or --tty, send it input.\n" +
+			"The exit code is the execution's. The detach keys leave it running. Several clients can attach concurrently.\n" +
+			"Output reaches the terminal unfiltered; skerry top shows it without escape sequences.",
 		Example: "  skerry exec attach ex_01...\n  skerry exec attach --from-start --no-stdin ex_01...\n  skerry exec attach --detach-keys ctrl-],q ex_01...",
 		Args:    cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -108,9 +108,9 @@ func execAttach(a *app) *cobra.Command {
 			return attach(cmd.Context(), a, c, args[0], attachment{fromStart, !noStdin, parsed})
 		}),
 	}
-	c.Flags().BoolVar(&fromStart, "from-start", false, "print all output that is kept, not only what comes from now on")
-	c.Flags().BoolVar(&noStdin, "no-stdin", false, "only look; type nothing (ctrl-c leaves)")
-	c.Flags().StringVar(&keys, "detach-keys", defaultDetachKeys, "keys that leave the execution running; empty: none")
+	c.Flags().BoolVar(&fromStart, "from-start", false, "print earlier output as well")
+	c.Flags().BoolVar(&noStdin, "no-stdin", false, "send no input; ctrl-c detaches")
+	c.Flags().StringVar(&keys, "detach-keys", defaultDetachKeys, "key sequence that detaches; empty disables it")
 	return c
 }
 

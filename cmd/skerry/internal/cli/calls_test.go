@@ -24,6 +24,7 @@ type partial struct {
 	rpc.UnimplementedRunnerServiceHandler
 	rpc.UnimplementedExecutionServiceHandler
 	rpc.UnimplementedTransferServiceHandler
+	rpc.UnimplementedWorkspaceServiceHandler
 }
 
 func (partial) ListRunners(context.Context, *connect.Request[skerryv1.ListRunnersRequest]) (*connect.Response[skerryv1.ListRunnersResponse], error) {
@@ -52,6 +53,7 @@ func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	mux.Handle(rpc.NewRunnerServiceHandler(partial{}))
 	mux.Handle(rpc.NewExecutionServiceHandler(partial{}))
 	mux.Handle(rpc.NewTransferServiceHandler(partial{}))
+	mux.Handle(rpc.NewWorkspaceServiceHandler(partial{}))
 	server := httptest.NewServer(mux)
 	defer server.Close()
 	return commandAt(t, server.URL, args...)
@@ -128,6 +130,25 @@ func TestHostCommandsSayThatTheyNeedLinux(t *testing.T) {
 	for _, name := range []string{"dev", "doctor"} {
 		if code, _, errs := command(t, name); code != exitOwnError || !strings.Contains(errs, "skerry "+name+" needs Linux") {
 			t.Errorf("exit code %d: %q", code, errs)
+		}
+	}
+}
+
+func (partial) SetReplication(context.Context, *connect.Request[skerryv1.SetReplicationRequest]) (*connect.Response[skerryv1.SetReplicationResponse], error) {
+	return connect.NewResponse(&skerryv1.SetReplicationResponse{}), nil
+}
+
+func TestReplicateWithoutAReplica(t *testing.T) {
+	if _, out, errs := command(t, "workspace", "replicate", "ws_1"); !strings.HasSuffix(out, ", no replica\n") {
+		t.Errorf("%q, %q", out, errs)
+	}
+}
+
+func TestSeveralTransferSourcesGoIntoTheTargetDirectory(t *testing.T) {
+	for target, want := range map[string]string{"t:in": "in/a.csv in/b", "t:in/": "in/a.csv in/b", "t:": "a.csv b", "t": "a.csv dir/b/"} {
+		req := &skerryv1.StartTransferRequest{}
+		if err := mapPaths(req, []string{"s:a.csv", "s:dir/b/", target}); err != nil || req.Mappings[0].Target+" "+req.Mappings[1].Target != want {
+			t.Errorf("%s: %v, %v; want %s", target, req.Mappings, err, want)
 		}
 	}
 }

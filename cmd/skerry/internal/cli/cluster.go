@@ -16,7 +16,7 @@ import (
 )
 
 func clusterCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "cluster", Short: "Show and change the cluster of coordinators (needs an admin token)", Example: "  skerry cluster status"}
+	c := &cobra.Command{Use: "cluster", Short: "Manage the coordinator cluster (admin only)", Example: "  skerry cluster status"}
 	c.AddCommand(clusterStatus(a), clusterMembers(a), clusterRemove(a), clusterTransfer(a), clusterSnapshot(a), clusterRestore(a),
 		clusterJoinToken(a), clusterDeny(a), clusterCA(a), clusterRotateCA(a))
 	return group(c)
@@ -24,7 +24,7 @@ func clusterCommand(a *app) *cobra.Command {
 
 func clusterStatus(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show who leads, how healthy the cluster is and its coordinators", Example: "  skerry cluster status --json", Args: cobra.NoArgs,
+		Use: "status", Short: "Show the cluster's health, leader and members", Example: "  skerry cluster status --json", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Cluster.GetClusterStatus, &skerryv1.GetClusterStatusRequest{}, func(res *skerryv1.GetClusterStatusResponse) error {
 				return printStatus(a, res)
@@ -38,7 +38,7 @@ func printStatus(a *app, s *skerryv1.GetClusterStatusResponse) error {
 	if !s.Healthy {
 		health = "NOT HEALTHY"
 	}
-	if _, err := fmt.Fprintf(a.stdout, "cluster %s is %s and bears the loss of %d voters\nleader %s, term %d, applied %d, command version %d\n\n",
+	if _, err := fmt.Fprintf(a.stdout, "cluster %s is %s and tolerates the loss of %d voters\nleader %s, term %d, applied %d, command version %d\n\n",
 		s.ClusterId, health, s.FailureTolerance, display.OneLine(s.Leader), s.Term, s.AppliedIndex, s.CommandVersion); err != nil {
 		return err
 	}
@@ -71,9 +71,9 @@ func clusterMembers(a *app) *cobra.Command {
 
 func clusterRemove(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NAME", Short: "Take a coordinator out of the cluster for ever", Args: cobra.ExactArgs(1),
-		Long: "Take a coordinator out of the cluster for ever, whether it runs or is lost. It is refused\n" +
-			"when too few of those that stay are healthy. One that runs stops; to let it join again,\nempty its data_dir and give it a new join token.",
+		Use: "remove NAME", Short: "Permanently remove a coordinator from the cluster", Args: cobra.ExactArgs(1),
+		Long: "Permanently remove a running or failed coordinator. This is refused if too few healthy ones would remain.\n" +
+			"A running coordinator stops. To rejoin, it needs an empty data_dir and a new join token.",
 		Example: "  skerry cluster remove coordinator-3",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			res, err := removeMember(cmd.Context(), c, args[0])
@@ -107,7 +107,7 @@ func removeMember(ctx context.Context, c *client.Client, name string) (*connect.
 
 func clusterTransfer(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "transfer-leadership [NAME]", Short: "Let another coordinator lead", Args: cobra.MaximumNArgs(1),
+		Use: "transfer-leadership [NAME]", Short: "Make another coordinator the leader", Args: cobra.MaximumNArgs(1),
 		Example: "  skerry cluster transfer-leadership coordinator-2",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req := &skerryv1.TransferLeadershipRequest{}

@@ -15,23 +15,23 @@ func clusterJoinToken(a *app) *cobra.Command {
 	req := &skerryv1.CreateJoinTokenRequest{}
 	var expires time.Duration
 	c := &cobra.Command{
-		Use: "join-token", Short: "Make a token by which one runner or coordinator joins, once", Args: cobra.NoArgs,
-		Long: "The token is printed once, alone on its line. It is good for one member; with --name for that one only, which may then take the name over\n" +
-			"from a member that has it. Write it to the file that join_token_file names.",
+		Use: "join-token", Short: "Create a single-use join token for a runner or coordinator", Args: cobra.NoArgs,
+		Long: "Create a single-use join token and print it once. Save it in the new member's join_token_file.\n" +
+			"With --name, only that member can use it, and it may replace an existing member of that name.",
 		Example: "  skerry cluster join-token --runner --name node17 > join.token\n  skerry cluster join-token --coordinator --name head2 --expires 15m",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			req.ExpiresS = uint64(expires / time.Second)
 			return call(cmd, a, c.Joins.CreateJoinToken, req, func(res *skerryv1.CreateJoinTokenResponse) error {
-				fmt.Fprintf(a.stderr, "%s is good until %s\n", res.Token.Id, res.Token.Expires.AsTime().Local().Format(time.DateTime))
+				fmt.Fprintf(a.stderr, "%s is valid until %s\n", res.Token.Id, res.Token.Expires.AsTime().Local().Format(time.DateTime))
 				return a.println(res.Secret)
 			})
 		}),
 	}
 	var runner, coordinator bool
-	c.Flags().BoolVar(&runner, "runner", false, "for a runner")
-	c.Flags().BoolVar(&coordinator, "coordinator", false, "for a coordinator")
+	c.Flags().BoolVar(&runner, "runner", false, "create a token for a runner")
+	c.Flags().BoolVar(&coordinator, "coordinator", false, "create a token for a coordinator")
 	c.Flags().StringVar(&req.Name, "name", "", "only a member of this name may use it")
-	c.Flags().DurationVar(&expires, "expires", time.Hour, "how long it is good, at most 168h")
+	c.Flags().DurationVar(&expires, "expires", time.Hour, "lifetime of the token, at most 168h")
 	c.MarkFlagsOneRequired("runner", "coordinator")
 	c.MarkFlagsMutuallyExclusive("runner", "coordinator")
 	c.PreRun = func(*cobra.Command, []string) {
@@ -71,7 +71,7 @@ func joinTokenState(t *skerryv1.JoinToken) string {
 
 func joinTokenRevoke(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke TOKEN_ID", Short: "Make a join token useless", Example: "  skerry cluster join-token revoke jt_01...", Args: cobra.ExactArgs(1),
+		Use: "revoke TOKEN_ID", Short: "Revoke a join token", Example: "  skerry cluster join-token revoke jt_01...", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Joins.RevokeJoinToken, &skerryv1.RevokeJoinTokenRequest{TokenId: args[0]}, func(res *skerryv1.RevokeJoinTokenResponse) error {
 				return a.println(res.Token.Id, "revoked")
@@ -82,8 +82,9 @@ func joinTokenRevoke(a *app) *cobra.Command {
 
 func clusterDeny(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "deny ROLE NAME", Short: "Make every certificate that a runner or coordinator has worthless", Args: cobra.ExactArgs(2),
-		Long:    "It takes effect within seconds and for ever; with a new join token the member may come back. To take a coordinator out of the cluster use\nskerry cluster remove.",
+		Use: "deny ROLE NAME", Short: "Revoke all certificates of a runner or coordinator", Args: cobra.ExactArgs(2),
+		Long: "Permanently revoke all certificates of a runner or coordinator, effective within seconds. It can rejoin with a new join token.\n" +
+			"To remove a coordinator from the cluster, use skerry cluster remove.",
 		Example: "  skerry cluster deny runner node17", ValidArgs: []string{"runner", "coordinator"},
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Joins.DenyMember, &skerryv1.DenyMemberRequest{Role: args[0], Name: args[1]}, func(res *skerryv1.DenyMemberResponse) error {
@@ -96,10 +97,11 @@ func clusterDeny(a *app) *cobra.Command {
 func clusterRotateCA(a *app) *cobra.Command {
 	req := &skerryv1.RotateAuthorityRequest{}
 	c := &cobra.Command{
-		Use: "rotate-ca", Short: "Replace the cluster's certificate authority, step by step", Args: cobra.NoArgs,
-		Long: "All members learn to trust the new authority; it signs; the old one goes. Each step follows by itself once every member with a good certificate\n" +
-			"has followed; a member that is away for long holds it up until its certificate expires, at most a day, unless --force. Run it again to see how far\n" +
-			"it is. Agents that trust the authority by --ca-file need the new one, which --json prints.",
+		Use: "rotate-ca", Short: "Rotate the cluster's certificate authority (CA)", Args: cobra.NoArgs,
+		Long: "Rotate the CA in three steps: members trust the new CA, it starts signing, and the old CA is removed.\n" +
+			"Each step starts automatically once every member with a valid certificate has completed the previous one.\n" +
+			"An unreachable member delays this until its certificate expires (at most a day), unless you use --force.\n" +
+			"Run the command again to see progress. Clients that use --ca-file need the new CA, which --json prints.",
 		Example: "  skerry cluster rotate-ca",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Joins.RotateAuthority, req, func(res *skerryv1.RotateAuthorityResponse) error {
@@ -107,13 +109,13 @@ func clusterRotateCA(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().BoolVar(&req.Force, "force", false, "take the next step though members have not followed: they must join anew")
+	c.Flags().BoolVar(&req.Force, "force", false, "take the next step now; members that are behind must join again")
 	return c
 }
 
 func clusterCA(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "ca", Short: "Show the cluster's certificate authority and who has certificates", Example: "  skerry cluster ca", Args: cobra.NoArgs,
+		Use: "ca", Short: "Show the cluster's CA and the certificates it issued", Example: "  skerry cluster ca", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Joins.GetAuthority, &skerryv1.GetAuthorityRequest{}, func(res *skerryv1.GetAuthorityResponse) error {
 				return printAuthority(a, res.Authority)

@@ -27,9 +27,8 @@ const snapshotChunk = 256 << 10
 
 func clusterSnapshot(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "snapshot FILE", Short: "Save the cluster's whole state to a file", Args: cobra.ExactArgs(1),
-		Long: "Save the cluster's whole state to a file. It holds no files of workspaces, but the hashes of\n" +
-			"tokens and the key of the cluster's authority: keep it as a secret.",
+		Use: "snapshot FILE", Short: "Back up the cluster state to a file", Args: cobra.ExactArgs(1),
+		Long:    "Back up the cluster state to a file. Workspace files are not included.\nKeep the file secret: it contains token hashes and the CA's private key.",
 		Example: "  skerry cluster snapshot /backup/skerry-$(date +%F).snapshot",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			info, err := saveSnapshot(cmd.Context(), c, args[0])
@@ -88,10 +87,9 @@ func writeSnapshot(out io.Writer, stream *connect.ServerStreamForClient[skerryv1
 func clusterRestore(a *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
-		Use: "restore FILE", Short: "Replace the cluster's whole state by a saved one", Args: cobra.ExactArgs(1),
-		Long: "Replace agents, tokens, runners, workspaces, transfers, timers and inboxes of the whole cluster\n" +
-			"by those of a file that \"skerry cluster snapshot\" wrote. Changes since then are lost. The\n" +
-			"coordinators, the cluster's name, its authority and certificates stay as they are.",
+		Use: "restore FILE", Short: "Restore the cluster state from a backup", Args: cobra.ExactArgs(1),
+		Long: "Replace all agents, tokens, runners, workspace records, transfers, timers and inboxes with those in a file\n" +
+			"from skerry cluster snapshot. Later changes are lost. The coordinators, cluster name, CA and certificates are unchanged.",
 		Example: "  skerry cluster restore /backup/skerry-2026-01-31.snapshot",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			res, err := restoreSnapshot(cmd.Context(), c, args[0], force)
@@ -104,7 +102,7 @@ func clusterRestore(a *app) *cobra.Command {
 			return a.printf("restored, at entry %d\n", res.Index)
 		}),
 	}
-	c.Flags().BoolVar(&force, "force", false, "also when the file is of another cluster")
+	c.Flags().BoolVar(&force, "force", false, "accept a snapshot of a different cluster")
 	return c
 }
 
@@ -144,7 +142,7 @@ func restoreSnapshot(ctx context.Context, c *client.Client, path string, force b
 func readSnapshotInfo(in *bufio.Reader) (*skerryv1.SnapshotInfo, error) {
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(in, magic); err != nil || string(magic) != snapshotMagic {
-		return nil, errors.New("is no snapshot that \"skerry cluster snapshot\" wrote")
+		return nil, errors.New("is not a snapshot from \"skerry cluster snapshot\"")
 	}
 	info := &skerryv1.SnapshotInfo{}
 	if err := (protodelim.UnmarshalOptions{MaxSize: 64 << 10}).UnmarshalFrom(in, info); err != nil {

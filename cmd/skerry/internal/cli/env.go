@@ -14,9 +14,10 @@ import (
 )
 
 func envCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "env", Short: "Make, change and look at environments of Python and R packages",
-		Long: "Environments are kept on a runner as revisions. A change works on a copy of the head revision, is checked, and becomes the head only when\n" +
-			"all went well; what runs keeps the revision that it started with. Use one with: skerry sh --env ID",
+	c := &cobra.Command{Use: "env", Short: "Manage Python and R environments",
+		Long: "Manage Python and R environments. A runner stores each as a series of revisions; the current one is its head.\n" +
+			"A change is built on a copy and becomes the head only if it passes its checks. Running commands keep their revision.\n" +
+			"Use an environment with: skerry sh --env ID",
 		Example: "  skerry env create --name science --language python\n  skerry env install env_01... 'numpy>=1.26' pandas"}
 	c.AddCommand(envList(a), envCreate(a), envInstall(a), envUninstall(a), envRebuild(a), envHistory(a), envShow(a), envDiff(a),
 		envRollback(a), envExport(a), envPin(a, "pin", true), envPin(a, "unpin", false), envCancel(a), envShip(a), envDelete(a))
@@ -50,7 +51,7 @@ func envCreate(a *app) *cobra.Command {
 	var f changeFlags
 	var lock string
 	c := &cobra.Command{
-		Use: "create --name NAME", Short: "Make an environment", Args: cobra.NoArgs,
+		Use: "create --name NAME", Short: "Create an environment", Args: cobra.NoArgs,
 		Example: "  skerry env create --name science --language python\n  skerry env create --name mine --base env_01...\n  skerry env create --name again --lock skerry.lock.json\n  skerry env create --name genes --language r --manager conda --channel bioconda --channel conda-forge",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			var err error
@@ -62,13 +63,13 @@ func envCreate(a *app) *cobra.Command {
 		}),
 	}
 	flags := c.Flags()
-	flags.StringVar(&req.Name, "name", "", "its name, unique among yours on the runner")
-	flags.StringVar(&req.Language, "language", "", "python or r (default: the base's or the lock's)")
+	flags.StringVar(&req.Name, "name", "", "name, unique among your environments on the runner")
+	flags.StringVar(&req.Language, "language", "", "python or r (default: from --base or --lock)")
 	flags.StringVar(&req.Base, "base", "", "environment to start from")
 	flags.StringVar(&req.Python, "python", "", "version of Python, such as 3.11 (default: the manager's choice)")
-	flags.StringVar(&req.Runner, "runner", "", "runner to make it on (default: the one that the agent uses)")
-	flags.BoolVar(&req.Shared, "shared", false, "make it a base that all agents of the runner may use (admins)")
-	flags.StringVar(&lock, "lock", "", "lock file to build, as export wrote it")
+	flags.StringVar(&req.Runner, "runner", "", "runner to create it on (default: the agent's current runner)")
+	flags.BoolVar(&req.Shared, "shared", false, "share it as a base with all agents on the runner (admin only)")
+	flags.StringVar(&lock, "lock", "", "build from a lock file written by skerry env export")
 	f.register(flags)
 	_ = c.MarkFlagRequired("name")
 	choices(c, "language", "python", "r")
@@ -94,7 +95,7 @@ func envInstall(a *app) *cobra.Command {
 	var f changeFlags
 	c := &cobra.Command{
 		Use: "install ID PACKAGE...", Short: "Install packages into an environment", Args: cobra.MinimumNArgs(2),
-		Long:    "Install packages into an environment. A package is named as its manager takes it; ./path/NAME.whl is a wheel of the workspace.",
+		Long:    "Install packages into an environment. Use the package manager's own syntax, or ./path/NAME.whl for a wheel in the workspace.",
 		Example: "  skerry env install env_01... 'numpy>=1.26,<3' 'pandas[parquet]'\n  skerry env install env_01... ./dist/mine-1.0-py3-none-any.whl\n  skerry env install env_01... 'samtools>=1.19' --channel bioconda --channel conda-forge",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.EnvironmentId, req.Packages = args[0], args[1:]
@@ -103,7 +104,7 @@ func envInstall(a *app) *cobra.Command {
 		}),
 	}
 	f.register(c.Flags())
-	c.Flags().BoolVar(&req.SkipImport, "skip-import", false, "don't import what was installed, to check it")
+	c.Flags().BoolVar(&req.SkipImport, "skip-import", false, "skip the check that installed packages can be imported")
 	c.Flags().BoolVar(&req.OnlyBinary, "only-binary", false, "refuse packages that must be built from source, or run a script when they are linked (conda)")
 	return c
 }
@@ -126,7 +127,7 @@ func envRebuild(a *app) *cobra.Command {
 	var f changeFlags
 	var lock string
 	c := &cobra.Command{
-		Use: "rebuild ID --lock FILE", Short: "Make an environment what a lock file says", Args: cobra.ExactArgs(1), Example: "  skerry env rebuild env_01... --lock skerry.lock.json",
+		Use: "rebuild ID --lock FILE", Short: "Rebuild an environment from a lock file", Args: cobra.ExactArgs(1), Example: "  skerry env rebuild env_01... --lock skerry.lock.json",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			b, err := readLock(lock)
 			if err != nil {
@@ -137,7 +138,7 @@ func envRebuild(a *app) *cobra.Command {
 		}),
 	}
 	f.register(c.Flags())
-	c.Flags().StringVar(&lock, "lock", "", "lock file, as export wrote it")
+	c.Flags().StringVar(&lock, "lock", "", "lock file written by skerry env export")
 	_ = c.MarkFlagRequired("lock")
 	return c
 }
@@ -171,7 +172,7 @@ func envHistory(a *app) *cobra.Command {
 
 func envDiff(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "diff REVISION REVISION", Short: "Show which packages two revisions have differently", Args: cobra.ExactArgs(2), Example: "  skerry env diff rev_01... rev_02...",
+		Use: "diff REVISION REVISION", Short: "Compare the packages of two revisions", Args: cobra.ExactArgs(2), Example: "  skerry env diff rev_01... rev_02...",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Environments.DiffRevisions, &skerryv1.DiffRevisionsRequest{Before: args[0], After: args[1]}, func(res *skerryv1.DiffRevisionsResponse) error {
 				rows := [][]string{{"PACKAGE", "MANAGER", "BEFORE", "AFTER"}}
@@ -200,7 +201,7 @@ func versionText(p *skerryv1.EnvironmentPackage) string {
 
 func envRollback(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "rollback ID REVISION", Short: "Make an older revision the head again", Args: cobra.ExactArgs(2), Example: "  skerry env rollback env_01... rev_01...",
+		Use: "rollback ID REVISION", Short: "Return an environment to an earlier revision", Args: cobra.ExactArgs(2), Example: "  skerry env rollback env_01... rev_01...",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Environments.RollbackEnvironment, &skerryv1.RollbackEnvironmentRequest{EnvironmentId: args[0], RevisionId: args[1]}, func(res *skerryv1.RollbackEnvironmentResponse) error {
 				return a.printf("%s is at revision %d, %s\n", res.Environment.GetName(), res.Environment.GetHeadNumber(), res.Environment.GetHead())
@@ -229,9 +230,9 @@ func envExport(a *app) *cobra.Command {
 }
 
 func envPin(a *app, name string, pinned bool) *cobra.Command {
-	short := "Keep a revision from being removed with age"
+	short := "Protect a revision from automatic removal"
 	if !pinned {
-		short = "Let a pinned revision be removed with age again"
+		short = "Allow automatic removal of a pinned revision"
 	}
 	return &cobra.Command{
 		Use: name + " REVISION", Short: short, Args: cobra.ExactArgs(1), Example: "  skerry env " + name + " rev_01...",
@@ -245,7 +246,7 @@ func envPin(a *app, name string, pinned bool) *cobra.Command {
 
 func envCancel(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "cancel REVISION", Short: "Cancel a change that is under way", Args: cobra.ExactArgs(1), Example: "  skerry env cancel rev_01...",
+		Use: "cancel REVISION", Short: "Cancel an unfinished environment change", Args: cobra.ExactArgs(1), Example: "  skerry env cancel rev_01...",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Environments.CancelChange, &skerryv1.CancelChangeRequest{RevisionId: args[0]}, func(res *skerryv1.CancelChangeResponse) error {
 				return a.printf("%s is %s\n", res.Revision.GetId(), res.Revision.GetState())
@@ -256,7 +257,7 @@ func envCancel(a *app) *cobra.Command {
 
 func envDelete(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete ID", Short: "Delete an environment; what runs with it goes on", Args: cobra.ExactArgs(1), Example: "  skerry env delete env_01...",
+		Use: "delete ID", Short: "Delete an environment. Commands that use it continue", Args: cobra.ExactArgs(1), Example: "  skerry env delete env_01...",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Environments.DeleteEnvironment, &skerryv1.DeleteEnvironmentRequest{EnvironmentId: args[0]}, func(res *skerryv1.DeleteEnvironmentResponse) error {
 				return a.printf("%s deleted\n", args[0])

@@ -26,15 +26,15 @@ type changeFlags struct {
 
 func (f *changeFlags) register(flags *pflag.FlagSet) {
 	f.registerWait(flags)
-	flags.StringVar(&f.manager, "manager", "", "pip, uv, conda or cran (default: the environment's)")
-	flags.StringArrayVar(&f.channels, "channel", nil, "conda channel, of those that the runner allows (repeatable)")
-	flags.StringVar(&f.index, "index-url", "", "package index for pip, of those that the runner allows")
+	flags.StringVar(&f.manager, "manager", "", "package manager: pip, uv, conda or cran (default: the environment's)")
+	flags.StringArrayVar(&f.channels, "channel", nil, "conda channel; the runner must allow it (repeatable)")
+	flags.StringVar(&f.index, "index-url", "", "Python package index; the runner must allow it")
 }
 
 func (f *changeFlags) registerWait(flags *pflag.FlagSet) {
-	flags.StringVar(&f.key, "idempotency-key", "", "change at most once for this key")
-	flags.BoolVar(&f.background, "background", false, "do not wait; print the revision's id")
-	flags.BoolVar(&f.quiet, "quiet", false, "don't show the output of the steps while they run")
+	flags.StringVar(&f.key, "idempotency-key", "", "apply the change at most once for this key")
+	flags.BoolVar(&f.background, "background", false, "do not wait; print the revision's ID")
+	flags.BoolVar(&f.quiet, "quiet", false, "hide the build output")
 }
 
 // firstWait: the first answer comes at once, with what is to be followed.
@@ -64,7 +64,7 @@ func changed(ctx context.Context, a *app, c *client.Client, f changeFlags, env *
 		}
 		res, err := c.Environments.GetRevision(ctx, connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: rev.GetId(), WaitMs: &ms}))
 		if err != nil {
-			return fmt.Errorf("the change goes on; look with: skerry env show %s: %w", rev.GetId(), err)
+			return fmt.Errorf("the change continues; check it with: skerry env show %s: %w", rev.GetId(), err)
 		}
 		env, rev = res.Msg.Environment, res.Msg.Revision
 		line.step(changeStep(rev))
@@ -121,7 +121,7 @@ func envShow(a *app) *cobra.Command {
 			}
 		}),
 	}
-	c.Flags().DurationVar(&wait, "wait", 0, "wait for the end of its change at most this long")
+	c.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait for the build to finish")
 	return c
 }
 

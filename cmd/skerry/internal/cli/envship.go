@@ -11,8 +11,8 @@ func envShip(a *app) *cobra.Command {
 	req := &skerryv1.ShipEnvironmentRequest{}
 	var f changeFlags
 	c := &cobra.Command{
-		Use: "ship ID --to RUNNER", Short: "Carry an environment to another runner", Args: cobra.ExactArgs(1),
-		Long:    "Carry an environment to another runner, which needs no network for it. Shipping it again makes the next revision of what was made there.",
+		Use: "ship ID --to RUNNER", Short: "Copy an environment to another runner", Args: cobra.ExactArgs(1),
+		Long:    "Copy an environment to another runner, which needs no access to package sources. Shipping it again adds a revision to the copy.",
 		Example: "  skerry env ship env_01... --to gpu2",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.EnvironmentId, req.IdempotencyKey, req.WaitMs = args[0], f.key, f.firstWait()
@@ -20,9 +20,9 @@ func envShip(a *app) *cobra.Command {
 		}),
 	}
 	f.registerWait(c.Flags())
-	c.Flags().StringVar(&req.Runner, "to", "", "runner to carry it to")
-	c.Flags().StringVar(&req.RevisionId, "revision", "", "revision to carry (default: the head)")
-	c.Flags().StringVar(&req.Name, "name", "", "name that a new environment there gets (default: the same)")
+	c.Flags().StringVar(&req.Runner, "to", "", "destination runner")
+	c.Flags().StringVar(&req.RevisionId, "revision", "", "revision to copy (default: the head)")
+	c.Flags().StringVar(&req.Name, "name", "", "name of a new copy (default: the same name)")
 	_ = c.MarkFlagRequired("to")
 	return c
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func execCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "exec", Short: "Look at executions and end them", Example: "  skerry exec list --state running"}
+	c := &cobra.Command{Use: "exec", Short: "Inspect, attach to and cancel executions", Example: "  skerry exec list --state running"}
 	c.AddCommand(execList(a), execStatus(a), execLogs(a), execAttach(a), execCancel(a))
 	return group(c)
 }
@@ -33,10 +33,10 @@ func execList(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.State, "state", "", "queued, running, completed, failed, cancelled or unknown")
-	c.Flags().StringVar(&req.Runner, "runner", "", "only this runner")
-	c.Flags().BoolVar(&req.Everybody, "everybody", false, "what all agents have queued or running, for admins")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 200)")
+	c.Flags().StringVar(&req.State, "state", "", "filter by state: queued, running, completed, failed, cancelled or unknown")
+	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
+	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the queued and running executions of all agents (admin only)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 50, at most 200)")
 	pageFlag(c, &req.PageToken)
 	choices(c, "state", skerryv1.StateQueued, skerryv1.StateRunning, skerryv1.StateCompleted, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown)
 	return c
@@ -60,7 +60,7 @@ func execStatus(a *app) *cobra.Command {
 			return printExecution(a, e)
 		}),
 	}
-	c.Flags().DurationVar(&wait, "wait", 0, "wait for its end at most this long")
+	c.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait for it to finish")
 	return c
 }
 
@@ -100,7 +100,7 @@ func execLogs(a *app) *cobra.Command {
 	var tail uint32
 	req := &skerryv1.ReadExecutionLogsRequest{}
 	c := &cobra.Command{
-		Use: "logs ID", Short: "Print an execution's output", Long: "Print an execution's output, every byte as it is. To type to the execution use skerry exec attach; to read its latest output as text, skerry top.",
+		Use: "logs ID", Short: "Print an execution's output", Long: "Print an execution's output unfiltered. To send input, use skerry exec attach. To view output without escape sequences, use skerry top.",
 		Example: "  skerry exec logs --follow ex_01...", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if cmd.Flags().Changed("tail") {
@@ -110,9 +110,9 @@ func execLogs(a *app) *cobra.Command {
 			return out.logs(cmd.Context(), follow, req.TailBytes)
 		}),
 	}
-	c.Flags().BoolVar(&follow, "follow", false, "go on until the execution has ended")
+	c.Flags().BoolVar(&follow, "follow", false, "stream output until the execution ends")
 	c.Flags().Uint64Var(&req.Cursor, "cursor", 0, "start at this byte of the output")
-	c.Flags().StringVar(&req.Stream, "stream", "", "only stdout or stderr")
+	c.Flags().StringVar(&req.Stream, "stream", "", "print only this stream: stdout or stderr")
 	c.Flags().Uint32Var(&tail, "tail", 0, "start this many bytes before the end")
 	choices(c, "stream", "stdout", "stderr")
 	return c
@@ -127,7 +127,7 @@ func execCancel(a *app) *cobra.Command {
 	var wait time.Duration
 	var reason string
 	c := &cobra.Command{
-		Use: "cancel ID", Short: "End an execution with all its processes", Example: "  skerry exec cancel ex_01... --reason 'wrong input'", Args: cobra.ExactArgs(1),
+		Use: "cancel ID", Short: "Cancel an execution and stop all its processes", Example: "  skerry exec cancel ex_01... --reason 'wrong input'", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ms := waitMS(wait)
 			deadline := time.Now().Add(wait)
@@ -145,7 +145,7 @@ func execCancel(a *app) *cobra.Command {
 			return &exitError{code: exitStillRunning}
 		}),
 	}
-	c.Flags().DurationVar(&wait, "wait", 30*time.Second, "how long to wait for its end")
-	c.Flags().StringVar(&reason, "reason", "", "kept in the record")
+	c.Flags().DurationVar(&wait, "wait", 30*time.Second, "maximum time to wait for it to stop")
+	c.Flags().StringVar(&reason, "reason", "", "reason to record")
 	return c
 }

@@ -70,12 +70,12 @@ func exitCode(e *skerryv1.Execution) (int, string) {
 		return killed, "ran out of memory" + detail
 	case skerryv1.VerdictQuotaExceeded:
 		if v.GetExitCode() != 0 { // it ended by itself
-			return int(v.GetExitCode()), "passed the limit of " + v.Limit + detail
+			return int(v.GetExitCode()), "exceeded the limit of " + v.Limit + detail
 		}
 		if v.ExitCode != nil {
-			return 1, "passed the limit of " + v.Limit + detail
+			return 1, "exceeded the limit of " + v.Limit + detail
 		}
-		return killed, "passed the limit of " + v.Limit + detail
+		return killed, "exceeded the limit of " + v.Limit + detail
 	}
 	return exitOwnError, "has an unknown outcome" + detail
 }

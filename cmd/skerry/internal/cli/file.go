@@ -25,16 +25,16 @@ type selector func() *skerryv1.WorkspaceSelector
 // workspaceFlags lets the commands below c choose a workspace.
 func workspaceFlags(c *cobra.Command) selector {
 	s := &skerryv1.WorkspaceSelector{}
-	c.PersistentFlags().StringVar(&s.Runner, "runner", "", "the workspace on this runner (default: the one that the agent uses)")
-	c.PersistentFlags().StringVar(&s.Id, "workspace", "", "the workspace with this id")
-	c.PersistentFlags().StringVar(&s.Branch, "branch", "", "this branch of a workspace, for reading")
+	c.PersistentFlags().StringVar(&s.Runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
+	c.PersistentFlags().StringVar(&s.Id, "workspace", "", "use the workspace with this ID")
+	c.PersistentFlags().StringVar(&s.Branch, "branch", "", "read from this branch (see skerry workspace branches)")
 	return func() *skerryv1.WorkspaceSelector { return s }
 }
 
 func fileList(a *app, workspace selector) *cobra.Command {
 	req := &skerryv1.ListFilesRequest{}
 	c := &cobra.Command{
-		Use: "ls [PATH]", Short: "List files of the last snapshot", Example: "  skerry file ls --recursive --glob '**/*.csv'", Args: cobra.MaximumNArgs(1),
+		Use: "ls [PATH]", Short: "List files in the latest snapshot", Example: "  skerry file ls --recursive --glob '**/*.csv'", Args: cobra.MaximumNArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace = workspace()
 			if len(args) > 0 {
@@ -53,18 +53,18 @@ func fileList(a *app, workspace selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().BoolVarP(&req.Recursive, "recursive", "r", false, "also what lies in directories below")
-	c.Flags().StringVar(&req.Glob, "glob", "", "only what matches; ** crosses directories")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (at most 500)")
+	c.Flags().BoolVarP(&req.Recursive, "recursive", "r", false, "include subdirectories")
+	c.Flags().StringVar(&req.Glob, "glob", "", "filter paths by pattern; ** matches across directories")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (at most 500)")
 	pageFlag(c, &req.PageToken)
-	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
+	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
 
 func fileCat(a *app, workspace selector) *cobra.Command {
 	req := &skerryv1.ReadFileRequest{}
 	c := &cobra.Command{
-		Use: "cat PATH", Short: "Print a file of the last snapshot", Example: "  skerry file cat result.csv\n  skerry file cat huge.log --offset 100000 --limit 50", Args: cobra.ExactArgs(1),
+		Use: "cat PATH", Short: "Print a file from the latest snapshot", Example: "  skerry file cat result.csv\n  skerry file cat huge.log --offset 100000 --limit 50", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace, req.Path = workspace(), args[0]
 			if a.json || req.Offset > 0 || req.Limit > 0 {
@@ -78,9 +78,9 @@ func fileCat(a *app, workspace selector) *cobra.Command {
 			return d.copyTo(a.stdout, nil)
 		}),
 	}
-	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
-	c.Flags().Uint64Var(&req.Offset, "offset", 0, "first line, from 1")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many lines (at most 2000)")
+	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
+	c.Flags().Uint64Var(&req.Offset, "offset", 0, "first line to print, counting from 1")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of lines (at most 2000)")
 	return c
 }
 
@@ -93,7 +93,7 @@ func catLines(ctx context.Context, a *app, c *client.Client, req *skerryv1.ReadF
 	case a.json:
 		return a.printJSON(res.Msg)
 	case res.Msg.Binary:
-		return fmt.Errorf("%s is no text (%s) and has no lines; leave --offset and --limit out", req.Path, res.Msg.MediaType)
+		return fmt.Errorf("%s is not text (%s) and has no lines; omit --offset and --limit", req.Path, res.Msg.MediaType)
 	}
 	if _, err := fmt.Fprint(a.stdout, res.Msg.Text); err != nil {
 		return err
@@ -123,7 +123,7 @@ func fileHistory(a *app, workspace selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 1000)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 50, at most 1000)")
 	pageFlag(c, &req.PageToken)
 	return c
 }
@@ -132,8 +132,8 @@ func fileRemove(a *app, workspace selector) *cobra.Command {
 	req := &skerryv1.DeleteFileRequest{}
 	c := &cobra.Command{
 		Use: "rm PATH", Short: "Delete a file, symlink or directory",
-		Long: "Delete a file, symlink or directory. It also works in a workspace that needs repair, to make room on a full disk:\n" +
-			"run `skerry workspace repair` afterwards.",
+		Long: "Delete a file, symlink or directory. This also works in a workspace that needs repair, to free space on a full disk.\n" +
+			"In that case, run skerry workspace repair afterwards.",
 		Example: "  skerry file rm --recursive scratch", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace, req.Path = workspace(), args[0]
@@ -145,6 +145,6 @@ func fileRemove(a *app, workspace selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().BoolVarP(&req.Recursive, "recursive", "r", false, "delete a directory with all below it")
+	c.Flags().BoolVarP(&req.Recursive, "recursive", "r", false, "delete a directory and its contents")
 	return c
 }

@@ -35,12 +35,12 @@ type getter struct {
 func fileGet(a *app, workspace selector) *cobra.Command {
 	g := &getter{app: a, workspace: workspace}
 	c := &cobra.Command{
-		Use: "get REMOTE... [LOCAL]", Short: "Copy files or directories of the last snapshot here", Args: cobra.MinimumNArgs(1),
+		Use: "get REMOTE... [LOCAL]", Short: "Download files or directories from the latest snapshot", Args: cobra.MinimumNArgs(1),
 		Example: "  skerry file get plots/a.svg a.svg\n  skerry file get a.csv b.csv tables/\n  skerry file get -r results",
 		RunE:    func(cmd *cobra.Command, args []string) error { return g.run(cmd.Context(), args) },
 	}
 	c.Flags().BoolVarP(&g.recursive, "recursive", "r", false, "copy directories with their contents")
-	c.Flags().StringVar(&g.snapshot, "snapshot", "", "of this snapshot instead of the last")
+	c.Flags().StringVar(&g.snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
 

@@ -40,7 +40,7 @@ func filePut(a *app, workspace selector) *cobra.Command {
 	}
 	c.Flags().BoolVarP(&p.recursive, "recursive", "r", false, "copy directories with their contents")
 	c.Flags().StringArrayVar(&p.packer.Exclude, "exclude", nil, "with -r, leave out names that match this pattern, at any depth (repeatable)")
-	c.Flags().StringVar(&p.ifExists, "if-exists", "error", "error, overwrite or append")
+	c.Flags().StringVar(&p.ifExists, "if-exists", "error", "action if the destination exists: error, overwrite or append")
 	choices(c, "if-exists", "error", "overwrite", "append")
 	return c
 }

@@ -13,9 +13,9 @@ import (
 func fileGrep(a *app, workspace selector) *cobra.Command {
 	req := &skerryv1.GrepFilesRequest{}
 	c := &cobra.Command{
-		Use: "grep PATTERN [PATH]", Short: "Find lines of text files of the last snapshot", Args: cobra.RangeArgs(1, 2),
-		Long: "Find lines that have the text PATTERN, in upper or lower case, in text files of the last snapshot.\n" +
-			"Binary files, symlinks and names that may hold credentials are left out.",
+		Use: "grep PATTERN [PATH]", Short: "Search text files in the latest snapshot", Args: cobra.RangeArgs(1, 2),
+		Long: "Search text files in the latest snapshot. By default PATTERN is literal and case-insensitive.\n" +
+			"Binary files, symlinks and protected names such as .env are skipped.",
 		Example: "  skerry file grep 'out of memory' logs\n  skerry file grep --regex --glob '**/*.py' '^def \\w+'",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace, req.Pattern = workspace(), args[0]
@@ -39,19 +39,19 @@ func fileGrep(a *app, workspace selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().BoolVarP(&req.Regex, "regex", "E", false, "PATTERN is a regular expression of RE2's syntax")
-	c.Flags().BoolVar(&req.CaseSensitive, "case-sensitive", false, "upper and lower case differ")
-	c.Flags().StringVar(&req.Glob, "glob", "", "only files that match; ** crosses directories")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many lines (default 100, at most 1000)")
+	c.Flags().BoolVarP(&req.Regex, "regex", "E", false, "treat PATTERN as an RE2 regular expression")
+	c.Flags().BoolVar(&req.CaseSensitive, "case-sensitive", false, "match case")
+	c.Flags().StringVar(&req.Glob, "glob", "", "filter files by pattern; ** matches across directories")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of lines (default 100, at most 1000)")
 	pageFlag(c, &req.PageToken)
-	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
+	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
 
 func fileGlob(a *app, workspace selector) *cobra.Command {
 	req := &skerryv1.GlobFilesRequest{}
 	c := &cobra.Command{
-		Use: "glob PATTERN [PATH]", Short: "Find files of the last snapshot by name, newest first", Example: "  skerry file glob '**/*.csv' results", Args: cobra.RangeArgs(1, 2),
+		Use: "glob PATTERN [PATH]", Short: "Find files by name in the latest snapshot, newest first", Example: "  skerry file glob '**/*.csv' results", Args: cobra.RangeArgs(1, 2),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace, req.Pattern = workspace(), args[0]
 			if len(args) > 1 {
@@ -70,16 +70,16 @@ func fileGlob(a *app, workspace selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 200, at most 1000)")
-	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "of this snapshot instead of the last")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 200, at most 1000)")
+	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
 
 func fileEdit(a *app, workspace selector) *cobra.Command {
 	req := &skerryv1.EditFileRequest{}
 	c := &cobra.Command{
-		Use: "edit PATH --old TEXT --new TEXT", Short: "Replace an exact text in a file", Args: cobra.ExactArgs(1),
-		Long:    "Replace an exact text in a file and commit it. The text must be in the file once, unless --all is given.",
+		Use: "edit PATH --old TEXT --new TEXT", Short: "Replace text in a file", Args: cobra.ExactArgs(1),
+		Long:    "Replace exact text in a file and commit the change. Without --all, the text must occur exactly once.",
 		Example: "  skerry file edit job.yaml --old 'epochs: 10' --new 'epochs: 20'",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace, req.Path = workspace(), args[0]
@@ -88,8 +88,8 @@ func fileEdit(a *app, workspace selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.OldString, "old", "", "the text to replace, exactly")
-	c.Flags().StringVar(&req.NewString, "new", "", "what to put in its place")
-	c.Flags().BoolVar(&req.ReplaceAll, "all", false, "replace it everywhere in the file")
+	c.Flags().StringVar(&req.OldString, "old", "", "exact text to replace")
+	c.Flags().StringVar(&req.NewString, "new", "", "replacement text")
+	c.Flags().BoolVar(&req.ReplaceAll, "all", false, "replace every occurrence")
 	return c
 }

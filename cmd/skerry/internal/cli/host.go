@@ -39,10 +39,10 @@ func (a *app) needHost(cmd *cobra.Command, _ []string) error {
 func devCommand(a *app) *cobra.Command {
 	f := DevOptions{Log: config.DefaultLog()}
 	c := &cobra.Command{
-		Use: "dev", Short: "Run a coordinator and a runner in one process on loopback",
-		Long: "The data directory keeps everything: workspaces, snapshots, executions and the tokens. Executions survive a restart.\n" +
-			"Variables SKERRY_RUNNERD_<KEY> set the runner's options, such as SKERRY_RUNNERD_LIMITS_MEMORY=2GiB; --runner-config names a\n" +
-			"file with them, for what variables can't hold (network policies).",
+		Use: "dev", Short: "Run a coordinator and a runner in one process on loopback (Linux only)",
+		Long: "Run a coordinator and a runner in one process on loopback (Linux only), and save its endpoint and token in the context file.\n" +
+			"The data directory holds workspaces, snapshots, executions and tokens. Executions survive a restart.\n" +
+			"Configure the runner with variables such as SKERRY_RUNNERD_LIMITS_MEMORY=2GiB, or with --runner-config, which network policies need.",
 		Example: "  skerry dev --data ./data --listen 127.0.0.1:7420", Args: cobra.NoArgs,
 		PreRunE: a.needHost,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -50,14 +50,15 @@ func devCommand(a *app) *cobra.Command {
 			return a.Host.Dev(cmd.Context(), f)
 		},
 	}
-	c.Flags().StringVar(&f.Data, "data", defaultData(), "directory for all state")
-	c.Flags().StringVar(&f.Listen, "listen", "127.0.0.1:7420", "address to serve, on loopback; port 0 takes any free one")
+	c.Flags().StringVar(&f.Data, "data", defaultData(), "directory for all state (default: /var/lib/skerry/dev for root, otherwise skerry/dev in $XDG_DATA_HOME or ~/.local/share)")
+	c.Flag("data").DefValue = "" // the help is the same for every user
+	c.Flags().StringVar(&f.Listen, "listen", "127.0.0.1:7420", "loopback address of the API; port 0 picks a free port")
 	c.Flags().StringVar(&f.MetricsListen, "metrics-listen", "127.0.0.1:0", "address of /metrics, /healthz and /readyz")
-	c.Flags().StringVar(&f.RunnerConfig, "runner-config", "", "file with the runner's configuration, as runnerd.yaml")
-	c.Flags().IntVar(&f.FakeNPUs, "fake-npus", 0, "pretend as many accelerator chips, to try out skerry npu")
-	c.Flags().StringVar(&f.ReadyFile, "ready-file", "", "write {endpoint, token, metricsUrl, pid} here when calls are served")
-	c.Flags().StringVar(&f.Log.Level, "log-level", f.Log.Level, "debug, info, warn or error")
-	c.Flags().StringVar(&f.Log.Format, "log-format", f.Log.Format, "text or json")
+	c.Flags().StringVar(&f.RunnerConfig, "runner-config", "", "runner configuration file, in the format of runnerd.yaml")
+	c.Flags().IntVar(&f.FakeNPUs, "fake-npus", 0, "number of accelerator devices to simulate")
+	c.Flags().StringVar(&f.ReadyFile, "ready-file", "", "write {endpoint, token, metricsUrl, pid} to this file once ready")
+	c.Flags().StringVar(&f.Log.Level, "log-level", f.Log.Level, "log level: debug, info, warn or error")
+	c.Flags().StringVar(&f.Log.Format, "log-format", f.Log.Format, "log format: text or json")
 	return c
 }
 
@@ -80,7 +81,7 @@ func defaultData() string {
 
 func doctorCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "doctor", Short: "Probe what sandboxes this host gives and tell how to get more", Example: "  skerry doctor --json", Args: cobra.NoArgs,
+		Use: "doctor", Short: "Check this host's sandbox support and suggest fixes (Linux only)", Example: "  skerry doctor --json", Args: cobra.NoArgs,
 		PreRunE: a.needHost,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			report, usable, err := a.Host.Doctor(cmd.Context())

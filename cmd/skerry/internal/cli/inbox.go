@@ -19,15 +19,16 @@ func inboxCommand(a *app) *cobra.Command {
 	var follow, keep bool
 	req := &skerryv1.ReadInboxRequest{}
 	c := &cobra.Command{
-		Use: "inbox", Short: "Read what the agent should know: ended executions, reminders, ended transfers", Args: cobra.NoArgs,
-		Long:    "What is printed is acknowledged, so that it comes once, unless --keep is given. With --json each page is one line.",
+		Use: "inbox", Short: "Read notifications of finished executions, transfers and timers", Args: cobra.NoArgs,
+		Long: "Read notifications of finished executions, transfers and timers. Printed entries are acknowledged and do not appear again,\n" +
+			"unless you use --keep. With --json, each page is one line.",
 		Example: "  skerry inbox\n  skerry inbox --follow\n  skerry inbox --keep --json",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return readInbox(cmd.Context(), a, c, req, follow, keep)
 		}),
 	}
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for more until interrupted")
-	c.Flags().BoolVar(&keep, "keep", false, "acknowledge nothing")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for new entries until interrupted")
+	c.Flags().BoolVar(&keep, "keep", false, "leave the entries in the inbox")
 	return c
 }
 
@@ -138,7 +139,7 @@ func printInbox(a *app, page any, entries []*skerryv1.InboxEntry, dropped uint64
 		return a.printJSON(page)
 	}
 	if dropped > 0 {
-		_, _ = fmt.Fprintf(a.stderr, "skerry: %d entries were dropped unread, ever: the inbox keeps 1000\n", dropped)
+		_, _ = fmt.Fprintf(a.stderr, "skerry: %d unread entries have been dropped so far; the inbox holds 1000\n", dropped)
 	}
 	for _, e := range entries {
 		line := fmt.Sprintf("%s  %s  %s  %s", display.Stamp(e.Time), e.Kind, e.Id, e.Text)

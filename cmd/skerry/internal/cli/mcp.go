@@ -17,9 +17,9 @@ import (
 
 func mcpCommand(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "mcp", Short: "Serve the agent's tools by the Model Context Protocol on standard input and output", Args: cobra.NoArgs,
-		Long: "An MCP client starts this program and speaks with it over its standard input and output; see docs/mcp.md.\n" +
-			"The endpoint and the token come from where all commands take them. Executions go on when the client ends.",
+		Use: "mcp", Short: "Serve the Model Context Protocol (MCP) on standard input and output", Args: cobra.NoArgs,
+		Long: "Serve the agent's tools to an MCP client that starts this command; see docs/mcp.md.\n" +
+			"The endpoint and token are found as for any other command. Executions continue after the client exits.",
 		Example: "  skerry mcp\n  SKERRY_ENDPOINT=https://skerry.example:7420 SKERRY_TOKEN=... skerry mcp",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return serveMCP(cmd.Context(), a)

@@ -18,8 +18,9 @@ import (
 )
 
 func npuCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "npu", Short: "Run allowed workloads on accelerator chips, and see who holds which",
-		Long:    "A runner lends its chips (NPUs, GPUs) exclusively: to commands (skerry sh --npu N), and to jobs, which run workloads that the runner's operator wrote.",
+	c := &cobra.Command{Use: "npu", Short: "Manage accelerator devices and jobs",
+		Long: "Manage accelerator devices (NPU or GPU chips) and jobs. A runner leases each device exclusively to one command\n" +
+			"(skerry sh --npu N) or job. A job runs a workload that the runner's admin has defined.",
 		Example: "  skerry npu devices\n  skerry npu submit npu.smoke_test\n  skerry sh --npu 2 'npu-smi info'"}
 	c.AddCommand(npuDevices(a), npuLeases(a), npuUsage(a), npuDrain(a, "drain", true), npuDrain(a, "undrain", false), npuWorkloads(a),
 		npuSubmit(a), npuList(a), npuStatus(a), npuLogs(a), npuResult(a), npuCancel(a))
@@ -44,7 +45,7 @@ func listDevices(ctx context.Context, a *app, runner string) (*skerryv1.ListDevi
 func npuDevices(a *app) *cobra.Command {
 	var runner string
 	c := &cobra.Command{
-		Use: "devices", Short: "List a runner's chips and whether they are free", Args: cobra.NoArgs, Example: "  skerry npu devices --runner npu1",
+		Use: "devices", Short: "List a runner's devices and their state", Args: cobra.NoArgs, Example: "  skerry npu devices --runner npu1",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			res, err := listDevices(cmd.Context(), a, runner)
 			if err != nil {
@@ -68,7 +69,7 @@ func npuDevices(a *app) *cobra.Command {
 				_, _ = fmt.Fprintf(a.stderr, "skerry: the devices of %s can't be read: %s\n", driver, display.OneLine(fault))
 			}
 			if res.Queued > 0 {
-				_, err = fmt.Fprintf(a.stderr, "%d requests wait\n", res.Queued)
+				_, err = fmt.Fprintf(a.stderr, "queued requests: %d\n", res.Queued)
 			}
 			return err
 		},
@@ -78,13 +79,13 @@ func npuDevices(a *app) *cobra.Command {
 }
 
 func runnerFlag(c *cobra.Command, runner *string) {
-	c.Flags().StringVar(runner, "runner", "", "runner to ask (default: the one that the agent uses)")
+	c.Flags().StringVar(runner, "runner", "", "runner to use (default: the agent's current runner)")
 }
 
 func npuLeases(a *app) *cobra.Command {
 	var runner string
 	c := &cobra.Command{
-		Use: "leases", Short: "List who holds which chips (your own; for admins, all)", Args: cobra.NoArgs, Example: "  skerry npu leases --runner npu1",
+		Use: "leases", Short: "List your device leases, or all leases for an admin", Args: cobra.NoArgs, Example: "  skerry npu leases --runner npu1",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			res, err := listDevices(cmd.Context(), a, runner)
 			if err != nil {
@@ -112,10 +113,10 @@ func npuUsage(a *app) *cobra.Command {
 	req := &skerryv1.GetDeviceUsageRequest{}
 	var last time.Duration
 	c := &cobra.Command{
-		Use: "usage", Short: "Sum up the chip-hours that were used (your own; for admins, all)", Args: cobra.NoArgs, Example: "  skerry npu usage --last 168h",
+		Use: "usage", Short: "Show your usage in chip-hours, or all usage for an admin", Args: cobra.NoArgs, Example: "  skerry npu usage --last 168h",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			if last <= 0 {
-				return errors.New("last: must be over 0")
+				return errors.New("last: must be greater than 0")
 			}
 			req.From = timestamppb.New(time.Now().Add(-last))
 			return call(cmd, a, c.NPU.GetDeviceUsage, req, func(res *skerryv1.GetDeviceUsageResponse) error {
@@ -128,15 +129,15 @@ func npuUsage(a *app) *cobra.Command {
 		}),
 	}
 	runnerFlag(c, &req.Runner)
-	c.Flags().DurationVar(&last, "last", 30*24*time.Hour, "how far back")
+	c.Flags().DurationVar(&last, "last", 30*24*time.Hour, "period to report, ending now")
 	return c
 }
 
 func npuDrain(a *app, name string, drained bool) *cobra.Command {
 	req := &skerryv1.DrainDeviceRequest{Drained: drained}
-	short := "Keep a chip back; what holds it goes on (admins)"
+	short := "Stop allocating a device. Current leases continue (admin only)"
 	if !drained {
-		short = "Offer a drained chip again (admins)"
+		short = "Resume allocating a drained device (admin only)"
 	}
 	c := &cobra.Command{
 		Use: name + " DEVICE --runner RUNNER", Short: short, Args: cobra.ExactArgs(1), Example: "  skerry npu " + name + " ascend3 --runner npu1",
@@ -147,7 +148,7 @@ func npuDrain(a *app, name string, drained bool) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.Runner, "runner", "", "the chip's runner")
+	c.Flags().StringVar(&req.Runner, "runner", "", "runner that has the device")
 	_ = c.MarkFlagRequired("runner")
 	return c
 }
@@ -162,7 +163,7 @@ func npuWorkloads(a *app) *cobra.Command {
 				for _, w := range res.Workloads {
 					what := w.Label
 					if w.Unavailable != "" {
-						what += " (not now: " + w.Unavailable + ")"
+						what += " (unavailable: " + w.Unavailable + ")"
 					}
 					rows = append(rows, []string{w.Id, chipsText(w), needText(w.ConfigSchema != "", w.ConfigRequired), needText(w.EnvironmentRequired, w.EnvironmentRequired), what})
 				}
@@ -201,7 +202,7 @@ func needText(takes, needs bool) string {
 func jobExecution(job string) (string, error) {
 	id, err := ids.Parse(ids.Job, job)
 	if err != nil {
-		return "", fmt.Errorf("%q is no id of a job; see: skerry npu list", strings.ToValidUTF8(job, ""))
+		return "", fmt.Errorf("%q is not a job ID; see: skerry npu list", strings.ToValidUTF8(job, ""))
 	}
 	return id.As(ids.Execution).String(), nil
 }

@@ -19,7 +19,7 @@ func npuSubmit(a *app) *cobra.Command {
 	var wait time.Duration
 	c := &cobra.Command{
 		Use: "submit WORKLOAD", Short: "Queue a job", Args: cobra.ExactArgs(1),
-		Long:    "Queue a job. With --wait the exit code is the job's own, or 124 when it still runs then.",
+		Long:    "Queue a job. With --wait, the exit code is the job's, or 124 if it has not finished in time.",
 		Example: "  skerry npu submit npu.smoke_test --wait 1m\n  skerry npu submit antibody.protenix.v1 --env env_01... --config design.json --chips 4",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ms, deadline := waitMS(wait), time.Now().Add(wait)
@@ -43,12 +43,12 @@ func npuSubmit(a *app) *cobra.Command {
 	}
 	flags := c.Flags()
 	runnerFlag(c, &req.Runner)
-	flags.StringVar(&req.EnvironmentId, "env", "", "environment that it runs in (skerry env list)")
-	flags.StringVar(&req.ConfigPath, "config", "", "its configuration, a file of the workspace")
-	flags.Uint32Var(&req.Devices, "chips", 0, "how many chips (default: the workload's)")
-	flags.Int32Var(&req.Priority, "priority", 0, "-10 to 10 among your own jobs")
+	flags.StringVar(&req.EnvironmentId, "env", "", "ID of the environment to use (see skerry env list)")
+	flags.StringVar(&req.ConfigPath, "config", "", "path of the job's configuration file in the workspace")
+	flags.Uint32Var(&req.Devices, "chips", 0, "number of devices (default: set by the workload)")
+	flags.Int32Var(&req.Priority, "priority", 0, "priority among your own jobs, from -10 to 10")
 	flags.StringVar(&req.IdempotencyKey, "idempotency-key", "", "run at most once for this key")
-	flags.DurationVar(&wait, "wait", 0, "wait for its end at most this long")
+	flags.DurationVar(&wait, "wait", 0, "maximum time to wait for it to finish")
 	return c
 }
 
@@ -106,8 +106,8 @@ func npuList(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.Runner, "runner", "", "only this runner")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 200)")
+	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 50, at most 200)")
 	pageFlag(c, &req.PageToken)
 	return c
 }
@@ -129,7 +129,7 @@ func npuStatus(a *app) *cobra.Command {
 			return printJob(a, job)
 		}),
 	}
-	c.Flags().DurationVar(&wait, "wait", 0, "wait for its end at most this long")
+	c.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait for it to finish")
 	return c
 }
 
@@ -147,14 +147,14 @@ func npuLogs(a *app) *cobra.Command {
 			return out.logs(cmd.Context(), follow, nil)
 		}),
 	}
-	c.Flags().BoolVar(&follow, "follow", false, "go on until the job has ended")
+	c.Flags().BoolVar(&follow, "follow", false, "stream output until the job ends")
 	c.Flags().Uint64Var(&cursor, "cursor", 0, "start at this byte of the output")
 	return c
 }
 
 func npuResult(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "result JOB", Short: "List the files that an ended job left; read them with: skerry file cat PATH", Args: cobra.ExactArgs(1), Example: "  skerry npu result job_01...",
+		Use: "result JOB", Short: "List a finished job's result files; read them with skerry file cat", Args: cobra.ExactArgs(1), Example: "  skerry npu result job_01...",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.NPU.GetJobResult, &skerryv1.GetJobResultRequest{JobId: args[0]}, func(res *skerryv1.GetJobResultResponse) (err error) {
 				rows := [][]string{{"SIZE", "PATH"}}
@@ -166,7 +166,7 @@ func npuResult(a *app) *cobra.Command {
 					_, _ = fmt.Fprintf(a.stderr, "the first %d files; there are more\n", len(res.Files))
 				}
 				for _, name := range res.Missing {
-					_, _ = fmt.Fprintf(a.stderr, "the job lists %q, which is no file of the workspace\n", name)
+					_, _ = fmt.Fprintf(a.stderr, "the job lists %q, which is not a file in the workspace\n", name)
 				}
 				return err
 			})
@@ -177,7 +177,7 @@ func npuResult(a *app) *cobra.Command {
 func npuCancel(a *app) *cobra.Command {
 	req := &skerryv1.CancelJobRequest{}
 	c := &cobra.Command{
-		Use: "cancel JOB", Short: "End a job, or take it from the queue", Args: cobra.ExactArgs(1), Example: "  skerry npu cancel job_01... --reason 'wrong input'",
+		Use: "cancel JOB", Short: "Cancel a queued or running job", Args: cobra.ExactArgs(1), Example: "  skerry npu cancel job_01... --reason 'wrong input'",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.JobId = args[0]
 			res, err := c.NPU.CancelJob(cmd.Context(), connect.NewRequest(req))
@@ -194,6 +194,6 @@ func npuCancel(a *app) *cobra.Command {
 			return &exitError{code: exitStillRunning}
 		}),
 	}
-	c.Flags().StringVar(&req.Reason, "reason", "", "kept in the record")
+	c.Flags().StringVar(&req.Reason, "reason", "", "reason to record")
 	return c
 }

@@ -22,9 +22,9 @@ import (
 func portForwardCommand(a *app) *cobra.Command {
 	var address string
 	c := &cobra.Command{
-		Use: "port-forward EXECUTION [LOCAL:]PORT", Short: "Reach a server inside an execution's sandbox from here",
-		Long: "Listen on a local port and join each connection to PORT of the sandbox's loopback, which has no other way in. It works for sandboxes without a network.\n" +
-			"LOCAL is PORT unless given; 0 takes a free one. It ends with the execution or when interrupted.",
+		Use: "port-forward EXECUTION [LOCAL:]PORT", Short: "Forward a local port into an execution's sandbox",
+		Long: "Forward a local port to PORT on the sandbox's loopback interface. This also works for sandboxes without network access.\n" +
+			"LOCAL defaults to PORT; 0 picks a free port. Forwarding stops when the execution ends or you interrupt it.",
 		Example: "  skerry port-forward ex_01... 8888\n  skerry port-forward ex_01... 6007:6006",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -35,7 +35,7 @@ func portForwardCommand(a *app) *cobra.Command {
 			return portForward(cmd.Context(), a, args[0], net.JoinHostPort(address, strconv.Itoa(int(local))), remote)
 		},
 	}
-	c.Flags().StringVar(&address, "address", "127.0.0.1", "local address to listen on; whoever reaches it reaches the server")
+	c.Flags().StringVar(&address, "address", "127.0.0.1", "local address to listen on; connections to it are not authenticated")
 	return c
 }
 

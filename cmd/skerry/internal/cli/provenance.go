@@ -14,7 +14,7 @@ import (
 func fileProvenance(a *app, workspace selector) *cobra.Command {
 	req := &skerryv1.GetFileProvenanceRequest{}
 	c := &cobra.Command{
-		Use: "provenance PATH", Short: "Tell what made a file, newest first", Example: "  skerry file provenance results/table.csv", Args: cobra.ExactArgs(1),
+		Use: "provenance PATH", Short: "Show what produced each version of a file, newest first", Example: "  skerry file provenance results/table.csv", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace, req.Path = workspace(), args[0]
 			return call(cmd, a, c.Files.GetFileProvenance, req, func(res *skerryv1.GetFileProvenanceResponse) error {
@@ -27,7 +27,7 @@ func fileProvenance(a *app, workspace selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many changes (default 20, at most 100)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of changes (default 20, at most 100)")
 	pageFlag(c, &req.PageToken)
 	return c
 }

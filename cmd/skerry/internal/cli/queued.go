@@ -41,5 +41,5 @@ func awaited(e *skerryv1.Execution) string {
 	if e.WaitingFor != "" {
 		return display.OneLine(e.WaitingFor)
 	}
-	return "the workspace, which another one has; see: skerry exec list"
+	return "the workspace, which another execution holds; see: skerry exec list"
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func runnerCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "runner", Short: "Show runners, and decide what they get", Example: "  skerry runner list"}
+	c := &cobra.Command{Use: "runner", Short: "List, cordon, drain and remove runners", Example: "  skerry runner list"}
 	c.AddCommand(runnerList(a), runnerExplain(a), runnerCordon(a), runnerUncordon(a), runnerDrain(a), runnerRemove(a))
 	return group(c)
 }
@@ -51,13 +51,13 @@ func runnerNote(r *skerryv1.Runner) string {
 func runnerExplain(a *app) *cobra.Command {
 	req := &skerryv1.ExplainPlacementRequest{}
 	c := &cobra.Command{
-		Use: "explain", Short: "Say which runner a new workspace would get, and why not the others", Args: cobra.NoArgs,
+		Use: "explain", Short: "Explain where a new workspace would be placed", Args: cobra.NoArgs,
 		Example: "  skerry runner explain\n  skerry runner explain --label arch=arm64 --label 'zone in (a, b)' --npu 2",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Runners.ExplainPlacement, req, func(res *skerryv1.ExplainPlacementResponse) error {
 				rows := [][]string{{"RUNNER", "VERDICT", "WHY"}}
 				if current := res.GetCurrent(); current != "" {
-					rows = append(rows, []string{current, "in use", "calls without a runner go there"})
+					rows = append(rows, []string{current, "in use", "the agent's current runner"})
 				}
 				for i, candidate := range res.Candidates {
 					rows = append(rows, []string{candidate.Runner, fmt.Sprintf("choice %d", i+1), strings.Join(candidate.Reasons, "; ")})
@@ -69,11 +69,11 @@ func runnerExplain(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.Agent, "agent", "", "for this agent (default: the token's)")
-	c.Flags().StringArrayVar(&req.Selector, "label", nil, `condition on labels: k=v, k!=v or "k in (v, w)" (repeatable)`)
-	c.Flags().StringVar(&req.Tier, "tier", "", "least sandbox tier")
-	c.Flags().Uint32Var(&req.Npu, "npu", 0, "free NPUs needed")
-	c.Flags().StringVar(&req.Policy, "policy", "", "spread or pack (default: the cluster's)")
+	c.Flags().StringVar(&req.Agent, "agent", "", "agent to place (default: the token's agent)")
+	c.Flags().StringArrayVar(&req.Selector, "label", nil, "label selector: k=v, k!=v or \"k in (v, w)\" (repeatable)")
+	c.Flags().StringVar(&req.Tier, "tier", "", "minimum sandbox tier")
+	c.Flags().Uint32Var(&req.Npu, "npu", 0, "number of free devices required")
+	c.Flags().StringVar(&req.Policy, "policy", "", "placement policy: spread or pack (default: the cluster's)")
 	choices(c, "policy", "spread", "pack")
 	return c
 }
@@ -81,7 +81,7 @@ func runnerExplain(a *app) *cobra.Command {
 func runnerCordon(a *app) *cobra.Command {
 	req := &skerryv1.CordonRunnerRequest{}
 	c := &cobra.Command{
-		Use: "cordon NAME", Short: "Keep new workspaces away from a runner; what is there goes on", Args: cobra.ExactArgs(1),
+		Use: "cordon NAME", Short: "Stop placing new workspaces on a runner. Existing ones keep working", Args: cobra.ExactArgs(1),
 		Example: "  skerry runner cordon node17 --reason 'disk is failing'",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Runner = args[0]
@@ -92,13 +92,13 @@ func runnerCordon(a *app) *cobra.Command {
 			return printRunner(a, res.Msg, res.Msg.Runner)
 		}),
 	}
-	c.Flags().StringVar(&req.Reason, "reason", "", "for people")
+	c.Flags().StringVar(&req.Reason, "reason", "", "reason to show in skerry runner list")
 	return c
 }
 
 func runnerUncordon(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "uncordon NAME", Short: "Let a runner take everything again, also after a drain", Args: cobra.ExactArgs(1),
+		Use: "uncordon NAME", Short: "Return a cordoned or drained runner to service", Args: cobra.ExactArgs(1),
 		Example: "  skerry runner uncordon node17",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			res, err := c.Runners.UncordonRunner(cmd.Context(), connect.NewRequest(&skerryv1.UncordonRunnerRequest{Runner: args[0]}))
@@ -115,9 +115,9 @@ func runnerDrain(a *app) *cobra.Command {
 	var background bool
 	req := &skerryv1.DrainRunnerRequest{}
 	c := &cobra.Command{
-		Use: "drain NAME", Short: "Empty a runner: nothing new, wait for what runs, then cancel it", Args: cobra.ExactArgs(1),
-		Long: "A drained runner gets no new workspaces and executions. What runs there may end by itself until the deadline; then it is\n" +
-			"cancelled, or left with --leave-running. The drain goes on when this command is interrupted; skerry runner list shows it.",
+		Use: "drain NAME", Short: "Stop new work on a runner and wait for its executions", Args: cobra.ExactArgs(1),
+		Long: "Stop new workspaces and executions on a runner. Executions still running at the deadline are cancelled, unless you use\n" +
+			"--leave-running. The drain continues if you interrupt this command; skerry runner list shows its progress.",
 		Example: "  skerry runner drain node17 --deadline 30m --reason 'kernel update'\n  skerry runner drain node17 --background",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if deadline < 0 {
@@ -134,10 +134,10 @@ func runnerDrain(a *app) *cobra.Command {
 			return awaitDrain(cmd.Context(), a, c, args[0])
 		}),
 	}
-	c.Flags().DurationVar(&deadline, "deadline", time.Hour, "how long to wait for what runs; at most 168h")
-	c.Flags().BoolVar(&req.LeaveRunning, "leave-running", false, "at the deadline leave what runs alone")
-	c.Flags().BoolVar(&background, "background", false, "do not wait for the end of the drain")
-	c.Flags().StringVar(&req.Reason, "reason", "", "for people")
+	c.Flags().DurationVar(&deadline, "deadline", time.Hour, "time that executions get to finish, at most 168h")
+	c.Flags().BoolVar(&req.LeaveRunning, "leave-running", false, "do not cancel executions at the deadline")
+	c.Flags().BoolVar(&background, "background", false, "do not wait for the drain to finish")
+	c.Flags().StringVar(&req.Reason, "reason", "", "reason to show in skerry runner list")
 	return c
 }
 
@@ -157,7 +157,7 @@ func awaitDrain(ctx context.Context, a *app, c *client.Client, name string) erro
 			}
 		}
 		if found == nil {
-			return fmt.Errorf("runner %q was removed meanwhile", name)
+			return fmt.Errorf("runner %q was removed during the drain", name)
 		}
 		if found.GetSchedule() != skerryv1.RunnerDraining {
 			return printRunner(a, &skerryv1.DrainRunnerResponse{Runner: found}, found)
@@ -165,7 +165,7 @@ func awaitDrain(ctx context.Context, a *app, c *client.Client, name string) erro
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("interrupted; the drain goes on: %w", ctx.Err())
+			return fmt.Errorf("interrupted; the drain continues: %w", ctx.Err())
 		}
 	}
 }
@@ -173,9 +173,9 @@ func awaitDrain(ctx context.Context, a *app, c *client.Client, name string) erro
 func runnerRemove(a *app) *cobra.Command {
 	req := &skerryv1.RemoveRunnerRequest{}
 	c := &cobra.Command{
-		Use: "remove NAME", Short: "Forget a runner that is down or drained, and its tokens", Args: cobra.ExactArgs(1),
-		Long: "It is refused while the runner is up and not drained, or has the only copy of a workspace's latest state; --force does it all the\n" +
-			"same. Its workspaces are kept as lost until they are assigned to another runner. The name may come again with a new token.",
+		Use: "remove NAME", Short: "Remove a drained or down runner and revoke its credentials", Args: cobra.ExactArgs(1),
+		Long: "Remove a runner and revoke its credentials. Without --force, this is refused if it is up and not drained, or has the only copy\n" +
+			"of a workspace's latest state. Its workspaces are marked lost until reassigned. The name can be reused with a new token.",
 		Example: "  skerry runner remove node17",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Runner = args[0]
@@ -184,7 +184,7 @@ func runnerRemove(a *app) *cobra.Command {
 					return err
 				}
 				for _, ws := range res.LostWorkspaces {
-					if _, err := fmt.Fprintf(a.stdout, "workspace %s was there; what is replicated of it comes back by: skerry workspace reassign %s\n", ws, ws); err != nil {
+					if _, err := fmt.Fprintf(a.stdout, "workspace %s was on it; recover its replica, if any, with: skerry workspace reassign %s\n", ws, ws); err != nil {
 						return err
 					}
 				}
@@ -192,7 +192,7 @@ func runnerRemove(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().BoolVar(&req.Force, "force", false, "also while it is up, or has the only copy of something")
+	c.Flags().BoolVar(&req.Force, "force", false, "remove it even if it is up or has the only copy of some data")
 	return c
 }
 
@@ -201,7 +201,7 @@ func printRunner(a *app, answer proto.Message, r *skerryv1.Runner) error {
 	if a.json {
 		return a.printJSON(answer)
 	}
-	text := r.GetName() + " takes everything"
+	text := r.GetName() + " accepts new work"
 	if r.GetSchedule() != "" {
 		text = r.GetName() + " is " + r.GetSchedule()
 	}

@@ -130,11 +130,11 @@ func (s *session) ending(ctx context.Context, err error) error {
 	case errors.Is(cause, context.DeadlineExceeded), cause == nil && connect.CodeOf(err) == connect.CodeDeadlineExceeded:
 		return context.DeadlineExceeded
 	case cause != nil && !errors.Is(cause, context.Canceled) && !errors.Is(cause, errInterrupted):
-		return fmt.Errorf("execution %s goes on, but it has not got all of its input: %w", s.id, cause)
+		return fmt.Errorf("execution %s continues, but it has not received all of its input: %w", s.id, cause)
 	case cause != nil:
-		return fmt.Errorf("interrupted; execution %s goes on; attach again with: %s", s.id, again)
+		return fmt.Errorf("interrupted; execution %s continues; attach again with: %s", s.id, again)
 	}
-	return fmt.Errorf("execution %s goes on, but following it failed; attach again with: %s: %w", s.id, again, err)
+	return fmt.Errorf("execution %s continues, but following it failed; attach again with: %s: %w", s.id, again, err)
 }
 
 // forwardInput reads standard input and writes it to the execution, apart from

@@ -38,18 +38,18 @@ type runFlags struct {
 func (f *runFlags) register(c *cobra.Command) {
 	flags := c.Flags()
 	f.interactiveFlags.register(flags)
-	flags.DurationVar(&f.wait, "wait", 30*time.Second, "how long to wait for the end (with -i or -t: for ever); the command goes on after that and the exit code is 124")
-	flags.BoolVar(&f.background, "background", false, "do not wait; print the execution's id")
+	flags.DurationVar(&f.wait, "wait", 30*time.Second, "maximum time to wait, unlimited by default with -i or -t; then skerry exits with 124 and the command continues")
+	flags.BoolVar(&f.background, "background", false, "do not wait; print the execution's ID")
 	flags.DurationVar(&f.timeout, "timeout", 0, "wall-clock limit of the command (default: the runner's)")
-	flags.StringVar(&f.runner, "runner", "", "runner to use (default: the one that the agent uses)")
-	flags.StringArrayVar(&f.labels, "runner-label", nil, `condition on the labels of the runner that an agent without one gets: k=v, k!=v or "k in (v, w)" (repeatable)`)
+	flags.StringVar(&f.runner, "runner", "", "runner to use (default: the agent's current runner)")
+	flags.StringArrayVar(&f.labels, "runner-label", nil, "label selector for the agent's first runner: k=v, k!=v or \"k in (v, w)\" (repeatable)")
 	flags.StringVar(&f.key, "idempotency-key", "", "run at most once for this key")
-	flags.StringVar(&f.cwd, "cwd", "", "directory relative to the workspace")
-	flags.StringArrayVar(&f.env, "env", nil, "NAME=VALUE for the command (repeatable), or the id of an environment that it sees (skerry env list)")
+	flags.StringVar(&f.cwd, "cwd", "", "working directory, relative to the workspace")
+	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE (repeatable), or the ID of an environment to use (see skerry env list)")
 	flags.BoolVar(&f.stdin, "stdin", false, "send standard input, at most 1 MiB (default: the command reads nothing)")
-	flags.StringVar(&f.network, "network", "", "network policy of the runner, or none (default: the runner's, as a rule none)")
-	flags.Uint32Var(&f.npu, "npu", 0, "accelerator chips that the command has for itself; it waits for them")
-	flags.StringVar(&f.npuKind, "npu-kind", "", "kind of these chips, such as ascend (skerry npu devices; default: any)")
+	flags.StringVar(&f.network, "network", "", "name of a network policy, or none (default: the runner's network.default)")
+	flags.Uint32Var(&f.npu, "npu", 0, "number of accelerator devices to lease; the command waits until they are free")
+	flags.StringVar(&f.npuKind, "npu-kind", "", "kind of device, such as ascend (default: any)")
 	flags.StringVar(&f.requireTier, "require-tier", "", "fail unless the runner's sandbox tier is at least this")
 }
 
@@ -83,7 +83,7 @@ func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
 			return nil, fmt.Errorf("stdin: %w", err)
 		}
 		if len(b) > most {
-			return nil, errors.New("stdin: over the limit of 1048576 bytes; put a file and read it")
+			return nil, errors.New("stdin: over the limit of 1048576 bytes; stream it with -i, or upload it with skerry file put")
 		}
 		o.Stdin = b
 	}
@@ -95,7 +95,7 @@ func shCommand(a *app) *cobra.Command {
 	var script bool
 	c := &cobra.Command{
 		Use: "sh [flags] 'COMMAND' [ARG...]", Short: "Run a shell command in the agent's workspace",
-		Long:    "Run a shell command in the agent's workspace. With -it it has this terminal; without a command that is an interactive bash.",
+		Long:    "Run a shell command in the agent's workspace. With -it, it is attached to this terminal; omit COMMAND for an interactive bash.",
 		Example: "  skerry sh -it\n  tar c data | skerry sh -i 'tar x'\n  skerry sh 'python3 analyse.py > out.csv'\n  skerry sh --background --timeout 6h ./train.sh\n  skerry sh --env env_01... 'python train.py'\n  skerry sh --network pypi 'pip install --target lib attrs'\n  skerry sh --script jobs/run.sh -- --fast",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if f.terminal && !script {
@@ -257,7 +257,7 @@ func show(ctx context.Context, out *logPrinter, e *skerryv1.Execution, deadline 
 		return out.afterWait(ctx)
 	}
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("interrupted; execution %s goes on: skerry exec status %s", e.Id, e.Id)
+		return nil, fmt.Errorf("interrupted; execution %s continues: skerry exec status %s", e.Id, e.Id)
 	}
 	return nil, fmt.Errorf("execution %s was started, but following it failed: %w", e.Id, err)
 }

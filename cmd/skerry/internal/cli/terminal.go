@@ -56,7 +56,7 @@ func parseKeys(list string) ([]byte, error) {
 	for name := range strings.SplitSeq(list, ",") {
 		key, ok := parseKey(name)
 		if !ok {
-			return nil, fmt.Errorf("detach-keys: %q is no key; use single characters and ctrl-a..ctrl-z, ctrl-@ ctrl-[ ctrl-\\ ctrl-] ctrl-^ ctrl-_, joined by commas", name)
+			return nil, fmt.Errorf("detach-keys: %q is not a key; use single characters and ctrl-a..ctrl-z, ctrl-@ ctrl-[ ctrl-\\ ctrl-] ctrl-^ ctrl-_, joined by commas", name)
 		}
 		keys = append(keys, key)
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 func timerCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "timer", Short: "Set, list and cancel reminders, which come into the inbox", Example: "  skerry timer create --after 20m 'look at the training'"}
+	c := &cobra.Command{Use: "timer", Short: "Manage reminders, which are delivered to the inbox", Example: "  skerry timer create --after 20m 'look at the training'"}
 	c.AddCommand(timerCreate(a), timerList(a), timerCancel(a))
 	return group(c)
 }
@@ -33,15 +33,15 @@ func timerCreate(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().DurationVar(&after, "after", 0, "time from now")
-	c.Flags().StringVar(&req.At, "at", "", "time with zone, such as 2030-01-31T08:00:00+01:00")
-	c.Flags().StringVar(&req.ExecutionId, "execution", "", "execution whose end cancels the timer")
+	c.Flags().DurationVar(&after, "after", 0, "delay until the reminder is due")
+	c.Flags().StringVar(&req.At, "at", "", "due time in RFC 3339 format, such as 2030-01-31T08:00:00+01:00")
+	c.Flags().StringVar(&req.ExecutionId, "execution", "", "cancel the reminder when this execution ends")
 	return c
 }
 
 func timerList(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List pending reminders, first due first", Example: "  skerry timer list", Args: cobra.NoArgs,
+		Use: "list", Short: "List pending reminders, earliest first", Example: "  skerry timer list", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Timers.ListTimers, &skerryv1.ListTimersRequest{}, func(res *skerryv1.ListTimersResponse) error {
 				rows := [][]string{{"ID", "DUE", "EXECUTION", "MESSAGE"}}

@@ -13,7 +13,7 @@ import (
 )
 
 func tokenCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "token", Short: "Make, list and revoke tokens", Example: "  skerry token create --agent alice --expires 720h"}
+	c := &cobra.Command{Use: "token", Short: "Create, list and revoke tokens", Example: "  skerry token create --agent alice --expires 720h"}
 	c.AddCommand(tokenCreate(a), tokenShow(a), tokenList(a), tokenRevoke(a))
 	return group(c)
 }
@@ -24,9 +24,10 @@ func tokenCreate(a *app) *cobra.Command {
 	var admin bool
 	var expires time.Duration
 	c := &cobra.Command{
-		Use: "create", Short: "Make a token; its secret is shown once", Args: cobra.NoArgs,
-		Long: "An admin makes any token. An agent makes tokens for itself and for children of it, which are new names or children already;\n" +
-			"they are never wider than its own in permissions, runners, network policies and validity, and end with it.",
+		Use: "create", Short: "Create a token and print its secret once", Args: cobra.NoArgs,
+		Long: "Create a token and print its secret once. An admin can create any token. An agent can create tokens for itself and its\n" +
+			"children; a new name becomes a child. These never exceed its own token's permissions, runners, network policies or lifetime,\n" +
+			"and are revoked with it.",
 		Example: "  skerry token create --agent alice --project genomics --expires 720h\n  skerry token create --agent alice --network pypi --network conda\n  skerry token create --agent helper --permission shell --runner-scope 'gpu-*' --expires 2h\n  skerry token create --runner node17",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			switch {
@@ -50,21 +51,21 @@ func tokenCreate(a *app) *cobra.Command {
 	}
 	c.Flags().StringVar(&agent, "agent", "", "agent that the token is for")
 	c.Flags().StringVar(&runner, "runner", "", "runner that the token is for")
-	c.Flags().BoolVar(&admin, "admin", false, "the agent's token may also manage tokens")
+	c.Flags().BoolVar(&admin, "admin", false, "give the agent's token the admin role")
 	c.Flags().StringVar(&req.Project, "project", "", "project of a new agent")
-	c.Flags().DurationVar(&expires, "expires", 0, "validity (default: until revoked)")
-	c.Flags().StringSliceVar(&req.NetworkPolicies, "network", nil, "network policy that the agent's token may name (repeatable)")
-	c.Flags().StringSliceVar(&req.Permissions, "permission", nil, "what the agent's token may do beside files: shell, environments, npu, transfer (repeatable; default: all)")
+	c.Flags().DurationVar(&expires, "expires", 0, "lifetime of the token (default: until revoked)")
+	c.Flags().StringSliceVar(&req.NetworkPolicies, "network", nil, "network policy that the token may use (repeatable)")
+	c.Flags().StringSliceVar(&req.Permissions, "permission", nil, "permission in addition to files: shell, environments, npu or transfer (repeatable; default: all)")
 	c.Flags().StringSliceVar(&req.Runners, "runner-scope", nil, "runner that the agent's token may use, by name or pattern (repeatable; default: all)")
-	c.Flags().StringVar(&req.Parent, "parent", "", "agent that a new agent is a child of (for admins)")
+	c.Flags().StringVar(&req.Parent, "parent", "", "parent of a new agent (admin only)")
 	choices(c, "permission", "files", "shell", "environments", "npu", "transfer")
-	c.Flags().StringVar(&req.Description, "description", "", "what it is for")
+	c.Flags().StringVar(&req.Description, "description", "", "description of the token")
 	return c
 }
 
 func tokenShow(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "show", Short: "Tell whose token this is and what it can do now", Example: "  skerry token show", Args: cobra.NoArgs,
+		Use: "show", Short: "Show the current token's owner and permissions", Example: "  skerry token show", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Tokens.GetOwnToken, &skerryv1.GetOwnTokenRequest{}, func(res *skerryv1.GetOwnTokenResponse) error {
 				t := res.Token
@@ -94,7 +95,7 @@ func tokenList(a *app) *cobra.Command {
 func tokenRevoke(a *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
-		Use: "revoke ID", Short: "Make a token useless at once", Example: "  skerry token revoke tk_01...", Args: cobra.ExactArgs(1),
+		Use: "revoke ID", Short: "Revoke a token immediately", Example: "  skerry token revoke tk_01...", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Tokens.RevokeToken, &skerryv1.RevokeTokenRequest{TokenId: args[0], Force: force}, func(res *skerryv1.RevokeTokenResponse) error {
 				return a.printf("%s revoked\n", res.Token.Id)

@@ -11,7 +11,7 @@ import (
 )
 
 func outputCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "output", Short: "Read stored results of agents' tools", Example: "  skerry output read out_..."}
+	c := &cobra.Command{Use: "output", Short: "Read stored results of MCP tool calls", Example: "  skerry output read out_..."}
 	c.AddCommand(outputRead(a))
 	return group(c)
 }
@@ -21,7 +21,7 @@ func outputRead(a *app) *cobra.Command {
 	var char uint64
 	var around uint32
 	c := &cobra.Command{
-		Use: "read REF", Short: "Print a part of a stored result, at most 40 KiB", Args: cobra.ExactArgs(1),
+		Use: "read REF", Short: "Print up to 40 KiB of a stored result", Args: cobra.ExactArgs(1),
 		Example: "  skerry output read out_... --offset 100 --limit 50\n  skerry output read out_... --query error",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Ref = args[0]
@@ -52,13 +52,13 @@ func outputRead(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().Uint64Var(&req.Offset, "offset", 0, "first line, from 1")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many lines (at most 2000)")
-	c.Flags().Uint64Var(&char, "char-offset", 0, "first character, from 0, instead of lines")
-	c.Flags().Uint32Var(&req.CharLimit, "char-limit", 0, "at most this many characters (at most 40960)")
-	c.Flags().StringVar(&req.Query, "query", "", "show what is around this text instead")
-	c.Flags().Uint32Var(&around, "context", 200, "with --query: characters shown on each side of it (at most 2000)")
-	c.Flags().Uint32Var(&req.MaxMatches, "matches", 0, "with --query: at most this many (default 20, at most 100)")
-	c.Flags().BoolVar(&req.CaseSensitive, "case-sensitive", false, "with --query: upper and lower case differ")
+	c.Flags().Uint64Var(&req.Offset, "offset", 0, "first line to print, counting from 1")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of lines (at most 2000)")
+	c.Flags().Uint64Var(&char, "char-offset", 0, "read by characters instead of lines, starting here (counting from 0)")
+	c.Flags().Uint32Var(&req.CharLimit, "char-limit", 0, "maximum number of characters (at most 40960)")
+	c.Flags().StringVar(&req.Query, "query", "", "search for this text")
+	c.Flags().Uint32Var(&around, "context", 200, "with --query, characters to show on each side of a match (at most 2000)")
+	c.Flags().Uint32Var(&req.MaxMatches, "matches", 0, "with --query, maximum number of matches (default 20, at most 100)")
+	c.Flags().BoolVar(&req.CaseSensitive, "case-sensitive", false, "with --query, match case")
 	return c
 }

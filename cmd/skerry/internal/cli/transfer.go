@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 	"time"
 
@@ -27,8 +28,8 @@ func transferStart(a *app) *cobra.Command {
 	var overwrite, wait bool
 	c := &cobra.Command{
 		Use: "start SOURCE_WS:PATH... TARGET_WS[:PATH]", Short: "Start a transfer",
-		Long: "Each PATH is a file, symlink or directory of the source workspace. It goes to the same path of the target, or to PATH of the target " +
-			"(of several: below it, under their last names). A path SOURCE=TARGET names both.",
+		Long: "Copy files, symlinks or directories to another workspace. By default each keeps its path. A target PATH is the new path\n" +
+			"of a single source, or the directory for several. Write a source path as OLD=NEW to rename it individually.",
 		Example: "  skerry transfer start ws_01a...:data ws_01b...\n  skerry transfer start ws_01a...:a.csv ws_01a...:b.csv ws_01b...:inputs\n  skerry transfer start ws_01a...:old.csv=new.csv ws_01b... --overwrite --wait",
 		Args:    cobra.MinimumNArgs(2),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -52,11 +53,11 @@ func transferStart(a *app) *cobra.Command {
 		}),
 	}
 	f := c.Flags()
-	f.BoolVar(&overwrite, "overwrite", false, "replace different files that lie at the targets (default: those fail)")
-	f.BoolVar(&wait, "wait", false, "wait for the end; the exit code is 0 only if all files were copied")
+	f.BoolVar(&overwrite, "overwrite", false, "replace destination files that differ (default: they fail)")
+	f.BoolVar(&wait, "wait", false, "wait for the transfer; the exit code is 0 only if all files were copied")
 	f.StringVar(&req.SourceSnapshot, "snapshot", "", "copy from this snapshot of the source's history (default: the latest)")
 	f.StringVar(&req.SourceBranch, "branch", "", "copy from this branch of the source workspace")
-	f.StringVar(&req.IdempotencyKey, "key", "", "idempotency key: a repeat with the same key starts nothing new")
+	f.StringVar(&req.IdempotencyKey, "key", "", "idempotency key; start at most one transfer for it")
 	return c
 }
 
@@ -66,15 +67,15 @@ func mapPaths(req *skerryv1.StartTransferRequest, args []string) error {
 	target, below, hasPath := strings.Cut(args[last], ":")
 	req.Target = target
 	for _, arg := range args[:last] {
-		source, path, ok := strings.Cut(arg, ":")
+		source, paths, ok := strings.Cut(arg, ":")
 		switch {
 		case !ok || source == "":
 			return fmt.Errorf("%q is not WORKSPACE:PATH", arg)
 		case req.Source != "" && req.Source != source:
-			return errors.New("all paths must be of one source workspace")
+			return errors.New("all paths must be in one source workspace")
 		}
 		req.Source = source
-		from, to, both := strings.Cut(path, "=")
+		from, to, both := strings.Cut(paths, "=")
 		switch {
 		case both:
 		case !hasPath:
@@ -82,8 +83,7 @@ func mapPaths(req *skerryv1.StartTransferRequest, args []string) error {
 		case last == 1:
 			to = below
 		default:
-			to = strings.TrimSuffix(below, "/") + from[strings.LastIndex("/"+strings.TrimSuffix(from, "/"), "/"):]
-			to = strings.ReplaceAll(to, "//", "/")
+			to = path.Join(below, copyName(from))
 		}
 		req.Mappings = append(req.Mappings, &skerryv1.TransferMapping{Source: from, Target: to})
 	}
@@ -168,8 +168,8 @@ func transferList(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.State, "state", "", "only transfers in this state")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 200)")
+	c.Flags().StringVar(&req.State, "state", "", "filter by state")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 50, at most 200)")
 	pageFlag(c, &req.PageToken)
 	choices(c, "state", skerryv1.StateQueued, skerryv1.StateRunning, skerryv1.StateCompleted, skerryv1.StatePartial, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown)
 	return c
@@ -179,7 +179,7 @@ func transferStatus(a *app) *cobra.Command {
 	req := &skerryv1.GetTransferRequest{}
 	var wait time.Duration
 	c := &cobra.Command{
-		Use: "status ID", Short: "Show a transfer and what became of its files", Example: "  skerry transfer status tr_01... --files failed", Args: cobra.ExactArgs(1),
+		Use: "status ID", Short: "Show a transfer and the outcome of each file", Example: "  skerry transfer status tr_01... --files failed", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.TransferId, req.WaitMs = args[0], uint32(wait.Milliseconds())
 			if req.WaitMs > 0 || req.PageToken != "" || req.FileLimit > 0 {
@@ -197,10 +197,10 @@ func transferStatus(a *app) *cobra.Command {
 			return showTransfer(cmd.Context(), a, c, args[0], req.FileState)
 		}),
 	}
-	c.Flags().StringVar(&req.FileState, "files", "", "only files with this outcome")
+	c.Flags().StringVar(&req.FileState, "files", "", "filter files by outcome")
 	pageFlag(c, &req.PageToken)
-	c.Flags().Uint32Var(&req.FileLimit, "limit", 0, "files a page (at most 1000)")
-	c.Flags().DurationVar(&wait, "wait", 0, "wait so long for the end, at most 30s")
+	c.Flags().Uint32Var(&req.FileLimit, "limit", 0, "files per page (at most 1000)")
+	c.Flags().DurationVar(&wait, "wait", 0, "maximum time to wait for it to finish, at most 30s")
 	choices(c, "files", skerryv1.FilePending, skerryv1.FileCopying, skerryv1.StateCompleted, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown)
 	return c
 }
@@ -215,7 +215,7 @@ func printFiles(a *app, res *skerryv1.GetTransferResponse) error {
 
 func transferCancel(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "cancel ID", Short: "End a transfer; files that are committed stay", Example: "  skerry transfer cancel tr_01...", Args: cobra.ExactArgs(1),
+		Use: "cancel ID", Short: "Cancel a transfer. Files already committed remain", Example: "  skerry transfer cancel tr_01...", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Transfers.CancelTransfer, &skerryv1.CancelTransferRequest{TransferId: args[0]}, func(res *skerryv1.CancelTransferResponse) error {
 				return a.printf("%s is %s\n", res.Transfer.Id, res.Transfer.State)
@@ -226,7 +226,7 @@ func transferCancel(a *app) *cobra.Command {
 
 func transferWorkspaces(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "workspaces", Short: "List workspaces that may be source or target", Example: "  skerry transfer workspaces", Args: cobra.NoArgs,
+		Use: "workspaces", Short: "List the workspaces that you can transfer between", Example: "  skerry transfer workspaces", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Transfers.ListTransferWorkspaces, &skerryv1.ListTransferWorkspacesRequest{}, func(res *skerryv1.ListTransferWorkspacesResponse) error {
 				rows := [][]string{{"ID", "AGENT", "RUNNER", "RUNNER IS", "COMMITS", "SNAPSHOT"}}

@@ -14,7 +14,7 @@ import (
 )
 
 func workspaceCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "workspace", Short: "Show workspaces, their history and what changed", Example: "  skerry workspace history"}
+	c := &cobra.Command{Use: "workspace", Short: "Inspect, restore, replicate and move workspaces", Example: "  skerry workspace history"}
 	of := workspaceFlags(c)
 	c.AddCommand(workspaceList(a), workspaceHistory(a, of), workspaceDiff(a, of), workspaceRestore(a, of), workspaceRepair(a, of),
 		workspaceReplicate(a), workspaceReassign(a), workspaceBranches(a))
@@ -24,7 +24,7 @@ func workspaceCommand(a *app) *cobra.Command {
 func workspaceList(a *app) *cobra.Command {
 	req := &skerryv1.ListWorkspacesRequest{}
 	c := &cobra.Command{
-		Use: "list", Short: "List the agent's workspaces, or with --all everybody's (needs an admin token)", Args: cobra.NoArgs,
+		Use: "list", Short: "List the agent's workspaces", Args: cobra.NoArgs,
 		Example: "  skerry workspace list --json\n  skerry workspace list --all --runner node17",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			res, err := listWorkspaces(cmd.Context(), c, req)
@@ -47,8 +47,8 @@ func workspaceList(a *app) *cobra.Command {
 			return a.table(rows)
 		}),
 	}
-	c.Flags().BoolVar(&req.All, "all", false, "of all agents, as they were last reported")
-	c.Flags().StringVar(&req.Runner, "runner", "", "only those on this runner")
+	c.Flags().BoolVar(&req.All, "all", false, "list all agents' workspaces, as last reported (admin only)")
+	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
 	return c
 }
 
@@ -83,7 +83,7 @@ func workspaceHistory(a *app, of selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many (default 50, at most 1000)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 50, at most 1000)")
 	pageFlag(c, &req.PageToken)
 	return c
 }
@@ -92,7 +92,7 @@ func workspaceDiff(a *app, of selector) *cobra.Command {
 	req := &skerryv1.DiffRequest{}
 	c := &cobra.Command{
 		Use: "diff [FROM [TO]]", Short: "List files that differ between two snapshots",
-		Long:    "Without arguments: what the last snapshot changed. With FROM alone: what changed from there to the last snapshot.",
+		Long:    "List files that differ between two snapshots. TO defaults to the latest. Without arguments, list what the latest snapshot changed.",
 		Example: "  skerry workspace diff\n  skerry workspace diff sha256:1f0c... sha256:9ab2...", Args: cobra.MaximumNArgs(2),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace = of()
@@ -108,15 +108,15 @@ func workspaceDiff(a *app, of selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "at most this many paths (default 1000, at most 10000)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of paths (default 1000, at most 10000)")
 	return c
 }
 
 func workspaceRestore(a *app, of selector) *cobra.Command {
 	req := &skerryv1.RestoreWorkspaceRequest{}
 	c := &cobra.Command{
-		Use: "restore SNAPSHOT", Short: "Bring the workspace, or one path of it, back to an earlier snapshot",
-		Long:    "What is replaced stays in the history: restore the snapshot before to undo it.",
+		Use: "restore SNAPSHOT", Short: "Restore the workspace, or one path, from an earlier snapshot",
+		Long:    "Restore the workspace, or one path, from an earlier snapshot. Replaced content stays in the history, so you can restore it in turn.",
 		Example: "  skerry workspace restore sha256:1f0c...\n  skerry workspace restore sha256:1f0c... --path results/table.csv", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if cmd.Flags().Changed("path") && req.Path == "" {
@@ -129,13 +129,13 @@ func workspaceRestore(a *app, of selector) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.Path, "path", "", "only this file, symlink or directory")
+	c.Flags().StringVar(&req.Path, "path", "", "restore only this file, symlink or directory")
 	return c
 }
 
 func workspaceRepair(a *app, of selector) *cobra.Command {
 	return &cobra.Command{
-		Use: "repair", Short: "Commit a workspace that refuses writes since a commit failed, and open it again",
+		Use: "repair", Short: "Retry a failed commit and make the workspace writable again",
 		Example: "  skerry workspace repair", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Workspaces.RepairWorkspace, &skerryv1.RepairWorkspaceRequest{Workspace: of()}, func(res *skerryv1.RepairWorkspaceResponse) error {

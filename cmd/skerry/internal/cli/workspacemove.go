@@ -17,7 +17,7 @@ func workspaceReplicate(a *app) *cobra.Command {
 	req := &skerryv1.SetReplicationRequest{}
 	var every time.Duration
 	c := &cobra.Command{
-		Use: "replicate WORKSPACE", Short: "Say when a workspace's snapshots are copied to another runner",
+		Use: "replicate WORKSPACE", Short: "Set when a workspace is replicated to another runner",
 		Example: "  skerry workspace replicate ws_01... --policy on_commit\n  skerry workspace replicate ws_01... --every 10m --to node18", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if cmd.Flags().Changed("every") {
@@ -25,20 +25,23 @@ func workspaceReplicate(a *app) *cobra.Command {
 					return usage(cmd, fmt.Errorf("--every %s is out of range; use 10s to 168h", every))
 				}
 				if req.Policy != "" && req.Policy != skerryv1.ReplicateInterval {
-					return usage(cmd, errors.New("--every goes with --policy interval alone"))
+					return usage(cmd, errors.New("--every requires --policy interval"))
 				}
 				req.Policy, req.IntervalS = skerryv1.ReplicateInterval, uint32(every/time.Second)
 			}
 			req.Workspace = args[0]
 			return call(cmd, a, c.Workspaces.SetReplication, req, func(res *skerryv1.SetReplicationResponse) error {
 				r := res.GetWorkspace().GetReplication()
-				return a.printf("%s: policy %s, replica %s of commit %d\n", args[0], r.GetPolicy(), display.OrDash(r.GetRunner()), r.GetSeq())
+				if r.GetRunner() == "" {
+					return a.printf("%s: policy %s, no replica\n", args[0], r.GetPolicy())
+				}
+				return a.printf("%s: policy %s, commit %d is replicated on %s\n", args[0], r.GetPolicy(), r.GetSeq(), r.GetRunner())
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.Policy, "policy", "", "none, on_commit or interval (default: as the coordinators are configured)")
-	c.Flags().DurationVar(&every, "every", 0, "at most so old (policy interval)")
-	c.Flags().StringVar(&req.Target, "to", "", "the runner that gets the replica (default: chosen)")
+	c.Flags().StringVar(&req.Policy, "policy", "", "none, on_commit or interval (default: the coordinator's replication.policy)")
+	c.Flags().DurationVar(&every, "every", 0, "time between copies; implies --policy interval")
+	c.Flags().StringVar(&req.Target, "to", "", "runner for the replica (default: chosen automatically)")
 	choices(c, "policy", skerryv1.ReplicateNone, skerryv1.ReplicateOnCommit, skerryv1.ReplicateInterval)
 	return c
 }
@@ -46,7 +49,7 @@ func workspaceReplicate(a *app) *cobra.Command {
 func workspaceReassign(a *app) *cobra.Command {
 	req := &skerryv1.ReassignWorkspaceRequest{}
 	c := &cobra.Command{
-		Use: "reassign WORKSPACE", Short: "Move a workspace to another runner, or recover a lost one (needs an admin token)",
+		Use: "reassign WORKSPACE", Short: "Move a workspace to another runner, or recover a lost one (admin only)",
 		Long: "Files, retained history and environments move together. Running commands are cancelled.\n" +
 			"If the old runner is down or has lost the workspace, the best remaining copy is used; an outdated one needs --accept-loss.\n" +
 			"What the old runner has stays readable as a branch.",
@@ -57,7 +60,7 @@ func workspaceReassign(a *app) *cobra.Command {
 				w, b := res.GetWorkspace(), res.GetBranch()
 				text := fmt.Sprintf("%s is on %s under epoch %d", w.Id, w.Runner, w.Epoch)
 				if b != nil {
-					text += fmt.Sprintf("; what %s has is branch %s", b.Runner, b.Id)
+					text += fmt.Sprintf("; the copy on %s is branch %s", b.Runner, b.Id)
 				}
 				if w.State == skerryv1.WorkspaceRestoring {
 					fmt.Fprintln(a.stderr, "The restore is in progress. Keep the runners up until skerry workspace list --all shows it as ready.")
@@ -66,7 +69,7 @@ func workspaceReassign(a *app) *cobra.Command {
 			})
 		}),
 	}
-	c.Flags().StringVar(&req.To, "to", "", "the new runner (default: the one with the replica, else chosen)")
+	c.Flags().StringVar(&req.To, "to", "", "destination runner (default: the replica's runner, or chosen automatically)")
 	c.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "continue from an outdated copy, or empty if there is none")
 	return c
 }
@@ -74,7 +77,7 @@ func workspaceReassign(a *app) *cobra.Command {
 func workspaceBranches(a *app) *cobra.Command {
 	req := &skerryv1.ListBranchesRequest{}
 	c := &cobra.Command{
-		Use: "branches [WORKSPACE]", Short: "List what runners kept of workspaces that went on elsewhere",
+		Use: "branches [WORKSPACE]", Short: "List the read-only copies that reassigned workspaces left behind",
 		Example: "  skerry workspace branches\n  skerry transfer start ws_01...:results ws_01... --branch br_01...", Args: cobra.MaximumNArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if len(args) > 0 {

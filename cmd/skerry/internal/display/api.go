@@ -86,7 +86,7 @@ func WithoutRunners(runners []string) string {
 func unreachableRemedy(err error) string {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {
-		return "name its certificate authority with --ca-file or SKERRY_CA_FILE (docs/operations.md, A cluster of coordinators)"
+		return "pass its CA certificate with --ca-file or SKERRY_CA_FILE"
 	}
 	return "check the endpoint, or start one here with: skerry dev"
 }

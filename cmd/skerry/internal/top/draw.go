@@ -51,7 +51,7 @@ func (v *topView) status() string {
 	case v.fail != "":
 		return styled(styleAlarm, display.Fit(v.fail, v.width))
 	case v.seen == nil:
-		return "asking..."
+		return "loading..."
 	}
 	up, running, queued, slots := 0, uint32(0), uint32(0), uint32(0)
 	for _, r := range v.seen.runners {
@@ -69,11 +69,11 @@ func (v *topView) footer(keys string) string {
 	case v.asking != "":
 		return styled(styleBold, display.Fit("cancel "+v.asking+"? y or n", v.width))
 	case v.typing:
-		return display.Fit("/"+v.filter+"_  (enter keeps it, esc ends it)", v.width)
+		return display.Fit("/"+v.filter+"_  (enter applies, esc clears)", v.width)
 	case v.note != "":
 		return display.Fit(v.note, v.width)
 	case v.filter != "" && v.reader == nil:
-		keys = "only: " + v.filter + "  " + keys
+		keys = "filter: " + v.filter + "  " + keys
 	}
 	return display.Fit(keys, v.width)
 }
@@ -219,7 +219,7 @@ const outputFrame = 4
 // drawOutput shows an execution and the end of its output.
 func (v *topView) drawOutput() []string {
 	e := v.reader.execution
-	head := v.reader.id + "  asking..."
+	head := v.reader.id + "  loading..."
 	if e != nil {
 		head = strings.Join([]string{e.Id, e.State, display.VerdictText(e), e.Agent, "on " + e.Runner}, "  ")
 	}
@@ -232,9 +232,9 @@ func (v *topView) drawOutput() []string {
 	for len(lines) < v.height-2 {
 		lines = append(lines, "")
 	}
-	hint := "its latest output as text; all: skerry exec logs " + v.reader.id
+	hint := "recent output; for all of it: skerry exec logs " + v.reader.id
 	if e.GetInteractive() && !v.reader.end {
-		hint = "to type to it: skerry exec attach " + v.reader.id
+		hint = "to send input: skerry exec attach " + v.reader.id
 	}
 	return append(lines, display.Fit(hint, v.width), v.footer("q quit  esc back  arrows scroll  x cancel"))
 }

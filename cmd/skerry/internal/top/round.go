@@ -81,7 +81,7 @@ func (w *watcher) round(ctx context.Context) (*overview, error) {
 	return o, nil
 }
 
-const morePages = "the newest only; there are more"
+const morePages = "only the newest are shown"
 
 // executions that run or wait: the caller's own, with their commands, and for an
 // admin those of others. The lists are requested concurrently, so that a hung
@@ -183,7 +183,7 @@ func whyMissing(err error, more bool) string {
 	case err == nil:
 		return ""
 	case errors.As(err, &denied) && denied.Code() == connect.CodePermissionDenied:
-		return "not for this token"
+		return "not permitted for this token"
 	}
 	return strings.TrimSpace(display.Message(err))
 }

@@ -239,7 +239,7 @@ func (v *topView) open(t *table, cancel bool) {
 	i := t.index()
 	switch {
 	case i < 0 || t.rows[i].execution == "":
-		v.tell("no execution is chosen")
+		v.tell("no execution is selected")
 	case cancel:
 		v.asking = t.rows[i].execution
 	default:
@@ -253,7 +253,7 @@ func (v *topView) pressInOutput(name string) {
 		v.reader, v.fail, v.next = nil, "", time.Time{}
 	case "x":
 		if v.reader.end {
-			v.tell("it has ended")
+			v.tell("the execution has ended")
 			return
 		}
 		v.asking = v.reader.id
