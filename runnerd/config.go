@@ -132,7 +132,7 @@ type Store struct {
 	// Recent snapshots to keep per workspace, at least 2. 0 keeps all.
 	KeepSnapshots int `yaml:"keep_snapshots"`
 	// Replaces keep_snapshots when space is low: free space is under 1.5 times min_free, or the store is over 90% of max_bytes or
-	// max_objects. The runner then collects garbage immediately, at most once a minute.
+	// max_objects. The runner then collects garbage immediately, at most once a minute. At least 2.
 	MinSnapshots int `yaml:"min_snapshots"`
 	// Time between scrubs, which read and verify every record. 0 disables them.
 	ScrubEvery config.Duration `yaml:"scrub_every"`

@@ -13,7 +13,7 @@ import (
 // registerSelf registers what the daemon tells of its own part in the cluster.
 func (d *Daemon) registerSelf(reg prometheus.Registerer) {
 	reg.MustRegister(identity.ExpiryMetric("runner", d.identity.NotAfter),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_attached", Help: "1 while a coordinator sends this runner work."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_attached", Help: "1 while the runner is connected to a coordinator and can receive work."},
 			func() float64 {
 				if d.Ready() {
 					return 1
@@ -32,7 +32,7 @@ type storeCollector struct {
 func registerStore(reg prometheus.Registerer, store *cas.Store) {
 	reg.MustRegister(storeCollector{store: store,
 		objects: prometheus.NewDesc("skerry_runner_store_objects", "Objects in the content store.", nil, nil),
-		bytes:   prometheus.NewDesc("skerry_runner_store_bytes", "Bytes that the content store's packs take on disk.", nil, nil)})
+		bytes:   prometheus.NewDesc("skerry_runner_store_bytes", "Disk space used by the content store's pack files.", nil, nil)})
 }
 
 // Describe implements prometheus.Collector.
@@ -54,9 +54,9 @@ func (c storeCollector) Collect(ch chan<- prometheus.Metric) {
 // environmentMetrics gives what counts changes of environments.
 func environmentMetrics(reg prometheus.Registerer) func(envmgr.Revision) {
 	changes := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_environment_changes_total",
-		Help: "Changes of environments that have ended."}, []string{"manager", "operation", "state"})
+		Help: "Finished environment changes. The state is ready, failed or cancelled."}, []string{"manager", "operation", "state"})
 	took := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "skerry_runner_environment_change_seconds",
-		Help: "Time from a change's turn to its end.", Buckets: prometheus.ExponentialBuckets(0.5, 3, 10)})
+		Help: "Duration of an environment change, excluding time in the queue.", Buckets: prometheus.ExponentialBuckets(0.5, 3, 10)})
 	reg.MustRegister(changes, took)
 	return func(rev envmgr.Revision) {
 		changes.WithLabelValues(rev.Manager, string(rev.Operation), string(rev.State)).Inc()

@@ -17,7 +17,8 @@ import (
 	_ "skerry.internal/proto/skerry/v1"
 )
 
-func TestServers(t *testing.T) {
+// The metric reference needs the same busy cluster as the servers' promises.
+func TestReferenceMetricsAndServers(t *testing.T) {
 	t.Parallel()
 	site := httptest.NewServer(http.NotFoundHandler())
 	defer site.Close()
@@ -36,6 +37,7 @@ func TestServers(t *testing.T) {
 		eventually(func() bool { return len(breaks(promised(t, "metrics"), c.scrape(t))) == 0 })
 		checkList(t, "metrics", c.scrape(t))
 	})
+	t.Run("reference", c.metricReference)
 }
 
 // exercise causes the events without which some metrics have no series. It returns
@@ -131,18 +133,36 @@ func (c *cluster) mcp(t *testing.T) (found []string) {
 
 var labelPair = regexp.MustCompile(`(\w+)="(?:[^"\\]|\\.)*"`)
 
+type metric struct {
+	name, kind, help string
+	labels           []string
+}
+
+// families returns Skerry's own metrics on one daemon.
+func (c *cluster) families(t *testing.T, daemon string) (found []metric) {
+	_, text := c.request(t, http.MethodGet, c.metrics[daemon]+"/metrics", "")
+	for _, family := range strings.Split(text, "# HELP ")[1:] {
+		rows := lines(family) // help, type, samples
+		m := metric{kind: strings.Fields(rows[1])[3]}
+		m.name, m.help, _ = strings.Cut(rows[0], " ")
+		for _, label := range labelPair.FindAllStringSubmatch(rows[2], -1) {
+			m.labels = append(m.labels, label[1])
+		}
+		if !strings.HasPrefix(m.name, "go_") && !strings.HasPrefix(m.name, "process_") {
+			found = append(found, m)
+		}
+	}
+	return found
+}
+
 // scrape lists Skerry's own metrics with their types and label names.
 func (c *cluster) scrape(t *testing.T) (found []string) {
 	for name, program := range map[string]string{"c1": "coordinator", "r1": "runnerd", "r2": "runnerd"} {
-		_, text := c.request(t, http.MethodGet, c.metrics[name]+"/metrics", "")
-		for _, family := range strings.Split(text, "# TYPE ")[1:] {
-			metric, samples, _ := strings.Cut(family, "\n")
-			if strings.HasPrefix(metric, "go_") || strings.HasPrefix(metric, "process_") {
-				continue
-			}
-			found = append(found, program+" "+metric)
-			for _, label := range labelPair.FindAllStringSubmatch(lines(samples)[0], -1) {
-				found = append(found, program+" "+metric+" {"+label[1]+"}")
+		for _, m := range c.families(t, name) {
+			line := program + " " + m.name + " " + m.kind
+			found = append(found, line)
+			for _, label := range m.labels {
+				found = append(found, line+" {"+label+"}")
 			}
 		}
 	}

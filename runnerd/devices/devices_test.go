@@ -76,14 +76,14 @@ func TestMetricsOfALease(t *testing.T) {
 		}
 		agent := map[bool]string{true: "anna"}[agents]
 		want := `
-# HELP machine_npu_nums Ascend chips, by the name that the vendor's exporter gives it.
+# HELP machine_npu_nums Number of Ascend devices, named as in the vendor's exporter.
 # TYPE machine_npu_nums gauge
 machine_npu_nums 2
-# HELP npu_chip_info_hbm_total_memory Memory for models and data. As the vendor's exporter has it.
+# HELP npu_chip_info_hbm_total_memory Total device memory (HBM, if present). Ascend only, with the name and unit of the vendor's exporter.
 # TYPE npu_chip_info_hbm_total_memory gauge
 npu_chip_info_hbm_total_memory{id="0",model_name="FAKE-910",pcie_bus_info="0000:01:00.0"} 65536
 npu_chip_info_hbm_total_memory{id="1",model_name="FAKE-910",pcie_bus_info="0000:01:00.1"} 65536
-# HELP skerry_npu_held 1 for each chip that is held, with the workload, if any, and the agent where the operator allows it.
+# HELP skerry_npu_held 1 for each leased device. The agent label is empty unless npu.metrics_agents is set.
 # TYPE skerry_npu_held gauge
 skerry_npu_held{agent="` + agent + `",device="fake0",workload="w.v1"} 1
 skerry_npu_held{agent="` + agent + `",device="fake1",workload="w.v1"} 1

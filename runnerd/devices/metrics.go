@@ -25,11 +25,11 @@ var (
 	states = []npu.State{npu.StateFree, npu.StateHeld, npu.StateReclaiming, npu.StateWithdrawn, npu.StateDrained}
 
 	deviceLabels = []string{"device", "kind", "model"}
-	byState      = prometheus.NewDesc("skerry_npu_devices", "Accelerator chips by state.", []string{"kind", "state"}, nil)
-	queued       = prometheus.NewDesc("skerry_npu_queued_requests", "Requests that wait for chips.", nil, nil)
-	held         = prometheus.NewDesc("skerry_npu_held", "1 for each chip that is held, with the workload, if any, and the agent where the operator allows it.", []string{"device", "workload", "agent"}, nil)
-	unread       = prometheus.NewDesc("skerry_npu_scan_failed", "1 while the host's tool of this driver can't be read.", []string{"driver", "reason"}, nil)
-	machine      = prometheus.NewDesc("machine_npu_nums", "Ascend chips, by the name that the vendor's exporter gives it.", nil, nil)
+	byState      = prometheus.NewDesc("skerry_npu_devices", "Accelerator devices by state: free, held, reclaiming, withdrawn or drained.", []string{"kind", "state"}, nil)
+	queued       = prometheus.NewDesc("skerry_npu_queued_requests", "Requests waiting for devices.", nil, nil)
+	held         = prometheus.NewDesc("skerry_npu_held", "1 for each leased device. The agent label is empty unless npu.metrics_agents is set.", []string{"device", "workload", "agent"}, nil)
+	unread       = prometheus.NewDesc("skerry_npu_scan_failed", "1 while the driver's management tool fails or its output cannot be parsed.", []string{"driver", "reason"}, nil)
+	machine      = prometheus.NewDesc("machine_npu_nums", "Number of Ascend devices, named as in the vendor's exporter.", nil, nil)
 )
 
 // reading is one figure of a chip: under our name in base units, and for Ascend
@@ -43,24 +43,24 @@ type reading struct {
 const mebi = 1 << 20
 
 var readings = []reading{
-	newReading("healthy", "1 where the host's tools call the chip usable.", "health_status", 1, func(s npu.Status) (float64, bool) {
+	newReading("healthy", "1 if the vendor's tool reports the device as usable.", "health_status", 1, func(s npu.Status) (float64, bool) {
 		if s.Health == "" || s.Health == npu.HealthUnknown {
 			return 0, false
 		}
 		return oneIf(s.Health.Usable()), true
 	}),
-	newReading("utilization_ratio", "Busy part of the compute cores, 0 to 1.", "utilization", 0.01, func(s npu.Status) (float64, bool) { return value(s.Readings.Utilization, 0.01) }),
-	newReading("memory_bytes", "Memory for models and data.", "hbm_total_memory", mebi, func(s npu.Status) (float64, bool) { return float64(s.Memory), s.Memory > 0 }),
-	newReading("memory_used_bytes", "Used part of it.", "hbm_used_memory", mebi, func(s npu.Status) (float64, bool) { return value(s.Readings.MemoryUsed, 1) }),
-	newReading("dram_bytes", "Memory beside it, on chips with both.", "total_memory", mebi, func(s npu.Status) (float64, bool) { return value(s.Readings.DRAM, 1) }),
-	newReading("dram_used_bytes", "Used part of that.", "used_memory", mebi, func(s npu.Status) (float64, bool) { return value(s.Readings.DRAMUsed, 1) }),
-	newReading("power_watts", "Power that the chip takes.", "power", 1, func(s npu.Status) (float64, bool) { return value(s.Readings.Power, 1) }),
-	newReading("temperature_celsius", "Temperature of the chip.", "temperature", 1, func(s npu.Status) (float64, bool) { return value(s.Readings.Temperature, 1) }),
+	newReading("utilization_ratio", "Utilization of the device's compute cores.", "utilization", 0.01, func(s npu.Status) (float64, bool) { return value(s.Readings.Utilization, 0.01) }),
+	newReading("memory_bytes", "Total device memory (HBM, if present).", "hbm_total_memory", mebi, func(s npu.Status) (float64, bool) { return float64(s.Memory), s.Memory > 0 }),
+	newReading("memory_used_bytes", "Device memory in use.", "hbm_used_memory", mebi, func(s npu.Status) (float64, bool) { return value(s.Readings.MemoryUsed, 1) }),
+	newReading("dram_bytes", "Total DRAM of a device that also has HBM.", "total_memory", mebi, func(s npu.Status) (float64, bool) { return value(s.Readings.DRAM, 1) }),
+	newReading("dram_used_bytes", "DRAM in use on a device that also has HBM.", "used_memory", mebi, func(s npu.Status) (float64, bool) { return value(s.Readings.DRAMUsed, 1) }),
+	newReading("power_watts", "Power draw of the device.", "power", 1, func(s npu.Status) (float64, bool) { return value(s.Readings.Power, 1) }),
+	newReading("temperature_celsius", "Temperature of the device.", "temperature", 1, func(s npu.Status) (float64, bool) { return value(s.Readings.Temperature, 1) }),
 }
 
 func newReading(name, help, vendors string, unit float64, of func(npu.Status) (float64, bool)) reading {
 	return reading{ours: prometheus.NewDesc("skerry_npu_"+name, help, deviceLabels, nil), vendorUnit: unit, of: of,
-		vendors: prometheus.NewDesc("npu_chip_info_"+vendors, help+" As the vendor's exporter has it.", []string{"id", "model_name", "pcie_bus_info"}, nil)}
+		vendors: prometheus.NewDesc("npu_chip_info_"+vendors, help+" Ascend only, with the name and unit of the vendor's exporter.", []string{"id", "model_name", "pcie_bus_info"}, nil)}
 }
 
 func value[N int64 | float64](v *N, unit float64) (float64, bool) {

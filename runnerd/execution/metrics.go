@@ -23,16 +23,16 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "skerry_runner_execution_seconds",
 			Help: "Time from the start of a command to its end.", Buckets: prometheus.ExponentialBuckets(0.005, 4, 12)}),
 		wait: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "skerry_runner_queue_seconds",
-			Help: "Time from acceptance to the start of a command.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 12)}),
+			Help: "Time that an accepted command waits for a slot and its workspace.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 12)}),
 		commitFailures: prometheus.NewCounter(prometheus.CounterOpts{Name: "skerry_runner_commit_failures_total",
-			Help: "Commits of a workspace that failed."}),
+			Help: "Failed workspace commits."}),
 	}
 	reg.MustRegister(m.total, m.launch, m.duration, m.wait, m.commitFailures,
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_running", Help: "Executions that run now."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_running", Help: "Running executions."},
 			func() float64 { running, _ := e.Load(); return float64(running) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_queued", Help: "Executions that wait."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_queued", Help: "Queued executions."},
 			func() float64 { _, queued := e.Load(); return float64(queued) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_slots", Help: "Executions that may run at once."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_slots", Help: "Maximum number of concurrent executions."},
 			func() float64 { return float64(cap(e.slots)) }))
 	for verdict, state := range troubles {
 		m.total.WithLabelValues(state, verdict) // a rate does not see the first event of a series that begins with it

@@ -134,9 +134,9 @@ func New(cfg Config, store *cas.Store, j *journal.Journal, workspaces *workspace
 	m.metrics = &metrics{
 		ended: f.NewCounterVec(prometheus.CounterOpts{Name: "skerry_transfers_ended_total", Help: "Transfers into this runner that ended, by state."}, []string{"state"}),
 		files: f.NewCounterVec(prometheus.CounterOpts{Name: "skerry_transfer_files_total", Help: "Files, directories and symlinks of transfers, by outcome."}, []string{"outcome"}),
-		bytes: f.NewCounterVec(prometheus.CounterOpts{Name: "skerry_transfer_received_bytes_total", Help: "Bytes received from other runners, by route."}, []string{"route"}),
+		bytes: f.NewCounterVec(prometheus.CounterOpts{Name: "skerry_transfer_received_bytes_total", Help: "Bytes received from other runners, by route: direct or relay."}, []string{"route"}),
 	}
-	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_transfers_running", Help: "Transfers into this runner that hold a slot."},
+	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_transfers_running", Help: "Running transfers into this runner."},
 		func() float64 { return float64(len(m.slots)) })
 	m.metrics.begin()
 	return m

@@ -28,17 +28,17 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		return prometheus.NewGauge(prometheus.GaugeOpts{Name: prefix + name, Help: help})
 	}
 	m := &metrics{
-		collections: prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + "collections_total", Help: "Collections of the content store, by result."}, []string{"result"}),
-		seconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: prefix + "collection_seconds", Help: "Time of a collection that succeeded.",
+		collections: prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + "collections_total", Help: "Garbage collections of the content store, by result: ok or error."}, []string{"result"}),
+		seconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: prefix + "collection_seconds", Help: "Duration of successful garbage collections.",
 			Buckets: prometheus.ExponentialBuckets(0.01, 4, 10)}),
-		removed:    counter("removed_objects_total", "Objects that collections removed."),
-		freed:      counter("freed_bytes_total", "Bytes of packs that collections removed."),
-		collected:  gauge("last_collection_timestamp_seconds", "When the last collection that succeeded began."),
-		scrubBytes: counter("scrubbed_bytes_total", "Bytes of packs that the background scrub read."),
-		damaged:    counter("damaged_records_total", "Damaged records that the background scrub met."),
-		scrubbed:   gauge("last_scrub_timestamp_seconds", "When the last scrub that read everything began."),
-		free:       gauge("disk_free_bytes", "Bytes that the daemon may still use of its data directory's file system."),
-		refused:    counter("refused_total", "Writers refused because the disk or the store had no room."),
+		removed:    counter("removed_objects_total", "Objects removed by garbage collection."),
+		freed:      counter("freed_bytes_total", "Bytes of pack files removed by garbage collection."),
+		collected:  gauge("last_collection_timestamp_seconds", "Start time of the last successful garbage collection."),
+		scrubBytes: counter("scrubbed_bytes_total", "Bytes verified by the background scrub (see store.scrub_every)."),
+		damaged:    counter("damaged_records_total", "Damaged records found by the background scrub."),
+		scrubbed:   gauge("last_scrub_timestamp_seconds", "Start time of the last complete scrub."),
+		free:       gauge("disk_free_bytes", "Free space available to the daemon in data_dir."),
+		refused:    counter("refused_total", "Writes refused because the disk or the store is full."),
 	}
 	for _, result := range []string{"ok", "error"} {
 		m.collections.WithLabelValues(result)

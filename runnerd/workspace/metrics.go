@@ -14,7 +14,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		Buckets: prometheus.ExponentialBuckets(0.0005, 2.5, 12),
 	}), mismatches: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "skerry_runner_cache_mismatches_total",
-		Help: "Files that were not as the stat cache said, found by reading a share of them anew.",
+		Help: "Files whose content changed although their timestamps did not, found by spot checks.",
 	})}
 	reg.MustRegister(m.commits, m.mismatches)
 	return m

@@ -17,17 +17,17 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, g *Gateway) *metrics {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_egress_requests_total",
-			Help: "Requests of sandboxes for the network, by policy, method (connect, http), decision (allow, deny, limit, fail, malformed) and reason."},
+			Help: "Network requests from sandboxes, by policy, method (connect, http), decision (allow, deny, limit, fail, malformed) and reason."},
 			[]string{"policy", "method", "decision", "reason"}),
 		bytes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_egress_bytes_total",
-			Help: "Bytes to (up) and from (down) servers for sandboxes."}, []string{"direction"}),
+			Help: "Bytes that sandboxes sent (up) and received (down)."}, []string{"direction"}),
 		seconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "skerry_egress_request_seconds",
-			Help: "Time from a sandbox's request to its end.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 10)}),
+			Help: "Duration of network requests from sandboxes.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 10)}),
 		suppressed: prometheus.NewCounter(prometheus.CounterOpts{Name: "skerry_egress_audit_suppressed_total",
-			Help: "Audit records left out since one execution made too many."}),
+			Help: "Audit records dropped because one execution produced too many."}),
 	}
 	reg.MustRegister(m.requests, m.bytes, m.seconds, m.suppressed,
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_egress_connections", Help: "Connections of sandboxes that are open."},
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_egress_connections", Help: "Open network connections from sandboxes."},
 			func() float64 { return float64(g.conns.Load()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_egress_sockets", Help: "Executions that have a socket to the gateway."},
 			func() float64 { return float64(g.openSessions()) }))
