@@ -4,7 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
 	"os/exec"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -86,6 +89,70 @@ func TestImportRules(t *testing.T) {
 			if to := area(dep); to != "" && to != from && to != "internal" && !slices.Contains(allowed, to) {
 				t.Errorf("%s imports %s: %s may import %v alone", p.ImportPath, dep, from, allowed)
 			}
+		}
+	}
+}
+
+// coordinatorLeaves may be imported by every package in coordinator/internal.
+var coordinatorLeaves = []string{"input", "rpcerr", "rules", "statestore", "task"}
+
+// coordinatorParts lists what else each may import. A part uses any other through
+// an interface that it declares. Only the parts that list raft may import it.
+var coordinatorParts = map[string][]string{
+	"diskhealth":  {"raft"},
+	"consensus":   {"raft", "diskhealth"},
+	"gateway":     {"auth", "consensus"},
+	"membership":  {"raft", "auth", "consensus", "links"},
+	"routing":     {"auth", "links"},
+	"runners":     {"auth", "links", "routing"},
+	"transfer":    {"auth", "links", "routing"},
+	"replication": {"auth", "links", "routing"},
+	"artifact":    {"auth", "links", "routing"},
+	"inbox":       {"auth", "links", "routing"},
+	"mcphttp":     {"auth", "inbox"},
+}
+
+func TestCoordinatorPartsKeepTheirBoundaries(t *testing.T) {
+	const parts = module + "coordinator/internal/"
+	for _, p := range packages(t) {
+		from, ok := strings.CutPrefix(p.ImportPath, parts)
+		if !ok {
+			continue
+		}
+		allowed := slices.Concat(coordinatorLeaves, coordinatorParts[from])
+		for _, dep := range p.Imports {
+			restricted := strings.HasPrefix(dep, parts) || dep == module+"coordinator" || dep == "github.com/hashicorp/raft"
+			if restricted && !slices.Contains(allowed, path.Base(dep)) {
+				t.Errorf("%s imports %s; it may import %v", from, dep, allowed)
+			}
+		}
+	}
+}
+
+func TestCoordinatorTypesStaySmall(t *testing.T) {
+	receiver := regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)`)
+	methods := map[string]int{}
+	for _, p := range packages(t) {
+		dir := strings.TrimPrefix(p.ImportPath, module)
+		if dir != "coordinator" && !strings.HasPrefix(dir, "coordinator/internal/") {
+			continue
+		}
+		for _, file := range p.GoFiles {
+			source, err := os.ReadFile(path.Join(dir, file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range receiver.FindAllSubmatch(source, -1) {
+				methods[p.Name+"."+string(m[1])]++
+			}
+		}
+	}
+	if methods["coordinator.Coordinator"] == 0 {
+		t.Fatal("found no methods of Coordinator")
+	}
+	for name, n := range methods {
+		if n > 30 {
+			t.Errorf("%s has %d methods; split it to stay within 30", name, n)
 		}
 	}
 }

@@ -201,12 +201,12 @@ func TestArtifactsOfRunnersThatAreAway(t *testing.T) {
 		t.Errorf("copied %v", copied)
 	}
 	stop()
-	k.until("r1 is away", func() bool { return k.links.get("r1") == nil })
+	k.until("r1 is away", func() bool { return k.links.Get("r1") == nil })
 	_, err := ann.read(named("f"))
 	if p := problem.Of(err); p.GetReason() != problem.RunnerUnreachable || !p.GetRetryable() || !strings.Contains(err.Error(), "r1") {
 		t.Errorf("away: %v", err)
 	}
-	if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: "r1", Force: true}}}); err != nil {
+	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: "r1", Force: true}}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := ann.read(named("f")); problem.Of(err).GetReason() != problem.ArtifactLost {
@@ -237,7 +237,7 @@ func TestArtifactsAreCopiedWhereWorkspacesAre(t *testing.T) {
 		t.Errorf("downloaded %q", text)
 	}
 	stop()
-	k.until("r1 is away", func() bool { return k.links.get("r1") == nil })
+	k.until("r1 is away", func() bool { return k.links.Get("r1") == nil })
 	if text, err := ann.read(named("f")); err != nil || text != "pulled from r1" {
 		t.Errorf("read %q %v", text, err)
 	}
@@ -256,7 +256,7 @@ func TestRunnersKeepWhatIsRecorded(t *testing.T) {
 		versions = append(versions, got.GetArtifact().GetLatest().GetId())
 	}
 	stop()
-	k.until("r1 is away", func() bool { return k.links.get("r1") == nil })
+	k.until("r1 is away", func() bool { return k.links.Get("r1") == nil })
 	r1.KeepVersion(ids.New(ids.ArtifactVersion, 1, time.Now()).String(), "left over")
 	former := ids.New(ids.ArtifactVersion, 1, time.Now().Add(-time.Hour)).String()
 	r1.KeepVersion(former, "declared before there was this cluster")
@@ -281,7 +281,7 @@ func TestAVersionThatIsBeingRecordedIsKept(t *testing.T) {
 	k := start(t)
 	r1 := newNamed("r1")
 	var looked error
-	r1.OnKeep = func(ctx context.Context) { looked = k.settleArtifacts(ctx, k.links.get("r1")) }
+	r1.OnKeep = func(ctx context.Context) { looked = k.copies.SettleArtifacts(ctx, k.links.Get("r1")) }
 	k.run(r1)
 	ann := k.sharer(t, agentOf("ann", "p"))
 	got := ann.declare(&skerryv1.DeclareArtifactsRequest{}, "r1", "a")[0]

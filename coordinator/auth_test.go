@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -61,12 +62,12 @@ func TestEveryCallHasARule(t *testing.T) {
 
 // expiredToken makes a token and sets its expiry back.
 func expiredToken(k *cluster) string {
-	record, secret, err := newToken(&skerryv1.CreateTokenRequest{Role: "admin", Subject: "old", ExpiresS: 60}, time.Now())
+	record, secret, err := auth.NewToken(&skerryv1.CreateTokenRequest{Role: "admin", Subject: "old", ExpiresS: 60}, time.Now())
 	if err != nil {
 		k.t.Fatal(err)
 	}
 	record.Expires = timestamppb.New(time.Now().Add(-time.Second))
-	if _, err := k.storeToken(k.t.Context(), record); err != nil {
+	if _, err := k.issuer.StoreToken(k.t.Context(), record); err != nil {
 		k.t.Fatal(err)
 	}
 	return secret
@@ -199,18 +200,4 @@ func TestHealthNeedsNoToken(t *testing.T) {
 	if !k.Ready() {
 		t.Error("not ready")
 	}
-}
-
-func FuzzParseSecret(f *testing.F) {
-	f.Add("sk_0_" + strings.Repeat("a", 64))
-	f.Add("sk__")
-	f.Fuzz(func(t *testing.T, text string) {
-		id, hash, ok := parseSecret(text)
-		if !ok && (id != "" || hash != [32]byte{}) {
-			t.Errorf("a refused secret gave %q", id)
-		}
-		if ok && !strings.HasPrefix(id, "tk_") {
-			t.Errorf("id %q", id)
-		}
-	})
 }

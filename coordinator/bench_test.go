@@ -19,7 +19,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/coordinatortest"
+	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -74,7 +77,7 @@ func BenchmarkCreateToken(b *testing.B) {
 func BenchmarkAssignWorkspace(b *testing.B) {
 	c := benchNode(b)
 	register := &raftlogv1.Command{Op: &raftlogv1.Command_RegisterRunner{RegisterRunner: &raftlogv1.RegisterRunner{Name: "r1"}}}
-	if _, err := c.node.apply(b.Context(), register); err != nil {
+	if _, err := c.node.Apply(b.Context(), register); err != nil {
 		b.Fatal(err)
 	}
 	// Agents without tokens, so that only assignments are measured.
@@ -85,10 +88,10 @@ func BenchmarkAssignWorkspace(b *testing.B) {
 			Id: fmt.Sprintf("tk_%d", n), Hash: []byte{1}, Role: "agent", Subject: fmt.Sprintf("a%d", n)}}}
 		cmd.Id = fmt.Sprintf("cm_%d", n)
 		cmd.Time = timestamppb.Now()
-		fill(b, c, cmd)
+		fill(c, cmd)
 	}
 	parallel(b, func(n uint64) error {
-		_, err := c.commitWorkspace(b.Context(), fmt.Sprintf("a%d", n%agents), "r1", 1)
+		_, err := c.router.CommitWorkspace(b.Context(), fmt.Sprintf("a%d", n%agents), "r1", 1)
 		return err
 	})
 }
@@ -101,25 +104,20 @@ func assignCommand(agent, runner string) *raftlogv1.Command {
 }
 
 // fill changes the state beside the log, which only a benchmark may.
-func fill(b *testing.B, c *Coordinator, cmd *raftlogv1.Command) {
-	b.Helper()
-	raw, err := proto.Marshal(cmd)
-	if err != nil {
-		b.Fatal(err)
-	}
-	fsm{c.state, newDivergence()}.Apply(&raft.Log{Type: raft.LogCommand, Data: raw, Index: 1})
+func fill(c *Coordinator, cmd *raftlogv1.Command) {
+	c.state.Apply([]state.Entry{{Index: 1, Command: cmd}})
 }
 
 // BenchmarkBareRaft is the library alone with the same store, configuration and
 // entry size: what BenchmarkAssignWorkspace is held against.
 func BenchmarkBareRaft(b *testing.B) {
 	dir := b.TempDir()
-	store, err := openStore(filepath.Join(dir, raftLogFile))
+	store, err := consensus.OpenStore(filepath.Join(dir, consensus.RaftLogFile))
 	if err != nil {
 		b.Fatal(err)
 	}
 	_, transport := raft.NewInmemTransport("bare")
-	conf := raftConfig(DefaultConfig().withDefaults())
+	conf := consensus.RaftConfig(DefaultConfig().withDefaults().node())
 	conf.Logger = hclog.NewNullLogger()
 	snapshots := raft.NewDiscardSnapshotStore()
 	voters := raft.Configuration{Servers: []raft.Server{{ID: conf.LocalID, Address: "bare"}}}
@@ -142,7 +140,7 @@ type bareFSM struct{}
 
 func (bareFSM) Apply(*raft.Log) any                 { return nil }
 func (bareFSM) ApplyBatch(logs []*raft.Log) []any   { return make([]any, len(logs)) }
-func (bareFSM) Snapshot() (raft.FSMSnapshot, error) { return fsmSnapshot{}, nil }
+func (bareFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, raft.ErrNothingNewToSnapshot }
 func (bareFSM) Restore(r io.ReadCloser) error       { return r.Close() }
 
 // BenchmarkForwardedGet is one read through the coordinator and the link;
@@ -160,7 +158,7 @@ func BenchmarkForwardedGet(b *testing.B) {
 func BenchmarkDirectGet(b *testing.B) {
 	r := coordinatortest.NewRunner("r1")
 	server := httptest.NewUnstartedServer(r.Handler(b.Context()))
-	server.Config.Protocols = newServer(nil, Limits{}, slog.New(slog.DiscardHandler)).Protocols
+	server.Config.Protocols = gateway.NewServer(nil, 0, slog.New(slog.DiscardHandler)).Protocols
 	server.Start()
 	b.Cleanup(server.Close)
 	// The fake keeps executions by agent; without a coordinator the agent is empty.

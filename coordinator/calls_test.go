@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -50,7 +51,7 @@ func TestRevocationEndsCallsUnderWay(t *testing.T) {
 	k := start(t)
 	arrived := blocked(k, "r1")
 	secret := k.token("agent", "ann")
-	minted, _, err := k.CreateToken(withIdentity(t.Context(), k.identityOf(secret)), &skerryv1.CreateTokenRequest{Subject: "ann"})
+	minted, _, err := k.CreateToken(auth.WithIdentity(t.Context(), k.identityOf(secret)), &skerryv1.CreateTokenRequest{Subject: "ann"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,14 +76,14 @@ func TestRevocationEndsCallsUnderWay(t *testing.T) {
 		}
 		streams <- watch.Err()
 	}()
-	k.until("upload under way", func() bool { return k.inFlight.Load() >= 4 })
+	k.until("upload under way", func() bool { return k.limiter.InFlight.Load() >= 4 })
 	admin := k.as(k.token("admin", "root"))
 	must[skerryv1.RevokeTokenResponse](t)(admin.tokens.RevokeToken(t.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: idOf(secret)})))
 	awaitReason(t, "unary call", unary, problem.Unauthenticated, "revoked")
 	awaitReason(t, "stream", streams, problem.Unauthenticated, "revoked")
 	go func() { _, err := upload.CloseAndReceive(); streams <- err }()
 	awaitReason(t, "upload", streams, problem.Unauthenticated, "revoked")
-	if n := k.inFlight.Load(); n != 1 {
+	if n := k.limiter.InFlight.Load(); n != 1 {
 		t.Errorf("%d calls in flight, want bob's alone", n)
 	}
 }
@@ -90,12 +91,12 @@ func TestRevocationEndsCallsUnderWay(t *testing.T) {
 func TestExpiryEndsCallsUnderWay(t *testing.T) {
 	k := start(t)
 	arrived := blocked(k, "r1")
-	record, secret, err := newToken(&skerryv1.CreateTokenRequest{Subject: "ann"}, time.Now())
+	record, secret, err := auth.NewToken(&skerryv1.CreateTokenRequest{Subject: "ann"}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	record.Expires = timestamppb.New(time.Now().Add(time.Second))
-	if _, err := k.storeToken(t.Context(), record); err != nil {
+	if _, err := k.issuer.StoreToken(t.Context(), record); err != nil {
 		t.Fatal(err)
 	}
 	ended := make(chan error, 1)
@@ -112,30 +113,30 @@ func TestRevocationEndsLinks(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx, k.url, token) }()
-	k.until("link", func() bool { return k.links.get("r1") != nil })
-	if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_RevokeToken{RevokeToken: &raftlogv1.RevokeToken{Id: idOf(token)}}}); err != nil {
+	k.until("link", func() bool { return k.links.Get("r1") != nil })
+	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_RevokeToken{RevokeToken: &raftlogv1.RevokeToken{Id: idOf(token)}}}); err != nil {
 		t.Fatal(err)
 	}
-	k.until("link cut", func() bool { return k.links.get("r1") == nil })
+	k.until("link cut", func() bool { return k.links.Get("r1") == nil })
 	cancel()
 	<-done
 }
 
 func TestTokensAreForgottenAfterThirtyDays(t *testing.T) {
 	k := start(t)
-	old, err := k.storeToken(t.Context(), &raftlogv1.Token{Id: "tk_old", Hash: []byte{1}, Role: "agent", Subject: "ann",
-		Expires: timestamppb.New(time.Now().Add(-keepTokens - time.Minute))})
+	old, err := k.issuer.StoreToken(t.Context(), &raftlogv1.Token{Id: "tk_old", Hash: []byte{1}, Role: "agent", Subject: "ann",
+		Expires: timestamppb.New(time.Now().Add(-auth.KeepTokens - time.Minute))})
 	if err != nil {
 		t.Fatal(err)
 	}
-	young, err := k.storeToken(t.Context(), &raftlogv1.Token{Id: "tk_young", Hash: []byte{1}, Role: "agent", Subject: "ann",
-		Expires: timestamppb.New(time.Now().Add(-keepTokens + time.Hour))})
+	young, err := k.issuer.StoreToken(t.Context(), &raftlogv1.Token{Id: "tk_young", Hash: []byte{1}, Role: "agent", Subject: "ann",
+		Expires: timestamppb.New(time.Now().Add(-auth.KeepTokens + time.Hour))})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { defer close(done); k.pruneTokens(ctx) }()
+	go func() { defer close(done); k.issuer.PruneTokens(ctx) }()
 	k.until("old token gone", func() bool { return k.state.Read().Token(old.GetId()) == nil })
 	cancel()
 	<-done

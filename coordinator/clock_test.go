@@ -6,11 +6,8 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
-	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -85,9 +82,7 @@ func TestTokenEndsWhenTheClockJumps(t *testing.T) {
 		ended <- stream.Err()
 	}()
 	k.until("the call is under way", func() bool {
-		k.calls.mu.Lock()
-		defer k.calls.mu.Unlock()
-		return len(k.calls.byToken) > 0
+		return k.authorizer.Calls.Tokens() > 0
 	})
 	ahead.Store(int64(2 * time.Hour))
 	select {
@@ -100,61 +95,5 @@ func TestTokenEndsWhenTheClockJumps(t *testing.T) {
 	}
 	if _, err := ann.inbox.ReadInbox(t.Context(), read(0, 0)); connect.CodeOf(err) != connect.CodeUnauthenticated {
 		t.Errorf("a call with the expired token: %v", err)
-	}
-}
-
-func TestAtTimeCanBeStopped(t *testing.T) {
-	var ahead atomic.Int64
-	clock := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
-	done := make(chan struct{}, 2)
-	stop := atTime(clock, clock().Add(time.Hour), func() { done <- struct{}{} })
-	stop()
-	stop()
-	atTime(clock, clock().Add(-time.Second), func() { done <- struct{}{} })
-	<-done
-	select {
-	case <-done:
-		t.Error("called after it was stopped")
-	default:
-	}
-}
-
-// A clock that was set back makes no runner's absence shorter and no replica's
-// turn later than their limits by this leader's own count.
-func TestClockSetBack(t *testing.T) {
-	now := time.Now()
-	down := absences{}
-	r := &raftlogv1.Runner{Name: "r", Changed: timestamppb.New(now.Add(24 * time.Hour))} // by a clock that was ahead
-	if d := down.of(r, now); d < 0 || d > time.Second {
-		t.Errorf("down for %v", d)
-	}
-	down["r"] = absence{down["r"].changed, time.Now().Add(-time.Minute)}
-	if d := down.of(r, now); d < time.Minute || d > 2*time.Minute {
-		t.Errorf("down for %v", d)
-	}
-	r.Changed = timestamppb.New(now.Add(-time.Hour)) // up and down again
-	if d := down.of(r, now); d < time.Hour || d > time.Hour+time.Second {
-		t.Errorf("down for %v", d)
-	}
-	for at, want := range map[time.Duration]bool{-time.Second: true, -time.Hour: false, time.Second: true, time.Hour: false} {
-		if recent(now, now.Add(at), time.Minute) != want {
-			t.Errorf("%v from now", at)
-		}
-	}
-}
-
-// A certificate made after a denial is not denied by it, though the clock was set
-// back meanwhile.
-func TestCertificatesAfterADenial(t *testing.T) {
-	now := time.Now()
-	for _, denied := range []time.Duration{-time.Hour, -time.Microsecond, 0, time.Microsecond, 90 * time.Second} {
-		holder := &raftlogv1.CertificateHolder{Denied: timestamppb.New(now.Add(denied))}
-		at := issueTime(now, holder).Truncate(time.Millisecond) // as a serial number has it
-		if state.Denied(holder, timestamppb.New(at)) || at.Before(now.Truncate(time.Millisecond)) {
-			t.Errorf("denied %v from now, issued %v from now", denied, at.Sub(now))
-		}
-	}
-	if at := issueTime(now, nil); !at.Equal(now) {
-		t.Errorf("issued %v from now", at.Sub(now))
 	}
 }

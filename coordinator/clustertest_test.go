@@ -15,18 +15,17 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/config"
+	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/suitetest"
 	pki "skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
-
-	"connectrpc.com/connect"
-
-	"skerry.internal/internal/suitetest"
 )
 
 // fleetWait is how long a call to a fleet waits for a leader.
@@ -79,7 +78,7 @@ func startFleetWith(t testing.TB, n int, configure func(*Config)) *fleet {
 	f.configure = configure
 	first := f.add("c1", func(cfg *Config) { cfg.Cluster.Bootstrap = true })
 	first.start()
-	f.until("c1 leads", first.leads)
+	f.until("c1 leads", first.leadership.Leads)
 	secret, err := os.ReadFile(filepath.Join(first.cfg.DataDir, AdminTokenFile))
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +183,7 @@ func (f *fleet) leader() *node {
 	f.until("a leader", func() bool {
 		found = nil
 		for _, n := range f.running() {
-			if n.leads() && (found == nil || n.node.raft.CurrentTerm() > found.node.raft.CurrentTerm()) {
+			if n.leadership.Leads() && (found == nil || n.node.Raft.CurrentTerm() > found.node.Raft.CurrentTerm()) {
 				found = n
 			}
 		}
@@ -210,7 +209,7 @@ func (f *fleet) awaitVoters(n int) {
 	f.t.Helper()
 	f.until(fmt.Sprintf("%d voters everywhere", n), func() bool {
 		for _, node := range f.running() {
-			if countServers(node.node.servers(), true) != float64(n) || !node.Ready() {
+			if countServers(node.node.Servers(), true) != float64(n) || !node.Ready() {
 				return false
 			}
 		}
@@ -304,7 +303,7 @@ func (n *node) kill() {
 }
 
 // dialer is how the coordinator of a name reaches others.
-func (f *fleet) dialer(from string) dialFunc {
+func (f *fleet) dialer(from string) consensus.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		f.mu.Lock()
 		to := f.names[address]

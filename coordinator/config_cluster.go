@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"skerry.internal/config"
+	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/input"
 )
 
 // Cluster says how this coordinator belongs to a cluster of several. Listen
@@ -63,8 +65,8 @@ func (c Config) withDefaults() Config {
 }
 
 func (c *Config) validateCluster() error {
-	if !namePattern.MatchString(c.Name) {
-		return bad("name", "is no valid name", nameRemedy)
+	if !input.NamePattern.MatchString(c.Name) {
+		return bad("name", "is no valid name", input.NameRemedy)
 	}
 	if !c.Cluster.Enabled() {
 		return c.validateLone()
@@ -115,4 +117,12 @@ func checkReachable(field, address, listen string) error {
 		return bad(field, "is a loopback address, which means another host to each: "+address, "name this host's address or DNS name")
 	}
 	return nil
+}
+
+// node returns the settings of this coordinator's Raft node.
+func (c Config) node() consensus.Config {
+	r := c.Raft
+	return consensus.Config{Name: c.Name, DataDir: c.DataDir, Address: c.Cluster.RaftAddress(), Bootstrap: c.Cluster.Bootstrap,
+		HeartbeatTimeout: r.HeartbeatTimeout.D(), ElectionTimeout: r.ElectionTimeout.D(), ApplyTimeout: r.ApplyTimeout.D(), StallTimeout: r.StallTimeout.D(),
+		SnapshotInterval: r.SnapshotInterval.D(), SnapshotThreshold: r.SnapshotThreshold, TrailingLogs: r.TrailingLogs}
 }

@@ -7,7 +7,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +17,12 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/gateway"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -43,7 +50,7 @@ func (d Deps) clock() func() time.Time {
 
 // hooks let tests stand between a coordinator and its disk and network.
 type hooks struct {
-	dial    dialFunc
+	dial    consensus.DialFunc
 	wrapLog func(raft.LogStore) raft.LogStore
 	// listener of Raft; nil: one on cluster.listen is opened.
 	listener net.Listener
@@ -60,14 +67,14 @@ func (h hooks) leaderWait() time.Duration {
 	if h.wait > 0 {
 		return h.wait
 	}
-	return leaderWait
+	return gateway.LeaderWait
 }
 
-func (h hooks) dialer() dialFunc {
+func (h hooks) dialer() consensus.DialFunc {
 	if h.dial != nil {
 		return h.dial
 	}
-	return (&net.Dialer{KeepAlive: proxyPing}).DialContext
+	return (&net.Dialer{KeepAlive: gateway.ProxyPing}).DialContext
 }
 
 func (h hooks) highestCommand() uint32 {
@@ -86,40 +93,15 @@ type Coordinator struct {
 	version  string
 	hooks    hooks
 	state    *state.State
-	node     *raftNode
-	links    *linkSet
+	node     *consensus.Node
+	links    *links.Set
 	identity *pki.Identity
-	assigns  keyLock // by agent: its first workspace
-	names    keyLock // by agent: whose child it becomes
-	calls    callSet
-	shares   shareSet
-	weights  weights
-	// Versions of artifacts that are being recorded.
-	declaring declaring
-	seen      seenEnds
-	// headsRoom has a place for each command of heads under way.
-	headsRoom chan struct{}
-	handler   http.Handler
-	inFlight  atomic.Int64
-	closing   atomic.Bool
-	// A stop has tried to hand leadership over.
-	handedOver atomic.Bool
+	parts
 
-	// nil while this coordinator does not answer calls itself.
-	tenure atomic.Pointer[tenure]
-	// Makes leadership begin anew.
-	restart chan struct{}
-	// Changes of members come one after the other.
-	membership keyLock
-	// Serializes the changes that may revoke admin tokens.
-	revocations keyLock
-	// Ways to the other coordinators, and what is under way on them.
+	handler http.Handler
+	closing atomic.Bool
+	// Transports to the other coordinators.
 	peers, peersHTTP1 *http.Transport
-	relayed           relays
-	// Closed when this coordinator can't go on, for goneFor.
-	removed chan struct{}
-	gone    sync.Once
-	goneFor error
 
 	background context.Context // ends with Close; what runs beside all calls
 	stop       context.CancelFunc
@@ -135,21 +117,21 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Coordinator, error) {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	c := &Coordinator{cfg: cfg.withDefaults(), logger: deps.Logger, metrics: newMetrics(deps.Registerer), clock: deps.clock(), version: deps.Version, hooks: deps.hooks,
-		state: state.NewReplicating(cfg.Replication.Policy != skerryv1.ReplicateNone), links: newLinkSet(), weights: weights{most: familyBytes}, headsRoom: make(chan struct{}, maxHeadsCommands), restart: make(chan struct{}, 1), removed: make(chan struct{})}
+		state: state.NewReplicating(cfg.Replication.Policy != skerryv1.ReplicateNone), links: links.NewSet()}
 	var err error
-	if c.identity, err = pki.Open(filepath.Join(cfg.DataDir, identityDir)); err != nil {
+	if c.identity, err = pki.Open(filepath.Join(cfg.DataDir, membership.IdentityDir)); err != nil {
 		return nil, err
 	}
 	if err := c.enter(ctx); err != nil {
 		return nil, err
 	}
-	c.peers, c.peersHTTP1 = c.peerTransport(true), c.peerTransport(false)
+	c.peers, c.peersHTTP1 = gateway.PeerTransport(c.identity, c.hooks.dialer(), true), gateway.PeerTransport(c.identity, c.hooks.dialer(), false)
 	if err := c.open(); err != nil {
 		return nil, err
 	}
 	c.start()
-	if c.node.lone {
-		if err := c.awaitTenure(ctx); err != nil {
+	if c.node.Lone {
+		if err := c.leadership.AwaitTenure(ctx); err != nil {
 			return nil, errors.Join(err, c.shut(context.WithoutCancel(ctx)))
 		}
 	}
@@ -163,7 +145,7 @@ func (c *Coordinator) enter(ctx context.Context) error {
 	case !k.Enabled() || c.identity.Ready():
 		return nil
 	case k.Bootstrap:
-		return found(filepath.Join(c.cfg.DataDir, identityDir), c.cfg.Name, c.cfg.hosts(), c.identity, c.now)
+		return membership.Found(filepath.Join(c.cfg.DataDir, membership.IdentityDir), c.cfg.Name, c.cfg.hosts(), c.identity, c.clock)
 	case len(k.Join) > 0:
 		return c.join(ctx)
 	}
@@ -171,14 +153,16 @@ func (c *Coordinator) enter(ctx context.Context) error {
 }
 
 func (c *Coordinator) open() error {
-	peers := peering{identity: c.identity, dial: c.hooks.dialer(), admit: c.admitRaft, listener: c.hooks.listener}
-	if c.cfg.Cluster.Enabled() && peers.listener == nil {
+	cfg := c.cfg.node()
+	cfg.Identity, cfg.Clock, cfg.Commits = c.identity, c.clock, c.metrics.commit
+	cfg.Dial, cfg.Listener, cfg.WrapLog = c.hooks.dialer(), c.hooks.listener, c.hooks.wrapLog
+	if c.cfg.Cluster.Enabled() && cfg.Listener == nil {
 		var err error
-		if peers.listener, err = net.Listen("tcp", c.cfg.Cluster.Listen); err != nil {
+		if cfg.Listener, err = net.Listen("tcp", c.cfg.Cluster.Listen); err != nil {
 			return fmt.Errorf("listen for the other coordinators: %w", err)
 		}
 	}
-	node, err := openRaft(c.cfg, c.state, c.metrics, c.clock, c.logger, peers, c.hooks)
+	node, err := consensus.Open(cfg, c.state, c.logger)
 	if err != nil {
 		return err
 	}
@@ -189,33 +173,20 @@ func (c *Coordinator) open() error {
 // start runs what goes on beside all calls.
 func (c *Coordinator) start() {
 	c.background, c.stop = context.WithCancel(context.Background())
+	c.wireCluster()
+	c.wireRunners()
+	c.wireLeader()
 	c.handler = c.routes()
 	c.metrics.watch(c)
-	adminRecovery{c}.start(c.background)
-	c.work.Go(func() { c.followLeadership(c.background) })
-	c.work.Go(func() { c.node.stall.run(c.background, c.logger, c.giveWay) })
-	if !c.node.lone {
-		c.work.Go(func() { c.announceSelf(c.background) })
-		c.work.Go(func() { c.followLeader(c.background) })
-		c.work.Go(func() { c.keepIdentity(c.background) })
+	c.serveAdminSocket(c.background)
+	c.work.Go(func() { c.leadership.FollowLeadership(c.background) })
+	if !c.node.Lone {
+		c.work.Go(func() { c.members.AnnounceSelf(c.background) })
+		c.work.Go(func() { c.proxy.FollowLeader(c.background) })
+		c.work.Go(func() { c.authority.KeepIdentity(c.background, c.members.OtherEndpoints) })
+		c.work.Go(func() { c.node.CutDeniedPeers(c.background) })
 	}
 }
-
-// awaitTenure waits until this coordinator answers calls itself.
-func (c *Coordinator) awaitTenure(ctx context.Context) error {
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !c.leads() {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait for leadership: %w", ctx.Err())
-		case <-tick.C:
-		}
-	}
-	return nil
-}
-
-func (c *Coordinator) name() string { return c.cfg.Name }
 
 // ClusterID names the cluster for ever.
 func (c *Coordinator) ClusterID() string { return c.state.Read().Cluster().GetClusterId() }
@@ -226,11 +197,11 @@ func (c *Coordinator) Handler() http.Handler { return c.handler }
 // Ready reports whether calls succeed: this coordinator leads, or knows who
 // does, and is not closing.
 func (c *Coordinator) Ready() bool {
-	return !c.closing.Load() && (c.leads() || (!c.node.lone && c.leaderEndpoint() != ""))
+	return !c.closing.Load() && (c.leadership.Leads() || (!c.node.Lone && c.leadership.LeaderEndpoint() != ""))
 }
 
 // RunnersUp is the number of runners with a live link.
-func (c *Coordinator) RunnersUp() int { return c.links.count() }
+func (c *Coordinator) RunnersUp() int { return c.links.Count() }
 
 // Close stops in order: no new calls, links ended, leadership handed over, state
 // closed. The HTTP server in front must have stopped before; Serve sees to that.
@@ -239,19 +210,31 @@ func (c *Coordinator) Close(ctx context.Context) error {
 	if c.closing.Swap(true) {
 		return nil
 	}
-	c.handOver(ctx)
+	c.leadership.HandOver(ctx)
 	return c.shut(ctx)
 }
 
 func (c *Coordinator) shut(ctx context.Context) error {
 	c.stop()
-	err := c.links.close(ctx)
+	err := c.links.Close(ctx)
 	c.work.Wait()
-	drained := make(chan struct{})
-	go c.node.drain(drained)
-	defer close(drained)
-	err = errors.Join(err, c.node.close())
+	err = errors.Join(err, c.node.Close())
 	c.peers.CloseIdleConnections()
 	c.peersHTTP1.CloseIdleConnections()
 	return err
+}
+
+// join gets this coordinator's first certificate from the cluster, by its join
+// token. It tries until ctx ends or the token is refused.
+func (c *Coordinator) join(ctx context.Context) error {
+	text, err := os.ReadFile(c.cfg.Cluster.JoinTokenFile)
+	if err != nil {
+		return fmt.Errorf("cluster.join_token_file: %w", err)
+	}
+	err = enroll.Join(ctx, c.identity, strings.TrimSpace(string(text)), enroll.Config{Endpoints: func() []string { return c.cfg.Cluster.Join },
+		Name: c.cfg.Name, Hosts: c.cfg.hosts(), Logger: c.logger})
+	if err != nil {
+		return fmt.Errorf("join the cluster: %w", err)
+	}
+	return nil
 }

@@ -68,11 +68,11 @@ func TestVoterWithFullDiskIsUnhealthy(t *testing.T) {
 			var secret string
 			f.until("the others commit without it", func() bool {
 				secret = f.mustToken("agent", "ann")
-				return full.node.raft.LastIndex()+20 < other.node.raft.LastIndex()
+				return full.node.Raft.LastIndex()+20 < other.node.Raft.LastIndex()
 			})
 			f.until("the busy cluster reports the disk", func() bool { return f.reportsFull(status, full.name) })
 			free()
-			f.until("it catches up", func() bool { return full.valid(secret, "agent", "ann") })
+			f.until("it catches up", func() bool { return full.issuer.Valid(secret, "agent", "ann") })
 			f.until("a healthy cluster again", func() bool { return f.reportsFull(status, "") })
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -92,7 +93,7 @@ func TestStateSurvivesRestart(t *testing.T) {
 			ex := must[skerryv1.RunShellResponse](t)(k.as(secret).executions.RunShell(t.Context(), shell("true"))).GetExecution()
 			before := k.state.Read()
 			if viaSnapshot {
-				if err := k.node.raft.Snapshot().Error(); err != nil {
+				if err := k.node.Raft.Snapshot().Error(); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -135,7 +136,7 @@ func TestCloseRefusesChanges(t *testing.T) {
 	k := start(t)
 	k.stop()
 	_, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "late"})
-	if e := asProblem(err); err == nil || e.Reason != "SHUTTING_DOWN" || !e.Retryable {
+	if e := rpcerr.From(err); err == nil || e.Reason != "SHUTTING_DOWN" || !e.Retryable {
 		t.Errorf("after close: %v", err)
 	}
 	if k.Ready() {

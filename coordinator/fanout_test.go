@@ -1,16 +1,13 @@
 package coordinator
 
 import (
-	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/proto/problem"
-	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -35,7 +32,7 @@ func TestListsNameARunnerThatIsDown(t *testing.T) {
 	jobs := must[skerryv1.ListJobsResponse](t)(npu("ann").ListJobs(t.Context(), connect.NewRequest(&skerryv1.ListJobsRequest{})))
 	check("jobs of both runners", len(jobs.GetJobs()), 2, jobs.GetUnreachableRunners())
 	stop()
-	k.until("r2 gone", func() bool { return k.links.get("r2") == nil })
+	k.until("r2 gone", func() bool { return k.links.Get("r2") == nil })
 
 	listed := must[skerryv1.ListExecutionsResponse](t)
 	all := listed(boss.executions.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true})))
@@ -50,19 +47,4 @@ func TestListsNameARunnerThatIsDown(t *testing.T) {
 	if problem.Of(err).GetReason() != problem.RunnerUnreachable {
 		t.Errorf("naming the runner that is down: %v", err)
 	}
-}
-
-func TestFanOutLeavesOutAHungRunner(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		asked := []*raftlogv1.Workspace{{Runner: "hung"}, {Runner: "up"}}
-		pages, missing, err := fanOut(t.Context(), asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (string, error) {
-			if ws.GetRunner() == "hung" {
-				<-ctx.Done()
-			}
-			return ws.GetRunner(), ctx.Err()
-		})
-		if err != nil || !slices.Equal(pages, []string{"up"}) || !slices.Equal(missing, []string{"hung"}) {
-			t.Errorf("pages %q, missing %q, %v", pages, missing, err)
-		}
-	})
 }

@@ -55,7 +55,7 @@ func TestI9AcknowledgedSurvivesAnyMinority(t *testing.T) {
 		f.awaitVoters(3)
 	}
 	for _, n := range f.running() {
-		f.until(n.name+" has caught up", func() bool { return n.node.raft.AppliedIndex() >= f.leader().node.raft.CommitIndex() })
+		f.until(n.name+" has caught up", func() bool { return n.node.Raft.AppliedIndex() >= f.leader().node.Raft.CommitIndex() })
 		if got := len(n.state.Read().Tokens()); got != len(secrets)+1 {
 			t.Errorf("%s has %d tokens, want %d", n.name, got, len(secrets)+1)
 		}
@@ -103,7 +103,7 @@ func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 			f.cutOff(old.name, way)
 			f.until("the revocation is acknowledged", func() bool {
 				for _, n := range f.running() {
-					if n == old || !n.leads() {
+					if n == old || !n.leadership.Leads() {
 						continue
 					}
 					_, err := n.at(f.admin).tokens.RevokeToken(t.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: id}))
@@ -163,7 +163,7 @@ func TestF44LeaderWithStalledDiskGivesWay(t *testing.T) {
 	began := time.Now()
 	f.until("another leads", func() bool {
 		for _, n := range f.running() {
-			if n != old && n.leads() {
+			if n != old && n.leadership.Leads() {
 				return true
 			}
 		}
@@ -187,12 +187,12 @@ func TestF44LeaderWithStalledDiskGivesWay(t *testing.T) {
 		t.Fatal("the call that met the stall hangs")
 	}
 	// The stalled one does not answer by itself; it may pass calls on.
-	if old.leads() {
+	if old.leadership.Leads() {
 		t.Error("the stalled leader answers calls")
 	}
 	old.disk.release()
-	f.until("the old leader follows", func() bool { return !old.node.stall.stalled.Load() && old.list(t.Context(), secret) == nil })
-	f.until("the old leader has all", func() bool { return old.node.raft.AppliedIndex() >= f.leader().node.raft.CommitIndex() })
+	f.until("the old leader follows", func() bool { return !old.node.Stall.Stalled.Load() && old.list(t.Context(), secret) == nil })
+	f.until("the old leader has all", func() bool { return old.node.Raft.AppliedIndex() >= f.leader().node.Raft.CommitIndex() })
 }
 
 // A stall that the others did not survive either ends with the stall.
@@ -203,7 +203,7 @@ func TestStalledLeaderGoesOnWhereNobodyElseCan(t *testing.T) {
 	old.disk.hang()
 	other.disk.hang()
 	go func() { _, _ = old.token("agent", "lost") }()
-	f.until("the stall is noticed", func() bool { return old.node.stall.stalled.Load() })
+	f.until("the stall is noticed", func() bool { return old.node.Stall.Stalled.Load() })
 	old.disk.release()
 	other.disk.release()
 	f.mustToken("agent", "ann")
@@ -222,7 +222,7 @@ func TestOneWayPartitionsLeaveOneLeader(t *testing.T) {
 	f.until("all know one leader", func() bool {
 		seen := map[string]bool{}
 		for _, n := range f.running() {
-			seen[n.leaderEndpoint()] = true
+			seen[n.leadership.LeaderEndpoint()] = true
 		}
 		return len(seen) == 1 && !seen[""]
 	})
@@ -235,7 +235,7 @@ func TestNoMajorityNoAnswers(t *testing.T) {
 	left := f.running()[2]
 	f.running()[1].kill()
 	f.running()[0].kill()
-	f.until("the last one does not lead", func() bool { return !left.leads() && !left.Ready() })
+	f.until("the last one does not lead", func() bool { return !left.leadership.Leads() && !left.Ready() })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*fleetWait) // its expiry is no NOT_LEADER
 	defer cancel()
 	if p := problem.Of(left.list(ctx, secret)); p.GetReason() != problem.NotLeader || !p.GetRetryable() {

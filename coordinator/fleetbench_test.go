@@ -14,12 +14,12 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"connectrpc.com/connect"
-
+	"skerry.internal/coordinator/internal/consensus"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -29,7 +29,7 @@ import (
 func BenchmarkFleetAssign(b *testing.B) {
 	f := startFleetWith(b, 3, func(cfg *Config) { cfg.Raft = DefaultConfig().Raft })
 	leader := f.leader()
-	if _, err := leader.node.apply(b.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_RegisterRunner{RegisterRunner: &raftlogv1.RegisterRunner{Name: "r1"}}}); err != nil {
+	if _, err := leader.node.Apply(b.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_RegisterRunner{RegisterRunner: &raftlogv1.RegisterRunner{Name: "r1"}}}); err != nil {
 		b.Fatal(err)
 	}
 	for n := range 1000 {
@@ -38,7 +38,7 @@ func BenchmarkFleetAssign(b *testing.B) {
 		}
 	}
 	parallel(b, func(n uint64) error {
-		_, err := leader.node.apply(b.Context(), assignCommand(fmt.Sprintf("a%d", n%1000), "r1"))
+		_, err := leader.node.Apply(b.Context(), assignCommand(fmt.Sprintf("a%d", n%1000), "r1"))
 		return err
 	})
 }
@@ -93,18 +93,18 @@ func BenchmarkBareRaft3(b *testing.B) {
 	var nodes []*raft.Raft
 	var transports []*raft.NetworkTransport
 	for _, name := range []string{"a", "b", "c"} {
-		transport := raft.NewNetworkTransportWithLogger(newBareStream(b), raftConns, raftIOTimeout, hclog.NewNullLogger())
+		transport := raft.NewNetworkTransportWithLogger(newBareStream(b), consensus.RaftConns, consensus.RaftIOTimeout, hclog.NewNullLogger())
 		transports = append(transports, transport)
 		servers = append(servers, raft.Server{ID: raft.ServerID(name), Address: transport.LocalAddr()})
 	}
 	for i, s := range servers {
-		store, err := openStore(filepath.Join(b.TempDir(), raftLogFile))
+		store, err := consensus.OpenStore(filepath.Join(b.TempDir(), consensus.RaftLogFile))
 		if err != nil {
 			b.Fatal(err)
 		}
 		cfg := DefaultConfig()
 		cfg.Cluster.Listen = "x"
-		conf := raftConfig(cfg.withDefaults())
+		conf := consensus.RaftConfig(cfg.withDefaults().node())
 		conf.Logger, conf.LocalID = hclog.NewNullLogger(), s.ID
 		snapshots := raft.NewDiscardSnapshotStore()
 		if err := raft.BootstrapCluster(conf, store, store, snapshots, transports[i], raft.Configuration{Servers: servers}); err != nil {
@@ -148,7 +148,7 @@ func BenchmarkFailOver(b *testing.B) {
 		took := time.Since(began)
 		longest, sum = max(longest, took), sum+took
 		f.heal()
-		f.until("the old leader follows", func() bool { return !old.leads() && old.Ready() })
+		f.until("the old leader follows", func() bool { return !old.leadership.Leads() && old.Ready() })
 	}
 	b.ReportMetric(sum.Seconds()/float64(b.N), "s/fail-over")
 	b.ReportMetric(longest.Seconds(), "s-longest")

@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/coordinatortest"
+	"skerry.internal/coordinator/internal/auth"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -35,7 +36,7 @@ func (f *fleet) awaitRunner(name string) {
 	f.t.Helper()
 	f.until("runner "+name+" up", func() bool {
 		leader := f.leader()
-		return leader.links.get(name) != nil && leader.state.Read().Runner(name).GetState() == skerryv1.RunnerUp
+		return leader.links.Get(name) != nil && leader.state.Read().Runner(name).GetState() == skerryv1.RunnerUp
 	})
 }
 
@@ -160,8 +161,8 @@ func TestFollowersVouchForNobodyWithoutCertificate(t *testing.T) {
 	for _, n := range f.running() {
 		for _, headers := range []map[string]string{
 			{},
-			{headerPeerRole: pki.RoleCoordinator, headerPeerName: "c1", headerPeerSerial: "1", headerPeerExpires: "99999999999"},
-			{headerPeerRole: ""},
+			{auth.HeaderPeerRole: pki.RoleCoordinator, auth.HeaderPeerName: "c1", auth.HeaderPeerSerial: "1", auth.HeaderPeerExpires: "99999999999"},
+			{auth.HeaderPeerRole: ""},
 		} {
 			client := rpc.NewClusterServiceClient(n.client(true), n.cfg.Advertise)
 			req := connect.NewRequest(&skerryv1.AnnounceMemberRequest{Name: "c1", Address: n.cfg.Cluster.Listen, Endpoint: n.cfg.Advertise, Incarnation: "x", CommandVersion: 9})

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -82,11 +83,11 @@ func TestI3BrokenLinkIsOutcomeUnknown(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			k.until("link up", func() bool { l := k.links.get("r1"); return l != nil && !l.ended() })
+			k.until("link up", func() bool { l := k.links.Get("r1"); return l != nil && !l.Ended() })
 			failed := make(chan error, 1)
 			go func() { failed <- tt.call() }()
 			<-reached
-			_ = k.links.get("r1").conn.Close()
+			_ = k.links.Get("r1").Conn.Close()
 			err := <-failed
 			if p := problem.Of(err); p.GetReason() != tt.reason || p.GetRetryable() != tt.retryable || p.GetRemedy() == "" {
 				t.Errorf("%v, %v", err, p)
@@ -326,15 +327,11 @@ func TestPanicIsAnsweredAndCounted(t *testing.T) {
 	k.runner("r1")
 	ann := k.token("agent", "ann")
 	// A link that has no clients makes the handler panic.
-	live := k.links.get("r1")
-	broken := &runnerLink{name: "r1", number: live.number, conn: live.conn}
-	k.links.mu.Lock()
-	k.links.byName["r1"] = broken
-	k.links.mu.Unlock()
+	live := k.links.Get("r1")
+	broken := &links.Link{Name: "r1", Number: live.Number, Conn: live.Conn}
+	k.links.Add(broken)
 	defer func() {
-		k.links.mu.Lock()
-		k.links.byName["r1"] = live
-		k.links.mu.Unlock()
+		k.links.Add(live)
 	}()
 	status, body := k.post("/skerry.v1.ExecutionService/RunShell", ann, `{"command":"true"}`)
 	if status != 500 || !strings.Contains(body, problem.Internal) || strings.Contains(body, "nil pointer") {

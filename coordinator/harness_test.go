@@ -33,10 +33,6 @@ func TestMain(m *testing.M) {
 		runServing()
 		return
 	}
-	if path := os.Getenv(raftFileEnv); path != "" {
-		openRaftFile(path)
-		return
-	}
 	if flag.Parse(); flag.Lookup("test.bench").Value.String() == "" { // benchmarks measure the real disk
 		suitetest.TempInMemory()
 	}
@@ -217,7 +213,7 @@ func (k *cluster) run(r *coordinatortest.Runner) (stop func()) {
 	})
 	k.t.Cleanup(stop)
 	k.until("runner "+name+" up", func() bool {
-		return k.state.Read().Runner(name).GetState() == skerryv1.RunnerUp && k.links.get(name) != nil
+		return k.state.Read().Runner(name).GetState() == skerryv1.RunnerUp && k.links.Get(name) != nil
 	})
 	return stop
 }

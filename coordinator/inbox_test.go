@@ -109,12 +109,12 @@ func TestInboxPages(t *testing.T) {
 	for i := range 7 {
 		id := fmt.Sprint("tm_", i)
 		fired = append(fired, id)
-		if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTimer{CreateTimer: &raftlogv1.CreateTimer{
+		if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTimer{CreateTimer: &raftlogv1.CreateTimer{
 			Timer: &raftlogv1.Timer{Id: id, Agent: "ann", Due: timestampIn(time.Hour), Message: "m"}}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_FireTimers{FireTimers: &raftlogv1.FireTimers{Ids: fired}}}); err != nil {
+	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_FireTimers{FireTimers: &raftlogv1.FireTimers{Ids: fired}}}); err != nil {
 		t.Fatal(err)
 	}
 	var got []string
@@ -266,7 +266,7 @@ func TestTimersFireOnceOverARestart(t *testing.T) {
 	k = startWith(t, cfg)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { defer close(done); k.fireTimers(ctx) }()
+	go func() { defer close(done); k.timers.FireTimers(ctx) }()
 	k.until("all fired", func() bool { return len(k.state.Read().TimersOf("ann")) == 0 })
 	cancel()
 	<-done

@@ -15,11 +15,11 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -127,10 +127,10 @@ func TestCertificateOfARunnerMakesNoOtherCalls(t *testing.T) {
 		}
 		req.Header.Set("Content-Type", "application/json")
 		// What a relaying coordinator would say is believed of coordinators alone.
-		req.Header.Set(headerPeerRole, pki.RoleCoordinator)
-		req.Header.Set(headerPeerName, "coordinator-1")
-		req.Header.Set(headerPeerSerial, id.Leaf().Serial)
-		req.Header.Set(headerPeerExpires, "9999999999")
+		req.Header.Set(auth.HeaderPeerRole, pki.RoleCoordinator)
+		req.Header.Set(auth.HeaderPeerName, "coordinator-1")
+		req.Header.Set(auth.HeaderPeerSerial, id.Leaf().Serial)
+		req.Header.Set(auth.HeaderPeerExpires, "9999999999")
 		res, err := transport.RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)
@@ -160,7 +160,7 @@ func TestDenialEndsLinksAndIsForEver(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- link.Run(ctx, runner, fake.Handler(ctx), slog.New(slog.DiscardHandler)) }()
 	<-up
-	k.until("link", func() bool { return k.links.get("r1") != nil })
+	k.until("link", func() bool { return k.links.Get("r1") != nil })
 	must[skerryv1.DenyMemberResponse](t)(k.joins().DenyMember(t.Context(), connect.NewRequest(&skerryv1.DenyMemberRequest{Role: "runner", Name: "r1"})))
 	<-ended
 	if err := <-done; err != nil {
@@ -238,7 +238,7 @@ func TestRotationOfTheAuthority(t *testing.T) {
 		if err := enroll.Renew(t.Context(), id, k.enrolling("r1")); err != nil {
 			t.Fatal(err)
 		}
-		if err := k.renewOwn(t.Context()); err != nil {
+		if err := k.authority.RenewOwn(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -293,25 +293,5 @@ func TestCertificateFollowsTheNames(t *testing.T) {
 	k := startWith(t, cfg)
 	if !k.identity.Covers([]string{"head.example", "127.0.0.1"}) {
 		t.Error("the certificate is not good for the new name")
-	}
-}
-
-func TestRunnersGetNoHostNames(t *testing.T) {
-	for role, c := range map[string]struct {
-		hosts []string
-		want  string
-	}{
-		"runner":                  {[]string{"localhost"}, problem.InvalidArgument},
-		pki.RoleCoordinator:       {[]string{"head-1.cluster", "10.0.0.1", "fd00::1"}, ""},
-		pki.RoleCoordinator + "!": {[]string{"*.example"}, problem.InvalidArgument},
-	} {
-		_, err := checkHosts(strings.TrimSuffix(role, "!"), c.hosts)
-		reason := ""
-		if err != nil {
-			reason = asProblem(err).Reason
-		}
-		if reason != c.want {
-			t.Errorf("%s %q: %v", role, c.hosts, err)
-		}
 	}
 }

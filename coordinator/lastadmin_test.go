@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -21,7 +23,7 @@ import (
 // revocations are the ways in which an admin can revoke its own token.
 var revocations = map[string]func(k *cluster, agent, secret string, force bool) error{
 	"revoke": func(k *cluster, _, secret string, force bool) error {
-		id, _, _ := parseSecret(secret)
+		id, _, _ := auth.ParseSecret(secret)
 		_, err := k.as(secret).tokens.RevokeToken(k.t.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: id, Force: force}))
 		return err
 	},
@@ -41,10 +43,10 @@ func TestLastAdminTokenNeedsForce(t *testing.T) {
 			if err := revoke(k, "other", k.token("admin", "other"), false); err != nil {
 				t.Fatalf("one of two: %v", err)
 			}
-			if err := revoke(k, "last", last, false); problem.Of(err).GetReason() != reasonLastAdminToken || !k.valid(last, "admin", "last") {
+			if err := revoke(k, "last", last, false); problem.Of(err).GetReason() != auth.ReasonLastAdminToken || !k.issuer.Valid(last, "admin", "last") {
 				t.Fatalf("without force: %v", err)
 			}
-			if err := revoke(k, "last", last, true); err != nil || k.valid(last, "admin", "last") {
+			if err := revoke(k, "last", last, true); err != nil || k.issuer.Valid(last, "admin", "last") {
 				t.Fatalf("with force: %v", err)
 			}
 		})
@@ -73,8 +75,8 @@ func TestRecoveryAfterArchivingTheAdmin(t *testing.T) {
 	if err := revocations["archive"](k, "admin", k.token("admin", "admin"), true); err != nil {
 		t.Fatal(err)
 	}
-	prune := &raftlogv1.PruneTokens{Before: stampOf(time.Now().Add(time.Hour)), Limit: 10}
-	if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_PruneTokens{PruneTokens: prune}}); err != nil {
+	prune := &raftlogv1.PruneTokens{Before: timestamppb.New(time.Now().Add(time.Hour)), Limit: 10}
+	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_PruneTokens{PruneTokens: prune}}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := k.Bootstrap(t.Context(), filepath.Join(dir, AdminTokenFile)); err != nil {
@@ -85,10 +87,10 @@ func TestRecoveryAfterArchivingTheAdmin(t *testing.T) {
 			t.Errorf("agent %q: %v, want %q", agent, err, want)
 		}
 	}
-	if secret, err := IssueAdminToken(t.Context(), dir, "ops"); err != nil || !k.valid(secret, "admin", "ops") {
+	if secret, err := IssueAdminToken(t.Context(), dir, "ops"); err != nil || !k.issuer.Valid(secret, "admin", "ops") {
 		t.Errorf("no valid token: %v", err)
 	}
-	if secret, err := k.EnsureToken(t.Context(), filepath.Join(dir, "dev.token"), "admin", "admin"); err != nil || !k.valid(secret, "admin", "admin-2") {
+	if secret, err := k.EnsureToken(t.Context(), filepath.Join(dir, "dev.token"), "admin", "admin"); err != nil || !k.issuer.Valid(secret, "admin", "admin-2") {
 		t.Errorf("no token for skerry dev to start with: %v", err)
 	}
 	if info, err := os.Stat(filepath.Join(dir, "admin")); err != nil || info.Mode().Perm() != 0o700 {
@@ -102,7 +104,7 @@ func TestRecoveryOnEveryMember(t *testing.T) {
 	for _, n := range f.running() {
 		f.until("a token from "+n.name, func() bool {
 			secret, err := IssueAdminToken(t.Context(), n.cfg.DataDir, "admin")
-			return err == nil && f.leader().valid(secret, "admin", "admin")
+			return err == nil && f.leader().issuer.Valid(secret, "admin", "admin")
 		})
 		// A follower must not lend its certificate to API callers.
 		api := &cluster{t: t, url: n.cfg.Advertise, http1: n.client(false)}

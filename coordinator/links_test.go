@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/replication"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -42,10 +43,10 @@ func TestRunnerComesAndGoes(t *testing.T) {
 	if got := k.listRunners(ann)["r1"]; got.GetState() != "down" || got.GetRunning() != 0 || got.GetLastSeen() == nil {
 		t.Errorf("down: %v", got)
 	}
-	applied := k.node.raft.LastIndex()
+	applied := k.node.Raft.LastIndex()
 	k.run(r)
 	// Only the token for this second run and the change of state: nothing that is known already.
-	if got := k.node.raft.LastIndex() - applied; got != 2 {
+	if got := k.node.Raft.LastIndex() - applied; got != 2 {
 		t.Errorf("%d log entries for a runner that came back unchanged", got)
 	}
 	if got := k.listRunners(ann)["r1"]; got.GetNumber() != 1 || got.GetState() != "up" {
@@ -59,10 +60,10 @@ func TestShortBreakIsNotCommitted(t *testing.T) {
 	cfg.RunnerGrace = DefaultConfig().RunnerGrace
 	k := startWith(t, cfg)
 	r := k.runner("r1")
-	applied := k.node.raft.LastIndex()
-	_ = k.links.get("r1").conn.Close()
-	k.until("second link", func() bool { return r.Attached() == 2 && k.links.get("r1") != nil })
-	if got := k.node.raft.LastIndex(); got != applied {
+	applied := k.node.Raft.LastIndex()
+	_ = k.links.Get("r1").Conn.Close()
+	k.until("second link", func() bool { return r.Attached() == 2 && k.links.Get("r1") != nil })
+	if got := k.node.Raft.LastIndex(); got != applied {
 		t.Errorf("%d log entries for a break", got-applied)
 	}
 }
@@ -81,12 +82,12 @@ func TestSecondLinkIsRefusedUntilTheFirstEnds(t *testing.T) {
 	}
 	first.Close()
 	k.runner("r1")
-	live := k.links.get("r1")
+	live := k.links.Get("r1")
 	k.until("a duplicate is refused", func() bool {
 		_, _, err := link.Dial(t.Context(), cfg)
 		return errors.As(err, &refused) && refused.Status == http.StatusConflict
 	})
-	if k.links.open("r1") != live {
+	if k.links.Open("r1") != live {
 		t.Error("the duplicate displaced the first link")
 	}
 }
@@ -158,10 +159,10 @@ func TestRevokedTokenCutsLink(t *testing.T) {
 	k := start(t)
 	admin := k.as(k.token("admin", "root"))
 	k.runner("r1")
-	live := k.links.get("r1")
+	live := k.links.Get("r1")
 	must[skerryv1.RevokeTokenResponse](t)(admin.tokens.RevokeToken(t.Context(),
-		connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: live.tokenID})))
-	<-live.conn.Done()
+		connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: live.TokenID})))
+	<-live.Conn.Done()
 	k.until("r1 down", func() bool { return k.state.Read().Runner("r1").GetState() == "down" })
 }
 
@@ -202,7 +203,7 @@ func TestHeadsAreCommittedOnce(t *testing.T) {
 	}
 	report(state(1, 1, "d1", "ready"))
 	k.until("first head", func() bool { return head().GetHead().GetDigest() == "d1" })
-	applied := k.node.raft.LastIndex()
+	applied := k.node.Raft.LastIndex()
 	// Repeats, stale and forged ones, and one for a workspace that is not this runner's.
 	report(state(1, 1, "d1", "ready"), state(0, 1, "d0", "ready"), state(9, 2, "d9", "ready"), &skerryv1.Workspace{Id: "ws_x", Epoch: 1})
 	report(state(2, 1, "d2", "needs_repair"))
@@ -210,12 +211,12 @@ func TestHeadsAreCommittedOnce(t *testing.T) {
 	if ws := head(); ws.GetState() != "needs_repair" || ws.GetDetail() != "d" || ws.GetHead().GetParent() != "p" || ws.GetHead().GetSeq() != 2 {
 		t.Errorf("head %v", ws)
 	}
-	if got := k.node.raft.LastIndex() - applied; got != 1 {
+	if got := k.node.Raft.LastIndex() - applied; got != 1 {
 		t.Errorf("%d log entries, want 1", got)
 	}
 	// A link that comes anew reports everything again, which is no news.
-	_ = k.links.get("r1").conn.Close()
-	k.until("second link", func() bool { return r.Attached() == 2 && k.links.get("r1") != nil })
+	_ = k.links.Get("r1").Conn.Close()
+	k.until("second link", func() bool { return r.Attached() == 2 && k.links.Get("r1") != nil })
 	report(state(3, 1, "d3", "ready"))
 	k.until("third head", func() bool { return head().GetHead().GetDigest() == "d3" })
 }
@@ -228,24 +229,24 @@ func TestHeadsOfAllRunnersAreBounded(t *testing.T) {
 	ann := k.as(k.token("agent", "ann"))
 	id := must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shell("true"))).GetExecution().GetWorkspace()
 	taken := 0
-	for ; taken < maxHeadsCommands; taken++ {
-		k.headsRoom <- struct{}{}
+	for ; taken < replication.MaxHeadsCommands; taken++ {
+		k.heads.Slots <- struct{}{}
 	}
-	applied := k.node.raft.LastIndex()
+	applied := k.node.Raft.LastIndex()
 	for seq := range uint64(20) {
 		digest := fmt.Sprint("d", seq)
 		r.Report(&skerryv1.WatchWorkspacesResponse{Workspaces: []*skerryv1.Workspace{{Id: id, Epoch: 1, State: "ready",
 			Head: &skerryv1.Snapshot{Seq: seq + 1, Digest: digest, Commit: digest}}}, Running: uint32(seq)})
 	}
-	k.until("the last report has come", func() bool { l := k.links.get("r1"); return l != nil && l.running.Load() == 19 })
+	k.until("the last report has come", func() bool { l := k.links.Get("r1"); return l != nil && l.Running.Load() == 19 })
 	if head := k.state.Read().Workspace(id).GetHead(); head != nil {
 		t.Fatalf("committed without a place: %v", head)
 	}
 	for range taken {
-		<-k.headsRoom
+		<-k.heads.Slots
 	}
 	k.until("the last head", func() bool { return k.state.Read().Workspace(id).GetHead().GetDigest() == "d19" })
-	if n := k.node.raft.LastIndex() - applied; n != 1 {
+	if n := k.node.Raft.LastIndex() - applied; n != 1 {
 		t.Errorf("%d log entries, want 1", n)
 	}
 }
@@ -261,13 +262,11 @@ func TestRestartExpectsRunners(t *testing.T) {
 	if got := again.state.Read().Runner("r1").GetState(); got != "up" {
 		t.Errorf("right after the restart: %s", got)
 	}
-	again.links.mu.Lock()
-	pending := len(again.links.grace)
-	again.links.mu.Unlock()
+	pending := again.links.Expected()
 	if pending != 1 {
 		t.Errorf("%d runners expected", pending)
 	}
-	again.markDown("r1") // what the timer does
+	again.acceptor.MarkDown("r1") // what the timer does
 	if got := again.state.Read().Runner("r1").GetState(); got != "down" {
 		t.Errorf("afterwards: %s", got)
 	}

@@ -25,9 +25,9 @@ func TestTransferFromARemovedRunnerEnds(t *testing.T) {
 	source := must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shellOn("a", ""))).GetExecution().GetWorkspace()
 	target := must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shellOn("b", ""))).GetExecution().GetWorkspace()
 	stop()
-	k.until("a away", func() bool { return k.links.get("a") == nil })
+	k.until("a away", func() bool { return k.links.Get("a") == nil })
 	id := ids.New(ids.Transfer, 2, time.Now()).String()
-	if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{
+	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{
 		Transfer: &raftlogv1.Transfer{Id: id, Agent: "ann", Source: source, SourceRunner: "a", SourceEpoch: 1, Target: target, TargetRunner: "b", TargetEpoch: 1,
 			Snapshot: "sha256:1", Mappings: []*raftlogv1.Mapping{{Source: "x", Target: "y"}}}}}}); err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestRunningTransferFromARemovedRunnerEnds(t *testing.T) {
 				SourceSnapshot: "sha256:1", Mappings: []*skerryv1.TransferMapping{{Source: "x", Target: "y"}}}))).GetTransfer().GetId()
 			k.until("the transfer begun", func() bool { return k.state.Read().Transfer(id).GetState() == skerryv1.StateRunning })
 			stop()
-			k.until("a away", func() bool { return k.links.get("a") == nil })
+			k.until("a away", func() bool { return k.links.Get("a") == nil })
 			if _, err := admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a", Force: true})); err != nil {
 				t.Fatal(err)
 			}
@@ -143,7 +143,7 @@ func TestWorkspacesOfAbsentRunnersAreNotListedAsReady(t *testing.T) {
 	}
 	check(skerryv1.WorkspaceReady)
 	stop()
-	k.until("a away", func() bool { return k.links.get("a") == nil })
+	k.until("a away", func() bool { return k.links.Get("a") == nil })
 	check(skerryv1.WorkspaceUnreachable)
 	if _, err := admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a", Force: true})); err != nil {
 		t.Fatal(err)

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
@@ -182,7 +184,7 @@ func newEstate(t *testing.T) *estate {
 		connect.NewRequest(&skerryv1.CreateEnvironmentRequest{Name: "science", Runner: "far"})))
 	transfer := ids.New(ids.Transfer, 0, time.Now()).String()
 	ws := k.state.Read().WorkspaceOf("annabel", "far")
-	if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{
+	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{
 		Transfer: &raftlogv1.Transfer{Id: transfer, Agent: "annabel", Source: ws.GetId(), Target: ws.GetId(), SourceRunner: "far", TargetRunner: "far"}}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +193,7 @@ func newEstate(t *testing.T) *estate {
 	if _, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "zoe", Project: "elsewhere"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_DeclareArtifact{DeclareArtifact: &raftlogv1.DeclareArtifact{
+	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_DeclareArtifact{DeclareArtifact: &raftlogv1.DeclareArtifact{
 		ArtifactId: artifact, Name: "secret", Version: &raftlogv1.ArtifactVersion{Id: "av_1", Agent: "zoe", Runner: "far", Digest: "sha256:1"}}}}); err != nil {
 		t.Fatal(err)
 	}
@@ -317,8 +319,8 @@ func (c cell) limit() time.Duration {
 
 func TestEveryCallIsInTheMatrix(t *testing.T) {
 	for _, procedure := range procedures() {
-		if _, ok := matrix[methodLabel(procedure)]; !ok {
-			t.Errorf("%s has no cell: how does another agent try it, and what must it get?", methodLabel(procedure))
+		if _, ok := matrix[gateway.MethodLabel(procedure)]; !ok {
+			t.Errorf("%s has no cell: how does another agent try it, and what must it get?", gateway.MethodLabel(procedure))
 		}
 	}
 	for name := range matrix {
@@ -333,7 +335,7 @@ func TestMatrixOfOtherAgents(t *testing.T) {
 	e := newEstate(t)
 	bob := e.token("agent", "bob")
 	// A child does not see its parent's either.
-	child, _, err := e.CreateToken(withIdentity(t.Context(), e.identityOf(e.secret)), &skerryv1.CreateTokenRequest{Subject: "child"})
+	child, _, err := e.CreateToken(auth.WithIdentity(t.Context(), e.identityOf(e.secret)), &skerryv1.CreateTokenRequest{Subject: "child"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -342,7 +344,7 @@ func TestMatrixOfOtherAgents(t *testing.T) {
 		must[skerryv1.RunShellResponse](t)(e.as(token).executions.RunShell(t.Context(), shellOn("far", "")))
 	}
 	for _, procedure := range procedures() {
-		c := matrix[methodLabel(procedure)]
+		c := matrix[gateway.MethodLabel(procedure)]
 		for who, token := range map[string]string{"bob": bob, "child": child} {
 			body := e.fill(c.body)
 			reason, answer := e.call(procedure, token, body, c.limit())
@@ -402,7 +404,7 @@ func TestMatrixOfRunners(t *testing.T) {
 	}
 	byID := []string{"$WS", "$EX", "$TR", "$JOB", "$OUT", "$ART"}
 	for _, procedure := range procedures() {
-		c := matrix[methodLabel(procedure)]
+		c := matrix[gateway.MethodLabel(procedure)]
 		if c.named != "" {
 			if reason, answer := e.call(procedure, scoped, e.fill(c.named), callLimit); reason != problem.PermissionDenied {
 				t.Errorf("%s on a runner by name: %q: %s", procedure, reason, answer)
@@ -435,9 +437,9 @@ func TestMatrixOfRunners(t *testing.T) {
 }
 
 // identityOf is who calls with a token.
-func (k *cluster) identityOf(secret string) identity {
+func (k *cluster) identityOf(secret string) auth.Identity {
 	k.t.Helper()
-	id, refusal := k.authenticate(&http.Request{Header: http.Header{"Authorization": {"Bearer " + secret}}}, time.Now())
+	id, refusal := k.authorizer.Authenticate(&http.Request{Header: http.Header{"Authorization": {"Bearer " + secret}}}, time.Now())
 	if refusal != nil {
 		k.t.Fatal(refusal)
 	}
@@ -477,7 +479,7 @@ func TestOnlyAdminsListWorkspacesOfAll(t *testing.T) {
 // An RPC that is forwarded by workspace needs no cell: the same probes fit all.
 func init() {
 	for procedure, rule := range rules.All() {
-		name := methodLabel(procedure)
+		name := gateway.MethodLabel(procedure)
 		if _, listed := matrix[name]; listed || rule.GetRoute() != skerryv1.Route_ROUTE_WORKSPACE {
 			continue
 		}

@@ -18,6 +18,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skerry.internal/config"
+	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/state"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
@@ -48,7 +50,7 @@ func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 		t.Errorf("status %v", status)
 	}
 	for _, m := range status.GetMembers() {
-		if !m.GetHealthy() || m.GetVersion() != "test" || m.GetCommandVersion() != state.HighestCommand || (m.GetRole() == memberLeader) != (m.GetName() == status.GetLeader()) {
+		if !m.GetHealthy() || m.GetVersion() != "test" || m.GetCommandVersion() != state.HighestCommand || (m.GetRole() == membership.MemberLeader) != (m.GetName() == status.GetLeader()) {
 			t.Errorf("member %v", m)
 		}
 	}
@@ -64,7 +66,7 @@ func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 	f.awaitVoters(2)
 	// Autopilot may have decided to promote it before it was removed.
 	leads := f.leader()
-	if err := (promoter{leads.node.raft, &leads.membership, t.Context()}).AddVoter(raft.ServerID(gone.name), raft.ServerAddress(gone.cfg.Cluster.RaftAddress()), 0, time.Second).Error(); err == nil {
+	if err := (membership.Promoter{Raft: leads.node.Raft, Membership: &leads.node.Membership, Tenure: t.Context()}).AddVoter(raft.ServerID(gone.name), raft.ServerAddress(gone.cfg.Cluster.RaftAddress()), 0, time.Second).Error(); err == nil {
 		t.Error("the removed one was given a vote")
 	}
 	f.awaitVoters(2)
@@ -78,10 +80,10 @@ func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 	gone.start()
 	f.until("the removed one stops", func() bool {
 		select {
-		case <-gone.removed:
+		case <-gone.node.Removed:
 			return true
 		default:
-			return len(f.leader().node.servers()) != 2
+			return len(f.leader().node.Servers()) != 2
 		}
 	})
 	gone.end()
@@ -116,14 +118,14 @@ func TestDeniedMemberIsCutOff(t *testing.T) {
 	var last uint64
 	f.until("the denied one falls behind", func() bool {
 		f.mustToken("agent", fmt.Sprint("a", last))
-		behind := f.node(denied).node.raft.LastIndex() == last
-		last = f.node(denied).node.raft.LastIndex()
+		behind := f.node(denied).node.Raft.LastIndex() == last
+		last = f.node(denied).node.Raft.LastIndex()
 		return behind
 	})
 	if err := f.remove(denied); err != nil {
 		t.Fatal(err)
 	}
-	f.until("two voters", func() bool { return len(f.leader().node.servers()) == 2 })
+	f.until("two voters", func() bool { return len(f.leader().node.Servers()) == 2 })
 }
 
 // A runner whose link lasts is told where the coordinators are now.
@@ -156,7 +158,7 @@ func TestRemovalKeepsAMajority(t *testing.T) {
 	dead.start()
 	f.until("it stops", func() bool {
 		select {
-		case <-dead.removed:
+		case <-dead.node.Removed:
 			return true
 		default:
 			return false
@@ -184,11 +186,11 @@ func TestMemberMovesToAnotherAddress(t *testing.T) {
 	f.mu.Unlock()
 	moved.start()
 	f.until("it is configured at its new address", func() bool {
-		s, found := f.leader().node.server(raft.ServerID(moved.name))
+		s, found := f.leader().node.Server(raft.ServerID(moved.name))
 		return found && string(s.Address) == moved.cfg.Cluster.Listen && s.Suffrage == raft.Voter
 	})
 	f.until("it has caught up", func() bool {
-		return moved.Ready() && moved.node.raft.AppliedIndex() >= f.leader().node.raft.CommitIndex()
+		return moved.Ready() && moved.node.Raft.AppliedIndex() >= f.leader().node.Raft.CommitIndex()
 	})
 }
 
@@ -204,11 +206,11 @@ func TestLoneBecomesACluster(t *testing.T) {
 	f.admin = secret
 	first := f.add("coordinator-1", func(c *Config) { c.DataDir = cfg.DataDir })
 	first.start()
-	f.until("it leads", first.leads)
+	f.until("it leads", first.leadership.Leads)
 	if first.ClusterID() != id {
 		t.Errorf("cluster %s became %s", id, first.ClusterID())
 	}
-	if s, _ := first.node.server("coordinator-1"); string(s.Address) != first.cfg.Cluster.Listen {
+	if s, _ := first.node.Server("coordinator-1"); string(s.Address) != first.cfg.Cluster.Listen {
 		t.Errorf("configured at %s", s.Address)
 	}
 	f.join("c2")
@@ -248,23 +250,23 @@ func TestF45FollowerCatchesUpBySnapshot(t *testing.T) {
 				defer func() { <-slots }()
 				cmd := &raftlogv1.Command{Op: &raftlogv1.Command_RegisterRunner{RegisterRunner: &raftlogv1.RegisterRunner{
 					Name: fmt.Sprintf("r%d", i%50), Version: strings.Repeat("v", 2000) + fmt.Sprint(i)}}}
-				if _, err := leader.node.apply(t.Context(), cmd); err != nil {
+				if _, err := leader.node.Apply(t.Context(), cmd); err != nil {
 					t.Error(err)
 				}
 			})
 		}
 	}
 	size := func() int64 {
-		info, err := os.Stat(filepath.Join(leader.cfg.DataDir, raftLogFile))
+		info, err := os.Stat(filepath.Join(leader.cfg.DataDir, consensus.RaftLogFile))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return info.Size()
 	}
 	fill(300)
-	last := away.node.raft.LastIndex()
+	last := away.node.Raft.LastIndex()
 	f.until("the log no longer reaches back", func() bool {
-		first, err := leader.node.store.FirstIndex()
+		first, err := leader.node.Store.FirstIndex()
 		return err == nil && first > last+1
 	})
 	const entries, entry, most = 3000, 2000, 4 << 20
@@ -299,7 +301,7 @@ func TestOldMemberHoldsTheVersionBack(t *testing.T) {
 	lone := f.add("c1", func(cfg *Config) { cfg.Cluster.Bootstrap = true })
 	lone.command.Store(state.HighestCommand + 1) // a program of the future, whose cluster
 	lone.start()
-	f.until("c1 leads", lone.leads)
+	f.until("c1 leads", lone.leadership.Leads)
 	secret, err := os.ReadFile(filepath.Join(lone.cfg.DataDir, AdminTokenFile))
 	if err != nil {
 		t.Fatal(err)
@@ -310,7 +312,7 @@ func TestOldMemberHoldsTheVersionBack(t *testing.T) {
 	}
 	// One of today cannot enter it.
 	late := f.join("c2")
-	err = late.announce(t.Context())
+	err = late.members.Announce(t.Context())
 	if p := problem.Of(err); p.GetReason() != problem.UpgradePending {
 		t.Errorf("an old program announces itself: %v", err)
 	}
@@ -323,7 +325,7 @@ func TestVersionRisesWithTheLastMember(t *testing.T) {
 	old.start()
 	f.awaitVoters(2)
 	future := &raftlogv1.Command{}
-	leader.node.checksAs(t, future, state.HighestCommand, "")
+	checksAs(t, leader.node, future, state.HighestCommand, "")
 	// The leader's program is upgraded first: nothing new may pass yet.
 	leader.command.Store(state.HighestCommand + 1)
 	f.until("the leader says so", func() bool {
@@ -339,12 +341,12 @@ func TestVersionRisesWithTheLastMember(t *testing.T) {
 }
 
 // checksAs looks at whether a command that needs the highest version may pass.
-func (n *raftNode) checksAs(t *testing.T, cmd *raftlogv1.Command, active uint32, reason string) {
+func checksAs(t *testing.T, n *consensus.Node, cmd *raftlogv1.Command, active uint32, reason string) {
 	t.Helper()
-	if got := n.state.Read().ActiveVersion(); got != active {
+	if got := n.Read().ActiveVersion(); got != active {
 		t.Errorf("version %d, want %d", got, active)
 	}
-	if got := problem.Of(n.checkVersion(cmd)).GetReason(); got != reason {
+	if got := problem.Of(n.CheckVersion(cmd)).GetReason(); got != reason {
 		t.Errorf("refused with %q, want %q", got, reason)
 	}
 }
@@ -400,6 +402,6 @@ func TestDataOfVersion1Opens(t *testing.T) {
 	if got := strings.Join(subjects, " "); !strings.Contains(got, "local") || !strings.Contains(got, "node17") || !strings.Contains(got, "bob") {
 		t.Errorf("tokens of %s", got)
 	}
-	k.node.checksAs(t, &raftlogv1.Command{}, state.HighestCommand, "")
+	checksAs(t, k.node, &raftlogv1.Command{}, state.HighestCommand, "")
 	k.token("agent", "new")
 }

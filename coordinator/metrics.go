@@ -24,8 +24,6 @@ type metrics struct {
 	oldest prometheus.Gauge
 	// By result: ok, error.
 	replications *prometheus.CounterVec
-	// Voters that the leader last found healthy.
-	healthy atomic.Int64
 	// End of the operator's certificate in Unix seconds; 0: none is used.
 	apiExpires atomic.Int64
 	// Takes the metrics of Raft, which have a prefix of their own.
@@ -63,7 +61,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	return m
 }
 
-func (m *metrics) replicated(err error) {
+func (m *metrics) Replicated(err error) {
 	result := "ok"
 	if err != nil {
 		result = "error"
@@ -71,14 +69,10 @@ func (m *metrics) replicated(err error) {
 	m.replications.WithLabelValues(result).Inc()
 }
 
-// replicas notes how far replication is behind.
-func (m *metrics) replicas(behind int, oldest time.Duration) {
+// Replicas notes how far replication is behind.
+func (m *metrics) Replicas(behind int, oldest time.Duration) {
 	m.behind.Set(float64(behind))
 	m.oldest.Set(oldest.Seconds())
-}
-
-func (m *metrics) observe(method, code string, since time.Time) {
-	m.rpc.WithLabelValues(method, code).Observe(time.Since(since).Seconds())
 }
 
 // watch registers what is read from a running coordinator at each scrape.
@@ -86,7 +80,7 @@ func (m *metrics) watch(c *Coordinator) {
 	gauge := func(name, help string, labels prometheus.Labels, read func() float64) {
 		m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, read)
 	}
-	gauge("calls_in_flight", "Calls being answered.", nil, func() float64 { return float64(c.inFlight.Load()) })
+	gauge("calls_in_flight", "Calls being answered.", nil, func() float64 { return float64(c.limiter.InFlight.Load()) })
 	const runners = "Runners by state, as the leader sees them; the other coordinators say 0."
 	gauge("runners", runners, prometheus.Labels{"state": "up"}, func() float64 { up, _ := c.countRunners(); return up })
 	gauge("runners", runners, prometheus.Labels{"state": "down"}, func() float64 { _, down := c.countRunners(); return down })
@@ -99,11 +93,11 @@ func (m *metrics) watch(c *Coordinator) {
 }
 
 func (c *Coordinator) countRunners() (up, down float64) {
-	if !c.leads() {
+	if !c.leadership.Leads() {
 		return 0, 0
 	}
 	for _, r := range c.state.Read().Runners() {
-		if c.links.get(r.GetName()) != nil {
+		if c.links.Get(r.GetName()) != nil {
 			up++
 		} else {
 			down++

@@ -11,14 +11,14 @@ func TestRemovedWhileCutOffStops(t *testing.T) {
 	f := startFleet(t, 3)
 	gone := f.followers()[0]
 	f.isolate(gone.name)
-	f.until("its absence is noticed", func() bool { _, id := gone.node.raft.LeaderWithID(); return id == "" })
+	f.until("its absence is noticed", func() bool { _, id := gone.node.Raft.LeaderWithID(); return id == "" })
 	if err := f.remove(gone.name); err != nil {
 		t.Fatal(err)
 	}
 	f.heal()
 	f.until("the removed one stops", func() bool {
 		select {
-		case <-gone.removed:
+		case <-gone.node.Removed:
 			return true
 		default:
 			return false

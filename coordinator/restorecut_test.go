@@ -23,10 +23,10 @@ func restoreCut(t *testing.T, f *fleet, leader *node, cut func()) error {
 	if _, err := leader.state.Snapshot().WriteTo(spool); err != nil {
 		t.Fatal(err)
 	}
-	info := &skerryv1.SnapshotInfo{ClusterId: leader.ClusterID(), Index: leader.node.raft.LastIndex(), Term: leader.node.raft.CurrentTerm()}
+	info := &skerryv1.SnapshotInfo{ClusterId: leader.ClusterID(), Index: leader.node.Raft.LastIndex(), Term: leader.node.Raft.CurrentTerm()}
 	f.mustToken(skerryv1.RoleAgent, "after")
 	leader.restoring = cut
-	if _, err := leader.restore(t.Context(), spool, info); err == nil {
+	if _, err := leader.backups.Restore(t.Context(), spool, info); err == nil {
 		t.Fatal("restored without the others")
 	}
 	if leader.state.Read().Agent("after") != nil {
@@ -92,7 +92,7 @@ func TestRestoreThatWasTakenAfterAll(t *testing.T) {
 	}
 	leader.start()
 	others[0].start() // which can't lead: its log is older
-	f.until("the one that was cut off leads", leader.leads)
+	f.until("the one that was cut off leads", leader.leadership.Leads)
 	others[1].start()
 	f.until("all have the restored state", func() bool {
 		for _, n := range f.running() {
@@ -110,13 +110,13 @@ func TestRestoreThatWasTakenAfterAll(t *testing.T) {
 // While the state is replaced no change is taken that rests on the one before.
 func TestNoChangesWhileTheStateIsReplaced(t *testing.T) {
 	k := start(t)
-	k.node.replacing.Lock()
+	k.node.Replacing.Lock()
 	_, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann"})
 	var p *problem.Error
 	if !errors.As(err, &p) || p.Reason != problem.NotLeader || !p.Retryable {
 		t.Errorf("%v", err)
 	}
-	k.node.replacing.Unlock()
+	k.node.Replacing.Unlock()
 	if _, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann"}); err != nil {
 		t.Error(err)
 	}

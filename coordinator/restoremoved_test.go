@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/replication"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -35,7 +36,7 @@ func TestWorkspacesThatCannotBeRestoredHoldUpNoOthers(t *testing.T) {
 			k := start(t)
 			old, stuck, good := newNamed("old"), newNamed("stuck"), newNamed("good")
 			refused := map[string]bool{}
-			for i := range 2 * restoresAtOnce {
+			for i := range 2 * replication.RestoresAtOnce {
 				refused[fmt.Sprintf("a%02d", i)] = true
 			}
 			old.Transfers, stuck.Transfers, good.Transfers = adopts{}, adopts{refused: refused}, adopts{}
@@ -44,9 +45,9 @@ func TestWorkspacesThatCannotBeRestoredHoldUpNoOthers(t *testing.T) {
 			k.run(good)
 			if away {
 				stop()
-				k.until("stuck away", func() bool { return k.links.get("stuck") == nil })
+				k.until("stuck away", func() bool { return k.links.Get("stuck") == nil })
 			}
-			for i := range 2 * restoresAtOnce {
+			for i := range 2 * replication.RestoresAtOnce {
 				k.move(fmt.Sprintf("a%02d", i), "old", "stuck")
 			}
 			last := k.move("zoe", "old", "good")
@@ -65,7 +66,7 @@ func (k *cluster) move(agent, from, to string) string {
 		{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{Workspace: id, Epoch: 1, To: to,
 			BranchId: ids.New(ids.Branch, 1, time.Now()).String(), AcceptLoss: true}}},
 	} {
-		if _, err := k.node.apply(k.t.Context(), cmd); err != nil {
+		if _, err := k.node.Apply(k.t.Context(), cmd); err != nil {
 			k.t.Fatal(err)
 		}
 	}

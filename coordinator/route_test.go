@@ -37,10 +37,10 @@ func TestCallsReachTheAgentsWorkspace(t *testing.T) {
 	if headers.Get("Authorization") != "" {
 		t.Error("the agent's token reached the runner")
 	}
-	applied := k.node.raft.LastIndex()
+	applied := k.node.Raft.LastIndex()
 	must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shell("true")))
 	must[skerryv1.GetExecutionResponse](t)(ann.executions.GetExecution(t.Context(), get(ex.GetId())))
-	if got := k.node.raft.LastIndex(); got != applied {
+	if got := k.node.Raft.LastIndex(); got != applied {
 		t.Errorf("%d log entries for calls to an assigned workspace", got-applied)
 	}
 }
@@ -120,7 +120,7 @@ func TestSelectors(t *testing.T) {
 		t.Errorf("unknown runner: %v", p)
 	}
 	stopSecond()
-	k.until("r2 gone", func() bool { return k.links.get("r2") == nil })
+	k.until("r2 gone", func() bool { return k.links.Get("r2") == nil })
 	_, err = list(ann, "", "r2")
 	if p := problem.Of(err); p.GetReason() != problem.RunnerUnreachable || !p.GetRetryable() {
 		t.Errorf("runner down: %v", err)
@@ -156,8 +156,8 @@ func TestFirstCallsAtOnceShareOneWorkspace(t *testing.T) {
 	if got := k.state.Read().WorkspacesOfAgent("ann"); len(got) != 1 {
 		t.Errorf("%d workspaces", len(got))
 	}
-	if len(k.assigns.held) != 0 {
-		t.Errorf("%d locks left", len(k.assigns.held))
+	if k.router.Assigns.Len() != 0 {
+		t.Errorf("%d locks left", k.router.Assigns.Len())
 	}
 }
 
@@ -219,7 +219,7 @@ func TestListExecutionsMergesRunners(t *testing.T) {
 		}
 	}
 	stop()
-	k.until("r2 gone", func() bool { return k.links.get("r2") == nil })
+	k.until("r2 gone", func() bool { return k.links.Get("r2") == nil })
 	if _, err := list(&skerryv1.ListExecutionsRequest{}); problem.Of(err).GetReason() != problem.RunnerUnreachable {
 		t.Errorf("a runner's executions were left out silently: %v", err)
 	}

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -66,7 +65,10 @@ func TestDrainWaitsForWhatRuns(t *testing.T) {
 		t.Errorf("a new execution: %v", err)
 	}
 	must[skerryv1.ListFilesResponse](t)(ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})))
-	k.until("drain sees what runs", func() bool { return k.apiRunner(k.state.Read().Runner("a")).GetDrain().GetRemaining() == 2 })
+	k.until("drain sees what runs", func() bool {
+		listed := must[skerryv1.ListRunnersResponse](t)(admin.runners.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{})))
+		return listed.GetRunners()[0].GetDrain().GetRemaining() == 2
+	})
 	r.SetLive(0)
 	got = must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(), drain(&skerryv1.DrainRunnerRequest{Runner: "a", WaitMs: 10_000}))).GetRunner()
 	if d := got.GetDrain(); got.GetSchedule() != "drained" || d.GetEnded() == nil || d.GetCancelled() != 0 || d.GetLeft() != 0 || len(r.Cancelled()) != 0 {
@@ -105,7 +107,7 @@ func TestDrainOfARunnerThatIsAway(t *testing.T) {
 	k := start(t)
 	stop := k.run(newNamed("a"))
 	stop()
-	k.until("down", func() bool { return k.links.get("a") == nil })
+	k.until("down", func() bool { return k.links.Get("a") == nil })
 	admin := k.as(k.token("admin", "root"))
 	must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(), drain(&skerryv1.DrainRunnerRequest{Runner: "a", DeadlineS: proto.Uint32(1)})))
 	k.until("drained", func() bool { return k.schedule("a") == "drained" })
@@ -142,7 +144,7 @@ func TestRemoveRunner(t *testing.T) {
 	if err != nil || len(res.GetLostWorkspaces()) != 1 || res.GetLostWorkspaces()[0] != ex.GetWorkspace() {
 		t.Fatalf("%v, %v", res, err)
 	}
-	k.until("link cut", func() bool { return k.links.get("a") == nil })
+	k.until("link cut", func() bool { return k.links.Get("a") == nil })
 	stop()
 	if _, err := ann.executions.RunShell(t.Context(), shell("true")); problem.Of(err).GetReason() != problem.WorkspaceLost {
 		t.Errorf("a call to the lost workspace: %v", err)
@@ -207,43 +209,13 @@ func TestPlacementFollowsTheRequest(t *testing.T) {
 	}
 }
 
-func TestVersionSkew(t *testing.T) {
-	tests := []struct {
-		own, runner string
-		flagged     bool
-		refused     bool
-	}{
-		{"1.4.0", "1.4.9", false, false}, {"v1.4.0", "1.3.0", false, false}, {"1.4.0", "v1.5.0-rc1", false, false},
-		{"1.4.0", "1.2.0", true, false}, {"1.4.0", "1.6.0", true, false}, {"1.4.0", "2.4.0", true, true}, {"2.0.0", "1.9.0", true, true},
-		{"0.0.0-dev", "3.0.0", false, false}, {"1.4.0", "d5edd8d", false, false}, {"", "1.0.0", false, false}, {"1.4.0", "0.0.0-dev", false, false},
-		{"v1.4.0-12-gabc", "1.1.0", true, false},
-	}
-	for _, tt := range tests {
-		c := &Coordinator{version: tt.own}
-		if got := versionSkew(tt.own, tt.runner); (got != "") != tt.flagged {
-			t.Errorf("%s and %s: %q", tt.own, tt.runner, got)
-		}
-		if err := c.refuseVersion(tt.runner); (err != nil) != tt.refused {
-			t.Errorf("%s and %s: %v", tt.own, tt.runner, err)
-		}
-	}
+func TestVersionSkewIsListed(t *testing.T) {
 	k := startWithDeps(t, testConfig(t.TempDir()), Deps{Logger: testLogger(t), Version: "1.4.0"})
 	old := newNamed("old")
 	old.Info.Version = "1.1.0"
 	k.run(old)
-	if r := k.apiRunner(k.state.Read().Runner("old")); !strings.Contains(r.GetVersionSkew(), "behind") {
+	listed := must[skerryv1.ListRunnersResponse](t)(k.as(k.token("agent", "ann")).runners.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{})))
+	if r := listed.GetRunners()[0]; !strings.Contains(r.GetVersionSkew(), "behind") {
 		t.Errorf("runner %v", r)
-	}
-}
-
-func TestManyRunnersGetLongerToReturn(t *testing.T) {
-	for _, tt := range []struct {
-		configured time.Duration
-		runners    int
-		want       time.Duration
-	}{{2 * time.Second, 0, attachTimeout}, {2 * time.Second, 10_000, attachTimeout + 50*time.Second}, {time.Minute, 1000, 65 * time.Second}} {
-		if got := returnGrace(tt.configured, tt.runners); got != tt.want {
-			t.Errorf("%d runners, %s configured: %s, want %s", tt.runners, tt.configured, got, tt.want)
-		}
 	}
 }

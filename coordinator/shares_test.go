@@ -11,21 +11,17 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-func (s *shareSet) of(key string) uint32 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.held[key]
-}
-
 // One agent's waiting calls must not be all that there may be.
 func TestAnAgentAndItsChildrenHaveAShareOfTheCalls(t *testing.T) {
 	cfg := testConfig(t.TempDir())
-	cfg.Limits.MaxInFlight = 4 * leastShare
+	cfg.Limits.MaxInFlight = 4 * auth.LeastShare
 	k := startWith(t, cfg)
 	ann, bob := k.token("agent", "ann"), k.token("agent", "bob")
 	made, err := k.as(ann).tokens.CreateToken(t.Context(), connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: "ann-child"}))
@@ -36,13 +32,13 @@ func TestAnAgentAndItsChildrenHaveAShareOfTheCalls(t *testing.T) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
-	for i := range leastShare {
+	for i := range auth.LeastShare {
 		token := []string{ann, made.Msg.GetSecret()}[i%2]
 		all.Go(func() {
 			_, _ = k.as(token).inbox.ReadInbox(ctx, connect.NewRequest(&skerryv1.ReadInboxRequest{WaitMs: 30_000}))
 		})
 	}
-	k.until("all wait", func() bool { return k.shares.of("agent ann") == leastShare })
+	k.until("all wait", func() bool { return k.authorizer.Shares.Of("agent ann") == auth.LeastShare })
 	for name, token := range map[string]string{"agent": ann, "child": made.Msg.GetSecret()} {
 		status, text := k.post(rpc.WorkspaceServiceListWorkspacesProcedure, token, `{}`)
 		if status != 429 || !strings.Contains(text, "64 calls at once") || !strings.Contains(text, problem.LimitExceeded) {
@@ -63,14 +59,14 @@ func TestAnAgentAndItsChildrenHaveAShareOfTheCalls(t *testing.T) {
 // Nobody needs a token to call Join and let its body wait.
 func TestCallersWithoutATokenHaveAShareOfTheCalls(t *testing.T) {
 	cfg := testConfig(t.TempDir())
-	cfg.Limits.MaxInFlight = 2 * leastShare
+	cfg.Limits.MaxInFlight = 2 * auth.LeastShare
 	k := startWith(t, cfg)
 	ann := k.token("agent", "ann")
 	in, out := io.Pipe()
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer func() { _ = out.Close() }()
-	for range leastShare {
+	for range auth.LeastShare {
 		all.Go(func() {
 			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, k.url+rpc.JoinServiceJoinProcedure, io.NopCloser(in))
 			if err != nil {
@@ -84,14 +80,14 @@ func TestCallersWithoutATokenHaveAShareOfTheCalls(t *testing.T) {
 			}
 		})
 	}
-	k.until("all wait", func() bool { return k.shares.of(anonymous) == leastShare })
+	k.until("all wait", func() bool { return k.authorizer.Shares.Of(auth.Anonymous) == auth.LeastShare })
 	if status, text := k.post(rpc.JoinServiceJoinProcedure, "", `{}`); status != 429 || !strings.Contains(text, "without a certificate") {
 		t.Errorf("beyond their share: %d %s", status, text)
 	}
 	if status, text := k.post(rpc.WorkspaceServiceListWorkspacesProcedure, ann, `{}`); status != 200 {
 		t.Errorf("an agent: %d %s", status, text)
 	}
-	if openBodyTimeout > 10*time.Second {
+	if gateway.OpenBodyTimeout > 10*time.Second {
 		t.Error("open calls may wait for long")
 	}
 }

@@ -3,12 +3,15 @@ package coordinator
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/inbox"
+	"skerry.internal/coordinator/internal/transfer"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -21,10 +24,12 @@ import (
 // thousand each, for good (I10).
 func TestI10OneFamilyCannotFillTheState(t *testing.T) {
 	k := start(t)
-	k.weights.most = 1 << 20
+	k.quota.Most = 1 << 20
+	var age atomic.Int64
+	k.quota.Since = func(at time.Time) time.Duration { return max(time.Since(at), time.Duration(age.Swap(0))) }
 	ann, bob := k.as(k.token("agent", "ann")), k.as(k.token("agent", "bob"))
 	kid := k.as(must[skerryv1.CreateTokenResponse](t)(ann.tokens.CreateToken(t.Context(), createToken(&skerryv1.CreateTokenRequest{Subject: "kid"}))).GetSecret())
-	long := strings.Repeat("\U0001F600", maxMessage)
+	long := strings.Repeat("\U0001F600", inbox.MaxMessage)
 	create := func(as api) error {
 		_, err := as.timers.CreateTimer(t.Context(), connect.NewRequest(&skerryv1.CreateTimerRequest{AfterMs: 3_600_000, Message: long}))
 		return err
@@ -37,13 +42,13 @@ func TestI10OneFamilyCannotFillTheState(t *testing.T) {
 		t.Fatal(err)
 	}
 	due := timestamppb.New(time.Now().Add(time.Hour))
-	for range k.weights.most / len(long) {
+	for range k.quota.Most / len(long) {
 		timer := &raftlogv1.Timer{Id: ids.New(ids.Timer, 0, time.Now()).String(), Agent: "full", Due: due, Message: long}
-		if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTimer{CreateTimer: &raftlogv1.CreateTimer{Timer: timer}}}); err != nil {
+		if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTimer{CreateTimer: &raftlogv1.CreateTimer{Timer: timer}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	k.weights.of["ann"].at = time.Time{} // it was long ago
+	age.Store(int64(time.Hour)) // it was long ago
 	for name, as := range map[string]api{"its own": ann, "a child's": kid} {
 		if p := problem.Of(create(as)); p.GetReason() != problem.LimitExceeded || p.GetRemedy() == "" {
 			t.Errorf("%s timer: %v", name, p)
@@ -55,10 +60,10 @@ func TestI10OneFamilyCannotFillTheState(t *testing.T) {
 	if err := create(bob); err != nil {
 		t.Errorf("another agent: %v", err)
 	}
-	if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_ArchiveAgent{ArchiveAgent: &raftlogv1.ArchiveAgent{Name: "full"}}}); err != nil {
+	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_ArchiveAgent{ArchiveAgent: &raftlogv1.ArchiveAgent{Name: "full"}}}); err != nil {
 		t.Fatal(err)
 	}
-	k.weights.of["ann"].at = time.Now().Add(-2 * weighAgain)
+	age.Store(int64(10 * time.Second))
 	if err := create(ann); err != nil {
 		t.Errorf("after the timers went: %v", err)
 	}
@@ -75,12 +80,12 @@ func TestOneFamilyLeavesTransfersToOthers(t *testing.T) {
 		places[name] = must[skerryv1.RunShellResponse](t)(k.as(token).executions.RunShell(t.Context(), shellOn("a", ""))).GetExecution().GetWorkspace()
 	}
 	stop()
-	k.until("a away", func() bool { return k.links.get("a") == nil })
-	for i := range familyTransfers / state.MaxActiveTransfers {
+	k.until("a away", func() bool { return k.links.Get("a") == nil })
+	for i := range transfer.FamilyTransfers / state.MaxActiveTransfers {
 		kid := fmt.Sprintf("kid%d", i)
 		must[skerryv1.CreateTokenResponse](t)(k.as(ann).tokens.CreateToken(t.Context(), createToken(&skerryv1.CreateTokenRequest{Subject: kid})))
 		for range state.MaxActiveTransfers {
-			if _, err := k.node.apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{Transfer: &raftlogv1.Transfer{
+			if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{Transfer: &raftlogv1.Transfer{
 				Id: ids.New(ids.Transfer, 1, time.Now()).String(), Agent: kid, Source: places["ann"], Target: places["ann"], SourceRunner: "a", TargetRunner: "a"}}}}); err != nil {
 				t.Fatal(err)
 			}

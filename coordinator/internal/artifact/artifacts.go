@@ -1,0 +1,280 @@
+package artifact
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/config"
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	maxDeclared     = 50
+	maxArtifactName = 255
+	maxArtifactText = 1000
+)
+
+// Service implements skerry.v1.ArtifactService.
+type Service struct {
+	Store        statestore.Store
+	Links        links.Directory
+	Copies       *Copies
+	Quota        quota
+	Router       router
+	ProjectBytes config.Bytes
+}
+
+// DeclareArtifacts implements ArtifactServiceHandler. The workspace's runner keeps
+// the bytes before their versions are recorded, so that none is without them.
+func (s *Service) DeclareArtifacts(ctx context.Context, req *connect.Request[skerryv1.DeclareArtifactsRequest]) (*connect.Response[skerryv1.DeclareArtifactsResponse], error) {
+	if err := checkDeclaration(req.Msg); err != nil {
+		return nil, err
+	}
+	to, err := s.Router.RouteSelector(ctx, req.Msg.GetWorkspace())
+	if err != nil {
+		return nil, err
+	}
+	ask := &skerryv1.KeepArtifactsRequest{Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch()}
+	for _, p := range req.Msg.GetPaths() {
+		id := ids.New(ids.ArtifactVersion, to.Link.Number, s.Store.Now()).String()
+		ask.Files = append(ask.Files, &skerryv1.ArtifactToKeep{VersionId: id, Path: p})
+		s.Copies.declaring.begin(id)
+		defer s.Copies.declaring.end(id)
+	}
+	res, err := routing.Forward(ctx, to, ask, to.Link.Artifacts.KeepArtifacts, routing.Repeatable)
+	if err != nil {
+		return nil, withoutArtifacts(err, to.Link.Name)
+	}
+	if len(res.Msg.GetFiles()) != len(ask.GetFiles()) {
+		return nil, problem.New(connect.CodeInternal, problem.Internal, "look at the runner's log", "runner %q answered for %d of %d files", to.Link.Name, len(res.Msg.GetFiles()), len(ask.GetFiles()))
+	}
+	out := &skerryv1.DeclareArtifactsResponse{}
+	for i, kept := range res.Msg.GetFiles() {
+		d := declaration{req: req.Msg, to: to, version: ask.GetFiles()[i].GetVersionId(), path: req.Msg.GetPaths()[i], snapshot: res.Msg.GetSnapshot()}
+		out.Results = append(out.Results, s.declare(ctx, d, kept))
+	}
+	return connect.NewResponse(out), nil
+}
+
+func checkDeclaration(req *skerryv1.DeclareArtifactsRequest) error {
+	several := len(req.GetPaths()) > 1
+	switch {
+	case len(req.GetPaths()) == 0:
+		return problem.Invalid("paths", "name 1 to 50 files of the workspace", "are empty")
+	case len(req.GetPaths()) > maxDeclared:
+		return problem.Limit("paths", "50 files", "call again for the others, or pack them into an archive")
+	case several && req.GetName() != "":
+		return problem.Invalid("name", "declare that file by itself, or leave the name out: each artifact is then called as its file", "is of one file alone")
+	case several && req.GetBaseVersionId() != "":
+		return problem.Invalid("baseVersionId", "declare that file by itself", "is of one file alone")
+	case len(req.GetDescription()) > maxArtifactText:
+		return problem.Limit("description", "1000 bytes", "shorten it")
+	case len(req.GetBaseVersionId()) > input.MaxDigest:
+		return problem.Missing("baseVersionId", "no such version in the project")
+	case req.GetName() != "":
+		return checkArtifactName(req.GetName())
+	}
+	return nil
+}
+
+// checkArtifactName: a name can be that of a file, so that who gets the artifact
+// can call it so, and is no id.
+func checkArtifactName(name string) error {
+	_, notID := ids.Parse(ids.Artifact, name)
+	odd := func(r rune) bool { return !unicode.IsPrint(r) || r == '/' || r == utf8.RuneError }
+	switch {
+	case len(name) > maxArtifactName:
+		return problem.Limit("name", "255 bytes", "give a shorter name")
+	case name == "" || name == "." || name == ".." || strings.ContainsFunc(name, odd) || notID == nil:
+		return problem.Invalid("name", "give a name of printable characters without a slash", "%.64q can't be an artifact's name", name)
+	}
+	return nil
+}
+
+// declaration is one file that is being declared.
+type declaration struct {
+	req                     *skerryv1.DeclareArtifactsRequest
+	to                      routing.Target
+	version, path, snapshot string
+}
+
+// declare records one version. What is kept of a file that became none is let go
+// of; where that is not known, the leader finds out (keepArtifacts).
+func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.KeptArtifact) *skerryv1.DeclaredArtifact {
+	out := &skerryv1.DeclaredArtifact{Path: strings.ToValidUTF8(d.path, "\uFFFD")}
+	if kept.GetProblem() != nil {
+		out.Message, out.Problem = input.Clip(kept.GetMessage(), input.MaxDetail), kept.GetProblem()
+		return out
+	}
+	given, err := s.recordVersion(ctx, d, kept)
+	if given.GetVersion().GetId() != d.version && !isUnknown(err) {
+		s.Copies.dropVersions(ctx, d.to.Link, d.version)
+	}
+	if err != nil {
+		e := rpcerr.From(err)
+		out.Message, out.Problem = e.Message, e.Proto()
+		return out
+	}
+	out.Artifact, out.Unchanged = s.apiArtifact(given.GetArtifact(), given.GetVersion()), given.GetVersion().GetId() != d.version
+	return out
+}
+
+func isUnknown(err error) bool {
+	return err != nil && rpcerr.From(err).Reason == problem.OutcomeUnknown
+}
+
+func (s *Service) recordVersion(ctx context.Context, d declaration, kept *skerryv1.KeptArtifact) (*raftlogv1.ArtifactDeclared, error) {
+	id, info := auth.Caller(ctx), kept.GetFile()
+	op := &raftlogv1.DeclareArtifact{ArtifactId: ids.New(ids.Artifact, 0, s.Store.Now()).String(), Name: d.req.GetName(), DefaultName: path.Base(info.GetPath()),
+		Description: strings.ToValidUTF8(d.req.GetDescription(), "\uFFFD"), MostBytes: uint64(s.ProjectBytes)}
+	op.Version = &raftlogv1.ArtifactVersion{Id: d.version, Digest: input.Clip(info.GetDigest(), input.MaxDigest), Size: info.GetSize(), MediaType: input.Clip(kept.GetMediaType(), input.MaxDigest),
+		Preview: input.Clip(kept.GetPreview(), input.MaxDigest), Agent: id.Subject, Workspace: d.to.Workspace.GetId(), Runner: d.to.Link.Name, Path: input.Clip(info.GetPath(), input.MaxPath),
+		Snapshot: input.Clip(d.snapshot, input.MaxDigest), Base: d.req.GetBaseVersionId(), Tree: input.Clip(kept.GetTree(), input.MaxDigest)}
+	if op.GetName() == "" {
+		if err := checkArtifactName(op.GetDefaultName()); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.artifactShare(id, op); err != nil {
+		return nil, err
+	}
+	if err := s.Quota.MakeRoom(id, op); err != nil {
+		return nil, err
+	}
+	// To its end though the caller leaves: the version must be known to be recorded
+	// or not.
+	answer, err := s.Store.Apply(context.WithoutCancel(ctx), &raftlogv1.Command{Op: &raftlogv1.Command_DeclareArtifact{DeclareArtifact: op}})
+	if err == nil && answer == nil {
+		err = unanswered()
+	}
+	if isUnknown(err) {
+		s.Copies.declaring.doubt(d.version)
+	}
+	return answer.GetArtifactDeclared(), declareRemedy(err)
+}
+
+// unanswered is for a command whose entry this coordinator did not apply, since its
+// state is not the cluster's any more (ErrDiverged): others may have.
+func unanswered() error {
+	return rpcerr.OutcomeUnknown("this coordinator cannot tell what the change came to")
+}
+
+func declareRemedy(err error) error {
+	if err == nil {
+		return nil
+	}
+	switch e := rpcerr.From(err); e.Reason {
+	case problem.VersionConflict:
+		e.Remedy = "look at that version, then pass its id as baseVersionId (--base) to follow it, or give another name"
+		return e
+	case problem.LimitExceeded:
+		e.Limit = e.Message
+		e.Remedy = "delete artifacts or older versions (skerry artifact delete)"
+		return e
+	}
+	return err
+}
+
+// artifactShare keeps half of what a project may have for others than one family:
+// agents that name no project are all in the same one.
+func (s *Service) artifactShare(id auth.Identity, op *raftlogv1.DeclareArtifact) error {
+	view, size, most := s.Store.Read(), op.GetVersion().GetSize(), op.GetMostBytes()/2
+	project := view.Agent(id.Subject).GetProject()
+	usage := view.ArtifactUsage(project)
+	isNew := op.GetVersion().GetBase() == "" && view.ArtifactNamed(project, cmp.Or(op.GetName(), op.GetDefaultName())) == nil
+	full := func(artifacts int, bytes uint64) bool {
+		return isNew && artifacts >= state.MaxArtifacts/2 || op.GetMostBytes() > 0 && bytes+size > most
+	}
+	if id.Role != skerryv1.RoleAgent || !full(int(usage.GetArtifacts()), usage.GetBytes()) || !full(view.FamilyArtifacts(view.Root(id.Subject))) {
+		return nil
+	}
+	return problem.Limit("", fmt.Sprintf("%d artifacts or %d bytes of one agent and its family", state.MaxArtifacts/2, most), "delete artifacts or older versions (skerry artifact delete)")
+}
+
+// dropVersions lets a runner forget versions that there are not and never will
+// be. One that it keeps all the same is found by keepArtifacts.
+func (s *Copies) dropVersions(ctx context.Context, l *links.Link, versions ...string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), links.AskTimeout)
+	defer cancel()
+	for some := range slices.Chunk(versions, artifactBatch) {
+		if _, err := l.Artifacts.DropArtifacts(ctx, connect.NewRequest(&skerryv1.DropArtifactsRequest{VersionIds: some})); err != nil {
+			s.Logger.InfoContext(ctx, "versions are kept for a while", "runner", l.Name, "versions", len(some), "error", err)
+			return
+		}
+	}
+}
+
+// DeleteArtifact implements ArtifactServiceHandler.
+func (s *Service) DeleteArtifact(ctx context.Context, req *connect.Request[skerryv1.DeleteArtifactRequest]) (*connect.Response[skerryv1.DeleteArtifactResponse], error) {
+	a, v, err := s.findRecord(ctx, req.Msg.GetArtifact())
+	if err != nil {
+		return nil, err
+	}
+	id, view := auth.Caller(ctx), s.Store.Read()
+	if id.Role != skerryv1.RoleAdmin && a.GetAgent() != id.Subject && !view.Descends(a.GetAgent(), id.Subject) {
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "ask that agent, one above it, or an admin", "agent %q made the artifact", a.GetAgent())
+	}
+	op, gone := &raftlogv1.DeleteArtifact{Id: a.GetId()}, []*raftlogv1.ArtifactVersion{v}
+	if req.Msg.GetArtifact().GetVersion() > 0 {
+		op.VersionId = v.GetId()
+	} else {
+		gone = view.VersionsOfArtifact(a.GetId(), 0, state.MaxArtifactVersions)
+	}
+	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DeleteArtifact{DeleteArtifact: op}})
+	if err == nil && answer == nil {
+		err = unanswered()
+	}
+	if e := problem.Of(err); e.GetReason() == problem.InvalidArgument {
+		return nil, problem.Invalid("artifact.version", "leave version out to delete the artifact whole, or declare a newer version first", "is the latest version, which goes with the artifact alone")
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.Copies.dropDeleted(ctx, gone)
+	out := &skerryv1.DeleteArtifactResponse{}
+	if left := answer.GetArtifact(); left.GetVersions() > 0 {
+		out.Artifact = s.apiArtifact(left, s.Store.Read().ArtifactVersion(left.GetLatest()))
+	}
+	return connect.NewResponse(out), nil
+}
+
+// dropDeleted tells the runners that have versions which were deleted.
+func (s *Copies) dropDeleted(ctx context.Context, gone []*raftlogv1.ArtifactVersion) {
+	at := make(map[string][]string)
+	for _, v := range gone {
+		for _, runner := range v.GetCopies() {
+			at[runner] = append(at[runner], v.GetId())
+		}
+	}
+	for runner, versions := range at {
+		if l := s.Links.Get(runner); l != nil {
+			s.dropVersions(ctx, l, versions...)
+		}
+	}
+}
+
+// withoutArtifacts words the answer of a runner that is too old for them.
+func withoutArtifacts(err error, runner string) error {
+	if connect.CodeOf(err) == connect.CodeUnimplemented && connect.IsWireError(err) {
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "upgrade it", "runner %q is too old for artifacts", runner)
+	}
+	return err
+}

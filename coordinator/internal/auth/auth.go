@@ -1,0 +1,167 @@
+// Package auth authenticates and authorizes callers, and manages tokens, agents and
+// their quotas.
+package auth
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/hex"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+type placer interface {
+	Offered(id Identity) (out []string)
+}
+
+// Identity is who makes a call.
+type Identity struct {
+	TokenID string
+	Role    string
+	// Subject is the agent's name, or the runner's for role "runner".
+	Subject string
+	Expires time.Time
+	// Certificate: the caller showed one, and no token.
+	Certificate bool
+	// policies are the network policies that the token names.
+	policies []string
+	// permissions and runners bound an agent's token; empty: all.
+	permissions []string
+	Runners     []string
+}
+
+// Networks is what a runner is told of the network policies that the caller may
+// name, beside "none" and the runner's public ones.
+func (id Identity) Networks() string {
+	if id.Role == skerryv1.RoleAdmin {
+		return skerryv1.AllNetworks
+	}
+	return strings.Join(id.policies, ",")
+}
+
+type identityKey struct{}
+
+func WithIdentity(ctx context.Context, id Identity) context.Context {
+	return context.WithValue(ctx, identityKey{}, id)
+}
+
+// Caller gives the identity that the authentication before every handler set.
+func Caller(ctx context.Context) Identity {
+	id, _ := ctx.Value(identityKey{}).(Identity)
+	return id
+}
+
+// Authorizer authenticates calls, applies their rules and ends them with their
+// tokens.
+type Authorizer struct {
+	Store       statestore.Store
+	Refuse      rpcerr.Writer
+	MaxInFlight uint32
+	Calls       callSet
+	Shares      task.Counter
+}
+
+// Authorize checks who calls and whether they may, before anything of the body
+// is read, and answers refusals in the caller's own protocol.
+func (a *Authorizer) Authorize(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rule := rules.For(r.URL.Path)
+		if rule.Open() {
+			if err := a.underShare(next, w, r); err != nil {
+				a.Refuse(w, r, err)
+			}
+			return
+		}
+		id, err := a.Authenticate(r, a.Store.Now())
+		if err != nil {
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			a.Refuse(w, r, err)
+			return
+		}
+		switch {
+		case rule.Rule == nil:
+			a.Refuse(w, r, problem.New(connect.CodeUnimplemented, problem.Unsupported, "look at the API's list of calls", "no such call"))
+		case !slices.Contains(rule.Roles(), id.Role):
+			a.Refuse(w, r, problem.New(connect.CodePermissionDenied, problem.PermissionDenied,
+				"use a token with role "+strings.Join(rule.Roles(), " or "), "a token with role %s may not make this call", id.Role))
+		case !id.May(rule.GetPermission()):
+			a.Refuse(w, r, NoPermission(rule.GetPermission()))
+		default:
+			if err := a.underToken(next, w, r, id); err != nil {
+				a.Refuse(w, r, err)
+			}
+		}
+	})
+}
+
+// Authenticate finds the token in the replicated state on each call, so that
+// revocation works at once.
+func (a *Authorizer) Authenticate(r *http.Request, now time.Time) (Identity, *problem.Error) {
+	if id, refusal, ok := a.authenticatePeer(r, now); ok {
+		return id, refusal
+	}
+	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return Identity{}, Unauthenticated("no bearer token in the Authorization header")
+	}
+	id, hash, ok := ParseSecret(strings.TrimSpace(secret))
+	if !ok {
+		return Identity{}, Unauthenticated("the token is not one of Skerry's")
+	}
+	token := a.Store.Read().Token(id)
+	var stored [sha256.Size]byte
+	copy(stored[:], token.GetHash())
+	same := subtle.ConstantTimeCompare(stored[:], hash[:]) == 1
+	switch {
+	case token == nil || !same:
+		return Identity{}, Unauthenticated("the token is unknown")
+	case token.GetRevoked() != nil:
+		return Identity{}, Unauthenticated("the token was revoked")
+	case expired(token, now):
+		return Identity{}, tokenExpired()
+	}
+	out := Identity{TokenID: id, Role: token.GetRole(), Subject: token.GetSubject(), policies: token.GetNetworkPolicies(),
+		permissions: token.GetPermissions(), Runners: token.GetRunners()}
+	if token.GetExpires() != nil {
+		out.Expires = token.GetExpires().AsTime()
+	}
+	return out, nil
+}
+
+func expired(token *raftlogv1.Token, now time.Time) bool {
+	return token.GetExpires() != nil && !now.Before(token.GetExpires().AsTime())
+}
+
+func Unauthenticated(why string) *problem.Error {
+	return problem.New(connect.CodeUnauthenticated, problem.Unauthenticated,
+		"ask an admin for a token (skerry token create) and send it as Authorization: Bearer", "%s", why)
+}
+
+const SecretBytes = 32
+
+// ParseSecret splits "sk_<token id without prefix>_<secret>" and hashes the
+// secret. It says nothing about whether such a token exists.
+func ParseSecret(text string) (tokenID string, hash [sha256.Size]byte, ok bool) {
+	rest, ok := strings.CutPrefix(text, "sk_")
+	if !ok {
+		return "", hash, false
+	}
+	id, secret, ok := strings.Cut(rest, "_")
+	if !ok || len(secret) != hex.EncodedLen(SecretBytes) {
+		return "", hash, false
+	}
+	return "tk_" + id, sha256.Sum256([]byte(secret)), true
+}

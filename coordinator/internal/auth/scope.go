@@ -1,0 +1,74 @@
+package auth
+
+import (
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// May reports whether the caller's token has a permission. Admins have all, and
+// so have tokens that name none.
+func (id Identity) May(permission string) bool {
+	return id.Role != skerryv1.RoleAgent || permission == "" || permission == skerryv1.PermissionFiles ||
+		len(id.permissions) == 0 || slices.Contains(id.permissions, permission)
+}
+
+// Allows reports whether the caller's token may use a runner.
+func (id Identity) Allows(runner string) bool { return state.AllowsRunner(id.Runners, runner) }
+
+// MayUse reports whether a workspace is the caller's, or one of its agent's
+// descendants', on a runner that the token is for.
+func (id Identity) MayUse(view state.Reader, ws *raftlogv1.Workspace) bool {
+	return ws != nil && id.Allows(ws.GetRunner()) &&
+		(ws.GetAgent() == id.Subject || view.Descends(ws.GetAgent(), id.Subject))
+}
+
+// UsableWorkspaces lists those that the caller may use.
+func (id Identity) UsableWorkspaces(view state.Reader) (out []*raftlogv1.Workspace) {
+	all := view.WorkspacesOfAgent(id.Subject)
+	for _, child := range view.Descendants(id.Subject) {
+		all = append(all, view.WorkspacesOfAgent(child.GetName())...)
+	}
+	for _, ws := range all {
+		if id.Allows(ws.GetRunner()) {
+			out = append(out, ws)
+		}
+	}
+	return out
+}
+
+// seesToken reports whether the caller may list and revoke a token: its own,
+// what that made and, unless it was made by another token, all of its agent and
+// the agent's descendants.
+func (id Identity) seesToken(view state.Reader, token *raftlogv1.Token) bool {
+	switch {
+	case token == nil:
+		return false
+	case id.Role == skerryv1.RoleAdmin, token.GetId() == id.TokenID, view.TokenDescends(token.GetId(), id.TokenID):
+		return true
+	case view.Token(id.TokenID).GetParent() != "" || token.GetRole() != skerryv1.RoleAgent:
+		return false
+	}
+	return token.GetSubject() == id.Subject || view.Descends(token.GetSubject(), id.Subject)
+}
+
+// NoPermission refuses a call that the token has no permission for.
+func NoPermission(permission string) *problem.Error {
+	return problem.New(connect.CodePermissionDenied, problem.PermissionDenied,
+		"use a token with it (skerry token create --permission "+permission+")", "the token has no permission %q", permission)
+}
+
+// OutOfScope refuses a runner by name. It says the same of one that does not
+// exist, so that a token learns nothing of runners that it is not for.
+func (id Identity) OutOfScope(runner, field string) *problem.Error {
+	e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied,
+		"use a runner that it is for: "+strings.Join(id.Runners, ", "), "the token is not for runner %.64q", runner)
+	e.Field = field
+	return e
+}

@@ -1,0 +1,299 @@
+package auth
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	maxDescription = 256
+	maxExpires     = 10 * 365 * 24 * time.Hour
+	maxPolicies    = 64
+	maxRunners     = 64
+)
+
+// runnerPattern is a runner's name with stars for any text.
+var runnerPattern = regexp.MustCompile(`^[a-z0-9*][a-z0-9._*-]{0,62}$`)
+
+// Issuer creates, revokes and prunes tokens.
+type Issuer struct {
+	Store       statestore.Store
+	Authorizer  *Authorizer
+	Quota       *Quota
+	Logger      *slog.Logger
+	Background  context.Context // ends when the coordinator closes
+	names       task.KeyLock    // by agent: whose child it becomes
+	revocations task.KeyLock    // serializes changes that may revoke admin tokens
+}
+
+// CreateToken implements Coordinator.CreateToken.
+func (i *Issuer) CreateToken(ctx context.Context, req *skerryv1.CreateTokenRequest) (secret string, token *skerryv1.Token, err error) {
+	record, secret, err := NewToken(req, i.Store.Now())
+	if err != nil {
+		return "", nil, err
+	}
+	if id := Caller(ctx); id.Role == skerryv1.RoleAgent {
+		if req.GetParent() != "" {
+			return "", nil, problem.Invalid("parent", "leave it out: what your token makes is your own or your child", "is for admins to say")
+		}
+		record.Parent = id.TokenID
+		if err := i.Quota.MakeRoom(id, record); err != nil {
+			return "", nil, err
+		}
+	}
+	stored, err := i.mintNamed(ctx, record, req.GetParent())
+	if err != nil {
+		return "", nil, err
+	}
+	return secret, apiToken(stored), nil
+}
+
+// mintNamed is mintToken, unless it would put somebody else's child in the place
+// of the agent that an admin means: agents choose the names of their children,
+// and reach all that these have.
+func (i *Issuer) mintNamed(ctx context.Context, record *raftlogv1.Token, agentParent string) (*raftlogv1.Token, error) {
+	unlock, err := i.names.Lock(ctx, record.GetSubject())
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	above := i.Store.Read().Agent(record.GetSubject()).GetParent()
+	if record.GetRole() != skerryv1.RoleRunner && record.GetParent() == "" && above != agentParent && above != "" {
+		return nil, childOf(record.GetRole(), above)
+	}
+	return i.mintToken(ctx, record, agentParent)
+}
+
+func childOf(role, above string) *problem.Error {
+	remedy := "use another name"
+	if role == skerryv1.RoleAgent {
+		remedy += ", or set parent (--parent " + above + ") if that one may reach all that this one has"
+	}
+	e := problem.New(connect.CodeFailedPrecondition, problem.AlreadyExists, remedy, "the name is taken by a child of agent %q", above)
+	e.Field = "subject"
+	return e
+}
+
+// mintToken stores a token by the oldest command that can say what it is.
+func (i *Issuer) mintToken(ctx context.Context, record *raftlogv1.Token, agentParent string) (*raftlogv1.Token, error) {
+	if record.GetParent() == "" && agentParent == "" && len(record.GetPermissions())+len(record.GetRunners()) == 0 {
+		return i.StoreToken(ctx, record)
+	}
+	answer, err := i.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_MintToken{
+		MintToken: &raftlogv1.MintToken{Token: record, AgentParent: agentParent}}})
+	return answer.GetToken(), err
+}
+
+func (i *Issuer) StoreToken(ctx context.Context, record *raftlogv1.Token) (*raftlogv1.Token, error) {
+	answer, err := i.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreateToken{
+		CreateToken: &raftlogv1.CreateToken{Token: record}}})
+	if err != nil {
+		return nil, err
+	}
+	return answer.GetToken(), nil
+}
+
+// NewToken checks req and makes the record and the secret to go with it.
+func NewToken(req *skerryv1.CreateTokenRequest, now time.Time) (*raftlogv1.Token, string, error) {
+	role := req.GetRole()
+	if role == "" {
+		role = skerryv1.RoleAgent
+	}
+	if err := checkToken(role, req); err != nil {
+		return nil, "", err
+	}
+	id := ids.New(ids.Token, 0, now).String()
+	var raw [SecretBytes]byte
+	// crypto/rand.Read never fails on Linux; it crashes the program instead.
+	_, _ = rand.Read(raw[:])
+	part := hex.EncodeToString(raw[:])
+	hash := sha256.Sum256([]byte(part))
+	token := &raftlogv1.Token{Id: id, Hash: hash[:], Role: role, Subject: req.GetSubject(),
+		Project: req.GetProject(), Description: req.GetDescription(), NetworkPolicies: req.GetNetworkPolicies(),
+		Permissions: req.GetPermissions(), Runners: req.GetRunners()}
+	if s := req.GetExpiresS(); s != 0 {
+		token.Expires = timestamppb.New(now.Add(time.Duration(s) * time.Second))
+	}
+	return token, "sk_" + strings.TrimPrefix(id, "tk_") + "_" + part, nil
+}
+
+func checkToken(role string, req *skerryv1.CreateTokenRequest) error {
+	switch role {
+	case skerryv1.RoleAgent, skerryv1.RoleAdmin, skerryv1.RoleRunner:
+	default:
+		return problem.Invalid("role", "use agent, admin or runner", "unknown role")
+	}
+	switch {
+	case !input.NamePattern.MatchString(req.GetSubject()):
+		return problem.Invalid("subject", input.NameRemedy, "is no valid name")
+	case req.GetProject() != "" && !input.NamePattern.MatchString(req.GetProject()):
+		return problem.Invalid("project", input.NameRemedy, "is no valid name")
+	case len(req.GetDescription()) > maxDescription:
+		return problem.Limit("description", "256 bytes", "shorten it")
+	case req.GetExpiresS() > uint64(maxExpires/time.Second):
+		return problem.Limit("expiresS", "315360000 seconds", "use 0 for a token that does not expire")
+	}
+	if err := checkScope(role, req); err != nil {
+		return err
+	}
+	return checkPolicies(role, req.GetNetworkPolicies())
+}
+
+func checkScope(role string, req *skerryv1.CreateTokenRequest) error {
+	scoped := len(req.GetPermissions())+len(req.GetRunners()) > 0 || req.GetParent() != ""
+	switch {
+	case scoped && role != skerryv1.RoleAgent:
+		return problem.Invalid("role", "leave permissions, runners and parent out", "only an agent's token is bounded by them")
+	case len(req.GetRunners()) > maxRunners:
+		return problem.Limit("runners", "64 names or patterns", "use patterns such as gpu-*")
+	case req.GetParent() != "" && !input.NamePattern.MatchString(req.GetParent()):
+		return problem.Invalid("parent", input.NameRemedy, "is no valid name")
+	case len(req.GetPermissions()) > len(rules.Permissions):
+		return problem.Limit("permissions", "5 permissions", "name each once")
+	}
+	for i, permission := range req.GetPermissions() {
+		if !slices.Contains(rules.Permissions, permission) {
+			return problem.Invalid(fmt.Sprintf("permissions[%d]", i), "use "+strings.Join(rules.Permissions, ", "), "%.64q is no permission", permission)
+		}
+	}
+	for i, pattern := range req.GetRunners() {
+		if !runnerPattern.MatchString(pattern) {
+			return problem.Invalid(fmt.Sprintf("runners[%d]", i), "write a runner's name, with * for any text", "%.64q is no runner's name or pattern", pattern)
+		}
+	}
+	return nil
+}
+
+// checkPolicies: only runners know which policies exist, so that names alone can
+// be checked here.
+func checkPolicies(role string, policies []string) error {
+	if len(policies) > maxPolicies {
+		return problem.Limit("networkPolicies", "64 policies", "name fewer, or mark policies public in the runners' configuration")
+	}
+	if len(policies) > 0 && role != skerryv1.RoleAgent {
+		return problem.Invalid("networkPolicies", "leave them out: an admin token may name all policies, a runner's none", "go with the role agent alone")
+	}
+	for i, name := range policies {
+		field := fmt.Sprintf("networkPolicies[%d]", i)
+		if !input.NamePattern.MatchString(name) {
+			return problem.Invalid(field, input.NameRemedy, "%.64q is no policy's name", name)
+		}
+		if name == skerryv1.NetworkNone {
+			return problem.Invalid(field, "leave it out", "every token may name %q", name)
+		}
+	}
+	return nil
+}
+
+func apiToken(t *raftlogv1.Token) *skerryv1.Token {
+	return &skerryv1.Token{Id: t.GetId(), Role: t.GetRole(), Subject: t.GetSubject(), Project: t.GetProject(),
+		Description: t.GetDescription(), NetworkPolicies: t.GetNetworkPolicies(), Created: t.GetCreated(), Expires: t.GetExpires(), Revoked: t.GetRevoked(),
+		Permissions: t.GetPermissions(), Runners: t.GetRunners(), Parent: t.GetParent()}
+}
+
+// TokenService implements skerry.v1.TokenService.
+type TokenService struct {
+	Store    statestore.Store
+	CutLinks func(tokenID string)
+	Issuer   *Issuer
+	Placer   placer
+}
+
+// CreateToken implements TokenServiceHandler.
+func (s *TokenService) CreateToken(ctx context.Context, req *connect.Request[skerryv1.CreateTokenRequest]) (*connect.Response[skerryv1.CreateTokenResponse], error) {
+	secret, token, err := s.Issuer.CreateToken(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.CreateTokenResponse{Token: token, Secret: secret}), nil
+}
+
+// ListTokens implements TokenServiceHandler.
+func (s *TokenService) ListTokens(ctx context.Context, _ *connect.Request[skerryv1.ListTokensRequest]) (*connect.Response[skerryv1.ListTokensResponse], error) {
+	out := &skerryv1.ListTokensResponse{}
+	view, id := s.Store.Read(), Caller(ctx)
+	for _, t := range tokensNear(view, id) {
+		if !id.seesToken(view, t) {
+			continue
+		}
+		shown := apiToken(t)
+		if !id.seesToken(view, view.Token(t.GetParent())) {
+			shown.Parent = "" // another agent's
+		}
+		out.Tokens = append(out.Tokens, shown)
+	}
+	return connect.NewResponse(out), nil
+}
+
+// tokensNear are all tokens for an admin, and for an agent those of its own and
+// of its descendants, among which are all that it may see.
+func tokensNear(view state.Reader, id Identity) []*raftlogv1.Token {
+	if id.Role == skerryv1.RoleAdmin {
+		return view.Tokens()
+	}
+	out := view.TokensOf(id.Subject)
+	for _, child := range view.Descendants(id.Subject) {
+		out = append(out, view.TokensOf(child.GetName())...)
+	}
+	return out
+}
+
+// RevokeToken implements TokenServiceHandler. A runner's link opened with the
+// token ends too.
+func (s *TokenService) RevokeToken(ctx context.Context, req *connect.Request[skerryv1.RevokeTokenRequest]) (*connect.Response[skerryv1.RevokeTokenResponse], error) {
+	if _, err := ids.Parse(ids.Token, req.Msg.GetTokenId()); err != nil {
+		return nil, problem.Missing("tokenId", "no such token")
+	}
+	if view := s.Store.Read(); !Caller(ctx).seesToken(view, view.Token(req.Msg.GetTokenId())) {
+		return nil, problem.Missing("tokenId", "no such token")
+	}
+	answer, err := s.revoke(ctx, req.Msg.GetTokenId(), req.Msg.GetForce())
+	if err != nil {
+		return nil, err
+	}
+	s.CutLinks(req.Msg.GetTokenId())
+	return connect.NewResponse(&skerryv1.RevokeTokenResponse{Token: apiToken(answer.GetToken())}), nil
+}
+
+func (s *TokenService) revoke(ctx context.Context, id string, force bool) (*raftlogv1.Answer, error) {
+	cmd := &raftlogv1.Command{Op: &raftlogv1.Command_RevokeToken{RevokeToken: &raftlogv1.RevokeToken{Id: id}}}
+	if s.Store.Read().Token(id).GetRole() != skerryv1.RoleAdmin {
+		return s.Store.Apply(ctx, cmd)
+	}
+	return s.Issuer.applyRevocation(ctx, cmd, force, func(t *raftlogv1.Token) bool { return t.GetId() == id })
+}
+
+// GetOwnToken implements TokenServiceHandler.
+func (s *TokenService) GetOwnToken(ctx context.Context, _ *connect.Request[skerryv1.GetOwnTokenRequest]) (*connect.Response[skerryv1.GetOwnTokenResponse], error) {
+	id, view := Caller(ctx), s.Store.Read()
+	token := view.Token(id.TokenID)
+	if token == nil {
+		return nil, problem.Missing("", "the token was removed meanwhile")
+	}
+	shown := apiToken(token)
+	if !id.seesToken(view, view.Token(token.GetParent())) {
+		shown.Parent = "" // another agent's
+	}
+	return connect.NewResponse(&skerryv1.GetOwnTokenResponse{Token: shown, Offered: s.Placer.Offered(id)}), nil
+}

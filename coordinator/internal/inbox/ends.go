@@ -1,0 +1,201 @@
+package inbox
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/proto/ids"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// endSettle is how long an end waits for the answer of a call that waited for
+	// it: an agent is not told what it has seen.
+	endSettle = time.Second
+	// endsRetry is the pause before a broken stream of ends is asked for again.
+	endsRetry = time.Second
+	// Messages of ends that may wait, and ends that one command may carry.
+	endsQueue = 64
+	maxEnds   = 1024
+)
+
+// Completions adds finished executions to inboxes.
+type Completions struct {
+	Store  statestore.Store
+	Seen   *Seen
+	Logger *slog.Logger
+}
+
+// FollowEnds takes over the ends that the runner tells until ctx ends. It goes
+// on where the state says, so that none is lost and none is taken twice.
+func (s *Completions) FollowEnds(ctx context.Context, l *links.Link) {
+	for ctx.Err() == nil {
+		err := s.streamEnds(ctx, l)
+		if connect.CodeOf(err) == connect.CodeUnimplemented {
+			s.Logger.InfoContext(ctx, "runner tells no ends: it is of an older version", "runner", l.Name)
+			return
+		}
+		if ctx.Err() == nil {
+			s.Logger.DebugContext(ctx, "stream of ends broke", "runner", l.Name, "error", err)
+		}
+		task.Pause(ctx, endsRetry)
+	}
+}
+
+// toldEnds is one message and when it came.
+type toldEnds struct {
+	at  time.Time
+	msg *skerryv1.WatchEndsResponse
+}
+
+func (s *Completions) streamEnds(ctx context.Context, l *links.Link) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	known := s.Store.Read().Runner(l.Name)
+	stream, err := l.Control.WatchEnds(ctx, connect.NewRequest(&skerryv1.WatchEndsRequest{Log: known.GetEndLog(), After: known.GetEndSeq()}))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = stream.Close() }()
+	told := make(chan toldEnds, endsQueue)
+	var committer sync.WaitGroup
+	committer.Go(func() { s.commitEnds(ctx, cancel, l, told) })
+	defer committer.Wait()
+	defer cancel()
+	for stream.Receive() {
+		select {
+		case told <- toldEnds{time.Now(), stream.Msg()}:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return stream.Err()
+}
+
+// commitEnds lets ends settle and commits those that came about together. When
+// it cannot be known whether a command was applied, it is repeated as it is.
+func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link, told <-chan toldEnds) {
+	defer stop()
+	for {
+		var first toldEnds
+		select {
+		case first = <-told:
+		case <-ctx.Done():
+			return
+		}
+		if len(first.msg.GetEnds()) > 0 && !task.Pause(ctx, time.Until(first.at.Add(endSettle))) {
+			return
+		}
+		op := s.gatherEnds(l, first, told)
+		if len(op.GetEnds()) == 0 {
+			continue
+		}
+		cmd := &raftlogv1.Command{Op: &raftlogv1.Command_RecordEnds{RecordEnds: op}}
+		for {
+			_, err := s.Store.Apply(ctx, cmd)
+			if err == nil {
+				break
+			}
+			s.Logger.WarnContext(ctx, "commit ends", "runner", l.Name, "ends", len(op.GetEnds()), "error", err)
+			if !task.Pause(ctx, endsRetry) {
+				return
+			}
+		}
+	}
+}
+
+// gatherEnds adds to first what came soon after.
+func (s *Completions) gatherEnds(l *links.Link, first toldEnds, told <-chan toldEnds) *raftlogv1.RecordEnds {
+	op := &raftlogv1.RecordEnds{Runner: l.Name, Log: input.Clip(first.msg.GetLog(), 64)}
+	s.addEnds(op, l, first.msg)
+	for len(op.GetEnds()) < maxEnds {
+		select {
+		case next := <-told:
+			s.addEnds(op, l, next.msg)
+			if time.Since(next.at) < endSettle/2 {
+				return op
+			}
+		default:
+			return op
+		}
+	}
+	return op
+}
+
+// addEnds keeps what this runner may tell of: executions that carry its number.
+// That the agent works there is for the state to check.
+func (s *Completions) addEnds(op *raftlogv1.RecordEnds, l *links.Link, msg *skerryv1.WatchEndsResponse) {
+	for _, end := range msg.GetEnds() {
+		out := &raftlogv1.End{Seq: end.GetSeq()}
+		if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && id.Runner() == l.Number && input.NamePattern.MatchString(end.GetAgent()) {
+			out.ExecutionId, out.Agent, out.State = end.GetExecutionId(), end.GetAgent(), input.Clip(end.GetState(), 32)
+			out.Text, out.Seen = endText(end), s.Seen.has(end.GetExecutionId())
+		}
+		op.Ends = append(op.Ends, out)
+		op.Through = max(op.GetThrough(), end.GetSeq())
+	}
+}
+
+// endText is what an inbox says of an end.
+func endText(end *skerryv1.ExecutionEnd) string {
+	how := end.GetVerdict()
+	if end.ExitCode != nil {
+		how = fmt.Sprintf("exit code %d", end.GetExitCode())
+	}
+	return input.Clip(fmt.Sprintf("execution %s (%s): %s", end.GetState(), how, end.GetCommand()), 512)
+}
+
+// Seen remembers executions whose end an agent was answered. It forgets old
+// ones, and all when another coordinator leads: then an agent may be told of an
+// end that it saw just before.
+type Seen struct {
+	mu       sync.Mutex
+	new, old map[string]bool
+}
+
+const seenEach = 16 << 10
+
+func (s *Seen) Add(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.new == nil || len(s.new) >= seenEach {
+		s.new, s.old = make(map[string]bool), s.new
+	}
+	s.new[id] = true
+}
+
+func (s *Seen) has(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.new[id] || s.old[id]
+}
+
+// Saw notes that a call answers the end of an execution to the agent that owns it.
+func (s *Seen) Saw(ctx context.Context, e *skerryv1.Execution) {
+	if e.GetAgent() != auth.Caller(ctx).Subject || !skerryv1.Terminal(e.GetState()) {
+		return
+	}
+	if note, ok := ctx.Value(deferSeenKey{}).(func(string)); ok {
+		note(e.GetId())
+		return
+	}
+	s.Add(e.GetId())
+}
+
+type deferSeenKey struct{}
+
+// DeferSeen makes Saw call note instead, for a response that may never be delivered.
+func DeferSeen(ctx context.Context, note func(execution string)) context.Context {
+	return context.WithValue(ctx, deferSeenKey{}, note)
+}

@@ -1,0 +1,186 @@
+// Package mcphttp serves the MCP tools over HTTP.
+package mcphttp
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"connectrpc.com/connect"
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/inbox"
+	"skerry.internal/coordinator/mcp"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+type authorizer interface {
+	ShareOf(id auth.Identity) string
+}
+
+type placer interface {
+	Offered(id auth.Identity) (out []string)
+}
+
+type (
+	authorizationKey struct{}
+	listeningKey     struct{}
+)
+
+// statelessSince is the version of the protocol from which on a client listens
+// by a request that stays open, so that it needs no session.
+const statelessSince = "2026-07-28"
+
+// largeMessage is the size in bytes from which on messages wait for each other
+// alone: reading one may take longer than a hundred others.
+const largeMessage = 64 << 10
+
+// listens reports whether a message asks to hear of changes.
+func listens(body []byte) bool {
+	const method = "subscriptions/listen"
+	return bytes.Contains(body, []byte(method)) && parseMCPEnvelope(body).Method == method
+}
+
+// Adapter serves MCP over HTTP as a client of the API.
+type Adapter struct {
+	Authorizer authorizer
+	Placer     placer
+	Seen       *inbox.Seen
+	Inbox      Follower
+	Version    string
+}
+
+// ServeMCP offers the agents' tools. What a tool does are calls of the API with
+// the caller's own token, which go to calls and are checked there like all.
+func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
+	servers := &mcpServers{c: a, clients: a.mcpClients(inProcess{calls}), known: make(map[string]*sdk.Server)}
+	next := mcp.HTTP(servers.choose)
+	turns, large := newMCPTurns(), newMCPTurns()
+	deliveries := newMCPDeliveries(a.Seen)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Who sends slowly waits without a turn.
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			http.Error(w, "the request broke off, or is too large", http.StatusBadRequest)
+			return
+		}
+		key := a.Authorizer.ShareOf(auth.Caller(r.Context()))
+		queue := turns
+		if len(body) > largeMessage {
+			queue = large
+		}
+		turn, end, err := queue.begin(r.Context(), key)
+		defer end()
+		if err != nil {
+			return // the caller is gone
+		}
+		deliveries.abandonCancelled(r.Context(), body)
+		delivery, delivered := deliveries.begin(r.Context(), w, body)
+		defer delivered()
+		listening := listens(body)
+		if listening {
+			turn.give() // it stays open, and works for nobody meanwhile
+		}
+		r = r.WithContext(context.WithValue(context.WithValue(r.Context(), mcpTurnKey{}, turn), listeningKey{}, listening))
+		authorization := r.Header.Get("Authorization")
+		_, secret, _ := strings.Cut(authorization, " ")
+		ctx := context.WithValue(r.Context(), authorizationKey{}, authorization)
+		ctx = inbox.DeferSeen(ctx, delivery.include)
+		next(mcpWriter{delivery, turn}, r.WithContext(mcp.WithSecret(ctx, strings.TrimSpace(secret))), body)
+	})
+}
+
+// mcpServers has one server for each choice of tools, of which there are few.
+type mcpServers struct {
+	c       *Adapter
+	clients mcp.Clients
+
+	mu    sync.Mutex
+	known map[string]*sdk.Server
+}
+
+// choose gives the server with the tools that the caller's token may use and
+// that some runner serves.
+func (s *mcpServers) choose(r *http.Request) *sdk.Server {
+	offered := s.c.Placer.Offered(auth.Caller(r.Context()))
+	// Without a log: each request would be a session there that comes and goes.
+	cfg := mcp.Config{Version: s.c.Version, Offers: func(permission string) bool { return slices.Contains(offered, permission) }}
+	if listening, _ := r.Context().Value(listeningKey{}).(bool); listening {
+		// One for this request alone, as who listens to a server hears all that it says.
+		cfg.Subscriptions, cfg.Offers = mcp.Subscribed, func(string) bool { return false }
+		return mcp.NewServer(s.clients, cfg)
+	}
+	if r.Header.Get("Mcp-Protocol-Version") >= statelessSince {
+		cfg.Subscriptions = mcp.SubscribedElsewhere
+	}
+	key := fmt.Sprint(offered, cfg.Subscriptions)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.known[key] == nil {
+		s.known[key] = mcp.NewServer(s.clients, cfg)
+	}
+	return s.known[key]
+}
+
+func (a *Adapter) mcpClients(h connect.HTTPClient) mcp.Clients {
+	const base = "http://coordinator" // names nothing: there is no connection
+	executions := rpc.NewExecutionServiceClient(h, base)
+	return mcp.Clients{Starter: executions, Executions: executions, Files: rpc.NewFileServiceClient(h, base), Timers: rpc.NewTimerServiceClient(h, base),
+		Transfers: rpc.NewTransferServiceClient(h, base), Environments: rpc.NewEnvironmentServiceClient(h, base), NPU: rpc.NewNPUServiceClient(h, base),
+		Outputs: rpc.NewOutputServiceClient(h, base), Artifacts: rpc.NewArtifactServiceClient(h, base), Inbox: followedInbox{rpc.NewInboxServiceClient(h, base), a.Inbox}}
+}
+
+// followedInbox is the inbox of who made the request whose context a call has.
+type followedInbox struct {
+	rpc.InboxServiceClient
+	Follower
+}
+
+// Follower reports new entries in the caller's inbox.
+type Follower interface {
+	Follow(ctx context.Context, news func())
+}
+
+// inProcess makes unary calls on a handler, as who made the request whose
+// context they have.
+type inProcess struct{ handler http.Handler }
+
+// Do implements connect.HTTPClient.
+func (p inProcess) Do(r *http.Request) (*http.Response, error) {
+	authorization, _ := r.Context().Value(authorizationKey{}).(string)
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", authorization)
+	r.Header.Del("Accept-Encoding")
+	r.RequestURI = r.URL.RequestURI()
+	a := &answer{header: make(http.Header), status: http.StatusOK}
+	if err := outOfTurn(r.Context(), func() { p.handler.ServeHTTP(a, r) }); err != nil {
+		return nil, err
+	}
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return &http.Response{Status: http.StatusText(a.status), StatusCode: a.status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Header: a.header, Body: io.NopCloser(&a.body), ContentLength: int64(a.body.Len()), Request: r}, nil
+}
+
+// answer is a response in memory.
+type answer struct {
+	header http.Header
+	status int
+	body   bytes.Buffer
+}
+
+// Header implements http.ResponseWriter.
+func (a *answer) Header() http.Header { return a.header }
+
+// WriteHeader implements http.ResponseWriter.
+func (a *answer) WriteHeader(status int) { a.status = status }
+
+// Write implements http.ResponseWriter.
+func (a *answer) Write(p []byte) (int, error) { return a.body.Write(p) }

@@ -1,0 +1,26 @@
+// Package membership manages the set of coordinators and the cluster's certificates.
+package membership
+
+import (
+	"time"
+
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/state"
+	pki "skerry.internal/proto/identity"
+	"skerry.internal/proto/problem"
+)
+
+type authorizer interface {
+	RefuseDenied(peer pki.Peer) *problem.Error
+	RefusePeer(peer pki.Peer, now time.Time) *problem.Error
+}
+
+type leadership interface {
+	LeaderEndpoint() string
+	Leads() bool
+}
+
+type runnerLinks interface {
+	All() []*links.Link
+	CutDenied(view state.Reader, now time.Time)
+}

@@ -1,0 +1,172 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/state"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	restoreRetry = 2 * time.Second
+	// maxEnvironmentIDs limits what a runner can put into one workspace record.
+	maxEnvironmentIDs = 16384
+	moveTimeout       = 6 * time.Hour
+	// Workspaces that are restored at once.
+	RestoresAtOnce = 16
+)
+
+// Restorer restores moved workspaces on their new runners.
+type Restorer struct {
+	Store      statestore.Store
+	Links      links.Directory
+	Replicator *Replicator
+	Router     router
+	Logger     *slog.Logger
+}
+
+// RestoreWorkspaces is a leader's task.
+func (r *Restorer) RestoreWorkspaces(ctx context.Context) {
+	pool, after := &task.Pool{Size: RestoresAtOnce, Retry: restoreRetry}, ""
+	defer pool.Wait()
+	for {
+		changed := r.Store.ChangedIn(state.Fleet)
+		var again <-chan time.Time
+		if waiting := r.Store.Read().Restoring(); len(waiting) > 0 {
+			after = r.restoreNext(ctx, pool, after, waiting)
+			again = time.After(restoreRetry)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+			task.Pause(ctx, task.ChangeDelay)
+		case <-again:
+		}
+	}
+}
+
+// restoreNext starts restores in a circle from after, so that none waits for others
+// that keep failing. It returns the last id that it started.
+func (r *Restorer) restoreNext(ctx context.Context, pool *task.Pool, after string, waiting []*raftlogv1.Workspace) string {
+	first := 0
+	for first < len(waiting) && waiting[first].GetId() <= after {
+		first++
+	}
+	for i := range waiting {
+		ws := waiting[(first+i)%len(waiting)]
+		if !r.Router.Restorable(ws) {
+			continue
+		}
+		started, full := pool.Go(ws.GetId(), func() error {
+			err := r.restoreMoved(ctx, ws.GetId())
+			if err != nil && ctx.Err() == nil {
+				r.Logger.InfoContext(ctx, "workspace not restored yet", "workspace", ws.GetId(), "error", err)
+			}
+			return err
+		})
+		if full {
+			break
+		}
+		if started {
+			after = ws.GetId()
+		}
+	}
+	return after
+}
+
+// restoreMoved has the new runner restore a workspace, and records the result.
+func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	view := r.Store.Read()
+	ws := view.Workspace(id)
+	if ws.GetRestore() == nil {
+		return nil
+	}
+	l := r.Links.Get(ws.GetRunner())
+	if l == nil {
+		return rpcerr.Unreachable(ws.GetRunner())
+	}
+	req, err := r.fromHandover(ctx, ws, l)
+	end := &raftlogv1.EndRestore{Workspace: id, Epoch: ws.GetEpoch(), HandedOver: req != nil}
+	if req == nil && err == nil {
+		req, err = r.fromReplica(ctx, ws, l)
+	}
+	if end.SourceMissing = errors.Is(err, errSourceMissing) && view.Recovers(); !end.SourceMissing {
+		if err != nil {
+			return err
+		}
+		req.Workspace, req.Agent, req.Epoch = id, ws.GetAgent(), ws.GetEpoch()
+		res, err := l.Transfers.AdoptWorkspace(ctx, connect.NewRequest(req))
+		if err != nil {
+			return fmt.Errorf("restore at %s: %w", l.Name, err)
+		}
+		if end.Head = recordable(view, res.Msg.GetWorkspace()); view.Recovers() {
+			moved := slices.DeleteFunc(res.Msg.GetEnvironmentIds(), func(id string) bool { return len(id) > input.MaxDigest })
+			end.EnvironmentIds = moved[:min(len(moved), maxEnvironmentIDs)]
+		}
+	}
+	_, err = r.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: end}})
+	return err
+}
+
+// fromHandover has the old runner stop its writers and offer its final state. It
+// returns nil if that runner cannot supply it.
+func (r *Restorer) fromHandover(ctx context.Context, ws *raftlogv1.Workspace, to *links.Link) (*skerryv1.AdoptWorkspaceRequest, error) {
+	b := routing.HandoverBranch(r.Store.Read(), ws)
+	if b == nil || !to.Checked.Load() {
+		return nil, nil
+	}
+	old := r.Links.Get(b.GetRunner())
+	if old == nil {
+		return nil, rpcerr.Unreachable(b.GetRunner())
+	}
+	offered, source, err := r.Replicator.offer(ctx, old, to.Name, &skerryv1.OfferReplicaRequest{Workspace: ws.GetId(), Agent: ws.GetAgent(), Epoch: b.GetEpoch(), Bundle: true, Final: true})
+	if connect.IsWireError(err) && connect.CodeOf(err) != connect.CodeUnavailable {
+		r.Logger.WarnContext(ctx, "handover failed; using the replica", "workspace", ws.GetId(), "error", err)
+		return nil, nil
+	}
+	return adoption(offered.GetHead(), offered, source), err
+}
+
+var errSourceMissing = errors.New("the copy to restore from no longer exists")
+
+func (r *Restorer) fromReplica(ctx context.Context, ws *raftlogv1.Workspace, to *links.Link) (*skerryv1.AdoptWorkspaceRequest, error) {
+	view, from := r.Store.Read(), ws.GetRestore()
+	holder := r.Links.Get(from.GetRunner())
+	whole := movesBundles(view, holder, to)
+	switch {
+	case from.GetRunner() == "":
+		return adoption(from, nil, nil), nil
+	case view.Runner(from.GetRunner()) == nil:
+		return nil, errSourceMissing
+	case holder == nil:
+		return nil, rpcerr.Unreachable(from.GetRunner())
+	case !whole && (holder == to || from.GetSeq() == 0):
+		return adoption(from, nil, nil), nil
+	}
+	offered, source, err := r.Replicator.offer(ctx, holder, to.Name, &skerryv1.OfferReplicaRequest{Workspace: ws.GetId(), Tree: from.GetDigest(), Commit: from.GetCommit(), Replica: true, Bundle: whole})
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		err = errSourceMissing
+	}
+	return adoption(from, offered, source), err
+}
+
+func adoption(at snapshotRecord, offered *skerryv1.OfferReplicaResponse, source *skerryv1.PullSource) *skerryv1.AdoptWorkspaceRequest {
+	return &skerryv1.AdoptWorkspaceRequest{Tree: at.GetDigest(), Commit: at.GetCommit(), Seq: at.GetSeq(), Bundle: offered.GetBundle(), Source: source}
+}

@@ -1,0 +1,112 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// WorkspaceService implements skerry.v1.WorkspaceService.
+type WorkspaceService struct {
+	rpc.UnimplementedWorkspaceServiceHandler // forwarded by rule
+	Store                                    statestore.Store
+	Links                                    links.Directory
+	Mover                                    *Mover
+	Replicator                               *Replicator
+	Router                                   router
+}
+
+// ListWorkspaces implements WorkspaceServiceHandler. A runner that is linked
+// tells its workspace's state itself, since the replicated one may be a moment
+// behind; of others it is as they last reported.
+func (s *WorkspaceService) ListWorkspaces(ctx context.Context, req *connect.Request[skerryv1.ListWorkspacesRequest]) (*connect.Response[skerryv1.ListWorkspacesResponse], error) {
+	out := &skerryv1.ListWorkspacesResponse{}
+	id := auth.Caller(ctx)
+	if req.Msg.GetAll() {
+		return s.listAll(s.Store.Read(), id, req.Msg)
+	}
+	for _, ws := range id.UsableWorkspaces(s.Store.Read()) {
+		wanted := req.Msg.GetRunner() == "" || req.Msg.GetRunner() == ws.GetRunner()
+		if wanted && (ws.GetAgent() == id.Subject || req.Msg.GetDescendants()) {
+			out.Workspaces = append(out.Workspaces, s.current(ctx, ws))
+		}
+	}
+	return connect.NewResponse(out), nil
+}
+
+const (
+	defaultWorkspaces = 200
+	maxWorkspaces     = 1000
+)
+
+// listAll lists the workspaces of all agents as the state has them: an admin
+// must know what lies on a runner that is down.
+func (s *WorkspaceService) listAll(view state.Reader, id auth.Identity, req *skerryv1.ListWorkspacesRequest) (*connect.Response[skerryv1.ListWorkspacesResponse], error) {
+	limit := int(req.GetLimit())
+	switch {
+	case id.Role != skerryv1.RoleAdmin:
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use an admin's token, or leave all out", "an agent's token lists the agent's own workspaces")
+	case limit > maxWorkspaces:
+		return nil, problem.Limit("limit", "1000 workspaces", "ask for less and use nextPageToken")
+	case limit == 0:
+		limit = defaultWorkspaces
+	}
+	out := &skerryv1.ListWorkspacesResponse{}
+	for _, ws := range view.WorkspacesAfter(req.GetPageToken(), req.GetRunner(), limit+1) {
+		if len(out.Workspaces) == limit {
+			out.NextPageToken = out.Workspaces[limit-1].GetId()
+			break
+		}
+		out.Workspaces = append(out.Workspaces, s.knownWorkspace(ws))
+	}
+	return connect.NewResponse(out), nil
+}
+
+func (s *WorkspaceService) current(ctx context.Context, ws *raftlogv1.Workspace) *skerryv1.Workspace {
+	known := s.knownWorkspace(ws)
+	live := s.Router.LiveWorkspace(ctx, ws, links.CurrentTimeout)
+	if live.GetId() != ws.GetId() {
+		return known
+	}
+	live.Replication = known.GetReplication()
+	return live
+}
+
+// knownWorkspace is a workspace as its runner last reported it, but not as ready
+// where no call would reach it.
+func (s *WorkspaceService) knownWorkspace(ws *raftlogv1.Workspace) *skerryv1.Workspace {
+	out := s.apiWorkspace(ws)
+	switch {
+	case ws.GetLost():
+		cause, remedy := state.DescribeLoss(ws)
+		out.State, out.Detail = skerryv1.WorkspaceLost, cause+"; "+remedy
+	case out.State == skerryv1.WorkspaceReady && s.Links.Open(ws.GetRunner()) == nil:
+		out.State, out.Detail = skerryv1.WorkspaceUnreachable, fmt.Sprintf("its runner %q is not connected", ws.GetRunner())
+	}
+	return out
+}
+
+func (s *WorkspaceService) apiWorkspace(ws *raftlogv1.Workspace) *skerryv1.Workspace {
+	out := &skerryv1.Workspace{Id: ws.GetId(), Agent: ws.GetAgent(), Runner: ws.GetRunner(), Epoch: ws.GetEpoch(),
+		State: skerryv1.WorkspaceReady}
+	out.Replication = s.Replicator.replicationOf(ws)
+	head := ws.GetHead()
+	if head == nil {
+		return out
+	}
+	out.State, out.Detail, out.EnvironmentsDigest = head.GetState(), head.GetDetail(), head.GetEnvironments()
+	if head.GetSeq() > 0 {
+		out.Head = &skerryv1.Snapshot{Digest: head.GetDigest(), Parent: head.GetParent(), Commit: head.GetCommit(), Seq: head.GetSeq()}
+	}
+	return out
+}

@@ -1,0 +1,74 @@
+package routing
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/proto/ids"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// EnvironmentService implements skerry.v1.EnvironmentService: it routes by the runner that an id
+// carries, and the runner does the work and knows whose an environment is.
+type EnvironmentService struct {
+	rpc.UnimplementedEnvironmentServiceHandler // forwarded by rule
+	Store                                      statestore.Store
+	Grants                                     grants
+	Router                                     *Router
+}
+
+func begun[Req, Res any](ctx context.Context, c *Router, to Target, key string, msg *Req, call unary[Req, Res]) (*connect.Response[Res], error) {
+	end, err := c.beginStart(&to, key != "")
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	return Forward(ctx, to, msg, call, byKey(key))
+}
+
+// ListEnvironments implements EnvironmentServiceHandler. An agent that has no
+// runner yet has no environments.
+func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.Request[skerryv1.ListEnvironmentsRequest]) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
+	id, view, name := auth.Caller(ctx), s.Store.Read(), req.Msg.GetRunner()
+	if name != "" && !id.Allows(name) {
+		return nil, id.OutOfScope(name, "runner")
+	}
+	if name == "" {
+		name = usualRunner(view, id)
+	}
+	if name == "" {
+		return connect.NewResponse(&skerryv1.ListEnvironmentsResponse{}), nil
+	}
+	if view.Runner(name) == nil {
+		return nil, UnknownRunner(view, id, name, "runner")
+	}
+	if err := Usable(s.Router.AwaitRestore(ctx, view.WorkspaceOf(id.Subject, name), restoreWait)); err != nil {
+		return nil, err
+	}
+	to, err := s.Router.reachRunner(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return Forward(ctx, to, req.Msg, to.Link.Environments.ListEnvironments, Reads)
+}
+
+// CreateEnvironment implements EnvironmentServiceHandler.
+func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect.Request[skerryv1.CreateEnvironmentRequest]) (*connect.Response[skerryv1.CreateEnvironmentResponse], error) {
+	w := Request{runner: req.Msg.GetRunner(), field: "runner"}
+	if base := req.Msg.GetBase(); base != "" && w.runner == "" {
+		to, err := s.Router.routeByID(ctx, ids.Environment, "base", base)
+		if err != nil {
+			return nil, err
+		}
+		w.runner = to.Workspace.GetRunner()
+	}
+	to, err := s.Router.routeRunner(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	return begun(ctx, s.Router, to, req.Msg.GetIdempotencyKey(), req.Msg, to.Link.Environments.CreateEnvironment)
+}

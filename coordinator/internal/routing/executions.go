@@ -1,0 +1,235 @@
+package routing
+
+import (
+	"context"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+const (
+	defaultExecutions = 50
+	maxExecutions     = 200
+)
+
+// ExecutionService implements skerry.v1.ExecutionService: it routes, the runners do the work.
+type ExecutionService struct {
+	rpc.UnimplementedExecutionServiceHandler // forwarded by rule
+	Store                                    statestore.Store
+	Router                                   *Router
+	Seen                                     seen
+}
+
+// RunShell implements ExecutionServiceHandler.
+func (s *ExecutionService) RunShell(ctx context.Context, req *connect.Request[skerryv1.RunShellRequest]) (*connect.Response[skerryv1.RunShellResponse], error) {
+	to, end, err := s.start(ctx, req.Msg.GetOptions())
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	return runOnce(ctx, s, to, req.Msg.GetOptions(), func(at Target) (*connect.Response[skerryv1.RunShellResponse], error) {
+		return Forward(ctx, at, req.Msg, at.Link.Executions.RunShell, byKey(req.Msg.GetOptions().GetIdempotencyKey()))
+	})
+}
+
+// RunCommand implements ExecutionServiceHandler.
+func (s *ExecutionService) RunCommand(ctx context.Context, req *connect.Request[skerryv1.RunCommandRequest]) (*connect.Response[skerryv1.RunCommandResponse], error) {
+	to, end, err := s.start(ctx, req.Msg.GetOptions())
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	return runOnce(ctx, s, to, req.Msg.GetOptions(), func(at Target) (*connect.Response[skerryv1.RunCommandResponse], error) {
+		return Forward(ctx, at, req.Msg, at.Link.Executions.RunCommand, byKey(req.Msg.GetOptions().GetIdempotencyKey()))
+	})
+}
+
+// runOnce starts an execution, unless its idempotency key already started one.
+func runOnce[Res any, P interface {
+	*Res
+	GetExecution() *skerryv1.Execution
+}](ctx context.Context, s *ExecutionService, to Target, opts *skerryv1.RunOptions, ask func(Target) (*connect.Response[Res], error)) (*connect.Response[Res], error) {
+	res, err := repeated(ctx, s.Router, to, opts, ask)
+	if res == nil && err == nil {
+		res, err = ask(to)
+	}
+	if err == nil {
+		s.Seen.Saw(ctx, P(res.Msg).GetExecution())
+	}
+	return res, err
+}
+
+// start routes a call that starts an execution.
+func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions) (to Target, end func(), err error) {
+	if opts.GetNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU) {
+		return Target{}, nil, auth.NoPermission(skerryv1.PermissionNPU)
+	}
+	w := Request{runner: opts.GetRunner(), field: "options.runner", npu: opts.GetNpu()}
+	if w.selector, err = Conditions(opts.GetRunnerSelector(), "options.runnerSelector"); err != nil {
+		return Target{}, nil, err
+	}
+	if id := opts.GetEnvironmentId(); id != "" {
+		if w.runner, err = s.Router.environmentRunner(ctx, id, w.runner); err != nil {
+			return Target{}, nil, err
+		}
+	}
+	if to, err = s.Router.routeRunner(ctx, w); err != nil {
+		return Target{}, nil, err
+	}
+	end, err = s.Router.beginStart(&to, opts.GetIdempotencyKey() != "")
+	return to, end, err
+}
+
+// CancelExecution implements ExecutionServiceHandler.
+func (s *ExecutionService) CancelExecution(ctx context.Context, req *connect.Request[skerryv1.CancelExecutionRequest]) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
+	res, err := s.cancelAt(ctx, req.Msg, s.Router.routeExecution)
+	// An admin with a workspace on that runner hears of it from the runner.
+	foreign := problem.Of(err).GetReason() == problem.NotFound && auth.Caller(ctx).Role == skerryv1.RoleAdmin
+	if foreign {
+		res, err = s.cancelAt(ctx, req.Msg, s.Router.routeForeign)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case foreign:
+		res.Msg.Execution = skerryv1.Outline(res.Msg.GetExecution())
+	default:
+		s.Seen.Saw(ctx, res.Msg.GetExecution())
+	}
+	return res, nil
+}
+
+func (s *ExecutionService) cancelAt(ctx context.Context, req *skerryv1.CancelExecutionRequest, route func(context.Context, string) (Target, error)) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
+	to, err := route(ctx, req.GetExecutionId())
+	if err != nil {
+		return nil, err
+	}
+	return Forward(ctx, to, req, to.Link.Executions.CancelExecution, Repeatable)
+}
+
+// ListExecutions implements ExecutionServiceHandler. It merges the answers of
+// the agent's runners: ids sort by time, and the page token is the last id
+// given, whichever runner it came from. A runner that cannot be asked fails the
+// call unless the caller accepts a partial list.
+func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Request[skerryv1.ListExecutionsRequest]) (*connect.Response[skerryv1.ListExecutionsResponse], error) {
+	ask, err := pageRequest(req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	find := s.Router.runnersToAsk
+	if ask.GetEverybody() {
+		find = s.allRunners
+	}
+	asked, err := find(ctx, ask.GetRunner())
+	if err != nil {
+		return nil, err
+	}
+	partial := ask.GetRunner() == "" && (ask.GetEverybody() || req.Msg.GetAllowPartial())
+	pages, missing, err := fanOut(ctx, asked, partial, func(ctx context.Context, ws *raftlogv1.Workspace) (*skerryv1.ListExecutionsResponse, error) {
+		return s.ask(ctx, ws, ask)
+	})
+	if rpcerr.RunnerGone(err) && ask.GetRunner() == "" {
+		e := rpcerr.From(err)
+		e.Remedy = "repeat the call when it is up again, name another runner, or set allowPartial"
+		return nil, e
+	}
+	if err != nil {
+		return nil, err
+	}
+	out := mergePages(pages, int(ask.GetLimit()))
+	out.UnreachableRunners = missing
+	return connect.NewResponse(out), nil
+}
+
+// pageRequest checks req and fills in the limit.
+func pageRequest(req *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsRequest, error) {
+	out := &skerryv1.ListExecutionsRequest{State: req.GetState(), Runner: req.GetRunner(), Limit: req.GetLimit(), PageToken: req.GetPageToken(), Everybody: req.GetEverybody()}
+	if out.GetLimit() == 0 {
+		out.Limit = defaultExecutions
+	}
+	if out.GetLimit() > maxExecutions {
+		return nil, problem.Limit("limit", "200 executions", "ask for less and use nextPageToken")
+	}
+	if out.GetPageToken() != "" {
+		if _, err := ids.Parse(ids.Execution, out.GetPageToken()); err != nil {
+			return nil, problem.Invalid("pageToken", "use nextPageToken of the previous page, or nothing", "is none of this call's")
+		}
+	}
+	switch out.GetState() {
+	case "", skerryv1.StateQueued, skerryv1.StateRunning, skerryv1.StateCompleted, skerryv1.StateFailed,
+		skerryv1.StateCancelled, skerryv1.StateUnknown:
+		return out, nil
+	}
+	return nil, problem.Invalid("state", "use queued, running, completed, failed, cancelled or unknown", "unknown state")
+}
+
+// runnersToAsk gives the agent's workspaces, or the one on the named runner.
+// Runners that the token is not for, or that were removed, are not asked.
+func (c *Router) runnersToAsk(ctx context.Context, runner string) ([]*raftlogv1.Workspace, error) {
+	view, id := c.Store.Read(), auth.Caller(ctx)
+	if runner == "" {
+		all := append(view.WorkspacesOfAgent(id.Subject), c.formerWorkspaces(view, id.Subject)...)
+		return slices.DeleteFunc(all, func(ws *raftlogv1.Workspace) bool {
+			return ws.GetLost() || ws.GetRestore() != nil || !id.Allows(ws.GetRunner())
+		}), nil
+	}
+	if !id.Allows(runner) {
+		return nil, id.OutOfScope(runner, "runner")
+	}
+	if view.Runner(runner) == nil {
+		return nil, UnknownRunner(view, id, runner, "runner")
+	}
+	if ws := workspaceAt(view, id.Subject, runner); ws != nil && !ws.GetLost() && ws.GetRestore() == nil {
+		return []*raftlogv1.Workspace{ws}, nil
+	}
+	return nil, nil
+}
+
+// allRunners gives a place at each runner, or at the named one, for admins.
+func (s *ExecutionService) allRunners(ctx context.Context, runner string) (asked []*raftlogv1.Workspace, err error) {
+	id, view := auth.Caller(ctx), s.Store.Read()
+	if id.Role != skerryv1.RoleAdmin {
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it out, or use an admin's token", "everybody: is for admins")
+	}
+	if runner != "" && view.Runner(runner) == nil {
+		return nil, UnknownRunner(view, id, runner, "runner")
+	}
+	for _, r := range view.Runners() {
+		if runner == "" || r.GetName() == runner {
+			asked = append(asked, &raftlogv1.Workspace{Agent: id.Subject, Runner: r.GetName()})
+		}
+	}
+	return asked, nil
+}
+
+func (s *ExecutionService) ask(ctx context.Context, ws *raftlogv1.Workspace, ask *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsResponse, error) {
+	to, err := s.Router.Reach(ws)
+	if err != nil {
+		return nil, err
+	}
+	res, err := Forward(ctx, to, ask, to.Link.Executions.ListExecutions, Reads)
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}
+
+// mergePages gives the newest limit executions of pages that are each newest first.
+func mergePages(pages []*skerryv1.ListExecutionsResponse, limit int) *skerryv1.ListExecutionsResponse {
+	out, more := &skerryv1.ListExecutionsResponse{}, false
+	for _, page := range pages {
+		out.Executions = append(out.Executions, page.GetExecutions()...)
+		more = more || page.GetNextPageToken() != ""
+	}
+	out.Executions, out.NextPageToken = newestPage(out.Executions, limit, more)
+	return out
+}

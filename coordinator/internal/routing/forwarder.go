@@ -1,0 +1,172 @@
+package routing
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/link"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/wire"
+)
+
+// message holds a generated message whose type is chosen at run time.
+type message struct{ proto.Message }
+
+// initializer makes Connect decode into the generated type of a descriptor.
+func initializer(d protoreflect.MessageDescriptor) func(connect.Spec, any) error {
+	generated, err := protoregistry.GlobalTypes.FindMessageByName(d.FullName())
+	return func(_ connect.Spec, into any) error {
+		if m, ok := into.(*message); ok && err == nil {
+			m.Message = generated.New().Interface()
+		}
+		return err
+	}
+}
+
+// text returns a string field, or "" if the message has none of that name.
+func (m *message) text(name protoreflect.Name) string {
+	if field := m.ProtoReflect().Descriptor().Fields().ByName(name); field != nil {
+		return m.ProtoReflect().Get(field).String()
+	}
+	return ""
+}
+
+// contextLink sends a request over the link in its context, so that one client
+// serves all runners.
+type contextLink struct{}
+
+// Do implements connect.HTTPClient.
+func (key contextLink) Do(r *http.Request) (*http.Response, error) {
+	return r.Context().Value(key).(*link.ClientConn).Do(r)
+}
+
+// forwarder passes one RPC to the runner that its rule selects.
+type forwarder struct {
+	router *Router
+	seen   seen
+	rule   rules.Rule
+	client *connect.Client[message, message]
+}
+
+// ForwardByRule registers every RPC that needs no handler of its own.
+func ForwardByRule(mux *http.ServeMux, router *Router, seen seen, opts ...connect.HandlerOption) {
+	for path, rule := range rules.All() {
+		if rule.Key == nil {
+			continue
+		}
+		f := forwarder{router, seen, rule, connect.NewClient[message, message](contextLink{}, link.BaseURL+path,
+			append(wire.ClientOptions(), connect.WithResponseInitializer(initializer(rule.Method.Output())))...)}
+		opts := append(slices.Clip(opts), connect.WithRequestInitializer(initializer(rule.Method.Input())))
+		if rule.Method.IsStreamingServer() {
+			mux.Handle(path, connect.NewServerStreamHandler(path, f.stream, opts...))
+		} else {
+			mux.Handle(path, connect.NewUnaryHandler(path, f.unary, opts...))
+		}
+	}
+}
+
+func (f forwarder) route(ctx context.Context, req *message) (Target, error) {
+	key, field := req.ProtoReflect().Get(f.rule.Key), f.rule.Key.JSONName()
+	switch f.rule.GetRoute() {
+	case skerryv1.Route_ROUTE_WORKSPACE:
+		return f.router.RouteSelector(ctx, key.Message().Interface().(*skerryv1.WorkspaceSelector))
+	case skerryv1.Route_ROUTE_EXECUTION:
+		return f.router.routeExecution(ctx, key.String())
+	case skerryv1.Route_ROUTE_OWN_EXECUTION:
+		return f.router.RouteOwnExecution(ctx, key.String())
+	case skerryv1.Route_ROUTE_JOB:
+		return f.router.routeJob(ctx, key.String())
+	case skerryv1.Route_ROUTE_ENVIRONMENT:
+		return f.router.routeByID(ctx, ids.Environment, field, key.String())
+	case skerryv1.Route_ROUTE_REVISION:
+		return f.router.routeByID(ctx, ids.Revision, field, key.String())
+	case skerryv1.Route_ROUTE_OUTPUT:
+		return f.router.routeByID(ctx, ids.Output, field, key.String())
+	}
+	return Target{}, fmt.Errorf("cannot forward by %s", f.rule.GetRoute())
+}
+
+func (f forwarder) effect(req *message) effect {
+	switch f.rule.GetEffect() {
+	case skerryv1.Effect_EFFECT_READ:
+		return Reads
+	case skerryv1.Effect_EFFECT_IDEMPOTENT:
+		return Repeatable
+	case skerryv1.Effect_EFFECT_WRITE_FILE:
+		return byMode(req.text("if_exists"))
+	case skerryv1.Effect_EFFECT_START:
+		return byKey(req.text("idempotency_key"))
+	}
+	return appending
+}
+
+// begin routes a call. If it may start an execution, a drain waits for end.
+func (f forwarder) begin(ctx context.Context, req *message) (to Target, end func(), err error) {
+	if to, err = f.route(ctx, req); err != nil || f.rule.GetEffect() != skerryv1.Effect_EFFECT_START {
+		return to, func() {}, err
+	}
+	end, err = f.router.beginStart(&to, f.effect(req) == keyed)
+	return to, end, err
+}
+
+func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*connect.Response[message], error) {
+	to, end, err := f.begin(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	res, err := Forward(context.WithValue(ctx, contextLink{}, to.Link.Conn), to, req.Msg, f.client.CallUnary, f.effect(req.Msg))
+	if err == nil {
+		f.noteCompletion(ctx, res.Msg)
+	}
+	return res, err
+}
+
+// stream reads the runner's next message only after the caller took the last one.
+func (f forwarder) stream(ctx context.Context, req *connect.Request[message], out *connect.ServerStream[message]) error {
+	to, end, err := f.begin(ctx, req.Msg)
+	if err != nil {
+		return err
+	}
+	defer end()
+	ctx, cancel := context.WithCancel(context.WithValue(ctx, contextLink{}, to.Link.Conn))
+	defer cancel()
+	req = connect.NewRequest(req.Msg) // without the caller's headers
+	to.address(ctx, req.Header())
+	in, err := f.client.CallServerStream(ctx, req)
+	if err != nil {
+		return to.Failure(ctx, err, f.effect(req.Msg))
+	}
+	defer func() { _ = in.Close() }()
+	for in.Receive() {
+		if err := out.Send(in.Msg()); err != nil {
+			return err
+		}
+		f.noteCompletion(ctx, in.Msg())
+	}
+	if err := in.Err(); err != nil {
+		return to.Failure(ctx, err, f.effect(req.Msg))
+	}
+	return nil
+}
+
+func (f forwarder) noteCompletion(ctx context.Context, res *message) {
+	if !f.rule.GetReportsCompletion() {
+		return
+	}
+	switch res := res.Message.(type) {
+	case interface{ GetExecution() *skerryv1.Execution }:
+		f.seen.Saw(ctx, res.GetExecution())
+	case interface{ GetJob() *skerryv1.Job }:
+		f.seen.Saw(ctx, res.GetJob().GetExecution())
+	}
+}

@@ -1,0 +1,143 @@
+package routing
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/placement"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+)
+
+// Placer matches agents to the runners that are connected.
+type Placer struct {
+	Store  statestore.Store
+	Links  links.Directory
+	Policy string
+}
+
+// RunnersFor is what placement has to know for a new workspace of an agent.
+func (s *Placer) RunnersFor(view state.Reader, agent string) []placement.Runner {
+	known := view.Runners()
+	out := make([]placement.Runner, 0, len(known))
+	occupied := make(map[string]bool)
+	for _, ws := range view.WorkspacesOfAgent(agent) {
+		occupied[ws.GetRunner()] = true
+	}
+	for _, r := range known {
+		p := placement.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: r.GetSchedule(),
+			Occupied: occupied[r.GetName()]}
+		if l := s.Links.Get(r.GetName()); l != nil {
+			p.Up, p.Busy = true, busyOf(l)
+			told := l.Inventory()
+			p.Environments, p.LaunchProblem, p.Workspaces = told.Environments, told.LaunchProblem, uint32(max(l.Assigned.Load(), 0))
+			if len(told.Devices) > 0 {
+				p.Devices = make(map[string]placement.Devices, len(told.Devices))
+			}
+			for _, d := range told.Devices {
+				p.Devices[d.GetKind()] = placement.Devices{Count: d.GetCount(), Free: d.GetFree()}
+			}
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// busyOf bounds what a runner tells, so that comparing loads cannot overflow.
+func busyOf(l *links.Link) uint32 {
+	return uint32(min(uint64(l.Running.Load())+uint64(l.Queued.Load()), math.MaxInt32))
+}
+
+// Conditions reads a selector; field names it in errors.
+func Conditions(selector []string, field string) ([]placement.Condition, error) {
+	if len(selector) > placement.MaxConditions {
+		return nil, problem.Limit(field, "16 conditions", "use fewer")
+	}
+	var out []placement.Condition
+	for i, text := range selector {
+		condition, err := placement.ParseCondition(text)
+		if err != nil {
+			return nil, problem.Invalid(fmt.Sprintf("%s[%d]", field, i), err.Error(), "%.64q is no condition on labels", text)
+		}
+		out = append(out, condition)
+	}
+	return out, nil
+}
+
+// placeAgent chooses a runner for an agent that has none.
+func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (string, error) {
+	runners, req := s.RunnersFor(view, id.Subject), placement.Request{Scope: id.Runners, Selector: w.selector, NPU: w.npu, Policy: s.Policy}
+	if name := placement.Best(runners, req); name != "" {
+		return name, nil
+	}
+	d := placement.Place(runners, req)
+	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd, or wait until one is up (skerry runner list)", "no runner is up").Retry()
+	// Of runners outside of the token's scope nothing is told.
+	visible := slices.DeleteFunc(d.Rejected, func(r placement.Rejection) bool { return r.Reason == placement.OutOfScope })
+	if slices.ContainsFunc(visible, func(r placement.Rejection) bool { return r.Reason != placement.Down }) {
+		e.Message = "no runner can be taken: " + reject(visible)
+		e.Remedy = "ask for less, or see why: skerry runner explain"
+	}
+	return "", e
+}
+
+// reject tells the first few rejections.
+func reject(list []placement.Rejection) string {
+	const most = 5
+	out := ""
+	for i, r := range list {
+		if i == most {
+			return fmt.Sprintf("%s, and %d more", out, len(list)-most)
+		}
+		if i > 0 {
+			out += "; "
+		}
+		out += r.Runner + ": " + r.Message
+	}
+	return out
+}
+
+// Choose takes, of the runners that fit, the one that placement prefers; "":
+// none. Whether the agent has a workspace there is for fits to say.
+func (s *Placer) Choose(ws *raftlogv1.Workspace, fits func(runner string) bool) string {
+	runners := s.RunnersFor(s.Store.Read(), ws.GetAgent())
+	runners = slices.DeleteFunc(runners, func(r placement.Runner) bool { return !fits(r.Name) })
+	for i := range runners {
+		runners[i].Occupied = false
+	}
+	return placement.Best(runners, placement.Request{Policy: s.Policy})
+}
+
+// Offered are the permissions that the caller's token has and some runner serves.
+func (s *Placer) Offered(id auth.Identity) (out []string) {
+	for _, p := range rules.Permissions {
+		if id.May(p) && s.served(id, p) {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// served reports whether some runner that the caller may use serves the calls
+// of a permission. While no runner is there it is not known, and so assumed.
+func (s *Placer) served(id auth.Identity, permission string) bool {
+	some := false
+	for _, l := range s.Links.All() {
+		if !id.Allows(l.Name) {
+			continue
+		}
+		some = true
+		if serves := l.Inventory().Serves; len(serves) == 0 || slices.Contains(serves, permission) {
+			return true
+		}
+	}
+	return !some
+}

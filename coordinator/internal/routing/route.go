@@ -1,0 +1,310 @@
+package routing
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/placement"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Target is where one call goes: a workspace and the live link of its runner.
+type Target struct {
+	Link      *links.Link
+	Workspace *raftlogv1.Workspace
+	family    string // of the workspace's agent
+	// onlyKnown, when set, is the schedule that lets the runner start nothing new.
+	onlyKnown string
+}
+
+// address sets the headers that the runner trusts. The request is the
+// coordinator's own, so nothing that the caller sent under these names is in it.
+func (t Target) address(ctx context.Context, h http.Header) {
+	h.Set(skerryv1.HeaderNetworks, auth.Caller(ctx).Networks())
+	if t.onlyKnown != "" {
+		h.Set(skerryv1.HeaderOnlyKnown, t.onlyKnown)
+	}
+	h.Set(skerryv1.HeaderRole, auth.Caller(ctx).Role)
+	h.Set(skerryv1.HeaderAgent, t.Workspace.GetAgent())
+	h.Set(skerryv1.HeaderFamily, t.family)
+	h.Set(skerryv1.HeaderWorkspace, t.Workspace.GetId())
+	h.Set(skerryv1.HeaderEpoch, strconv.FormatUint(t.Workspace.GetEpoch(), 10))
+}
+
+// Router finds the runner and workspace that a call addresses.
+type Router struct {
+	Store   statestore.Store
+	Links   links.Directory
+	Placer  *Placer
+	Assigns task.KeyLock // by agent: its first workspace
+}
+
+// RouteOwnExecution finds the runner whose number the id carries. Ids that are
+// malformed, of unknown runners, of runners that the token is not for or where
+// the agent has no workspace are all answered alike, so that nobody learns what
+// exists. Whether the execution is the agent's own is for the runner to check.
+func (c *Router) RouteOwnExecution(ctx context.Context, text string) (Target, error) {
+	runner, err := c.executionRunner(ctx, text)
+	if err != nil {
+		return Target{}, err
+	}
+	ws := workspaceAt(c.Store.Read(), auth.Caller(ctx).Subject, runner)
+	if ws == nil {
+		return Target{}, noExecution()
+	}
+	return c.Reach(ws)
+}
+
+// routeExecution is routeOwnExecution, for executions of descendants too: the
+// runner is asked whose it is when a descendant has a workspace there.
+func (c *Router) routeExecution(ctx context.Context, text string) (Target, error) {
+	runner, err := c.executionRunner(ctx, text)
+	if err != nil {
+		return Target{}, err
+	}
+	view, agent := c.Store.Read(), auth.Caller(ctx).Subject
+	for _, child := range view.Descendants(agent) {
+		if ws := workspaceAt(view, child.GetName(), runner); ws != nil {
+			return c.routeFamily(ctx, view, ws, text)
+		}
+	}
+	return c.RouteOwnExecution(ctx, text)
+}
+
+// routeFamily asks the runner of ws whose an execution is. An older runner does
+// not tell: there only the caller's own are found.
+func (c *Router) routeFamily(ctx context.Context, view state.Reader, ws *raftlogv1.Workspace, text string) (Target, error) {
+	to, err := c.Reach(ws)
+	if err != nil {
+		return Target{}, err
+	}
+	res, err := to.Link.Control.FindExecution(ctx, connect.NewRequest(&skerryv1.FindExecutionRequest{ExecutionId: text}))
+	switch connect.CodeOf(err) {
+	case connect.CodeNotFound:
+		return Target{}, noExecution()
+	case connect.CodeUnimplemented:
+		return c.RouteOwnExecution(ctx, text)
+	}
+	if err != nil {
+		return Target{}, to.Failure(ctx, err, Reads)
+	}
+	owner := res.Msg.GetAgent()
+	if owner != auth.Caller(ctx).Subject && !view.Descends(owner, auth.Caller(ctx).Subject) {
+		return Target{}, noExecution()
+	}
+	if to.Workspace = workspaceAt(view, owner, ws.GetRunner()); to.Workspace == nil {
+		return Target{}, noExecution()
+	}
+	return to, nil
+}
+
+// routeForeign finds an execution of any agent, for an admin to end it.
+func (c *Router) routeForeign(ctx context.Context, text string) (Target, error) {
+	runner, err := c.executionRunner(ctx, text)
+	if err != nil {
+		return Target{}, err
+	}
+	to, err := c.reachRunner(ctx, runner)
+	if err != nil {
+		return Target{}, err
+	}
+	res, err := to.Link.Control.FindExecution(ctx, connect.NewRequest(&skerryv1.FindExecutionRequest{ExecutionId: text}))
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return Target{}, noExecution()
+	}
+	if err != nil {
+		return Target{}, to.Failure(ctx, err, Reads)
+	}
+	if to.Workspace = workspaceAt(c.Store.Read(), res.Msg.GetAgent(), runner); to.Workspace == nil {
+		return Target{}, noExecution()
+	}
+	return to, nil
+}
+
+// executionRunner is the name of the runner that an id carries.
+func (c *Router) executionRunner(ctx context.Context, text string) (string, error) {
+	id, err := ids.Parse(ids.Execution, text)
+	if err != nil {
+		return "", noExecution()
+	}
+	runner := c.Store.Read().RunnerByNumber(id.Runner())
+	if runner == nil || !auth.Caller(ctx).Allows(runner.GetName()) {
+		return "", noExecution()
+	}
+	return runner.GetName(), nil
+}
+
+func noExecution() *problem.Error { return problem.Missing("executionId", "no such execution") }
+
+// RouteSelector finds, or makes, the workspace that a selector means.
+func (c *Router) RouteSelector(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
+	if sel.GetBranch() != "" {
+		return c.routeBranch(ctx, sel)
+	}
+	if sel.GetId() == "" {
+		return c.routeRunner(ctx, Request{runner: sel.GetRunner(), field: "workspace.runner"})
+	}
+	ws := c.Store.Read().Workspace(sel.GetId())
+	if !auth.Caller(ctx).MayUse(c.Store.Read(), ws) {
+		return Target{}, problem.Missing("workspace.id", "no such workspace")
+	}
+	if sel.GetRunner() != "" && sel.GetRunner() != ws.GetRunner() {
+		return Target{}, problem.Invalid("workspace.runner", "name only one of id and runner", "the workspace is on another runner")
+	}
+	return c.Reach(c.AwaitRestore(ctx, ws, restoreWait))
+}
+
+// Request is which runner a call asks for.
+type Request struct {
+	runner string
+	// field names the request's field that holds the runner.
+	field string
+	// selector bounds the choice where the agent has no runner yet.
+	selector []placement.Condition
+	// npu is how many free devices the runner must have then.
+	npu uint32
+}
+
+// routeRunner finds, or makes, the caller's workspace on the named runner;
+// unnamed: on the runner that it uses, else on one that placement chooses.
+func (c *Router) routeRunner(ctx context.Context, w Request) (Target, error) {
+	id, view := auth.Caller(ctx), c.Store.Read()
+	if w.runner != "" && !id.Allows(w.runner) {
+		return Target{}, id.OutOfScope(w.runner, w.field)
+	}
+	name := w.runner
+	if name == "" {
+		name = usualRunner(view, id)
+	}
+	if name != "" {
+		if ws := view.WorkspaceOf(id.Subject, name); ws != nil {
+			return c.Reach(c.AwaitRestore(ctx, ws, restoreWait))
+		}
+		if view.Runner(name) == nil {
+			return Target{}, UnknownRunner(view, id, name, w.field)
+		}
+	}
+	return c.assign(ctx, id, w)
+}
+
+// usualRunner is the one that the agent uses: its first. A token that is not for
+// that one goes to another where the agent has a workspace.
+func usualRunner(view state.Reader, id auth.Identity) string {
+	if name := view.Agent(id.Subject).GetDefaultRunner(); name == "" || id.Allows(name) {
+		return name
+	}
+	for _, ws := range view.WorkspacesOfAgent(id.Subject) {
+		if id.Allows(ws.GetRunner()) {
+			return ws.GetRunner()
+		}
+	}
+	return ""
+}
+
+// assign commits a new workspace. Two first calls of one agent at once must not
+// be placed on two runners, so they come one after the other.
+func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Target, error) {
+	unlock, err := c.Assigns.Lock(ctx, id.Subject)
+	if err != nil {
+		return Target{}, err
+	}
+	defer unlock()
+	view, runner := c.Store.Read(), w.runner
+	if runner == "" {
+		runner = usualRunner(view, id)
+	}
+	if runner == "" {
+		if runner, err = c.Placer.placeAgent(view, id, w); err != nil {
+			return Target{}, err
+		}
+	}
+	if ws := view.WorkspaceOf(id.Subject, runner); ws != nil {
+		return c.Reach(ws)
+	}
+	// A runner that is down gets no workspaces: the call would fail anyway.
+	live := c.Links.Open(runner)
+	if live == nil {
+		return Target{}, rpcerr.Unreachable(runner)
+	}
+	live.Assigned.Add(1) // before the commit, so that concurrent arrivals spread too
+	ws, err := c.CommitWorkspace(ctx, id.Subject, runner, live.Number)
+	if err != nil {
+		live.Assigned.Add(-1)
+		return Target{}, cordonRemedy(err)
+	}
+	return c.Reach(ws)
+}
+
+func cordonRemedy(err error) error {
+	if e := rpcerr.From(err); e.Reason == problem.RunnerCordoned {
+		e.Remedy = "name another runner (skerry runner explain), or none to have one chosen"
+		return e
+	}
+	return err
+}
+
+func (c *Router) CommitWorkspace(ctx context.Context, agent, runner string, number uint32) (*raftlogv1.Workspace, error) {
+	id := ids.New(ids.Workspace, number, c.Store.Now()).String()
+	answer, err := c.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_AssignWorkspace{
+		AssignWorkspace: &raftlogv1.AssignWorkspace{Id: id, Agent: agent, Runner: runner}}})
+	if err != nil {
+		return nil, err
+	}
+	return answer.GetWorkspace(), nil
+}
+
+// Usable returns an error for a workspace that is lost or being restored.
+func Usable(ws *raftlogv1.Workspace) error {
+	switch {
+	case ws.GetLost():
+		return lostWorkspace(ws)
+	case ws.GetRestore() != nil:
+		return moving(ws)
+	}
+	return nil
+}
+
+// Reach gives the live link of a workspace's runner.
+func (c *Router) Reach(ws *raftlogv1.Workspace) (Target, error) {
+	if err := Usable(ws); err != nil {
+		return Target{}, err
+	}
+	live := c.Links.Get(ws.GetRunner())
+	if live == nil {
+		return Target{}, rpcerr.Unreachable(ws.GetRunner())
+	}
+	return Target{Link: live, Workspace: ws, family: c.Store.Read().Root(ws.GetAgent())}, nil
+}
+
+func UnknownRunner(view state.Reader, id auth.Identity, name, field string) *problem.Error {
+	const most = 20
+	var known []string
+	for _, r := range view.Runners() {
+		if id.Allows(r.GetName()) {
+			known = append(known, r.GetName())
+		}
+	}
+	list := strings.Join(known[:min(len(known), most)], ", ")
+	if len(known) > most {
+		list += ", ... (" + strconv.Itoa(len(known)) + " in all)"
+	}
+	e := problem.New(connect.CodeNotFound, problem.NoRunner, "use one of: "+list, "no runner %.64q", name)
+	e.Field = field
+	if len(known) == 0 {
+		e.Remedy = "start a runnerd first"
+	}
+	return e
+}

@@ -1,0 +1,16 @@
+// Package routing finds the runner for a call and forwards the call to it.
+package routing
+
+import (
+	"context"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+type grants interface {
+	SignGrant(root, source, audience string) (string, error)
+}
+
+type seen interface {
+	Saw(ctx context.Context, e *skerryv1.Execution)
+}

@@ -1,0 +1,75 @@
+// Package rpcerr builds the API errors that several parts of the coordinator return.
+package rpcerr
+
+import (
+	"errors"
+	"net/http"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+)
+
+// Writer writes an error in the protocol of a request that reaches no handler.
+type Writer func(http.ResponseWriter, *http.Request, *problem.Error)
+
+// From gives the typed form of any error.
+func From(err error) *problem.Error {
+	var e *problem.Error
+	if errors.As(err, &e) {
+		return e
+	}
+	return problem.New(connect.CodeInternal, problem.Internal, "the daemon's log has the cause", "internal error").Because(err)
+}
+
+func Unreachable(runner string) *problem.Error {
+	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable,
+		"repeat the call when the runner is up again (skerry runner list)", "runner %q is not connected", runner).Retry()
+}
+
+// RunnerGone reports whether err says that a runner cannot be asked.
+func RunnerGone(err error) bool {
+	var e *problem.Error
+	return errors.As(err, &e) && e.Reason == problem.RunnerUnreachable
+}
+
+func OutcomeUnknown(format string, args ...any) *problem.Error {
+	return problem.New(connect.CodeUnknown, problem.OutcomeUnknown, "look at the state before you repeat it", format, args...)
+}
+
+func ShuttingDown() *problem.Error {
+	return problem.New(connect.CodeUnavailable, problem.ShuttingDown, "repeat the call", "the coordinator is stopping").Retry()
+}
+
+// Refusal is the API's form of what the state refused.
+func Refusal(f *raftlogv1.Failure) *problem.Error {
+	codes := map[string]connect.Code{
+		problem.IdempotencyMismatch: connect.CodeAlreadyExists,
+		problem.Fenced:              connect.CodeAborted,
+		problem.ReplicaBehind:       connect.CodeFailedPrecondition,
+		problem.VersionConflict:     connect.CodeAborted,
+
+		problem.NotFound:         connect.CodeNotFound,
+		problem.NoRunner:         connect.CodeNotFound,
+		problem.AlreadyExists:    connect.CodeAlreadyExists,
+		problem.InvalidArgument:  connect.CodeInvalidArgument,
+		problem.LimitExceeded:    connect.CodeResourceExhausted,
+		problem.Unauthenticated:  connect.CodeUnauthenticated,
+		problem.PermissionDenied: connect.CodePermissionDenied,
+		problem.AuthorityChanged: connect.CodeAborted,
+		problem.MemberRemoved:    connect.CodeFailedPrecondition,
+		problem.AgentArchived:    connect.CodeFailedPrecondition,
+		problem.RunnerCordoned:   connect.CodeFailedPrecondition,
+		problem.RunnerInUse:      connect.CodeFailedPrecondition,
+	}
+	code, ok := codes[f.GetReason()]
+	if !ok {
+		code = connect.CodeInternal
+	}
+	return &problem.Error{Code: code, Reason: f.GetReason(), Field: f.GetField(), Message: f.GetMessage(), Expected: f.GetExpected()}
+}
+
+func NotLeader(why string) *problem.Error {
+	return problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "%s", why).Retry()
+}

@@ -1,0 +1,303 @@
+// Package runners registers, lists, drains and removes runners.
+package runners
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/placement"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/link"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+type completions interface {
+	FollowEnds(ctx context.Context, l *links.Link)
+}
+
+type grants interface {
+	TellKeys(ctx context.Context, l *links.Link) error
+}
+
+type heads interface {
+	FollowHeads(ctx context.Context, l *links.Link) error
+}
+
+type leadership interface {
+	Leads() bool
+}
+
+type mover interface {
+	CheckRunnerStore(ctx context.Context, l *links.Link) error
+	FenceRunner(ctx context.Context, l *links.Link) error
+}
+
+type placer interface {
+	RunnersFor(view state.Reader, agent string) []placement.Runner
+}
+
+const (
+	// A runner that stops in order ends its watch first and its calls after.
+	drainTimeout = 6 * time.Second
+	// Bounds of what a runner may tell of itself.
+	maxLabels = 64
+)
+
+// Acceptor accepts the links that runners dial, and records which runners are up.
+type Acceptor struct {
+	Store       statestore.Store
+	Links       *links.Set
+	Completions completions
+	Grants      grants
+	Heads       heads
+	Leadership  leadership
+	Mover       mover
+	Refuse      rpcerr.Writer
+	Logger      *slog.Logger
+	Version     string
+	Grace       time.Duration
+}
+
+// ServeLink takes a runner's connection and lives as long as it does.
+func (a *Acceptor) ServeLink() http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		id := auth.Caller(r.Context())
+		number, err := a.admitRunner(r, id)
+		if err != nil {
+			a.Refuse(w, r, rpcerr.From(err))
+			return
+		}
+		release, err := a.Links.Claim(r.Context(), id.Subject)
+		if err != nil {
+			a.Logger.WarnContext(r.Context(), "link refused", "runner", id.Subject, "remote", r.RemoteAddr, "error", err)
+			a.Refuse(w, r, rpcerr.From(err))
+			return
+		}
+		defer release()
+		if !a.Links.Begin() {
+			a.Refuse(w, r, rpcerr.ShuttingDown())
+			return
+		}
+		defer a.Links.End()
+		endpoints := links.CoordinatorEndpoints(a.Store.Read())
+		conn, err := link.Accept(w, r, link.Welcome{Coordinators: endpoints})
+		if err != nil {
+			a.Logger.WarnContext(r.Context(), "accept link", "runner", id.Subject, "error", err)
+			return
+		}
+		ctx, cancel := untilExpiry(r.Context(), id)
+		defer cancel()
+		client, err := link.NewClientConn(ctx, conn)
+		if err == nil {
+			l := links.New(id.Subject, number, id.TokenID, client)
+			l.Remote = r.RemoteAddr
+			l.Coordinators.Store(&endpoints)
+			if id.Certificate {
+				l.Peer, _ = auth.PeerOf(r)
+			}
+			err = a.runLink(ctx, l)
+		}
+		a.Logger.InfoContext(r.Context(), "link ended", "runner", id.Subject, "reason", err)
+	})
+}
+
+// untilExpiry ends a link with the token that opened it.
+func untilExpiry(ctx context.Context, id auth.Identity) (context.Context, context.CancelFunc) {
+	if id.Expires.IsZero() {
+		return context.WithCancel(ctx)
+	}
+	return context.WithDeadline(ctx, id.Expires)
+}
+
+// admitRunner checks the request for a link and gives the runner its number.
+func (a *Acceptor) admitRunner(r *http.Request, id auth.Identity) (uint32, error) {
+	if err := link.CheckUpgrade(r); err != nil {
+		return 0, problem.Invalid("", "links are opened by runnerd", "%v", err)
+	}
+	if name := r.Header.Get(link.HeaderRunner); name != id.Subject {
+		return 0, problem.New(connect.CodePermissionDenied, problem.PermissionDenied,
+			"set the runner's name to the subject of its token", "the token is for runner %q, not %.64q", id.Subject, name)
+	}
+	if known := a.Store.Read().Runner(id.Subject); known != nil {
+		return known.GetNumber(), nil
+	}
+	answer, err := a.Store.Apply(r.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_RegisterRunner{
+		RegisterRunner: &raftlogv1.RegisterRunner{Name: id.Subject}}})
+	if err != nil {
+		return 0, err
+	}
+	return answer.GetRunner().GetNumber(), nil
+}
+
+// runLink attaches the runner, routes calls to it and follows its workspaces
+// until the link ends; it gives the reason.
+func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
+	defer func() { _ = l.Conn.Close() }()
+	if err := a.attach(ctx, l); err != nil {
+		return err
+	}
+	if err := a.introduce(ctx, l); err != nil {
+		return err
+	}
+	l.Assigned.Store(int32(len(a.Store.Read().WorkspacesOfRunner(l.Name))))
+	if !a.Links.Add(l) {
+		return rpcerr.ShuttingDown()
+	}
+	defer a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
+	if err := a.commitRunnerState(ctx, l.Name, skerryv1.RunnerUp); err != nil {
+		return fmt.Errorf("mark runner up: %w", err)
+	}
+	a.Logger.InfoContext(ctx, "runner up", "runner", l.Name, "number", l.Number)
+	err := a.follow(ctx, l)
+	a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
+	// The runner may be stopping in order: its running calls may still answer.
+	draining, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	l.Conn.Drain(draining)
+	return err
+}
+
+// follow takes in what the runner tells until its stream of workspaces ends.
+func (a *Acceptor) follow(ctx context.Context, l *links.Link) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var ends sync.WaitGroup
+	ends.Go(func() { a.Completions.FollowEnds(ctx, l) })
+	defer ends.Wait()
+	defer cancel()
+	return a.Heads.FollowHeads(ctx, l)
+}
+
+// attach tells the runner its number and commits what it tells of itself.
+func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
+	ctx, cancel := context.WithTimeout(ctx, links.AttachTimeout)
+	defer cancel()
+	req := connect.NewRequest(&skerryv1.AttachRequest{ClusterId: a.Store.Read().Cluster().GetClusterId(), RunnerNumber: l.Number})
+	req.Header().Set(link.HeaderFormer, strings.Join(a.Store.Read().FormerClusters(), ","))
+	res, err := l.Control.Attach(ctx, req)
+	if err != nil {
+		return fmt.Errorf("attach runner: %w", err)
+	}
+	told := res.Msg.GetRunner()
+	if err := checkRunner(l.Name, told); err != nil {
+		return fmt.Errorf("attach runner: %w", err)
+	}
+	if err := refuseVersion(a.Version, told.GetVersion()); err != nil {
+		return fmt.Errorf("attach runner: %w", err)
+	}
+	l.Running.Store(told.GetRunning())
+	l.Queued.Store(told.GetQueued())
+	l.Instance = input.Clip(res.Msg.GetInstance(), input.MaxDetail)
+	l.Take(&skerryv1.WatchWorkspacesResponse{Devices: told.GetDevices(), Environments: told.GetEnvironments()})
+	if known := a.Store.Read().Runner(l.Name); sameRunner(known, told) {
+		return nil
+	}
+	_, err = a.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterRunner{
+		RegisterRunner: &raftlogv1.RegisterRunner{Name: l.Name, Version: told.GetVersion(), Tier: told.GetTier(),
+			Labels: told.GetLabels(), Slots: told.GetSlots()}}})
+	return err
+}
+
+// checkRunner bounds what goes into the replicated state.
+func checkRunner(name string, told *skerryv1.Runner) error {
+	if told.GetName() != "" && told.GetName() != name {
+		return problem.Invalid("runner.name", "set the runner's name to the subject of its token", "is %.64q, not %q", told.GetName(), name)
+	}
+	if len(told.GetLabels()) > maxLabels {
+		return problem.Limit("runner.labels", "64 labels", "use fewer")
+	}
+	for key, value := range told.GetLabels() {
+		if len(key) > input.MaxLabelText || len(value) > input.MaxLabelText {
+			return problem.Limit("runner.labels", "256 bytes a key or value", "shorten them")
+		}
+	}
+	if len(told.GetVersion()) > input.MaxLabelText || len(told.GetTier()) > input.MaxLabelText {
+		return problem.Limit("runner", "256 bytes of version or tier", "shorten them")
+	}
+	return nil
+}
+
+func sameRunner(known *raftlogv1.Runner, told *skerryv1.Runner) bool {
+	return known.GetVersion() == told.GetVersion() && known.GetTier() == told.GetTier() &&
+		known.GetSlots() == told.GetSlots() && maps.Equal(known.GetLabels(), told.GetLabels())
+}
+
+// commitRunnerState commits a change of state only, never a heartbeat.
+func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string) error {
+	if known := a.Store.Read().Runner(name); known == nil || known.GetState() == state {
+		return nil // removed meanwhile, or no change
+	}
+	_, err := a.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRunnerState{
+		SetRunnerState: &raftlogv1.SetRunnerState{Name: name, State: state}}})
+	return err
+}
+
+// MarkDown commits that a runner stayed away.
+func (a *Acceptor) MarkDown(name string) {
+	if a.Links.Get(name) != nil || !a.Leadership.Leads() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), links.AttachTimeout)
+	defer cancel()
+	if err := a.commitRunnerState(ctx, name, skerryv1.RunnerDown); err != nil {
+		a.Logger.WarnContext(ctx, "mark runner down", "runner", name, "error", err)
+		return
+	}
+	// One that returned meanwhile found itself up still and committed nothing.
+	if a.Links.Get(name) != nil {
+		if err := a.commitRunnerState(ctx, name, skerryv1.RunnerUp); err != nil {
+			a.Logger.WarnContext(ctx, "mark runner up", "runner", name, "error", err)
+		}
+		return
+	}
+	a.Logger.WarnContext(ctx, "runner down", "runner", name)
+}
+
+// attachEach is what taking one of very many links may need that come at once.
+const attachEach = 5 * time.Millisecond
+
+// ExpectRunners gives runners that were up before this start time to dial again,
+// the more of them there are the longer: none counts as down because the leader
+// was busy with the others.
+func (a *Acceptor) ExpectRunners() {
+	all := a.Store.Read().Runners()
+	grace := returnGrace(a.Grace, len(all))
+	for _, r := range all {
+		if r.GetState() == skerryv1.RunnerUp {
+			a.Links.Expect(r.GetName(), grace, func() { a.MarkDown(r.GetName()) })
+		}
+	}
+}
+
+func returnGrace(configured time.Duration, runners int) time.Duration {
+	return max(configured, links.AttachTimeout) + time.Duration(runners)*attachEach
+}
+
+// introduce tells a runner, before any call is routed to it, whose grants to
+// take and which workspaces went on elsewhere while it was away.
+func (a *Acceptor) introduce(ctx context.Context, l *links.Link) error {
+	if err := a.Grants.TellKeys(ctx, l); err != nil {
+		return fmt.Errorf("tell grant keys: %w", err)
+	}
+	if err := a.Mover.CheckRunnerStore(ctx, l); err != nil {
+		return fmt.Errorf("check store: %w", err)
+	}
+	if err := a.Mover.FenceRunner(ctx, l); err != nil {
+		return fmt.Errorf("fence workspaces: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,105 @@
+package runners
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/placement"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Service implements skerry.v1.RunnerService.
+type Service struct {
+	Store   statestore.Store
+	Links   links.Directory
+	Placer  placer
+	Version string
+	Policy  string
+}
+
+// ListRunners implements RunnerServiceHandler: the replicated state with the
+// live links' load.
+func (s *Service) ListRunners(ctx context.Context, _ *connect.Request[skerryv1.ListRunnersRequest]) (*connect.Response[skerryv1.ListRunnersResponse], error) {
+	out := &skerryv1.ListRunnersResponse{}
+	for _, r := range s.Store.Read().Runners() {
+		if auth.Caller(ctx).Allows(r.GetName()) {
+			out.Runners = append(out.Runners, s.apiRunner(r))
+		}
+	}
+	return connect.NewResponse(out), nil
+}
+
+func (s *Service) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {
+	live := s.Links.Get(r.GetName())
+	out := &skerryv1.Runner{Name: r.GetName(), Number: r.GetNumber(), State: skerryv1.RunnerDown, Tier: r.GetTier(),
+		Labels: r.GetLabels(), Version: r.GetVersion(), Slots: r.GetSlots(), LastSeen: r.GetChanged(), Schedule: r.GetSchedule(), ScheduleReason: r.GetScheduleReason(),
+		Drain: apiDrain(r, live), VersionSkew: versionSkew(s.Version, r.GetVersion())}
+	if live != nil {
+		told := live.Inventory()
+		out.Devices, out.Environments, out.Room, out.LaunchProblem = told.Devices, told.Environments, told.Room, told.LaunchProblem
+		out.State, out.LastSeen = skerryv1.RunnerUp, timestamppb.New(live.Conn.LastSeen())
+		out.Running, out.Queued = live.Running.Load(), live.Queued.Load()
+	}
+	return out
+}
+
+func apiDrain(r *raftlogv1.Runner, live *links.Link) *skerryv1.RunnerDrain {
+	d := r.GetDrain()
+	if d == nil {
+		return nil
+	}
+	out := &skerryv1.RunnerDrain{Started: d.GetStarted(), Deadline: d.GetDeadline(), LeaveRunning: d.GetLeaveRunning(), Ended: d.GetEnded(),
+		Cancelled: d.GetCancelled(), Left: d.GetLeft(), Detail: d.GetDetail()}
+	if live != nil && d.GetEnded() == nil {
+		out.Remaining = live.Live.Load()
+	}
+	return out
+}
+
+// ExplainPlacement implements RunnerServiceHandler.
+func (s *Service) ExplainPlacement(ctx context.Context, req *connect.Request[skerryv1.ExplainPlacementRequest]) (*connect.Response[skerryv1.ExplainPlacementResponse], error) {
+	id, view := auth.Caller(ctx), s.Store.Read()
+	agent := req.Msg.GetAgent()
+	if agent == "" {
+		agent = id.Subject
+	}
+	if id.Role != skerryv1.RoleAdmin && agent != id.Subject && !view.Descends(agent, id.Subject) {
+		return nil, problem.Missing("agent", "no agent %.64q", agent)
+	}
+	policy := req.Msg.GetPolicy()
+	switch policy {
+	case "":
+		policy = s.Policy
+	case placement.Spread, placement.Pack:
+	default:
+		return nil, problem.Invalid("policy", "use spread or pack", "unknown policy")
+	}
+	selector, err := routing.Conditions(req.Msg.GetSelector(), "selector")
+	if err != nil {
+		return nil, err
+	}
+	d := placement.Place(s.Placer.RunnersFor(view, agent), placement.Request{Scope: id.Runners, Selector: selector,
+		Tier: input.Clip(req.Msg.GetTier(), input.MaxLabelText), NPU: req.Msg.GetNpu(), Policy: policy})
+	out := &skerryv1.ExplainPlacementResponse{Policy: policy}
+	if current := view.Agent(agent).GetDefaultRunner(); id.Allows(current) {
+		out.Current = current
+	}
+	for _, c := range d.Candidates {
+		out.Candidates = append(out.Candidates, &skerryv1.PlacementCandidate{Runner: c.Runner, Reasons: c.Reasons})
+	}
+	for _, r := range d.Rejected {
+		if r.Reason != placement.OutOfScope {
+			out.Rejected = append(out.Rejected, &skerryv1.PlacementRejection{Runner: r.Runner, Reason: string(r.Reason), Message: r.Message})
+		}
+	}
+	return connect.NewResponse(out), nil
+}

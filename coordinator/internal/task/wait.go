@@ -1,0 +1,67 @@
+// Package task has the waits, locks and pools that background work uses.
+package task
+
+import (
+	"context"
+	"time"
+)
+
+// Every calls round immediately and then at each interval, until ctx ends.
+func Every(ctx context.Context, interval time.Duration, round func()) {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
+		round()
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// How often certificates and links are looked at though nothing has changed,
+// and how soon after a change.
+const upkeepEvery = 10 * time.Second
+
+const ChangeDelay = 100 * time.Millisecond
+
+// WaitChange waits for changes to come together, or a while; false: ctx ended.
+func WaitChange(ctx context.Context, changed <-chan struct{}) bool {
+	timer := time.NewTimer(upkeepEvery)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-timer.C:
+		return true
+	case <-changed:
+	}
+	return Pause(ctx, ChangeDelay)
+}
+
+// Debounce is how long a waiting reader lets changes gather.
+const Debounce = 20 * time.Millisecond
+
+// AwaitChange waits for a change and then for a moment more, since changes come
+// in bursts; false: ctx ended.
+func AwaitChange(ctx context.Context, changed <-chan struct{}, moment time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-changed:
+	}
+	return Pause(ctx, moment)
+}
+
+// Pause waits; false: ctx ended before.
+func Pause(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-timer.C:
+		return true
+	}
+}

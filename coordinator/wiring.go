@@ -1,0 +1,139 @@
+package coordinator
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/artifact"
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/gateway"
+	"skerry.internal/coordinator/internal/inbox"
+	"skerry.internal/coordinator/internal/mcphttp"
+	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/coordinator/internal/replication"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/runners"
+	"skerry.internal/coordinator/internal/transfer"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// parts are the components of a Coordinator. Each is given only what it uses.
+type parts struct {
+	quota       *auth.Quota
+	seen        *inbox.Seen
+	observer    *gateway.Observer
+	leadership  *consensus.Leadership
+	backups     *consensus.Backups
+	proxy       *gateway.Proxy
+	limiter     *gateway.Limiter
+	authorizer  *auth.Authorizer
+	issuer      *auth.Issuer
+	recovery    *gateway.AdminRecovery
+	health      *membership.Health
+	members     *membership.Members
+	authority   *membership.Authority
+	placer      *routing.Placer
+	router      *routing.Router
+	grants      *transfer.Grants
+	director    *transfer.Director
+	relay       *transfer.Relay
+	heads       *replication.Heads
+	replicator  *replication.Replicator
+	mover       *replication.Mover
+	restorer    *replication.Restorer
+	copies      *artifact.Copies
+	completions *inbox.Completions
+	timers      *inbox.TimerService
+	inboxes     *inbox.Service
+	mcp         *mcphttp.Adapter
+	acceptor    *runners.Acceptor
+	drainer     *runners.Drainer
+}
+
+// wireCluster builds the parts that manage coordinators and callers.
+func (c *Coordinator) wireCluster() {
+	c.quota = &auth.Quota{Store: c.node, Since: time.Since, Most: auth.FamilyBytes}
+	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Panics: c.metrics.panics, Refused: c.metrics.refused}
+	c.leadership = &consensus.Leadership{Node: c.node, Logger: c.logger, Advertise: c.cfg.Advertise}
+	c.backups = &consensus.Backups{Node: c.node, Logger: c.logger, Version: c.version, DataDir: c.cfg.DataDir, Restoring: c.hooks.restoring}
+	c.proxy = &gateway.Proxy{Node: c.node, Leadership: c.leadership, PeersHTTP1: c.peersHTTP1, Peers: c.peers,
+		Refuse: c.observer.Refuser(), Logger: c.logger, Background: c.background,
+		LeaderWait: c.hooks.leaderWait()}
+	c.limiter = &gateway.Limiter{Refuse: c.observer.Refuser(), MaxInFlight: c.cfg.Limits.MaxInFlight}
+	c.authorizer = &auth.Authorizer{Store: c.node, Refuse: c.observer.Refuser(), MaxInFlight: c.cfg.Limits.MaxInFlight}
+	c.issuer = &auth.Issuer{Store: c.node, Authorizer: c.authorizer, Quota: c.quota, Logger: c.logger, Background: c.background}
+	c.recovery = &gateway.AdminRecovery{Store: c.node, Issuer: c.issuer, Proxy: c.proxy, Logger: c.logger, Name: c.cfg.Name}
+	c.health = &membership.Health{Node: c.node, Peers: c.peers, Logger: c.logger, Name: c.cfg.Name}
+	c.members = &membership.Members{Node: c.node, Health: c.health, Leadership: c.leadership, Identity: c.identity, Peers: c.peers,
+		Logger: c.logger, Version: c.version, Name: c.cfg.Name, Advertise: c.cfg.Advertise,
+		Join: c.cfg.Cluster.Join, Stabilization: c.cfg.Cluster.Stabilization.D(),
+		RemoveDeadAfter: c.cfg.Cluster.RemoveDeadAfter.D(), Heartbeat: c.cfg.Raft.HeartbeatTimeout.D(),
+		LeaderWait: c.hooks.leaderWait(), HighestCommand: c.hooks.highestCommand}
+	c.authority = &membership.Authority{Store: c.node, Links: c.links, Identity: c.identity, Logger: c.logger, Name: c.cfg.Name,
+		DataDir: c.cfg.DataDir, Hosts: c.cfg.hosts()}
+}
+
+// wireRunners builds the parts that manage runners and their work.
+func (c *Coordinator) wireRunners() {
+	c.seen = &inbox.Seen{}
+	c.placer = &routing.Placer{Store: c.node, Links: c.links, Policy: c.cfg.Placement.Policy}
+	c.router = &routing.Router{Store: c.node, Links: c.links, Placer: c.placer}
+	c.grants = &transfer.Grants{Store: c.node, Links: c.links, Logger: c.logger}
+	c.director = &transfer.Director{Store: c.node, Links: c.links, Grants: c.grants, Logger: c.logger}
+	c.relay = &transfer.Relay{Links: c.links, Refuse: c.observer.Refuser(), Logger: c.logger}
+	c.heads = &replication.Heads{Store: c.node, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
+	c.replicator = &replication.Replicator{Store: c.node, Links: c.links, Grants: c.grants, Placer: c.placer, Logger: c.logger, Metrics: c.metrics,
+		Policy: c.cfg.Replication.Policy, Interval: c.cfg.Replication.Interval.D()}
+	c.mover = &replication.Mover{Store: c.node, Links: c.links, Placer: c.placer, Replicator: c.replicator, Router: c.router,
+		Logger: c.logger, ReassignAfter: c.cfg.Replication.ReassignAfter.D()}
+	c.restorer = &replication.Restorer{Store: c.node, Links: c.links, Replicator: c.replicator, Router: c.router, Logger: c.logger}
+	c.copies = &artifact.Copies{Store: c.node, Links: c.links, Grants: c.grants, Leadership: c.leadership, Placer: c.placer,
+		Replicator: c.replicator, Logger: c.logger}
+	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Logger: c.logger}
+	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.router, Logger: c.logger}
+	c.inboxes = &inbox.Service{Store: c.node}
+	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
+	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Completions: c.completions, Grants: c.grants, Heads: c.heads,
+		Leadership: c.leadership, Mover: c.mover, Refuse: c.observer.Refuser(), Logger: c.logger,
+		Version: c.version, Grace: c.cfg.RunnerGrace.D()}
+	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger}
+}
+
+// wireLeader lists what a leader does.
+func (c *Coordinator) wireLeader() {
+	c.leadership.Prepare = []func(context.Context) error{c.members.InitCluster, c.leadership.SayLineage, c.members.RecordSelf,
+		c.members.ReconcileMembers, c.members.RaiseVersion, c.authority.InitAuthority, c.firstAdmin}
+	c.leadership.Gained, c.leadership.Lost = c.acceptor.ExpectRunners, c.links.Drop
+	c.leadership.Tasks = []func(context.Context){
+		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
+		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
+		c.replicator.Replicate, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
+	}
+}
+
+// services registers the RPCs that have their own handlers.
+func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
+	calls := http.NewServeMux()
+	calls.Handle(rpc.NewExecutionServiceHandler(&routing.ExecutionService{Store: c.node, Router: c.router, Seen: c.seen}, opts...))
+	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, TraceArtifacts: artifact.TraceArtifacts}, opts...))
+	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router}, opts...))
+	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Seen: c.seen}, opts...))
+	calls.Handle(rpc.NewWorkspaceServiceHandler(&replication.WorkspaceService{Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}, opts...))
+	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Placer: c.placer, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
+	calls.Handle(rpc.NewTokenServiceHandler(&auth.TokenService{Store: c.node, CutLinks: c.links.CutToken, Issuer: c.issuer, Placer: c.placer}, opts...))
+	calls.Handle(rpc.NewAgentServiceHandler(&auth.AgentService{Store: c.node, Issuer: c.issuer}, opts...))
+	calls.Handle(rpc.NewTimerServiceHandler(c.timers, opts...))
+	calls.Handle(rpc.NewInboxServiceHandler(c.inboxes, opts...))
+	calls.Handle(rpc.NewJoinServiceHandler(&membership.JoinService{Store: c.node, Links: c.links, Authority: c.authority, Authorizer: c.authorizer, Logger: c.logger}, opts...))
+	calls.Handle(rpc.NewClusterServiceHandler(&membership.ClusterService{Backups: c.backups, Node: c.node, Authorizer: c.authorizer, Health: c.health, Members: c.members,
+		Name: c.cfg.Name}, opts...))
+	calls.Handle(rpc.NewMemberServiceHandler(&membership.MemberService{Health: c.health}, opts...))
+	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger}, opts...))
+	calls.Handle(rpc.NewArtifactServiceHandler(&artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router,
+		ProjectBytes: c.cfg.Limits.ProjectArtifacts}, opts...))
+	return calls
+}
