@@ -60,6 +60,9 @@ linters:
     rules:
       - path-except: coordinator/state/.*
         linters: [forbidigo]
+      - path: cas/internal/ # exported only to the rest of the store
+        linters: [revive]
+        text: "^exported: "
       - path: _test\.go
         linters: [forbidigo, errcheck, revive, bodyclose, gocritic]
 formatters:

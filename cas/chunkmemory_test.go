@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"skerry.internal/cas/internal/chunking"
 )
 
 // rememberAll makes a store remember every chunked file, with a state of the
@@ -20,10 +22,10 @@ import (
 func rememberAll() Config { return Config{rememberFrom: ChunkedFrom, stateEvery: 1 << 20} }
 
 // reference is the chunk list that plain cutting makes of b.
-func reference(t interface{ Fatal(...any) }, b []byte) *chunkList {
-	list := &chunkList{whole: DigestOf(b)}
-	err := storeCDC.each(bytes.NewReader(b), make([]byte, 2*storeMaxChunk), func(c []byte) error {
-		list.add(DigestOf(c), len(c))
+func reference(t interface{ Fatal(...any) }, b []byte) *chunking.List {
+	list := &chunking.List{Whole: DigestOf(b)}
+	err := chunking.StoreCDC.Each(bytes.NewReader(b), make([]byte, 2*chunking.StoreMaxChunk), func(c []byte) error {
+		list.Add(DigestOf(c), len(c))
 		return nil
 	})
 	if err != nil {
@@ -44,8 +46,8 @@ func checkChunks(t interface {
 		t.Fatal(err)
 	}
 	want := reference(t, content)
-	if x.Digest != want.whole || x.Size != int64(len(content)) {
-		t.Fatalf("%d bytes of digest %s, want %d of %s", x.Size, x.Digest, len(content), want.whole)
+	if x.Digest != want.Whole || x.Size != int64(len(content)) {
+		t.Fatalf("%d bytes of digest %s, want %d of %s", x.Size, x.Digest, len(content), want.Whole)
 	}
 	if len(content) < ChunkedFrom {
 		return x
@@ -54,8 +56,8 @@ func checkChunks(t interface {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(list.chunks, want.chunks) {
-		t.Fatalf("cut into %d chunks, want %d:\n%v\n%v", len(list.chunks), len(want.chunks), list.chunks, want.chunks)
+	if !slices.Equal(list.Chunks, want.Chunks) {
+		t.Fatalf("cut into %d chunks, want %d:\n%v\n%v", len(list.Chunks), len(want.Chunks), list.Chunks, want.Chunks)
 	}
 	return x
 }
@@ -79,9 +81,9 @@ func edit(t *rapid.T, b []byte) []byte {
 		b = append(slices.Clone(b), patch...)
 	case 5: // about where a chunk ends
 		list := reference(t, b)
-		if c := list.chunks; len(c) > 0 {
+		if c := list.Chunks; len(c) > 0 {
 			i := rapid.IntRange(0, len(c)-1).Draw(t, "chunk")
-			end := int(c[i].off + c[i].size)
+			end := int(c[i].Off + c[i].Size)
 			b = slices.Clone(b[:min(len(b), end+rapid.IntRange(0, 3).Draw(t, "behind"))])
 		}
 	}
@@ -148,13 +150,13 @@ func TestMemorySparesHashing(t *testing.T) {
 			writeFile(t, filepath.Join(work, "f"), string(before))
 			x := checkChunks(t, s, snapshot(t, s, work, "k").Tree, before)
 			memory := s.caches.memories.load(x.Chunks)
-			if memory == nil || len(memory.mids) < 10 {
+			if memory == nil || len(memory.Mids) < 10 {
 				t.Fatalf("memory %+v", memory)
 			}
 			after := change(before)
 			writeFile(t, filepath.Join(work, "f"), string(after))
 			known := countKnown(t, s, work, x.Chunks, int64(len(after)))
-			if total := len(reference(t, after).chunks); known < total-12 || known < 20 {
+			if total := len(reference(t, after).Chunks); known < total-12 || known < 20 {
 				t.Errorf("%d of %d chunks known again", known, total)
 			}
 			checkChunks(t, s, snapshot(t, s, work, "k").Tree, after)
@@ -172,15 +174,15 @@ func countKnown(t *testing.T, s *Store, work string, was Digest, size int64) (kn
 	}
 	defer f.Close()
 	memories := s.caches.memories
-	stream := &chunkStream{stopped: func() bool { return false }, fd: int(f.Fd()), size: size, key: memories.key(), memory: memories.load(was)}
-	pipe := newChunkPipe(1, wholeHash{memory: stream.memory, reread: stream.reread}, stream.key, func(*chunkJob) error { return nil })
-	stream.start(1)
-	defer stream.close()
-	if _, err := pipe.finish((&chunkCutter{stream: stream, pipe: pipe}).run()); err != nil {
+	stream := &chunking.Stream{Stopped: func() bool { return false }, FD: int(f.Fd()), Size: size, Key: memories.key(), Memory: memories.load(was)}
+	pipe := chunking.NewPipe(1, chunking.WholeHash{Memory: stream.Memory, Reread: stream.Reread}, stream.Key, func(*chunking.Job) error { return nil })
+	stream.Start(1)
+	defer stream.Close()
+	if _, err := pipe.Finish((&chunking.Cutter{Stream: stream, Pipe: pipe}).Run()); err != nil {
 		t.Fatal(err)
 	}
-	for _, j := range pipe.jobs {
-		if j.known {
+	for _, j := range pipe.Jobs {
+		if j.Known {
 			known++
 		}
 	}
@@ -222,7 +224,7 @@ func TestMemoryDamaged(t *testing.T) {
 	if s.caches.memories.load(y.Chunks) == nil {
 		t.Error("the new content is not remembered")
 	}
-	if info, err := os.Stat(filepath.Join(dir, "chunkmemory", "key")); err != nil || info.Mode() != 0o600 || info.Size() != macKeySize+sealKeySize {
+	if info, err := os.Stat(filepath.Join(dir, "chunkmemory", "key")); err != nil || info.Mode() != 0o600 || info.Size() != chunking.MACKeySize+chunking.SealKeySize {
 		t.Errorf("key: %v, %v", info, err)
 	}
 	if err := os.Remove(filepath.Join(dir, "chunkmemory", "key")); err != nil {
@@ -250,14 +252,14 @@ func TestMemoryOfLostChunks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, _ := s.index.find(list.chunks[1].digest)
+	l, _ := s.index.Find(list.Chunks[1].Digest)
 	s.damaged.mu.Lock() // as a read of a bad record leaves it, but with the stat cache kept
-	s.damaged.all[list.chunks[1].digest] = l
+	s.damaged.all[list.Chunks[1].Digest] = l
 	s.damaged.mu.Unlock()
 	content[len(content)-1] ^= 1
 	writeFile(t, filepath.Join(work, "f"), string(content))
 	checkChunks(t, s, snapshot(t, s, work, "k").Tree, content)
-	if now, _ := s.index.find(list.chunks[1].digest); now == l {
+	if now, _ := s.index.Find(list.Chunks[1].Digest); now == l {
 		t.Error("the lost chunk was not stored again")
 	}
 	if rep := verify(t, s); !rep.OK() {
@@ -321,14 +323,14 @@ func TestHoles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
-	h := findHoles(fd, size)
-	if !h.sparse {
+	h := chunking.FindHoles(fd, size)
+	if !h.Sparse {
 		missing(t, "this file system knows no holes")
 	}
 	ones := bytes.Repeat([]byte{1}, size)
-	h.clear(ones, 0)
+	h.Clear(ones, 0)
 	for off := 0; off < size; off += 5003 {
-		hole := h.at(int64(off))
+		hole := h.At(int64(off))
 		if hole > 0 && !bytes.Equal(content[off:off+int(hole)], make([]byte, hole)) {
 			t.Fatalf("data in the hole at %d of %d bytes", off, hole)
 		}
@@ -336,7 +338,7 @@ func TestHoles(t *testing.T) {
 			t.Fatalf("at %d: hole of %d bytes, cleared to %d", off, hole, ones[off])
 		}
 		part := bytes.Repeat([]byte{1}, min(9000, size-off))
-		if h.clear(part, int64(off)); !bytes.Equal(part, ones[off:off+len(part)]) {
+		if h.Clear(part, int64(off)); !bytes.Equal(part, ones[off:off+len(part)]) {
 			t.Fatalf("clearing from %d on differs", off)
 		}
 	}
@@ -344,23 +346,23 @@ func TestHoles(t *testing.T) {
 
 // FuzzChunkMemory: no input does more than fail to load.
 func FuzzChunkMemory(f *testing.F) {
-	key, err := newMACKey(make([]byte, macKeySize+sealKeySize))
+	key, err := chunking.NewMACKey(make([]byte, chunking.MACKeySize+chunking.SealKeySize))
 	if err != nil {
 		f.Fatal(err)
 	}
-	list := &chunkList{whole: DigestOf(nil)}
-	list.add(DigestOf([]byte("a")), 5)
-	m := &chunkMemory{digest: DigestOf(nil), list: list, macs: make([]chunkMAC, 1), mids: []midState{{1, []byte("state")}}}
-	b := m.marshal([16]byte{1}, key)
+	list := &chunking.List{Whole: DigestOf(nil)}
+	list.Add(DigestOf([]byte("a")), 5)
+	m := &chunking.Memory{Digest: DigestOf(nil), List: list, MACs: make([]chunking.MAC, 1), Mids: []chunking.MidState{{Chunks: 1, State: []byte("state")}}}
+	b := m.Marshal([16]byte{1}, key)
 	f.Add(b[:len(b)-32])
 	f.Fuzz(func(t *testing.T, b []byte) {
-		b = append(bytes.Clone(b), key.sealed(b)...)
-		got, err := parseChunkMemory(b, [16]byte{1}, key, DigestOf(nil), list)
+		b = append(bytes.Clone(b), key.Sealed(b)...)
+		got, err := chunking.ParseMemory(b, [16]byte{1}, key, DigestOf(nil), list)
 		if (got == nil) == (err == nil) {
 			t.Fatal("neither a memory nor an error")
 		}
-		if got != nil && len(got.macs) != 1 {
-			t.Fatalf("%d MACs for one chunk", len(got.macs))
+		if got != nil && len(got.MACs) != 1 {
+			t.Fatalf("%d MACs for one chunk", len(got.MACs))
 		}
 	})
 }

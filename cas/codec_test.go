@@ -3,7 +3,6 @@ package cas
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -11,6 +10,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"skerry.internal/cas/internal/object"
 )
 
 func genDigest() *rapid.Generator[Digest] {
@@ -79,7 +80,7 @@ func fillFile(t *rapid.T, x *Entry) {
 	for at := int64(0); at+2 < x.Size && rapid.Bool().Draw(t, "another extent"); {
 		off := rapid.Int64Range(at+1, x.Size-1).Draw(t, "offset")
 		length := rapid.Int64Range(1, x.Size-off).Draw(t, "length")
-		x.Extents = append(x.Extents, Extent{off, length})
+		x.Extents = append(x.Extents, Extent{Offset: off, Length: length})
 		at = off + length
 	}
 }
@@ -198,36 +199,10 @@ func TestCommitRoundTrip(t *testing.T) {
 	}
 }
 
-func TestDigestText(t *testing.T) {
-	d := DigestOf([]byte("abc"))
-	const want = "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
-	if d.String() != want {
-		t.Errorf("String: %s", d)
-	}
-	for _, s := range []string{want, strings.TrimPrefix(want, "sha256:")} {
-		if got, err := ParseDigest(s); err != nil || got != d {
-			t.Errorf("parse %s: %s, %v", s, got, err)
-		}
-	}
-	for _, s := range []string{"", "sha256:", want[:70], want + "0", "sha1:" + want[7:], strings.Replace(want, "ba", "zz", 1)} {
-		if _, err := ParseDigest(s); !errors.Is(err, ErrInvalid) {
-			t.Errorf("parse %q: %v", s, err)
-		}
-	}
-	var back Digest
-	text, _ := d.MarshalText()
-	if err := back.UnmarshalText(text); err != nil || back != d {
-		t.Errorf("text round trip: %s, %v", back, err)
-	}
-	if zero := (Digest{}); !zero.IsZero() || zero.String() != "" || back.UnmarshalText(nil) != nil || !back.IsZero() {
-		t.Error("zero digest")
-	}
-}
-
 // FuzzDirectory: what parses is the one encoding of what it means.
 func FuzzDirectory(f *testing.F) {
 	seed, _ := (&Directory{Root: true, Mode: 0o755, MTime: time.Unix(1, 2), Entries: []Entry{
-		{Name: "a", Type: TypeFile, Size: 9, Digest: DigestOf(nil), Chunks: DigestOf(nil), LinkGroup: 3, Sparse: true, Extents: []Extent{{1, 2}}},
+		{Name: "a", Type: TypeFile, Size: 9, Digest: DigestOf(nil), Chunks: DigestOf(nil), LinkGroup: 3, Sparse: true, Extents: []Extent{{Offset: 1, Length: 2}}},
 		{Name: "b", Type: TypeDir, Digest: DigestOf(nil), Xattrs: []Xattr{{"user.b", "value"}}}, {Name: "c", Type: TypeSymlink, Target: "x"}},
 		Xattrs: []Xattr{{"user.\xff", ""}}, Skipped: []SkippedName{{"d", SkipFIFO, SkipSpecial}}}).marshal()
 	f.Add(seed)
@@ -260,59 +235,13 @@ func FuzzCommit(f *testing.F) {
 	})
 }
 
-// FuzzChunkList: likewise.
-func FuzzChunkList(f *testing.F) {
-	list := &chunkList{whole: DigestOf(nil)}
-	list.add(DigestOf([]byte("a")), 5)
-	f.Add(list.marshal())
-	f.Fuzz(func(t *testing.T, b []byte) {
-		c, err := parseChunkList(b)
-		if err == nil && !bytes.Equal(c.marshal(), b) {
-			t.Fatalf("%x encodes to %x", b, c.marshal())
-		}
-	})
-}
-
-// FuzzRecord: a scanner of any bytes ends, and what it calls good is good.
-func FuzzRecord(f *testing.F) {
-	content := bytes.Repeat([]byte("record "), 200)
-	c, payload := compress(content)
-	h := recordHeader{kind: KindBlob, codec: c, digest: DigestOf(content), size: uint64(len(content)), stored: uint64(len(payload))}
-	f.Add(encodeRecord(h, payload))
-	f.Add(append([]byte("junk"), encodeRecord(h, payload)...))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		sc := newPackScanner(bytes.NewReader(b), 0, int64(len(b)))
-		err := sc.scanAll(func(rec scanned) error {
-			if rec.off < 0 || rec.off+recordHeaderSize+int64(rec.header.stored) > int64(len(b)) {
-				return fmt.Errorf("record at %d lies outside", rec.off)
-			}
-			if content, err := rec.header.open(rec.payload); err == nil && DigestOf(content) != rec.header.digest {
-				return errors.New("opened content has another digest")
-			}
-			return nil
-		}, func(*damage) {})
-		if err != nil {
-			t.Fatal(err)
-		}
-	})
-}
-
-func encodeRecord(h recordHeader, payload []byte) []byte {
-	w := &packWriter{maxSize: 1 << 20, index: newObjectIndex()}
-	h.payloadCRC = checksum(payload)
-	if err := w.write(&h, payload); err != nil {
-		panic(err)
-	}
-	return w.buf
-}
-
 // FuzzStatCache: a damaged cache never does more than fail to load.
 func FuzzStatCache(f *testing.F) {
 	root := &dirNode{digest: DigestOf(nil), entries: []node{{name: "a", id: statID{mode: 0o100644}, digest: DigestOf(nil)}}}
 	b := encodeStatCache([16]byte{1}, "k", root)
 	f.Add(b[:len(b)-4])
 	f.Fuzz(func(t *testing.T, b []byte) {
-		b = appendChecksum(bytes.Clone(b))
+		b = object.AppendChecksum(bytes.Clone(b))
 		if root, err := decodeStatCache(b, [16]byte{1}, "k"); err == nil && root == nil {
 			t.Fatal("neither a tree nor an error")
 		}

@@ -3,6 +3,8 @@ package cas
 import (
 	"fmt"
 	"time"
+
+	"skerry.internal/cas/internal/object"
 )
 
 const (
@@ -33,50 +35,50 @@ type Commit struct {
 }
 
 func (c *Commit) marshal() ([]byte, error) {
-	e := &encoder{b: make([]byte, 0, 256)}
-	e.b = append(e.b, 'S', 'K', 'C', commitVersion)
+	e := &object.Encoder{B: make([]byte, 0, 256)}
+	e.B = append(e.B, 'S', 'K', 'C', commitVersion)
 	if c.Parent.IsZero() {
-		e.u8(0)
+		e.U8(0)
 	} else {
-		e.u8(commitHasParent)
+		e.U8(commitHasParent)
 	}
-	e.str(c.Head)
-	e.digest(c.Tree)
+	e.Str(c.Head)
+	e.Digest(c.Tree)
 	if !c.Parent.IsZero() {
-		e.digest(c.Parent)
-		e.digest(c.ParentTree)
+		e.Digest(c.Parent)
+		e.Digest(c.ParentTree)
 	}
-	e.uvarint(c.Epoch)
-	e.uvarint(c.Seq)
-	e.time(c.Time)
-	e.str(c.Source)
+	e.Uvarint(c.Epoch)
+	e.Uvarint(c.Seq)
+	e.Time(c.Time)
+	e.Str(c.Source)
 	for _, n := range []int64{c.Stats.Files, c.Stats.Dirs, c.Stats.Symlinks, c.Stats.Bytes, c.Stats.Skipped} {
-		e.uvarint(uint64(n))
+		e.Uvarint(uint64(n))
 	}
-	return e.b, c.check()
+	return e.B, c.check()
 }
 
 func parseCommit(b []byte) (Commit, error) {
-	d := &decoder{b: b}
-	d.magic('C', commitVersion, "commit")
-	flags := d.u8("commit flags")
+	d := &object.Decoder{B: b}
+	d.Magic('C', commitVersion, "commit")
+	flags := d.U8("commit flags")
 	if flags&^commitHasParent != 0 {
-		d.fail("commit flags")
+		d.Fail("commit flags")
 	}
-	c := Commit{Head: d.str(maxHeadName, "head"), Tree: d.digest("tree")}
+	c := Commit{Head: d.Str(maxHeadName, "head"), Tree: d.Digest("tree")}
 	if flags&commitHasParent != 0 {
-		c.Parent, c.ParentTree = d.digest("parent"), d.digest("parent tree")
+		c.Parent, c.ParentTree = d.Digest("parent"), d.Digest("parent tree")
 		if c.Parent.IsZero() {
-			d.fail("parent")
+			d.Fail("parent")
 		}
 	}
-	c.Epoch, c.Seq = d.uvarint("epoch"), d.uvarint("seq")
-	c.Time = d.time("time")
-	c.Source = d.str(maxSource, "source")
+	c.Epoch, c.Seq = d.Uvarint("epoch"), d.Uvarint("seq")
+	c.Time = d.Time("time")
+	c.Source = d.Str(maxSource, "source")
 	for _, n := range []*int64{&c.Stats.Files, &c.Stats.Dirs, &c.Stats.Symlinks, &c.Stats.Bytes, &c.Stats.Skipped} {
-		*n = int64(d.upTo(1<<63-1, "stats"))
+		*n = int64(d.UpTo(1<<63-1, "stats"))
 	}
-	if err := d.end("commit"); err != nil {
+	if err := d.End("commit"); err != nil {
 		return Commit{}, err
 	}
 	return c, c.check()

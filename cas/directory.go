@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sort"
 	"time"
+
+	"skerry.internal/cas/internal/object"
 )
 
 const (
@@ -44,49 +46,49 @@ func (d *Directory) find(name string) (Entry, bool) {
 
 // marshal returns the one encoding of d, or an error if d breaks a rule.
 func (d *Directory) marshal() ([]byte, error) {
-	e := &encoder{b: make([]byte, 0, 64+96*len(d.Entries))}
-	e.b = append(e.b, 'S', 'K', 'D', dirVersion)
+	e := &object.Encoder{B: make([]byte, 0, 64+96*len(d.Entries))}
+	e.B = append(e.B, 'S', 'K', 'D', dirVersion)
 	d.encodeRoot(e)
-	e.uvarint(uint64(len(d.Entries)))
+	e.Uvarint(uint64(len(d.Entries)))
 	for i := range d.Entries {
 		d.Entries[i].encode(e)
 	}
-	e.uvarint(uint64(len(d.Skipped)))
+	e.Uvarint(uint64(len(d.Skipped)))
 	for _, s := range d.Skipped {
-		e.str(s.Name)
-		e.u8(byte(s.Kind))
-		e.u8(byte(s.Reason))
+		e.Str(s.Name)
+		e.U8(byte(s.Kind))
+		e.U8(byte(s.Reason))
 	}
-	return e.b, d.check()
+	return e.B, d.check()
 }
 
-func (d *Directory) encodeRoot(e *encoder) {
+func (d *Directory) encodeRoot(e *object.Encoder) {
 	switch {
 	case !d.Root:
-		e.u8(0)
+		e.U8(0)
 		return
 	case len(d.Xattrs) > 0:
-		e.u8(dirFlagRoot | dirFlagXattrs)
+		e.U8(dirFlagRoot | dirFlagXattrs)
 	default:
-		e.u8(dirFlagRoot)
+		e.U8(dirFlagRoot)
 	}
-	e.uvarint(uint64(d.Mode))
-	e.time(d.MTime)
+	e.Uvarint(uint64(d.Mode))
+	e.Time(d.MTime)
 	if len(d.Xattrs) > 0 {
 		encodeXattrs(e, d.Xattrs)
 	}
 }
 
-func (d *Directory) decodeRoot(b *decoder) {
-	flags := b.u8("directory flags")
+func (d *Directory) decodeRoot(b *object.Decoder) {
+	flags := b.U8("directory flags")
 	if flags == 0 {
 		return
 	}
 	if flags&^dirFlagXattrs != dirFlagRoot {
-		b.fail("directory flags")
+		b.Fail("directory flags")
 		return
 	}
-	d.Root, d.Mode, d.MTime = true, uint32(b.upTo(permMask, "root mode")), b.time("root mtime")
+	d.Root, d.Mode, d.MTime = true, uint32(b.UpTo(permMask, "root mode")), b.Time("root mtime")
 	if flags&dirFlagXattrs != 0 {
 		d.Xattrs = decodeXattrs(b)
 	}
@@ -94,21 +96,21 @@ func (d *Directory) decodeRoot(b *decoder) {
 
 // parseDirectory reads a directory object strictly.
 func parseDirectory(b []byte) (*Directory, error) {
-	d := &decoder{b: b}
-	d.magic('D', dirVersion, "directory")
+	d := &object.Decoder{B: b}
+	d.Magic('D', dirVersion, "directory")
 	dir := &Directory{}
 	dir.decodeRoot(d)
-	n := d.count(6, "number of entries")
+	n := d.Count(6, "number of entries")
 	dir.Entries = make([]Entry, 0, min(n, 4096))
-	for i := 0; i < n && d.err == nil; i++ {
+	for i := 0; i < n && d.Err == nil; i++ {
 		dir.Entries = append(dir.Entries, decodeEntry(d))
 	}
-	n = d.count(4, "number of skipped entries")
-	for i := 0; i < n && d.err == nil; i++ {
+	n = d.Count(4, "number of skipped entries")
+	for i := 0; i < n && d.Err == nil; i++ {
 		dir.Skipped = append(dir.Skipped, SkippedName{
-			d.str(maxName, "skipped name"), SkipKind(d.u8("skipped kind")), SkipReason(d.u8("skip reason"))})
+			d.Str(maxName, "skipped name"), SkipKind(d.U8("skipped kind")), SkipReason(d.U8("skip reason"))})
 	}
-	if err := d.end("directory"); err != nil {
+	if err := d.End("directory"); err != nil {
 		return nil, err
 	}
 	return dir, dir.check()

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // EntryType is what a directory entry is.
@@ -29,9 +31,6 @@ func (t EntryType) String() string {
 	return fmt.Sprintf("type %d", uint8(t))
 }
 
-// Extent is a range of a sparse file that holds data; the rest is holes.
-type Extent struct{ Offset, Length int64 }
-
 // Entry is one name in a directory. Name holds raw bytes, valid UTF-8 or not.
 type Entry struct {
 	Name  string
@@ -52,44 +51,44 @@ type Entry struct {
 	Xattrs []Xattr // of a file or directory, sorted by name
 }
 
-func (x *Entry) encode(e *encoder) {
-	e.str(x.Name)
+func (x *Entry) encode(e *object.Encoder) {
+	e.Str(x.Name)
 	if len(x.Xattrs) > 0 {
-		e.u8(byte(x.Type) | typeXattrs)
+		e.U8(byte(x.Type) | typeXattrs)
 	} else {
-		e.u8(byte(x.Type))
+		e.U8(byte(x.Type))
 	}
-	e.uvarint(uint64(x.Mode))
-	e.time(x.MTime)
+	e.Uvarint(uint64(x.Mode))
+	e.Time(x.MTime)
 	switch x.Type {
 	case TypeFile:
 		x.encodeFile(e)
 	case TypeDir:
-		e.digest(x.Digest)
+		e.Digest(x.Digest)
 	case TypeSymlink:
-		e.str(x.Target)
+		e.Str(x.Target)
 	}
 	if len(x.Xattrs) > 0 {
 		encodeXattrs(e, x.Xattrs)
 	}
 }
 
-func (x *Entry) encodeFile(e *encoder) {
-	e.uvarint(x.fileFlags())
-	e.uvarint(uint64(x.Size))
-	e.digest(x.Digest)
+func (x *Entry) encodeFile(e *object.Encoder) {
+	e.Uvarint(x.fileFlags())
+	e.Uvarint(uint64(x.Size))
+	e.Digest(x.Digest)
 	if !x.Chunks.IsZero() {
-		e.digest(x.Chunks)
+		e.Digest(x.Chunks)
 	}
 	if x.LinkGroup != 0 {
-		e.uvarint(x.LinkGroup)
+		e.Uvarint(x.LinkGroup)
 	}
 	if x.Sparse {
-		e.uvarint(uint64(len(x.Extents)))
+		e.Uvarint(uint64(len(x.Extents)))
 		at := int64(0)
 		for _, ext := range x.Extents {
-			e.uvarint(uint64(ext.Offset - at))
-			e.uvarint(uint64(ext.Length))
+			e.Uvarint(uint64(ext.Offset - at))
+			e.Uvarint(uint64(ext.Length))
 			at = ext.Offset + ext.Length
 		}
 	}
@@ -108,21 +107,21 @@ func (x *Entry) fileFlags() uint64 {
 	return f
 }
 
-func decodeEntry(d *decoder) Entry {
-	name, kind := d.str(maxName, "name"), d.u8("type")
+func decodeEntry(d *object.Decoder) Entry {
+	name, kind := d.Str(maxName, "name"), d.U8("type")
 	x := Entry{
 		Name: name, Type: EntryType(kind &^ typeXattrs),
-		Mode: uint32(d.upTo(permMask, "mode")), MTime: d.time("mtime"),
+		Mode: uint32(d.UpTo(permMask, "mode")), MTime: d.Time("mtime"),
 	}
 	switch x.Type {
 	case TypeFile:
 		decodeFile(d, &x)
 	case TypeDir:
-		x.Digest = d.digest("directory digest")
+		x.Digest = d.Digest("directory digest")
 	case TypeSymlink:
-		x.Target = d.str(maxTarget, "target")
+		x.Target = d.Str(maxTarget, "target")
 	default:
-		d.fail("type")
+		d.Fail("type")
 	}
 	if kind&typeXattrs != 0 {
 		x.Xattrs = decodeXattrs(d)
@@ -130,15 +129,15 @@ func decodeEntry(d *decoder) Entry {
 	return x
 }
 
-func decodeFile(d *decoder, x *Entry) {
-	flags := d.upTo(fileFlagsKnow, "file flags")
-	x.Size = int64(d.upTo(1<<63-1, "size"))
-	x.Digest = d.digest("file digest")
+func decodeFile(d *object.Decoder, x *Entry) {
+	flags := d.UpTo(fileFlagsKnow, "file flags")
+	x.Size = int64(d.UpTo(1<<63-1, "size"))
+	x.Digest = d.Digest("file digest")
 	if flags&fileChunked != 0 {
-		x.Chunks = d.digest("chunk list digest")
+		x.Chunks = d.Digest("chunk list digest")
 	}
 	if flags&fileLinked != 0 {
-		x.LinkGroup = d.uvarint("link group")
+		x.LinkGroup = d.Uvarint("link group")
 	}
 	if flags&fileSparse != 0 {
 		x.Sparse = true
@@ -146,21 +145,21 @@ func decodeFile(d *decoder, x *Entry) {
 	}
 	x.Unstable = flags&fileUnstable != 0
 	if x.fileFlags() != flags {
-		d.fail("file flags")
+		d.Fail("file flags")
 	}
 }
 
-func decodeExtents(d *decoder, x *Entry) {
-	n := d.count(2, "number of extents")
+func decodeExtents(d *object.Decoder, x *Entry) {
+	n := d.Count(2, "number of extents")
 	at := uint64(0)
-	for i := 0; i < n && d.err == nil; i++ {
-		gap := d.upTo(uint64(x.Size)-at, "extent offset")
-		length := d.upTo(uint64(x.Size)-at-gap, "extent length")
+	for i := 0; i < n && d.Err == nil; i++ {
+		gap := d.UpTo(uint64(x.Size)-at, "extent offset")
+		length := d.UpTo(uint64(x.Size)-at-gap, "extent length")
 		if length == 0 || gap == 0 && i > 0 {
-			d.fail("extent")
+			d.Fail("extent")
 			return
 		}
-		x.Extents = append(x.Extents, Extent{int64(at + gap), int64(length)})
+		x.Extents = append(x.Extents, Extent{Offset: int64(at + gap), Length: int64(length)})
 		at += gap + length
 	}
 }

@@ -1,6 +1,10 @@
 package cas
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"skerry.internal/cas/internal/metadb"
+)
 
 // doubt says that something which a head, a pin or a lease keeps may be damaged
 // or lost, so that they do not vouch for their trees any more. meta.db
@@ -24,7 +28,7 @@ func (s *Store) raiseDoubt() {
 	if s.doubt.raised.Swap(true) {
 		return
 	}
-	err := s.meta.update(func(tx *metaTx) error { return tx.put(bucketMeta, keyDoubt, []byte{1}) })
+	err := s.meta.Update(func(tx *metadb.Tx) error { return tx.Put(metadb.BucketMeta, keyDoubt, []byte{1}) })
 	if err != nil {
 		s.log.Warn("that objects are damaged or lost is remembered until the store closes only", "error", err)
 	}
@@ -36,7 +40,7 @@ func (s *Store) dispel(times int64) error {
 	if s.Sound() || s.doubt.times.Load() != times {
 		return nil
 	}
-	if err := s.meta.update(func(tx *metaTx) error { return tx.del(bucketMeta, keyDoubt) }); err != nil {
+	if err := s.meta.Update(func(tx *metadb.Tx) error { return tx.Del(metadb.BucketMeta, keyDoubt) }); err != nil {
 		return err
 	}
 	s.doubt.raised.Store(false)
@@ -47,8 +51,8 @@ func (s *Store) dispel(times int64) error {
 }
 
 func (s *Store) loadDoubt() error {
-	return s.meta.view(func(tx *metaTx) error {
-		s.doubt.raised.Store(tx.get(bucketMeta, keyDoubt) != nil)
+	return s.meta.View(func(tx *metadb.Tx) error {
+		s.doubt.raised.Store(tx.Get(metadb.BucketMeta, keyDoubt) != nil)
 		return nil
 	})
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/packfile"
 )
 
 // TestFullDisk (F29): when the disk is full, writes fail and say so; nothing
@@ -145,7 +147,7 @@ func fill(t *testing.T, path string) {
 func TestCollectTinyObjectsOnFullDisk(t *testing.T) {
 	disk := fullDisk(t, "size=120m")
 	s := openStore(t, filepath.Join(disk, "store"), Config{})
-	for i := range maxOpenObjects - 10 {
+	for i := range packfile.MaxOpenObjects - 10 {
 		if _, err := s.PutBytes(t.Context(), fmt.Append(nil, i)); err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +157,7 @@ func TestCollectTinyObjectsOnFullDisk(t *testing.T) {
 	}
 	fill(t, filepath.Join(disk, "filler"))
 	rep, err := s.GC(t.Context(), GCOptions{NoGrace: true})
-	if err != nil || !rep.LowSpace || rep.Removed != maxOpenObjects-10 || rep.BytesFreed < 16<<20 {
+	if err != nil || !rep.LowSpace || rep.Removed != packfile.MaxOpenObjects-10 || rep.BytesFreed < 16<<20 {
 		t.Errorf("collection: %+v, %v", rep, err)
 	}
 	if err := s.Close(); err != nil { // before the disk goes
@@ -228,7 +230,7 @@ func TestOpenOnFullDiskAfterACollection(t *testing.T) {
 		t.Fatal(err)
 	}
 	collect(t, s, few)
-	if rep := verify(t, s); !rep.OK() || s.index.hasDead() {
+	if rep := verify(t, s); !rep.OK() || s.index.HasDead() {
 		t.Errorf("with room again: %+v", rep)
 	}
 	if err := s.Close(); err != nil {

@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/chunking"
+	"skerry.internal/cas/internal/object"
 )
 
 // readTries is how often a file that changes while it is read is read again.
@@ -67,9 +70,9 @@ func (w *walker) read(d *dirWork, fd, i int) {
 	now := w.clock() // before the content is read: see statID.racy
 	for try := 1; ; try++ {
 		stable, err := w.readOnce(n, fd)
-		var store *storeError
+		var store *object.StoreError
 		if errors.As(err, &store) {
-			w.fail(store.err)
+			w.fail(store.Err)
 			return
 		}
 		if err == nil && stable {
@@ -163,10 +166,10 @@ func (w *walker) readFileOnce(n *node, dirfd int) (bool, error) {
 		return false, unix.EINVAL
 	}
 	w.newFiles.Add(1)
-	was, h := n.chunks(), holes{}
+	was, h := n.chunks(), chunking.Holes{}
 	n.file = nil
 	if before.Blocks*512 < before.Size {
-		h = findHoles(fd, before.Size)
+		h = chunking.FindHoles(fd, before.Size)
 	}
 	w.giveBack(n.attrs.bytes()) // of an earlier try
 	n.attrs = w.readAttrs(fd)
@@ -174,9 +177,9 @@ func (w *walker) readFileOnce(n *node, dirfd int) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if h.sparse {
+	if h.Sparse {
 		n.file = firstNonNil(n.file)
-		n.file.sparse, n.file.extents = true, h.data
+		n.file.sparse, n.file.extents = true, h.Data
 	}
 	if err := unix.Fstat(fd, &after); err != nil {
 		return false, err

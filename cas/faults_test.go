@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packfile"
 )
 
 var errCrash = errors.New("crashed here")
@@ -153,7 +156,7 @@ func memoryDir(t testing.TB) string {
 // loseUnsynced cuts the open pack where meta.db says that it is durable.
 func loseUnsynced(t *testing.T, dir string) {
 	t.Helper()
-	seqs, err := listPacks(filepath.Join(dir, "packs"))
+	seqs, err := packfile.List(filepath.Join(dir, "packs"))
 	if err != nil || len(seqs) == 0 {
 		return
 	}
@@ -167,15 +170,15 @@ func loseUnsynced(t *testing.T, dir string) {
 			return
 		}
 	}
-	m, err := openMeta(filepath.Join(dir, "meta.db"))
+	m, err := metadb.Open(filepath.Join(dir, "meta.db"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	end, err := m.durableEnd(last)
-	if err = errors.Join(err, m.close()); err != nil {
+	end, err := m.DurableEnd(last)
+	if err = errors.Join(err, m.Close()); err != nil {
 		t.Fatal(err)
 	}
-	top := max(end, packHeaderSize)
+	top := max(end, packfile.HeaderSize)
 	if info, err := os.Stat(onlyPack(t, dir, last)); err == nil && info.Size() > top {
 		if err := os.Truncate(onlyPack(t, dir, last), top); err != nil {
 			t.Fatal(err)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"sync"
+
+	"skerry.internal/cas/internal/chunking"
 )
 
 // File reads a committed file. Each object it reads is verified against its
@@ -13,7 +15,7 @@ import (
 type File struct {
 	store *Store
 	ctx   context.Context //nolint:containedctx // an io.Reader has no other way to be cancelled
-	list  *chunkList
+	list  *chunking.List
 	pos   int64
 
 	mu     sync.Mutex
@@ -31,22 +33,22 @@ func (s *Store) OpenFile(ctx context.Context, x Entry) (*File, error) {
 	if x.Type != TypeFile {
 		return nil, fmt.Errorf("open %.200q: it is a %s: %w", x.Name, x.Type, ErrInvalid)
 	}
-	list := &chunkList{whole: x.Digest}
+	list := &chunking.List{Whole: x.Digest}
 	if x.Chunks.IsZero() {
 		if x.Size > 0 {
-			list.add(x.Digest, int(x.Size))
+			list.Add(x.Digest, int(x.Size))
 		}
 	} else if list, err = s.readChunkList(x.Chunks); err != nil {
 		return nil, fmt.Errorf("open %.200q: %w", x.Name, err)
 	}
-	if list.size != x.Size || list.whole != x.Digest {
+	if list.Size != x.Size || list.Whole != x.Digest {
 		return nil, fmt.Errorf("open %.200q: chunk list %s is of another file: %w", x.Name, x.Chunks, ErrCorrupt)
 	}
 	return &File{store: s, ctx: ctx, list: list, cached: -1}, nil
 }
 
 // Size returns the file's size in bytes.
-func (f *File) Size() int64 { return f.list.size }
+func (f *File) Size() int64 { return f.list.Size }
 
 // chunk returns the content of chunk i.
 func (f *File) chunk(i int) ([]byte, error) {
@@ -55,13 +57,13 @@ func (f *File) chunk(i int) ([]byte, error) {
 	if f.cached == i {
 		return f.data, nil
 	}
-	ref := f.list.chunks[i]
-	data, err := f.store.GetBytes(f.ctx, ref.digest)
+	ref := f.list.Chunks[i]
+	data, err := f.store.GetBytes(f.ctx, ref.Digest)
 	if err != nil {
 		return nil, err
 	}
-	if int64(len(data)) != ref.size {
-		return nil, fmt.Errorf("chunk %s has %d bytes, its file says %d: %w", ref.digest, len(data), ref.size, ErrCorrupt)
+	if int64(len(data)) != ref.Size {
+		return nil, fmt.Errorf("chunk %s has %d bytes, its file says %d: %w", ref.Digest, len(data), ref.Size, ErrCorrupt)
 	}
 	f.cached, f.data = i, data
 	return data, nil
@@ -74,15 +76,15 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 	}
 	n := 0
 	for n < len(p) {
-		if off >= f.list.size {
+		if off >= f.list.Size {
 			return n, io.EOF
 		}
-		i := f.list.at(off)
+		i := f.list.At(off)
 		data, err := f.chunk(i)
 		if err != nil {
 			return n, err
 		}
-		copied := copy(p[n:], data[off-f.list.chunks[i].off:])
+		copied := copy(p[n:], data[off-f.list.Chunks[i].Off:])
 		n += copied
 		off += int64(copied)
 	}
@@ -105,13 +107,13 @@ func (f *File) Read(p []byte) (int, error) {
 // WriteTo implements io.WriterTo.
 func (f *File) WriteTo(w io.Writer) (int64, error) {
 	written := int64(0)
-	for f.pos < f.list.size {
-		i := f.list.at(f.pos)
+	for f.pos < f.list.Size {
+		i := f.list.At(f.pos)
 		data, err := f.chunk(i)
 		if err != nil {
 			return written, err
 		}
-		n, err := w.Write(data[f.pos-f.list.chunks[i].off:])
+		n, err := w.Write(data[f.pos-f.list.Chunks[i].Off:])
 		written += int64(n)
 		f.pos += int64(n)
 		if err != nil {
@@ -128,7 +130,7 @@ func (f *File) Seek(offset int64, whence int) (int64, error) {
 	case io.SeekCurrent:
 		offset += f.pos
 	case io.SeekEnd:
-		offset += f.list.size
+		offset += f.list.Size
 	default:
 		return 0, fmt.Errorf("seek: whence %d: %w", whence, ErrInvalid)
 	}

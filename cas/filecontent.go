@@ -1,27 +1,20 @@
 package cas
 
 import (
-	"errors"
 	"io"
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/chunking"
+	"skerry.internal/cas/internal/object"
 )
-
-// storeError is a failure of the store rather than of the tree.
-type storeError struct{ err error }
-
-func (e *storeError) Error() string { return e.err.Error() }
-func (e *storeError) Unwrap() error { return e.err }
-
-// errWalkStopped ends a read; the walk has its own error by then.
-var errWalkStopped = errors.New("walk stopped")
 
 func asStoreError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &storeError{err}
+	return &object.StoreError{Err: err}
 }
 
 // fdReader reads a file up to a limit, from its start.
@@ -34,7 +27,7 @@ type fdReader struct {
 // Read implements io.Reader.
 func (r *fdReader) Read(p []byte) (int, error) {
 	if r.w.stop() {
-		return 0, &storeError{errWalkStopped}
+		return 0, &object.StoreError{Err: object.ErrWalkStopped}
 	}
 	p = p[:min(int64(len(p)), r.length-r.off)]
 	if len(p) == 0 {
@@ -65,7 +58,7 @@ var (
 
 // readContent stores the file's content, puts its digest in n and returns how
 // many bytes there were, n.id.size at most. What lies in holes is zeros.
-func (w *walker) readContent(n *node, fd int, h holes, was Digest) (int64, error) {
+func (w *walker) readContent(n *node, fd int, h chunking.Holes, was Digest) (int64, error) {
 	if n.id.size >= ChunkedFrom {
 		return w.readLarge(n, fd, h, was)
 	}
@@ -80,13 +73,13 @@ func (w *walker) readContent(n *node, fd int, h holes, was Digest) (int64, error
 	return w.readWhole(n, r, buf[:n.id.size], h)
 }
 
-func (w *walker) readWhole(n *node, r io.Reader, buf []byte, h holes) (int64, error) {
+func (w *walker) readWhole(n *node, r io.Reader, buf []byte, h chunking.Holes) (int64, error) {
 	got, err := io.ReadFull(r, buf)
 	if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
 		return 0, err
 	}
 	content := buf[:got]
-	h.clear(content, 0)
+	h.Clear(content, 0)
 	n.digest = DigestOf(content)
 	if got == 0 {
 		return 0, nil // the empty file needs no object

@@ -5,10 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // flipStore makes a store of one sealed pack and returns its objects.
-func flipStore(t *testing.T) (dir string, objects map[Digest]loc) {
+func flipStore(t *testing.T) (dir string, objects map[Digest]packindex.Loc) {
 	t.Helper()
 	dir, work := t.TempDir(), t.TempDir()
 	s := openStore(t, dir, Config{})
@@ -18,10 +21,10 @@ func flipStore(t *testing.T) (dir string, objects map[Digest]loc) {
 	if err := s.Rebuild(t.Context()); err != nil { // which seals it
 		t.Fatal(err)
 	}
-	objects = make(map[Digest]loc)
-	for _, run := range s.index.sealedRuns() {
-		for i := range run.count {
-			objects[run.entry(i).digest] = run.entry(i).loc
+	objects = make(map[Digest]packindex.Loc)
+	for _, run := range s.index.SealedRuns() {
+		for i := range run.Count {
+			objects[run.Entry(i).Digest] = run.Entry(i).Loc
 		}
 	}
 	if err := s.Close(); err != nil || len(objects) != 5 {
@@ -51,10 +54,10 @@ func TestFlipEveryByteOfAPack(t *testing.T) {
 		}
 		hit := rep.Damaged[0]
 		for d, l := range objects {
-			inside := at >= l.off && at < l.off+recordHeaderSize+int64(l.stored)
+			inside := at >= l.Off && at < l.Off+object.RecordHeaderSize+int64(l.Stored)
 			_, err := s.GetBytes(t.Context(), d)
-			if inside != (err != nil) || inside && (hit.Digest != d || hit.Offset != l.off || !errors.Is(err, ErrCorrupt)) {
-				t.Fatalf("byte %d: object %s at %d, inside %v: %v; named %+v", at, d, l.off, inside, err, hit)
+			if inside != (err != nil) || inside && (hit.Digest != d || hit.Offset != l.Off || !errors.Is(err, ErrCorrupt)) {
+				t.Fatalf("byte %d: object %s at %d, inside %v: %v; named %+v", at, d, l.Off, inside, err, hit)
 			}
 		}
 		if err := s.Close(); err != nil {
@@ -67,7 +70,7 @@ func TestFlipEveryByteOfAPack(t *testing.T) {
 // TestFlipEveryByteOfAnIndex: a flipped bit in an index run costs a scan.
 func TestFlipEveryByteOfAnIndex(t *testing.T) {
 	dir, objects := flipStore(t)
-	path := filepath.Join(dir, "index", indexName(1, 1))
+	path := filepath.Join(dir, "index", packindex.Name(1, 1))
 	good, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

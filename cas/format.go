@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/internal/atomicfile"
 )
 
@@ -59,13 +60,13 @@ const formatPacks = 4
 // matches compares the uuid with those in the headers of the last packs, of
 // which one that agrees is enough: another may be damaged or not belong here.
 func (f *storeFormat) matches(path, packDir string) error {
-	seqs, err := listPacks(packDir)
+	seqs, err := packfile.List(packDir)
 	if err != nil {
 		return err
 	}
 	var other error
 	for _, seq := range seqs[max(0, len(seqs)-formatPacks):] {
-		uuid, err := packUUID(filepath.Join(packDir, packName(seq)))
+		uuid, err := packUUID(filepath.Join(packDir, packfile.Name(seq)))
 		if err != nil {
 			continue // recovery tells
 		}
@@ -84,12 +85,12 @@ func packUUID(path string) (uuid [16]byte, err error) {
 		return uuid, err
 	}
 	defer f.Close()
-	b := make([]byte, packHeaderSize)
+	b := make([]byte, packfile.HeaderSize)
 	if _, err := f.ReadAt(b, 0); err != nil {
 		return uuid, err
 	}
-	h, err := parsePackHeader(b)
-	return h.uuid, err
+	h, err := packfile.ParseHeader(b)
+	return h.UUID, err
 }
 
 func uuidText(u [16]byte) string {
@@ -98,7 +99,7 @@ func uuidText(u [16]byte) string {
 
 func createFormat(path, packDir string) (storeFormat, error) {
 	f := storeFormat{Version: formatVersion, Created: time.Now().UTC()}
-	seqs, err := listPacks(packDir)
+	seqs, err := packfile.List(packDir)
 	if err != nil {
 		return f, err
 	}

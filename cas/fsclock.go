@@ -2,6 +2,8 @@ package cas
 
 import (
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // fsClock tells the time as a file system stamps it. It is read at most once
@@ -24,33 +26,33 @@ const (
 
 // now returns a time that no change made later can be stamped before. The
 // zero stamp, when nothing better is known, makes every file look fresh.
-func (c fsClock) now() stamp {
+func (c fsClock) now() object.Stamp {
 	if t, ok := c.probe(); ok {
 		return t
 	}
 	if c.remote() {
-		return stamp{}
+		return object.Stamp{}
 	}
 	var ts unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &ts) != nil {
-		return stamp{}
+		return object.Stamp{}
 	}
-	return stamp{ts.Sec, int32(ts.Nsec)}
+	return object.Stamp{Sec: ts.Sec, Nsec: int32(ts.Nsec)}
 }
 
 // probe makes a nameless file, which changes nothing in the directory, and
 // looks at its stamp.
-func (c fsClock) probe() (stamp, bool) {
+func (c fsClock) probe() (object.Stamp, bool) {
 	fd, err := unix.Openat(c.root, ".", unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
-		return stamp{}, false
+		return object.Stamp{}, false
 	}
 	defer unix.Close(fd)
 	var st unix.Stat_t
 	if unix.Fstat(fd, &st) != nil {
-		return stamp{}, false
+		return object.Stamp{}, false
 	}
-	return stamp{st.Ctim.Sec, int32(st.Ctim.Nsec)}, true
+	return object.Stamp{Sec: st.Ctim.Sec, Nsec: int32(st.Ctim.Nsec)}, true
 }
 
 func (c fsClock) remote() bool {

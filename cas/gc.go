@@ -5,6 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // GCOptions says what a collection keeps.
@@ -123,17 +127,17 @@ func (g *collection) begin() (kept []freshTouch, err error) {
 	}
 	// The packs in question are chosen first: what a session that watch does
 	// not know yet is going to write lies in none of them.
-	runs := s.index.sealedRuns()
+	runs := s.index.SealedRuns()
 	kept, first, full := s.touches.watch()
 	// The newest pack may be gone by now, with its run; what is older than an
 	// earlier mark stays so, or that pack would be taken for lost.
-	was, err := s.meta.epoch("mark")
+	was, err := s.meta.Epoch("mark")
 	if err != nil {
 		return nil, err
 	}
 	g.mark = was
 	for _, r := range runs {
-		g.mark = max(g.mark, r.last)
+		g.mark = max(g.mark, r.Last)
 	}
 	lost, err := s.lostPacks()
 	if err != nil {
@@ -160,14 +164,14 @@ func (g *collection) begin() (kept []freshTouch, err error) {
 func (g *collection) markRoots(kept []freshTouch) error {
 	// Read before the heads: a head created after them must keep its shallow mark.
 	var err error
-	if g.stale, err = g.store.meta.shallow(); err != nil {
+	if g.stale, err = g.store.meta.Shallow(); err != nil {
 		return err
 	}
 	heads, err := g.store.heads()
 	if err != nil {
 		return err
 	}
-	was, err := g.store.meta.shallow()
+	was, err := g.store.meta.Shallow()
 	if err != nil {
 		return err
 	}
@@ -185,7 +189,7 @@ func (g *collection) markRoots(kept []freshTouch) error {
 			g.shallow[cut] = true
 		}
 	}
-	pinned, err := g.store.meta.pinned()
+	pinned, err := readPinned(g.store.meta)
 	if err != nil {
 		return err
 	}
@@ -220,8 +224,8 @@ func (g *collection) bury() error {
 		if err := g.marker.touched(g.store.touches.drain()); err != nil {
 			return err
 		}
-		if err := errors.Join(g.stop(), g.store.index.failed()); err != nil || g.tryBury() {
-			return errors.Join(err, g.store.index.failed())
+		if err := errors.Join(g.stop(), g.store.index.Failed()); err != nil || g.tryBury() {
+			return errors.Join(err, g.store.index.Failed())
 		}
 	}
 }
@@ -233,36 +237,36 @@ func (g *collection) tryBury() bool {
 	if len(t.fresh) > 0 {
 		return false
 	}
-	if g.store.index.failed() != nil { // something that is there was answered not to be
+	if g.store.index.Failed() != nil { // something that is there was answered not to be
 		return true
 	}
-	dead := make(map[*indexRun][]uint64)
+	dead := make(map[*packindex.Run][]uint64)
 	for i, run := range g.marker.runs {
-		bits := newEntrySet(run)
+		bits := packindex.NewEntrySet(run)
 		for j, m := range g.marker.marks[i] {
-			if m == 0 && run.packOf(j) <= g.before {
-				bits.add(j)
+			if m == 0 && run.PackOf(j) <= g.before {
+				bits.Add(j)
 			}
 		}
-		if bits.any {
-			dead[run] = bits.bits
+		if bits.Any {
+			dead[run] = bits.Bits
 		}
 	}
-	g.store.index.bury(dead)
+	g.store.index.Bury(dead)
 	return true
 }
 
 // sealOpenPack ends the open pack and records that it is durable.
 func (s *Store) sealOpenPack() error {
-	if err := s.writer.withSealed(func() error { return nil }); err != nil {
+	if err := s.writer.WithSealed(func() error { return nil }); err != nil {
 		return err
 	}
-	pos := position{seq: s.writer.current() + 1}
-	return s.meta.update(func(tx *metaTx) error { return s.settleSealed(tx, pos) })
+	pos := packfile.Position{Seq: s.writer.Current() + 1}
+	return s.meta.Update(func(tx *metadb.Tx) error { return s.settleSealed(tx, pos) })
 }
 
 // settleSealed takes the commits out of the pending bucket that lie in sealed
 // packs.
-func (s *Store) settleSealed(tx *metaTx, before position) error {
-	return s.unpend(tx, func(l loc) bool { return l.pack < before.seq })
+func (s *Store) settleSealed(tx *metadb.Tx, before packfile.Position) error {
+	return s.unpend(tx, func(l packindex.Loc) bool { return l.Pack < before.Seq })
 }

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packfile"
 )
 
 func collect(t testing.TB, s *Store, o GCOptions) GCReport {
@@ -130,7 +133,7 @@ func TestGCGrace(t *testing.T) {
 	if collect(t, s, GCOptions{}); has() {
 		t.Fatal("never collected")
 	}
-	trash := filepath.Join(dir, "trash", packName(1))
+	trash := filepath.Join(dir, "trash", packfile.Name(1))
 	if _, err := os.Stat(trash); err != nil {
 		t.Errorf("not in the trash: %v", err)
 	}
@@ -190,8 +193,8 @@ func TestGCRefusesDamage(t *testing.T) {
 	s := openStore(t, dir, Config{})
 	writeFile(t, filepath.Join(work, "sub/f"), "content")
 	h := commit(t, s, "ws", snapshot(t, s, work, "").Tree, "x")
-	l, _ := s.index.find(h.Tree)
-	flipBit(t, onlyPack(t, dir, l.pack), l.off+recordHeaderSize+1)
+	l, _ := s.index.Find(h.Tree)
+	flipBit(t, onlyPack(t, dir, l.Pack), l.Off+object.RecordHeaderSize+1)
 	s.touches = newTouches()
 	if rep, err := s.GC(t.Context(), GCOptions{NoGrace: true}); !errors.Is(err, ErrCorrupt) || rep.Removed != 0 {
 		t.Errorf("collection: %+v, %v", rep, err)

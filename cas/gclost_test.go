@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"skerry.internal/cas/internal/packfile"
 )
 
 // lostPackStore is a store of three commits, each in a pack of its own. The
@@ -51,7 +53,7 @@ func TestGCRefusesLostPack(t *testing.T) {
 		}
 	}
 	must(t, s.Close())
-	must(t, os.Rename(keep, filepath.Join(dir, "packs", packName(2))))
+	must(t, os.Rename(keep, filepath.Join(dir, "packs", packfile.Name(2))))
 	s = openStore(t, dir, Config{})
 	if rep := verify(t, s); !rep.OK() {
 		t.Errorf("verify %+v", rep)

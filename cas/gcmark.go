@@ -6,6 +6,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // marker finds what is needed among the objects of some index runs. It keeps
@@ -13,7 +17,7 @@ import (
 type marker struct {
 	store *Store
 	stop  func() error
-	runs  []*indexRun
+	runs  []*packindex.Run
 	marks [][]role        // for each run, as what each entry is needed
 	newer map[Digest]role // likewise, of metadata written since the runs were taken
 	stack []freshTouch
@@ -23,10 +27,10 @@ type marker struct {
 	touching bool // what is needed was only touched, so it may be anything
 }
 
-func newMarker(s *Store, runs []*indexRun, stop func() error) *marker {
+func newMarker(s *Store, runs []*packindex.Run, stop func() error) *marker {
 	m := &marker{store: s, stop: stop, runs: runs, marks: make([][]role, len(runs)), newer: make(map[Digest]role), blobs: make(map[Digest]struct{})}
 	for i, r := range runs {
-		m.marks[i] = make([]role, r.count)
+		m.marks[i] = make([]role, r.Count)
 	}
 	return m
 }
@@ -38,7 +42,7 @@ func newMarker(s *Store, runs []*indexRun, stop func() error) *marker {
 // the touches were looked at. What is not indexed at all is lacking.
 func (m *marker) mark(d Digest, r role) bool {
 	for i := len(m.runs) - 1; i >= 0; i-- {
-		if j, ok := m.runs[i].search(d); ok {
+		if j, ok := m.runs[i].Search(d); ok {
 			news := m.marks[i][j]&r == 0
 			m.marks[i][j] |= r
 			return news
@@ -47,7 +51,7 @@ func (m *marker) mark(d Digest, r role) bool {
 	switch {
 	case m.newer[d]&r != 0:
 		return false
-	case !m.store.index.has(d):
+	case !m.store.index.Has(d):
 		m.lacks(d, r)
 		return false
 	case r == roleBlob:
@@ -75,7 +79,7 @@ func (m *marker) lacks(d Digest, r role) {
 func (m *marker) lacking(by Digest) error {
 	lack := m.lack
 	m.lack = nil
-	if err := m.store.index.failed(); err != nil || lack == nil {
+	if err := m.store.index.Failed(); err != nil || lack == nil {
 		return err // of a failed index the answer was none
 	}
 	lack.By = by
@@ -145,8 +149,8 @@ func (m *marker) names(x freshTouch) error {
 		if err != nil {
 			return err
 		}
-		for _, c := range list.chunks {
-			m.push(c.digest, roleBlob)
+		for _, c := range list.Chunks {
+			m.push(c.Digest, roleBlob)
 		}
 	case roleCommit:
 		c, err := m.store.readCommit(x.d)
@@ -197,20 +201,20 @@ func (m *marker) history(d Digest, keep int, shallow map[Digest]bool) (cut Diges
 // they name elsewhere.
 func (m *marker) young(i int, before uint64) error {
 	run := m.runs[i]
-	if run.last <= before {
+	if run.Last <= before {
 		return nil
 	}
 	var list []int
-	for j := range run.count {
-		if run.packOf(j) > before && !run.isDead(j) {
+	for j := range run.Count {
+		if run.PackOf(j) > before && !run.IsDead(j) {
 			m.marks[i][j] |= roleBlob
 			list = append(list, j)
 		}
 	}
-	run.byPlace(list)
+	run.ByPlace(list)
 	for len(list) > 0 {
-		pack, n := run.packOf(list[0]), 1
-		for n < len(list) && run.packOf(list[n]) == pack {
+		pack, n := run.PackOf(list[0]), 1
+		for n < len(list) && run.PackOf(list[n]) == pack {
 			n++
 		}
 		if err := m.youngPack(run, pack, list[:n]); err != nil {
@@ -224,31 +228,31 @@ func (m *marker) young(i int, before uint64) error {
 // youngPack looks at the kinds of a pack's records and follows those that name
 // others. What they lack keeps no collection from working: no root needs it, and
 // whoever is going to keep such a tree is told that it is not whole.
-func (m *marker) youngPack(run *indexRun, pack uint64, list []int) error {
-	f, err := os.Open(filepath.Join(m.store.packDir(), packName(pack)))
+func (m *marker) youngPack(run *packindex.Run, pack uint64, list []int) error {
+	f, err := os.Open(filepath.Join(m.store.packDir(), packfile.Name(pack)))
 	if errors.Is(err, os.ErrNotExist) {
-		m.store.log.Warn("pack is missing", "pack", packName(pack))
+		m.store.log.Warn("pack is missing", "pack", packfile.Name(pack))
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	head := make([]byte, recordHeaderSize)
+	head := make([]byte, object.RecordHeaderSize)
 	for _, j := range list {
-		e := run.entry(j)
-		if _, err := f.ReadAt(head, e.loc.off); errors.Is(err, io.EOF) || unreadable(err) {
+		e := run.Entry(j)
+		if _, err := f.ReadAt(head, e.Loc.Off); errors.Is(err, io.EOF) || packfile.Unreadable(err) {
 			continue // damaged: it is kept as it is
 		} else if err != nil {
 			return err
 		}
-		h, err := parseRecordHeader(head)
-		if err != nil || h.kind == KindBlob {
+		h, err := object.ParseRecordHeader(head)
+		if err != nil || h.Kind == KindBlob {
 			continue
 		}
-		err = m.need(e.digest, roleOf(h.kind))
+		err = m.need(e.Digest, roleOf(h.Kind))
 		for errors.Is(err, ErrCorrupt) {
-			m.store.log.Warn("object that is damaged or lacks others is kept as it is", "digest", e.digest, "error", err)
+			m.store.log.Warn("object that is damaged or lacks others is kept as it is", "digest", e.Digest, "error", err)
 			err = m.drain() // what else it names is whole as ever
 		}
 		if err != nil {

@@ -9,6 +9,11 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // packUse is what a collection found out about one pack.
@@ -65,7 +70,7 @@ func (g *collection) sweep() error {
 
 // weigh counts each sealed pack's records, in the order of the packs.
 func (g *collection) weigh() ([]*packUse, error) {
-	seqs, err := listPacks(g.store.packDir())
+	seqs, err := packfile.List(g.store.packDir())
 	if err != nil {
 		return nil, err
 	}
@@ -83,24 +88,24 @@ func (g *collection) weigh() ([]*packUse, error) {
 		if seq > g.mark {
 			continue
 		}
-		info, err := os.Stat(filepath.Join(g.store.packDir(), packName(seq)))
+		info, err := os.Stat(filepath.Join(g.store.packDir(), packfile.Name(seq)))
 		if err != nil {
 			return nil, err
 		}
-		use(seq).size = info.Size() - packHeaderSize
+		use(seq).size = info.Size() - packfile.HeaderSize
 	}
 	for _, run := range g.marker.runs {
-		for j := range run.count {
-			l := run.entry(j).loc
-			u := use(l.pack)
-			if run.isDead(j) {
+		for j := range run.Count {
+			l := run.Entry(j).Loc
+			u := use(l.Pack)
+			if run.IsDead(j) {
 				g.report.Removed++
-				u.dead = append(u.dead, uint64(l.off))
+				u.dead = append(u.dead, uint64(l.Off))
 				continue
 			}
 			g.report.Kept++
 			u.live++
-			u.liveBytes += recordHeaderSize + int64(l.stored)
+			u.liveBytes += object.RecordHeaderSize + int64(l.Stored)
 		}
 	}
 	return all, nil
@@ -108,11 +113,11 @@ func (g *collection) weigh() ([]*packUse, error) {
 
 // commitSweep makes moved records durable and records the decision.
 func (g *collection) commitSweep(drop, thin []*packUse) error {
-	pos, err := g.store.writer.sync()
+	pos, err := g.store.writer.Sync()
 	if err != nil {
 		return err
 	}
-	return g.store.meta.update(func(tx *metaTx) error { return g.record(tx, pos, drop, thin) })
+	return g.store.meta.Update(func(tx *metadb.Tx) error { return g.record(tx, pos, drop, thin) })
 }
 
 // emptyPacks moves what is needed of packs to the open one, and returns which
@@ -127,10 +132,10 @@ func (g *collection) emptyPacks(poor []*packUse) (emptied []*packUse, err error)
 		if len(left) == 0 {
 			break
 		}
-		for seq, list := range run.liveOf(left) {
+		for seq, list := range liveOf(run, left) {
 			moved, err := g.moveRecords(run, seq, list)
 			if errors.Is(err, ErrCorrupt) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-				g.store.log.Warn("pack cannot be emptied and stays", "pack", packName(seq), "error", err)
+				g.store.log.Warn("pack cannot be emptied and stays", "pack", packfile.Name(seq), "error", err)
 				continue
 			}
 			if err != nil {
@@ -145,21 +150,21 @@ func (g *collection) emptyPacks(poor []*packUse) (emptied []*packUse, err error)
 }
 
 // liveOf returns the run's live entries in some packs, as they lie in these.
-func (r *indexRun) liveOf(packs map[uint64]*packUse) map[uint64][]int {
+func liveOf(r *packindex.Run, packs map[uint64]*packUse) map[uint64][]int {
 	lists := make(map[uint64][]int)
-	for j := range r.count {
-		if seq := r.packOf(j); packs[seq] != nil && !r.isDead(j) {
+	for j := range r.Count {
+		if seq := r.PackOf(j); packs[seq] != nil && !r.IsDead(j) {
 			lists[seq] = append(lists[seq], j)
 		}
 	}
 	for _, list := range lists {
-		r.byPlace(list) // so that dependencies stay first
+		r.ByPlace(list) // so that dependencies stay first
 	}
 	return lists
 }
 
-func (g *collection) moveRecords(run *indexRun, seq uint64, list []int) (moved int64, err error) {
-	f, err := os.Open(filepath.Join(g.store.packDir(), packName(seq)))
+func (g *collection) moveRecords(run *packindex.Run, seq uint64, list []int) (moved int64, err error) {
+	f, err := os.Open(filepath.Join(g.store.packDir(), packfile.Name(seq)))
 	if err != nil {
 		return moved, err
 	}
@@ -168,7 +173,7 @@ func (g *collection) moveRecords(run *indexRun, seq uint64, list []int) (moved i
 		if err := g.stop(); err != nil {
 			return moved, err
 		}
-		n, err := g.moveRecord(f, run.entry(j))
+		n, err := g.moveRecord(f, run.Entry(j))
 		if err != nil {
 			return moved, err
 		}
@@ -177,52 +182,52 @@ func (g *collection) moveRecords(run *indexRun, seq uint64, list []int) (moved i
 	return moved, nil
 }
 
-func (g *collection) moveRecord(f *os.File, e indexEntry) (int64, error) {
+func (g *collection) moveRecord(f *os.File, e packindex.Entry) (int64, error) {
 	corrupt := func(reason string) error {
-		return &CorruptError{Digest: e.digest, Pack: e.loc.pack, Offset: e.loc.off, Reason: reason}
+		return &CorruptError{Digest: e.Digest, Pack: e.Loc.Pack, Offset: e.Loc.Off, Reason: reason}
 	}
-	if e.loc.stored > maxObjectSize {
+	if e.Loc.Stored > object.MaxObjectSize {
 		return 0, corrupt("index names an impossible size")
 	}
-	raw := make([]byte, recordHeaderSize+e.loc.stored)
-	if _, err := f.ReadAt(raw, e.loc.off); err != nil {
+	raw := make([]byte, object.RecordHeaderSize+e.Loc.Stored)
+	if _, err := f.ReadAt(raw, e.Loc.Off); err != nil {
 		return 0, corrupt(err.Error())
 	}
-	h, err := parseRecordHeader(raw)
+	h, err := object.ParseRecordHeader(raw)
 	if err == nil {
-		_, err = h.open(raw[recordHeaderSize:])
+		_, err = h.Open(raw[object.RecordHeaderSize:])
 	}
-	if err != nil || h.digest != e.digest {
+	if err != nil || h.Digest != e.Digest {
 		return 0, corrupt(fmt.Sprint("cannot be moved: ", err))
 	}
-	return int64(len(raw)), g.store.writer.move(h, raw[recordHeaderSize:])
+	return int64(len(raw)), g.store.writer.Move(h, raw[object.RecordHeaderSize:])
 }
 
 // record writes the decision into meta.db.
-func (g *collection) record(tx *metaTx, pos position, drop, thin []*packUse) error {
+func (g *collection) record(tx *metadb.Tx, pos packfile.Position, drop, thin []*packUse) error {
 	var errs []error
 	for _, u := range thin {
-		key := beBytes(u.seq)
-		errs = append(errs, tx.put(bucketDead, key, mergeOffsets(tx.get(bucketDead, key), u.dead)))
+		key := metadb.BEBytes(u.seq)
+		errs = append(errs, tx.Put(metadb.BucketDead, key, mergeOffsets(tx.Get(metadb.BucketDead, key), u.dead)))
 	}
 	for _, u := range drop {
-		errs = append(errs, tx.put(bucketTrash, beBytes(u.seq), []byte{1}), tx.del(bucketDead, beBytes(u.seq)))
+		errs = append(errs, tx.Put(metadb.BucketTrash, metadb.BEBytes(u.seq), []byte{1}), tx.Del(metadb.BucketDead, metadb.BEBytes(u.seq)))
 	}
 	if len(drop)+len(thin) > 0 {
-		errs = append(errs, tx.put(bucketEpochs, []byte("sweep"), leBytes(1)))
+		errs = append(errs, tx.Put(metadb.BucketEpochs, []byte("sweep"), metadb.LEBytes(1)))
 	}
-	errs = append(errs, tx.put(bucketEpochs, []byte("mark"), leBytes(g.mark)), tx.put(bucketEpochs, []byte("top"), leBytes(max(g.mark, pos.seq))))
+	errs = append(errs, tx.Put(metadb.BucketEpochs, []byte("mark"), metadb.LEBytes(g.mark)), tx.Put(metadb.BucketEpochs, []byte("top"), metadb.LEBytes(max(g.mark, pos.Seq))))
 	for d := range g.stale {
-		errs = append(errs, tx.del(bucketShallow, d.Bytes()))
+		errs = append(errs, tx.Del(metadb.BucketShallow, d.Bytes()))
 	}
 	for d := range g.shallow {
-		errs = append(errs, tx.put(bucketShallow, d.Bytes(), []byte{1}))
+		errs = append(errs, tx.Put(metadb.BucketShallow, d.Bytes(), []byte{1}))
 	}
 	if !g.aged {
 		errs = append(errs, ageLeases(tx))
 		g.aged = true
 	}
-	errs = append(errs, markDurable(tx, pos))
+	errs = append(errs, metadb.MarkDurable(tx, pos))
 	return errors.Join(errs...)
 }
 
@@ -253,14 +258,14 @@ func (g *collection) dropPacks(drop []*packUse) error {
 	seqs := make([]uint64, len(drop))
 	for i, u := range drop {
 		seqs[i] = u.seq
-		g.report.BytesFreed += u.size + packHeaderSize
+		g.report.BytesFreed += u.size + packfile.HeaderSize
 	}
 	g.report.PacksRemoved += len(drop)
 	if err := s.trashPacks(seqs); err != nil {
 		return err
 	}
 	for _, seq := range seqs {
-		s.reader.drop(seq)
+		s.reader.Drop(seq)
 	}
 	if g.report.LowSpace {
 		return s.emptyTrash()

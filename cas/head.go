@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/object"
 )
 
 // Head is a name that points at the latest commit of a line of commits.
@@ -37,33 +40,33 @@ type CommitRequest struct {
 const headVersion = 1
 
 func (h *Head) marshal() []byte {
-	e := &encoder{}
-	e.u8(headVersion)
-	e.digest(h.Commit)
-	e.digest(h.Tree)
-	e.uvarint(h.Epoch)
-	e.uvarint(h.Seq)
-	e.str(h.Source)
-	return e.b
+	e := &object.Encoder{}
+	e.U8(headVersion)
+	e.Digest(h.Commit)
+	e.Digest(h.Tree)
+	e.Uvarint(h.Epoch)
+	e.Uvarint(h.Seq)
+	e.Str(h.Source)
+	return e.B
 }
 
 func parseHead(name string, b []byte) (Head, error) {
-	d := &decoder{b: b}
-	if v := d.u8("head version"); d.err == nil && v != headVersion {
+	d := &object.Decoder{B: b}
+	if v := d.U8("head version"); d.Err == nil && v != headVersion {
 		return Head{}, &VersionError{What: "head", Got: uint64(v), Want: headVersion}
 	}
-	h := Head{Name: name, Commit: d.digest("commit"), Tree: d.digest("tree"), Epoch: d.uvarint("epoch"), Seq: d.uvarint("seq")}
-	h.Source = d.str(maxSource, "source")
-	if err := d.end("head"); err != nil {
+	h := Head{Name: name, Commit: d.Digest("commit"), Tree: d.Digest("tree"), Epoch: d.Uvarint("epoch"), Seq: d.Uvarint("seq")}
+	h.Source = d.Str(maxSource, "source")
+	if err := d.End("head"); err != nil {
 		return Head{}, fmt.Errorf("head %q: %w", name, err)
 	}
 	return h, nil
 }
 
 // readHead returns the head and the lowest epoch that may commit to it.
-func readHead(tx *metaTx, name string) (h Head, fence uint64, found bool, err error) {
-	fence = leUint64(tx.get(bucketFences, []byte(name)))
-	b := tx.get(bucketHeads, []byte(name))
+func readHead(tx *metadb.Tx, name string) (h Head, fence uint64, found bool, err error) {
+	fence = metadb.LEUint64(tx.Get(metadb.BucketFences, []byte(name)))
+	b := tx.Get(metadb.BucketHeads, []byte(name))
 	if b == nil {
 		return Head{Name: name}, fence, false, nil
 	}
@@ -79,7 +82,7 @@ func (s *Store) Head(ctx context.Context, name string) (Head, error) {
 	}
 	defer release()
 	var h Head
-	err = s.meta.view(func(tx *metaTx) error {
+	err = s.meta.View(func(tx *metadb.Tx) error {
 		var found bool
 		if h, _, found, err = readHead(tx, name); err == nil && !found {
 			err = ErrNotFound
@@ -103,8 +106,8 @@ func (s *Store) Heads(ctx context.Context) ([]Head, error) {
 }
 
 func (s *Store) heads() (heads []Head, err error) {
-	err = s.meta.view(func(tx *metaTx) error {
-		return tx.each(bucketHeads, func(k, v []byte) error {
+	err = s.meta.View(func(tx *metadb.Tx) error {
+		return tx.Each(metadb.BucketHeads, func(k, v []byte) error {
 			h, err := parseHead(string(k), v)
 			heads = append(heads, h)
 			return err
@@ -122,7 +125,7 @@ func (s *Store) DeleteHead(ctx context.Context, name string) error {
 		return err
 	}
 	defer release()
-	err = s.meta.update(func(tx *metaTx) error {
+	err = s.meta.Update(func(tx *metadb.Tx) error {
 		_, fence, found, err := readHead(tx, name)
 		if err != nil {
 			return err
@@ -130,8 +133,8 @@ func (s *Store) DeleteHead(ctx context.Context, name string) error {
 		if !found {
 			return ErrNotFound
 		}
-		return errors.Join(tx.del(bucketHeads, []byte(name)),
-			tx.put(bucketFences, []byte(name), leBytes(fence)))
+		return errors.Join(tx.Del(metadb.BucketHeads, []byte(name)),
+			tx.Put(metadb.BucketFences, []byte(name), metadb.LEBytes(fence)))
 	})
 	if err != nil {
 		return fmt.Errorf("delete head %q: %w", name, err)
@@ -150,7 +153,7 @@ func (s *Store) Fence(ctx context.Context, name string, epoch uint64) error {
 	if name == "" || len(name) > maxHeadName {
 		return fmt.Errorf("fence head: name of %d bytes, want 1 to %d: %w", len(name), maxHeadName, ErrInvalid)
 	}
-	return s.meta.update(func(tx *metaTx) error {
+	return s.meta.Update(func(tx *metadb.Tx) error {
 		_, fence, _, err := readHead(tx, name)
 		if err != nil {
 			return err
@@ -158,6 +161,6 @@ func (s *Store) Fence(ctx context.Context, name string, epoch uint64) error {
 		if epoch < fence {
 			return &FencedError{Head: name, Epoch: epoch, Current: fence}
 		}
-		return tx.put(bucketFences, []byte(name), leBytes(epoch))
+		return tx.Put(metadb.BucketFences, []byte(name), metadb.LEBytes(epoch))
 	})
 }

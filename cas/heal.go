@@ -3,6 +3,10 @@ package cas
 import (
 	"errors"
 	"sync"
+
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // damagedObjects remembers which objects turned out to be unreadable. Such an
@@ -11,22 +15,22 @@ import (
 // meta.db remembers them too.
 type damagedObjects struct {
 	mu  sync.Mutex
-	all map[Digest]loc // the bad record
+	all map[Digest]packindex.Loc // the bad record
 }
 
 // noteDamage remembers a bad record. The first time, the stat caches go: they
 // would keep the files from being read whose content could heal it.
-func (s *Store) noteDamage(d Digest, l loc) {
-	s.noteAllDamage([]indexEntry{{d, l}})
+func (s *Store) noteDamage(d Digest, l packindex.Loc) {
+	s.noteAllDamage([]packindex.Entry{{Digest: d, Loc: l}})
 }
 
 // noteAllDamage remembers bad records, of which nobody need know yet.
-func (s *Store) noteAllDamage(bad []indexEntry) {
-	var news []indexEntry
+func (s *Store) noteAllDamage(bad []packindex.Entry) {
+	var news []packindex.Entry
 	s.damaged.mu.Lock()
 	for _, e := range bad {
-		if was, known := s.damaged.all[e.digest]; !known || was != e.loc {
-			s.damaged.all[e.digest] = e.loc
+		if was, known := s.damaged.all[e.Digest]; !known || was != e.Loc {
+			s.damaged.all[e.Digest] = e.Loc
 			news = append(news, e)
 		}
 	}
@@ -36,15 +40,15 @@ func (s *Store) noteAllDamage(bad []indexEntry) {
 	}
 	first := news[0]
 	s.log.Error("objects are damaged; the same content heals them when it is put again",
-		"objects", len(news), "digest", first.digest, "pack", packName(first.loc.pack), "offset", first.loc.off)
+		"objects", len(news), "digest", first.Digest, "pack", packfile.Name(first.Loc.Pack), "offset", first.Loc.Off)
 	if s.caches != nil {
 		s.caches.dropAll()
 	}
 	s.raiseDoubt()
-	err := s.meta.update(func(tx *metaTx) error {
+	err := s.meta.Update(func(tx *metadb.Tx) error {
 		var errs []error
 		for _, e := range news {
-			errs = append(errs, tx.put(bucketDamaged, e.digest.Bytes(), append(leBytes(e.loc.pack), leBytes(uint64(e.loc.off))...)))
+			errs = append(errs, tx.Put(metadb.BucketDamaged, e.Digest.Bytes(), append(metadb.LEBytes(e.Loc.Pack), metadb.LEBytes(uint64(e.Loc.Off))...)))
 		}
 		return errors.Join(errs...)
 	})
@@ -55,11 +59,11 @@ func (s *Store) noteAllDamage(bad []indexEntry) {
 
 // loadDamage reads from meta.db which objects are still damaged.
 func (s *Store) loadDamage() error {
-	return s.meta.view(func(tx *metaTx) error {
-		return tx.each(bucketDamaged, func(k, v []byte) error {
+	return s.meta.View(func(tx *metadb.Tx) error {
+		return tx.Each(metadb.BucketDamaged, func(k, v []byte) error {
 			d, err := DigestFromBytes(k)
-			l, ok := s.index.find(d)
-			if err == nil && ok && len(v) == 16 && l.pack == leUint64(v[:8]) && l.off == int64(leUint64(v[8:])) {
+			l, ok := s.index.Find(d)
+			if err == nil && ok && len(v) == 16 && l.Pack == metadb.LEUint64(v[:8]) && l.Off == int64(metadb.LEUint64(v[8:])) {
 				s.damaged.all[d] = l
 			}
 			return err
@@ -76,7 +80,7 @@ func (s *Store) isDamaged(d Digest) bool {
 	if !ok {
 		return false
 	}
-	if l, found := s.index.find(d); found && l == bad {
+	if l, found := s.index.Find(d); found && l == bad {
 		return true
 	}
 	delete(s.damaged.all, d)

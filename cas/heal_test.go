@@ -12,6 +12,9 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packfile"
 )
 
 // TestHealing: content that is put again takes the place of its damaged
@@ -23,8 +26,8 @@ func TestHealing(t *testing.T) {
 	s := openStore(t, dir, Config{})
 	waitUntilSettled(t, s, work)
 	h := commit(t, s, "ws", snapshot(t, s, work, "k").Tree, "x")
-	l, _ := s.index.find(DigestOf([]byte("content that is damaged")))
-	flipBit(t, onlyPack(t, dir, l.pack), l.off+recordHeaderSize+3)
+	l, _ := s.index.Find(DigestOf([]byte("content that is damaged")))
+	flipBit(t, onlyPack(t, dir, l.Pack), l.Off+object.RecordHeaderSize+3)
 	if rep := verify(t, s); len(rep.Damaged) != 1 || len(rep.Missing) != 1 {
 		t.Fatalf("verify: %+v", rep)
 	}
@@ -66,8 +69,8 @@ func TestScrub(t *testing.T) {
 		}
 		digests = append(digests, d)
 	}
-	l, _ := s.index.find(digests[3])
-	flipBit(t, onlyPack(t, dir, l.pack), l.off+recordHeaderSize+500)
+	l, _ := s.index.Find(digests[3])
+	flipBit(t, onlyPack(t, dir, l.Pack), l.Off+object.RecordHeaderSize+500)
 	var found []Damage
 	sum, err := s.Scrub(t.Context(), ScrubOptions{Progress: func(p ScrubProgress) {
 		if p.Last != nil {
@@ -77,7 +80,7 @@ func TestScrub(t *testing.T) {
 	if err != nil || sum.Packs < 2 || sum.Bytes < 20_000 || sum.Damaged != 1 {
 		t.Errorf("scrub %+v, %v", sum, err)
 	}
-	if len(found) != 1 || found[0].Digest != digests[3] || found[0].Pack != l.pack || found[0].Offset != l.off {
+	if len(found) != 1 || found[0].Digest != digests[3] || found[0].Pack != l.Pack || found[0].Offset != l.Off {
 		t.Errorf("found %+v", found)
 	}
 	if _, err := s.PutBytes(t.Context(), randomBytes(3, 1000)); err != nil {
@@ -97,7 +100,7 @@ func TestScrub(t *testing.T) {
 func TestBoundOnOpenPacks(t *testing.T) {
 	s := openStore(t, t.TempDir(), Config{MaxPackBytes: 1})
 	var digests []Digest
-	for i := range maxPackFiles + 40 {
+	for i := range packfile.MaxPackFiles + 40 {
 		d, err := s.PutBytes(t.Context(), randomBytes(uint64(i), 50))
 		if err != nil {
 			t.Fatal(err)
@@ -111,10 +114,10 @@ func TestBoundOnOpenPacks(t *testing.T) {
 			}
 		}
 	}
-	if n := len(s.reader.files); n > maxPackFiles {
+	if n := len(s.reader.Files); n > packfile.MaxPackFiles {
 		t.Errorf("%d packs are open", n)
 	}
-	if _, err := os.Stat(filepath.Join(s.packDir(), packName(1))); err != nil {
+	if _, err := os.Stat(filepath.Join(s.packDir(), packfile.Name(1))); err != nil {
 		t.Error(err)
 	}
 }
@@ -122,7 +125,7 @@ func TestBoundOnOpenPacks(t *testing.T) {
 // TestCutPacks: of a sealed pack that is gone or ends too early, Verify and a
 // scrub name each record that is lost, and putting the content again heals it.
 func TestCutPacks(t *testing.T) {
-	for _, size := range []int64{-1, 0, 10, packHeaderSize, packHeaderSize + recordHeaderSize, 500} {
+	for _, size := range []int64{-1, 0, 10, packfile.HeaderSize, packfile.HeaderSize + object.RecordHeaderSize, 500} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			s := openStore(t, t.TempDir(), Config{MaxPackBytes: 1000})
 			var contents [][]byte
@@ -133,7 +136,7 @@ func TestCutPacks(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if l, _ := s.index.find(d); l.pack == 2 && l.end() > size {
+				if l, _ := s.index.Find(d); l.Pack == 2 && l.End() > size {
 					lost[d] = true
 				}
 			}
@@ -187,7 +190,7 @@ func TestDamageFoundDuringSnapshot(t *testing.T) {
 	}})
 	waitUntilSettled(t, s, work)
 	d := DigestOf([]byte("content that is damaged"))
-	l, _ := s.index.find(d)
+	l, _ := s.index.Find(d)
 	writeFile(t, filepath.Join(work, "new"), "when this is written, the damage is found")
 	find = func() { s.noteDamage(d, l) }
 	snapshot(t, s, work, "k")
@@ -220,11 +223,11 @@ func TestBadSectors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, _ := s.index.find(d)
-		if all = append(all, d); l.pack == 1 {
+		l, _ := s.index.Find(d)
+		if all = append(all, d); l.Pack == 1 {
 			for _, at := range []int64{20_000, 70_000} {
 				// all that shares a sector with it is lost
-				bad[d] = bad[d] || l.off < at/sectorBytes*sectorBytes+sectorBytes && l.end() > at/sectorBytes*sectorBytes
+				bad[d] = bad[d] || l.Off < at/packfile.SectorBytes*packfile.SectorBytes+packfile.SectorBytes && l.End() > at/packfile.SectorBytes*packfile.SectorBytes
 			}
 		}
 	}
@@ -238,21 +241,21 @@ func TestBadSectors(t *testing.T) {
 		t.Fatal(err)
 	}
 	good, damaged := 0, 0
-	err = newPackScanner(badSectors{f}, packHeaderSize, info.Size()).scanAll(func(rec scanned) error {
-		if good++; bad[rec.header.digest] {
-			t.Errorf("record at %d is good", rec.off)
+	err = packfile.NewScanner(badSectors{f}, packfile.HeaderSize, info.Size()).ScanAll(func(rec packfile.Scanned) error {
+		if good++; bad[rec.Header.Digest] {
+			t.Errorf("record at %d is good", rec.Off)
 		}
 		return nil
-	}, func(*damage) { damaged++ })
-	l, _ := s.index.find(all[59])
-	if err != nil || damaged == 0 || l.pack == 1 || good < 20 {
+	}, func(*packfile.Damage) { damaged++ })
+	l, _ := s.index.Find(all[59])
+	if err != nil || damaged == 0 || l.Pack == 1 || good < 20 {
 		t.Errorf("%d good, %d damaged: %v", good, damaged, err)
 	}
 
 	if err := s.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	s.reader.drop(1)
+	s.reader.Drop(1)
 	pack := onlyPack(t, s.dir, 1)
 	if err := errors.Join(os.Remove(pack), os.Symlink("/proc/self/mem", pack)); err != nil { // which answers EIO at low offsets
 		t.Fatal(err)
@@ -292,8 +295,8 @@ func TestScrubReadsOpenPack(t *testing.T) {
 	if err != nil || sum.Packs != 1 || sum.Records != 3 || sum.Damaged != 0 {
 		t.Errorf("scrub %+v, %v", sum, err)
 	}
-	l, _ := s.index.find(DigestOf([]byte("small")))
-	flipBit(t, onlyPack(t, dir, l.pack), l.off+recordHeaderSize)
+	l, _ := s.index.Find(DigestOf([]byte("small")))
+	flipBit(t, onlyPack(t, dir, l.Pack), l.Off+object.RecordHeaderSize)
 	sum, err = s.Scrub(t.Context(), ScrubOptions{})
 	if err != nil || sum.Damaged != 1 || !s.isDamaged(DigestOf([]byte("small"))) {
 		t.Errorf("scrub after damage: %+v, %v", sum, err)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"skerry.internal/cas/internal/metadb"
 )
 
 // A history tree holds commits as an ordinary tree, so that they can be pinned and
@@ -60,7 +62,7 @@ func (x *Session) retained(ctx context.Context, commit Digest) ([]Commit, error)
 	if err != nil {
 		return nil, err
 	}
-	shallow, err := x.store.meta.shallow()
+	shallow, err := x.store.meta.Shallow()
 	if err != nil {
 		return nil, err
 	}
@@ -136,18 +138,18 @@ func (s *Store) ImportHistory(ctx context.Context, name string, history, commit 
 	if err := s.touchTree(ctx, history); err != nil {
 		return err
 	}
-	pos, err := s.writer.sync()
+	pos, err := s.writer.Sync()
 	if err != nil {
 		return err
 	}
 	c, oldest := log[0], log[len(log)-1]
 	head := Head{Commit: c.Digest, Tree: c.Tree, Epoch: c.Epoch, Seq: c.Seq, Source: c.Source}
-	return s.meta.update(func(tx *metaTx) error {
-		errs := []error{s.settle(tx, pos), tx.put(bucketHeads, []byte(name), head.marshal())}
+	return s.meta.Update(func(tx *metadb.Tx) error {
+		errs := []error{s.settle(tx, pos), tx.Put(metadb.BucketHeads, []byte(name), head.marshal())}
 		for _, c := range log {
-			errs = append(errs, tx.del(bucketShallow, c.Digest.Bytes()))
+			errs = append(errs, tx.Del(metadb.BucketShallow, c.Digest.Bytes()))
 		}
-		return errors.Join(append(errs, tx.put(bucketShallow, oldest.Digest.Bytes(), []byte{1}))...)
+		return errors.Join(append(errs, tx.Put(metadb.BucketShallow, oldest.Digest.Bytes(), []byte{1}))...)
 	})
 }
 
@@ -159,17 +161,17 @@ func (s *Store) RenameHead(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer release()
-	return s.meta.update(func(tx *metaTx) error {
+	return s.meta.Update(func(tx *metadb.Tx) error {
 		h, fence, found, err := readHead(tx, from)
 		switch {
 		case err != nil:
 			return err
 		case !found:
 			return fmt.Errorf("rename head %q: %w", from, ErrNotFound)
-		case tx.get(bucketHeads, []byte(to)) != nil:
+		case tx.Get(metadb.BucketHeads, []byte(to)) != nil:
 			return fmt.Errorf("rename head %q to %q: %w", from, to, ErrConflict)
 		}
-		return errors.Join(tx.put(bucketHeads, []byte(to), h.marshal()), tx.del(bucketHeads, []byte(from)),
-			tx.put(bucketFences, []byte(from), leBytes(fence)))
+		return errors.Join(tx.Put(metadb.BucketHeads, []byte(to), h.marshal()), tx.Del(metadb.BucketHeads, []byte(from)),
+			tx.Put(metadb.BucketFences, []byte(from), metadb.LEBytes(fence)))
 	})
 }

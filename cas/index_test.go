@@ -1,111 +1,16 @@
 package cas
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
-	"pgregory.net/rapid"
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packindex"
 )
-
-// numbered returns a digest that is spread evenly, or, with few bits, one of
-// many that are close to each other.
-func numbered(n uint64, clustered bool) Digest {
-	if !clustered {
-		return DigestOf(binary.LittleEndian.AppendUint64(nil, n))
-	}
-	var sum [DigestSize]byte
-	sum[0] = 7
-	binary.BigEndian.PutUint64(sum[DigestSize-8:], n)
-	return Digest{sum}
-}
-
-// TestIndexSearch: the guessing search finds what is there, the newest live
-// record first, and nothing else, whatever the digests look like.
-func TestIndexSearch(t *testing.T) {
-	dir := t.TempDir()
-	rapid.Check(t, func(rt *rapid.T) {
-		clustered := rapid.Bool().Draw(rt, "clustered")
-		count := rapid.IntRange(0, 3000).Draw(rt, "count")
-		var entries []indexEntry
-		newest := make(map[Digest]loc)
-		for n := range count {
-			d := numbered(uint64(n)*2, clustered)
-			for pack := range uint64(1 + n%3) {
-				l := loc{pack: pack + 1, off: int64(n)}
-				entries, newest[d] = append(entries, indexEntry{d, l}), l
-			}
-		}
-		run, err := writeIndexRun(dir, 1, 3, entries, nil)
-		if err != nil {
-			rt.Fatal(err)
-		}
-		defer run.close()
-		buried := rapid.Uint64Range(0, uint64(count)).Draw(rt, "buried") * 2
-		dead := newEntrySet(run)
-		for i := range run.count {
-			if e := run.entry(i); e.digest == numbered(buried, clustered) && e.loc.pack > 1 {
-				dead.add(i)
-			}
-		}
-		run.dead = dead.bits
-		for n := range uint64(count)*2 + 2 {
-			d := numbered(n, clustered)
-			l, ok := run.find(d)
-			want, there := newest[d]
-			if n == buried && there {
-				want.pack = 1
-			}
-			if ok != there || l != want {
-				rt.Fatalf("object %d: %+v, %v; want %+v, %v", n, l, ok, want, there)
-			}
-		}
-	})
-}
-
-// TestMergePolicy seals 10,000 packs: the runs stay few and entries are
-// seldom rewritten.
-func TestMergePolicy(t *testing.T) {
-	tests := []struct {
-		name string
-		size func(i int) int
-		runs int
-	}{
-		{"equal", func(int) int { return 1000 }, 21},
-		{"mixed", func(i int) int { return 1 + i*7919%100_000 }, 32},
-		{"empty", func(int) int { return 0 }, 21},
-		{"one huge", func(i int) int { return max(1000, (i-4999)*(5001-i)*10_000_000) }, 32},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			var runs []int
-			sealed, written, most := 0, 0, 0
-			for i := range 10_000 {
-				runs = append(runs, tt.size(i))
-				sealed += tt.size(i)
-				for from := mergeFrom(runs); from < len(runs); from = mergeFrom(runs) {
-					sum := 0
-					for _, n := range runs[from:] {
-						sum += n
-					}
-					runs = append(runs[:from], sum)
-					written += sum
-				}
-				most = max(most, len(runs))
-			}
-			factor := float64(written) / float64(max(1, sealed))
-			t.Logf("at most %d runs, entries written %.1f times", most, factor)
-			if most > tt.runs || factor > 2*math.Log(10_000)/math.Log(mergeRatio) {
-				t.Errorf("at most %d runs, want %d; entries written %.1f times", most, tt.runs, factor)
-			}
-		})
-	}
-}
 
 // mergedStore makes a store of many packs, of which the older half belongs to
 // no head, and merges its runs.
@@ -123,11 +28,11 @@ func mergedStore(t *testing.T) (dir string, cfg Config, s *Store, h Head) {
 	if err := s.sealOpenPack(); err != nil {
 		t.Fatal(err)
 	}
-	before := len(s.index.sealedRuns())
+	before := len(s.index.SealedRuns())
 	if err := s.mergeIndex(goOn); err != nil {
 		t.Fatal(err)
 	}
-	if after := len(s.index.sealedRuns()); before < 12 || after > before/2 {
+	if after := len(s.index.SealedRuns()); before < 12 || after > before/2 {
 		t.Fatalf("%d runs became %d", before, after)
 	}
 	return dir, cfg, s, h
@@ -175,7 +80,7 @@ func TestMergedRuns(t *testing.T) {
 	}
 	s = openStore(t, dir, cfg)
 	checkWhole(t, s, h)
-	if n, files := len(s.index.sealedRuns()), indexNames(t, dir); n != len(files) {
+	if n, files := len(s.index.SealedRuns()), indexNames(t, dir); n != len(files) {
 		t.Errorf("%d runs, files %v", n, files)
 	}
 	rep := collect(t, s, GCOptions{Keep: keepOne, NoGrace: true})
@@ -208,17 +113,17 @@ func TestMergedRuns(t *testing.T) {
 // never used in its place.
 func TestDamagedMergedRun(t *testing.T) {
 	dir, cfg, s, h := mergedStore(t)
-	widest := s.index.sealedRuns()[0]
-	stale, err := writeIndexRun(t.TempDir(), widest.first, widest.first, []indexEntry{{DigestOf([]byte("stale")), loc{pack: widest.first, off: 64}}}, nil)
+	widest := s.index.SealedRuns()[0]
+	stale, err := packindex.WriteRun(t.TempDir(), widest.First, widest.First, []packindex.Entry{{Digest: DigestOf([]byte("stale")), Loc: packindex.Loc{Pack: widest.First, Off: 64}}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	left := filepath.Join(dir, "index", filepath.Base(stale.path))
-	content, err := os.ReadFile(stale.path)
+	left := filepath.Join(dir, "index", filepath.Base(stale.Path))
+	content, err := os.ReadFile(stale.Path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	wide := filepath.Join(dir, "index", indexName(widest.first, widest.last))
+	wide := filepath.Join(dir, "index", packindex.Name(widest.First, widest.Last))
 	s.touches = newTouches()
 	collect(t, s, GCOptions{Keep: keepOne, NoGrace: true, RewriteBelow: 1})
 	if err := s.Close(); err != nil {
@@ -291,61 +196,31 @@ func TestSealedPackLostItsRun(t *testing.T) {
 		}
 		objects = append(objects, d)
 	}
-	hit, _ := s.index.find(objects[1])
+	hit, _ := s.index.Find(objects[1])
 	if err := s.sealOpenPack(); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(filepath.Join(dir, "index", indexName(1, 1))); err != nil {
+	if err := os.Remove(filepath.Join(dir, "index", packindex.Name(1, 1))); err != nil {
 		t.Fatal(err)
 	}
-	flipBit(t, onlyPack(t, dir, 1), hit.off+10)
+	flipBit(t, onlyPack(t, dir, 1), hit.Off+10)
 	s = openStore(t, dir, Config{})
 	for _, i := range []int{0, 2} {
 		if _, err := s.GetBytes(t.Context(), objects[i]); err != nil {
 			t.Errorf("object %d: %v", i, err)
 		}
 	}
-	if rep := verify(t, s); len(rep.Damaged) != 1 || rep.Damaged[0].Offset != hit.off {
+	if rep := verify(t, s); len(rep.Damaged) != 1 || rep.Damaged[0].Offset != hit.Off {
 		t.Errorf("damaged %+v", rep.Damaged)
 	}
 	if _, err := s.PutBytes(t.Context(), []byte("more")); err != nil {
 		t.Fatal(err)
 	}
-	if l, _ := s.index.find(DigestOf([]byte("more"))); l.pack != 2 {
-		t.Errorf("appended to pack %d, which was sealed", l.pack)
-	}
-}
-
-// BenchmarkLookup measures lookups of objects that are there and that are not,
-// with 10,000 packs of 400 objects, each pack with its own run and merged as
-// they were sealed.
-func BenchmarkLookup(b *testing.B) {
-	for _, merge := range []bool{false, true} {
-		x := lookupIndex(b, merge)
-		for _, there := range []bool{true, false} {
-			b.Run(fmt.Sprintf("runs=%d/there=%v", len(x.runs), there), func(b *testing.B) {
-				n := uint64(0)
-				if !there {
-					n = lookupPacks * lookupEach
-				}
-				var digests []Digest
-				for i := range uint64(100_000) {
-					digests = append(digests, numbered(n+i*39, false))
-				}
-				i := 0
-				for b.Loop() {
-					if i++; x.has(digests[i%len(digests)]) != there {
-						b.Fatal("wrong answer")
-					}
-				}
-			})
-		}
-		if err := x.close(); err != nil {
-			b.Fatal(err)
-		}
+	if l, _ := s.index.Find(DigestOf([]byte("more"))); l.Pack != 2 {
+		t.Errorf("appended to pack %d, which was sealed", l.Pack)
 	}
 }
 
@@ -353,13 +228,13 @@ func BenchmarkLookup(b *testing.B) {
 // small they are.
 func TestSealByObjects(t *testing.T) {
 	s := openStore(t, t.TempDir(), Config{mergeByHand: true})
-	s.writer.maxObjects = 100
+	s.writer.MaxObjects = 100
 	for i := range 1050 {
 		if _, err := s.PutBytes(t.Context(), fmt.Append(nil, i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if runs, open := len(s.index.sealedRuns()), s.index.openCount(); runs != 10 || open != 50 {
+	if runs, open := len(s.index.SealedRuns()), s.index.OpenCount(); runs != 10 || open != 50 {
 		t.Errorf("%d runs, %d objects in the open pack", runs, open)
 	}
 }
@@ -398,11 +273,11 @@ func TestCollectionFails(t *testing.T) {
 			}
 			return
 		}
-		if s.index.hasDead() {
+		if s.index.HasDead() {
 			if err := s.Rebuild(t.Context()); !errors.Is(err, ErrFailed) {
 				t.Errorf("step %d: rebuild: %v", n, err)
 			}
-			if old := s.index.mergeable(); len(old) > 0 {
+			if old := s.index.Mergeable(); len(old) > 0 {
 				t.Errorf("step %d: would merge %d runs", n, len(old))
 			}
 		}
@@ -424,21 +299,51 @@ func TestCollectionFails(t *testing.T) {
 
 const lookupPacks, lookupEach = 10_000, 400
 
-func lookupIndex(b *testing.B, merge bool) *objectIndex {
-	s := &Store{dir: b.TempDir(), index: newObjectIndex()}
+// BenchmarkLookup measures lookups of objects that are there and that are not,
+// with 10,000 packs of 400 objects, each pack with its own run and merged as
+// they were sealed.
+func BenchmarkLookup(b *testing.B) {
+	for _, merge := range []bool{false, true} {
+		x := lookupIndex(b, merge)
+		for _, there := range []bool{true, false} {
+			b.Run(fmt.Sprintf("runs=%d/there=%v", len(x.Runs), there), func(b *testing.B) {
+				n := uint64(0)
+				if !there {
+					n = lookupPacks * lookupEach
+				}
+				var digests []Digest
+				for i := range uint64(100_000) {
+					digests = append(digests, DigestOf(metadb.LEBytes(n+i*39)))
+				}
+				i := 0
+				for b.Loop() {
+					if i++; x.Has(digests[i%len(digests)]) != there {
+						b.Fatal("wrong answer")
+					}
+				}
+			})
+		}
+		if err := x.Close(); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+func lookupIndex(b *testing.B, merge bool) *packindex.Index {
+	s := &Store{dir: b.TempDir(), index: packindex.New()}
 	if err := os.Mkdir(s.indexDir(), 0o700); err != nil {
 		b.Fatal(err)
 	}
 	for p := range uint64(lookupPacks) {
-		var entries []indexEntry
+		var entries []packindex.Entry
 		for i := range uint64(lookupEach) {
-			entries = append(entries, indexEntry{numbered(p*lookupEach+i, false), loc{pack: p + 1, off: int64(i)}})
+			entries = append(entries, packindex.Entry{Digest: DigestOf(metadb.LEBytes(p*lookupEach + i)), Loc: packindex.Loc{Pack: p + 1, Off: int64(i)}})
 		}
-		run, err := writeIndexRun(s.indexDir(), p+1, p+1, entries, nil)
+		run, err := packindex.WriteRun(s.indexDir(), p+1, p+1, entries, nil)
 		if err != nil {
 			b.Fatal(err)
 		}
-		s.index.seal(run)
+		s.index.Seal(run)
 		if merge {
 			if err := s.mergeIndex(goOn); err != nil {
 				b.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"skerry.internal/cas/internal/fault"
+	"skerry.internal/cas/internal/packindex"
 	"skerry.internal/internal/atomicfile"
 )
 
@@ -28,7 +30,7 @@ func parseIndexName(name string) (first, last uint64, ok bool) {
 	from, to, found := strings.Cut(digits, "-")
 	first, err1 := strconv.ParseUint(from, 16, 64)
 	last, err2 := strconv.ParseUint(to, 16, 64)
-	return first, last, ok && found && err1 == nil && err2 == nil && indexName(first, last) == name && first <= last
+	return first, last, ok && found && err1 == nil && err2 == nil && packindex.Name(first, last) == name && first <= last
 }
 
 // listIndexFiles returns the runs' files by range, wider ones before those
@@ -95,13 +97,21 @@ func (s *Store) loadRuns() error {
 }
 
 func (s *Store) loadRun(f *indexFile) error {
-	run, err := openIndexRun(f.path)
+	run, err := packindex.OpenRun(f.path)
 	if err != nil {
 		return err
 	}
-	if run.first != f.first || run.last != f.last {
-		return errors.Join(fmt.Errorf("is about packs %x to %x: %w", run.first, run.last, ErrCorrupt), run.close())
+	if run.First != f.first || run.Last != f.last {
+		return errors.Join(fmt.Errorf("is about packs %x to %x: %w", run.First, run.Last, ErrCorrupt), run.Close())
 	}
-	s.index.runs = append(s.index.runs, run)
+	s.index.Runs = append(s.index.Runs, run)
 	return nil
+}
+
+// onIndex runs something that reads whole runs.
+func (s *Store) onIndex(fn func() error) error {
+	if err := s.index.Failed(); err != nil {
+		return err
+	}
+	return fault.Guarded(s.index.Fail, fn)
 }

@@ -3,6 +3,8 @@ package cas
 import (
 	"errors"
 	"fmt"
+
+	"skerry.internal/cas/internal/chunking"
 )
 
 const (
@@ -16,12 +18,12 @@ const (
 
 // readLarge stores a file that is kept in chunks. was is the chunk list that
 // the file had when it was read last, or zero.
-func (w *walker) readLarge(n *node, fd int, h holes, was Digest) (int64, error) {
-	if n.id.size < w.store.cfg.rememberFrom && !h.sparse {
+func (w *walker) readLarge(n *node, fd int, h chunking.Holes, was Digest) (int64, error) {
+	if n.id.size < w.store.cfg.rememberFrom && !h.Sparse {
 		return w.readChunks(n, fd)
 	}
 	size, err := w.readStream(n, fd, h, was)
-	if errors.Is(err, errMemoryStale) {
+	if errors.Is(err, chunking.ErrMemoryStale) {
 		n.file = nil
 		return w.readChunks(n, fd)
 	}
@@ -32,8 +34,8 @@ func (w *walker) readLarge(n *node, fd int, h holes, was Digest) (int64, error) 
 func (w *walker) readChunks(n *node, fd int) (int64, error) {
 	buf := largeBuffers.Get().(*[2 * ChunkedFrom]byte)
 	defer largeBuffers.Put(buf)
-	pipe := newChunkPipe(w.store.cfg.Workers, newWholeHash(), nil, w.putChunk)
-	list, err := pipe.cutInto(&fdReader{w: w, fd: fd, length: n.id.size}, buf[:])
+	pipe := chunking.NewPipe(w.store.cfg.Workers, chunking.NewWholeHash(), nil, w.putChunk)
+	list, err := pipe.CutInto(&fdReader{w: w, fd: fd, length: n.id.size}, buf[:])
 	if err != nil {
 		return 0, err
 	}
@@ -41,72 +43,49 @@ func (w *walker) readChunks(n *node, fd int) (int64, error) {
 }
 
 // putChunk stores a chunk, which was read anew or is remembered.
-func (w *walker) putChunk(j *chunkJob) error {
-	if j.known {
-		if w.store.hit(j.digest, roleBlob) {
+func (w *walker) putChunk(j *chunking.Job) error {
+	if j.Known {
+		if w.store.hit(j.Digest, roleBlob) {
 			return nil
 		}
-		if got := DigestOf(j.chunk()); got != j.digest { // it goes to the store again, hence make sure
-			return fmt.Errorf("remembered chunk %s is %s: %w", j.digest, got, errMemoryStale)
+		if got := DigestOf(j.Chunk()); got != j.Digest { // it goes to the store again, hence make sure
+			return fmt.Errorf("remembered chunk %s is %s: %w", j.Digest, got, chunking.ErrMemoryStale)
 		}
 	}
-	return asStoreError(w.put(KindBlob, j.digest, j.chunk()))
+	return asStoreError(w.put(KindBlob, j.Digest, j.Chunk()))
 }
 
-func (w *walker) putList(n *node, list *chunkList) (int64, error) {
-	n.digest = list.whole
-	content := list.marshal()
+func (w *walker) putList(n *node, list *chunking.List) (int64, error) {
+	n.digest = list.Whole
+	content := list.Marshal()
 	n.file = &fileExtra{chunks: DigestOf(content)}
-	return list.size, asStoreError(w.put(KindChunkList, n.file.chunks, content))
+	return list.Size, asStoreError(w.put(KindChunkList, n.file.chunks, content))
 }
 
 // readStream reads the file with the help of what is remembered of it and of
 // its holes. errMemoryStale means that it is to be read without.
-func (w *walker) readStream(n *node, fd int, h holes, was Digest) (int64, error) {
+func (w *walker) readStream(n *node, fd int, h chunking.Holes, was Digest) (int64, error) {
 	memories := w.store.caches.memories
-	var key *macKey
+	var key *chunking.MACKey
 	if n.id.size >= w.store.cfg.rememberFrom {
 		key = memories.key()
 	}
-	s := &chunkStream{stopped: w.stop, fd: fd, size: n.id.size, holes: h, key: key}
-	whole := wholeHash{reread: s.reread}
+	s := &chunking.Stream{Stopped: w.stop, FD: fd, Size: n.id.size, Holes: h, Key: key}
+	whole := chunking.WholeHash{Reread: s.Reread}
 	if key != nil {
-		s.memory, whole.every = memories.load(was), w.store.cfg.stateEvery
-		whole.memory = s.memory
+		s.Memory, whole.Every = memories.load(was), w.store.cfg.stateEvery
+		whole.Memory = s.Memory
 	}
-	pipe := newChunkPipe(w.store.cfg.Workers, whole, key, w.putChunk)
-	s.start(w.store.cfg.Workers)
-	list, err := pipe.finish((&chunkCutter{stream: s, pipe: pipe}).run())
-	s.close()
+	pipe := chunking.NewPipe(w.store.cfg.Workers, whole, key, w.putChunk)
+	s.Start(w.store.cfg.Workers)
+	list, err := pipe.Finish((&chunking.Cutter{Stream: s, Pipe: pipe}).Run())
+	s.Close()
 	if err != nil {
 		return 0, err
 	}
 	size, err := w.putList(n, list)
 	if err == nil && key != nil {
-		memories.keep(pipe.memory(n.file.chunks, list), s.memory)
+		memories.keep(pipe.Memory(n.file.chunks, list), s.Memory)
 	}
 	return size, err
-}
-
-// reread returns remembered chunk i, which is still where it was.
-func (s *chunkStream) reread(i int) ([]byte, error) {
-	ref := s.memory.list.chunks[i]
-	b := make([]byte, min(ref.size+1, s.size-ref.off))
-	if err := readFullAt(s.fd, b, ref.off); err != nil {
-		return nil, err
-	}
-	s.holes.clear(b, ref.off)
-	if s.key.of(b) != s.memory.macs[i] {
-		return nil, errMemoryStale
-	}
-	return b[:ref.size], nil
-}
-
-// memory is what is to be remembered of the file that the pipe read.
-func (p *chunkPipe) memory(d Digest, list *chunkList) *chunkMemory {
-	m := &chunkMemory{digest: d, list: list, macs: make([]chunkMAC, len(p.jobs)), mids: p.whole.mids}
-	for i, j := range p.jobs {
-		m.macs[i] = j.mac
-	}
-	return m
 }

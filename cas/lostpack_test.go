@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"skerry.internal/cas/internal/packfile"
 )
 
 // TestVerifyFollowsPins: what pins and leases keep and what is lost of it is
@@ -82,7 +84,7 @@ func TestLostPackNumbers(t *testing.T) {
 				t.Errorf("snapshot %+v", res)
 			}
 			must(t, s.Close())
-			must(t, os.Rename(keep, filepath.Join(dir, "packs", packName(1)))) // the name is free
+			must(t, os.Rename(keep, filepath.Join(dir, "packs", packfile.Name(1)))) // the name is free
 			onlyPack(t, dir, 2)
 			s = openStore(t, dir, Config{})
 			if rep := verify(t, s); len(rep.Missing) != 0 || len(rep.LostPacks) != 0 || !s.Sound() {

@@ -12,6 +12,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/internal/suitetest"
 )
 
@@ -64,7 +65,7 @@ func TestFlipMetaDB(t *testing.T) {
 		if err := os.WriteFile(path, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		m, err := openMeta(path)
+		m, err := metadb.Open(path)
 		var damage *MetaError
 		switch {
 		case errors.As(err, &damage):
@@ -76,7 +77,7 @@ func TestFlipMetaDB(t *testing.T) {
 		harmless++
 		s := &Store{meta: m}
 		now, err := s.heads()
-		if err = errors.Join(err, m.check(), m.close()); err != nil || !slices.Equal(now, heads) {
+		if err = errors.Join(err, m.Check(), m.Close()); err != nil || !slices.Equal(now, heads) {
 			t.Fatalf("byte %d ^ %#x: %d heads, %v", at, flip, len(now), err)
 		}
 	}
@@ -112,7 +113,7 @@ func usedPages(t *testing.T, path string) []int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := newMetaFile(f, info.Size())
+	m := metadb.NewFile(f, info.Size())
 	root, err := m.Root()
 	if err == nil {
 		err = m.Buckets(root.Page, func(string) {}, func(string, []byte, []byte) error { return nil })
@@ -201,7 +202,7 @@ func TestDamagedMetaDB(t *testing.T) {
 }
 
 func newerMeta(b []byte) int {
-	m := newMetaFile(bytes.NewReader(b), int64(len(b)))
+	m := metadb.NewFile(bytes.NewReader(b), int64(len(b)))
 	root, err := m.Root()
 	if err != nil {
 		return 0
@@ -333,15 +334,15 @@ func TestMetaSums(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.meta.check(); err != nil {
+	if err := s.meta.Check(); err != nil {
 		t.Fatal(err)
 	}
-	err = s.meta.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(bucketPins).Delete([]byte("pin5")) })
+	err = s.meta.Bolt.Update(func(tx *bbolt.Tx) error { return tx.Bucket(metadb.BucketPins).Delete([]byte("pin5")) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	var damage *MetaError
-	if err := s.meta.check(); !errors.As(err, &damage) || damage.Bucket != "pins" {
+	if err := s.meta.Check(); !errors.As(err, &damage) || damage.Bucket != "pins" {
 		t.Errorf("check: %v", err)
 	}
 }
@@ -361,13 +362,13 @@ func TestUpgradeMeta(t *testing.T) {
 	err = old.Update(func(to *bbolt.Tx) error {
 		return now.View(func(from *bbolt.Tx) error {
 			var errs []error
-			for _, name := range allBuckets {
+			for _, name := range metadb.AllBuckets {
 				b, err := to.CreateBucket(name)
 				errs = append(errs, err, from.Bucket(name).ForEach(func(k, v []byte) error {
 					return b.Put(bytes.Clone(k), bytes.Clone(v[:len(v)-4]))
 				}))
 			}
-			return errors.Join(append(errs, to.Bucket(bucketMeta).Put([]byte("version"), leBytes(1)))...)
+			return errors.Join(append(errs, to.Bucket(metadb.BucketMeta).Put([]byte("version"), metadb.LEBytes(1)))...)
 		})
 	})
 	if err = errors.Join(err, now.Close(), old.Close(), os.Rename(path+".1", path)); err != nil {

@@ -7,6 +7,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"skerry.internal/cas/internal/chunking"
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // metaRemains are the readable values of a damaged meta.db, by bucket and key.
@@ -24,26 +29,26 @@ func (s *Store) openMeta(packs bool) (remains metaRemains, err error) {
 		if packs && !s.cfg.RecoverMeta {
 			return nil, ErrMetaLost
 		}
-		if err := createMeta(s.metaPath(), packs); err != nil {
+		if err := metadb.Create(s.metaPath(), packs); err != nil {
 			return nil, fmt.Errorf("meta.db: %w", err)
 		}
 	}
-	s.meta, err = openMeta(s.metaPath())
-	if isMetaDamage(err) && s.cfg.RecoverMeta {
+	s.meta, err = metadb.Open(s.metaPath())
+	if metadb.IsDamage(err) && s.cfg.RecoverMeta {
 		s.log.Warn("meta.db is damaged and will be made anew", "error", err, "kept", s.damagedPath())
 		if err = os.Rename(s.metaPath(), s.damagedPath()); err == nil {
-			err = createMeta(s.metaPath(), true)
+			err = metadb.Create(s.metaPath(), true)
 		}
 		if err == nil {
-			s.meta, err = openMeta(s.metaPath())
+			s.meta, err = metadb.Open(s.metaPath())
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.meta.faults = s.cfg.faults
-	err = s.meta.view(func(tx *metaTx) error {
-		if tx.get(bucketMeta, []byte("recovering")) != nil {
+	s.meta.Faults = s.cfg.faults
+	err = s.meta.View(func(tx *metadb.Tx) error {
+		if tx.Get(metadb.BucketMeta, []byte("recovering")) != nil {
 			remains = salvageMeta(s.damagedPath())
 		}
 		return nil
@@ -64,14 +69,14 @@ func salvageMeta(path string) metaRemains {
 	if err != nil {
 		return all
 	}
-	m := newMetaFile(f, info.Size())
+	m := metadb.NewFile(f, info.Size())
 	m.Tolerate = true
 	root, ok := m.AnyRoot()
 	if !ok {
 		return all
 	}
 	_ = m.Buckets(root.Page, func(string) {}, func(name string, key, sealed []byte) error {
-		if value, ok := unsealValue([]byte(name), key, sealed); ok {
+		if value, ok := metadb.UnsealValue([]byte(name), key, sealed); ok {
 			if all[name] == nil {
 				all[name] = make(map[string][]byte)
 			}
@@ -102,14 +107,14 @@ func (s *Store) recoverMeta(ctx context.Context, remains metaRemains) error {
 		return err
 	}
 	s.log.Warn("meta.db was lost or damaged; heads were rebuilt", "heads", len(r.heads), "commits", len(r.commits))
-	return s.meta.update(r.write)
+	return s.meta.Update(r.write)
 }
 
 // readCommits considers the commits that an index knows: of one that it does
 // not know the record is still there, but a collection took what it names.
 func (r *metaRecovery) readCommits(ctx context.Context) error {
-	return r.store.eachMeta(ctx, func(_ loc, kind Kind, d Digest, content []byte) {
-		if kind != KindCommit || !r.store.index.has(d) {
+	return r.store.eachMeta(ctx, func(_ packindex.Loc, kind Kind, d Digest, content []byte) {
+		if kind != KindCommit || !r.store.index.Has(d) {
 			return
 		}
 		if c, err := parseCommit(content); err == nil {
@@ -133,55 +138,55 @@ func (r *metaRecovery) offer(h Head) {
 
 // readRemains considers commits that were in no pack yet, and old heads.
 func (r *metaRecovery) readRemains() {
-	for key, content := range r.remains[string(bucketPending)] {
+	for key, content := range r.remains[string(metadb.BucketPending)] {
 		d, err := DigestFromBytes([]byte(key))
 		c, err2 := parseCommit(content)
 		if err != nil || err2 != nil || d != DigestOf(content) {
-			delete(r.remains[string(bucketPending)], key)
+			delete(r.remains[string(metadb.BucketPending)], key)
 			continue
 		}
 		c.Digest = d
 		r.consider(c)
 	}
-	for name, value := range r.remains[string(bucketHeads)] {
-		if h, err := parseHead(name, value); err == nil && r.store.index.has(h.Commit) {
+	for name, value := range r.remains[string(metadb.BucketHeads)] {
+		if h, err := parseHead(name, value); err == nil && r.store.index.Has(h.Commit) {
 			r.offer(h)
 		}
 	}
 }
 
 // write stores all that was found, in one transaction.
-func (r *metaRecovery) write(tx *metaTx) error {
+func (r *metaRecovery) write(tx *metadb.Tx) error {
 	var errs []error
 	for name, h := range r.heads {
-		errs = append(errs, tx.put(bucketHeads, []byte(name), h.marshal()))
+		errs = append(errs, tx.Put(metadb.BucketHeads, []byte(name), h.marshal()))
 	}
-	for _, bucket := range [][]byte{bucketFences, bucketPending} {
+	for _, bucket := range [][]byte{metadb.BucketFences, metadb.BucketPending} {
 		for key, value := range r.remains[string(bucket)] {
-			errs = append(errs, tx.put(bucket, []byte(key), value))
+			errs = append(errs, tx.Put(bucket, []byte(key), value))
 		}
 	}
-	for _, bucket := range [][]byte{bucketPins, bucketLeases} {
+	for _, bucket := range [][]byte{metadb.BucketPins, metadb.BucketLeases} {
 		for key, value := range r.remains[string(bucket)] {
 			d, err := DigestFromBytes(value[:min(len(value), DigestSize)])
-			if err == nil && r.store.index.has(d) {
-				errs = append(errs, tx.put(bucket, []byte(key), value))
+			if err == nil && r.store.index.Has(d) {
+				errs = append(errs, tx.Put(bucket, []byte(key), value))
 			}
 		}
 	}
 	for _, c := range r.commits {
-		_, rides := r.remains[string(bucketPending)][string(c.Parent.Bytes())]
-		there := rides || r.store.index.has(c.Parent) && !r.store.isDamaged(c.Parent)
+		_, rides := r.remains[string(metadb.BucketPending)][string(c.Parent.Bytes())]
+		there := rides || r.store.index.Has(c.Parent) && !r.store.isDamaged(c.Parent)
 		if !c.Parent.IsZero() && !there { // it was collected
-			errs = append(errs, tx.put(bucketShallow, c.Digest.Bytes(), []byte{1}))
+			errs = append(errs, tx.Put(metadb.BucketShallow, c.Digest.Bytes(), []byte{1}))
 		}
 	}
 	for d, l := range r.store.damaged.all {
-		errs = append(errs, tx.put(bucketDamaged, d.Bytes(), append(leBytes(l.pack), leBytes(uint64(l.off))...)))
+		errs = append(errs, tx.Put(metadb.BucketDamaged, d.Bytes(), append(metadb.LEBytes(l.Pack), metadb.LEBytes(uint64(l.Off))...)))
 	}
-	pos, _ := r.store.writer.clean() // all of it was scanned and synced
-	errs = append(errs, markDurable(tx, pos))
-	return errors.Join(append(errs, tx.del(bucketMeta, []byte("recovering")))...)
+	pos, _ := r.store.writer.Clean() // all of it was scanned and synced
+	errs = append(errs, metadb.MarkDurable(tx, pos))
+	return errors.Join(append(errs, tx.Del(metadb.BucketMeta, []byte("recovering")))...)
 }
 
 // noteBroken finds directories, chunk lists and commits that name what is not there:
@@ -191,9 +196,9 @@ func (r *metaRecovery) write(tx *metaTx) error {
 func (s *Store) noteBroken(ctx context.Context) error {
 	for {
 		found := 0
-		err := s.eachMeta(ctx, func(l loc, kind Kind, d Digest, content []byte) {
+		err := s.eachMeta(ctx, func(l packindex.Loc, kind Kind, d Digest, content []byte) {
 			if !s.isDamaged(d) && !s.namesAreThere(kind, content) {
-				if now, ok := s.index.find(d); ok && now == l {
+				if now, ok := s.index.Find(d); ok && now == l {
 					s.damaged.all[d] = l
 					found++
 				}
@@ -207,7 +212,7 @@ func (s *Store) noteBroken(ctx context.Context) error {
 }
 
 func (s *Store) namesAreThere(kind Kind, content []byte) bool {
-	there := func(d Digest) bool { return s.index.has(d) && !s.isDamaged(d) }
+	there := func(d Digest) bool { return s.index.Has(d) && !s.isDamaged(d) }
 	switch kind {
 	case KindDirectory:
 		dir, err := parseDirectory(content)
@@ -228,12 +233,12 @@ func (s *Store) namesAreThere(kind Kind, content []byte) bool {
 			}
 		}
 	case KindChunkList:
-		list, err := parseChunkList(content)
+		list, err := chunking.ParseList(content)
 		if err != nil {
 			return true
 		}
-		for _, c := range list.chunks {
-			if !there(c.digest) {
+		for _, c := range list.Chunks {
+			if !there(c.Digest) {
 				return false
 			}
 		}
@@ -246,15 +251,15 @@ func (s *Store) namesAreThere(kind Kind, content []byte) bool {
 
 // eachMeta calls fn for the good records that were written as anything but a
 // blob.
-func (s *Store) eachMeta(ctx context.Context, fn func(l loc, kind Kind, d Digest, content []byte)) error {
-	return s.scanPacks(ctx, func(seq uint64, sc *packScanner) error {
-		return sc.scanAll(func(rec scanned) error {
-			if rec.header.kind != KindBlob {
-				if content, err := rec.header.open(rec.payload); err == nil {
-					fn(rec.loc(seq), rec.header.kind, rec.header.digest, content)
+func (s *Store) eachMeta(ctx context.Context, fn func(l packindex.Loc, kind Kind, d Digest, content []byte)) error {
+	return s.scanPacks(ctx, func(seq uint64, sc *packfile.Scanner) error {
+		return sc.ScanAll(func(rec packfile.Scanned) error {
+			if rec.Header.Kind != KindBlob {
+				if content, err := rec.Header.Open(rec.Payload); err == nil {
+					fn(rec.Loc(seq), rec.Header.Kind, rec.Header.Digest, content)
 				}
 			}
 			return ctx.Err()
-		}, func(d *damage) { s.warnDamage(seq, d) })
+		}, func(d *packfile.Damage) { s.warnDamage(seq, d) })
 	})
 }

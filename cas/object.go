@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"skerry.internal/cas/internal/chunking"
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // put stores content as kind unless it is there, and reports whether it was
@@ -16,27 +20,27 @@ func (s *Store) putRecord(kind Kind, d Digest, content []byte, rides bool) (bool
 	if s.hit(d, roleOf(kind)) {
 		return false, nil
 	}
-	if len(content) > maxObjectSize {
-		return false, &LimitError{What: "bytes in one object", Limit: maxObjectSize}
+	if len(content) > object.MaxObjectSize {
+		return false, &LimitError{What: "bytes in one object", Limit: object.MaxObjectSize}
 	}
-	c, payload := compress(content)
-	h := recordHeader{kind: kind, codec: c, digest: d, size: uint64(len(content)), stored: uint64(len(payload))}
-	return s.writer.append(h, payload, rides)
+	c, payload := object.Compress(content)
+	h := object.RecordHeader{Kind: kind, Codec: c, Digest: d, Size: uint64(len(content)), Stored: uint64(len(payload))}
+	return s.writer.Append(h, payload, rides)
 }
 
 // get returns the verified content of an object. A collection may move the
 // object while it is read: then it is looked up again.
 func (s *Store) get(d Digest) ([]byte, error) {
-	var last loc
+	var last packindex.Loc
 	for {
-		l, ok := s.index.find(d)
+		l, ok := s.index.Find(d)
 		if !ok {
 			if d.IsZero() {
 				return nil, fmt.Errorf("no object is named by a digest of zeros: %w", ErrNotFound)
 			}
 			return nil, fmt.Errorf("object %s: %w", d, ErrNotFound)
 		}
-		content, err := s.reader.read(d, l)
+		content, err := s.reader.Read(d, l)
 		if err == nil {
 			return content, nil
 		}
@@ -83,5 +87,17 @@ func (s *Store) Has(ctx context.Context, d Digest) (bool, error) {
 		return false, err
 	}
 	defer release()
-	return s.index.has(d), nil
+	return s.index.Has(d), nil
+}
+
+func (s *Store) readChunkList(d Digest) (*chunking.List, error) {
+	b, err := s.get(d)
+	if err != nil {
+		return nil, err
+	}
+	list, err := chunking.ParseList(b)
+	if err != nil {
+		return nil, fmt.Errorf("chunk list %s: %w", d, err)
+	}
+	return list, nil
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+
+	"skerry.internal/cas/internal/metadb"
 )
 
 // Pinned is a tree that a pin or a lease keeps.
@@ -21,17 +23,17 @@ func (s *Store) Pinned(ctx context.Context) (all []Pinned, err error) {
 		return nil, err
 	}
 	defer release()
-	return s.meta.pinned()
+	return readPinned(s.meta)
 }
 
 // PinnedTree returns the tree that a pin keeps, or ErrNotFound.
 func (s *Store) PinnedTree(ctx context.Context, name string) (Digest, error) {
-	return s.held(ctx, bucketPins, name)
+	return s.held(ctx, metadb.BucketPins, name)
 }
 
 // LeasedTree returns the tree that a lease keeps, or ErrNotFound.
 func (s *Store) LeasedTree(ctx context.Context, name string) (Digest, error) {
-	return s.held(ctx, bucketLeases, name)
+	return s.held(ctx, metadb.BucketLeases, name)
 }
 
 func (s *Store) held(ctx context.Context, bucket []byte, name string) (Digest, error) {
@@ -41,8 +43,8 @@ func (s *Store) held(ctx context.Context, bucket []byte, name string) (Digest, e
 	}
 	defer release()
 	var value []byte
-	err = s.meta.view(func(tx *metaTx) error {
-		value = bytes.Clone(tx.get(bucket, []byte(name)))
+	err = s.meta.View(func(tx *metadb.Tx) error {
+		value = bytes.Clone(tx.Get(bucket, []byte(name)))
 		return nil
 	})
 	if err == nil && value == nil {

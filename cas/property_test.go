@@ -19,7 +19,7 @@ func mutate(t *rapid.T, dir string) {
 	names := []string{"a", "b", "c\xff", "a/x", "a/y", "b/x", "b/x/deep", "d"}
 	path := filepath.Join(dir, rapid.SampledFrom(names).Draw(t, "path"))
 	other := filepath.Join(dir, rapid.SampledFrom(names).Draw(t, "other"))
-	content := rapid.SampledFrom([]string{"", "one", "two", "longer content", string(cdcInput(100_000))}).Draw(t, "content")
+	content := rapid.SampledFrom([]string{"", "one", "two", "longer content", string(randomBytes(1, 100_000))}).Draw(t, "content")
 	mode := rapid.SampledFrom([]fs.FileMode{0o644, 0o600, 0o755, 0o777}).Draw(t, "mode")
 	switch rapid.IntRange(0, 8).Draw(t, "action") {
 	case 0, 1:

@@ -5,6 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // Commit makes everything that the tree needs durable and then moves the
@@ -34,7 +38,7 @@ func (s *Store) commit(ctx context.Context, req CommitRequest) (Head, error) {
 	}
 	var before Head
 	var done bool
-	err := s.meta.view(func(tx *metaTx) (err error) {
+	err := s.meta.View(func(tx *metadb.Tx) (err error) {
 		before, done, err = req.check(tx)
 		return err
 	})
@@ -55,7 +59,7 @@ func (s *Store) commit(ctx context.Context, req CommitRequest) (Head, error) {
 
 // check tells whether the commit may go on from the head as it is in tx, or
 // was done before.
-func (r *CommitRequest) check(tx *metaTx) (h Head, done bool, err error) {
+func (r *CommitRequest) check(tx *metadb.Tx) (h Head, done bool, err error) {
 	h, fence, found, err := readHead(tx, r.Head)
 	switch {
 	case err != nil:
@@ -92,65 +96,60 @@ const maxRiding = 256
 // waits for an fsync of the pack, the commit object rides in meta.db's
 // transaction, whence it is put back into a pack should the pack lose it.
 func (s *Store) publish(req CommitRequest, after Head, content []byte) (Head, error) {
-	pos, rides := s.writer.clean()
+	pos, rides := s.writer.Clean()
 	rides = rides && s.riding.Load() < maxRiding
 	if _, err := s.putRecord(KindCommit, after.Commit, content, rides); err != nil {
 		return Head{}, err
 	}
 	if !rides {
 		var err error
-		if pos, err = s.writer.sync(); err != nil {
+		if pos, err = s.writer.Sync(); err != nil {
 			return Head{}, err
 		}
 	}
 	head := after
-	err := s.meta.update(func(tx *metaTx) error {
+	err := s.meta.Update(func(tx *metadb.Tx) error {
 		now, done, err := req.check(tx)
 		if err != nil || done {
 			head = now
 			return err
 		}
 		if rides { // what it names may have been synced without a mark, as by a Close
-			err = errors.Join(markDurable(tx, pos), tx.put(bucketPending, after.Commit.Bytes(), content))
+			err = errors.Join(metadb.MarkDurable(tx, pos), tx.Put(metadb.BucketPending, after.Commit.Bytes(), content))
 			s.riding.Add(1)
 		} else {
 			err = s.settle(tx, pos)
 		}
 		if req.Expect.IsZero() && !req.From.Digest.IsZero() { // no collection is to look for what is elsewhere
-			err = errors.Join(err, tx.put(bucketShallow, after.Commit.Bytes(), []byte{1}))
+			err = errors.Join(err, tx.Put(metadb.BucketShallow, after.Commit.Bytes(), []byte{1}))
 		}
-		return errors.Join(err, tx.put(bucketHeads, []byte(after.Name), after.marshal()))
+		return errors.Join(err, tx.Put(metadb.BucketHeads, []byte(after.Name), after.marshal()))
 	})
 	return head, err
 }
 
 // settle records in tx a sync up to pos. Commits that rode in meta.db and lie
 // in the pack before it need not any longer.
-func (s *Store) settle(tx *metaTx, pos position) error {
-	if err := markDurable(tx, pos); err != nil {
+func (s *Store) settle(tx *metadb.Tx, pos packfile.Position) error {
+	if err := metadb.MarkDurable(tx, pos); err != nil {
 		return err
 	}
-	return s.unpend(tx, pos.covers)
+	return s.unpend(tx, pos.Covers)
 }
 
 // unpend takes the commits out of the pending bucket whose records are safe
 // in a pack.
-func (s *Store) unpend(tx *metaTx, safe func(loc) bool) error {
-	keys, err := tx.keys(bucketPending)
+func (s *Store) unpend(tx *metadb.Tx, safe func(packindex.Loc) bool) error {
+	keys, err := tx.Keys(metadb.BucketPending)
 	left := int64(0)
 	for _, k := range keys {
 		d, bad := DigestFromBytes(k)
-		if l, ok := s.index.find(d); bad == nil && ok && safe(l) {
-			err = errors.Join(err, tx.del(bucketPending, k))
+		if l, ok := s.index.Find(d); bad == nil && ok && safe(l) {
+			err = errors.Join(err, tx.Del(metadb.BucketPending, k))
 		} else {
 			left++
 		}
 	}
 	s.riding.Store(left)
 	return err
-}
-
-// covers reports whether the whole record at l lies before p.
-func (p position) covers(l loc) bool {
-	return l.pack < p.seq || l.pack == p.seq && l.off+recordHeaderSize+int64(l.stored) <= p.off
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"skerry.internal/cas/internal/chunking"
 )
 
 // PutFile stores what r gives, of any size, and returns its entry: type, size,
@@ -40,16 +42,16 @@ func (s *Store) putFile(r io.Reader) (Entry, error) {
 	case err != nil:
 		return x, err
 	}
-	pipe := newChunkPipe(s.cfg.Workers, newWholeHash(), nil, func(j *chunkJob) error {
-		_, err := s.put(KindBlob, j.digest, j.chunk())
+	pipe := chunking.NewPipe(s.cfg.Workers, chunking.NewWholeHash(), nil, func(j *chunking.Job) error {
+		_, err := s.put(KindBlob, j.Digest, j.Chunk())
 		return err
 	})
-	list, err := pipe.cutInto(io.MultiReader(bytes.NewReader(slices.Clone(buf[:n])), r), buf[:])
+	list, err := pipe.CutInto(io.MultiReader(bytes.NewReader(slices.Clone(buf[:n])), r), buf[:])
 	if err != nil {
 		return x, err
 	}
-	content := list.marshal()
-	x.Size, x.Digest, x.Chunks = list.size, list.whole, DigestOf(content)
+	content := list.Marshal()
+	x.Size, x.Digest, x.Chunks = list.Size, list.Whole, DigestOf(content)
 	_, err = s.put(KindChunkList, x.Chunks, content)
 	return x, err
 }

@@ -103,7 +103,7 @@ func TestFileReader(t *testing.T) {
 	s := openStore(t, t.TempDir(), Config{})
 	work := t.TempDir()
 	for name, content := range map[string][]byte{
-		"empty": {}, "small": []byte("small"), "edge": cdcInput(ChunkedFrom), "below": cdcInput(ChunkedFrom - 1), "large": cdcInput(6<<20 + 17),
+		"empty": {}, "small": []byte("small"), "edge": randomBytes(1, ChunkedFrom), "below": randomBytes(1, ChunkedFrom-1), "large": randomBytes(1, 6<<20+17),
 	} {
 		writeFile(t, filepath.Join(work, name), string(content))
 	}

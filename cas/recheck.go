@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/chunking"
 )
 
 const (
@@ -50,7 +52,7 @@ func (r *recheck) chosen(n *node) bool {
 	if r.chance == 0 || rand.Float64() >= r.chance || !n.id.isRegular() || n.id.size == 0 || n.skip != 0 {
 		return false
 	}
-	return r.files.Add(-1) >= 0 && r.bytes.Add(-min(n.id.size, storeMaxChunk)) >= 0
+	return r.files.Add(-1) >= 0 && r.bytes.Add(-min(n.id.size, chunking.StoreMaxChunk)) >= 0
 }
 
 // report adds what was found to a result.
@@ -95,15 +97,15 @@ func (w *walker) sameContent(n *node, fd int) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		ref := list.chunks[rand.IntN(len(list.chunks))]
-		want, off, size = ref.digest, ref.off, ref.size
+		ref := list.Chunks[rand.IntN(len(list.Chunks))]
+		want, off, size = ref.Digest, ref.Off, ref.Size
 	}
-	if size > storeMaxChunk {
+	if size > chunking.StoreMaxChunk {
 		return false, io.ErrShortBuffer // of no list that a snapshot made
 	}
-	buf := chunkBuffers.Get().(*chunkBuffer)
-	defer chunkBuffers.Put(buf)
-	if err := readFullAt(fd, buf[:size], off); err != nil {
+	buf := chunking.Buffers.Get().(*chunking.Buffer)
+	defer chunking.Buffers.Put(buf)
+	if err := chunking.ReadFullAt(fd, buf[:size], off); err != nil {
 		return false, err
 	}
 	return DigestOf(buf[:size]) == want, nil

@@ -8,6 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // copyStore copies a store's directory as a crash would leave it.
@@ -41,7 +45,7 @@ func (e emptyReserve) Open(name string) (fs.File, error) {
 
 func onlyPack(t testing.TB, dir string, seq uint64) string {
 	t.Helper()
-	return filepath.Join(dir, "packs", packName(seq))
+	return filepath.Join(dir, "packs", packfile.Name(seq))
 }
 
 // TestTornTail cuts and damages the end of the open pack at every byte: Open
@@ -57,19 +61,19 @@ func TestTornTail(t *testing.T) {
 	if err := s.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	durable := s.writer.end().off
+	durable := s.writer.End().Off
 	tail := []byte("never made durable")
 	if _, err := s.PutBytes(t.Context(), tail); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.writer.flush(); err != nil {
+	if err := s.writer.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	whole, err := os.ReadFile(onlyPack(t, dir, 1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	end := durable + recordHeaderSize + int64(len(tail))
+	end := durable + object.RecordHeaderSize + int64(len(tail))
 	try := func(t *testing.T, pack []byte, wantTail bool) {
 		crashed := copyStore(t, dir)
 		if err := os.WriteFile(onlyPack(t, crashed, 1), pack, 0o600); err != nil {
@@ -120,8 +124,8 @@ func TestDamageBeforeTheDurableEnd(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				l, _ := s.index.find(d)
-				digests, offs = append(digests, d), append(offs, l.off)
+				l, _ := s.index.Find(d)
+				digests, offs = append(digests, d), append(offs, l.Off)
 			}
 			if err := s.Sync(t.Context()); err != nil {
 				t.Fatal(err)
@@ -131,7 +135,7 @@ func TestDamageBeforeTheDurableEnd(t *testing.T) {
 			}
 			at := offs[1] + 10
 			if part == "payload" {
-				at = offs[1] + recordHeaderSize + 2
+				at = offs[1] + object.RecordHeaderSize + 2
 			}
 			flipBit(t, onlyPack(t, dir, 1), at)
 			s = openStore(t, dir, Config{})
@@ -177,21 +181,21 @@ func TestBitFlip(t *testing.T) {
 	h := commit(t, s, "ws", snapshot(t, s, work, "").Tree, "x")
 	type record struct {
 		d Digest
-		l loc
+		l packindex.Loc
 	}
 	var records []record
-	for _, e := range s.index.openEntries() {
-		records = append(records, record{e.digest, e.loc})
+	for _, e := range s.index.OpenEntries() {
+		records = append(records, record{e.Digest, e.Loc})
 	}
 	if len(records) != 4 { // file, sub, root, commit
 		t.Fatalf("%d records", len(records))
 	}
 	for _, rec := range records {
-		for _, at := range []int64{rec.l.off + 9, rec.l.off + recordHeaderSize + 1} {
+		for _, at := range []int64{rec.l.Off + 9, rec.l.Off + object.RecordHeaderSize + 1} {
 			flipBit(t, onlyPack(t, dir, 1), at)
 			_, err := s.GetBytes(t.Context(), rec.d)
 			var c *CorruptError
-			if !errors.As(err, &c) || c.Digest != rec.d || c.Pack != 1 || c.Offset != rec.l.off {
+			if !errors.As(err, &c) || c.Digest != rec.d || c.Pack != 1 || c.Offset != rec.l.Off {
 				t.Errorf("read of damaged %s: %v", rec.d, err)
 			}
 			rep := verify(t, s)
@@ -253,11 +257,11 @@ func TestRidingCommitSurvives(t *testing.T) {
 	s := openStore(t, dir, Config{})
 	tree := snapshot(t, s, t.TempDir(), "").Tree
 	commit(t, s, "ws", tree, "first") // syncs the pack
-	durable := s.writer.end().off
+	durable := s.writer.End().Off
 	rider := commit(t, s, "ws", tree, "second")
 	rider2 := commit(t, s, "ws", tree, "third")
-	if s.writer.end().off != durable || s.riding.Load() != 2 {
-		t.Fatalf("the commits did not ride: end %d, durable %d, riding %d", s.writer.end().off, durable, s.riding.Load())
+	if s.writer.End().Off != durable || s.riding.Load() != 2 {
+		t.Fatalf("the commits did not ride: end %d, durable %d, riding %d", s.writer.End().Off, durable, s.riding.Load())
 	}
 	crashed := copyStore(t, dir)
 	if err := os.Truncate(onlyPack(t, crashed, 1), durable); err != nil {
@@ -271,7 +275,7 @@ func TestRidingCommitSurvives(t *testing.T) {
 	if err := s2.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if pending, err := s2.meta.pendingCommits(); err != nil || len(pending) != 0 {
+	if pending, err := s2.meta.PendingCommits(); err != nil || len(pending) != 0 {
 		t.Errorf("%d commits pending after sync, %v", len(pending), err)
 	}
 	if rep := verify(t, s2); !rep.OK() {
@@ -314,7 +318,7 @@ func TestDurableEndCoversWhatIsKept(t *testing.T) {
 			if err := errors.Join(keep(s, tree), s.Close()); err != nil {
 				t.Fatal(err)
 			}
-			flipBit(t, onlyPack(t, dir, 1), packHeaderSize+recordHeaderSize+5)
+			flipBit(t, onlyPack(t, dir, 1), packfile.HeaderSize+object.RecordHeaderSize+5)
 			s = openStore(t, dir, Config{})
 			if _, err := s.ReadDir(t.Context(), tree); err != nil {
 				t.Errorf("the pack was cut: %v", err)
@@ -341,10 +345,10 @@ func TestDamageBeforeAPinCostsOneObject(t *testing.T) {
 			tree := snapshot(t, s, work, "").Tree
 			must(t, keep(s, tree))
 			must(t, s.Close())
-			pack := filepath.Join(dir, "packs", packName(1))
+			pack := filepath.Join(dir, "packs", packfile.Name(1))
 			content, err := os.ReadFile(pack)
 			must(t, err)
-			content[packHeaderSize+recordHeaderSize] ^= 1
+			content[packfile.HeaderSize+object.RecordHeaderSize] ^= 1
 			must(t, os.WriteFile(pack, content, 0o600))
 			s = openStore(t, dir, Config{})
 			readable := 0

@@ -1,6 +1,10 @@
 package cas
 
-import "fmt"
+import (
+	"fmt"
+
+	"skerry.internal/cas/internal/chunking"
+)
 
 // Ref is an object that a directory or a chunk list names.
 type Ref struct {
@@ -23,11 +27,11 @@ func References(kind Kind, content []byte) ([]Ref, error) {
 		}
 		return dir.references(), nil
 	case KindChunkList:
-		list, err := parseChunkList(content)
+		list, err := chunking.ParseList(content)
 		if err != nil {
 			return nil, err
 		}
-		return list.references(), nil
+		return chunkReferences(list), nil
 	}
 	return nil, fmt.Errorf("references of an object of kind %d: %w", kind, ErrInvalid)
 }
@@ -48,10 +52,10 @@ func (d *Directory) references() []Ref {
 	return refs
 }
 
-func (c *chunkList) references() []Ref {
-	refs := make([]Ref, 0, len(c.chunks))
-	for _, ref := range c.chunks {
-		refs = append(refs, Ref{Kind: KindBlob, Digest: ref.digest, Size: ref.size})
+func chunkReferences(c *chunking.List) []Ref {
+	refs := make([]Ref, 0, len(c.Chunks))
+	for _, ref := range c.Chunks {
+		refs = append(refs, Ref{Kind: KindBlob, Digest: ref.Digest, Size: ref.Size})
 	}
 	return refs
 }
@@ -59,9 +63,9 @@ func (c *chunkList) references() []Ref {
 // ChunkedFile returns the size and the digest of the file that the content of
 // a chunk list is of.
 func ChunkedFile(content []byte) (size int64, file Digest, err error) {
-	list, err := parseChunkList(content)
+	list, err := chunking.ParseList(content)
 	if err != nil {
 		return 0, Digest{}, err
 	}
-	return list.size, list.whole, nil
+	return list.Size, list.Whole, nil
 }

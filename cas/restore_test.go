@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"skerry.internal/cas/internal/object"
 )
 
 func restore(t testing.TB, s *Store, tree Digest, dest string, o RestoreOptions) RestoreResult {
@@ -105,18 +107,18 @@ func TestRestoreReplaces(t *testing.T) {
 	if _, err := s.Restore(t.Context(), tree, dest, RestoreOptions{UID: -1, GID: -1}); !errors.Is(err, ErrExist) {
 		t.Errorf("restore over a directory in use: %v", err)
 	}
-	l, _ := s.index.find(DigestOf(randomBytes(4, 3000)))
+	l, _ := s.index.Find(DigestOf(randomBytes(4, 3000)))
 	if err := s.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	flipBit(t, onlyPack(t, s.dir, l.pack), l.off+recordHeaderSize)
+	flipBit(t, onlyPack(t, s.dir, l.Pack), l.Off+object.RecordHeaderSize)
 	if _, err := s.Restore(t.Context(), tree, dest, RestoreOptions{UID: -1, GID: -1, Replace: true}); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("restore of a damaged tree: %v", err)
 	}
 	if b, err := os.ReadFile(filepath.Join(dest, "mine")); string(b) != "was here" {
 		t.Errorf("what was there: %q, %v", b, err)
 	}
-	flipBit(t, onlyPack(t, s.dir, l.pack), l.off+recordHeaderSize)
+	flipBit(t, onlyPack(t, s.dir, l.Pack), l.Off+object.RecordHeaderSize)
 	restore(t, s, tree, dest, RestoreOptions{Replace: true})
 	if _, err := os.Lstat(filepath.Join(dest, "mine")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the old content is still there: %v", err)

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/chunking"
 )
 
 // cloneSource is the directory that a restore replaces. A large file that
@@ -100,7 +102,7 @@ func (r *restorer) cloneFile(fd int, d *restoreDir, x *Entry) (wrote, kept int64
 	}
 	m := &mender{restorer: r, fd: fd, list: f.list, have: have, memory: r.store.caches.memories.load(x.Chunks)}
 	err = m.run()
-	return m.wrote.Load(), f.list.size - m.wrote.Load(), err
+	return m.wrote.Load(), f.list.Size - m.wrote.Load(), err
 }
 
 // mender compares a file with a chunk list and writes the chunks that differ.
@@ -108,9 +110,9 @@ func (r *restorer) cloneFile(fd int, d *restoreDir, x *Entry) (wrote, kept int64
 type mender struct {
 	*restorer
 	fd     int
-	list   *chunkList
-	have   int64        // beyond that the file has a hole, which is to be filled even with zeros
-	memory *chunkMemory // of the list, if there is one: its MACs are faster than digests
+	list   *chunking.List
+	have   int64            // beyond that the file has a hole, which is to be filled even with zeros
+	memory *chunking.Memory // of the list, if there is one: its MACs are faster than digests
 	wrote  atomic.Int64
 }
 
@@ -122,7 +124,7 @@ func (m *mender) run() error {
 		wg.Go(func() {
 			for errs[w] == nil && !m.stop() {
 				i := int(next.Add(1) - 1)
-				if i >= len(m.list.chunks) {
+				if i >= len(m.list.Chunks) {
 					return
 				}
 				errs[w] = m.chunk(i)
@@ -135,21 +137,21 @@ func (m *mender) run() error {
 
 // chunk sees to it that chunk i is in the file.
 func (m *mender) chunk(i int) error {
-	ref := m.list.chunks[i]
-	if ref.off+ref.size <= m.have && ref.size <= storeMaxChunk {
+	ref := m.list.Chunks[i]
+	if ref.Off+ref.Size <= m.have && ref.Size <= chunking.StoreMaxChunk {
 		same, err := m.same(i)
 		if same || err != nil {
 			return err
 		}
 	}
-	content, err := m.store.GetBytes(m.ctx, ref.digest)
-	if err == nil && int64(len(content)) != ref.size {
-		err = &CorruptError{Digest: ref.digest, Reason: "its file says that it has another size"}
+	content, err := m.store.GetBytes(m.ctx, ref.Digest)
+	if err == nil && int64(len(content)) != ref.Size {
+		err = &CorruptError{Digest: ref.Digest, Reason: "its file says that it has another size"}
 	}
 	if err != nil {
 		return err
 	}
-	n, err := (&fdWriterAt{m.fd, ref.off}).Write(content)
+	n, err := (&fdWriterAt{m.fd, ref.Off}).Write(content)
 	m.wrote.Add(int64(n))
 	return err
 }
@@ -157,15 +159,15 @@ func (m *mender) chunk(i int) error {
 // same reports whether the file has chunk i. A MAC also covers the byte
 // behind the chunk: where that differs, or is being written, the digest tells.
 func (m *mender) same(i int) (bool, error) {
-	ref := m.list.chunks[i]
-	buf := chunkBuffers.Get().(*chunkBuffer)
-	defer chunkBuffers.Put(buf)
-	b := buf[:min(ref.size+1, m.list.size-ref.off)]
-	if err := readFullAt(m.fd, b, ref.off); err != nil {
+	ref := m.list.Chunks[i]
+	buf := chunking.Buffers.Get().(*chunking.Buffer)
+	defer chunking.Buffers.Put(buf)
+	b := buf[:min(ref.Size+1, m.list.Size-ref.Off)]
+	if err := chunking.ReadFullAt(m.fd, b, ref.Off); err != nil {
 		return false, err
 	}
-	if m.memory != nil && m.store.caches.memories.key().of(b) == m.memory.macs[i] {
+	if m.memory != nil && m.store.caches.memories.key().Of(b) == m.memory.MACs[i] {
 		return true, nil
 	}
-	return DigestOf(b[:ref.size]) == ref.digest, nil
+	return DigestOf(b[:ref.Size]) == ref.Digest, nil
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // linkKey identifies a hard-linked file. What all names share is part of it,
@@ -13,16 +15,16 @@ type linkKey struct {
 	group  uint64
 	digest Digest
 	mode   uint32
-	mtime  stamp
+	mtime  object.Stamp
 	xattrs string // encoded
 }
 
 func linkKeyOf(x *Entry) linkKey {
-	key := linkKey{group: x.LinkGroup, digest: x.Digest, mode: x.Mode, mtime: stampOf(x.MTime)}
+	key := linkKey{group: x.LinkGroup, digest: x.Digest, mode: x.Mode, mtime: object.StampOf(x.MTime)}
 	if len(x.Xattrs) > 0 {
-		e := &encoder{}
+		e := &object.Encoder{}
 		encodeXattrs(e, x.Xattrs)
-		key.xattrs = string(e.b)
+		key.xattrs = string(e.B)
 	}
 	return key
 }

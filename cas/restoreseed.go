@@ -4,19 +4,21 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // settledClock returns the file system's time once it has moved past
 // everything restored, so that no file must be read again because of the
 // racy rule. It waits for one tick of the clock at most, some milliseconds.
-func (r *restorer) settledClock(fd int) stamp {
+func (r *restorer) settledClock(fd int) object.Stamp {
 	if r.opt.CacheKey == "" {
-		return stamp{}
+		return object.Stamp{}
 	}
 	clock := fsClock{fd}
 	start := clock.now()
 	for range 25 {
-		if now := clock.now(); start.before(now) {
+		if now := clock.now(); start.Before(now) {
 			return now
 		}
 		time.Sleep(time.Millisecond)
@@ -27,7 +29,7 @@ func (r *restorer) settledClock(fd int) stamp {
 // seed fills the stat cache with what was made. now is a time before which
 // nobody else could have changed it. The root's own names are listed again,
 // since the rename touched it.
-func (r *restorer) seed(fd int, now stamp) {
+func (r *restorer) seed(fd int, now object.Stamp) {
 	if r.opt.CacheKey == "" || r.root.nodes == nil {
 		return
 	}
@@ -49,7 +51,7 @@ func (d *restoreDir) cacheNode() *dirNode {
 }
 
 // age decides what is racy, and counts.
-func (n *dirNode) age(now stamp) {
+func (n *dirNode) age(now object.Stamp) {
 	n.racy = n.racy || n.id.racy(now)
 	for i := range n.entries {
 		x := &n.entries[i]

@@ -9,6 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // ScrubOptions says how to scrub.
@@ -38,19 +41,19 @@ func (s *Store) Scrub(ctx context.Context, o ScrubOptions) (ScrubProgress, error
 		return ScrubProgress{}, err
 	}
 	defer release()
-	c := &scrubber{ctx: ctx, store: s, opt: o, start: time.Now(), met: make(map[loc]bool)}
+	c := &scrubber{ctx: ctx, store: s, opt: o, start: time.Now(), met: make(map[packindex.Loc]bool)}
 	if c.opt.Progress == nil {
 		c.opt.Progress = func(ScrubProgress) {}
 	}
-	open := s.writer.end()
-	seqs, err := listPacks(s.packDir())
+	open := s.writer.End()
+	seqs, err := packfile.List(s.packDir())
 	for _, seq := range seqs {
 		switch {
 		case err != nil:
-		case s.index.covers(seq):
+		case s.index.Covers(seq):
 			err = c.pack(seq, math.MaxInt64)
-		case seq == open.seq:
-			err = c.pack(seq, open.off)
+		case seq == open.Seq:
+			err = c.pack(seq, open.Off)
 		}
 	}
 	if err == nil {
@@ -70,16 +73,16 @@ func (c *scrubber) lost() error {
 	lost = c.store.current(lost)
 	c.store.noteAllDamage(lost)
 	for _, e := range lost {
-		if c.met[loc{pack: e.loc.pack, off: e.loc.off}] {
+		if c.met[packindex.Loc{Pack: e.Loc.Pack, Off: e.Loc.Off}] {
 			continue
 		}
-		c.report(&Damage{e.digest, e.loc.pack, e.loc.off, lostReason})
+		c.report(&Damage{e.Digest, e.Loc.Pack, e.Loc.Off, lostReason})
 	}
 	return err
 }
 
 func (c *scrubber) report(d *Damage) {
-	c.met[loc{pack: d.Pack, off: d.Offset}] = true
+	c.met[packindex.Loc{Pack: d.Pack, Off: d.Offset}] = true
 	c.sum.Damaged++
 	report := c.sum
 	report.Last = d
@@ -93,12 +96,12 @@ type scrubber struct {
 	start time.Time
 	sum   ScrubProgress
 	dead  map[int64]bool
-	met   map[loc]bool // reported
+	met   map[packindex.Loc]bool // reported
 }
 
 // pack checks the records of a pack that lie before most.
 func (c *scrubber) pack(seq uint64, most int64) error {
-	f, err := os.Open(filepath.Join(c.store.packDir(), packName(seq)))
+	f, err := os.Open(filepath.Join(c.store.packDir(), packfile.Name(seq)))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -110,19 +113,19 @@ func (c *scrubber) pack(seq uint64, most int64) error {
 	if err != nil {
 		return err
 	}
-	if c.dead, err = c.store.meta.deadOffsets(seq); err != nil {
+	if c.dead, err = c.store.meta.DeadOffsets(seq); err != nil {
 		return err
 	}
-	sc := newPackScanner(&pacedReader{c, f}, packHeaderSize, min(most, info.Size()))
-	err = sc.scanAll(
-		func(rec scanned) error {
+	sc := packfile.NewScanner(&pacedReader{c, f}, packfile.HeaderSize, min(most, info.Size()))
+	err = sc.ScanAll(
+		func(rec packfile.Scanned) error {
 			c.sum.Records++
-			if _, err := rec.header.open(rec.payload); err != nil {
-				c.damage(seq, &damage{off: rec.off, header: rec.header, reason: err.Error()})
+			if _, err := rec.Header.Open(rec.Payload); err != nil {
+				c.damage(seq, &packfile.Damage{Off: rec.Off, Header: rec.Header, Reason: err.Error()})
 			}
 			return c.ctx.Err()
 		},
-		func(d *damage) { c.damage(seq, d) })
+		func(d *packfile.Damage) { c.damage(seq, d) })
 	if err == nil {
 		c.sum.Packs++
 		c.opt.Progress(c.sum)
@@ -131,18 +134,18 @@ func (c *scrubber) pack(seq uint64, most int64) error {
 }
 
 // damage reports a record, unless a collection removed it.
-func (c *scrubber) damage(seq uint64, d *damage) {
-	if c.dead[d.off] {
+func (c *scrubber) damage(seq uint64, d *packfile.Damage) {
+	if c.dead[d.Off] {
 		return
 	}
-	digest := d.header.digest
+	digest := d.Header.Digest
 	if digest.IsZero() {
-		digest = c.store.index.digestAt(seq, d.off)
+		digest = c.store.index.DigestAt(seq, d.Off)
 	}
-	if l, ok := c.store.index.find(digest); ok && l.pack == seq && l.off == d.off {
+	if l, ok := c.store.index.Find(digest); ok && l.Pack == seq && l.Off == d.Off {
 		c.store.noteDamage(digest, l)
 	}
-	c.report(&Damage{digest, seq, d.off, d.reason})
+	c.report(&Damage{digest, seq, d.Off, d.Reason})
 }
 
 // pacedReader reads no faster than the scrub may.

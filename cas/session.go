@@ -44,8 +44,8 @@ func (x *Session) Has(d Digest, kind Kind) (size int64, ok bool) {
 	if !x.store.hit(d, roleOf(kind)) {
 		return 0, false
 	}
-	l, ok := x.store.index.find(d)
-	return int64(l.size), ok
+	l, ok := x.store.index.Find(d)
+	return int64(l.Size), ok
 }
 
 // lookupRun is how many objects are looked up while collections wait.
@@ -71,12 +71,12 @@ func (x *Session) missing(refs, missing []Ref) ([]Ref, error) {
 		if r.Kind != KindBlob {
 			continue
 		}
-		l, ok := s.index.find(r.Digest)
+		l, ok := s.index.Find(r.Digest)
 		switch {
 		case !ok || s.isDamaged(r.Digest):
 			missing = append(missing, r)
-		case int64(l.size) != r.Size:
-			return nil, fmt.Errorf("object %s has %d bytes, not %d: %w", r.Digest, l.size, r.Size, ErrInvalid)
+		case int64(l.Size) != r.Size:
+			return nil, fmt.Errorf("object %s has %d bytes, not %d: %w", r.Digest, l.Size, r.Size, ErrInvalid)
 		default:
 			s.touches.note(r.Digest, roleBlob)
 		}
@@ -94,13 +94,13 @@ func (x *Session) PutRecord(ctx context.Context, kind Kind, header RecordHeader,
 	}
 	defer release()
 	h := header.h
-	h.kind = kind
-	fresh, err := x.store.writer.append(h, payload, false)
+	h.Kind = kind
+	fresh, err := x.store.writer.Append(h, payload, false)
 	if err != nil {
-		return false, fmt.Errorf("put %s: %w", h.digest, err)
+		return false, fmt.Errorf("put %s: %w", h.Digest, err)
 	}
 	if kind != KindBlob {
-		x.prove(x.key(kind, h.digest))
+		x.prove(x.key(kind, h.Digest))
 	}
 	return fresh, nil
 }

@@ -6,6 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // TestReadStored: all records come, in the order of the packs, whether they
@@ -24,7 +28,7 @@ func TestReadStored(t *testing.T) {
 		digests = append(digests, d)
 	}
 	absent := DigestOf([]byte("absent"))
-	var last loc
+	var last packindex.Loc
 	seen := map[Digest]bool{}
 	err := s.ReadStored(t.Context(), append(digests, absent), func(rec StoredRecord) error {
 		if seen[rec.Digest] {
@@ -37,8 +41,8 @@ func TestReadStored(t *testing.T) {
 			}
 			return nil
 		}
-		l, _ := s.index.find(rec.Digest)
-		if l.pack < last.pack || l.pack == last.pack && l.off <= last.off {
+		l, _ := s.index.Find(rec.Digest)
+		if l.Pack < last.Pack || l.Pack == last.Pack && l.Off <= last.Off {
 			t.Errorf("%v comes behind %v", l, last)
 		}
 		last = l
@@ -55,8 +59,8 @@ func TestReadStored(t *testing.T) {
 		}
 		return nil
 	})
-	if err != nil || len(seen) != len(contents)+1 || last.pack < 3 {
-		t.Fatalf("%d of %d came, the last from pack %d: %v", len(seen), len(contents)+1, last.pack, err)
+	if err != nil || len(seen) != len(contents)+1 || last.Pack < 3 {
+		t.Fatalf("%d of %d came, the last from pack %d: %v", len(seen), len(contents)+1, last.Pack, err)
 	}
 }
 
@@ -76,13 +80,13 @@ func TestReadStoredNamesDamage(t *testing.T) {
 	if err := s.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	l, _ := s.index.find(digests[1])
-	f, err := os.OpenFile(filepath.Join(dir, "packs", packName(l.pack)), os.O_RDWR, 0)
+	l, _ := s.index.Find(digests[1])
+	f, err := os.OpenFile(filepath.Join(dir, "packs", packfile.Name(l.Pack)), os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt([]byte{0xff, 0xff}, l.off+recordHeaderSize+500); err != nil {
+	if _, err := f.WriteAt([]byte{0xff, 0xff}, l.Off+object.RecordHeaderSize+500); err != nil {
 		t.Fatal(err)
 	}
 	bad, good := 0, 0

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // Skimmer reads contents to look through them, not to pass them on: checksums
@@ -39,10 +41,10 @@ func (k *Skimmer) File(ctx context.Context, x Entry, fn func([]byte) error) erro
 	if err != nil {
 		return err
 	}
-	for _, c := range file.list.chunks {
-		err := k.Objects(ctx, []Digest{c.digest}, func(_ Digest, content []byte) error {
-			if int64(len(content)) != c.size {
-				return fmt.Errorf("chunk %s has %d bytes, its file says %d: %w", c.digest, len(content), c.size, ErrCorrupt)
+	for _, c := range file.list.Chunks {
+		err := k.Objects(ctx, []Digest{c.Digest}, func(_ Digest, content []byte) error {
+			if int64(len(content)) != c.Size {
+				return fmt.Errorf("chunk %s has %d bytes, its file says %d: %w", c.Digest, len(content), c.Size, ErrCorrupt)
 			}
 			return fn(content)
 		})
@@ -55,27 +57,27 @@ func (k *Skimmer) File(ctx context.Context, x Entry, fn func([]byte) error) erro
 
 // open gives the content of a record whose checksums hold.
 func (k *Skimmer) open(record []byte) ([]byte, error) {
-	h, err := parseRecordHeader(record)
+	h, err := object.ParseRecordHeader(record)
 	if err != nil {
 		return nil, err
 	}
-	payload := record[recordHeaderSize:]
-	if h.codec != codecZstd {
-		return decompress(h.codec, payload, h.size)
+	payload := record[object.RecordHeaderSize:]
+	if h.Codec != object.CodecZstd {
+		return object.Decompress(h.Codec, payload, h.Size)
 	}
-	if h.size > 2*ChunkedFrom { // no file's content is so large
+	if h.Size > 2*ChunkedFrom { // no file's content is so large
 		return nil, errors.New("impossible size")
 	}
-	if uint64(cap(k.room)) < h.size {
-		k.room = make([]byte, 0, max(h.size, smallBuffer))
+	if uint64(cap(k.room)) < h.Size {
+		k.room = make([]byte, 0, max(h.Size, smallBuffer))
 	}
-	dec, err := zstdDecoder()
+	dec, err := object.ZstdDecoder()
 	if err != nil {
 		return nil, err
 	}
 	content, err := dec.DecodeAll(payload, k.room[:0])
-	if err == nil && uint64(len(content)) != h.size {
-		err = fmt.Errorf("frame holds %d bytes, the record says %d", len(content), h.size)
+	if err == nil && uint64(len(content)) != h.Size {
+		err = fmt.Errorf("frame holds %d bytes, the record says %d", len(content), h.Size)
 	}
 	return content, err
 }

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // statCaches keeps, for each cache key, the tree as the last snapshot saw it.
@@ -167,7 +169,7 @@ func (c *statCaches) drop(key string) error {
 func (c *statCaches) dropLost() (n int) {
 	c.mu.Lock()
 	for key, t := range c.byKey {
-		if !c.store.index.has(t.root.digest) {
+		if !c.store.index.Has(t.root.digest) {
 			c.nodes -= t.root.totals.nodes
 			delete(c.byKey, key)
 		}
@@ -176,7 +178,7 @@ func (c *statCaches) dropLost() (n int) {
 	c.memories.dropLost()
 	files, _ := filepath.Glob(filepath.Join(c.store.statCacheDir(), "*"))
 	for _, path := range files {
-		if root, err := statCacheRoot(path); err == nil && !c.store.index.has(root) && os.Remove(path) == nil {
+		if root, err := statCacheRoot(path); err == nil && !c.store.index.Has(root) && os.Remove(path) == nil {
 			n++
 		}
 	}
@@ -208,13 +210,13 @@ func statCacheRoot(path string) (Digest, error) {
 	defer f.Close()
 	b := make([]byte, 8192)
 	n, _ := io.ReadFull(f, b)
-	d := &decoder{b: b[:n]}
-	d.magic('S', statCacheVersion, "stat cache")
-	d.take(16, "uuid")
-	d.str(1<<20, "key")
-	d.statID()
-	d.u8("racy")
-	return d.digest("digest"), d.err
+	d := &object.Decoder{B: b[:n]}
+	d.Magic('S', statCacheVersion, "stat cache")
+	d.Take(16, "uuid")
+	d.Str(1<<20, "key")
+	decodeStatID(d)
+	d.U8("racy")
+	return d.Digest("digest"), d.Err
 }
 
 func (c *statCaches) path(key string) string {
@@ -232,4 +234,21 @@ func readStatCache(path string, uuid [16]byte, key string) (*dirNode, error) {
 		return nil, err
 	}
 	return decodeStatCache(b, uuid, key)
+}
+
+// replaceFile replaces a file in one step, readable by its owner only, but
+// does not wait for the disk.
+func replaceFile(path string, b []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".tmp-*")
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(b)
+	if err = errors.Join(err, f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(f.Name())
+	}
+	return err
 }

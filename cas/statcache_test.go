@@ -100,7 +100,7 @@ func TestStatCacheOfLostObjects(t *testing.T) {
 	s := openStore(t, dir, Config{})
 	tree := snapshot(t, s, t.TempDir(), "").Tree
 	commit(t, s, "ws", tree, "x")
-	durable := s.writer.end().off
+	durable := s.writer.End().Off
 	writeFile(t, filepath.Join(work, "f"), "lost with the tail")
 	waitUntilSettled(t, s, work)
 	s.caches.flush()

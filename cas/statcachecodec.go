@@ -1,70 +1,66 @@
 package cas
 
-import "fmt"
+import (
+	"fmt"
+
+	"skerry.internal/cas/internal/object"
+)
 
 const statCacheVersion = 2
 
 func encodeStatCache(uuid [16]byte, key string, root *dirNode) []byte {
-	e := &encoder{b: make([]byte, 0, 256+160*root.totals.nodes)}
-	e.b = append(e.b, 'S', 'K', 'S', statCacheVersion)
-	e.b = append(e.b, uuid[:]...)
-	e.str(key)
-	e.dirNode(root)
-	return appendChecksum(e.b)
+	e := &object.Encoder{B: make([]byte, 0, 256+160*root.totals.nodes)}
+	e.B = append(e.B, 'S', 'K', 'S', statCacheVersion)
+	e.B = append(e.B, uuid[:]...)
+	e.Str(key)
+	encodeDirNode(e, root)
+	return object.AppendChecksum(e.B)
 }
 
 func decodeStatCache(b []byte, uuid [16]byte, key string) (*dirNode, error) {
-	body, ok := cutChecksum(b)
+	body, ok := object.CutChecksum(b)
 	if !ok {
 		return nil, fmt.Errorf("stat cache checksum: %w", ErrCorrupt)
 	}
-	d := &decoder{b: body}
-	d.magic('S', statCacheVersion, "stat cache")
-	if got := d.take(16, "uuid"); d.err == nil && [16]byte(got) != uuid {
+	d := &object.Decoder{B: body}
+	d.Magic('S', statCacheVersion, "stat cache")
+	if got := d.Take(16, "uuid"); d.Err == nil && [16]byte(got) != uuid {
 		return nil, fmt.Errorf("stat cache of another store: %w", ErrInvalid)
 	}
-	if got := d.str(1<<20, "key"); d.err == nil && got != key {
+	if got := d.Str(1<<20, "key"); d.Err == nil && got != key {
 		return nil, fmt.Errorf("stat cache of key %.100q: %w", got, ErrInvalid)
 	}
-	root := d.dirNode(0)
-	return root, d.end("stat cache")
+	root := decodeDirNode(d, 0)
+	return root, d.End("stat cache")
 }
 
-func (e *encoder) statID(id *statID) {
-	e.uvarint(id.dev)
-	e.uvarint(id.ino)
-	e.varint(id.size)
-	e.stamp(id.mtime)
-	e.stamp(id.ctime)
-	e.uvarint(uint64(id.mode))
-	e.uvarint(uint64(id.nlink))
+func encodeStatID(e *object.Encoder, id *statID) {
+	e.Uvarint(id.dev)
+	e.Uvarint(id.ino)
+	e.Varint(id.size)
+	e.Stamp(id.mtime)
+	e.Stamp(id.ctime)
+	e.Uvarint(uint64(id.mode))
+	e.Uvarint(uint64(id.nlink))
 }
 
-func (d *decoder) statID() statID {
-	return statID{dev: d.uvarint("dev"), ino: d.uvarint("ino"), size: d.varint("size"),
-		mtime: d.stamp("mtime"), ctime: d.stamp("ctime"),
-		mode: uint32(d.upTo(1<<32-1, "mode")), nlink: uint32(d.upTo(1<<32-1, "nlink"))}
+func decodeStatID(d *object.Decoder) statID {
+	return statID{dev: d.Uvarint("dev"), ino: d.Uvarint("ino"), size: d.Varint("size"),
+		mtime: d.Stamp("mtime"), ctime: d.Stamp("ctime"),
+		mode: uint32(d.UpTo(1<<32-1, "mode")), nlink: uint32(d.UpTo(1<<32-1, "nlink"))}
 }
 
-func (e *encoder) flag(v bool) {
-	if v {
-		e.u8(1)
-	} else {
-		e.u8(0)
-	}
-}
-
-func (e *encoder) attrs(a *attrs) {
-	e.u8(byte(a.loss()))
-	e.flag(len(a.xattrs()) > 0)
+func encodeAttrs(e *object.Encoder, a *attrs) {
+	e.U8(byte(a.loss()))
+	e.Flag(len(a.xattrs()) > 0)
 	if len(a.xattrs()) > 0 {
 		encodeXattrs(e, a.list)
 	}
 }
 
-func (d *decoder) attrs() *attrs {
-	a := attrs{lost: XattrLoss(d.u8("attributes lost"))}
-	if d.u8("attributes") != 0 {
+func decodeAttrs(d *object.Decoder) *attrs {
+	a := attrs{lost: XattrLoss(d.U8("attributes lost"))}
+	if d.U8("attributes") != 0 {
 		a.list = decodeXattrs(d)
 	}
 	if a.lost == 0 && a.list == nil {
@@ -73,44 +69,44 @@ func (d *decoder) attrs() *attrs {
 	return &a
 }
 
-func (e *encoder) dirNode(n *dirNode) {
-	e.statID(&n.id)
-	e.flag(n.racy)
-	e.digest(n.digest)
-	e.attrs(n.attrs)
-	e.uvarint(uint64(len(n.entries)))
+func encodeDirNode(e *object.Encoder, n *dirNode) {
+	encodeStatID(e, &n.id)
+	e.Flag(n.racy)
+	e.Digest(n.digest)
+	encodeAttrs(e, n.attrs)
+	e.Uvarint(uint64(len(n.entries)))
 	for i := range n.entries {
-		e.node(&n.entries[i])
+		encodeNode(e, &n.entries[i])
 	}
 }
 
-func (e *encoder) node(n *node) {
-	e.str(n.name)
-	e.statID(&n.id)
-	e.flag(n.racy)
-	e.u8(byte(n.skip))
+func encodeNode(e *object.Encoder, n *node) {
+	e.Str(n.name)
+	encodeStatID(e, &n.id)
+	e.Flag(n.racy)
+	e.U8(byte(n.skip))
 	switch {
 	case n.skip != 0:
 	case n.dir != nil:
-		e.dirNode(n.dir)
+		encodeDirNode(e, n.dir)
 	case n.id.isSymlink():
-		e.str(n.target)
+		e.Str(n.target)
 	default:
 		x := n.entry()
 		x.encodeFile(e)
-		e.attrs(n.attrs)
+		encodeAttrs(e, n.attrs)
 	}
 }
 
-func (d *decoder) dirNode(depth int) *dirNode {
-	n := &dirNode{id: d.statID(), racy: d.u8("racy") != 0, digest: d.digest("digest"), attrs: d.attrs()}
+func decodeDirNode(d *object.Decoder, depth int) *dirNode {
+	n := &dirNode{id: decodeStatID(d), racy: d.U8("racy") != 0, digest: d.Digest("digest"), attrs: decodeAttrs(d)}
 	if depth > maxDepth {
-		d.fail("depth")
+		d.Fail("depth")
 	}
-	count := d.count(10, "entries")
+	count := d.Count(10, "entries")
 	n.entries = make([]node, 0, min(count, 4096))
-	for i := 0; i < count && d.err == nil; i++ {
-		n.entries = append(n.entries, d.node(depth))
+	for i := 0; i < count && d.Err == nil; i++ {
+		n.entries = append(n.entries, decodeNode(d, depth))
 		last := &n.entries[len(n.entries)-1]
 		n.totals.count(last)
 		if last.dir != nil {
@@ -120,18 +116,18 @@ func (d *decoder) dirNode(depth int) *dirNode {
 	return n
 }
 
-func (d *decoder) node(depth int) node {
-	n := node{name: d.str(maxName, "name"), id: d.statID(), racy: d.u8("racy") != 0, skip: SkipReason(d.u8("skip"))}
+func decodeNode(d *object.Decoder, depth int) node {
+	n := node{name: d.Str(maxName, "name"), id: decodeStatID(d), racy: d.U8("racy") != 0, skip: SkipReason(d.U8("skip"))}
 	switch {
 	case n.skip != 0:
 	case n.id.isDir():
-		n.dir = d.dirNode(depth + 1)
+		n.dir = decodeDirNode(d, depth+1)
 	case n.id.isSymlink():
-		n.target = d.str(maxTarget, "target")
+		n.target = d.Str(maxTarget, "target")
 	default:
 		var x Entry
 		decodeFile(d, &x)
-		n.digest, n.group, n.attrs = x.Digest, x.LinkGroup, d.attrs()
+		n.digest, n.group, n.attrs = x.Digest, x.LinkGroup, decodeAttrs(d)
 		if !x.Chunks.IsZero() || x.Sparse || x.Unstable {
 			n.file = &fileExtra{chunks: x.Chunks, sparse: x.Sparse, extents: x.Extents, unstable: x.Unstable}
 		}

@@ -2,13 +2,15 @@ package cas
 
 import (
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // statID is what must be the same for a file to count as unchanged.
 type statID struct {
 	dev, ino     uint64
 	size         int64
-	mtime, ctime stamp
+	mtime, ctime object.Stamp
 	mode         uint32 // type and permissions, as stat(2) has them
 	nlink        uint32
 }
@@ -16,8 +18,8 @@ type statID struct {
 func statIDOf(st *unix.Stat_t) statID {
 	return statID{
 		dev: st.Dev, ino: st.Ino, size: st.Size,
-		mtime: stamp{st.Mtim.Sec, int32(st.Mtim.Nsec)},
-		ctime: stamp{st.Ctim.Sec, int32(st.Ctim.Nsec)},
+		mtime: object.Stamp{Sec: st.Mtim.Sec, Nsec: int32(st.Mtim.Nsec)},
+		ctime: object.Stamp{Sec: st.Ctim.Sec, Nsec: int32(st.Ctim.Nsec)},
 		mode:  st.Mode, nlink: uint32(st.Nlink),
 	}
 }
@@ -37,11 +39,11 @@ func (id *statID) sameDir(o *statID) bool {
 // file system's clock had not moved on when it was looked at. The ctime
 // decides, since no program can set it; an mtime set far into the future must
 // not make a file be read again for ever.
-func (id *statID) racy(now stamp) bool {
-	if !id.ctime.before(now) {
+func (id *statID) racy(now object.Stamp) bool {
+	if !id.ctime.Before(now) {
 		return true
 	}
-	return !id.mtime.before(now) && id.mtime.sec <= now.sec+2
+	return !id.mtime.Before(now) && id.mtime.Sec <= now.Sec+2
 }
 
 // skipKind classifies what cannot be stored.
@@ -171,7 +173,7 @@ func (n *node) droppedBits() bool {
 
 // entry returns the directory entry that n stands for.
 func (n *node) entry() Entry {
-	x := Entry{Name: n.name, Mode: n.id.perm(), MTime: n.id.mtime.time(), Xattrs: n.attributes().xattrs()}
+	x := Entry{Name: n.name, Mode: n.id.perm(), MTime: n.id.mtime.Time(), Xattrs: n.attributes().xattrs()}
 	switch {
 	case n.dir != nil:
 		x.Type, x.Digest = TypeDir, n.dir.digest

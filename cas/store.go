@@ -13,6 +13,11 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/fault"
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // Config holds what has a default.
@@ -35,7 +40,7 @@ type Config struct {
 	// commit, pins and leases are lost where they cannot be read.
 	RecoverMeta bool
 
-	faults      faults
+	faults      fault.Hook
 	mergeByHand bool // index runs are merged by mergeIndex only, for tests
 	// From this size on files are remembered, with a state of the hash each
 	// so many bytes.
@@ -88,16 +93,16 @@ type Store struct {
 	lock   *os.File
 	format storeFormat
 
-	index   *objectIndex
+	index   *packindex.Index
 	touches *touches
 	damaged damagedObjects
 	doubt   doubt
 	maint   sync.RWMutex // held for writing by what removes packs or index runs
 	merging sync.Mutex   // held by what merges index runs; maint comes first
 	merger  *indexMerger
-	writer  *packWriter
-	reader  *packReader
-	meta    *metaDB
+	writer  *packfile.Writer
+	reader  *packfile.Reader
+	meta    *metadb.DB
 	caches  *statCaches
 	riding  atomic.Int64 // commits in meta.db's pending bucket, about
 
@@ -116,8 +121,8 @@ func (s *Store) statCacheDir() string { return filepath.Join(s.dir, "statcache")
 // before that is logged, left for Verify to name, and does not keep the store
 // from opening.
 func Open(ctx context.Context, dir string, cfg Config) (_ *Store, err error) {
-	s := &Store{dir: dir, cfg: cfg.withDefaults(), index: newObjectIndex(), touches: newTouches()}
-	s.damaged.all = make(map[Digest]loc)
+	s := &Store{dir: dir, cfg: cfg.withDefaults(), index: packindex.New(), touches: newTouches()}
+	s.damaged.all = make(map[Digest]packindex.Loc)
 	s.log = s.cfg.Logger
 	s.idle.L = &s.mu
 	defer func() {
@@ -150,7 +155,7 @@ func Open(ctx context.Context, dir string, cfg Config) (_ *Store, err error) {
 
 // openPacks opens meta.db and the packs, in the order that recovery needs.
 func (s *Store) openPacks(ctx context.Context) error {
-	seqs, err := listPacks(s.packDir())
+	seqs, err := packfile.List(s.packDir())
 	if err != nil {
 		return err
 	}
@@ -167,12 +172,13 @@ func (s *Store) openPacks(ctx context.Context) error {
 	} else if err != nil { // that a crash interrupted
 		return err
 	}
-	if seqs, err = listPacks(s.packDir()); err != nil {
+	if seqs, err = packfile.List(s.packDir()); err != nil {
 		return err
 	}
-	s.writer = newPackWriter(s.packDir(), s.format.uuid, s.cfg.MaxPackBytes, s.index)
-	s.writer.sealed, s.writer.hit, s.writer.faults = s.sealed, s.hit, s.cfg.faults
-	s.reader = newPackReader(s.packDir(), s.writer)
+	s.writer = packfile.NewWriter(s.packDir(), s.format.uuid, s.cfg.MaxPackBytes, s.index)
+	s.writer.Sealed, s.writer.Faults = s.sealed, s.cfg.faults
+	s.writer.Hit = func(d Digest, kind Kind) bool { return s.hit(d, roleOf(kind)) }
+	s.reader = packfile.NewReader(s.packDir(), s.writer)
 	if err := s.recoverPacks(ctx, seqs, remains != nil); err != nil {
 		return err
 	}
@@ -190,21 +196,21 @@ func (s *Store) openPacks(ctx context.Context) error {
 // sealed writes the index run of a pack that is full, has meta.db know that it
 // is complete, and keeps its file for reading. It runs under the writer's lock.
 func (s *Store) sealed(f *os.File, seq uint64) error {
-	if err := s.cfg.faults.at("write index run"); err != nil {
+	if err := s.cfg.faults.At("write index run"); err != nil {
 		return err
 	}
-	run, err := writeIndexRun(s.indexDir(), seq, seq, s.index.openEntries(), s.cfg.faults)
+	run, err := packindex.WriteRun(s.indexDir(), seq, seq, s.index.OpenEntries(), s.cfg.faults)
 	if err != nil {
 		return err
 	}
-	if err = s.cfg.faults.at("index run written"); err == nil {
-		err = s.meta.update(func(tx *metaTx) error { return markSealed(tx, seq) })
+	if err = s.cfg.faults.At("index run written"); err == nil {
+		err = s.meta.Update(func(tx *metadb.Tx) error { return metadb.MarkSealed(tx, seq) })
 	}
 	if err != nil {
-		return errors.Join(err, run.close())
+		return errors.Join(err, run.Close())
 	}
-	s.index.seal(run)
-	s.reader.keep(seq, f)
+	s.index.Seal(run)
+	s.reader.Keep(seq, f)
 	if s.merger != nil {
 		s.merger.poke()
 	}
@@ -213,7 +219,7 @@ func (s *Store) sealed(f *os.File, seq uint64) error {
 
 // replayPending puts commits back whose pack was lost before it was synced.
 func (s *Store) replayPending() error {
-	contents, err := s.meta.pendingCommits()
+	contents, err := s.meta.PendingCommits()
 	if err != nil {
 		return err
 	}
@@ -250,7 +256,7 @@ func (s *Store) enter(ctx context.Context) (release func(), err error) {
 	if s.closed {
 		return nil, ErrClosed
 	}
-	if err := s.index.failed(); err != nil {
+	if err := s.index.Failed(); err != nil {
 		return nil, err
 	}
 	s.users++
@@ -291,14 +297,14 @@ func (s *Store) release() error {
 		s.caches.close()
 	}
 	if s.writer != nil {
-		errs = append(errs, s.writer.close())
+		errs = append(errs, s.writer.Close())
 	}
 	if s.reader != nil {
-		errs = append(errs, s.reader.close())
+		errs = append(errs, s.reader.Close())
 	}
-	errs = append(errs, s.index.close())
+	errs = append(errs, s.index.Close())
 	if s.meta != nil {
-		errs = append(errs, s.meta.close())
+		errs = append(errs, s.meta.Close())
 	}
 	if s.lock != nil {
 		errs = append(errs, s.lock.Close())
@@ -313,16 +319,16 @@ func (s *Store) Sync(ctx context.Context) error {
 		return err
 	}
 	defer release()
-	if pos, clean := s.writer.clean(); clean && s.riding.Load() == 0 {
-		if end, err := s.meta.durableEnd(pos.seq); err != nil || end >= pos.off {
+	if pos, clean := s.writer.Clean(); clean && s.riding.Load() == 0 {
+		if end, err := s.meta.DurableEnd(pos.Seq); err != nil || end >= pos.Off {
 			return err
 		}
 	}
-	pos, err := s.writer.sync()
+	pos, err := s.writer.Sync()
 	if err != nil {
 		return fmt.Errorf("sync store: %w", err)
 	}
-	return s.meta.update(func(tx *metaTx) error { return s.settle(tx, pos) })
+	return s.meta.Update(func(tx *metadb.Tx) error { return s.settle(tx, pos) })
 }
 
 // Stats says how large the store is.
@@ -341,13 +347,13 @@ func (s *Store) Stats(ctx context.Context) (Stats, error) {
 		return Stats{}, err
 	}
 	defer release()
-	st := Stats{UUID: s.format.UUID, Objects: int64(s.index.count())}
-	seqs, err := listPacks(s.packDir())
+	st := Stats{UUID: s.format.UUID, Objects: int64(s.index.Count())}
+	seqs, err := packfile.List(s.packDir())
 	if err != nil {
 		return st, err
 	}
 	for _, seq := range seqs {
-		info, err := os.Stat(filepath.Join(s.packDir(), packName(seq)))
+		info, err := os.Stat(filepath.Join(s.packDir(), packfile.Name(seq)))
 		if errors.Is(err, os.ErrNotExist) {
 			continue // collected just now
 		}

@@ -8,6 +8,10 @@ import (
 	"io"
 	"os"
 	"slices"
+
+	"skerry.internal/cas/internal/object"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 const (
@@ -24,8 +28,8 @@ type StoredRecord struct {
 
 // StoredSize returns the length of an object's record, with its header.
 func (s *Store) StoredSize(d Digest) (int64, bool) {
-	l, ok := s.index.find(d)
-	return recordHeaderSize + int64(l.stored), ok
+	l, ok := s.index.Find(d)
+	return object.RecordHeaderSize + int64(l.Stored), ok
 }
 
 // ReadStored calls fn once for each object, in the order in which they lie in
@@ -43,19 +47,19 @@ func (s *Store) readStoredInto(ctx context.Context, room *[]byte, digests []Dige
 		return err
 	}
 	defer release()
-	places := make([]indexEntry, 0, len(digests))
+	places := make([]packindex.Entry, 0, len(digests))
 	for _, d := range digests {
-		l, ok := s.index.find(d)
+		l, ok := s.index.Find(d)
 		if !ok {
 			if err := fn(StoredRecord{Digest: d, Err: fmt.Errorf("object %s: %w", d, ErrNotFound)}); err != nil {
 				return err
 			}
 			continue
 		}
-		places = append(places, indexEntry{d, l})
+		places = append(places, packindex.Entry{Digest: d, Loc: l})
 	}
-	slices.SortFunc(places, func(a, b indexEntry) int {
-		return cmp.Or(cmp.Compare(a.loc.pack, b.loc.pack), cmp.Compare(a.loc.off, b.loc.off))
+	slices.SortFunc(places, func(a, b packindex.Entry) int {
+		return cmp.Or(cmp.Compare(a.Loc.Pack, b.Loc.Pack), cmp.Compare(a.Loc.Off, b.Loc.Off))
 	})
 	buf := *room
 	defer func() { *room = buf }()
@@ -75,41 +79,39 @@ func (s *Store) readStoredInto(ctx context.Context, room *[]byte, digests []Dige
 	return nil
 }
 
-func (l *loc) end() int64 { return l.off + recordHeaderSize + int64(l.stored) }
-
 // storedNeighbours answers how many of the first places are worth reading
 // together, and how many bytes that is.
-func storedNeighbours(places []indexEntry) (n int, span int64) {
-	first := &places[0].loc
-	end := first.end()
+func storedNeighbours(places []packindex.Entry) (n int, span int64) {
+	first := &places[0].Loc
+	end := first.End()
 	for n = 1; n < len(places); n++ {
-		l := &places[n].loc
-		if l.pack != first.pack || l.off > end+storedGap || l.end()-first.off > storedRun {
+		l := &places[n].Loc
+		if l.Pack != first.Pack || l.Off > end+storedGap || l.End()-first.Off > storedRun {
 			break
 		}
-		end = l.end()
+		end = l.End()
 	}
-	return n, end - first.off
+	return n, end - first.Off
 }
 
 // readNeighbours reads into buf. What cannot be taken from it, since it is not
 // written yet or was moved meanwhile, is read by itself.
-func (s *Store) readNeighbours(ctx context.Context, places []indexEntry, buf []byte, fn func(StoredRecord) error) error {
-	start := places[0].loc.off
+func (s *Store) readNeighbours(ctx context.Context, places []packindex.Entry, buf []byte, fn func(StoredRecord) error) error {
+	start := places[0].Loc.Off
 	got := 0
-	if f, err := s.reader.file(places[0].loc.pack); err == nil {
+	if f, err := s.reader.File(places[0].Loc.Pack); err == nil {
 		got, _ = f.ReadAt(buf, start) // what is missing is read again, with its error
 	}
 	for _, p := range places {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		rec := StoredRecord{Digest: p.digest}
-		from, to := p.loc.off-start, p.loc.end()-start
+		rec := StoredRecord{Digest: p.Digest}
+		from, to := p.Loc.Off-start, p.Loc.End()-start
 		if to <= int64(got) && goodRecord(buf[from:to], p) {
 			rec.Record = buf[from:to]
 		} else {
-			rec.Record, rec.Err = s.readStored(p.digest)
+			rec.Record, rec.Err = s.readStored(p.Digest)
 		}
 		if err := fn(rec); err != nil {
 			return err
@@ -118,30 +120,30 @@ func (s *Store) readNeighbours(ctx context.Context, places []indexEntry, buf []b
 	return nil
 }
 
-func goodRecord(raw []byte, p indexEntry) bool {
-	h, err := parseRecordHeader(raw)
-	return err == nil && h.digest == p.digest && h.stored == p.loc.stored && checksum(raw[recordHeaderSize:]) == h.payloadCRC
+func goodRecord(raw []byte, p packindex.Entry) bool {
+	h, err := object.ParseRecordHeader(raw)
+	return err == nil && h.Digest == p.Digest && h.Stored == p.Loc.Stored && object.Checksum(raw[object.RecordHeaderSize:]) == h.PayloadCRC
 }
 
 // readStored reads one record. A collection may move the object meanwhile:
 // then it is looked up again.
 func (s *Store) readStored(d Digest) ([]byte, error) {
-	var last loc
+	var last packindex.Loc
 	for {
-		l, ok := s.index.find(d)
+		l, ok := s.index.Find(d)
 		if !ok {
 			return nil, fmt.Errorf("object %s: %w", d, ErrNotFound)
 		}
-		raw, err := s.reader.readRaw(l)
-		if err == nil && goodRecord(raw, indexEntry{d, l}) {
+		raw, err := s.reader.ReadRaw(l)
+		if err == nil && goodRecord(raw, packindex.Entry{Digest: d, Loc: l}) {
 			return raw, nil
 		}
 		if l == last {
-			if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, os.ErrNotExist) && !unreadable(err) {
+			if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, os.ErrNotExist) && !packfile.Unreadable(err) {
 				return nil, fmt.Errorf("read %s: %w", d, err)
 			}
 			s.noteDamage(d, l)
-			return nil, &CorruptError{Digest: d, Pack: l.pack, Offset: l.off, Reason: "record is cut off or its checksum is wrong"}
+			return nil, &CorruptError{Digest: d, Pack: l.Pack, Offset: l.Off, Reason: "record is cut off or its checksum is wrong"}
 		}
 		last = l
 	}

@@ -184,12 +184,12 @@ func (t *touches) unwatch() {
 // hit reports whether the store has d, and if so keeps the next collections
 // from removing it. No collection can come between the answer and the touch.
 func (s *Store) hit(d Digest, r role) bool {
-	if !s.index.has(d) || s.isDamaged(d) {
+	if !s.index.Has(d) || s.isDamaged(d) {
 		return false
 	}
 	s.touches.mu.Lock()
 	defer s.touches.mu.Unlock()
-	if !s.index.has(d) {
+	if !s.index.Has(d) {
 		return false
 	}
 	s.touches.note(d, r)
@@ -197,4 +197,4 @@ func (s *Store) hit(d Digest, r role) bool {
 }
 
 // session protects what the caller relies on until end is called.
-func (s *Store) session() (end func()) { return s.touches.begin(s.writer.current()) }
+func (s *Store) session() (end func()) { return s.touches.begin(s.writer.Current()) }

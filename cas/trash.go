@@ -9,13 +9,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 	"skerry.internal/internal/atomicfile"
 )
 
 const (
 	// reserveBytes are kept back so that a collection can work on a full disk:
 	// its first step is to write the index run of the open pack.
-	reserveBytes = maxOpenObjects*indexEntrySize + 4<<20
+	reserveBytes = packfile.MaxOpenObjects*packindex.EntrySize + 4<<20
 	// lowSpace is how little may be free before a collection uses the
 	// reserve, and frees at once instead of filling the trash.
 	lowSpace = 64 << 20
@@ -36,10 +39,10 @@ func (s *Store) trashPacks(seqs []uint64) error {
 		return err
 	}
 	for _, seq := range seqs {
-		if err := s.cfg.faults.at("move pack to trash"); err != nil {
+		if err := s.cfg.faults.At("move pack to trash"); err != nil {
 			return err
 		}
-		err := os.Rename(filepath.Join(s.packDir(), packName(seq)), filepath.Join(s.trashDir(), packName(seq)))
+		err := os.Rename(filepath.Join(s.packDir(), packfile.Name(seq)), filepath.Join(s.trashDir(), packfile.Name(seq)))
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
@@ -49,12 +52,12 @@ func (s *Store) trashPacks(seqs []uint64) error {
 
 // emptyTrash frees the packs that earlier collections removed.
 func (s *Store) emptyTrash() error {
-	seqs, err := listPacks(s.trashDir())
+	seqs, err := packfile.List(s.trashDir())
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	for _, seq := range seqs {
-		err = errors.Join(err, s.cfg.faults.at("free pack"), os.Remove(filepath.Join(s.trashDir(), packName(seq))))
+		err = errors.Join(err, s.cfg.faults.At("free pack"), os.Remove(filepath.Join(s.trashDir(), packfile.Name(seq))))
 	}
 	return err
 }
@@ -64,30 +67,30 @@ func (s *Store) emptyTrash() error {
 // anew without these. It is a collection's last step, and Open's and Rebuild's
 // first, should a crash or a failure have kept a collection from it.
 func (s *Store) endSweep() error {
-	gone, err := s.meta.sweeping()
+	gone, err := sweeping(s.meta)
 	if err != nil || gone == nil {
 		return err
 	}
-	for _, run := range s.index.sealedRuns() {
-		if set := gone.in(run); set.any {
-			s.index.bury(map[*indexRun][]uint64{run: set.bits})
+	for _, run := range s.index.SealedRuns() {
+		if set := gone.In(run); set.Any {
+			s.index.Bury(map[*packindex.Run][]uint64{run: set.Bits})
 		}
 	}
-	if err := s.trashPacks(slices.Collect(maps.Keys(gone.packs))); err != nil {
+	if err := s.trashPacks(slices.Collect(maps.Keys(gone.Packs))); err != nil {
 		return err
 	}
-	for _, run := range s.index.sealedRuns() {
+	for _, run := range s.index.SealedRuns() {
 		if err := s.thinRun(run); err != nil {
 			return err
 		}
 	}
-	if err := s.cfg.faults.at("index thinned"); err != nil {
+	if err := s.cfg.faults.At("index thinned"); err != nil {
 		return err
 	}
-	return s.meta.update(func(tx *metaTx) error {
-		errs := []error{tx.del(bucketEpochs, []byte("sweep"))}
-		for seq := range gone.packs {
-			errs = append(errs, tx.del(bucketTrash, beBytes(seq)))
+	return s.meta.Update(func(tx *metadb.Tx) error {
+		errs := []error{tx.Del(metadb.BucketEpochs, []byte("sweep"))}
+		for seq := range gone.Packs {
+			errs = append(errs, tx.Del(metadb.BucketTrash, metadb.BEBytes(seq)))
 		}
 		return errors.Join(errs...)
 	})
@@ -95,28 +98,28 @@ func (s *Store) endSweep() error {
 
 // thinRun writes a run anew without its dead entries, if it has any. A run of
 // which no pack is left goes.
-func (s *Store) thinRun(run *indexRun) error {
-	if run.deadCount == 0 {
+func (s *Store) thinRun(run *packindex.Run) error {
+	if run.DeadCount == 0 {
 		return nil
 	}
-	if err := s.cfg.faults.at("thin index run"); err != nil {
+	if err := s.cfg.faults.At("thin index run"); err != nil {
 		return err
 	}
-	if run.deadCount == run.count && !s.anyPack(run.first, run.last) {
-		path := run.path
-		if err := s.index.exchange(map[*indexRun]*indexRun{run: nil}); err != nil {
+	if run.DeadCount == run.Count && !s.anyPack(run.First, run.Last) {
+		path := run.Path
+		if err := s.index.Exchange(map[*packindex.Run]*packindex.Run{run: nil}); err != nil {
 			return err
 		}
-		if err := s.cfg.faults.at("remove index run"); err != nil {
+		if err := s.cfg.faults.At("remove index run"); err != nil {
 			return err
 		}
 		return errors.Join(os.Remove(path), atomicfile.SyncDir(s.indexDir()))
 	}
-	now, err := createIndexRun(s.indexDir(), run.first, run.last, liveEntries([]*indexRun{run}, goOn), s.cfg.faults)
+	now, err := packindex.CreateRun(s.indexDir(), run.First, run.Last, packindex.LiveEntries([]*packindex.Run{run}, goOn), s.cfg.faults)
 	if err != nil {
 		return err
 	}
-	return s.index.exchange(map[*indexRun]*indexRun{run: now})
+	return s.index.Exchange(map[*packindex.Run]*packindex.Run{run: now})
 }
 
 // goOn is for work that nothing stops.
@@ -124,25 +127,25 @@ func goOn() error { return nil }
 
 // anyPack reports whether there is a pack from first to last.
 func (s *Store) anyPack(first, last uint64) bool {
-	seqs, err := listPacks(s.packDir())
+	seqs, err := packfile.List(s.packDir())
 	return err != nil || slices.ContainsFunc(seqs, func(seq uint64) bool { return first <= seq && seq <= last })
 }
 
 // sweeping returns what the last collection decided to be dead, or nil when
 // all index runs are without it.
-func (m *metaDB) sweeping() (gone *deadRecords, err error) {
-	d := &deadRecords{packs: make(map[uint64]bool), offsets: make(map[uint64][]uint64)}
-	err = m.view(func(tx *metaTx) error {
-		err := tx.each(bucketTrash, func(k, _ []byte) error {
-			d.packs[beUint64(k)] = true
+func sweeping(m *metadb.DB) (gone *packindex.DeadRecords, err error) {
+	d := &packindex.DeadRecords{Packs: make(map[uint64]bool), Offsets: make(map[uint64][]uint64)}
+	err = m.View(func(tx *metadb.Tx) error {
+		err := tx.Each(metadb.BucketTrash, func(k, _ []byte) error {
+			d.Packs[metadb.BEUint64(k)] = true
 			return nil
 		})
-		if err != nil || len(d.packs) == 0 && leUint64(tx.get(bucketEpochs, []byte("sweep"))) == 0 {
+		if err != nil || len(d.Packs) == 0 && metadb.LEUint64(tx.Get(metadb.BucketEpochs, []byte("sweep"))) == 0 {
 			return err
 		}
 		gone = d
-		return tx.each(bucketDead, func(k, v []byte) error {
-			d.offsets[beUint64(k)] = parseOffsets(v)
+		return tx.Each(metadb.BucketDead, func(k, v []byte) error {
+			d.Offsets[metadb.BEUint64(k)] = parseOffsets(v)
 			return nil
 		})
 	})

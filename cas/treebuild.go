@@ -106,7 +106,7 @@ func (w *walker) build(d *dirWork) (*dirNode, error) {
 	out := &dirNode{id: d.id, racy: d.racy, attrs: d.attrs, entries: d.entries}
 	dir := &Directory{Entries: make([]Entry, 0, len(d.entries))}
 	if d.parent == nil {
-		dir.Root, dir.Mode, dir.MTime, dir.Xattrs = true, d.id.perm(), d.id.mtime.time(), d.attrs.xattrs()
+		dir.Root, dir.Mode, dir.MTime, dir.Xattrs = true, d.id.perm(), d.id.mtime.Time(), d.attrs.xattrs()
 	}
 	for i := range d.entries {
 		n := &d.entries[i]

@@ -6,6 +6,11 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+
+	"skerry.internal/cas/internal/fault"
+	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/cas/internal/packindex"
 )
 
 // VerifyOptions says how much to check.
@@ -108,11 +113,11 @@ type verifier struct {
 
 // meta checks meta.db. What cannot be read of it is then done without.
 func (v *verifier) meta() error {
-	err := v.store.meta.check()
+	err := v.store.meta.Check()
 	if err == nil {
-		v.shallow, err = v.store.meta.shallow()
+		v.shallow, err = v.store.meta.Shallow()
 	}
-	if isMetaDamage(err) {
+	if metadb.IsDamage(err) {
 		v.report.Meta = err.Error()
 		return nil
 	}
@@ -124,45 +129,45 @@ func (s *Store) checkRuns() (damaged []IndexDamage) {
 	s.merging.Lock() // so that the runs stay mapped
 	defer s.merging.Unlock()
 	damage := func(reason string) error { return fmt.Errorf("%s: %w", reason, ErrCorrupt) }
-	for _, run := range s.index.sealedRuns() {
-		err := guarded(damage, func() error {
-			_, err := parseIndexRun(run.data)
+	for _, run := range s.index.SealedRuns() {
+		err := fault.Guarded(damage, func() error {
+			_, err := packindex.ParseRun(run.Data)
 			return err
 		})
 		if err != nil {
-			damaged = append(damaged, IndexDamage{filepath.Base(run.path), err.Error()})
+			damaged = append(damaged, IndexDamage{filepath.Base(run.Path), err.Error()})
 		}
 	}
 	return damaged
 }
 
 func (v *verifier) records() error {
-	return v.store.scanPacks(v.ctx, func(seq uint64, sc *packScanner) error {
+	return v.store.scanPacks(v.ctx, func(seq uint64, sc *packfile.Scanner) error {
 		v.report.Packs++
 		var err error
-		if v.dead, err = v.store.meta.deadOffsets(seq); err != nil && !isMetaDamage(err) {
+		if v.dead, err = v.store.meta.DeadOffsets(seq); err != nil && !metadb.IsDamage(err) {
 			return err
 		}
 		if err := v.packHeader(seq, sc); err != nil {
 			return err
 		}
-		return sc.scanAll(
-			func(rec scanned) error { v.record(seq, rec); return v.ctx.Err() },
-			func(d *damage) {
-				if !v.dead[d.off] {
-					v.damaged(d.header.digest, seq, d.off, d.reason)
+		return sc.ScanAll(
+			func(rec packfile.Scanned) error { v.record(seq, rec); return v.ctx.Err() },
+			func(d *packfile.Damage) {
+				if !v.dead[d.Off] {
+					v.damaged(d.Header.Digest, seq, d.Off, d.Reason)
 				}
 			})
 	})
 }
 
-func (v *verifier) packHeader(seq uint64, sc *packScanner) error {
-	b := make([]byte, packHeaderSize)
-	n, err := sc.r.ReadAt(b, 0)
-	if err != nil && !errors.Is(err, io.EOF) && !unreadable(err) {
+func (v *verifier) packHeader(seq uint64, sc *packfile.Scanner) error {
+	b := make([]byte, packfile.HeaderSize)
+	n, err := sc.R.ReadAt(b, 0)
+	if err != nil && !errors.Is(err, io.EOF) && !packfile.Unreadable(err) {
 		return err
 	}
-	if _, err := parsePackHeader(b[:n]); err != nil {
+	if _, err := packfile.ParseHeader(b[:n]); err != nil {
 		v.damaged(Digest{}, seq, 0, err.Error())
 	}
 	return nil
@@ -172,7 +177,7 @@ func (v *verifier) packHeader(seq uint64, sc *packScanner) error {
 // them or are gone.
 func (v *verifier) lost() error {
 	packs, err := v.store.lostPacks()
-	if err != nil && !isMetaDamage(err) {
+	if err != nil && !metadb.IsDamage(err) {
 		return err
 	}
 	v.report.LostPacks = packs
@@ -181,32 +186,32 @@ func (v *verifier) lost() error {
 	if errors.As(err, &bad) {
 		return nil // the index runs are reported already
 	}
-	met := make(map[loc]bool)
+	met := make(map[packindex.Loc]bool)
 	for _, d := range v.report.Damaged {
-		met[loc{pack: d.Pack, off: d.Offset}] = true
+		met[packindex.Loc{Pack: d.Pack, Off: d.Offset}] = true
 	}
 	for _, e := range lost {
-		v.bad[e.digest] = lostReason
-		if !met[loc{pack: e.loc.pack, off: e.loc.off}] {
-			v.report.Damaged = append(v.report.Damaged, Damage{e.digest, e.loc.pack, e.loc.off, lostReason})
+		v.bad[e.Digest] = lostReason
+		if !met[packindex.Loc{Pack: e.Loc.Pack, Off: e.Loc.Off}] {
+			v.report.Damaged = append(v.report.Damaged, Damage{e.Digest, e.Loc.Pack, e.Loc.Off, lostReason})
 		}
 	}
 	v.store.noteAllDamage(v.store.current(lost))
 	return err
 }
 
-func (v *verifier) record(seq uint64, rec scanned) {
-	if v.dead[rec.off] {
+func (v *verifier) record(seq uint64, rec packfile.Scanned) {
+	if v.dead[rec.Off] {
 		v.report.Collected++
 		return
 	}
 	v.report.Records++
-	v.report.Bytes += int64(rec.header.size)
-	if _, err := rec.header.open(rec.payload); err != nil {
-		v.damaged(rec.header.digest, seq, rec.off, err.Error())
+	v.report.Bytes += int64(rec.Header.Size)
+	if _, err := rec.Header.Open(rec.Payload); err != nil {
+		v.damaged(rec.Header.Digest, seq, rec.Off, err.Error())
 		return
 	}
-	if !v.store.index.has(rec.header.digest) {
+	if !v.store.index.Has(rec.Header.Digest) {
 		v.report.Unindexed++
 	}
 }
@@ -215,11 +220,11 @@ func (v *verifier) record(seq uint64, rec scanned) {
 // whose record it was.
 func (v *verifier) damaged(d Digest, seq uint64, off int64, reason string) {
 	if d.IsZero() {
-		d = v.store.index.digestAt(seq, off)
+		d = v.store.index.DigestAt(seq, off)
 	}
 	if !d.IsZero() {
 		v.bad[d] = reason
-		if l, ok := v.store.index.find(d); ok && l.pack == seq && l.off == off {
+		if l, ok := v.store.index.Find(d); ok && l.Pack == seq && l.Off == off {
 			v.store.noteDamage(d, l)
 		}
 	}

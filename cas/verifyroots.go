@@ -32,7 +32,7 @@ func (v *verifier) heads() error {
 
 // pinned follows the trees that pins and leases keep.
 func (v *verifier) pinned() error {
-	all, err := v.store.meta.pinned()
+	all, err := readPinned(v.store.meta)
 	if err != nil {
 		return err
 	}
@@ -132,8 +132,8 @@ func (v *verifier) chunks(x *Entry, at string) {
 		v.missing(x.Chunks, at, err)
 		return
 	}
-	for _, ref := range list.chunks {
-		v.blob(ref.digest, at)
+	for _, ref := range list.Chunks {
+		v.blob(ref.Digest, at)
 	}
 }
 
@@ -143,7 +143,7 @@ func (v *verifier) blob(d Digest, at string) {
 	if !v.first(d, roleBlob) {
 		return
 	}
-	if v.bad[d] == "" && v.store.index.has(d) && !v.store.isDamaged(d) {
+	if v.bad[d] == "" && v.store.index.Has(d) && !v.store.isDamaged(d) {
 		return
 	}
 	if _, err := v.store.get(d); err != nil {

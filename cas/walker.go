@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // walker is one snapshot in progress. Its tasks (directories to scan, batches
@@ -21,7 +23,7 @@ type walker struct {
 	dev   uint64 // of the root's file system
 	self  inode  // the store's own directory
 
-	clock    func() stamp
+	clock    func() object.Stamp
 	entries  atomic.Int64
 	bytes    atomic.Int64
 	newBytes atomic.Int64

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/object"
 )
 
 const (
@@ -213,22 +215,22 @@ func setXattrs(fd int, list []Xattr) (bool, error) {
 }
 
 // encodeXattrs appends a list that is not empty.
-func encodeXattrs(e *encoder, list []Xattr) {
-	e.uvarint(uint64(len(list)))
+func encodeXattrs(e *object.Encoder, list []Xattr) {
+	e.Uvarint(uint64(len(list)))
 	for _, x := range list {
-		e.str(x.Name)
-		e.str(x.Value)
+		e.Str(x.Name)
+		e.Str(x.Value)
 	}
 }
 
-func decodeXattrs(d *decoder) []Xattr {
-	n := d.upTo(maxXattrs, "number of attributes")
+func decodeXattrs(d *object.Decoder) []Xattr {
+	n := d.UpTo(maxXattrs, "number of attributes")
 	if n == 0 {
-		d.fail("number of attributes")
+		d.Fail("number of attributes")
 	}
 	list := make([]Xattr, 0, n)
-	for i := uint64(0); i < n && d.err == nil; i++ {
-		list = append(list, Xattr{d.str(maxXattrName, "attribute"), d.str(maxXattrBytes, "attribute's value")})
+	for i := uint64(0); i < n && d.Err == nil; i++ {
+		list = append(list, Xattr{d.Str(maxXattrName, "attribute"), d.Str(maxXattrBytes, "attribute's value")})
 	}
 	return list
 }

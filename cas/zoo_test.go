@@ -38,7 +38,7 @@ func buildZoo(dir string, files int) (skipped []string, err error) {
 	write("executable", "#!/bin/sh\n", 0o755)
 	write("read-only", "x", 0o444)
 	write("empty", "", 0o644)
-	write("large", string(cdcInput(5<<20)), 0o644)
+	write("large", string(randomBytes(1, 5<<20)), 0o644)
 	write("linked/a", "one file, three names", 0o640)
 	do(os.MkdirAll(filepath.Join(dir, "linked/z"), 0o755))
 	do(os.Link(filepath.Join(dir, "linked/a"), filepath.Join(dir, "linked/z/b")))

@@ -1,0 +1,3 @@
+// Package chunking splits large files into content-defined chunks, and recognizes
+// chunks that have not changed since the last read.
+package chunking
