@@ -40,6 +40,11 @@ bin/tools/golangci-lint: deploy/tools/lint/go.mod
 gen: bin/tools/buf ## Generate code from proto/
 	@bin/tools/buf lint && bin/tools/buf generate && python3 deploy/python/unasync.py
 
+.PHONY: docs
+docs: build ## Regenerate docs/reference from the code
+	@SKERRY_UPDATE=1 SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -count=1 -run '^TestReference' \
+		$$(git grep --untracked -l '^func TestReference' -- '*_test.go' | xargs dirname | sort -u | sed 's|^|./|')
+
 .PHONY: fmt
 fmt: ## Format Go and proto files
 	@gofmt -l -w $$(git ls-files '*.go') && if [ -x bin/tools/buf ]; then bin/tools/buf format -w; fi
@@ -106,18 +111,18 @@ SOAK ?= 5m
 .PHONY: soak
 soak: build ## For SOAK (default 5m) each: collect garbage beside four writers, break clusters, copy while all are killed
 	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) go test -count=1 -timeout 0 -v -run 'TestGCWithWriters$$' ./cas
-	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestI9LinearizableUnderFaults$$' ./e2e/cluster
+	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestI9LinearizableUnderFaults$$|TestI11' ./e2e/cluster
 	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestF50TransferWhileAllAreKilled$$' ./e2e/cluster
 	@SKERRY_BIN=$(CURDIR)/bin go test -tags long -count=1 -timeout 0 -v -run 'TestI8AThousandOnEightChips$$' ./e2e
 
 .PHONY: bench
 bench: setup build ## Measure the budgets, side by side with bare bubblewrap
-	@SKERRY_BIN=$(CURDIR)/bin deploy/scripts/bench.sh
+	@SKERRY_BIN=$(CURDIR)/bin e2e/bench/run.sh
 
 .PHONY: sim
 SIM ?=
 sim: build ## Measure a coordinator with 10,000 simulated runners and 1 M workspaces (SIM="-coordinators 3 -workspaces 100000" for others)
-	@ulimit -n "$$(ulimit -Hn)" && go run ./deploy/sim -bin bin $(SIM)
+	@ulimit -n "$$(ulimit -Hn)" && go run ./e2e/sim -bin bin $(SIM)
 
 .PHONY: vmtest
 vmtest: ## Boot one virtual machine with systemd and cgroup v2, and run the cases for CI (as root)
@@ -126,7 +131,7 @@ vmtest: ## Boot one virtual machine with systemd and cgroup v2, and run the case
 
 .PHONY: demo
 demo: setup-demo build ## Start skerry dev, do real work through it, stop it
-	@demo/run.sh
+	@deploy/demo/run.sh
 
 .PHONY: dev
 dev: setup-demo build ## Run a coordinator and a runner here until interrupted

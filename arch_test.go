@@ -227,3 +227,18 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 	}
 	t.Fatal("cmd/runnerd-shim not found")
 }
+
+// The parts of the store import only the parts listed before them.
+func TestStoreLayers(t *testing.T) {
+	const prefix = module + "cas/internal/"
+	layers := []string{"object", "fault", "chunking", "packindex", "packfile", "metadb"}
+	for _, p := range packages(t) {
+		name, inside := strings.CutPrefix(p.ImportPath, prefix)
+		below := layers[:max(0, slices.Index(layers, name))]
+		for _, dep := range p.Imports {
+			if inside && area(dep) == "cas" && !slices.Contains(below, strings.TrimPrefix(dep, prefix)) {
+				t.Errorf("%s imports %s; it may import only %v", p.ImportPath, dep, below)
+			}
+		}
+	}
+}

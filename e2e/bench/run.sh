@@ -5,7 +5,7 @@
 # where there is less.
 set -euo pipefail
 bin=${SKERRY_BIN:-bin}
-go run ./deploy/bench -bin "$bin" "$@"
+go run ./e2e/bench -bin "$bin" "$@"
 go test ./npu ./cas ./runnerd/journal ./runnerd/workspace ./sandbox ./sandbox/supervisor -run '^$' -bench . -benchtime 1s
 
 go test -tags bench ./e2e -run '^TestMeasureMCPCalls$' -count=1 -v | grep p50
@@ -22,6 +22,6 @@ else
 	echo "left out, the large file: less than 25 GiB free"
 fi
 mkdir "$dir/store" "$dir/transfer"
-go run ./deploy/casbench --runnerd "$bin/runnerd" --dir "$dir/store" --large "$large"
-go run ./deploy/casbench --runnerd "$bin/runnerd" --dir "$dir/transfer" --transfer --rounds 1
-SKERRY_BIN=$bin deploy/scripts/bench-coordinator.sh
+go run ./e2e/casbench --runnerd "$bin/runnerd" --dir "$dir/store" --large "$large"
+go run ./e2e/casbench --runnerd "$bin/runnerd" --dir "$dir/transfer" --transfer --rounds 1
+SKERRY_BIN=$bin e2e/bench/cluster.sh

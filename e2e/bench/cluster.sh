@@ -13,4 +13,4 @@ done
 awk '{for (i = 2; i <= NF; i++) if ($i == "changes/s") {name = $1; sub(/-[0-9]+$/, "", name); sum[name] += $(i-1); n[name]++}}
 END {ours = sum["BenchmarkFleetAssign"] / n["BenchmarkFleetAssign"]; bare = sum["BenchmarkBareRaft3"] / n["BenchmarkBareRaft3"]
 printf "assignments, 3 nodes: %.0f/s, bare Raft library with the same store and TLS: %.0f/s, ratio %.0f %%; budget >= 70 %%\n", ours, bare, 100 * ours / bare}' "$out"
-go run ./deploy/bench -cluster 10
+go run ./e2e/bench -cluster 10

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Starts "skerry dev" on a free port, does real work through it and stops it.
-# Usage: demo/run.sh [DATA_DIR]; without DATA_DIR everything is removed at the end.
+# Usage: deploy/demo/run.sh [DATA_DIR]; without DATA_DIR everything is removed at the end.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-skerry=$here/../bin/skerry
+skerry=$here/../../bin/skerry
 work=$(mktemp -d)
 canary=$(mktemp) && chmod 644 "$canary" # a host file that every user can read
 data=${1:-$work/data}

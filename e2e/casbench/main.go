@@ -3,7 +3,7 @@
 // installed are left out. Nothing is deleted between the runs, since ext4
 // makes the next files' creation slow for a while after many deletions.
 //
-//	go run ./deploy/casbench --runnerd bin/runnerd --dir /var/tmp/bench
+//	go run ./e2e/casbench --runnerd bin/runnerd --dir /var/tmp/bench
 //
 // With --objects N it measures a store of N tiny files instead, for itself:
 // time, memory and space.
