@@ -51,7 +51,7 @@ func (c *chunkMemories) load(list Digest) *chunking.Memory {
 	if err != nil {
 		return nil
 	}
-	m, err := chunking.ParseMemory(b, c.store.format.uuid, key, list, chunks)
+	m, err := chunking.ParseMemory(b, c.store.format.uuid, key, list.sum, chunks)
 	if err != nil {
 		c.store.log.Debug("chunk memory ignored", "list", list, "error", err)
 		return nil
@@ -62,7 +62,7 @@ func (c *chunkMemories) load(list Digest) *chunking.Memory {
 // keep remembers m, unless it is what was loaded. Failing costs time at the
 // next reading only.
 func (c *chunkMemories) keep(m, loaded *chunking.Memory) {
-	path := c.path(m.Digest)
+	path := c.path(Digest{m.Digest})
 	if loaded != nil && loaded.Digest == m.Digest {
 		now := time.Now()
 		_ = os.Chtimes(path, now, now) // it was used
@@ -106,7 +106,7 @@ func (c *chunkMemories) files() (out []fs.FileInfo) {
 // dropLost removes the memories of content that the store no longer has.
 func (c *chunkMemories) dropLost() {
 	for _, f := range c.files() {
-		if d, err := ParseDigest(f.Name()); err == nil && !c.store.index.Has(d) {
+		if d, err := ParseDigest(f.Name()); err == nil && !c.store.index.Has(d.sum) {
 			_ = os.Remove(c.path(d))
 		}
 	}

@@ -23,9 +23,9 @@ func rememberAll() Config { return Config{rememberFrom: ChunkedFrom, stateEvery:
 
 // reference is the chunk list that plain cutting makes of b.
 func reference(t interface{ Fatal(...any) }, b []byte) *chunking.List {
-	list := &chunking.List{Whole: DigestOf(b)}
+	list := &chunking.List{Whole: DigestOf(b).sum}
 	err := chunking.StoreCDC.Each(bytes.NewReader(b), make([]byte, 2*chunking.StoreMaxChunk), func(c []byte) error {
-		list.Add(DigestOf(c), len(c))
+		list.Add(DigestOf(c).sum, len(c))
 		return nil
 	})
 	if err != nil {
@@ -46,7 +46,7 @@ func checkChunks(t interface {
 		t.Fatal(err)
 	}
 	want := reference(t, content)
-	if x.Digest != want.Whole || x.Size != int64(len(content)) {
+	if x.Digest.sum != want.Whole || x.Size != int64(len(content)) {
 		t.Fatalf("%d bytes of digest %s, want %d of %s", x.Size, x.Digest, len(content), want.Whole)
 	}
 	if len(content) < ChunkedFrom {
@@ -254,7 +254,7 @@ func TestMemoryOfLostChunks(t *testing.T) {
 	}
 	l, _ := s.index.Find(list.Chunks[1].Digest)
 	s.damaged.mu.Lock() // as a read of a bad record leaves it, but with the stat cache kept
-	s.damaged.all[list.Chunks[1].Digest] = l
+	s.damaged.all[Digest{list.Chunks[1].Digest}] = l
 	s.damaged.mu.Unlock()
 	content[len(content)-1] ^= 1
 	writeFile(t, filepath.Join(work, "f"), string(content))
@@ -350,14 +350,14 @@ func FuzzChunkMemory(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	list := &chunking.List{Whole: DigestOf(nil)}
-	list.Add(DigestOf([]byte("a")), 5)
-	m := &chunking.Memory{Digest: DigestOf(nil), List: list, MACs: make([]chunking.MAC, 1), Mids: []chunking.MidState{{Chunks: 1, State: []byte("state")}}}
+	list := &chunking.List{Whole: DigestOf(nil).sum}
+	list.Add(DigestOf([]byte("a")).sum, 5)
+	m := &chunking.Memory{Digest: DigestOf(nil).sum, List: list, MACs: make([]chunking.MAC, 1), Mids: []chunking.MidState{{Chunks: 1, State: []byte("state")}}}
 	b := m.Marshal([16]byte{1}, key)
 	f.Add(b[:len(b)-32])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		b = append(bytes.Clone(b), key.Sealed(b)...)
-		got, err := chunking.ParseMemory(b, [16]byte{1}, key, DigestOf(nil), list)
+		got, err := chunking.ParseMemory(b, [16]byte{1}, key, DigestOf(nil).sum, list)
 		if (got == nil) == (err == nil) {
 			t.Fatal("neither a memory nor an error")
 		}

@@ -43,10 +43,10 @@ func (c *Commit) marshal() ([]byte, error) {
 		e.U8(commitHasParent)
 	}
 	e.Str(c.Head)
-	e.Digest(c.Tree)
+	e.Digest(c.Tree.sum)
 	if !c.Parent.IsZero() {
-		e.Digest(c.Parent)
-		e.Digest(c.ParentTree)
+		e.Digest(c.Parent.sum)
+		e.Digest(c.ParentTree.sum)
 	}
 	e.Uvarint(c.Epoch)
 	e.Uvarint(c.Seq)
@@ -65,9 +65,9 @@ func parseCommit(b []byte) (Commit, error) {
 	if flags&^commitHasParent != 0 {
 		d.Fail("commit flags")
 	}
-	c := Commit{Head: d.Str(maxHeadName, "head"), Tree: d.Digest("tree")}
+	c := Commit{Head: d.Str(maxHeadName, "head"), Tree: Digest{d.Digest("tree")}}
 	if flags&commitHasParent != 0 {
-		c.Parent, c.ParentTree = d.Digest("parent"), d.Digest("parent tree")
+		c.Parent, c.ParentTree = Digest{d.Digest("parent")}, Digest{d.Digest("parent tree")}
 		if c.Parent.IsZero() {
 			d.Fail("parent")
 		}

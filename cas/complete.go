@@ -107,7 +107,7 @@ func (s *Store) touchTree(ctx context.Context, tree Digest) error {
 
 func (x *Session) complete(ctx context.Context, kind Kind, d Digest, depth int) (bool, error) {
 	if kind == KindBlob {
-		return x.store.index.Has(d) && !x.store.isDamaged(d), nil
+		return x.store.index.Has(d.sum) && !x.store.isDamaged(d), nil
 	}
 	k := x.key(kind, d)
 	if x.isProven(k) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/cas/internal/chunking"
 	"skerry.internal/cas/internal/object"
 )
 
@@ -64,7 +65,7 @@ func (x *Entry) encode(e *object.Encoder) {
 	case TypeFile:
 		x.encodeFile(e)
 	case TypeDir:
-		e.Digest(x.Digest)
+		e.Digest(x.Digest.sum)
 	case TypeSymlink:
 		e.Str(x.Target)
 	}
@@ -76,9 +77,9 @@ func (x *Entry) encode(e *object.Encoder) {
 func (x *Entry) encodeFile(e *object.Encoder) {
 	e.Uvarint(x.fileFlags())
 	e.Uvarint(uint64(x.Size))
-	e.Digest(x.Digest)
+	e.Digest(x.Digest.sum)
 	if !x.Chunks.IsZero() {
-		e.Digest(x.Chunks)
+		e.Digest(x.Chunks.sum)
 	}
 	if x.LinkGroup != 0 {
 		e.Uvarint(x.LinkGroup)
@@ -117,7 +118,7 @@ func decodeEntry(d *object.Decoder) Entry {
 	case TypeFile:
 		decodeFile(d, &x)
 	case TypeDir:
-		x.Digest = d.Digest("directory digest")
+		x.Digest = Digest{d.Digest("directory digest")}
 	case TypeSymlink:
 		x.Target = d.Str(maxTarget, "target")
 	default:
@@ -132,9 +133,9 @@ func decodeEntry(d *object.Decoder) Entry {
 func decodeFile(d *object.Decoder, x *Entry) {
 	flags := d.UpTo(fileFlagsKnow, "file flags")
 	x.Size = int64(d.UpTo(1<<63-1, "size"))
-	x.Digest = d.Digest("file digest")
+	x.Digest = Digest{d.Digest("file digest")}
 	if flags&fileChunked != 0 {
-		x.Chunks = d.Digest("chunk list digest")
+		x.Chunks = Digest{d.Digest("chunk list digest")}
 	}
 	if flags&fileLinked != 0 {
 		x.LinkGroup = d.Uvarint("link group")
@@ -192,3 +193,6 @@ func checkName(name string) error {
 	}
 	return nil
 }
+
+// Extent is a range of a sparse file that has data.
+type Extent chunking.Extent

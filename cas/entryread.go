@@ -179,7 +179,10 @@ func (w *walker) readFileOnce(n *node, dirfd int) (bool, error) {
 	}
 	if h.Sparse {
 		n.file = firstNonNil(n.file)
-		n.file.sparse, n.file.extents = true, h.Data
+		n.file.sparse, n.file.extents = true, nil
+		for _, x := range h.Data {
+			n.file.extents = append(n.file.extents, Extent(x))
+		}
 	}
 	if err := unix.Fstat(fd, &after); err != nil {
 		return false, err

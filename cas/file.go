@@ -33,15 +33,15 @@ func (s *Store) OpenFile(ctx context.Context, x Entry) (*File, error) {
 	if x.Type != TypeFile {
 		return nil, fmt.Errorf("open %.200q: it is a %s: %w", x.Name, x.Type, ErrInvalid)
 	}
-	list := &chunking.List{Whole: x.Digest}
+	list := &chunking.List{Whole: x.Digest.sum}
 	if x.Chunks.IsZero() {
 		if x.Size > 0 {
-			list.Add(x.Digest, int(x.Size))
+			list.Add(x.Digest.sum, int(x.Size))
 		}
 	} else if list, err = s.readChunkList(x.Chunks); err != nil {
 		return nil, fmt.Errorf("open %.200q: %w", x.Name, err)
 	}
-	if list.Size != x.Size || list.Whole != x.Digest {
+	if list.Size != x.Size || list.Whole != x.Digest.sum {
 		return nil, fmt.Errorf("open %.200q: chunk list %s is of another file: %w", x.Name, x.Chunks, ErrCorrupt)
 	}
 	return &File{store: s, ctx: ctx, list: list, cached: -1}, nil
@@ -58,7 +58,7 @@ func (f *File) chunk(i int) ([]byte, error) {
 		return f.data, nil
 	}
 	ref := f.list.Chunks[i]
-	data, err := f.store.GetBytes(f.ctx, ref.Digest)
+	data, err := f.store.GetBytes(f.ctx, Digest{ref.Digest})
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ func flipStore(t *testing.T) (dir string, objects map[Digest]packindex.Loc) {
 	objects = make(map[Digest]packindex.Loc)
 	for _, run := range s.index.SealedRuns() {
 		for i := range run.Count {
-			objects[run.Entry(i).Digest] = run.Entry(i).Loc
+			objects[Digest{run.Entry(i).Digest}] = run.Entry(i).Loc
 		}
 	}
 	if err := s.Close(); err != nil || len(objects) != 5 {

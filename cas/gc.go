@@ -164,14 +164,14 @@ func (g *collection) begin() (kept []freshTouch, err error) {
 func (g *collection) markRoots(kept []freshTouch) error {
 	// Read before the heads: a head created after them must keep its shallow mark.
 	var err error
-	if g.stale, err = g.store.meta.Shallow(); err != nil {
+	if g.stale, err = shallowCommits(g.store.meta); err != nil {
 		return err
 	}
 	heads, err := g.store.heads()
 	if err != nil {
 		return err
 	}
-	was, err := g.store.meta.Shallow()
+	was, err := shallowCommits(g.store.meta)
 	if err != nil {
 		return err
 	}

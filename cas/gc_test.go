@@ -193,7 +193,7 @@ func TestGCRefusesDamage(t *testing.T) {
 	s := openStore(t, dir, Config{})
 	writeFile(t, filepath.Join(work, "sub/f"), "content")
 	h := commit(t, s, "ws", snapshot(t, s, work, "").Tree, "x")
-	l, _ := s.index.Find(h.Tree)
+	l, _ := s.index.Find(h.Tree.sum)
 	flipBit(t, onlyPack(t, dir, l.Pack), l.Off+object.RecordHeaderSize+1)
 	s.touches = newTouches()
 	if rep, err := s.GC(t.Context(), GCOptions{NoGrace: true}); !errors.Is(err, ErrCorrupt) || rep.Removed != 0 {

@@ -42,7 +42,7 @@ func newMarker(s *Store, runs []*packindex.Run, stop func() error) *marker {
 // the touches were looked at. What is not indexed at all is lacking.
 func (m *marker) mark(d Digest, r role) bool {
 	for i := len(m.runs) - 1; i >= 0; i-- {
-		if j, ok := m.runs[i].Search(d); ok {
+		if j, ok := m.runs[i].Search(d.sum); ok {
 			news := m.marks[i][j]&r == 0
 			m.marks[i][j] |= r
 			return news
@@ -51,7 +51,7 @@ func (m *marker) mark(d Digest, r role) bool {
 	switch {
 	case m.newer[d]&r != 0:
 		return false
-	case !m.store.index.Has(d):
+	case !m.store.index.Has(d.sum):
 		m.lacks(d, r)
 		return false
 	case r == roleBlob:
@@ -150,7 +150,7 @@ func (m *marker) names(x freshTouch) error {
 			return err
 		}
 		for _, c := range list.Chunks {
-			m.push(c.Digest, roleBlob)
+			m.push(Digest{c.Digest}, roleBlob)
 		}
 	case roleCommit:
 		c, err := m.store.readCommit(x.d)
@@ -247,10 +247,10 @@ func (m *marker) youngPack(run *packindex.Run, pack uint64, list []int) error {
 			return err
 		}
 		h, err := object.ParseRecordHeader(head)
-		if err != nil || h.Kind == KindBlob {
+		if err != nil || h.Kind == object.Kind(KindBlob) {
 			continue
 		}
-		err = m.need(e.Digest, roleOf(h.Kind))
+		err = m.need(Digest{e.Digest}, roleOf(Kind(h.Kind)))
 		for errors.Is(err, ErrCorrupt) {
 			m.store.log.Warn("object that is damaged or lacks others is kept as it is", "digest", e.Digest, "error", err)
 			err = m.drain() // what else it names is whole as ever

@@ -184,7 +184,7 @@ func (g *collection) moveRecords(run *packindex.Run, seq uint64, list []int) (mo
 
 func (g *collection) moveRecord(f *os.File, e packindex.Entry) (int64, error) {
 	corrupt := func(reason string) error {
-		return &CorruptError{Digest: e.Digest, Pack: e.Loc.Pack, Offset: e.Loc.Off, Reason: reason}
+		return &CorruptError{Digest: Digest{e.Digest}, Pack: e.Loc.Pack, Offset: e.Loc.Off, Reason: reason}
 	}
 	if e.Loc.Stored > object.MaxObjectSize {
 		return 0, corrupt("index names an impossible size")

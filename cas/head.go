@@ -42,8 +42,8 @@ const headVersion = 1
 func (h *Head) marshal() []byte {
 	e := &object.Encoder{}
 	e.U8(headVersion)
-	e.Digest(h.Commit)
-	e.Digest(h.Tree)
+	e.Digest(h.Commit.sum)
+	e.Digest(h.Tree.sum)
 	e.Uvarint(h.Epoch)
 	e.Uvarint(h.Seq)
 	e.Str(h.Source)
@@ -55,7 +55,7 @@ func parseHead(name string, b []byte) (Head, error) {
 	if v := d.U8("head version"); d.Err == nil && v != headVersion {
 		return Head{}, &VersionError{What: "head", Got: uint64(v), Want: headVersion}
 	}
-	h := Head{Name: name, Commit: d.Digest("commit"), Tree: d.Digest("tree"), Epoch: d.Uvarint("epoch"), Seq: d.Uvarint("seq")}
+	h := Head{Name: name, Commit: Digest{d.Digest("commit")}, Tree: Digest{d.Digest("tree")}, Epoch: d.Uvarint("epoch"), Seq: d.Uvarint("seq")}
 	h.Source = d.Str(maxSource, "source")
 	if err := d.End("head"); err != nil {
 		return Head{}, fmt.Errorf("head %q: %w", name, err)

@@ -21,7 +21,7 @@ type damagedObjects struct {
 // noteDamage remembers a bad record. The first time, the stat caches go: they
 // would keep the files from being read whose content could heal it.
 func (s *Store) noteDamage(d Digest, l packindex.Loc) {
-	s.noteAllDamage([]packindex.Entry{{Digest: d, Loc: l}})
+	s.noteAllDamage([]packindex.Entry{{Digest: d.sum, Loc: l}})
 }
 
 // noteAllDamage remembers bad records, of which nobody need know yet.
@@ -29,8 +29,8 @@ func (s *Store) noteAllDamage(bad []packindex.Entry) {
 	var news []packindex.Entry
 	s.damaged.mu.Lock()
 	for _, e := range bad {
-		if was, known := s.damaged.all[e.Digest]; !known || was != e.Loc {
-			s.damaged.all[e.Digest] = e.Loc
+		if was, known := s.damaged.all[Digest{e.Digest}]; !known || was != e.Loc {
+			s.damaged.all[Digest{e.Digest}] = e.Loc
 			news = append(news, e)
 		}
 	}
@@ -48,7 +48,7 @@ func (s *Store) noteAllDamage(bad []packindex.Entry) {
 	err := s.meta.Update(func(tx *metadb.Tx) error {
 		var errs []error
 		for _, e := range news {
-			errs = append(errs, tx.Put(metadb.BucketDamaged, e.Digest.Bytes(), append(metadb.LEBytes(e.Loc.Pack), metadb.LEBytes(uint64(e.Loc.Off))...)))
+			errs = append(errs, tx.Put(metadb.BucketDamaged, e.Digest[:], append(metadb.LEBytes(e.Loc.Pack), metadb.LEBytes(uint64(e.Loc.Off))...)))
 		}
 		return errors.Join(errs...)
 	})
@@ -62,7 +62,7 @@ func (s *Store) loadDamage() error {
 	return s.meta.View(func(tx *metadb.Tx) error {
 		return tx.Each(metadb.BucketDamaged, func(k, v []byte) error {
 			d, err := DigestFromBytes(k)
-			l, ok := s.index.Find(d)
+			l, ok := s.index.Find(d.sum)
 			if err == nil && ok && len(v) == 16 && l.Pack == metadb.LEUint64(v[:8]) && l.Off == int64(metadb.LEUint64(v[8:])) {
 				s.damaged.all[d] = l
 			}
@@ -80,7 +80,7 @@ func (s *Store) isDamaged(d Digest) bool {
 	if !ok {
 		return false
 	}
-	if l, found := s.index.Find(d); found && l == bad {
+	if l, found := s.index.Find(d.sum); found && l == bad {
 		return true
 	}
 	delete(s.damaged.all, d)

@@ -26,7 +26,7 @@ func TestHealing(t *testing.T) {
 	s := openStore(t, dir, Config{})
 	waitUntilSettled(t, s, work)
 	h := commit(t, s, "ws", snapshot(t, s, work, "k").Tree, "x")
-	l, _ := s.index.Find(DigestOf([]byte("content that is damaged")))
+	l, _ := s.index.Find(DigestOf([]byte("content that is damaged")).sum)
 	flipBit(t, onlyPack(t, dir, l.Pack), l.Off+object.RecordHeaderSize+3)
 	if rep := verify(t, s); len(rep.Damaged) != 1 || len(rep.Missing) != 1 {
 		t.Fatalf("verify: %+v", rep)
@@ -69,7 +69,7 @@ func TestScrub(t *testing.T) {
 		}
 		digests = append(digests, d)
 	}
-	l, _ := s.index.Find(digests[3])
+	l, _ := s.index.Find(digests[3].sum)
 	flipBit(t, onlyPack(t, dir, l.Pack), l.Off+object.RecordHeaderSize+500)
 	var found []Damage
 	sum, err := s.Scrub(t.Context(), ScrubOptions{Progress: func(p ScrubProgress) {
@@ -136,7 +136,7 @@ func TestCutPacks(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if l, _ := s.index.Find(d); l.Pack == 2 && l.End() > size {
+				if l, _ := s.index.Find(d.sum); l.Pack == 2 && l.End() > size {
 					lost[d] = true
 				}
 			}
@@ -190,7 +190,7 @@ func TestDamageFoundDuringSnapshot(t *testing.T) {
 	}})
 	waitUntilSettled(t, s, work)
 	d := DigestOf([]byte("content that is damaged"))
-	l, _ := s.index.Find(d)
+	l, _ := s.index.Find(d.sum)
 	writeFile(t, filepath.Join(work, "new"), "when this is written, the damage is found")
 	find = func() { s.noteDamage(d, l) }
 	snapshot(t, s, work, "k")
@@ -223,7 +223,7 @@ func TestBadSectors(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l, _ := s.index.Find(d)
+		l, _ := s.index.Find(d.sum)
 		if all = append(all, d); l.Pack == 1 {
 			for _, at := range []int64{20_000, 70_000} {
 				// all that shares a sector with it is lost
@@ -242,12 +242,12 @@ func TestBadSectors(t *testing.T) {
 	}
 	good, damaged := 0, 0
 	err = packfile.NewScanner(badSectors{f}, packfile.HeaderSize, info.Size()).ScanAll(func(rec packfile.Scanned) error {
-		if good++; bad[rec.Header.Digest] {
+		if good++; bad[Digest{rec.Header.Digest}] {
 			t.Errorf("record at %d is good", rec.Off)
 		}
 		return nil
 	}, func(*packfile.Damage) { damaged++ })
-	l, _ := s.index.Find(all[59])
+	l, _ := s.index.Find(all[59].sum)
 	if err != nil || damaged == 0 || l.Pack == 1 || good < 20 {
 		t.Errorf("%d good, %d damaged: %v", good, damaged, err)
 	}
@@ -295,7 +295,7 @@ func TestScrubReadsOpenPack(t *testing.T) {
 	if err != nil || sum.Packs != 1 || sum.Records != 3 || sum.Damaged != 0 {
 		t.Errorf("scrub %+v, %v", sum, err)
 	}
-	l, _ := s.index.Find(DigestOf([]byte("small")))
+	l, _ := s.index.Find(DigestOf([]byte("small")).sum)
 	flipBit(t, onlyPack(t, dir, l.Pack), l.Off+object.RecordHeaderSize)
 	sum, err = s.Scrub(t.Context(), ScrubOptions{})
 	if err != nil || sum.Damaged != 1 || !s.isDamaged(DigestOf([]byte("small"))) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"skerry.internal/cas/internal/metadb"
 )
 
 // ReadCommit returns a commit object.
@@ -49,4 +51,17 @@ func (s *Store) Log(ctx context.Context, from Digest, limit int) ([]Commit, erro
 		d = c.Parent
 	}
 	return log, nil
+}
+
+// shallowCommits returns the commits whose parents were collected.
+func shallowCommits(m *metadb.DB) (cut map[Digest]bool, err error) {
+	cut = make(map[Digest]bool)
+	err = m.View(func(tx *metadb.Tx) error {
+		return tx.Each(metadb.BucketShallow, func(k, _ []byte) error {
+			d, err := DigestFromBytes(k)
+			cut[d] = true
+			return err
+		})
+	})
+	return cut, err
 }

@@ -62,7 +62,7 @@ func (x *Session) retained(ctx context.Context, commit Digest) ([]Commit, error)
 	if err != nil {
 		return nil, err
 	}
-	shallow, err := x.store.meta.Shallow()
+	shallow, err := shallowCommits(x.store.meta)
 	if err != nil {
 		return nil, err
 	}

@@ -114,7 +114,7 @@ func TestMergedRuns(t *testing.T) {
 func TestDamagedMergedRun(t *testing.T) {
 	dir, cfg, s, h := mergedStore(t)
 	widest := s.index.SealedRuns()[0]
-	stale, err := packindex.WriteRun(t.TempDir(), widest.First, widest.First, []packindex.Entry{{Digest: DigestOf([]byte("stale")), Loc: packindex.Loc{Pack: widest.First, Off: 64}}}, nil)
+	stale, err := packindex.WriteRun(t.TempDir(), widest.First, widest.First, []packindex.Entry{{Digest: DigestOf([]byte("stale")).sum, Loc: packindex.Loc{Pack: widest.First, Off: 64}}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +196,7 @@ func TestSealedPackLostItsRun(t *testing.T) {
 		}
 		objects = append(objects, d)
 	}
-	hit, _ := s.index.Find(objects[1])
+	hit, _ := s.index.Find(objects[1].sum)
 	if err := s.sealOpenPack(); err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +219,7 @@ func TestSealedPackLostItsRun(t *testing.T) {
 	if _, err := s.PutBytes(t.Context(), []byte("more")); err != nil {
 		t.Fatal(err)
 	}
-	if l, _ := s.index.Find(DigestOf([]byte("more"))); l.Pack != 2 {
+	if l, _ := s.index.Find(DigestOf([]byte("more")).sum); l.Pack != 2 {
 		t.Errorf("appended to pack %d, which was sealed", l.Pack)
 	}
 }
@@ -317,7 +317,7 @@ func BenchmarkLookup(b *testing.B) {
 				}
 				i := 0
 				for b.Loop() {
-					if i++; x.Has(digests[i%len(digests)]) != there {
+					if i++; x.Has(digests[i%len(digests)].sum) != there {
 						b.Fatal("wrong answer")
 					}
 				}
@@ -337,7 +337,7 @@ func lookupIndex(b *testing.B, merge bool) *packindex.Index {
 	for p := range uint64(lookupPacks) {
 		var entries []packindex.Entry
 		for i := range uint64(lookupEach) {
-			entries = append(entries, packindex.Entry{Digest: DigestOf(metadb.LEBytes(p*lookupEach + i)), Loc: packindex.Loc{Pack: p + 1, Off: int64(i)}})
+			entries = append(entries, packindex.Entry{Digest: DigestOf(metadb.LEBytes(p*lookupEach + i)).sum, Loc: packindex.Loc{Pack: p + 1, Off: int64(i)}})
 		}
 		run, err := packindex.WriteRun(s.indexDir(), p+1, p+1, entries, nil)
 		if err != nil {

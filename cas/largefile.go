@@ -45,18 +45,18 @@ func (w *walker) readChunks(n *node, fd int) (int64, error) {
 // putChunk stores a chunk, which was read anew or is remembered.
 func (w *walker) putChunk(j *chunking.Job) error {
 	if j.Known {
-		if w.store.hit(j.Digest, roleBlob) {
+		if w.store.hit(Digest{j.Digest}, roleBlob) {
 			return nil
 		}
-		if got := DigestOf(j.Chunk()); got != j.Digest { // it goes to the store again, hence make sure
+		if got := DigestOf(j.Chunk()); got.sum != j.Digest { // it goes to the store again, hence make sure
 			return fmt.Errorf("remembered chunk %s is %s: %w", j.Digest, got, chunking.ErrMemoryStale)
 		}
 	}
-	return asStoreError(w.put(KindBlob, j.Digest, j.Chunk()))
+	return asStoreError(w.put(KindBlob, Digest{j.Digest}, j.Chunk()))
 }
 
 func (w *walker) putList(n *node, list *chunking.List) (int64, error) {
-	n.digest = list.Whole
+	n.digest = Digest{list.Whole}
 	content := list.Marshal()
 	n.file = &fileExtra{chunks: DigestOf(content)}
 	return list.Size, asStoreError(w.put(KindChunkList, n.file.chunks, content))
@@ -85,7 +85,14 @@ func (w *walker) readStream(n *node, fd int, h chunking.Holes, was Digest) (int6
 	}
 	size, err := w.putList(n, list)
 	if err == nil && key != nil {
-		memories.keep(pipe.Memory(n.file.chunks, list), s.Memory)
+		memories.keep(pipe.Memory(n.file.chunks.sum, list), s.Memory)
 	}
 	return size, err
 }
+
+const (
+	// ChunkedFrom is the size from which files are stored in chunks.
+	ChunkedFrom = chunking.ChunkedFrom
+	// AverageChunk is the average size of a chunk.
+	AverageChunk = chunking.AverageChunk
+)

@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/cas/internal/chunking"
 	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
 )
@@ -114,7 +115,7 @@ func (s *Store) recoverMeta(ctx context.Context, remains metaRemains) error {
 // not know the record is still there, but a collection took what it names.
 func (r *metaRecovery) readCommits(ctx context.Context) error {
 	return r.store.eachMeta(ctx, func(_ packindex.Loc, kind Kind, d Digest, content []byte) {
-		if kind != KindCommit || !r.store.index.Has(d) {
+		if kind != KindCommit || !r.store.index.Has(d.sum) {
 			return
 		}
 		if c, err := parseCommit(content); err == nil {
@@ -149,7 +150,7 @@ func (r *metaRecovery) readRemains() {
 		r.consider(c)
 	}
 	for name, value := range r.remains[string(metadb.BucketHeads)] {
-		if h, err := parseHead(name, value); err == nil && r.store.index.Has(h.Commit) {
+		if h, err := parseHead(name, value); err == nil && r.store.index.Has(h.Commit.sum) {
 			r.offer(h)
 		}
 	}
@@ -169,14 +170,14 @@ func (r *metaRecovery) write(tx *metadb.Tx) error {
 	for _, bucket := range [][]byte{metadb.BucketPins, metadb.BucketLeases} {
 		for key, value := range r.remains[string(bucket)] {
 			d, err := DigestFromBytes(value[:min(len(value), DigestSize)])
-			if err == nil && r.store.index.Has(d) {
+			if err == nil && r.store.index.Has(d.sum) {
 				errs = append(errs, tx.Put(bucket, []byte(key), value))
 			}
 		}
 	}
 	for _, c := range r.commits {
 		_, rides := r.remains[string(metadb.BucketPending)][string(c.Parent.Bytes())]
-		there := rides || r.store.index.Has(c.Parent) && !r.store.isDamaged(c.Parent)
+		there := rides || r.store.index.Has(c.Parent.sum) && !r.store.isDamaged(c.Parent)
 		if !c.Parent.IsZero() && !there { // it was collected
 			errs = append(errs, tx.Put(metadb.BucketShallow, c.Digest.Bytes(), []byte{1}))
 		}
@@ -198,7 +199,7 @@ func (s *Store) noteBroken(ctx context.Context) error {
 		found := 0
 		err := s.eachMeta(ctx, func(l packindex.Loc, kind Kind, d Digest, content []byte) {
 			if !s.isDamaged(d) && !s.namesAreThere(kind, content) {
-				if now, ok := s.index.Find(d); ok && now == l {
+				if now, ok := s.index.Find(d.sum); ok && now == l {
 					s.damaged.all[d] = l
 					found++
 				}
@@ -212,7 +213,7 @@ func (s *Store) noteBroken(ctx context.Context) error {
 }
 
 func (s *Store) namesAreThere(kind Kind, content []byte) bool {
-	there := func(d Digest) bool { return s.index.Has(d) && !s.isDamaged(d) }
+	there := func(d Digest) bool { return s.index.Has(d.sum) && !s.isDamaged(d) }
 	switch kind {
 	case KindDirectory:
 		dir, err := parseDirectory(content)
@@ -238,7 +239,7 @@ func (s *Store) namesAreThere(kind Kind, content []byte) bool {
 			return true
 		}
 		for _, c := range list.Chunks {
-			if !there(c.Digest) {
+			if !there(Digest{c.Digest}) {
 				return false
 			}
 		}
@@ -254,9 +255,9 @@ func (s *Store) namesAreThere(kind Kind, content []byte) bool {
 func (s *Store) eachMeta(ctx context.Context, fn func(l packindex.Loc, kind Kind, d Digest, content []byte)) error {
 	return s.scanPacks(ctx, func(seq uint64, sc *packfile.Scanner) error {
 		return sc.ScanAll(func(rec packfile.Scanned) error {
-			if rec.Header.Kind != KindBlob {
+			if rec.Header.Kind != object.Kind(KindBlob) {
 				if content, err := rec.Header.Open(rec.Payload); err == nil {
-					fn(rec.Loc(seq), rec.Header.Kind, rec.Header.Digest, content)
+					fn(rec.Loc(seq), Kind(rec.Header.Kind), Digest{rec.Header.Digest}, content)
 				}
 			}
 			return ctx.Err()

@@ -24,7 +24,7 @@ func (s *Store) putRecord(kind Kind, d Digest, content []byte, rides bool) (bool
 		return false, &LimitError{What: "bytes in one object", Limit: object.MaxObjectSize}
 	}
 	c, payload := object.Compress(content)
-	h := object.RecordHeader{Kind: kind, Codec: c, Digest: d, Size: uint64(len(content)), Stored: uint64(len(payload))}
+	h := object.RecordHeader{Kind: object.Kind(kind), Codec: c, Digest: d.sum, Size: uint64(len(content)), Stored: uint64(len(payload))}
 	return s.writer.Append(h, payload, rides)
 }
 
@@ -33,14 +33,14 @@ func (s *Store) putRecord(kind Kind, d Digest, content []byte, rides bool) (bool
 func (s *Store) get(d Digest) ([]byte, error) {
 	var last packindex.Loc
 	for {
-		l, ok := s.index.Find(d)
+		l, ok := s.index.Find(d.sum)
 		if !ok {
 			if d.IsZero() {
 				return nil, fmt.Errorf("no object is named by a digest of zeros: %w", ErrNotFound)
 			}
 			return nil, fmt.Errorf("object %s: %w", d, ErrNotFound)
 		}
-		content, err := s.reader.Read(d, l)
+		content, err := s.reader.Read(d.sum, l)
 		if err == nil {
 			return content, nil
 		}
@@ -87,7 +87,7 @@ func (s *Store) Has(ctx context.Context, d Digest) (bool, error) {
 		return false, err
 	}
 	defer release()
-	return s.index.Has(d), nil
+	return s.index.Has(d.sum), nil
 }
 
 func (s *Store) readChunkList(d Digest) (*chunking.List, error) {
@@ -100,4 +100,8 @@ func (s *Store) readChunkList(d Digest) (*chunking.List, error) {
 		return nil, fmt.Errorf("chunk list %s: %w", d, err)
 	}
 	return list, nil
+}
+
+func corruptAt(d object.Digest, l packindex.Loc, reason string) error {
+	return &CorruptError{Digest: Digest{d}, Pack: l.Pack, Offset: l.Off, Reason: reason}
 }

@@ -144,7 +144,7 @@ func (s *Store) unpend(tx *metadb.Tx, safe func(packindex.Loc) bool) error {
 	left := int64(0)
 	for _, k := range keys {
 		d, bad := DigestFromBytes(k)
-		if l, ok := s.index.Find(d); bad == nil && ok && safe(l) {
+		if l, ok := s.index.Find(d.sum); bad == nil && ok && safe(l) {
 			err = errors.Join(err, tx.Del(metadb.BucketPending, k))
 		} else {
 			left++

@@ -43,7 +43,7 @@ func (s *Store) putFile(r io.Reader) (Entry, error) {
 		return x, err
 	}
 	pipe := chunking.NewPipe(s.cfg.Workers, chunking.NewWholeHash(), nil, func(j *chunking.Job) error {
-		_, err := s.put(KindBlob, j.Digest, j.Chunk())
+		_, err := s.put(KindBlob, Digest{j.Digest}, j.Chunk())
 		return err
 	})
 	list, err := pipe.CutInto(io.MultiReader(bytes.NewReader(slices.Clone(buf[:n])), r), buf[:])
@@ -51,7 +51,7 @@ func (s *Store) putFile(r io.Reader) (Entry, error) {
 		return x, err
 	}
 	content := list.Marshal()
-	x.Size, x.Digest, x.Chunks = list.Size, list.Whole, DigestOf(content)
+	x.Size, x.Digest, x.Chunks = list.Size, Digest{list.Whole}, DigestOf(content)
 	_, err = s.put(KindChunkList, x.Chunks, content)
 	return x, err
 }

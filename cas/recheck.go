@@ -98,7 +98,7 @@ func (w *walker) sameContent(n *node, fd int) (bool, error) {
 			return false, err
 		}
 		ref := list.Chunks[rand.IntN(len(list.Chunks))]
-		want, off, size = ref.Digest, ref.Off, ref.Size
+		want, off, size = Digest{ref.Digest}, ref.Off, ref.Size
 	}
 	if size > chunking.StoreMaxChunk {
 		return false, io.ErrShortBuffer // of no list that a snapshot made

@@ -32,7 +32,7 @@ func ParseRecordHeader(b []byte) (RecordHeader, error) {
 }
 
 // Digest is that of the uncompressed content.
-func (r RecordHeader) Digest() Digest { return r.h.Digest }
+func (r RecordHeader) Digest() Digest { return Digest{r.h.Digest} }
 
 // Size is that of the uncompressed content, in bytes.
 func (r RecordHeader) Size() int64 { return int64(r.h.Size) }
@@ -75,7 +75,7 @@ func (r RecordHeader) open(payload []byte) ([]byte, error) {
 			return nil, fmt.Errorf("decompress: %w", err)
 		}
 	}
-	if DigestOf(content) != r.h.Digest {
+	if DigestOf(content).sum != r.h.Digest {
 		return nil, errors.New("content does not match its digest")
 	}
 	return content, nil
@@ -99,3 +99,14 @@ func (r RecordHeader) inflate(payload []byte) ([]byte, error) {
 	}
 	return out, err
 }
+
+// Kind says what an object is. It is a hint: identity is the digest alone.
+type Kind uint8
+
+// The kinds of objects.
+const (
+	KindBlob      = Kind(object.KindBlob)
+	KindChunkList = Kind(object.KindChunkList)
+	KindDirectory = Kind(object.KindDirectory)
+	KindCommit    = Kind(object.KindCommit)
+)

@@ -124,7 +124,7 @@ func TestDamageBeforeTheDurableEnd(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				l, _ := s.index.Find(d)
+				l, _ := s.index.Find(d.sum)
 				digests, offs = append(digests, d), append(offs, l.Off)
 			}
 			if err := s.Sync(t.Context()); err != nil {
@@ -185,7 +185,7 @@ func TestBitFlip(t *testing.T) {
 	}
 	var records []record
 	for _, e := range s.index.OpenEntries() {
-		records = append(records, record{e.Digest, e.Loc})
+		records = append(records, record{Digest{e.Digest}, e.Loc})
 	}
 	if len(records) != 4 { // file, sub, root, commit
 		t.Fatalf("%d records", len(records))

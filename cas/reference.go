@@ -55,7 +55,7 @@ func (d *Directory) references() []Ref {
 func chunkReferences(c *chunking.List) []Ref {
 	refs := make([]Ref, 0, len(c.Chunks))
 	for _, ref := range c.Chunks {
-		refs = append(refs, Ref{Kind: KindBlob, Digest: ref.Digest, Size: ref.Size})
+		refs = append(refs, Ref{Kind: KindBlob, Digest: Digest{ref.Digest}, Size: ref.Size})
 	}
 	return refs
 }
@@ -67,5 +67,5 @@ func ChunkedFile(content []byte) (size int64, file Digest, err error) {
 	if err != nil {
 		return 0, Digest{}, err
 	}
-	return list.Size, list.Whole, nil
+	return list.Size, Digest{list.Whole}, nil
 }

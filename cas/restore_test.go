@@ -107,7 +107,7 @@ func TestRestoreReplaces(t *testing.T) {
 	if _, err := s.Restore(t.Context(), tree, dest, RestoreOptions{UID: -1, GID: -1}); !errors.Is(err, ErrExist) {
 		t.Errorf("restore over a directory in use: %v", err)
 	}
-	l, _ := s.index.Find(DigestOf(randomBytes(4, 3000)))
+	l, _ := s.index.Find(DigestOf(randomBytes(4, 3000)).sum)
 	if err := s.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -144,9 +144,9 @@ func (m *mender) chunk(i int) error {
 			return err
 		}
 	}
-	content, err := m.store.GetBytes(m.ctx, ref.Digest)
+	content, err := m.store.GetBytes(m.ctx, Digest{ref.Digest})
 	if err == nil && int64(len(content)) != ref.Size {
-		err = &CorruptError{Digest: ref.Digest, Reason: "its file says that it has another size"}
+		err = &CorruptError{Digest: Digest{ref.Digest}, Reason: "its file says that it has another size"}
 	}
 	if err != nil {
 		return err
@@ -169,5 +169,5 @@ func (m *mender) same(i int) (bool, error) {
 	if m.memory != nil && m.store.caches.memories.key().Of(b) == m.memory.MACs[i] {
 		return true, nil
 	}
-	return DigestOf(b[:ref.Size]) == ref.Digest, nil
+	return DigestOf(b[:ref.Size]).sum == ref.Digest, nil
 }

@@ -76,7 +76,7 @@ func (c *scrubber) lost() error {
 		if c.met[packindex.Loc{Pack: e.Loc.Pack, Off: e.Loc.Off}] {
 			continue
 		}
-		c.report(&Damage{e.Digest, e.Loc.Pack, e.Loc.Off, lostReason})
+		c.report(&Damage{Digest{e.Digest}, e.Loc.Pack, e.Loc.Off, lostReason})
 	}
 	return err
 }
@@ -143,9 +143,9 @@ func (c *scrubber) damage(seq uint64, d *packfile.Damage) {
 		digest = c.store.index.DigestAt(seq, d.Off)
 	}
 	if l, ok := c.store.index.Find(digest); ok && l.Pack == seq && l.Off == d.Off {
-		c.store.noteDamage(digest, l)
+		c.store.noteDamage(Digest{digest}, l)
 	}
-	c.report(&Damage{digest, seq, d.Off, d.Reason})
+	c.report(&Damage{Digest{digest}, seq, d.Off, d.Reason})
 }
 
 // pacedReader reads no faster than the scrub may.

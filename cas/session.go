@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas/internal/object"
 )
 
 // Session keeps what it finds and what it puts from being collected until it
@@ -44,7 +46,7 @@ func (x *Session) Has(d Digest, kind Kind) (size int64, ok bool) {
 	if !x.store.hit(d, roleOf(kind)) {
 		return 0, false
 	}
-	l, ok := x.store.index.Find(d)
+	l, ok := x.store.index.Find(d.sum)
 	return int64(l.Size), ok
 }
 
@@ -71,7 +73,7 @@ func (x *Session) missing(refs, missing []Ref) ([]Ref, error) {
 		if r.Kind != KindBlob {
 			continue
 		}
-		l, ok := s.index.Find(r.Digest)
+		l, ok := s.index.Find(r.Digest.sum)
 		switch {
 		case !ok || s.isDamaged(r.Digest):
 			missing = append(missing, r)
@@ -94,13 +96,13 @@ func (x *Session) PutRecord(ctx context.Context, kind Kind, header RecordHeader,
 	}
 	defer release()
 	h := header.h
-	h.Kind = kind
+	h.Kind = object.Kind(kind)
 	fresh, err := x.store.writer.Append(h, payload, false)
 	if err != nil {
 		return false, fmt.Errorf("put %s: %w", h.Digest, err)
 	}
 	if kind != KindBlob {
-		x.prove(x.key(kind, h.Digest))
+		x.prove(x.key(kind, Digest{h.Digest}))
 	}
 	return fresh, nil
 }

@@ -41,7 +41,7 @@ func TestReadStored(t *testing.T) {
 			}
 			return nil
 		}
-		l, _ := s.index.Find(rec.Digest)
+		l, _ := s.index.Find(rec.Digest.sum)
 		if l.Pack < last.Pack || l.Pack == last.Pack && l.Off <= last.Off {
 			t.Errorf("%v comes behind %v", l, last)
 		}
@@ -80,7 +80,7 @@ func TestReadStoredNamesDamage(t *testing.T) {
 	if err := s.Sync(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	l, _ := s.index.Find(digests[1])
+	l, _ := s.index.Find(digests[1].sum)
 	f, err := os.OpenFile(filepath.Join(dir, "packs", packfile.Name(l.Pack)), os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)

@@ -169,7 +169,7 @@ func (c *statCaches) drop(key string) error {
 func (c *statCaches) dropLost() (n int) {
 	c.mu.Lock()
 	for key, t := range c.byKey {
-		if !c.store.index.Has(t.root.digest) {
+		if !c.store.index.Has(t.root.digest.sum) {
 			c.nodes -= t.root.totals.nodes
 			delete(c.byKey, key)
 		}
@@ -178,7 +178,7 @@ func (c *statCaches) dropLost() (n int) {
 	c.memories.dropLost()
 	files, _ := filepath.Glob(filepath.Join(c.store.statCacheDir(), "*"))
 	for _, path := range files {
-		if root, err := statCacheRoot(path); err == nil && !c.store.index.Has(root) && os.Remove(path) == nil {
+		if root, err := statCacheRoot(path); err == nil && !c.store.index.Has(root.sum) && os.Remove(path) == nil {
 			n++
 		}
 	}
@@ -216,7 +216,7 @@ func statCacheRoot(path string) (Digest, error) {
 	d.Str(1<<20, "key")
 	decodeStatID(d)
 	d.U8("racy")
-	return d.Digest("digest"), d.Err
+	return Digest{d.Digest("digest")}, d.Err
 }
 
 func (c *statCaches) path(key string) string {

@@ -72,7 +72,7 @@ func decodeAttrs(d *object.Decoder) *attrs {
 func encodeDirNode(e *object.Encoder, n *dirNode) {
 	encodeStatID(e, &n.id)
 	e.Flag(n.racy)
-	e.Digest(n.digest)
+	e.Digest(n.digest.sum)
 	encodeAttrs(e, n.attrs)
 	e.Uvarint(uint64(len(n.entries)))
 	for i := range n.entries {
@@ -99,7 +99,7 @@ func encodeNode(e *object.Encoder, n *node) {
 }
 
 func decodeDirNode(d *object.Decoder, depth int) *dirNode {
-	n := &dirNode{id: decodeStatID(d), racy: d.U8("racy") != 0, digest: d.Digest("digest"), attrs: decodeAttrs(d)}
+	n := &dirNode{id: decodeStatID(d), racy: d.U8("racy") != 0, digest: Digest{d.Digest("digest")}, attrs: decodeAttrs(d)}
 	if depth > maxDepth {
 		d.Fail("depth")
 	}

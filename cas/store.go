@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/cas/internal/fault"
 	"skerry.internal/cas/internal/metadb"
+	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
 )
@@ -177,8 +178,8 @@ func (s *Store) openPacks(ctx context.Context) error {
 	}
 	s.writer = packfile.NewWriter(s.packDir(), s.format.uuid, s.cfg.MaxPackBytes, s.index)
 	s.writer.Sealed, s.writer.Faults = s.sealed, s.cfg.faults
-	s.writer.Hit = func(d Digest, kind Kind) bool { return s.hit(d, roleOf(kind)) }
-	s.reader = packfile.NewReader(s.packDir(), s.writer)
+	s.writer.Hit = func(d object.Digest, kind object.Kind) bool { return s.hit(Digest{d}, roleOf(Kind(kind))) }
+	s.reader = packfile.NewReader(s.packDir(), s.writer, corruptAt)
 	if err := s.recoverPacks(ctx, seqs, remains != nil); err != nil {
 		return err
 	}

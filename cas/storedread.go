@@ -28,7 +28,7 @@ type StoredRecord struct {
 
 // StoredSize returns the length of an object's record, with its header.
 func (s *Store) StoredSize(d Digest) (int64, bool) {
-	l, ok := s.index.Find(d)
+	l, ok := s.index.Find(d.sum)
 	return object.RecordHeaderSize + int64(l.Stored), ok
 }
 
@@ -49,14 +49,14 @@ func (s *Store) readStoredInto(ctx context.Context, room *[]byte, digests []Dige
 	defer release()
 	places := make([]packindex.Entry, 0, len(digests))
 	for _, d := range digests {
-		l, ok := s.index.Find(d)
+		l, ok := s.index.Find(d.sum)
 		if !ok {
 			if err := fn(StoredRecord{Digest: d, Err: fmt.Errorf("object %s: %w", d, ErrNotFound)}); err != nil {
 				return err
 			}
 			continue
 		}
-		places = append(places, packindex.Entry{Digest: d, Loc: l})
+		places = append(places, packindex.Entry{Digest: d.sum, Loc: l})
 	}
 	slices.SortFunc(places, func(a, b packindex.Entry) int {
 		return cmp.Or(cmp.Compare(a.Loc.Pack, b.Loc.Pack), cmp.Compare(a.Loc.Off, b.Loc.Off))
@@ -106,12 +106,12 @@ func (s *Store) readNeighbours(ctx context.Context, places []packindex.Entry, bu
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		rec := StoredRecord{Digest: p.Digest}
+		rec := StoredRecord{Digest: Digest{p.Digest}}
 		from, to := p.Loc.Off-start, p.Loc.End()-start
 		if to <= int64(got) && goodRecord(buf[from:to], p) {
 			rec.Record = buf[from:to]
 		} else {
-			rec.Record, rec.Err = s.readStored(p.Digest)
+			rec.Record, rec.Err = s.readStored(Digest{p.Digest})
 		}
 		if err := fn(rec); err != nil {
 			return err
@@ -130,12 +130,12 @@ func goodRecord(raw []byte, p packindex.Entry) bool {
 func (s *Store) readStored(d Digest) ([]byte, error) {
 	var last packindex.Loc
 	for {
-		l, ok := s.index.Find(d)
+		l, ok := s.index.Find(d.sum)
 		if !ok {
 			return nil, fmt.Errorf("object %s: %w", d, ErrNotFound)
 		}
 		raw, err := s.reader.ReadRaw(l)
-		if err == nil && goodRecord(raw, packindex.Entry{Digest: d, Loc: l}) {
+		if err == nil && goodRecord(raw, packindex.Entry{Digest: d.sum, Loc: l}) {
 			return raw, nil
 		}
 		if l == last {

@@ -184,12 +184,12 @@ func (t *touches) unwatch() {
 // hit reports whether the store has d, and if so keeps the next collections
 // from removing it. No collection can come between the answer and the touch.
 func (s *Store) hit(d Digest, r role) bool {
-	if !s.index.Has(d) || s.isDamaged(d) {
+	if !s.index.Has(d.sum) || s.isDamaged(d) {
 		return false
 	}
 	s.touches.mu.Lock()
 	defer s.touches.mu.Unlock()
-	if !s.index.Has(d) {
+	if !s.index.Has(d.sum) {
 		return false
 	}
 	s.touches.note(d, r)

@@ -115,7 +115,7 @@ type verifier struct {
 func (v *verifier) meta() error {
 	err := v.store.meta.Check()
 	if err == nil {
-		v.shallow, err = v.store.meta.Shallow()
+		v.shallow, err = shallowCommits(v.store.meta)
 	}
 	if metadb.IsDamage(err) {
 		v.report.Meta = err.Error()
@@ -155,7 +155,7 @@ func (v *verifier) records() error {
 			func(rec packfile.Scanned) error { v.record(seq, rec); return v.ctx.Err() },
 			func(d *packfile.Damage) {
 				if !v.dead[d.Off] {
-					v.damaged(d.Header.Digest, seq, d.Off, d.Reason)
+					v.damaged(Digest{d.Header.Digest}, seq, d.Off, d.Reason)
 				}
 			})
 	})
@@ -191,9 +191,9 @@ func (v *verifier) lost() error {
 		met[packindex.Loc{Pack: d.Pack, Off: d.Offset}] = true
 	}
 	for _, e := range lost {
-		v.bad[e.Digest] = lostReason
+		v.bad[Digest{e.Digest}] = lostReason
 		if !met[packindex.Loc{Pack: e.Loc.Pack, Off: e.Loc.Off}] {
-			v.report.Damaged = append(v.report.Damaged, Damage{e.Digest, e.Loc.Pack, e.Loc.Off, lostReason})
+			v.report.Damaged = append(v.report.Damaged, Damage{Digest{e.Digest}, e.Loc.Pack, e.Loc.Off, lostReason})
 		}
 	}
 	v.store.noteAllDamage(v.store.current(lost))
@@ -208,7 +208,7 @@ func (v *verifier) record(seq uint64, rec packfile.Scanned) {
 	v.report.Records++
 	v.report.Bytes += int64(rec.Header.Size)
 	if _, err := rec.Header.Open(rec.Payload); err != nil {
-		v.damaged(rec.Header.Digest, seq, rec.Off, err.Error())
+		v.damaged(Digest{rec.Header.Digest}, seq, rec.Off, err.Error())
 		return
 	}
 	if !v.store.index.Has(rec.Header.Digest) {
@@ -220,11 +220,11 @@ func (v *verifier) record(seq uint64, rec packfile.Scanned) {
 // whose record it was.
 func (v *verifier) damaged(d Digest, seq uint64, off int64, reason string) {
 	if d.IsZero() {
-		d = v.store.index.DigestAt(seq, off)
+		d = Digest{v.store.index.DigestAt(seq, off)}
 	}
 	if !d.IsZero() {
 		v.bad[d] = reason
-		if l, ok := v.store.index.Find(d); ok && l.Pack == seq && l.Off == off {
+		if l, ok := v.store.index.Find(d.sum); ok && l.Pack == seq && l.Off == off {
 			v.store.noteDamage(d, l)
 		}
 	}

@@ -133,7 +133,7 @@ func (v *verifier) chunks(x *Entry, at string) {
 		return
 	}
 	for _, ref := range list.Chunks {
-		v.blob(ref.Digest, at)
+		v.blob(Digest{ref.Digest}, at)
 	}
 }
 
@@ -143,7 +143,7 @@ func (v *verifier) blob(d Digest, at string) {
 	if !v.first(d, roleBlob) {
 		return
 	}
-	if v.bad[d] == "" && v.store.index.Has(d) && !v.store.isDamaged(d) {
+	if v.bad[d] == "" && v.store.index.Has(d.sum) && !v.store.isDamaged(d) {
 		return
 	}
 	if _, err := v.store.get(d); err != nil {

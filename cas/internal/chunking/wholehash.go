@@ -94,7 +94,7 @@ func (w *WholeHash) sum() (d object.Digest, err error) {
 	if err := w.resume(); err != nil {
 		return d, err
 	}
-	w.hash.Sum(object.RawDigest(&d)[:0])
+	w.hash.Sum(d[:0])
 	return d, nil
 }
 

@@ -33,6 +33,9 @@ func (e *MetaError) Error() string {
 	return fmt.Sprintf("meta.db is corrupt: %s: %s; restore the file, or open with Config.RecoverMeta to rebuild heads from commits", where, e.Reason)
 }
 
+// As implements errors.As for cas.MetaError.
+func (e *MetaError) As(target any) bool { return object.AsPublic(e, target) }
+
 // Unwrap makes errors.Is(err, ErrCorrupt) true.
 func (e *MetaError) Unwrap() error { return object.ErrCorrupt }
 

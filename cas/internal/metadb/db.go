@@ -242,19 +242,6 @@ func (m *DB) Epoch(name string) (v uint64, err error) {
 	return v, err
 }
 
-// Shallow returns the commits whose parents were collected.
-func (m *DB) Shallow() (cut map[object.Digest]bool, err error) {
-	cut = make(map[object.Digest]bool)
-	err = m.View(func(tx *Tx) error {
-		return tx.Each(BucketShallow, func(k, _ []byte) error {
-			d, err := object.DigestFromBytes(k)
-			cut[d] = true
-			return err
-		})
-	})
-	return cut, err
-}
-
 // DeadOffsets returns where the collected records of a pack lie; nil when
 // there are none.
 func (m *DB) DeadOffsets(seq uint64) (dead map[int64]bool, err error) {

@@ -72,7 +72,7 @@ type RecordHeader struct {
 func (h *RecordHeader) Put(b []byte) {
 	copy(b, RecordMagic[:])
 	b[4], b[5], b[6], b[7] = byte(h.Kind), byte(h.Codec), 0, 0
-	copy(b[8:40], h.Digest.sum[:])
+	copy(b[8:40], h.Digest[:])
 	binary.LittleEndian.PutUint64(b[40:], h.Size)
 	binary.LittleEndian.PutUint64(b[48:], h.Stored)
 	binary.LittleEndian.PutUint32(b[56:], h.PayloadCRC)
@@ -89,7 +89,7 @@ func ParseRecordHeader(b []byte) (RecordHeader, error) {
 		return h, errRecordCRC
 	}
 	h.Kind, h.Codec = Kind(b[4]), codec(b[5])
-	copy(h.Digest.sum[:], b[8:40])
+	copy(h.Digest[:], b[8:40])
 	h.Size = binary.LittleEndian.Uint64(b[40:])
 	h.Stored = binary.LittleEndian.Uint64(b[48:])
 	h.PayloadCRC = binary.LittleEndian.Uint32(b[56:])

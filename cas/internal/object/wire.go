@@ -13,7 +13,7 @@ type Encoder struct{ B []byte }
 func (e *Encoder) U8(v byte)        { e.B = append(e.B, v) }
 func (e *Encoder) Uvarint(v uint64) { e.B = binary.AppendUvarint(e.B, v) }
 func (e *Encoder) Varint(v int64)   { e.B = binary.AppendVarint(e.B, v) }
-func (e *Encoder) Digest(d Digest)  { e.B = append(e.B, d.sum[:]...) }
+func (e *Encoder) Digest(d Digest)  { e.B = append(e.B, d[:]...) }
 
 func (e *Encoder) Str(s string) {
 	e.Uvarint(uint64(len(s)))
@@ -104,7 +104,7 @@ func (d *Decoder) Str(limit uint64, what string) string {
 
 func (d *Decoder) Digest(what string) Digest {
 	var out Digest
-	copy(out.sum[:], d.Take(DigestSize, what))
+	copy(out[:], d.Take(DigestSize, what))
 	return out
 }
 

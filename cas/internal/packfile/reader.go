@@ -15,15 +15,19 @@ import (
 // Reader reads records of sealed packs and of the open one. At most
 // maxPackFiles stay open.
 type Reader struct {
-	dir    string
-	writer *Writer
+	dir     string
+	writer  *Writer
+	corrupt CorruptFunc
 
 	mu    sync.Mutex
 	Files map[uint64]*os.File
 }
 
-func NewReader(dir string, w *Writer) *Reader {
-	return &Reader{dir: dir, writer: w, Files: make(map[uint64]*os.File)}
+// CorruptFunc makes the error for a damaged record.
+type CorruptFunc func(d object.Digest, l packindex.Loc, reason string) error
+
+func NewReader(dir string, w *Writer, corrupt CorruptFunc) *Reader {
+	return &Reader{dir: dir, writer: w, corrupt: corrupt, Files: make(map[uint64]*os.File)}
 }
 
 // Keep takes over the file of a sealed pack.
@@ -82,9 +86,7 @@ func (r *Reader) makeRoom() {
 
 // Read returns the verified content of the object d at l.
 func (r *Reader) Read(d object.Digest, l packindex.Loc) ([]byte, error) {
-	corrupt := func(reason string) error {
-		return &object.CorruptError{Digest: d, Pack: l.Pack, Offset: l.Off, Reason: reason}
-	}
+	corrupt := func(reason string) error { return r.corrupt(d, l, reason) }
 	if l.Stored > object.MaxObjectSize {
 		return nil, corrupt("index names an impossible size")
 	}

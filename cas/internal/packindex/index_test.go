@@ -19,8 +19,7 @@ func numbered(n uint64, clustered bool) object.Digest {
 	var sum [object.DigestSize]byte
 	sum[0] = 7
 	binary.BigEndian.PutUint64(sum[object.DigestSize-8:], n)
-	d, _ := object.DigestFromBytes(sum[:])
-	return d
+	return sum
 }
 
 // TestIndexSearch: the guessing search finds what is there, the newest live

@@ -129,8 +129,8 @@ func (r *Run) IsDead(i int) bool { return r.dead != nil && r.dead[i/64]&(1<<(i%6
 
 // Search looks for d and answers its newest entry that is not dead.
 func (r *Run) Search(d object.Digest) (int, bool) {
-	lo, hi := r.bucket(object.RawDigest(&d)[0])
-	for i := r.lowerBound(d, lo, hi); i < hi && bytes.Equal(r.digest(i), object.RawDigest(&d)[:]); i++ {
+	lo, hi := r.bucket(d[0])
+	for i := r.lowerBound(d, lo, hi); i < hi && bytes.Equal(r.digest(i), d[:]); i++ {
 		if !r.IsDead(i) {
 			return i, true
 		}
@@ -159,7 +159,7 @@ func (r *Run) lowerBound(d object.Digest, lo, hi int) int {
 	if n < interpolateFrom {
 		return r.halve(d, lo, hi)
 	}
-	key := binary.BigEndian.Uint64(object.RawDigest(&d)[1:])
+	key := binary.BigEndian.Uint64(d[1:])
 	ahead := func(key uint64) int {
 		whole, _ := mathbits.Mul64(key, uint64(n))
 		return int(whole)
@@ -206,7 +206,7 @@ func (r *Run) halve(d object.Digest, lo, hi int) int {
 }
 
 func (r *Run) less(i int, d object.Digest) bool {
-	return bytes.Compare(r.digest(i), object.RawDigest(&d)[:]) < 0
+	return bytes.Compare(r.digest(i), d[:]) < 0
 }
 
 func (r *Run) digest(i int) []byte { return r.entries[i*EntrySize:][:object.DigestSize] }
@@ -222,7 +222,7 @@ func (r *Run) raw(i int) []byte { return r.entries[i*EntrySize:][:EntrySize] }
 func (r *Run) Entry(i int) Entry {
 	b := r.raw(i)
 	return Entry{
-		Digest: object.DigestFromSum([object.DigestSize]byte(b[:object.DigestSize])),
+		Digest: object.Digest(b),
 		Loc: Loc{
 			Pack: binary.LittleEndian.Uint64(b[32:]), Off: int64(binary.LittleEndian.Uint64(b[40:])),
 			Stored: binary.LittleEndian.Uint64(b[48:]), Size: binary.LittleEndian.Uint64(b[56:]),

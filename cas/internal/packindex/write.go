@@ -39,7 +39,7 @@ func WriteRun(dir string, first, last uint64, entries []Entry, f fault.Hook) (*R
 		return nil
 	}}
 	for i := range entries {
-		src.counts[object.RawDigest(&entries[i].Digest)[0]]++
+		src.counts[entries[i].Digest[0]]++
 	}
 	return CreateRun(dir, first, last, &src, f)
 }
@@ -51,7 +51,7 @@ func compareEntries(a, b Entry) int {
 
 // put writes e into b[:indexEntrySize].
 func (e *Entry) put(b []byte) {
-	copy(b, object.RawDigest(&e.Digest)[:])
+	copy(b, e.Digest[:])
 	binary.LittleEndian.PutUint64(b[32:], e.Loc.Pack)
 	binary.LittleEndian.PutUint64(b[40:], uint64(e.Loc.Off))
 	binary.LittleEndian.PutUint64(b[48:], e.Loc.Stored)

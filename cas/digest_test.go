@@ -1,4 +1,4 @@
-package object
+package cas
 
 import (
 	"errors"
