@@ -1,5 +1,5 @@
 # Scrapes Skerry's daemons. Copy this directory to /etc/prometheus/, or take over
-# what is below scrape_configs and rule_files. docs/operations.md says more.
+# what is below scrape_configs and rule_files. docs/monitoring.md says more.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Measures the budgets side by side; see docs/performance.md and
-# docs/performance-cas.md for figures. The store's part needs some 6 GiB below
+# Measures the budgets side by side; see
+# docs/benchmarks.md for figures. The store's part needs some 6 GiB below
 # BENCH_DIR (default /var/tmp), and 25 GiB for the large file, which is left out
 # where there is less.
 set -euo pipefail
 bin=${SKERRY_BIN:-bin}
 go run ./e2e/bench -bin "$bin" "$@"
-go test ./npu ./cas ./runnerd/journal ./runnerd/workspace ./sandbox ./sandbox/supervisor -run '^$' -bench . -benchtime 1s
+go test ./npu ./cas/... ./runnerd/journal ./runnerd/workspace ./sandbox ./sandbox/supervisor -run '^$' -bench . -benchtime 1s
 
 go test -tags bench ./e2e -run '^TestMeasureMCPCalls$' -count=1 -v | grep p50
 

@@ -14,7 +14,7 @@ import (
 const (
 	dashboardFile = "../../deploy/grafana/skerry.json"
 	rulesFile     = "../../deploy/prometheus/rules/skerry.yml"
-	operationsDoc = "../../docs/operations.md"
+	metricsDoc    = "../../docs/reference/metrics.md"
 )
 
 // quiet are the queries that have nothing to show in a cluster this young.
@@ -178,15 +178,15 @@ func checkNames(t *testing.T, exposed map[string]string) {
 }
 
 func checkDocumentation(t *testing.T, exposed map[string]string) {
-	documented := namesIn(readFile(t, operationsDoc))
+	documented := namesIn(readFile(t, metricsDoc))
 	for name := range exposed {
 		if !slices.Contains(documented, name) {
-			t.Errorf("%s does not tell of %s", operationsDoc, name)
+			t.Errorf("%s does not tell of %s", metricsDoc, name)
 		}
 	}
 	for _, name := range documented {
 		if exposed[name] == "" {
-			t.Errorf("%s tells of %s, which no daemon has", operationsDoc, name)
+			t.Errorf("%s tells of %s, which no daemon has", metricsDoc, name)
 		}
 	}
 }

@@ -28,7 +28,7 @@ import (
 const (
 	hostPython = "/usr/bin/python3"
 	configName = "config.json"
-	// mostPriority in either direction, as docs/api.md says.
+	// mostPriority in either direction.
 	mostPriority = 10
 )
 

@@ -1,5 +1,5 @@
 # Recording and alert rules. Each alert's runbook is the section of its name in
-# docs/operations.md; skerry_test.yml tests them (promtool test rules).
+# docs/monitoring.md; skerry_test.yml tests them (promtool test rules).
 groups:
   - name: skerry-recorded
     rules:
@@ -24,7 +24,7 @@ groups:
         annotations:
           summary: Cluster {{ $labels.cluster }} has no leader
           description: No coordinator leads. No call is answered (NOT_LEADER); executions that run go on.
-          runbook: docs/operations.md#skerrynoleader
+          runbook: docs/monitoring.md#skerrynoleader
       - alert: SkerryMembersUnhealthy
         expr: >-
           max by (cluster) (skerry_raft_members{state="voter"} and on (cluster, instance) skerry_raft_leader == 1)
@@ -34,21 +34,21 @@ groups:
         annotations:
           summary: "{{ $value }} coordinators of {{ $labels.cluster }} are not healthy"
           description: They are unreachable, far behind, or cannot write to disk. The cluster tolerates fewer failures until they recover.
-          runbook: docs/operations.md#skerrymembersunhealthy
+          runbook: docs/monitoring.md#skerrymembersunhealthy
       - alert: SkerryElections
         expr: max by (cluster) (delta(skerry_raft_term[15m])) > 3
         labels: {severity: warning}
         annotations:
           summary: Coordinators of {{ $labels.cluster }} elect leaders again and again
           description: The term grew by {{ $value | humanize }} in 15 minutes. Each election stops calls for seconds.
-          runbook: docs/operations.md#skerryelections
+          runbook: docs/monitoring.md#skerryelections
       - alert: SkerryDiskStalled
         expr: max_over_time(skerry_raft_stalled[2m]) == 1
         labels: {severity: critical}
         annotations:
           summary: The disk of coordinator {{ $labels.instance }} does not take the log
           description: A write to the Raft log took longer than raft.stall_timeout. A leader gives way when that happens.
-          runbook: docs/operations.md#skerrydiskstalled
+          runbook: docs/monitoring.md#skerrydiskstalled
       - alert: SkerryDiskUnwritable
         expr: skerry_raft_disk_unwritable == 1
         for: 1m
@@ -56,7 +56,7 @@ groups:
         annotations:
           summary: The disk of coordinator {{ $labels.instance }} is full or refuses writes
           description: The coordinator cannot store the Raft log, so the cluster tolerates one failure less. skerry cluster status shows the cause.
-          runbook: docs/operations.md#skerrydiskunwritable
+          runbook: docs/monitoring.md#skerrydiskunwritable
       - alert: SkerryCoordinatorShortOfRoom
         expr: skerry_coordinator_disk_free_bytes < 2 * 1024 ^ 3
         for: 10m
@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: The data directory of coordinator {{ $labels.instance }} gets full
           description: "{{ $value | humanize1024 }}B are free. A coordinator that can't write leaves the cluster without its vote."
-          runbook: docs/operations.md#skerrycoordinatorshortofroom
+          runbook: docs/monitoring.md#skerrycoordinatorshortofroom
       - alert: SkerryCommitSlow
         expr: cluster:skerry_raft_commit_duration_seconds:p99_5m > 0.5
         for: 10m
@@ -72,7 +72,7 @@ groups:
         annotations:
           summary: Changes of the state of {{ $labels.cluster }} are slow
           description: One of a hundred takes {{ $value | humanizeDuration }} or longer to be committed.
-          runbook: docs/operations.md#skerrycommitslow
+          runbook: docs/monitoring.md#skerrycommitslow
       - alert: SkerryCallsFail
         expr: cluster:skerry_coordinator_rpc_failures:ratio_rate5m > 0.05
         for: 5m
@@ -80,14 +80,14 @@ groups:
         annotations:
           summary: Calls to {{ $labels.cluster }} fail by Skerry's own fault
           description: "{{ $value | humanizePercentage }} of all calls end internal, unknown or data_loss."
-          runbook: docs/operations.md#skerrycallsfail
+          runbook: docs/monitoring.md#skerrycallsfail
       - alert: SkerryPanics
         expr: increase(skerry_coordinator_panics_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: A handler of coordinator {{ $labels.instance }} panicked
           description: The call failed and the daemon goes on; its log has the stack.
-          runbook: docs/operations.md#skerrypanics
+          runbook: docs/monitoring.md#skerrypanics
 
   - name: skerry-runners
     rules:
@@ -98,7 +98,7 @@ groups:
         annotations:
           summary: "{{ $value }} runners of {{ $labels.cluster }} are down"
           description: The leader has no link to them. Their workspaces can't be used until they are back, or are moved.
-          runbook: docs/operations.md#skerryrunnerdown
+          runbook: docs/monitoring.md#skerryrunnerdown
       - alert: SkerryRunnerDetached
         expr: skerry_runner_attached == 0
         for: 5m
@@ -106,7 +106,7 @@ groups:
         annotations:
           summary: Runner {{ $labels.instance }} runs but no coordinator sends it work
           description: It cannot reach a coordinator, or is refused.
-          runbook: docs/operations.md#skerryrunnerdetached
+          runbook: docs/monitoring.md#skerryrunnerdetached
       - alert: SkerryQueueGrows
         expr: >-
           delta(skerry_runner_executions_queued[15m]) > 0 and skerry_runner_executions_queued > 0
@@ -116,21 +116,21 @@ groups:
         annotations:
           summary: Runner {{ $labels.instance }} has more work than slots
           description: All slots are taken and the queue has grown for half an hour.
-          runbook: docs/operations.md#skerryqueuegrows
+          runbook: docs/monitoring.md#skerryqueuegrows
       - alert: SkerryExecutionsLost
         expr: sum by (cluster, job, instance, verdict) (increase(skerry_runner_executions_total{verdict=~"lost|start_failed"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: Executions on {{ $labels.instance }} end {{ $labels.verdict }}
           description: About {{ $value | humanize }} in 15 minutes, by the fault of the host or its set-up and not of the command.
-          runbook: docs/operations.md#skerryexecutionslost
+          runbook: docs/monitoring.md#skerryexecutionslost
       - alert: SkerryCommitFailures
         expr: increase(skerry_runner_commit_failures_total[15m]) > 0
         labels: {severity: critical}
         annotations:
           summary: Workspaces on {{ $labels.instance }} can't be committed
           description: Their files are safe, but they refuse writers until they are repaired.
-          runbook: docs/operations.md#skerrycommitfailures
+          runbook: docs/monitoring.md#skerrycommitfailures
       - alert: SkerryStoreShortOfRoom
         expr: skerry_runner_store_disk_free_bytes < 2 * 1024 ^ 3 or predict_linear(skerry_runner_store_disk_free_bytes[1h], 4 * 3600) < 0
         for: 10m
@@ -138,28 +138,28 @@ groups:
         annotations:
           summary: The data directory of runner {{ $labels.instance }} gets full
           description: Less than 2 GiB are free, or none will be in four hours if it goes on as in the last one.
-          runbook: docs/operations.md#skerrystoreshortofroom
+          runbook: docs/monitoring.md#skerrystoreshortofroom
       - alert: SkerryStoreRefuses
         expr: increase(skerry_runner_store_refused_total[10m]) > 0
         labels: {severity: critical}
         annotations:
           summary: Runner {{ $labels.instance }} refuses work for want of room
           description: Calls that write get LIMIT_EXCEEDED until there is more room than store.min_free and its like say.
-          runbook: docs/operations.md#skerrystorerefuses
+          runbook: docs/monitoring.md#skerrystorerefuses
       - alert: SkerryStoreDamaged
         expr: increase(skerry_runner_store_damaged_records_total[1h]) > 0 or increase(skerry_runner_cache_mismatches_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: The store or a workspace of runner {{ $labels.instance }} is damaged
           description: Records don't have the digest that they were stored under, or files changed behind their time stamps. A disk or memory is failing.
-          runbook: docs/operations.md#skerrystoredamaged
+          runbook: docs/monitoring.md#skerrystoredamaged
       - alert: SkerryUpkeepFails
         expr: increase(skerry_runner_store_collections_total{result="error"}[3h]) > 0
         labels: {severity: warning}
         annotations:
           summary: Runner {{ $labels.instance }} can't collect garbage
           description: What no snapshot needs stays on its disk. The log says why.
-          runbook: docs/operations.md#skerryupkeepfails
+          runbook: docs/monitoring.md#skerryupkeepfails
 
   - name: skerry-moves
     rules:
@@ -169,7 +169,7 @@ groups:
         annotations:
           summary: Transfers to runner {{ $labels.instance }} fail
           description: About {{ $value | humanize }} of the last 15 minutes did not bring all files.
-          runbook: docs/operations.md#skerrytransfersfail
+          runbook: docs/monitoring.md#skerrytransfersfail
       - alert: SkerryReplicasBehind
         expr: >-
           min_over_time(skerry_coordinator_replicas_behind[30m]) > 0
@@ -179,7 +179,7 @@ groups:
         annotations:
           summary: Replication in {{ $labels.cluster }} does not get on
           description: At least {{ $value }} workspaces have had no replica of their head for half an hour, and attempts fail. What a lost runner has beyond the replicas would be lost.
-          runbook: docs/operations.md#skerryreplicasbehind
+          runbook: docs/monitoring.md#skerryreplicasbehind
 
   - name: skerry-daemons
     rules:
@@ -190,14 +190,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} does not answer"
           description: Its metrics can't be read. It does not run, or the network between is broken.
-          runbook: docs/operations.md#skerrytargetdown
+          runbook: docs/monitoring.md#skerrytargetdown
       - alert: SkerryDaemonRestarts
         expr: changes(process_start_time_seconds{job=~"skerry-.*"}[1h]) >= 3
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} starts again and again"
           description: It started {{ $value }} times within an hour.
-          runbook: docs/operations.md#skerrydaemonrestarts
+          runbook: docs/monitoring.md#skerrydaemonrestarts
       - alert: SkerryCertificateExpires
         # Members' certificates live a day and are renewed after two thirds of it.
         expr: >-
@@ -209,4 +209,4 @@ groups:
         annotations:
           summary: The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}
           description: It should have been renewed before. When it ends, connections that need it are refused.
-          runbook: docs/operations.md#skerrycertificateexpires
+          runbook: docs/monitoring.md#skerrycertificateexpires

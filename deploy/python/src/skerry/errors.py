@@ -19,7 +19,7 @@ _PROBLEM = {1: "reason", 2: "field", 3: "limit", 4: "remedy", 5: "retryable", 6:
 class SkerryError(Exception):
     """A call that failed.
 
-    reason never changes for one kind of failure ("WORKSPACE_BUSY"); docs/api.md lists all.
+    reason never changes for one kind of failure ("WORKSPACE_BUSY"); docs/reference/errors.md lists all.
     code is Connect's ("unavailable").
     field is the field of the request at fault, limit the limit that was passed, expected the
     value that the field should have had; each is empty where there is none.
