@@ -92,11 +92,15 @@ test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" fo
 	@deploy/vmtest/vmtest run $(CASES)
 
 .PHONY: race
-RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./cmd/...
+RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/...
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 race: TEST_PARALLEL = 2
 race: setup build ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
 	@CGO_ENABLED=1 $(RUN_TESTS) -race $(TEST_FLAGS) -skip "TestI3KilledAtEveryStep|TestF34|TestREnvironmentOffline|TestUVEnvironment" $(RACE)
+
+.PHONY: cross
+cross: ## Check that the client compiles for macOS and Windows
+	@for os in darwin windows; do GOOS=$$os go build $(GOFLAGS_BUILD) ./cmd/skerry ./client || exit 1; done
 
 .PHONY: compat
 compat: bin/tools/buf ## Check that the protobuf and Go APIs are compatible with the release
