@@ -14,7 +14,7 @@ func (s *Store) apart(dest string) error {
 		below, err = lies(filepath.Dir(dest), s.dir)
 	}
 	if err == nil && below {
-		err = fmt.Errorf("the store %s lies there, or it lies in the store; choose another directory: %w", s.dir, ErrInvalid)
+		err = fmt.Errorf("it contains the store %s, or is inside it; choose another directory: %w", s.dir, ErrInvalid)
 	}
 	return err
 }

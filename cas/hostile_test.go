@@ -53,7 +53,7 @@ func TestUnstableFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := readCommitted(t, s, calm.Tree, "f"); len(calm.Unstable) != 0 || !bytes.Equal(got, want) {
-		t.Error("the file at rest was not read anew")
+		t.Error("the file at rest was not read again")
 	}
 }
 

@@ -82,7 +82,7 @@ func (s *Store) loadRuns() error {
 			err = s.loadRun(f)
 		}
 		if errors.Is(err, ErrCorrupt) {
-			s.log.Warn("index run is damaged and will be made anew from its packs", "file", filepath.Base(f.path), "error", err)
+			s.log.Warn("index run is damaged and will be rebuilt from its packs", "file", filepath.Base(f.path), "error", err)
 			err = os.Remove(f.path)
 			removed = true
 		}

@@ -36,7 +36,7 @@ func (s *Store) openMeta(packs bool) (remains metaRemains, err error) {
 	}
 	s.meta, err = metadb.Open(s.metaPath())
 	if metadb.IsDamage(err) && s.cfg.RecoverMeta {
-		s.log.Warn("meta.db is damaged and will be made anew", "error", err, "kept", s.damagedPath())
+		s.log.Warn("meta.db is damaged and will be rebuilt", "error", err, "kept", s.damagedPath())
 		if err = os.Rename(s.metaPath(), s.damagedPath()); err == nil {
 			err = metadb.Create(s.metaPath(), true)
 		}

@@ -139,7 +139,7 @@ func (t *TreeWriter) Link(p, existing string) error {
 	}
 	n := from.kid(old)
 	if n == nil || n.kids != nil {
-		return fmt.Errorf("%.200q links to %.200q, which is no file: %w", p, existing, ErrNotFound)
+		return fmt.Errorf("%.200q links to %.200q, which is not a file: %w", p, existing, ErrNotFound)
 	}
 	parent, name, err := t.named(p)
 	if err != nil {

@@ -39,6 +39,6 @@ func TestNotifyReady(t *testing.T) {
 	}
 	t.Setenv(notifyEnv, filepath.Join(dir, "nobody"))
 	if err := NotifyReady(); err == nil {
-		t.Error("no error though nobody listens")
+		t.Error("no error though nothing listens")
 	}
 }

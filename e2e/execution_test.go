@@ -326,8 +326,8 @@ func (d *dev) requireCgroups() {
 	d.t.Helper()
 	if !strings.Contains(d.said(`msg=sandbox .*tier=(\S+)`)[1], "cgroup") {
 		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" && os.Geteuid() == 0 {
-			d.t.Fatal("no writable control groups here, though they are required")
+			d.t.Fatal("no writable cgroups here, though they are required")
 		}
-		d.t.Skip("this host has no writable control groups: nothing can hold the memory of an execution")
+		d.t.Skip("this host has no writable cgroups: nothing can hold the memory of an execution")
 	}
 }

@@ -183,7 +183,7 @@ func (s *Service) place(ctx context.Context, env Environment, rev *Revision) (*R
 	}
 	if rev.Parent == "" || rev.Operation == OpRebuild || rev.Operation == OpShip {
 		if rev.Operation == OpInstall || rev.Operation == OpUninstall {
-			return nil, fail("", NotReady, "create the environment anew", "the environment has no revision that is ready")
+			return nil, fail("", NotReady, "create the environment again", "the environment has no revision that is ready")
 		}
 		return nil, nil //nolint:nilnil // from nothing
 	}

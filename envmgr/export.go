@@ -33,7 +33,7 @@ func Export(env Environment, rev Revision, format string) (content []byte, name 
 		content, err = renv(rev)
 		return content, "renv.lock", err
 	}
-	return nil, "", Refuse(Invalid, "format", "use lock; requirements for Python, explicit for conda, renv for R", "%.40q is no format of this environment", format)
+	return nil, "", Refuse(Invalid, "format", "use lock; requirements for Python, explicit for conda, renv for R", "%.40q is not a format of this environment", format)
 }
 
 // requirements is what pip freeze prints, with digests where they are known.

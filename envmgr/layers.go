@@ -38,7 +38,7 @@ func goesOn(asked, made string) (string, error) {
 	case asked == made || made != "conda" && mayChange(asked, made):
 		return asked, nil
 	}
-	return "", Refuse(Invalid, "manager", "leave it out", "%.40q can't go on from the packages of %s", asked, made)
+	return "", Refuse(Invalid, "manager", "leave it out", "%.40q cannot build on the packages of %s", asked, made)
 }
 
 func (s *Service) named(manager string) (Manager, error) {
@@ -57,7 +57,7 @@ func (s *Service) above(rev Revision) ([]Manager, error) {
 	var all []Manager
 	for _, layer := range rev.Change.Lock.Layers[1:] {
 		if !mayChange(layer.Manager, rev.Manager) {
-			return nil, Refuse(Invalid, "lock.layers", "give a file that skerry env export wrote", "%s can't lie above %s", layer.Manager, rev.Manager)
+			return nil, Refuse(Invalid, "lock.layers", "give a file that skerry env export wrote", "%s cannot be layered on %s", layer.Manager, rev.Manager)
 		}
 		m, err := s.named(layer.Manager)
 		if err != nil {

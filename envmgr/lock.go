@@ -56,28 +56,28 @@ func LockOf(env Environment, rev Revision) Lock {
 // ParseLock reads a lock file; what its packages are called is left to the managers.
 func ParseLock(b []byte) (*Lock, error) {
 	if len(b) > MaxLock {
-		return nil, limit("lock", fmt.Sprintf("%d bytes", MaxLock), "export it anew")
+		return nil, limit("lock", fmt.Sprintf("%d bytes", MaxLock), "export it again")
 	}
 	const remedy = "give a file that skerry env export wrote"
 	var l Lock
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&l); err != nil {
-		return nil, Refuse(Invalid, "lock", remedy, "is no lock file: %v", err)
+		return nil, Refuse(Invalid, "lock", remedy, "is not a lock file: %v", err)
 	}
 	if d.More() {
-		return nil, Refuse(Invalid, "lock", remedy, "has something behind its end")
+		return nil, Refuse(Invalid, "lock", remedy, "has trailing text")
 	}
 	if l.Format != LockFormat {
-		return nil, Refuse(Invalid, "lock.format", "export it anew with this version", "%d is not known, only %d", l.Format, LockFormat)
+		return nil, Refuse(Invalid, "lock.format", "export it again with this version", "%d is not known, only %d", l.Format, LockFormat)
 	}
 	if l.Language != Python && l.Language != R {
-		return nil, Refuse(Invalid, "lock.language", "use python or r", "%.40q is no language", l.Language)
+		return nil, Refuse(Invalid, "lock.language", "use python or r", "%.40q is not a language", l.Language)
 	}
 	total := 0
 	for i, layer := range l.Layers {
 		if !slices.Contains(layerOrder, layer.Manager) {
-			return nil, Refuse(Invalid, fmt.Sprintf("lock.layers[%d].manager", i), "use pip, conda or cran", "%.40q is no manager", layer.Manager)
+			return nil, Refuse(Invalid, fmt.Sprintf("lock.layers[%d].manager", i), "use pip, conda or cran", "%.40q is not a manager", layer.Manager)
 		}
 		if slices.ContainsFunc(l.Layers[:i], func(other Layer) bool { return other.Manager == layer.Manager }) {
 			return nil, Refuse(Invalid, fmt.Sprintf("lock.layers[%d].manager", i), remedy, "%s has a layer already", layer.Manager)

@@ -26,7 +26,7 @@ func CheckName(name string) error {
 	case len(name) > MaxName:
 		return limit("name", fmt.Sprintf("%d characters", MaxName), "use a shorter name")
 	case !namePattern.MatchString(name):
-		return Refuse(Invalid, "name", "use letters, digits, space, dot, _ and -, starting with a letter or digit", "%.80q is no name of an environment", name)
+		return Refuse(Invalid, "name", "use letters, digits, space, dot, _ and -, starting with a letter or digit", "%.80q is not a name of an environment", name)
 	case strings.TrimRight(name, " .") != name:
 		return Refuse(Invalid, "name", "remove it", "%.80q ends with a space or a dot", name)
 	}

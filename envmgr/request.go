@@ -84,7 +84,7 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 		return none(Refuse(Protected, "shared", "ask an admin", "only an admin makes an environment for all agents"))
 	}
 	if req.Python != "" && !pythonVersion.MatchString(req.Python) {
-		return none(Refuse(Invalid, "python", "give a version such as 3.11", "%.20q is no version of Python", req.Python))
+		return none(Refuse(Invalid, "python", "give a version such as 3.11", "%.20q is not a version of Python", req.Python))
 	}
 	if req.Python != "" && (req.Base != "" || req.Lock != nil) {
 		return none(Refuse(Invalid, "python", "leave it out", "the base or the lock says which Python it is"))
@@ -122,7 +122,7 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 		}
 	}
 	if env.Language != Python && env.Language != R {
-		return none(Refuse(Invalid, "language", "use python or r", "%.40q is no language", env.Language))
+		return none(Refuse(Invalid, "language", "use python or r", "%.40q is not a language", env.Language))
 	}
 	m, err := s.manager(ctx, "manager", req.Manager, env.Language)
 	if err != nil {
@@ -174,7 +174,7 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 		return env, Revision{}, err
 	}
 	if env.Head == "" && !s.changing(env.ID) {
-		return env, Revision{}, Refuse(NotReady, "environmentId", "create it anew under the same name", "its first revision failed")
+		return env, Revision{}, Refuse(NotReady, "environmentId", "create it again under the same name", "its first revision failed")
 	}
 	if req.Manager == "" {
 		req.Manager = env.Manager

@@ -206,7 +206,7 @@ func (s *Service) known(ctx context.Context, agent, key, hash string) (*Revision
 	case err != nil:
 		return nil, err
 	case r.KeyHash != hash:
-		return nil, Refuse(KeyReused, "idempotencyKey", "use a new key for a new request", "this key came first with another request")
+		return nil, Refuse(KeyReused, "idempotencyKey", "use a new key for a new request", "was already used with a different request")
 	}
 	return &r, nil
 }

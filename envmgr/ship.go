@@ -120,7 +120,7 @@ func (f Platform) check() error {
 	}
 	if p := f.Interpreter; p != "" {
 		if !program(p) {
-			return Refuse(Incompatible, "runner", "have it installed there, or make the environment by conda, which brings its own", "the environment runs on %s, version %s, which this runner has not", p, f.Version)
+			return Refuse(Incompatible, "runner", "have it installed there, or make the environment by conda, which brings its own", "the environment runs on %s, version %s, which this runner lacks", p, f.Version)
 		}
 	}
 	return nil

@@ -77,7 +77,7 @@ func (s *Service) step(ctx context.Context, rev *Revision, step Step) (StepResul
 	case out.Cancelled:
 		return result, &failure{Cancelled, Failure{Step: step.Name, Reason: WasCancelled, Detail: "cancelled during " + step.Name}}
 	case out.Lost:
-		return result, fail(step.Name, Lost, "repeat the call", "how far %s came is not known: %s", step.Name, out.Detail)
+		return result, fail(step.Name, Lost, "repeat the call", "the outcome of %s is unknown: %s", step.Name, out.Detail)
 	}
 	if out.Result != nil {
 		d := json.NewDecoder(bytes.NewReader(out.Result))

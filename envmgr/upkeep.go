@@ -169,7 +169,7 @@ func (s *Service) Rollback(ctx context.Context, c Caller, environment, revision 
 }
 
 func underWay() *Error {
-	return Refuse(NotReady, "environmentId", "wait for it, or cancel it", "a change of this environment is under way")
+	return Refuse(NotReady, "environmentId", "wait for it, or cancel it", "a change of this environment is in progress")
 }
 
 // Delete forgets an environment. Executions that use it go on.

@@ -218,7 +218,7 @@ func (c Config) Validate() error {
 	case c.Limits.CPUs != 0 && !(c.Limits.CPUs >= leastCPUs && c.Limits.CPUs <= mostCPUs): // not a number neither
 		return &config.FieldError{Field: "limits.cpus", Problem: fmt.Sprintf("is %v, not 0 or from %v to %v", c.Limits.CPUs, leastCPUs, mostCPUs), Remedy: "use 0 for no limit"}
 	case c.Limits.ThreadsHint < 0 || c.Limits.ThreadsHint > mostCPUs:
-		return &config.FieldError{Field: "limits.threads_hint", Problem: fmt.Sprintf("is not from 0 to %d", mostCPUs), Remedy: "use 0 to tell nothing"}
+		return &config.FieldError{Field: "limits.threads_hint", Problem: fmt.Sprintf("is not from 0 to %d", mostCPUs), Remedy: "use 0 for no hint"}
 	case c.Limits.Memory > 0 && c.Limits.Memory < leastMemory:
 		return &config.FieldError{Field: "limits.memory", Problem: "is less than any program needs", Remedy: fmt.Sprintf("use 0 for no limit, or at least %v", leastMemory)}
 	case c.Grace < 0:
@@ -269,7 +269,7 @@ func (c Config) proxy() (func(*url.URL) (*url.URL, error), error) {
 	}
 	u, err := url.Parse(c.Proxy)
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
-		return nil, &config.FieldError{Field: "proxy", Problem: "is no URL of an HTTP proxy", Remedy: "write for example http://proxy:3128, or none"}
+		return nil, &config.FieldError{Field: "proxy", Problem: "is not a URL of an HTTP proxy", Remedy: "write for example http://proxy:3128, or none"}
 	}
 	return func(*url.URL) (*url.URL, error) { return u, nil }, nil
 }

@@ -73,11 +73,11 @@ func defaultEnvironments() Environments {
 
 func (e Environments) validate(sandbox Sandbox) error {
 	if e.Preset != pip.Official && pip.Presets[e.Preset] == "" {
-		return &config.FieldError{Field: "environments.preset", Problem: fmt.Sprintf("%q is no preset", e.Preset), Remedy: "use official, tuna, ustc or huawei"}
+		return &config.FieldError{Field: "environments.preset", Problem: fmt.Sprintf("%q is not a preset", e.Preset), Remedy: "use official, tuna, ustc or huawei"}
 	}
 	for field, program := range map[string]string{"python": e.Python, "uv": e.UV, "r": e.R, "conda": e.Conda, "rattler": e.Rattler} {
 		if program != "" && !filepath.IsAbs(program) {
-			return &config.FieldError{Field: "environments." + field, Problem: "is no absolute path", Remedy: "give the program's path, such as /usr/bin/python3"}
+			return &config.FieldError{Field: "environments." + field, Problem: "is not an absolute path", Remedy: "give the program's path, such as /usr/bin/python3"}
 		}
 	}
 	if err := e.validateConda(sandbox); err != nil {
@@ -95,7 +95,7 @@ func (e Environments) validate(sandbox Sandbox) error {
 	}
 	for i, dir := range e.FindLinks {
 		if !filepath.IsAbs(dir) || !sandbox.shows(dir) {
-			return &config.FieldError{Field: fmt.Sprintf("environments.find_links[%d]", i), Problem: "is no absolute path that sandboxes see", Remedy: "add it to sandbox.read_only"}
+			return &config.FieldError{Field: fmt.Sprintf("environments.find_links[%d]", i), Problem: "is not an absolute path that sandboxes see", Remedy: "add it to sandbox.read_only"}
 		}
 	}
 	if e.PerAgent < 1 || e.Queue < 0 || e.KeepRevisions < 0 || e.Timeout <= 0 {
@@ -113,14 +113,14 @@ func (e Environments) validateConda(sandbox Sandbox) error {
 	}
 	for i, channel := range e.AllowChannels {
 		if dir, local := strings.CutPrefix(channel, "file://"); local && !sandbox.shows(dir) {
-			return &config.FieldError{Field: fmt.Sprintf("environments.allow_channels[%d]", i), Problem: "is no directory that sandboxes see", Remedy: "add it to sandbox.read_only"}
+			return &config.FieldError{Field: fmt.Sprintf("environments.allow_channels[%d]", i), Problem: "is not a directory that sandboxes see", Remedy: "add it to sandbox.read_only"}
 		}
 	}
 	switch {
 	case e.Conda != "" && e.Rattler != "":
 		return &config.FieldError{Field: "environments.rattler", Problem: "is set beside environments.conda", Remedy: "leave one out"}
 	case e.Rattler != "" && !sandbox.shows(e.Rattler) && !strings.HasPrefix(e.Rattler, "/usr/"):
-		return &config.FieldError{Field: "environments.rattler", Problem: "is no directory that sandboxes see", Remedy: "add it to sandbox.read_only"}
+		return &config.FieldError{Field: "environments.rattler", Problem: "is not a directory that sandboxes see", Remedy: "add it to sandbox.read_only"}
 	}
 	return nil
 }

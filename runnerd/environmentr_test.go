@@ -109,7 +109,7 @@ func scienceRepository(t *testing.T) *rRepository {
 	r.add("upper", "1.0", "basal (>= 1.0)", map[string]string{"NAMESPACE": "importFrom(basal, one)\nexport(two)\n", "R/code.R": "two <- function() one() + 1\n"})
 	r.add("incode", "0.3", "", map[string]string{"NAMESPACE": "useDynLib(incode)\nexport(three)\n", "R/code.R": "three <- function() .Call(\"three\", PACKAGE = \"incode\")\n",
 		"src/code.c": "#include <Rinternals.h>\nSEXP three(void) { return ScalarInteger(3); }\n"})
-	r.add("broken", "1.0", "", map[string]string{"NAMESPACE": "useDynLib(broken)\n", "R/code.R": "x <- 1\n", "src/code.c": "this is no C\n"})
+	r.add("broken", "1.0", "", map[string]string{"NAMESPACE": "useDynLib(broken)\n", "R/code.R": "x <- 1\n", "src/code.c": "this is not a C\n"})
 	r.add("unloadable", "1.0", "", map[string]string{"NAMESPACE": "export(x)\n", "R/code.R": "x <- 1\n.onLoad <- function(libname, pkgname) stop(\"no such device here\")\n"})
 	r.index()
 	return r

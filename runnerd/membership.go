@@ -118,7 +118,7 @@ func (m *membership) enter(ctx context.Context, token func() (string, error)) (l
 	}
 	if name := m.d.identity.Leaf().Name; name != m.d.cfg.Name {
 		return cfg, nil, &config.FieldError{Field: "name", Problem: fmt.Sprintf("is %q, the certificate in data_dir is for %q", m.d.cfg.Name, name),
-			Remedy: "keep the name, or join anew with an empty data_dir"}
+			Remedy: "keep the name, or join again with an empty data_dir"}
 	}
 	cfg.TLS = m.d.identity.ClientTLS(identity.RoleCoordinator)
 	// A certificate that was denied does for nothing; there may be a new token.

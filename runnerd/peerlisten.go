@@ -54,15 +54,15 @@ func (p Peer) validate() error {
 	}
 	host, _, err := net.SplitHostPort(p.Listen)
 	if err != nil {
-		return &config.FieldError{Field: "peer.listen", Problem: "is no host:port", Remedy: "write for example 10.0.0.7:7430"}
+		return &config.FieldError{Field: "peer.listen", Problem: "is not a host:port", Remedy: "write for example 10.0.0.7:7430"}
 	}
 	there, port, err := net.SplitHostPort(p.advertised())
 	if err != nil || port == "0" {
-		return &config.FieldError{Field: "peer.advertise", Problem: "is no host:port", Remedy: "write the address at which other runners reach this one"}
+		return &config.FieldError{Field: "peer.advertise", Problem: "is not a host:port", Remedy: "write the address at which other runners reach this one"}
 	}
 	ip := net.ParseIP(there)
 	if there == "" || (ip != nil && ip.IsUnspecified()) {
-		return &config.FieldError{Field: "peer.advertise", Problem: fmt.Sprintf("would tell others to dial %q", p.advertised()),
+		return &config.FieldError{Field: "peer.advertise", Problem: fmt.Sprintf("would advertise %q", p.advertised()),
 			Remedy: "write the address at which other runners reach this one"}
 	}
 	if isLoopback(there) && !isLoopback(host) {

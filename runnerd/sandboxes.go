@@ -77,7 +77,7 @@ func (s Sandbox) validate(uids UIDs) error {
 		}
 	}
 	if s.RequireTier != "" && !sandbox.Tier(s.RequireTier).AtLeast(sandbox.TierNone) {
-		return &config.FieldError{Field: "sandbox.require_tier", Problem: fmt.Sprintf("is %q, which is no tier", s.RequireTier), Remedy: "use one that runnerd doctor prints"}
+		return &config.FieldError{Field: "sandbox.require_tier", Problem: fmt.Sprintf("is %q, which is not a tier", s.RequireTier), Remedy: "use one that runnerd doctor prints"}
 	}
 	if err := s.validateReadOnly(); err != nil {
 		return err

@@ -27,7 +27,7 @@ func TestConformance(t *testing.T) {
 		t.Run("places", func(t *testing.T) { conformPlaces(t, w) })
 		t.Run("stdin", func(t *testing.T) { conformStdin(t, w) })
 		t.Run("identity", func(t *testing.T) { conformIdentity(t, w) })
-		t.Run("name spaces", func(t *testing.T) { conformNamespaces(t, w) })
+		t.Run("namespaces", func(t *testing.T) { conformNamespaces(t, w) })
 		t.Run("foreign calls", func(t *testing.T) { conformForeignCalls(t, w) })
 		t.Run("time-out", func(t *testing.T) { conformTimeout(t, w) })
 		t.Run("cancel", func(t *testing.T) { conformCancel(t, w) })

@@ -20,7 +20,7 @@ func (p Policy) validateDevices() error {
 		name, ok := strings.CutPrefix(d.Target, "/dev/")
 		first, _, _ := strings.Cut(name, "/")
 		if !ok || path.Clean(d.Target) != d.Target || slices.Contains(ownDevices, first) || seen[d.Target] {
-			return &PolicyError{"Devices", fmt.Sprintf("%q is no free place below /dev", d.Target), nil}
+			return &PolicyError{"Devices", fmt.Sprintf("%q is not a free place below /dev", d.Target), nil}
 		}
 		seen[d.Target] = true
 	}

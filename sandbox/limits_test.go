@@ -68,7 +68,7 @@ os.close(w); os.read(r, 1)`)
 
 func TestProcessLimitHolds(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
-		for name, off := range map[string]bool{"control groups": false, "rlimits": true} {
+		for name, off := range map[string]bool{"cgroups": false, "rlimits": true} {
 			t.Run(name, func(t *testing.T) {
 				w := open(t, func(c *Config) { c.NoCgroups = off })
 				if !off {
@@ -226,7 +226,7 @@ func assertNoGroups(t *testing.T, h *Host) {
 			t.Fatal(err)
 		}
 		if len(left) > 0 {
-			t.Errorf("control groups left: %v", left)
+			t.Errorf("cgroups left: %v", left)
 		}
 	}
 }

@@ -268,7 +268,7 @@ func (p Policy) validateText() error {
 	}
 	for name, value := range p.Env {
 		if name == "" || strings.ContainsAny(name, "=\x00") || strings.ContainsRune(value, 0) {
-			return &PolicyError{"Env", fmt.Sprintf("%q is no name, or its value no text, of an environment variable", name), nil}
+			return &PolicyError{"Env", fmt.Sprintf("%q is not a name, or its value no text, of an environment variable", name), nil}
 		}
 	}
 	if strings.ContainsRune(p.Cwd+p.Hostname, 0) {

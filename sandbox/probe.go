@@ -41,7 +41,7 @@ func (p *prober) run(ctx context.Context) error {
 		return ctx.Err()
 	}
 	disable := p.tryOption(ctx, "--disable-userns")
-	p.add(Guarantee{Name: CgroupNamespace, Available: p.tryOption(ctx, "--unshare-cgroup"), Remedy: "a kernel with CONFIG_CGROUPS and cgroup name spaces"})
+	p.add(Guarantee{Name: CgroupNamespace, Available: p.tryOption(ctx, "--unshare-cgroup"), Remedy: "a kernel with CONFIG_CGROUPS and cgroup namespaces"})
 	p.cgroups()
 	p.quotas()
 	p.host.backend = bwrapBackend{bubblewrap.New(bubblewrap.Config{
@@ -152,11 +152,11 @@ func (p *prober) cgroups() {
 		g := Guarantee{Name: c.name, Available: p.host.layout.Has(c.controller)}
 		switch {
 		case c.name == ProcessLimit && p.host.processesByRlimit:
-			g.Available, g.Why = true, "by the sandbox's user name space"
+			g.Available, g.Why = true, "by the sandbox's user namespace"
 		case g.Available:
-			g.Why = "control groups, " + p.host.layout.Version()
+			g.Why = "cgroups, " + p.host.layout.Version()
 		case p.config.NoCgroups:
-			g.Why, g.Remedy = "control groups are switched off", "switch them on in the daemon's configuration"
+			g.Why, g.Remedy = "cgroups are switched off", "switch them on in the daemon's configuration"
 		default:
 			g.Why = p.host.layout.Why[c.controller]
 			g.Remedy = "run the daemon as root or as a systemd unit with Delegate=yes; until then limits hold for single processes only"
@@ -199,12 +199,12 @@ func explainUserns(sysctls string, failure error) (why, remedy string) {
 	}
 	switch {
 	case read("kernel/unprivileged_userns_clone") == "0":
-		return "user name spaces are switched off (kernel.unprivileged_userns_clone is 0)", "sysctl -w kernel.unprivileged_userns_clone=1, and a file in /etc/sysctl.d to keep it"
+		return "user namespaces are switched off (kernel.unprivileged_userns_clone is 0)", "sysctl -w kernel.unprivileged_userns_clone=1, and a file in /etc/sysctl.d to keep it"
 	case read("user/max_user_namespaces") == "0":
-		return "user name spaces are switched off (user.max_user_namespaces is 0)", "sysctl -w user.max_user_namespaces=63000, and a file in /etc/sysctl.d to keep it"
+		return "user namespaces are switched off (user.max_user_namespaces is 0)", "sysctl -w user.max_user_namespaces=63000, and a file in /etc/sysctl.d to keep it"
 	case read("kernel/apparmor_restrict_unprivileged_userns") == "1":
-		return "AppArmor lets only confined programs make user name spaces (kernel.apparmor_restrict_unprivileged_userns is 1)",
+		return "AppArmor lets only confined programs make user namespaces (kernel.apparmor_restrict_unprivileged_userns is 1)",
 			"load an AppArmor profile that grants bwrap 'userns' (see deploy/apparmor), or sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
 	}
-	return failure.Error(), "if this is a container, its runtime must allow user name spaces (docker: --security-opt seccomp=unconfined or a profile that allows clone with CLONE_NEWUSER)"
+	return failure.Error(), "if this is a container, its runtime must allow user namespaces (docker: --security-opt seccomp=unconfined or a profile that allows clone with CLONE_NEWUSER)"
 }

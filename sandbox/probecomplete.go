@@ -35,7 +35,7 @@ func (p *prober) tryComplete(ctx context.Context, nested string) error {
 		g := Guarantee{Name: name, Available: failure == "" && ok, Why: why}
 		if !g.Available {
 			g.Why = strings.TrimSpace(failure + " " + strings.Join(seen, "; "))
-			g.Remedy = "a kernel with CONFIG_SECCOMP_FILTER and network name spaces; then ask the project, with this report"
+			g.Remedy = "a kernel with CONFIG_SECCOMP_FILTER and network namespaces; then ask the project, with this report"
 		}
 		p.addMade(g)
 	}

@@ -23,7 +23,7 @@ func (p *prober) runContainerd(ctx context.Context) error {
 		return ctx.Err() //nolint:nilerr // the report says it
 	}
 	_, err = os.Stat("/proc/self/ns/cgroup")
-	p.add(Guarantee{Name: CgroupNamespace, Available: err == nil, Remedy: "a kernel with CONFIG_CGROUPS and cgroup name spaces"})
+	p.add(Guarantee{Name: CgroupNamespace, Available: err == nil, Remedy: "a kernel with CONFIG_CGROUPS and cgroup namespaces"})
 	p.cgroups()
 	if err := p.tryComplete(ctx, "by seccomp"); err != nil {
 		return err

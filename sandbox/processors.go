@@ -34,7 +34,7 @@ type share struct {
 func NewProcessors() (*Processors, error) {
 	var set unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &set); err != nil {
-		return nil, fmt.Errorf("find processors: %w", err)
+		return nil, fmt.Errorf("find CPUs: %w", err)
 	}
 	p := &Processors{load: map[int]float64{}, held: map[string]share{}}
 	for cpu := 0; len(p.allowed) < set.Count(); cpu++ {
@@ -133,7 +133,7 @@ func (h *Host) tellProcessors(p Policy) (Policy, error) {
 	path := filepath.Join(h.config.StateDir, "online-"+strconv.Itoa(n))
 	if _, err := os.Stat(path); err != nil {
 		if err := writeOnline(path, n); err != nil {
-			return p, fmt.Errorf("tell processors: %w", err)
+			return p, fmt.Errorf("set the visible CPUs: %w", err)
 		}
 	}
 	p.ReadOnly = append(slices.Clone(p.ReadOnly), Bind{Source: path, Target: onlineFile})

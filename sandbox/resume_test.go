@@ -163,7 +163,7 @@ func TestEndRemovesGroupsOfRunc(t *testing.T) {
 	w := onContainerd(sandboxtest.StartContainerd(t))(t, nil)
 	roots, err := filepath.Glob("/sys/fs/cgroup/*/skerry-containerd")
 	if err != nil || len(roots) == 0 {
-		sandboxtest.Require(t, fmt.Errorf("no hierarchy of control groups of version 1: %w", err))
+		sandboxtest.Require(t, fmt.Errorf("no hierarchy of cgroups of version 1: %w", err))
 	}
 	id := fmt.Sprintf("ex_%d_g%d", os.Getpid(), executions.Add(1))
 	group := filepath.Join(roots[0], id)

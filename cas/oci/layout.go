@@ -103,7 +103,7 @@ func (s source) open(name string) (*os.File, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && !info.Mode().IsRegular() {
-		err = fmt.Errorf("%s is no regular file: %w", name, cas.ErrCorrupt)
+		err = fmt.Errorf("%s is not a regular file: %w", name, cas.ErrCorrupt)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -125,7 +125,7 @@ func (s source) blob(desc v1.Descriptor) (*checked, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && info.Size() != desc.Size {
-		err = fmt.Errorf("blob %s is no file of %d bytes: %w", desc.Digest, desc.Size, cas.ErrCorrupt)
+		err = fmt.Errorf("blob %s is not a file of %d bytes: %w", desc.Digest, desc.Size, cas.ErrCorrupt)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

@@ -28,7 +28,7 @@ func TestPullAgainHeals(t *testing.T) {
 				t.Fatal(err)
 			}
 		},
-		"pack lost, index made anew": func(t *testing.T, packs string, rebuild func()) {
+		"pack lost, index rebuilt": func(t *testing.T, packs string, rebuild func()) {
 			if err := os.Remove(filepath.Join(packs, "0000000000000002.pack")); err != nil {
 				t.Fatal(err)
 			}

@@ -243,7 +243,7 @@ func (p *puller) keep(ctx context.Context, root cas.Digest) error {
 }
 
 func malformed(d cas.Digest, format string, args ...any) *Error {
-	e := failure(Protocol, "take the snapshot anew at the source", format, args...)
+	e := failure(Protocol, "take the snapshot again at the source", format, args...)
 	e.Object, e.Cause = d, errMalformedTree
 	return e
 }

@@ -29,7 +29,7 @@ type reach struct {
 	idleAt uint64 // when it was used or released last, by reaches.clock, which guards it
 }
 
-var errAbsent = failure(NotFound, "ask for a grant of a tree that the source has", "the source has not got the granted tree")
+var errAbsent = failure(NotFound, "ask for a grant of a tree that the source has", "the source lacks the granted tree")
 
 func newReach(ctx context.Context, store *cas.Store, root cas.Digest, most int) (*reach, error) {
 	session, err := store.NewSession(ctx)

@@ -52,7 +52,7 @@ func (p *puller) fetch(ctx context.Context, refs []cas.Ref, accept func(arrival)
 	defer cancel(nil)
 	// The timer rests while this side works.
 	stall := time.AfterFunc(p.opt.Stall, func() {
-		cancel(p.blame(failure(Stalled, "try again; what has arrived is kept", "nothing came for %s", p.opt.Stall)))
+		cancel(p.blame(failure(Stalled, "try again; what has arrived is kept", "no data arrived for %s", p.opt.Stall)))
 	})
 	defer stall.Stop()
 	stream, err := p.source.Fetch(ctx, batchOf(refs))
@@ -92,7 +92,7 @@ func (p *puller) lost(ctx context.Context, err error) error {
 		answer := *said
 		return p.blame(&answer)
 	}
-	e := p.blame(failure(CutOff, "try again; what has arrived is kept", "the answer was cut off"))
+	e := p.blame(failure(CutOff, "try again; what has arrived is kept", "the response was cut off"))
 	e.Cause = err
 	return e
 }
@@ -119,7 +119,7 @@ func (r *receiver) slice(ctx context.Context, s Slice) error {
 		return e
 	}
 	if len(s.Lacking) > 0 {
-		e := r.p.blame(failure(NotFound, "ask for a grant of a tree that the source has whole", "it has not got %s and %d others", s.Lacking[0], len(s.Lacking)-1))
+		e := r.p.blame(failure(NotFound, "ask for a grant of a tree that the source has whole", "it lacks %s and %d others", s.Lacking[0], len(s.Lacking)-1))
 		e.Object = s.Lacking[0]
 		return e
 	}

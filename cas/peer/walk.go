@@ -62,7 +62,7 @@ func (n *nextLevel) took(ctx context.Context, a arrival) error {
 	n.names(ctx, &a)
 	lacking, err := p.session.Missing(a.names)
 	if err != nil {
-		e := malformed(a.ref.Digest, "%s names a file with a size that it has not got", a.ref.Digest)
+		e := malformed(a.ref.Digest, "%s gives the wrong size for a file", a.ref.Digest)
 		e.Cause = err
 		return e
 	}

@@ -158,7 +158,7 @@ func (w *writeReader) await() (*bspb.WriteRequest, error) {
 	case r := <-got:
 		return r.m, r.err
 	case <-timer.C:
-		return nil, status.Errorf(codes.DeadlineExceeded, "nothing came for %s: begin the write anew", w.idle)
+		return nil, status.Errorf(codes.DeadlineExceeded, "no data arrived for %s: begin the write again", w.idle)
 	}
 }
 

@@ -78,7 +78,7 @@ func (s *Service) directory(ctx context.Context, d *repb.Digest) (*repb.Director
 	}
 	dir := &repb.Directory{}
 	if err := proto.Unmarshal(content, dir); err != nil {
-		return nil, status.Errorf(codes.InvalidArgument, "blob %s is no Directory message", d.GetHash())
+		return nil, status.Errorf(codes.InvalidArgument, "blob %s is not a Directory message", d.GetHash())
 	}
 	return dir, nil
 }

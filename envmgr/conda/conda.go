@@ -244,7 +244,7 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 		stem := p.Name + "-" + p.Version + "-" + p.Build
 		if !plainName.MatchString(p.Name) || !versionPattern.MatchString(p.Version) || !buildPattern.MatchString(p.Build) || !digestPattern.MatchString(p.SHA256) ||
 			checkURL(p.URL) != nil || file != stem+".conda" && file != stem+".tar.bz2" {
-			return envmgr.Refuse(envmgr.Invalid, at, "give a file that skerry env export wrote", "%.80q %.80q is no package with its version, build, URL and digest", p.Name, p.Version)
+			return envmgr.Refuse(envmgr.Invalid, at, "give a file that skerry env export wrote", "%.80q %.80q is not a package with its version, build, URL and digest", p.Name, p.Version)
 		}
 		if subdir != "noarch" && subdir != subdirs[runtime.GOARCH] {
 			return envmgr.Refuse(envmgr.Incompatible, at, "use a runner of the kind that the lock was made on", "%s is for %.40q, and this runner is %s", p.Name, subdir, subdirs[runtime.GOARCH])

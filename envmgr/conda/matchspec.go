@@ -74,7 +74,7 @@ func parseSpec(text string) (matchSpec, error) {
 		return s, problem("does not begin with a package's name")
 	}
 	if rest != "" && body[len(s.name)] != ' ' && !strings.ContainsRune("=<>!~", rune(rest[0])) {
-		return s, problem("has something behind the name that is no version")
+		return s, problem("has an invalid version after the name")
 	}
 	if err := s.versions(rest); err != nil || !bracket {
 		return s, err
@@ -123,7 +123,7 @@ func versionsOf(text string) (string, error) {
 		for clause := range strings.SplitSeq(part, ",") {
 			c, ok := clauseOf(strings.TrimSpace(clause))
 			if !ok {
-				return "", problem("has something that is no version")
+				return "", problem("has an invalid version")
 			}
 			all = append(all, c)
 		}
@@ -168,7 +168,7 @@ func (s *matchSpec) keys(text string) error {
 	for strings.TrimSpace(text) != "" {
 		m := keyPattern.FindStringSubmatch(text)
 		if m == nil {
-			return problem("has something in brackets that is no key with its value")
+			return problem("has text in brackets that is not key=value")
 		}
 		text = text[len(m[0]):]
 		if err := s.key(m[1], strings.TrimSpace(strings.Trim(m[2], `'"`))); err != nil {
@@ -218,7 +218,7 @@ func (m *Manager) Check(field string, packages []string, op envmgr.Operation) ([
 		if op == envmgr.OpUninstall {
 			name := strings.ToLower(text)
 			if !plainName.MatchString(name) {
-				return nil, envmgr.Refuse(envmgr.Invalid, at, "give the name alone", "%.80q is no package's name", text)
+				return nil, envmgr.Refuse(envmgr.Invalid, at, "give only the name", "%.80q is not a package name", text)
 			}
 			out = append(out, name)
 			continue

@@ -42,7 +42,7 @@ func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources,
 	case c.IndexURL != "":
 		return s, envmgr.Refuse(envmgr.Invalid, "indexUrl", "use channels, or manager pip", "conda has no index")
 	case len(c.Wheels) > 0:
-		return s, envmgr.Refuse(envmgr.Invalid, "packages", "install it with manager pip, over conda's packages", "a wheel is no conda package")
+		return s, envmgr.Refuse(envmgr.Invalid, "packages", "install it with manager pip, over conda's packages", "a wheel is not a conda package")
 	}
 	for i, channel := range c.Channels {
 		if err := m.checkChannel(fieldOf("channels", i), channel); err != nil && !m.official(ctx, channel) {
@@ -186,7 +186,7 @@ func (m *Manager) checkChannel(field, channel string) error {
 	allowed := slices.ContainsFunc(m.cfg.AllowChannels, func(a string) bool { return strings.TrimSuffix(a, "/") == strings.TrimSuffix(channel, "/") })
 	if !isURL(channel) {
 		if !channelName.MatchString(channel) || strings.Contains(channel, "..") {
-			return envmgr.Refuse(envmgr.Invalid, field, "give a name such as conda-forge, or a URL", "%.80q is no channel", channel)
+			return envmgr.Refuse(envmgr.Invalid, field, "give a name such as conda-forge, or a URL", "%.80q is not a channel", channel)
 		}
 		if allowed || channel == defaultChannel {
 			return nil
@@ -237,7 +237,7 @@ func checkURL(text string) error {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Opaque != "" || strings.ContainsAny(text, " \\\"'`<>{}|^[],;=") || strings.Contains(u.Path, "::"):
-		return problem("is no URL of a channel")
+		return problem("is not a URL of a channel")
 	case u.User != nil || strings.Contains(text, "@"):
 		return problem("has credentials")
 	case u.RawQuery != "" || u.ForceQuery || u.Fragment != "" || strings.Contains(text, "#"):
@@ -258,9 +258,9 @@ func CheckChannels(channels []string) error {
 		switch {
 		case c == "*":
 		case c == "defaults":
-			return fmt.Errorf("%q is no single channel: list its URLs", c)
+			return fmt.Errorf("%q is not a single channel: list its URLs", c)
 		case !isURL(c) && !channelName.MatchString(c):
-			return fmt.Errorf("%q is no name of a channel", c)
+			return fmt.Errorf("%q is not a name of a channel", c)
 		case isURL(c):
 			if err := checkURL(c); err != nil {
 				return fmt.Errorf("%q %w", c, err)

@@ -68,7 +68,7 @@ func (m *Manager) Languages() []envmgr.Language { return []envmgr.Language{envmg
 func (m *Manager) Available(ctx context.Context) error {
 	if m.cfg.UV != "" {
 		if info, err := os.Stat(m.cfg.UV); err != nil || info.IsDir() || info.Mode()&0o111 == 0 {
-			return fmt.Errorf("%s is no program (environments.uv)", m.cfg.UV)
+			return fmt.Errorf("%s is not a program (environments.uv)", m.cfg.UV)
 		}
 	}
 	_, err := m.site(ctx)
@@ -97,7 +97,7 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 	for i, p := range packages {
 		at := fmt.Sprintf("%s.packages[%d]", field, i)
 		if !plainName.MatchString(p.Name) || !versionPattern.MatchString(p.Version) || p.SHA256 != "" && !digestPattern.MatchString(p.SHA256) {
-			return envmgr.Refuse(envmgr.Invalid, at, "give a file that skerry env export wrote", "%.80q %.80q is no package with its version", p.Name, p.Version)
+			return envmgr.Refuse(envmgr.Invalid, at, "give a file that skerry env export wrote", "%.80q %.80q is not a package with its version", p.Name, p.Version)
 		}
 		if p.Source == "workspace" {
 			return envmgr.Refuse(envmgr.Invalid, at, "install the wheel again, or ship the environment", "%.80q came from a workspace, which a lock does not have", p.Name)
@@ -231,7 +231,7 @@ func IsWheel(entry string) bool {
 // CheckWheel checks a wheel's file name, which pip reads name and version from.
 func CheckWheel(field, name string) error {
 	if !wheelName.MatchString(name) || len(name) > 255 {
-		return envmgr.Refuse(envmgr.Invalid, field, "keep the name that the wheel was built with", "%.80q is no wheel's file name", name)
+		return envmgr.Refuse(envmgr.Invalid, field, "keep the name that the wheel was built with", "%.80q is not a wheel file name", name)
 	}
 	return nil
 }

@@ -38,18 +38,18 @@ func Requirement(field, text string) (string, error) {
 		}
 		extras, ok := extrasOf(list)
 		if !ok {
-			return refuse("%.80q has extras that are no names", text)
+			return refuse("%.80q has extras that are not valid names", text)
 		}
 		out, rest = out+extras, strings.TrimSpace(tail)
 	}
 	versions, ok := versionsOf(rest)
 	if !ok {
-		return refuse("%.80q has something that is no version specifier", text)
+		return refuse("%.80q has an invalid version specifier", text)
 	}
 	out += versions
 	if marked {
 		if !validMarker(marker) {
-			return refuse("%.80q has something that is no environment marker", text)
+			return refuse("%.80q has an invalid environment marker", text)
 		}
 		out += " ; " + strings.TrimSpace(marker)
 	}
@@ -130,7 +130,7 @@ var plainName = regexp.MustCompile(`^[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9])?$
 // Name checks a package's name alone, as uninstalling takes it.
 func Name(field, text string) (string, error) {
 	if !plainName.MatchString(text) {
-		return "", envmgr.Refuse(envmgr.Invalid, field, "give the name alone", "%.80q is no package's name", text)
+		return "", envmgr.Refuse(envmgr.Invalid, field, "give only the name", "%.80q is not a package name", text)
 	}
 	return text, nil
 }

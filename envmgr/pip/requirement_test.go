@@ -80,7 +80,7 @@ func TestLegalRequirements(t *testing.T) {
 func TestNamesOfUninstalls(t *testing.T) {
 	for _, spec := range []string{"x==1", "x[y]", "x;y", "-y", "a b", "x/y", "--yes", "x@y"} {
 		if _, err := Name("packages[0]", spec); err == nil {
-			t.Errorf("%q is no name", spec)
+			t.Errorf("%q is not a name", spec)
 		}
 	}
 	if _, err := Name("packages[0]", "ruamel.yaml"); err != nil {

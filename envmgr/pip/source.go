@@ -98,7 +98,7 @@ func (m *Manager) checkIndex(text string) error {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Host == "" || u.Opaque != "" || strings.ContainsAny(text, " \\\"'`<>{}|^"):
-		return refuse("is no URL of an index")
+		return refuse("is not a URL of an index")
 	case u.User != nil || strings.Contains(text, "@"):
 		return refuse("has credentials")
 	case u.RawQuery != "" || u.ForceQuery || u.Fragment != "" || strings.Contains(text, "#"):
@@ -136,7 +136,7 @@ func hostOf(text string) (string, error) {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https"):
-		return "", errors.New("an index is no URL with a host")
+		return "", errors.New("an index is not a URL with a host")
 	case u.User != nil:
 		return "", fmt.Errorf("the index at %s has credentials", u.Host)
 	case u.Port() != "":

@@ -63,7 +63,7 @@ func (m *Manager) Available(context.Context) error {
 	case err != nil:
 		return err
 	case info.IsDir() || info.Mode()&0o111 == 0:
-		return fmt.Errorf("%s is no program (environments.r)", m.cfg.Interpreter)
+		return fmt.Errorf("%s is not a program (environments.r)", m.cfg.Interpreter)
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ var (
 func (m *Manager) Check(field string, packages []string, _ envmgr.Operation) ([]string, error) {
 	for i, p := range packages {
 		if !namePattern.MatchString(p) {
-			return nil, envmgr.Refuse(envmgr.Invalid, fmt.Sprintf("%s[%d]", field, i), "give the name alone, such as data.table", "%.80q is no name of an R package", p)
+			return nil, envmgr.Refuse(envmgr.Invalid, fmt.Sprintf("%s[%d]", field, i), "give only the name, such as data.table", "%.80q is not a name of an R package", p)
 		}
 	}
 	return packages, nil
@@ -90,7 +90,7 @@ func (m *Manager) Check(field string, packages []string, _ envmgr.Operation) ([]
 func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 	for i, p := range packages {
 		if !namePattern.MatchString(p.Name) || !versionPattern.MatchString(p.Version) || p.SHA256 != "" && !digestPattern.MatchString(p.SHA256) {
-			return envmgr.Refuse(envmgr.Invalid, fmt.Sprintf("%s.packages[%d]", field, i), "give a file that skerry env export wrote", "%.80q %.80q is no package with its version", p.Name, p.Version)
+			return envmgr.Refuse(envmgr.Invalid, fmt.Sprintf("%s.packages[%d]", field, i), "give a file that skerry env export wrote", "%.80q %.80q is not a package with its version", p.Name, p.Version)
 		}
 	}
 	return nil

@@ -105,7 +105,7 @@ func bioconductor(base, version string) map[string]string {
 // hostOf gives what a step must reach for a repository; "" for a directory.
 func hostOf(text string) (string, error) {
 	u, err := url.Parse(text)
-	bad := envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin: give https, http or file URLs (environments.cran)", "the repository %.200q is no URL", text)
+	bad := envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin: give https, http or file URLs (environments.cran)", "the repository %.200q is not a URL", text)
 	if err != nil || strings.ContainsAny(text, " \t\r\n=") {
 		return "", bad
 	}
@@ -140,7 +140,7 @@ func (m *Manager) site(ctx context.Context) (site, error) {
 	out, err := exec.CommandContext(ctx, m.cfg.Interpreter, "--no-save", "--no-restore", "--no-environ", "--no-init-file", "--no-echo", "-e", askSite).Output()
 	lines := strings.Split(strings.TrimRight(string(out), "\n"), "\n")
 	if err != nil || len(lines) != 2 {
-		return site{}, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin", "the host's %s does not answer: %v", m.cfg.Interpreter, err)
+		return site{}, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin", "the host's %s does not respond: %v", m.cfg.Interpreter, err)
 	}
 	at := site{cran: lines[0], version: lines[1]}
 	if at.cran == "@CRAN@" { // R asks people then
@@ -159,7 +159,7 @@ func CheckRepository(text string) error {
 		return nil
 	}
 	if _, err := hostOf(text); err != nil {
-		return fmt.Errorf("%q is no https, http or file URL", text)
+		return fmt.Errorf("%q is not an https, http or file URL", text)
 	}
 	return nil
 }

@@ -199,7 +199,7 @@ func (d *Driver) numberByNodes(devices []npu.Device) {
 func (d *Driver) locate(dev *npu.Device) {
 	if dev.Logic == npu.Unknown {
 		dev.ID = npu.DeviceID(fmt.Sprintf("ascend-card%d-chip%d", dev.Card, dev.Chip))
-		dev.Fault = npu.Faultf(npu.ReasonNoNumber, "no tool told which device node is NPU %d chip %d", dev.Card, dev.Chip)
+		dev.Fault = npu.Faultf(npu.ReasonNoNumber, "no tool reported which device node is NPU %d chip %d", dev.Card, dev.Chip)
 		return
 	}
 	dev.ID = npu.DeviceID("ascend" + strconv.Itoa(int(dev.Logic)))
@@ -208,7 +208,7 @@ func (d *Driver) locate(dev *npu.Device) {
 	case err != nil:
 		dev.Fault = npu.Faultf(npu.ReasonNoNode, "%v", err)
 	case !dev.Health.Usable():
-		dev.Fault = npu.Faultf(npu.ReasonUnhealthy, "npu-smi tells health %q", dev.Health)
+		dev.Fault = npu.Faultf(npu.ReasonUnhealthy, "npu-smi reports health %q", dev.Health)
 	}
 }
 
@@ -224,7 +224,7 @@ func characterDevice(path string) error {
 		return &os.PathError{Op: "stat", Path: path, Err: err}
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFCHR {
-		return fmt.Errorf("%s is no character device", path)
+		return fmt.Errorf("%s is not a character device", path)
 	}
 	return nil
 }

@@ -193,7 +193,7 @@ func judge(dev npu.Device, code int, out string) *npu.Fault {
 		return npu.Faultf(npu.ReasonProbe, "the node of %s is that of the chip at %s, not at %s", dev.ID, c.bus, dev.Bus)
 	}
 	if h := chips[0].health; !h.Usable() {
-		return npu.Faultf(npu.ReasonUnhealthy, "npu-smi tells health %q", h)
+		return npu.Faultf(npu.ReasonUnhealthy, "npu-smi reports health %q", h)
 	}
 	return nil
 }

@@ -195,7 +195,7 @@ func TestFaults(t *testing.T) {
 		"interface":    {"netDevices: [{hostInterfaceName: ib0, name: ib0}]", "NOT_SUPPORTED: the spec asks for the network interface ib0"},
 		"RDT":          {"intelRdt: {closID: a}", "a class of Intel RDT"},
 		"no node":      {"deviceNodes: [{path: /dev/gone, hostPath: ROOT/dev/gone}]", "NO_DEVICE_NODE"},
-		"no device":    {"deviceNodes: [{path: /dev/x, hostPath: ROOT/lib}]", "is no character device"},
+		"no device":    {"deviceNodes: [{path: /dev/x, hostPath: ROOT/lib}]", "is not a character device"},
 		"node outside": {"deviceNodes: [{path: /run/x, hostPath: ROOT/dev/manager}]", "which is not below /dev"},
 		"root's":       {"deviceNodes: [{path: /dev/root, hostPath: ROOT/dev/root}]", "NOT_PERMITTED"},
 		"same place":   {"deviceNodes: [{path: /dev/card0, hostPath: ROOT/dev/manager}]", "would both be at /dev/card0"},

@@ -8,9 +8,10 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-	"skerry.internal/npu"
 	"tags.cncf.io/container-device-interface/pkg/cdi"
 	specs "tags.cncf.io/container-device-interface/specs-go"
+
+	"skerry.internal/npu"
 )
 
 // lists are variables that hold paths.
@@ -79,7 +80,7 @@ func (b *builder) node(n *specs.DeviceNode) {
 		return
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFCHR {
-		b.refuse(npu.ReasonNoNode, "%s is no character device", node.Host)
+		b.refuse(npu.ReasonNoNode, "%s is not a character device", node.Host)
 		return
 	}
 	for _, other := range b.needs.Nodes {
@@ -94,7 +95,7 @@ func (b *builder) node(n *specs.DeviceNode) {
 	b.needs.Nodes = append(b.needs.Nodes, node)
 	if st.Mode&0o006 != 0o006 && st.Mode&0o060 != 0 {
 		if st.Gid == 0 {
-			b.refuse(npu.ReasonNotPermitted, "%s can be opened by root's group alone; give it a group of its own", node.Host)
+			b.refuse(npu.ReasonNotPermitted, "%s can be opened only by root's group; give it a group of its own", node.Host)
 			return
 		}
 		b.group(int(st.Gid))
@@ -123,7 +124,7 @@ func (b *builder) mount(m *specs.Mount) {
 		b.refuse(npu.ReasonUnsupported, "the spec asks for two mounts at %s", mount.Sandbox)
 	default:
 		if _, err := os.Stat(mount.Host); err != nil {
-			b.refuse(npu.ReasonNotReady, "%v; generate the vendor's spec anew if the driver has changed", err)
+			b.refuse(npu.ReasonNotReady, "%v; generate the vendor's spec again if the driver has changed", err)
 			return
 		}
 		b.needs.Mounts = append(b.needs.Mounts, mount)

@@ -75,7 +75,7 @@ func (d *Driver) device(i int, s script) npu.Device {
 		Card: npu.CardID(i / 2), Chip: npu.ChipID(i % 2), Logic: npu.LogicID(i), Physical: npu.PhysicalID(i),
 		Bus: fmt.Sprintf("%04x:01:%02x.%x", i/2>>5, i/2&31, i%2), Memory: memory, Health: s.health, Fault: s.fault, Node: hostNode, Readings: readings(i)}
 	if dev.Fault == nil && !dev.Health.Usable() {
-		dev.Fault = npu.Faultf(npu.ReasonUnhealthy, "the chip's script tells health %q", dev.Health)
+		dev.Fault = npu.Faultf(npu.ReasonUnhealthy, "the chip's script reports health %q", dev.Health)
 	}
 	return dev
 }
@@ -95,7 +95,7 @@ func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
 	visible := make([]string, len(devices))
 	for i, dev := range devices {
 		if dev.Kind != d.Name() || dev.Logic <= last {
-			return npu.Needs{}, fmt.Errorf("device %s is no %s chip that follows in ascending order", dev.ID, d.Name())
+			return npu.Needs{}, fmt.Errorf("device %s is not a %s chip that follows in ascending order", dev.ID, d.Name())
 		}
 		last = dev.Logic
 		visible[i] = strconv.Itoa(i)

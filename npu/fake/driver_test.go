@@ -71,7 +71,7 @@ func TestScripts(t *testing.T) {
 		}
 		got = append(got, line)
 	}
-	want := []string{`fake0 UNHEALTHY: the chip's script tells health "critical"`, "fake1 DEVICE_USED: held by a container", "fake2", "fake5"}
+	want := []string{`fake0 UNHEALTHY: the chip's script reports health "critical"`, "fake1 DEVICE_USED: held by a container", "fake2", "fake5"}
 	if !reflect.DeepEqual(got, want) || len(s.Unreadable) != 1 {
 		t.Errorf("%q\nunreadable %q", got, s.Unreadable)
 	}

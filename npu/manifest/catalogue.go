@@ -109,7 +109,7 @@ func readFile(files fs.FS, name string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !info.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is no file", name)
+		return nil, fmt.Errorf("%s is not a file", name)
 	case info.Mode().Perm()&0o002 != 0:
 		return nil, fmt.Errorf("%s can be written by everybody: chmod o-w", name)
 	}

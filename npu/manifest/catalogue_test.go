@@ -39,7 +39,7 @@ func TestLoad(t *testing.T) {
 	for _, p := range c.Problems() {
 		got = append(got, strings.ReplaceAll(p.String(), dir+"/", ""))
 	}
-	want := []string{"c.yaml: id a is that of b.yaml", "d.yml: not read; rename it to *.yaml", "e.yaml:1: did not find expected node content", "f.yaml: f.yaml is no file"}
+	want := []string{"c.yaml: id a is that of b.yaml", "d.yml: not read; rename it to *.yaml", "e.yaml:1: did not find expected node content", "f.yaml: f.yaml is not a file"}
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("%q", got)
 	}

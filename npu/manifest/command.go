@@ -96,7 +96,7 @@ func (w *Workload) value(r Run, kind, name string) (string, error) {
 	case "input":
 		input := r.Inputs[name]
 		if input != "" && (strings.HasPrefix(input, "-") || !filepath.IsLocal(input)) {
-			return "", fmt.Errorf("input %s is no path beneath the workspace: %q", name, clip(input))
+			return "", fmt.Errorf("input %s is not a path beneath the workspace: %q", name, clip(input))
 		}
 		if input != "" {
 			value = path.Join(r.Workspace, input)

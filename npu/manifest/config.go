@@ -77,7 +77,7 @@ func (in Input) find(workspace *os.Root, config any) (string, error) {
 		}
 		var text bool
 		if name, text = value.(string); !text || name == "" {
-			return "", refuse(field, ReasonSchema, "give the path of a "+in.Kind.String()+" in the workspace", "it is no path")
+			return "", refuse(field, ReasonSchema, "give the path of a "+in.Kind.String()+" in the workspace", "it is not a path")
 		}
 	}
 	clean, wrong := beneath(field, name)

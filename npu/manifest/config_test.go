@@ -152,7 +152,7 @@ func TestConfigContent(t *testing.T) {
 		"many":            {`{"seeds": [` + strings.Repeat("1,", maxValues) + `1]}`, "config/seeds/99998", ReasonTooLarge, "100000 values"},
 		"mismatch":        {`{"sequences": "a", "seeds": [-1]}`, "config/seeds/0", ReasonSchema, "-1 does not fit"},
 		"no input":        {`{}`, "config/sequences", ReasonMissing, "missing"},
-		"empty input":     {`{"sequences": ""}`, "config/sequences", ReasonSchema, "no path"},
+		"empty input":     {`{"sequences": ""}`, "config/sequences", ReasonSchema, "not a path"},
 		"input gone":      {`{"sequences": "gone"}`, "config/sequences", ReasonNotFound, "has no gone"},
 		"input outside":   {`{"sequences": "/etc/passwd"}`, "config/sequences", ReasonOutside, "leads out"},
 		"input by link":   {`{"sequences": "link"}`, "config/sequences", ReasonOutside, "symbolic link"},

@@ -137,7 +137,7 @@ func (p *parser) network(n *yaml.Node) {
 // config or by its files, runs outside of a sandbox.
 func (p *parser) isolation(n *yaml.Node) {
 	if n.Kind != yaml.ScalarNode || n.Value != "sandbox" {
-		p.fail(n, "jobs run in sandboxes alone; leave it out, and name what they need of the host as assets")
+		p.fail(n, "jobs run only in sandboxes; leave it out, and name what they need of the host as assets")
 	}
 }
 
@@ -213,7 +213,7 @@ func (p *parser) output(n *yaml.Node) {
 	}
 	for part := range strings.SplitSeq(pattern, "/") {
 		if _, err := path.Match(part, ""); err != nil {
-			p.fail(n, "%q is no pattern of *, ?, [a-z] and **", clip(pattern))
+			p.fail(n, "%q is not a pattern of *, ?, [a-z] and **", clip(pattern))
 			return
 		}
 	}
@@ -228,7 +228,7 @@ func (p *parser) workspacePath(to *string) func(*yaml.Node) {
 			return
 		}
 		if !filepath.IsLocal(s) || path.Clean(s) != s || s == "." || s[0] == '-' {
-			p.fail(n, "%q is no clean path relative to the workspace", clip(s))
+			p.fail(n, "%q is not a clean path relative to the workspace", clip(s))
 			return
 		}
 		*to = s

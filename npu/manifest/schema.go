@@ -146,7 +146,7 @@ func (s schemaReader) keyword(key, value *yaml.Node, at string) {
 	case k == "format":
 		s.fail(key, "format is not checked; use pattern")
 	case !plainKeys[k]:
-		s.fail(key, "%q is no keyword of JSON Schema that is checked", clip(k))
+		s.fail(key, "%q is not a keyword of JSON Schema that is checked", clip(k))
 	default:
 		s.plain(k, value, at)
 	}
@@ -170,7 +170,7 @@ func (s schemaReader) plain(key string, value *yaml.Node, at string) {
 	case "type":
 		for _, n := range append(slices.Clone(value.Content), value) {
 			if n.Kind != yaml.SequenceNode && !types[n.Value] {
-				s.fail(n, "%q is no type; there are %s", clip(n.Value), strings.Join(slices.Sorted(maps.Keys(types)), ", "))
+				s.fail(n, "%q is not a type; there are %s", clip(n.Value), strings.Join(slices.Sorted(maps.Keys(types)), ", "))
 			}
 		}
 	}

@@ -27,8 +27,8 @@ func TestSchemaProblems(t *testing.T) {
 	tests := map[string]struct{ text, want string }{
 		"format":           {"type: string\nformat: date", "s:2: format is not checked; use pattern"},
 		"typing error":     {"properties:\n  a: {maxLenght: 3}", `s:2: "maxLenght" is no keyword`},
-		"old keyword":      {"definitions: {}", "is no keyword"},
-		"dynamic":          {"$dynamicRef: \"#x\"", "is no keyword"},
+		"old keyword":      {"definitions: {}", "is not a keyword"},
+		"dynamic":          {"$dynamicRef: \"#x\"", "is not a keyword"},
 		"another draft":    {"$schema: http://json-schema.org/draft-07/schema#", "$schema can only be"},
 		"no type":          {"type: strin", `s:1: "strin" is no type`},
 		"one of no type":   {"type: [string, any]", `"any" is no type`},

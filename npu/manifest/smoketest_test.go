@@ -141,7 +141,7 @@ func TestSmokeTestOfDeviceThatHangs(t *testing.T) {
 	cmd := exec.Command(python(t), script, "--devices", "0,1", "--timeout", "5")
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+modules, "STUB=hangs cuda:0")
 	out, err := cmd.Output()
-	if err == nil || !strings.Contains(string(out), "did not answer in time") || strings.Count(string(out), `"ok": true`) != 1 {
+	if err == nil || !strings.Contains(string(out), "did not respond in time") || strings.Count(string(out), `"ok": true`) != 1 {
 		t.Errorf("%v %s", err, out)
 	}
 }

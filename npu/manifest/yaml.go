@@ -202,7 +202,7 @@ func (r *reader) number(to *int, least, most int) func(*yaml.Node) {
 		}
 		i, err := strconv.Atoi(s)
 		if err != nil || i < least || i > most {
-			r.fail(n, "%q is no number from %d to %d", clip(s), least, most)
+			r.fail(n, "%q is not a number from %d to %d", clip(s), least, most)
 			return
 		}
 		*to = i
@@ -217,7 +217,7 @@ func (r *reader) duration(to *time.Duration, least, most time.Duration) func(*ya
 		}
 		d, err := time.ParseDuration(s)
 		if err != nil || d < least || d > most {
-			r.fail(n, "%q is no duration from %s to %s, such as 90s or 1h30m", clip(s), least, most)
+			r.fail(n, "%q is not a duration from %s to %s, such as 90s or 1h30m", clip(s), least, most)
 			return
 		}
 		*to = d
@@ -236,7 +236,7 @@ func (r *reader) size(to *uint64) func(*yaml.Node) {
 		unit, known := units[strings.TrimSpace(s[len(digits):])]
 		count, err := strconv.ParseUint(digits, 10, 64)
 		if err != nil || !known || count > math.MaxInt64/unit {
-			r.fail(n, "%q is no size such as 512MiB or 32GiB", clip(s))
+			r.fail(n, "%q is not a size such as 512MiB or 32GiB", clip(s))
 			return
 		}
 		*to = count * unit

@@ -172,7 +172,7 @@ func wellFormed(t *testing.T, n npu.Needs) {
 	for _, node := range n.Nodes {
 		at(node.Host, node.Sandbox)
 		if info, err := os.Stat(node.Host); err != nil || info.Mode()&os.ModeCharDevice == 0 {
-			t.Errorf("%s is no character device: %v", node.Host, err)
+			t.Errorf("%s is not a character device: %v", node.Host, err)
 		}
 		if !strings.HasPrefix(node.Sandbox, "/dev/") {
 			t.Errorf("a device at %s", node.Sandbox)

@@ -115,7 +115,7 @@ func (d *Driver) missed(ctx context.Context, kernel map[string]card) []npu.Devic
 			if i := slices.IndexFunc(alone.gpus, func(g gpu) bool { return g.bus() == bus }); i >= 0 {
 				g, fault = alone.gpus[i], nil
 			} else if fault == nil {
-				fault = npu.Faultf(npu.ReasonToolFailed, "nvidia-smi does not tell of it")
+				fault = npu.Faultf(npu.ReasonToolFailed, "nvidia-smi does not list it")
 			}
 			dev := d.device(g, c)
 			if fault != nil {
@@ -144,7 +144,7 @@ func (d *Driver) device(g gpu, c card) npu.Device {
 	dev.Health, why = g.health()
 	if dev.Logic == npu.Unknown {
 		dev.ID = npu.DeviceID("nvidia-" + dev.Bus)
-		dev.Fault = npu.Faultf(npu.ReasonNoNumber, "neither nvidia-smi nor the kernel's driver told which node is that of the GPU at %s", dev.Bus)
+		dev.Fault = npu.Faultf(npu.ReasonNoNumber, "neither nvidia-smi nor the kernel's driver reported the device node of the GPU at %s", dev.Bus)
 		return dev
 	}
 	dev.ID = npu.DeviceID("nvidia" + strconv.Itoa(int(dev.Logic)))

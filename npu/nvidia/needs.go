@@ -81,11 +81,11 @@ func nodeGroup(path string) (int, *npu.Fault) {
 	}
 	switch {
 	case st.Mode&unix.S_IFMT != unix.S_IFCHR:
-		return 0, npu.Faultf(npu.ReasonNoNode, "%s is no character device", path)
+		return 0, npu.Faultf(npu.ReasonNoNode, "%s is not a character device", path)
 	case st.Mode&0o006 == 0o006:
 		return 0, nil
 	case st.Gid == 0 || st.Mode&0o060 != 0o060:
-		return 0, npu.Faultf(npu.ReasonNotPermitted, "%s can be opened by root alone; set NVreg_DeviceFileMode and NVreg_DeviceFileGID of the nvidia module", path)
+		return 0, npu.Faultf(npu.ReasonNotPermitted, "%s can be opened only by root; set NVreg_DeviceFileMode and NVreg_DeviceFileGID of the nvidia module", path)
 	}
 	return int(st.Gid), nil
 }

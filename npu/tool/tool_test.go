@@ -56,7 +56,7 @@ func TestNoChildIsLeft(t *testing.T) {
 func TestToolThatCannotBeKilled(t *testing.T) {
 	group, err := os.MkdirTemp("/sys/fs/cgroup/freezer", "tool-test-")
 	if err != nil {
-		t.Skip("no freezer of control groups, version 1: ", err)
+		t.Skip("no freezer of cgroups, version 1: ", err)
 	}
 	thaw := func() { _ = os.WriteFile(group+"/freezer.state", []byte("THAWED"), 0o644) }
 	t.Cleanup(func() {

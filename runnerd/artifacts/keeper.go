@@ -42,7 +42,7 @@ func New(store *cas.Store, workspaces *workspace.Manager) *Keeper {
 // Pin is the name under which the store keeps a version.
 func Pin(version string) (string, error) {
 	if _, err := ids.Parse(ids.ArtifactVersion, version); err != nil {
-		return "", problem.Invalid("versionId", "call through a coordinator", "is no id of a version")
+		return "", problem.Invalid("versionId", "call through a coordinator", "is not an id of a version")
 	}
 	return pinPrefix + version, nil
 }
@@ -107,7 +107,7 @@ func (k *Keeper) keep(ctx context.Context, v *workspace.View, f *skerryv1.Artifa
 }
 
 func notRegular(path string, entry cas.Entry) error {
-	e := problem.Invalid("paths", "name a regular file; pack a directory into an archive, and name a symlink's target", "%s is a %s", workspace.Display(path), entry.Type)
+	e := problem.Invalid("paths", "name a regular file; pack a directory into an archive, and name a symlink's target", "%s is a %s, not a regular file", workspace.Display(path), entry.Type)
 	e.Reason = problem.NotAFile
 	return e
 }

@@ -32,7 +32,7 @@ func (f Fetch) Fetch(ctx context.Context, rev envmgr.Revision) (int64, string, e
 	}
 	route, n, err := f.Transfers.PullLeased(ctx, leaseOf(rev.ID), tree, source)
 	if err != nil && ctx.Err() == nil {
-		return 0, "", envmgr.Refuse(envmgr.StepFailed, "", "ship it again: what came is not moved twice", "the environment's files could not be read from runner %s: %v", source.GetRunner(), err)
+		return 0, "", envmgr.Refuse(envmgr.StepFailed, "", "ship it again: data that has arrived is reused", "the environment's files could not be read from runner %s: %v", source.GetRunner(), err)
 	}
 	return n, route, err
 }

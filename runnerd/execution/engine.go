@@ -280,7 +280,7 @@ func keyError(err error) error {
 		return err
 	}
 	p := problem.New(connect.CodeAlreadyExists, problem.IdempotencyMismatch, "use a new key for a new request",
-		"this key came first with another request").Because(err)
+		"was already used with a different request").Because(err)
 	p.Field = "idempotencyKey"
 	return p
 }

@@ -174,7 +174,7 @@ func inputProblem(err error) error {
 	case errors.Is(err, supervisor.ErrNotRunning):
 		return notRunning()
 	case errors.Is(err, context.DeadlineExceeded):
-		return problem.New(connect.CodeUnavailable, problem.OutcomeUnknown, "repeat the call, with the same offset if it wrote input", "the execution's supervisor did not answer in time").Retry().Because(err)
+		return problem.New(connect.CodeUnavailable, problem.OutcomeUnknown, "repeat the call, with the same offset if it wrote input", "the execution's supervisor did not respond in time").Retry().Because(err)
 	}
 	return err
 }
@@ -187,9 +187,9 @@ func notRunning() error {
 
 func offsetProblem(e *supervisor.InputOffsetError) error {
 	at := strconv.FormatUint(e.Accepted, 10)
-	p := problem.Invalid("offset", "go on at offset "+at, "input before this offset is missing")
+	p := problem.Invalid("offset", "continue at offset "+at, "input before this offset is missing")
 	if !e.Gap {
-		p = problem.New(connect.CodeAborted, problem.InputConflict, "go on at offset "+at, "another writer was first")
+		p = problem.New(connect.CodeAborted, problem.InputConflict, "continue at offset "+at, "another writer was first")
 		p.Field = "offset"
 	}
 	p.Expected = at
@@ -286,7 +286,7 @@ func connectProblem(err error, port uint16) error {
 	case errors.Is(err, supervisor.ErrNotRunning):
 		return notRunning()
 	case errors.Is(err, supervisor.ErrGatewayPort):
-		return problem.Invalid("port", "forward a port on which the command listens", "%d is the sandbox's proxy, which serves its command alone", port)
+		return problem.Invalid("port", "forward a port on which the command listens", "%d is the sandbox's proxy, which only its command can use", port)
 	case errors.As(err, &errno):
 		text := "nothing listens on port %d of the sandbox"
 		if errno == syscall.ETIMEDOUT {

@@ -166,7 +166,7 @@ func (e *Engine) recoverOne(ctx context.Context, o journal.Unfinished, w *worksp
 	}
 	e.log.Info("execution found again", "execution", o.Record.Id, "state", state)
 	if err := e.launcher.Resume(o.Record.Id, w, l); err != nil {
-		e.log.Error("execution goes on without its network", "execution", o.Record.Id, "err", err)
+		e.log.Error("execution continues without its network", "execution", o.Record.Id, "err", err)
 	}
 	o.Record.State = skerryv1.StateRunning
 	return e.resume(w, o.Record, l, func(x *live) {
@@ -198,7 +198,7 @@ func (e *Engine) runLost(x *live) {
 		return
 	}
 	exit := supervisor.Exit{Kind: supervisor.KindLost, Ended: e.cfg.Now(),
-		Detail: "the host was restarted, or the execution's records removed or copied, before the end was committed; how far it came is not known"}
+		Detail: "the host was restarted, or the execution's records removed or copied, before the end was committed; its outcome is unknown"}
 	if committed, ok := e.commit(x, exit, func() {}); ok {
 		e.finish(x, exit, committed)
 	}

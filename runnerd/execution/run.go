@@ -279,7 +279,7 @@ func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspa
 		e.metrics.commitFailures.Inc()
 		x.update(func(r *skerryv1.Execution) {
 			r.Problem = "the command ended (" + string(exit.Kind) + ") but its workspace could not be committed: " + workspace.CommitCause(err) +
-				"; mend the cause, then run: skerry workspace repair"
+				"; fix the cause, then run: skerry workspace repair"
 		})
 		freeSlot()
 		if !x.w.AwaitRepair(e.ctx) {

@@ -70,7 +70,7 @@ func check(req *skerryv1.ReadOutputRequest) error {
 		value, most uint32
 	}{{"limit", req.Limit, maxLines}, {"charLimit", req.CharLimit, maxChars}, {"contextChars", req.GetContextChars(), maxContext}, {"maxMatches", req.MaxMatches, maxMatches}} {
 		if l.value > l.most {
-			return problem.Limit(l.field, fmt.Sprint(l.most), "ask for less and go on from there")
+			return problem.Limit(l.field, fmt.Sprint(l.most), "ask for less and continue from there")
 		}
 	}
 	return nil

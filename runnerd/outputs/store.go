@@ -59,7 +59,7 @@ func (s *Store) Save(agent, ref, text string) error {
 		return problem.Limit("text", fmt.Sprintf("%d bytes", MaxBytes), "write it to a file of the workspace")
 	}
 	if !agentName.MatchString(agent) {
-		return problem.Invalid("agent", "call through a coordinator", "is no agent's name")
+		return problem.Invalid("agent", "call through a coordinator", "is not an agent name")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -35,7 +35,7 @@ func (s artifacts) PullArtifact(ctx context.Context, req *connect.Request[skerry
 	}
 	tree, err := cas.ParseDigest(req.Msg.GetTree())
 	if err != nil || tree.IsZero() {
-		return nil, problem.Invalid("tree", "call through a coordinator", "is no digest")
+		return nil, problem.Invalid("tree", "call through a coordinator", "is not a digest")
 	}
 	route, n, err := s.cfg.Transfers.PullPinned(ctx, pin, tree, req.Msg.GetSource())
 	return answer(&skerryv1.PullArtifactResponse{Bytes: uint64(n), Route: route}, err)
@@ -93,7 +93,7 @@ func (s artifacts) DownloadKeptArtifact(ctx context.Context, req *connect.Reques
 
 func checkOffset(info *skerryv1.FileInfo, offset uint64) error {
 	if offset > info.Size {
-		return problem.Invalid("offset", "use an offset within the file", "%d is behind the end at %d", offset, info.Size)
+		return problem.Invalid("offset", "use an offset within the file", "%d is past the end at %d", offset, info.Size)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func sendFrom(file *cas.File, offset uint64, send func([]byte) error) error {
 func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerryv1.PlaceArtifactRequest]) (*connect.Response[skerryv1.PlaceArtifactResponse], error) {
 	tree, err := cas.ParseDigest(req.Msg.GetTree())
 	if err != nil || tree.IsZero() {
-		return nil, problem.Invalid("tree", "call through a coordinator", "is no digest")
+		return nil, problem.Invalid("tree", "call through a coordinator", "is not a digest")
 	}
 	w, err := s.workspaceOf(ctx, req.Header())
 	if err != nil {

@@ -19,7 +19,7 @@ const maxShipment = 8 << 20
 // ShipEnvironment implements EnvironmentService: only a coordinator knows of two
 // runners.
 func (environmentCalls) ShipEnvironment(context.Context, *connect.Request[skerryv1.ShipEnvironmentRequest]) (*connect.Response[skerryv1.ShipEnvironmentResponse], error) {
-	return nil, problem.New(connect.CodeUnimplemented, problem.Unsupported, "call a coordinator", "a runner ships nothing by itself")
+	return nil, problem.New(connect.CodeUnimplemented, problem.Unsupported, "call a coordinator", "only a coordinator can ship an environment")
 }
 
 func (s transfers) hasEnvironments() error {
@@ -64,7 +64,7 @@ func (s transfers) AdoptEnvironment(ctx context.Context, req *connect.Request[sk
 	}
 	var ship envmgr.Shipment
 	if len(req.Msg.Record) > maxShipment || json.Unmarshal(req.Msg.Record, &ship) != nil {
-		return nil, problem.Invalid("record", "ship it again", "is no record of a revision")
+		return nil, problem.Invalid("record", "ship it again", "is not a record of a revision")
 	}
 	if ship.Source, err = proto.Marshal(req.Msg.Source); err != nil {
 		return nil, err

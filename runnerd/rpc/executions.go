@@ -154,7 +154,7 @@ func checkState(state string) error {
 	case "", skerryv1.StateQueued, skerryv1.StateRunning, skerryv1.StateCompleted, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown:
 		return nil
 	}
-	return problem.Invalid("state", "use queued, running, completed, failed, cancelled or unknown", "%.64q is no state", state)
+	return problem.Invalid("state", "use queued, running, completed, failed, cancelled or unknown", "%.64q is not a state", state)
 }
 
 // CancelExecution implements ExecutionService.

@@ -85,7 +85,7 @@ func parsePage(token, snapshot string) (after, fixed string, err error) {
 	if token == "" {
 		return "", snapshot, nil
 	}
-	bad := problem.Invalid("pageToken", "pass on a nextPageToken as it came", "is not valid")
+	bad := problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 	const digestLen = len("sha256:") + 64
 	if len(token) < digestLen+1 || token[digestLen] != '/' {
 		return "", "", bad
@@ -226,7 +226,7 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 	write := workspace.Write{Path: header.Path, IfExists: header.IfExists, Mode: header.Mode}
 	if header.Digest != "" {
 		if write.Digest, err = cas.ParseDigest(header.Digest); err != nil {
-			return nil, problem.Invalid("digest", "use sha256: and 64 hex digits", "is no digest")
+			return nil, problem.Invalid("digest", "use sha256: and 64 hex digits", "is not a digest")
 		}
 	}
 	if _, err := w.Check(write); err != nil {

@@ -67,7 +67,7 @@ func parseGrepPlace(after string) (workspace.GrepPlace, error) {
 	path, digits, _ := strings.Cut(after, "\x00")
 	line, err := strconv.ParseUint(digits, 10, 64)
 	if err != nil {
-		return workspace.GrepPlace{}, problem.Invalid("pageToken", "pass on a nextPageToken as it came", "is not valid")
+		return workspace.GrepPlace{}, problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 	}
 	return workspace.GrepPlace{Path: path, Line: line}, nil
 }

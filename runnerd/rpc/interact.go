@@ -67,7 +67,7 @@ func setTerm(l *execution.Launch, field, term string) error {
 		term = "xterm"
 	}
 	if !termPattern.MatchString(term) {
-		return problem.Invalid(field, "use 1 to 64 of A-Z a-z 0-9 . _ + -", "is no terminal's name")
+		return problem.Invalid(field, "use 1 to 64 of A-Z a-z 0-9 . _ + -", "is not a terminal name")
 	}
 	if _, set := l.Env["TERM"]; set {
 		return nil
@@ -91,7 +91,7 @@ func (s executions) WriteInput(ctx context.Context, req *connect.Request[skerryv
 		return nil, problem.Limit("data", fmt.Sprintf("%d bytes a call", maxInput), "write it in several calls")
 	}
 	if !writerPattern.MatchString(m.Writer) {
-		return nil, problem.Invalid("writer", "use at most 64 of A-Z a-z 0-9 . _ : -", "is no valid name")
+		return nil, problem.Invalid("writer", "use at most 64 of A-Z a-z 0-9 . _ : -", "is not a valid name")
 	}
 	state, err := s.engine.WriteInput(ctx, agent, m.ExecutionId, supervisor.InputChunk{Writer: m.Writer, Offset: m.Offset, Data: m.Data, Close: m.Close})
 	if err != nil {

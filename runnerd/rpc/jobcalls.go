@@ -77,7 +77,7 @@ func (s npuCalls) ListJobs(ctx context.Context, req *connect.Request[skerryv1.Li
 	if req.Msg.PageToken != "" {
 		id, err := ids.Parse(ids.Job, req.Msg.PageToken)
 		if err != nil {
-			return nil, problem.Invalid("pageToken", "pass on a nextPageToken as it came", "is not valid")
+			return nil, problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 		}
 		before = id.As(ids.Execution).String()
 	}

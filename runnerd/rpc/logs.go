@@ -56,7 +56,7 @@ func checkStream(stream string) error {
 	case "", "stdout", "stderr":
 		return nil
 	}
-	return problem.Invalid("stream", "use stdout, stderr or nothing for both", "%.64q is no stream", stream)
+	return problem.Invalid("stream", "use stdout, stderr or nothing for both", "%.64q is not a stream", stream)
 }
 
 // records shows those of one stream, or all. Cursors count both streams.

@@ -32,7 +32,7 @@ func (s executions) PortForward(ctx context.Context, stream *forwardStream) erro
 		return err
 	}
 	if first.Port < 1 || first.Port > 65535 {
-		return problem.Invalid("port", "use 1..65535", "%d is no port", first.Port)
+		return problem.Invalid("port", "use 1..65535", "%d is not a port", first.Port)
 	}
 	conn, err := s.engine.Connect(ctx, agent, first.ExecutionId, uint16(first.Port))
 	if err != nil {

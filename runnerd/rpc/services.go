@@ -168,7 +168,7 @@ func damaged(err error) error {
 	if !errors.Is(err, cas.ErrCorrupt) || errors.As(err, &typed) {
 		return err
 	}
-	return problem.New(connect.CodeDataLoss, problem.StoreFailed, "if the file still lies in the workspace, any command there stores it anew; else ask the runner's operator (its log names the object)",
+	return problem.New(connect.CodeDataLoss, problem.StoreFailed, "if the file is still in the workspace, any command there stores it again; else ask the runner's operator (its log names the object)",
 		"the runner's store has a damaged object").Because(err)
 }
 

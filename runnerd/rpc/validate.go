@@ -172,7 +172,7 @@ func (s *Services) checkTier(want string) error {
 	if want == "" || s.cfg.TierAtLeast(want) {
 		return nil
 	}
-	e := problem.New(connect.CodeFailedPrecondition, problem.TierUnavailable, "ask for less, or for another runner; skerry doctor tells how to raise the tier",
+	e := problem.New(connect.CodeFailedPrecondition, problem.TierUnavailable, "ask for less, or for another runner; skerry doctor shows how to raise the tier",
 		"this runner's sandbox tier is %s, not at least %.64q", s.cfg.Tier, want)
 	e.Field = "options.requireTier"
 	return e

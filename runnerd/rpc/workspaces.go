@@ -107,7 +107,7 @@ func (s workspaces) RepairWorkspace(ctx context.Context, req *connect.Request[sk
 		return nil, err
 	}
 	if err := w.Repair(ctx); err != nil {
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceNeedsRepair, "mend the cause and repair again",
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceNeedsRepair, "fix the cause and repair again",
 			"the workspace still cannot be committed: %s", w.Status().Detail).Because(err)
 	}
 	return connect.NewResponse(&skerryv1.RepairWorkspaceResponse{Workspace: s.status(w)}), nil

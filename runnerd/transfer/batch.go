@@ -202,7 +202,7 @@ func (j *job) placements(tree *treeReader, files []journal.TransferFile) ([]work
 			return nil, j.orStopping(err)
 		}
 		if !ok {
-			return nil, problem.Invalid("root", "start another transfer", "the tree has not got %s any more", workspace.Display(f.Path))
+			return nil, problem.Invalid("root", "start another transfer", "the tree no longer has %s", workspace.Display(f.Path))
 		}
 		items[i] = workspace.Placement{Path: f.Path, Entry: x}
 	}
@@ -227,7 +227,7 @@ func (j *job) commit(w *workspace.Workspace, errs []error) error {
 		}
 		j.update(func(s *skerryv1.TransferStatus) {
 			s.Problem = &skerryv1.TransferProblem{Reason: problem.WorkspaceNeedsRepair,
-				Message: "files are written but cannot be committed: " + workspace.CommitCause(err) + "; mend the cause, then run: skerry workspace repair"}
+				Message: "files are written but cannot be committed: " + workspace.CommitCause(err) + "; fix the cause, then run: skerry workspace repair"}
 		})
 		if !w.AwaitRepair(j.m.ctx) {
 			return errStopping

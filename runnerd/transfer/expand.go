@@ -107,7 +107,7 @@ func (j *job) target(p string) (int, string, error) {
 	first, rest, _ := strings.Cut(p, "/")
 	i, err := strconv.Atoi(first)
 	if err != nil || i < 0 || i >= len(j.spec.GetMappings()) {
-		return 0, "", problem.Invalid("root", "call through a coordinator", "the tree has entry %q, which is no mapping", workspace.Display(first))
+		return 0, "", problem.Invalid("root", "call through a coordinator", "the tree has entry %q, which is not a mapping", workspace.Display(first))
 	}
 	target := j.spec.GetMappings()[i].GetTarget()
 	switch {

@@ -190,7 +190,7 @@ func (j *job) fetch() (cas.Digest, error) {
 	}
 	root, err := cas.ParseDigest(j.spec.GetRoot())
 	if err != nil {
-		return root, problem.Invalid("root", "call through a coordinator", "is no digest")
+		return root, problem.Invalid("root", "call through a coordinator", "is not a digest")
 	}
 	if kept, err := j.m.store.LeasedTree(j.m.ctx, incoming(j.id)); err == nil && kept == root {
 		return root, nil

@@ -22,7 +22,7 @@ func replicaPin(id string) string { return "replica:" + id }
 func (m *Manager) Offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*skerryv1.OfferReplicaResponse, error) {
 	tree, err := cas.ParseDigest(req.GetTree())
 	if err != nil {
-		return nil, problem.Invalid("tree", "send a digest", "is no digest")
+		return nil, problem.Invalid("tree", "send a digest", "is not a digest")
 	}
 	missing := problem.Missing("tree", "this runner does not keep that tree for the workspace")
 	if req.GetReplica() {
@@ -84,7 +84,7 @@ func (m *Manager) PullReplica(ctx context.Context, req *skerryv1.PullReplicaRequ
 func (m *Manager) pinReplica(ctx context.Context, pin, digest string, source *skerryv1.PullSource) (*skerryv1.PullReplicaResponse, error) {
 	tree, err := cas.ParseDigest(digest)
 	if err != nil || tree.IsZero() {
-		return nil, problem.Invalid("tree", "send a digest", "is no digest")
+		return nil, problem.Invalid("tree", "send a digest", "is not a digest")
 	}
 	if kept, err := m.store.PinnedTree(ctx, pin); err == nil && kept == tree {
 		return &skerryv1.PullReplicaResponse{}, nil
@@ -188,7 +188,7 @@ func (m *Manager) Adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest
 		from.Digest, bad[1] = cas.ParseDigest(req.GetCommit())
 	}
 	if err := errors.Join(bad[:]...); err != nil {
-		return nil, problem.Invalid("tree", "call through a coordinator", "tree or commit is no digest")
+		return nil, problem.Invalid("tree", "call through a coordinator", "tree or commit is not a digest")
 	}
 	if !from.Tree.IsZero() && req.GetSource().GetRunner() != "" && req.GetSource().GetRunner() != m.cfg.Name {
 		if _, err := m.PullReplica(ctx, &skerryv1.PullReplicaRequest{Workspace: req.GetWorkspace(), Tree: req.GetTree(), Source: req.GetSource()}); err != nil {

@@ -68,7 +68,7 @@ func TestReplicaTurnEndsWithItsCaller(t *testing.T) {
 	}
 	o.forget("ws")
 	if len(o.lanes) != 1 {
-		t.Error("forgotten while a pull is under way")
+		t.Error("forgotten while a pull is in progress")
 	}
 	leave()
 	o.forget("ws")

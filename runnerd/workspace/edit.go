@@ -111,7 +111,7 @@ func (w *Workspace) readToEdit(p string) ([]byte, error) {
 	}
 	switch {
 	case is.Mode&unix.S_IFMT != unix.S_IFREG:
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "edit a regular file, or the link's target", "%s is no regular file", Display(path.Base(p)))
+		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "edit a regular file, or the link's target", "%s is not a regular file", Display(path.Base(p)))
 		e.Field = "path"
 		return nil, e
 	case is.Size > MaxEdited:

@@ -107,7 +107,7 @@ func CommitCause(err error) string {
 	case diskFull(err):
 		return "the runner's disk is full"
 	case errors.Is(err, cas.ErrFenced):
-		return "the workspace was assigned anew"
+		return "the workspace was reassigned"
 	case errors.Is(err, cas.ErrCorrupt):
 		return "the runner's store has a damaged object"
 	case errors.Is(err, cas.ErrFailed):
@@ -115,7 +115,7 @@ func CommitCause(err error) string {
 	case errors.Is(err, fs.ErrPermission):
 		return "the runner may not read the workspace's directory"
 	}
-	return "an error that the runner's log tells"
+	return "an error; see the runner's log"
 }
 
 func diskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }

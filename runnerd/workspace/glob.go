@@ -33,7 +33,7 @@ func ParseGlob(field, pattern string) (*Glob, error) {
 			continue
 		}
 		if _, err := path.Match(part, ""); err != nil || part == ".." {
-			return nil, problem.Invalid(field, "use *, ?, [a-z] and **", "%q is no pattern", clip(part))
+			return nil, problem.Invalid(field, "use *, ?, [a-z] and **", "%q is not a pattern", clip(part))
 		}
 		clean = append(clean, part)
 	}

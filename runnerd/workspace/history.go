@@ -133,7 +133,7 @@ func (w *Workspace) treeWith(ctx context.Context, hex string) (found cas.Digest,
 func (w *Workspace) commitAt(ctx context.Context, pageToken string) (cas.Commit, error) {
 	at, err := cas.ParseDigest(pageToken)
 	if err != nil {
-		return cas.Commit{}, problem.Invalid("pageToken", "pass on a nextPageToken as it came", "is not valid")
+		return cas.Commit{}, problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 	}
 	c, err := w.manager.store.ReadCommit(ctx, at)
 	if err != nil || c.Head != w.ID {

@@ -29,7 +29,7 @@ func (v *View) List(ctx context.Context, req List) (files []*skerryv1.FileInfo, 
 		return nil, false, err
 	}
 	if dir.Type != cas.TypeDir {
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "read it with ReadFile", "%s is a %s", Display(resolved), dir.Type)
+		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "read it with ReadFile", "%s is a %s, not a directory", Display(resolved), dir.Type)
 		e.Field = "path"
 		return nil, false, e
 	}

@@ -104,8 +104,8 @@ func (m *Manager) Get(ctx context.Context, id, agent string, epoch uint64) (*Wor
 	record, err := m.journal.EnsureWorkspace(ctx, id, agent, epoch)
 	switch {
 	case errors.Is(err, journal.ErrFenced):
-		return nil, problem.New(connect.CodeAborted, problem.Fenced, "ask the coordinator again: the workspace was assigned anew",
-			"epoch %d of workspace %s is over", epoch, id).Because(err)
+		return nil, problem.New(connect.CodeAborted, problem.Fenced, "ask the coordinator again: the workspace was reassigned",
+			"epoch %d of workspace %s is stale", epoch, id).Because(err)
 	case errors.Is(err, journal.ErrNotFound):
 		return nil, problem.Missing("workspace", "no workspace %q", id)
 	case err != nil:

@@ -43,7 +43,7 @@ func (w *Workspace) Fence(ctx context.Context, epoch uint64) (bool, error) {
 		return false, nil
 	}
 	was := w.state
-	w.state, w.detail = skerryv1.WorkspaceFenced, fmt.Sprintf("the workspace went on under epoch %d on another runner", epoch)
+	w.state, w.detail = skerryv1.WorkspaceFenced, fmt.Sprintf("the workspace continued under epoch %d on another runner", epoch)
 	detail := w.detail
 	w.mu.Unlock()
 	if was == skerryv1.WorkspaceFenced {
@@ -52,7 +52,7 @@ func (w *Workspace) Fence(ctx context.Context, epoch uint64) (bool, error) {
 	if err := w.manager.journal.SetWorkspaceState(context.WithoutCancel(ctx), w.ID, skerryv1.WorkspaceFenced, detail); err != nil {
 		return true, fmt.Errorf("fence workspace %s: %w", w.ID, err)
 	}
-	w.manager.log.Warn("workspace fenced: it went on elsewhere, and is kept here as a branch", "workspace", w.ID, "epoch", w.Epoch(), "fence", epoch)
+	w.manager.log.Warn("workspace fenced: it moved to another runner, and is kept here as a branch", "workspace", w.ID, "epoch", w.Epoch(), "fence", epoch)
 	w.manager.publish(w)
 	return true, nil
 }

@@ -47,14 +47,14 @@ func ParsePattern(text string, isRegex, caseSensitive bool) (*Pattern, error) {
 	}
 	tree, err := syntax.Parse(text, syntax.Perl)
 	if err != nil {
-		return nil, problem.Invalid("pattern", "use RE2's syntax, or leave regex out to look for the text itself", "is no regular expression: %v", err)
+		return nil, problem.Invalid("pattern", "use RE2's syntax, or leave regex out to look for the text itself", "is not a regular expression: %v", err)
 	}
 	if patternSize(tree) > maxPatternSize {
 		return nil, problem.Limit("pattern", "2000 parts with repetitions written out", "repeat less")
 	}
 	expression, err := regexp.Compile(text)
 	if err != nil {
-		return nil, problem.Invalid("pattern", "use a simpler expression", "is no regular expression: %v", err)
+		return nil, problem.Invalid("pattern", "use a simpler expression", "is not a regular expression: %v", err)
 	}
 	return &Pattern{needle: required(tree), expression: expression}, nil
 }

@@ -131,9 +131,9 @@ func same(have, want cas.Entry, overwrite bool) bool {
 func (p *placer) mayReplace(have, want cas.Entry) error {
 	switch {
 	case have.Type == cas.TypeDir || want.Type == cas.TypeDir:
-		return problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "delete it first, or choose another target", "a %s lies there, and a %s does not replace it", have.Type, want.Type)
+		return problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "delete it first, or choose another target", "the destination is a %s, which a %s cannot replace", have.Type, want.Type)
 	case !p.overwrite:
-		return problem.New(connect.CodeAlreadyExists, problem.FileConflict, "set conflict to overwrite, or choose another target", "another %s lies there", have.Type)
+		return problem.New(connect.CodeAlreadyExists, problem.FileConflict, "set conflict to overwrite, or choose another target", "a different %s exists at the destination", have.Type)
 	}
 	return nil
 }
@@ -251,14 +251,14 @@ func (p *placer) putOne(item Placement, made string) error {
 		return err
 	}
 	if !p.overwrite { // the head has not got it: a device, a pipe, a socket
-		return problem.New(connect.CodeAlreadyExists, problem.FileConflict, "delete it first, or choose another target", "something that is not committed lies there")
+		return problem.New(connect.CodeAlreadyExists, problem.FileConflict, "delete it first, or choose another target", "the destination has uncommitted content")
 	}
 	var st unix.Stat_t
 	if err := unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return err
 	}
 	if kind := st.Mode & unix.S_IFMT; kind != unix.S_IFREG && kind != unix.S_IFLNK {
-		return problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "delete it first, or choose another target", "what lies there is no file")
+		return problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "delete it first, or choose another target", "the destination is not a file")
 	}
 	return unix.Renameat(unix.AT_FDCWD, made, dir, name)
 }

@@ -34,7 +34,7 @@ func (w *Workspace) View(ctx context.Context, snapshot string) (*View, error) {
 	}
 	tree, err := cas.ParseDigest(snapshot)
 	if err != nil {
-		return nil, problem.Invalid("snapshot", "use a digest that History shows, or at least its first 8 hexadecimal digits", "%q is no digest", clip(snapshot))
+		return nil, problem.Invalid("snapshot", "use a digest that History shows, or at least its first 8 hexadecimal digits", "%q is not a digest", clip(snapshot))
 	}
 	if tree.IsZero() { // inside, it stands for "nothing committed yet"
 		return nil, problem.Missing("snapshot", "no snapshot %s in this workspace's history", clip(snapshot))
@@ -97,7 +97,7 @@ func (v *View) Open(ctx context.Context, asked string) (*cas.File, *skerryv1.Fil
 		return nil, nil, err
 	}
 	if entry.Type != cas.TypeFile {
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "list it with ListFiles", "%s is a %s", Display(resolved), entry.Type)
+		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "list it with ListFiles", "%s is a %s, not a regular file", Display(resolved), entry.Type)
 		e.Field = "path"
 		return nil, nil, e
 	}

@@ -95,7 +95,7 @@ func (w *Workspace) Writable() error {
 		return problem.New(connect.CodeUnavailable, problem.WorkspaceMoving, "repeat the call a little later", "the workspace is being restored on this runner").Retry()
 	}
 	return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceNeedsRepair,
-		"mend the cause, then call RepairWorkspace (skerry workspace repair); no file is lost",
+		"fix the cause, then call RepairWorkspace (skerry workspace repair); no file is lost",
 		"the last commit of this workspace failed: %s", w.detail)
 }
 
@@ -227,7 +227,7 @@ func (w *Workspace) record(ctx context.Context, dir *os.File, req cas.CommitRequ
 		if !errors.Is(err, cas.ErrNotFound) || try == most {
 			return shot, head, err
 		}
-		w.manager.log.Warn("snapshot was collected before it was committed, taken anew", "workspace", w.ID)
+		w.manager.log.Warn("snapshot was collected before it was committed, taken again", "workspace", w.ID)
 	}
 }
 

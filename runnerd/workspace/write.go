@@ -199,7 +199,7 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 // replace decides what an existing entry means.
 func (s *Staged) replace(ctx context.Context, dir int, name string, old *unix.Stat_t, ifExists string) error {
 	if old.Mode&unix.S_IFMT != unix.S_IFREG {
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "write to another path, or to the link's target", "%s exists and is no regular file", Display(name))
+		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "write to another path, or to the link's target", "%s exists and is not a regular file", Display(name))
 		e.Field = "path"
 		return e
 	}

@@ -53,7 +53,7 @@ func (t *translation) namespaces() ([]string, error) {
 	for _, ns := range t.spec.Linux.Namespaces {
 		flag, ok := flags[ns.Type]
 		if !ok || ns.Path != "" {
-			return nil, unsupported("name space %s %s", ns.Type, ns.Path)
+			return nil, unsupported("namespace %s %s", ns.Type, ns.Path)
 		}
 		have = append(have, ns.Type)
 		if flag != "" {
@@ -62,12 +62,12 @@ func (t *translation) namespaces() ([]string, error) {
 	}
 	for _, needed := range []specs.LinuxNamespaceType{specs.UserNamespace, specs.PIDNamespace, specs.MountNamespace} {
 		if !slices.Contains(have, needed) {
-			return nil, unsupported("a sandbox that shares the host's %s name space", needed)
+			return nil, unsupported("a sandbox that shares the host's %s namespace", needed)
 		}
 	}
 	if t.spec.Hostname != "" {
 		if !slices.Contains(have, specs.UTSNamespace) {
-			return nil, unsupported("a host name without a uts name space")
+			return nil, unsupported("a host name without a uts namespace")
 		}
 		out = append(out, "--hostname", supervisor.Literal(t.spec.Hostname))
 	}

@@ -128,10 +128,10 @@ func prepareV1(mount, own string) (string, error) {
 	}
 	dir := filepath.Join(base, groupDir)
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", fmt.Errorf("make control group: %w", err)
+		return "", fmt.Errorf("make cgroup: %w", err)
 	}
 	if err := unix.Access(dir, unix.W_OK); err != nil {
-		return "", fmt.Errorf("control group %s is not writable: %w", dir, err)
+		return "", fmt.Errorf("cgroup %s is not writable: %w", dir, err)
 	}
 	return dir, nil
 }

@@ -59,7 +59,7 @@ func readOwn(path string) (map[string]string, error) {
 func eachLine(path string, do func(string)) error {
 	f, err := os.Open(path)
 	if err != nil {
-		return fmt.Errorf("find control groups: %w", err)
+		return fmt.Errorf("find cgroups: %w", err)
 	}
 	defer f.Close()
 	lines := bufio.NewScanner(f)
@@ -68,7 +68,7 @@ func eachLine(path string, do func(string)) error {
 		do(lines.Text())
 	}
 	if err := lines.Err(); err != nil {
-		return fmt.Errorf("find control groups: %w", err)
+		return fmt.Errorf("find cgroups: %w", err)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func (l *Layout) setupV2(mount, own string) {
 	base := base(mount, own)
 	offered, err := readWords(filepath.Join(base, "cgroup.controllers"))
 	if err != nil {
-		l.explain(wanted, fmt.Sprintf("the process's own control group can't be read: %v", err))
+		l.explain(wanted, fmt.Sprintf("the process's own cgroup can't be read: %v", err))
 		return
 	}
 	var use []string
@@ -65,7 +65,7 @@ func (l *Layout) explain(controllers []string, why string) {
 // delegate hands controllers down from base to dir and to dir's children.
 func delegate(base, dir string, controllers []string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make control group: %w", err)
+		return fmt.Errorf("make cgroup: %w", err)
 	}
 	err := enable(base, controllers)
 	if errors.Is(err, unix.EBUSY) {

@@ -27,13 +27,13 @@ func check(doc *specs.Spec) error {
 	var have []specs.LinuxNamespaceType
 	for _, ns := range doc.Linux.Namespaces {
 		if ns.Path != "" {
-			return fmt.Errorf("%w the %s name space %s", ErrUnsupported, ns.Type, ns.Path)
+			return fmt.Errorf("%w the %s namespace %s", ErrUnsupported, ns.Type, ns.Path)
 		}
 		have = append(have, ns.Type)
 	}
 	for _, needed := range []specs.LinuxNamespaceType{specs.UserNamespace, specs.PIDNamespace, specs.MountNamespace, specs.NetworkNamespace, specs.IPCNamespace, specs.UTSNamespace} {
 		if !slices.Contains(have, needed) {
-			return fmt.Errorf("%w a sandbox that shares the host's %s name space", ErrUnsupported, needed)
+			return fmt.Errorf("%w a sandbox that shares the host's %s namespace", ErrUnsupported, needed)
 		}
 	}
 	if doc.Linux.UIDMappings[0].HostID == 0 || doc.Linux.GIDMappings[0].HostID == 0 {

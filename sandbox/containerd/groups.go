@@ -39,7 +39,7 @@ func removeGroup(group string) error {
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return fmt.Errorf("remove control group %s: %w", group, err)
+	return fmt.Errorf("remove cgroup %s: %w", group, err)
 }
 
 func killGroup(group string) error {

@@ -56,7 +56,7 @@ func unavailable(err error) error {
 		strings.Contains(text, "invalid runtime name"):
 		return &UnavailableError{"it has no such runtime: " + text, "use the default of sandbox.containerd.runtime, " + DefaultRuntime, err}
 	case errdefs.IsUnavailable(err) || errdefs.IsDeadlineExceeded(err) || strings.Contains(text, "code = Unavailable"):
-		return &UnavailableError{"it does not answer: " + text, "look whether it runs (systemctl status containerd)", err}
+		return &UnavailableError{"it does not respond: " + text, "look whether it runs (systemctl status containerd)", err}
 	}
 	return err
 }
@@ -106,7 +106,7 @@ func checkSocket(ctx context.Context, address string, server uint32) error {
 		return &UnavailableError{"no permission for the socket " + address, "run the daemon as root", err}
 	}
 	if errors.Is(err, unix.ECONNREFUSED) {
-		return &UnavailableError{"nobody listens at " + address, "start containerd (systemctl start containerd)", err}
+		return &UnavailableError{"nothing listens at " + address, "start containerd (systemctl start containerd)", err}
 	}
 	return &UnavailableError{fmt.Sprintf("the socket can't be used: %v", err), remedy, err}
 }

@@ -70,7 +70,7 @@ func TestCheckSaysWhyAndWhatToDo(t *testing.T) {
 	}{
 		filepath.Join(dir, "none"): {0, "there is no socket"},
 		file:                       {0, "is not a socket"},
-		dead:                       {0, "nobody listens"},
+		dead:                       {0, "nothing listens"},
 		other:                      {0, "does not tell its version"},
 		"/any":                     {1000, "the daemon is not root"},
 	} {

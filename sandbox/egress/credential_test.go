@@ -82,7 +82,7 @@ func TestACredentialThatCannotBeHad(t *testing.T) {
 			}
 			answer := f.get(t, "http://a.example/")
 			wantRefused(t, answer, 502, reasonCredential)
-			if strings.Contains(answer, "hidden") || strings.Contains(answer, file) || !strings.Contains(answer, "the operator has to mend") {
+			if strings.Contains(answer, "hidden") || strings.Contains(answer, file) || !strings.Contains(answer, "the operator must fix") {
 				t.Errorf("%s", answer)
 			}
 		})

@@ -122,7 +122,7 @@ type cappedReader struct {
 	left int64
 }
 
-var errCapped = errors.New("the head of the answer is too large")
+var errCapped = errors.New("the response header is too large")
 
 func (c *cappedReader) Read(b []byte) (int, error) {
 	if c.left == 0 {

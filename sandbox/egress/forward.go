@@ -67,11 +67,11 @@ func (x *exchange) answerFailure(client bufferedConn, err error) {
 	switch {
 	case errors.As(err, &r):
 	case errors.Is(err, errCapped):
-		r = fail(http.StatusBadGateway, reasonBroken, "the head of the server's answer is over %d bytes", maxHeadBytes)
+		r = fail(http.StatusBadGateway, reasonBroken, "the server's response header is over %d bytes", maxHeadBytes)
 	case timedOut(x.s.ctx, err):
-		r = fail(http.StatusGatewayTimeout, reasonTimeout, "the server did not answer within %s", x.s.policy.IdleTimeout)
+		r = fail(http.StatusGatewayTimeout, reasonTimeout, "the server did not respond within %s", x.s.policy.IdleTimeout)
 	default:
-		r = fail(http.StatusBadGateway, reasonBroken, "the server gave no valid answer")
+		r = fail(http.StatusBadGateway, reasonBroken, "the server gave no valid response")
 	}
 	x.refuse(client, r)
 }
@@ -176,7 +176,7 @@ func readAnswer(r *bufio.Reader, method string) (*http.Response, error) {
 			return res, nil
 		}
 	}
-	return nil, errors.New("too many interim answers")
+	return nil, errors.New("too many interim responses")
 }
 
 // checkNames refuses what the standard parser lets pass: spaces in a header's

@@ -139,7 +139,7 @@ func (g *Gateway) OpenFor(execution string, policy *Policy, gid int) (dir string
 
 func (g *Gateway) open(execution string, p *Policy, gid int) (*session, error) {
 	if execution == "" || filepath.Base(execution) != execution || execution[0] == '.' {
-		return nil, fmt.Errorf("%q is no name of a directory", execution)
+		return nil, fmt.Errorf("%q is not a name of a directory", execution)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

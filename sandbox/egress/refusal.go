@@ -88,7 +88,7 @@ func (r *refusal) advice(p *Policy, runner string) string {
 		return "Close connections that are not needed, or wait until others are closed, and try again. If it was a byte limit, retrying will not help: ask the operator to raise it."
 	case failed:
 		if r.reason == reasonCredential {
-			return "The policy allows this host; the operator has to mend what the gateway adds to its requests. Retrying will not help until then."
+			return "The policy allows this host; the operator must fix what the gateway adds to its requests. Retrying will not help until then."
 		}
 		return "The policy allows this host; the trouble is beyond the gateway. Trying again later may help."
 	}

@@ -32,7 +32,7 @@ func (t target) name() string {
 
 // Errors of a target.
 var (
-	errName     = errors.New("is no host name")
+	errName     = errors.New("is not a host name")
 	errSpelling = errors.New("is an IP address in an unusual spelling; addresses are known in their plain form only")
 	errPort     = errors.New("has no valid port")
 )

@@ -51,7 +51,7 @@ func (x *exchange) tunnel(from, to *flowConn, client bufferedConn, q *request) {
 func checkHello(client bufferedConn, t target) ([]byte, *refusal) {
 	first, err := client.r.Peek(1)
 	if err != nil {
-		return nil, deny(reasonNotTLS, "nothing came through the tunnel within %s", headTimeout)
+		return nil, deny(reasonNotTLS, "no data arrived through the tunnel within %s", headTimeout)
 	}
 	if first[0] != recordHandshake {
 		return nil, deny(reasonNotTLS, "the tunnel carries TLS only")

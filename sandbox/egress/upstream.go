@@ -93,7 +93,7 @@ func (u *Upstream) dial(ctx context.Context, dial dialFunc) (net.Conn, error) {
 	case err == nil:
 		return conn, nil
 	case timedOut(ctx, err):
-		return nil, fail(http.StatusGatewayTimeout, reasonTimeout, "the runner's upstream proxy does not answer")
+		return nil, fail(http.StatusGatewayTimeout, reasonTimeout, "the runner's upstream proxy does not respond")
 	}
 	return nil, fail(http.StatusBadGateway, reasonProxy, "the runner's upstream proxy can't be reached: %s", cause(err))
 }

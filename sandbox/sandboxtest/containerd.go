@@ -90,7 +90,7 @@ func (c *Containerd) Start() {
 			return
 		}
 	}
-	c.t.Fatalf("containerd does not answer: %v\n%s", err, c.Log())
+	c.t.Fatalf("containerd does not respond: %v\n%s", err, c.Log())
 }
 
 // Kill is kill -9. What it runs goes on.

@@ -20,7 +20,7 @@ func setAffinity(pid int, cpus []int) error {
 		set.Set(cpu)
 	}
 	if err := unix.SchedSetaffinity(pid, &set); err != nil {
-		return fmt.Errorf("the command saw all processors of the host, not those of its limit: %w", err)
+		return fmt.Errorf("the command saw all CPUs of the host, not those of its limit: %w", err)
 	}
 	return nil
 }

@@ -207,7 +207,7 @@ func (r *run) checkInit(pid int, uid uint32) error {
 			}
 		}
 	}
-	return fmt.Errorf("process %d, which came for init, is not the first of a pid name space", pid)
+	return fmt.Errorf("process %d, which came for init, is not the first of a pid namespace", pid)
 }
 
 // furnish sends init's configuration and, with it, the descriptors 0, 1 and 2 of

@@ -52,7 +52,7 @@ const (
 
 // gatewayGone is what a client hears when the gateway stays away.
 const gatewayGone = "HTTP/1.1 503 Skerry egress gateway is not running\r\nContent-Type: text/plain\r\nRetry-After: 10\r\nConnection: close\r\n\r\n" +
-	"The runner's egress gateway does not answer: its daemon is restarting. Try again in some seconds.\n"
+	"The runner's egress gateway does not respond: its daemon is restarting. Try again in some seconds.\n"
 
 // encode gives "PORT:SOCKET".
 func (f *Forward) encode() string { return strconv.Itoa(f.Port) + ":" + f.Socket }

@@ -38,9 +38,9 @@ type InputOffsetError struct {
 // Error implements error.
 func (e *InputOffsetError) Error() string {
 	if e.Gap {
-		return fmt.Sprintf("input before this offset is missing; it goes on at %d", e.Accepted)
+		return fmt.Sprintf("input before this offset is missing; it continues at %d", e.Accepted)
 	}
-	return fmt.Sprintf("another writer was first; the input goes on at %d", e.Accepted)
+	return fmt.Sprintf("another writer was first; the input continues at %d", e.Accepted)
 }
 
 // InputChunk is input for an interactive execution.

@@ -561,7 +561,7 @@ func TestConnectIsNotForTheProxy(t *testing.T) {
 // that looks for a listener there.
 func TestConnectDoesNotReachItself(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("needs root: a network name space of its own")
+		t.Skip("needs root: a network namespace of its own")
 	}
 	done := make(chan error, 1)
 	go func() {

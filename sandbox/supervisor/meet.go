@@ -201,12 +201,12 @@ const filterInstruction = 8
 // no_new_privs flag, which the sandbox has.
 func loadFilter(program []byte) error {
 	if len(program) == 0 || len(program)%filterInstruction != 0 {
-		return errors.New("load system call filter: not a program")
+		return errors.New("load seccomp filter: not a program")
 	}
 	prog := unix.SockFprog{Len: uint16(len(program) / filterInstruction), Filter: (*unix.SockFilter)(unsafe.Pointer(&program[0]))}
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&prog)))
 	if errno != 0 {
-		return &startError{errno, "load the system call filter"}
+		return &startError{errno, "load the seccomp filter"}
 	}
 	return nil
 }

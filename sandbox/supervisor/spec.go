@@ -174,7 +174,7 @@ func (s *Spec) Validate() error {
 	}
 	for _, cpu := range s.CPUs {
 		if cpu < 0 || cpu >= maxCPUs {
-			return fmt.Errorf("%w: no processor has the number %d", ErrSpec, cpu)
+			return fmt.Errorf("%w: no CPU has the number %d", ErrSpec, cpu)
 		}
 	}
 	if err := s.validateInput(); err != nil {

@@ -89,9 +89,9 @@ func settleLost(dir string, id shimIdentity) error {
 	if err != nil {
 		return err
 	}
-	detail := "the host was restarted while the command ran; how far it came is not known"
+	detail := "the host was restarted while the command ran; its outcome is unknown"
 	if boot == id.BootID {
-		detail = "the supervisor died while the command ran; how far it came is not known"
+		detail = "the supervisor died while the command ran; its outcome is unknown"
 		if err := id.Init.killAndWait(); err != nil {
 			return fmt.Errorf("end a lost sandbox: %w", err)
 		}

@@ -29,7 +29,7 @@ func TestVerdicts(t *testing.T) {
 		{"one", []string{"false"}, KindExited, 1, ""},
 		{"126 by itself", []string{"sh", "-c", "exit 126"}, KindExited, 126, ""},
 		{"127 by itself", []string{"sh", "-c", "exit 127"}, KindExited, 127, ""},
-		{"137 is no signal", []string{"sh", "-c", "exit 137"}, KindExited, 137, ""},
+		{"137 is not a signal", []string{"sh", "-c", "exit 137"}, KindExited, 137, ""},
 		{"SIGKILL", []string{"sh", "-c", "kill -9 $$"}, KindSignaled, -1, "SIGKILL"},
 		{"SIGSEGV", []string{"sh", "-c", "kill -SEGV $$"}, KindSignaled, -1, "SIGSEGV"},
 		{"absent program", []string{"no-such-program"}, KindStartFailed, 127, ""},

@@ -105,7 +105,7 @@ func (r *Reader) Read(d object.Digest, l packindex.Loc) ([]byte, error) {
 		return nil, corrupt(err.Error())
 	}
 	if h.Digest != d || h.Stored != l.Stored {
-		return nil, corrupt("another object lies there")
+		return nil, corrupt("a different object is at that offset")
 	}
 	content, err := h.Open(raw[object.RecordHeaderSize:])
 	if err != nil {
