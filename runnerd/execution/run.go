@@ -252,15 +252,16 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 // forgetInputs empties what was needed to start the command: it may hold
 // secrets, and nothing reads it again. Emptying is cheaper than removing.
 func (e *Engine) forgetInputs(x *live) {
-	names := []string{"spec.json"}
-	if len(x.launch.Stdin) > 0 {
-		names = append(names, stdinFile)
-	}
 	dir := e.dir(x.record.Id)
-	for _, name := range names {
-		if err := os.Truncate(dir+"/"+name, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	check := func(name string, err error) {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			e.log.Warn("input not removed", "execution", x.record.Id, "file", name, "err", err)
 		}
+	}
+	check("spec.json", os.Truncate(dir+"/spec.json", 0))
+	if len(x.launch.Stdin) > 0 {
+		// The supervisor made this file read-only, so only root could truncate it.
+		check(stdinFile, os.Remove(dir+"/"+stdinFile))
 	}
 }
 
