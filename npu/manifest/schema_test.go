@@ -26,12 +26,12 @@ func TestSchemaProblems(t *testing.T) {
 	}
 	tests := map[string]struct{ text, want string }{
 		"format":           {"type: string\nformat: date", "s:2: format is not checked; use pattern"},
-		"typing error":     {"properties:\n  a: {maxLenght: 3}", `s:2: "maxLenght" is no keyword`},
+		"typing error":     {"properties:\n  a: {maxLenght: 3}", `s:2: "maxLenght" is not a keyword`},
 		"old keyword":      {"definitions: {}", "is not a keyword"},
 		"dynamic":          {"$dynamicRef: \"#x\"", "is not a keyword"},
 		"another draft":    {"$schema: http://json-schema.org/draft-07/schema#", "$schema can only be"},
-		"no type":          {"type: strin", `s:1: "strin" is no type`},
-		"one of no type":   {"type: [string, any]", `"any" is no type`},
+		"no type":          {"type: strin", `s:1: "strin" is not a type`},
+		"one of no type":   {"type: [string, any]", `"any" is not a type`},
 		"remote reference": {"$ref: https://example.org/x", "is not of the form #/$defs/NAME"},
 		"anchor":           {"$ref: \"#x\"", "is not of the form"},
 		"reference by %":   {"$ref: \"#/$defs/a%20b\"", "is not of the form"},

@@ -132,7 +132,7 @@ def collect(child, deadline):
     except subprocess.TimeoutExpired:
         child.kill()
         child.communicate()
-        return {"ok": False, "error": "the device did not answer in time"}
+        return {"ok": False, "error": "the device did not respond in time"}
     try:
         return json.loads(out.decode("utf-8"))
     except ValueError:
