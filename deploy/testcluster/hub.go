@@ -29,11 +29,15 @@ type forward struct {
 // that none is taken between two commands.
 const firstPort, ports = 20000, 12000
 
+// nextPort counts up, so that a port is not given twice before anything listens on it.
+var nextPort = rand.IntN(ports)
+
 // freePort gives an address on loopback that nobody listens at.
 func freePort() (string, error) {
 	var errs []error
 	for range 20 {
-		ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(firstPort+rand.IntN(ports))))
+		nextPort++
+		ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(firstPort+nextPort%ports)))
 		if err == nil {
 			return ln.Addr().String(), ln.Close()
 		}
