@@ -153,7 +153,7 @@ func (c *Config) validateAddresses() error {
 	}
 	host, _, err := net.SplitHostPort(c.Listen)
 	if err != nil {
-		return bad("listen", "is no host:port", "write for example 127.0.0.1:7420")
+		return bad("listen", "is not a valid host:port", "use an address such as 127.0.0.1:7420")
 	}
 	if !c.servesTLS() && !loopback(host) {
 		return bad("listen", "tokens would cross the network in clear text on "+c.Listen,
@@ -163,7 +163,7 @@ func (c *Config) validateAddresses() error {
 		return nil
 	}
 	if _, _, err := net.SplitHostPort(c.MetricsListen); err != nil {
-		return bad("metrics_listen", "is no host:port", "write for example 127.0.0.1:7421, or nothing for none")
+		return bad("metrics_listen", "is not a valid host:port", "use an address such as 127.0.0.1:7421, or leave it empty to disable metrics")
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (c Config) withDefaults() Config {
 
 func (c *Config) validateCluster() error {
 	if !input.NamePattern.MatchString(c.Name) {
-		return bad("name", "is no valid name", input.NameRemedy)
+		return bad("name", "is not a valid name", input.NameRemedy)
 	}
 	if !c.Cluster.Enabled() {
 		return c.validateLone()
@@ -75,29 +75,29 @@ func (c *Config) validateCluster() error {
 		return err
 	}
 	if _, _, err := net.SplitHostPort(c.Cluster.Listen); err != nil {
-		return bad("cluster.listen", "is no host:port", "write for example 10.0.0.1:7422")
+		return bad("cluster.listen", "is not a valid host:port", "use an address such as 10.0.0.1:7422")
 	}
 	u, err := url.Parse(c.Advertise)
 	if err != nil || u.Scheme != "https" || u.Port() == "" || u.Path != "" {
-		return bad("advertise", "is no https://host:port", "write how the other coordinators and the runners reach this one's API")
+		return bad("advertise", "must have the form https://host:port", "use the URL at which other coordinators and runners reach this API")
 	}
 	if err := checkReachable("advertise", u.Host, c.Listen); err != nil {
 		return err
 	}
 	switch k := c.Cluster; {
 	case k.Bootstrap && len(k.Join) > 0:
-		return bad("cluster", "both bootstrap and join are set", "bootstrap the first coordinator alone, the others join it")
+		return bad("cluster", "both bootstrap and join are set", "set bootstrap on the first coordinator only, and join on the others")
 	case k.Stabilization < 0 || k.RemoveDeadAfter < 0:
-		return bad("cluster", "a time is negative", "use 0 or more")
+		return bad("cluster", "stabilization or remove_dead_after is negative", "use 0 or more")
 	case k.RemoveDeadAfter > 0 && k.RemoveDeadAfter.D() < time.Minute:
-		return bad("cluster.remove_dead_after", "is under 1m, which a restart may take", "use 1h, or 0 for never")
+		return bad("cluster.remove_dead_after", "is under 1m, so a restart could remove a coordinator", "use 1h, or 0 for never")
 	}
 	return nil
 }
 
 func (c *Config) validateLone() error {
 	if k := c.Cluster; k.Bootstrap || len(k.Join) > 0 || k.Advertise != "" {
-		return bad("cluster.listen", "is empty", "set the host:port of Raft, or leave the other keys of cluster out")
+		return bad("cluster.listen", "is empty", "set the host:port for Raft, or remove the other cluster keys")
 	}
 	return nil
 }
@@ -106,15 +106,15 @@ func (c *Config) validateLone() error {
 func checkReachable(field, address, listen string) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || port == "" || port == "0" {
-		return bad(field, "is no host:port", "write for example 10.0.0.1:7422")
+		return bad(field, "is not a valid host:port", "use an address such as 10.0.0.1:7422")
 	}
 	ip := net.ParseIP(host)
 	if host == "" || (ip != nil && ip.IsUnspecified()) {
-		return bad(field, "is no address that others could dial: "+address, "name this host's address or DNS name")
+		return bad(field, "is not an address that other hosts can connect to: "+address, "name this host's address or DNS name")
 	}
 	own, _, err := net.SplitHostPort(listen)
 	if err == nil && loopback(host) && !loopback(own) {
-		return bad(field, "is a loopback address, which means another host to each: "+address, "name this host's address or DNS name")
+		return bad(field, "is a loopback address, which other hosts cannot reach: "+address, "name this host's address or DNS name")
 	}
 	return nil
 }

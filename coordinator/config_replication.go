@@ -27,7 +27,7 @@ func (c *Config) validateReplication() error {
 	const least = 10 * time.Second
 	switch r := c.Replication; {
 	case r.Policy != skerryv1.ReplicateNone && r.Policy != skerryv1.ReplicateOnCommit && r.Policy != skerryv1.ReplicateInterval:
-		return bad("replication.policy", "is none of the policies", "use none, on_commit or interval")
+		return bad("replication.policy", "is not a known policy", "use none, on_commit or interval")
 	case r.Interval.D() < least:
 		return bad("replication.interval", "is under 10s", "use 5m")
 	case r.ReassignAfter < 0:

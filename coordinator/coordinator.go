@@ -149,7 +149,7 @@ func (c *Coordinator) enter(ctx context.Context) error {
 	case len(k.Join) > 0:
 		return c.join(ctx)
 	}
-	return errors.New("data_dir is empty: set cluster.bootstrap to make a cluster, or cluster.join to enter one")
+	return errors.New("data_dir is empty: set cluster.bootstrap to create a cluster, or cluster.join to join one")
 }
 
 func (c *Coordinator) open() error {

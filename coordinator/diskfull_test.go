@@ -93,7 +93,7 @@ func TestLoneCoordinatorReportsFullDisk(t *testing.T) {
 	}
 	free := fillDisk(t, dir)
 	k.until("a failed write", func() bool { return !write() })
-	k.until("a refusal with the cause", func() bool { return !write() && strings.Contains(status(), "does not lead (disk full") })
+	k.until("a refusal with the cause", func() bool { return !write() && strings.Contains(status(), "is not the leader (disk full") })
 	free()
 	k.until("a successful write", write)
 	k.until("a healthy status", func() bool { return strings.Contains(status(), `"healthy":true`) })

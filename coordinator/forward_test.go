@@ -312,7 +312,7 @@ func TestRequestBounds(t *testing.T) {
 	for range 4 {
 		<-waiting
 	}
-	if status, text := k.post("/skerry.v1.RunnerService/ListRunners", ann, `{}`); status != 429 || !strings.Contains(text, "4 calls at once") {
+	if status, text := k.post("/skerry.v1.RunnerService/ListRunners", ann, `{}`); status != 429 || !strings.Contains(text, "4 concurrent calls") {
 		t.Errorf("one call too many: %d %s", status, text)
 	}
 	close(release)

@@ -82,7 +82,7 @@ func TestRecoveryAfterArchivingTheAdmin(t *testing.T) {
 	if _, err := k.Bootstrap(t.Context(), filepath.Join(dir, AdminTokenFile)); err != nil {
 		t.Errorf("start after the tokens were pruned: %v", err)
 	}
-	for agent, want := range map[string]string{"admin": "--agent", "No Name": "no valid name"} {
+	for agent, want := range map[string]string{"admin": "--agent", "No Name": "not a valid name"} {
 		if _, err := IssueAdminToken(t.Context(), dir, agent); !strings.Contains(sprint(err), want) {
 			t.Errorf("agent %q: %v, want %q", agent, err, want)
 		}

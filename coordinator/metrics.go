@@ -37,7 +37,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 	f := promauto.With(prometheus.WrapRegistererWithPrefix("skerry_coordinator_", r))
 	m := &metrics{
-		behind: f.NewGauge(prometheus.GaugeOpts{Name: "replicas_behind", Help: "Workspaces with a policy of replication whose head no other runner has, as of the leader's last look."}),
+		behind: f.NewGauge(prometheus.GaugeOpts{Name: "replicas_behind", Help: "Replicated workspaces whose latest commit has no replica, as of the leader's last scan."}),
 		oldest: f.NewGauge(prometheus.GaugeOpts{Name: "replica_oldest_seconds", Help: "Age of the oldest replica that is behind its workspace's head."}),
 		replications: f.NewCounterVec(prometheus.CounterOpts{Name: "replications_total",
 			Help: "Attempts to copy a workspace's head to another runner, by result: ok, error."}, []string{"result"}),
@@ -45,15 +45,15 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		registerer: r,
 		factory:    f,
 		rpc: f.NewHistogramVec(prometheus.HistogramOpts{Name: "rpc_duration_seconds",
-			Help:    "Time to answer a call, waiting included, by method and result code.",
+			Help:    "Call duration, including waits, by method and result code.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}},
 			[]string{"method", "code"}),
 		commit: promauto.With(r).NewHistogram(prometheus.HistogramOpts{Name: "skerry_raft_commit_duration_seconds",
-			Help:    "Time from proposing a command to its being applied.",
+			Help:    "Time from proposing a Raft command until it is applied.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}),
 		panics: f.NewCounter(prometheus.CounterOpts{Name: "panics_total", Help: "Handlers that panicked."}),
 		refused: f.NewCounterVec(prometheus.CounterOpts{Name: "refused_calls_total",
-			Help: "Calls refused before a handler, by reason: unauthenticated, permission_denied, ..."}, []string{"reason"}),
+			Help: "Calls rejected before reaching a handler, by reason, such as unauthenticated or permission_denied."}, []string{"reason"}),
 	}
 	for _, result := range []string{"ok", "error"} {
 		m.replications.WithLabelValues(result) // a rate does not see the first event of a series that begins with it
@@ -80,13 +80,13 @@ func (m *metrics) watch(c *Coordinator) {
 	gauge := func(name, help string, labels prometheus.Labels, read func() float64) {
 		m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, read)
 	}
-	gauge("calls_in_flight", "Calls being answered.", nil, func() float64 { return float64(c.limiter.InFlight.Load()) })
-	const runners = "Runners by state, as the leader sees them; the other coordinators say 0."
+	gauge("calls_in_flight", "Calls in flight.", nil, func() float64 { return float64(c.limiter.InFlight.Load()) })
+	const runners = "Runners by state. Followers report 0."
 	gauge("runners", runners, prometheus.Labels{"state": "up"}, func() float64 { up, _ := c.countRunners(); return up })
 	gauge("runners", runners, prometheus.Labels{"state": "down"}, func() float64 { _, down := c.countRunners(); return down })
-	gauge("artifact_versions", "Versions of artifacts that are kept, of all projects.", nil, func() float64 { return float64(c.state.Read().ArtifactTotals().GetVersions()) })
-	gauge("artifact_bytes", "Bytes of these versions, each counted once, without its replicas.", nil, func() float64 { return float64(c.state.Read().ArtifactTotals().GetBytes()) })
-	gauge("disk_free_bytes", "Bytes that are left where the coordinator keeps its state.", nil, func() float64 { return diskFree(c.cfg.DataDir) })
+	gauge("artifact_versions", "Stored artifact versions across all projects.", nil, func() float64 { return float64(c.state.Read().ArtifactTotals().GetVersions()) })
+	gauge("artifact_bytes", "Total size of stored artifact versions, excluding replicas.", nil, func() float64 { return float64(c.state.Read().ArtifactTotals().GetBytes()) })
+	gauge("disk_free_bytes", "Free space on the file system of data_dir.", nil, func() float64 { return diskFree(c.cfg.DataDir) })
 	m.watchRaft(c)
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
 		pki.ExpiryMetric("api", m.apiExpiry))

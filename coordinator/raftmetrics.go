@@ -18,22 +18,22 @@ func (m *metrics) watchRaft(c *Coordinator) {
 		name, help string
 		read       func() float64
 	}{
-		{"leader", "1 where this coordinator answers calls itself.", func() float64 { return number(c.leadership.Leads()) }},
-		{"has_leader", "1 where this coordinator knows who leads.", func() float64 { return number(c.Ready()) }},
-		{"term", "Term of the log.", func() float64 { return float64(r.CurrentTerm()) }},
+		{"leader", "1 if this coordinator is the leader and serves calls.", func() float64 { return number(c.leadership.Leads()) }},
+		{"has_leader", "1 if this coordinator knows the current leader.", func() float64 { return number(c.Ready()) }},
+		{"term", "Current Raft term.", func() float64 { return float64(r.CurrentTerm()) }},
 		{"applied_index", "Index of the last applied log entry.", func() float64 { return float64(r.AppliedIndex()) }},
 		{"commit_index", "Index of the last committed log entry.", func() float64 { return float64(r.CommitIndex()) }},
 		{"last_index", "Index of the last log entry.", func() float64 { return float64(r.LastIndex()) }},
-		{"last_contact_seconds", "Time since a follower last heard of the leader; 0 on the leader.", func() float64 { return lastContact(r) }},
+		{"last_contact_seconds", "Time since this follower last heard from the leader; 0 on the leader.", func() float64 { return lastContact(r) }},
 		{"stalled", "1 while a write to the log takes longer than raft.stall_timeout.", func() float64 { return number(c.node.Stall.Stalled.Load()) }},
 		{"disk_unwritable", "1 while data_dir is full or read-only, or writes to the log fail.", func() float64 { return number(c.node.Disk.Problem() != "") }},
-		{"members_healthy", "Coordinators with a vote that the leader finds healthy; the others say 0.", func() float64 { return c.healthyVoters() }},
-		{"command_version", "The highest version of commands that the cluster takes.", func() float64 { return float64(c.state.Read().ActiveVersion()) }},
+		{"members_healthy", "Healthy voting coordinators. Followers report 0.", func() float64 { return c.healthyVoters() }},
+		{"command_version", "Highest Raft command version that the cluster accepts.", func() float64 { return float64(c.state.Read().ActiveVersion()) }},
 	} {
 		f.NewGaugeFunc(prometheus.GaugeOpts{Name: g.name, Help: g.help}, g.read)
 	}
 	for _, state := range []string{membership.MemberVoter, membership.MemberNonVoter} {
-		f.NewGaugeFunc(prometheus.GaugeOpts{Name: "members", Help: "Coordinators in the configuration.",
+		f.NewGaugeFunc(prometheus.GaugeOpts{Name: "members", Help: "Coordinators in the Raft configuration, by voting state.",
 			ConstLabels: prometheus.Labels{"state": state}}, func() float64 { return countServers(c.node.Servers(), state == membership.MemberVoter) })
 	}
 }

@@ -111,7 +111,7 @@ func TestDrainOfARunnerThatIsAway(t *testing.T) {
 	admin := k.as(k.token("admin", "root"))
 	must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(), drain(&skerryv1.DrainRunnerRequest{Runner: "a", DeadlineS: proto.Uint32(1)})))
 	k.until("drained", func() bool { return k.schedule("a") == "drained" })
-	if d := k.state.Read().Runner("a").GetDrain(); !strings.Contains(d.GetDetail(), "not known") {
+	if d := k.state.Read().Runner("a").GetDrain(); !strings.Contains(d.GetDetail(), "may still be running") {
 		t.Errorf("drain %v", d)
 	}
 }

@@ -59,7 +59,7 @@ func (c *Coordinator) serveReady(w http.ResponseWriter, _ *http.Request) {
 	case c.closing.Load():
 		http.Error(w, "stopping", http.StatusServiceUnavailable)
 	case !c.Ready():
-		http.Error(w, "no coordinator leads", http.StatusServiceUnavailable)
+		http.Error(w, "the cluster has no leader", http.StatusServiceUnavailable)
 	default:
 		_, _ = io.WriteString(w, "ready\n")
 	}

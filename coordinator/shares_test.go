@@ -41,7 +41,7 @@ func TestAnAgentAndItsChildrenHaveAShareOfTheCalls(t *testing.T) {
 	k.until("all wait", func() bool { return k.authorizer.Shares.Of("agent ann") == auth.LeastShare })
 	for name, token := range map[string]string{"agent": ann, "child": made.Msg.GetSecret()} {
 		status, text := k.post(rpc.WorkspaceServiceListWorkspacesProcedure, token, `{}`)
-		if status != 429 || !strings.Contains(text, "64 calls at once") || !strings.Contains(text, problem.LimitExceeded) {
+		if status != 429 || !strings.Contains(text, "64 concurrent calls") || !strings.Contains(text, problem.LimitExceeded) {
 			t.Errorf("%s beyond its share: %d %s", name, status, text)
 		}
 	}

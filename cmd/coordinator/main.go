@@ -52,12 +52,12 @@ func exitCode(err error) int {
 
 // flags name the keys of the configuration that each sets.
 var flags = []struct{ name, key, usage string }{
-	{"data-dir", "data_dir", "directory of the Raft log and snapshots"},
-	{"name", "name", "name of this coordinator in its cluster, for ever"},
-	{"listen", "listen", "host:port of the API; without TLS a loopback address"},
-	{"advertise", "advertise", "https://host:port of the API as the other coordinators reach it"},
-	{"cluster-listen", "cluster.listen", "host:port of Raft; empty: a lone coordinator"},
-	{"metrics-listen", "metrics_listen", "host:port of /metrics, /healthz and /readyz; empty: none"},
+	{"data-dir", "data_dir", "directory for the Raft log and snapshots"},
+	{"name", "name", "unique name of this coordinator; cannot be changed later"},
+	{"listen", "listen", "host:port of the API; must be a loopback address unless TLS is enabled"},
+	{"advertise", "advertise", "https://host:port at which other coordinators and runners reach this API"},
+	{"cluster-listen", "cluster.listen", "host:port for Raft traffic; leave empty for a single coordinator"},
+	{"metrics-listen", "metrics_listen", "host:port for /metrics, /healthz and /readyz; empty disables this listener"},
 	{"log-level", "log.level", "debug, info, warn or error"},
 	{"log-format", "log.format", "text or json"},
 }
@@ -84,7 +84,7 @@ func command(environ []string) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&path, "config", "", "YAML file (default "+coordinator.DefaultConfigPath+", when it exists)")
-	cmd.Flags().BoolVar(&printConfig, "print-config", false, "print the configuration in force and exit")
+	cmd.Flags().BoolVar(&printConfig, "print-config", false, "print the effective configuration and exit")
 	for _, f := range flags {
 		cmd.Flags().String(f.name, "", f.usage)
 	}

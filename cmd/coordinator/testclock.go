@@ -18,7 +18,7 @@ func testClock(log *slog.Logger) func() time.Time {
 	if path == "" {
 		return nil
 	}
-	log.Warn("the time of day is what a file says, as in a test; unset "+testClockEnv+" to have the host's", "file", path)
+	log.Warn("the clock is read from a file, which is meant for tests; unset "+testClockEnv+" to use the host's clock", "file", path)
 	return func() time.Time {
 		text, _ := os.ReadFile(path)
 		offset, _ := time.ParseDuration(strings.TrimSpace(string(text))) // none without a file

@@ -78,7 +78,7 @@ func Load(certificate, key []byte) (*Authority, error) {
 	}
 	private, ok := parsed.(*ecdsa.PrivateKey)
 	if !ok || !private.PublicKey.Equal(cert.PublicKey) {
-		return nil, errors.New("authority: the key is not the certificate's")
+		return nil, errors.New("the CA key does not match its certificate")
 	}
 	return &Authority{Certificate: certificate, Key: key, cert: cert, key: private}, nil
 }

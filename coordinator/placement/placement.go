@@ -136,7 +136,7 @@ func Best(runners []Runner, req Request) string {
 func why(r Runner, req Request) (Reason, string) {
 	switch {
 	case !state.AllowsRunner(req.Scope, r.Name):
-		return OutOfScope, "the token is for " + strings.Join(req.Scope, ", ")
+		return OutOfScope, "the token allows only " + strings.Join(req.Scope, ", ")
 	case !r.Up:
 		return Down, "it is not connected"
 	case r.Schedule == "cordoned":
@@ -150,7 +150,7 @@ func why(r Runner, req Request) (Reason, string) {
 	}
 	for _, c := range req.Selector {
 		if !c.Holds(r.Labels) {
-			return Label, fmt.Sprintf("%s does not hold: its %s", c, label(r.Labels, c.Key))
+			return Label, fmt.Sprintf("it does not match %s: its %s", c, label(r.Labels, c.Key))
 		}
 	}
 	switch offered := r.Devices[skerryv1.DeviceNPU].Count; {
@@ -224,7 +224,7 @@ func weights(r Runner, req Request) []string {
 	if full(r) {
 		busy += ": new work would wait"
 	} else if req.Policy == Pack {
-		busy += ": fuller ones first"
+		busy += ": the pack policy prefers busier runners"
 	}
 	out = append(out, busy)
 	if r.Workspaces > 0 && req.Policy != Pack {

@@ -61,7 +61,7 @@ func TestConstraints(t *testing.T) {
 		{"out of scope", nil, Request{Scope: []string{"x"}}, OutOfScope, "x"},
 		{"out of scope and down", func(r *Runner) { r.Up = false }, Request{Scope: []string{"x"}}, OutOfScope, "x"},
 		{"label", nil, Request{Selector: conditions("arch=arm64", "zone!=b", "zone in (a, b)", "disk!=hdd")}, "", ""},
-		{"other label", nil, Request{Selector: conditions("arch=arm64", "zone=b")}, Label, `zone=b does not hold: its zone is "a"`},
+		{"other label", nil, Request{Selector: conditions("arch=arm64", "zone=b")}, Label, `does not match zone=b: its zone is "a"`},
 		{"not label", nil, Request{Selector: conditions("zone!=a")}, Label, "zone!=a"},
 		{"label not set", nil, Request{Selector: conditions("disk=ssd")}, Label, "disk is not set"},
 		{"none of", nil, Request{Selector: conditions("zone in (b,c)")}, Label, "zone in (b,c)"},

@@ -62,7 +62,7 @@ func (m *memory) add(done *raftlogv1.Applied) {
 // load adds a record of a snapshot, where they stand in log order.
 func (m *memory) load(done *raftlogv1.Applied) error {
 	if done.GetId() == "" || m.byID[done.GetId()] != nil {
-		return fmt.Errorf("command id %q is empty or stands twice", done.GetId())
+		return fmt.Errorf("command id %q is empty or duplicated", done.GetId())
 	}
 	if n := len(m.order); n > 0 && m.order[n-1].GetIndex() >= done.GetIndex() {
 		return errors.New("applied commands are not in log order")

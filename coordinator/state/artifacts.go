@@ -149,7 +149,7 @@ func (p processor) deleteArtifact(op *raftlogv1.DeleteArtifact) *raftlogv1.Answe
 		case v.GetArtifact() != a.GetId():
 			return refuse(problem.NotFound, "artifact.version", "no such version")
 		case v.GetId() == a.GetLatest():
-			return refuse(problem.InvalidArgument, "artifact.version", "is the latest version, which goes with the artifact alone")
+			return refuse(problem.InvalidArgument, "artifact.version", "the latest version cannot be deleted separately")
 		}
 		gone = []*raftlogv1.ArtifactVersion{v}
 	}
@@ -220,7 +220,7 @@ func (p processor) onlyCopies(runner string) string {
 	case 0:
 		return ""
 	case most:
-		return fmt.Sprintf("%d versions of artifacts and more are on runner %q alone", only, runner)
+		return fmt.Sprintf("at least %d artifact versions are stored only on runner %q", only, runner)
 	}
-	return fmt.Sprintf("%d versions of artifacts are on runner %q alone", only, runner)
+	return fmt.Sprintf("%d artifact versions are stored only on runner %q", only, runner)
 }

@@ -223,7 +223,7 @@ func TestArtifactCopiesOfARemovedRunner(t *testing.T) {
 	remove := func(force bool) *raftlogv1.Answer {
 		return l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: "r1", Force: force}}})
 	}
-	if got := remove(false).GetFailure(); got.GetReason() != problem.RunnerInUse || !strings.Contains(got.GetMessage(), "1 versions") {
+	if got := remove(false).GetFailure(); got.GetReason() != problem.RunnerInUse || !strings.Contains(got.GetMessage(), "1 artifact versions") {
 		t.Errorf("removed though it alone has a version: %v", got)
 	}
 	if got := remove(true); got.GetFailure() != nil {

@@ -93,7 +93,7 @@ func (p processor) initAuthority(cmd *raftlogv1.Command, op *raftlogv1.InitAutho
 func (p processor) advanceAuthority(cmd *raftlogv1.Command, op *raftlogv1.AdvanceAuthority) *raftlogv1.Answer {
 	old := p.Authority()
 	if old == nil {
-		return refuse(problem.NotFound, "", "the cluster has no authority")
+		return refuse(problem.NotFound, "", "the cluster has no CA")
 	}
 	if old.GetGeneration() != op.GetFromGeneration() {
 		return answerAuthority(old)
@@ -177,7 +177,7 @@ func (p processor) issueCertificate(cmd *raftlogv1.Command, op *raftlogv1.IssueC
 		return refuse(problem.InvalidArgument, "holder", "role, name or key is empty")
 	}
 	if a := p.Authority(); holder.GetGeneration() != a.GetGeneration() {
-		return refuse(problem.AuthorityChanged, "", "the authority has changed meanwhile")
+		return refuse(problem.AuthorityChanged, "", "the CA changed during the call")
 	}
 	known := p.Holder(holder.GetRole(), holder.GetName())
 	var refusal *raftlogv1.Answer
@@ -205,7 +205,7 @@ func (p processor) mayRenew(known, next *raftlogv1.CertificateHolder) *raftlogv1
 	case known == nil:
 		return refuse(problem.NotFound, "", "no %s %q has a certificate", next.GetRole(), next.GetName())
 	case !bytes.Equal(known.GetKey(), next.GetKey()):
-		return refuse(problem.PermissionDenied, "request", "it is for another key than the present certificate")
+		return refuse(problem.PermissionDenied, "request", "its key differs from that of the current certificate")
 	case Denied(known, known.GetIssued()):
 		return refuse(problem.PermissionDenied, "", "the certificates of %s %q were denied", next.GetRole(), next.GetName())
 	}
@@ -223,7 +223,7 @@ func (p processor) useJoinToken(cmd *raftlogv1.Command, op *raftlogv1.IssueCerti
 	again := bytes.Equal(token.GetUsedKey(), holder.GetKey()) && token.GetUsedBy() == holder.GetName()
 	switch {
 	case token == nil || token.GetRevoked() != nil || !now.AsTime().Before(token.GetExpires().AsTime()):
-		return refuse(problem.Unauthenticated, "token", "it is unknown, revoked or expired")
+		return refuse(problem.Unauthenticated, "token", "the join token is unknown, revoked or expired")
 	case token.GetRole() != holder.GetRole():
 		return refuse(problem.PermissionDenied, "token", "it is for a %s", token.GetRole())
 	case token.GetName() != "" && token.GetName() != holder.GetName():
@@ -234,7 +234,7 @@ func (p processor) useJoinToken(cmd *raftlogv1.Command, op *raftlogv1.IssueCerti
 		// Its repetition would give back what the denial took.
 		return refuse(problem.Unauthenticated, "token", "the certificates of %s %q were denied after it was used", holder.GetRole(), holder.GetName())
 	case token.GetName() == "" && p.taken(known, holder, now):
-		return refuse(problem.AlreadyExists, "name", "there is a %s %q; remove it first, or use a token made for that name", holder.GetRole(), holder.GetName())
+		return refuse(problem.AlreadyExists, "name", "a %s named %q already exists; remove it first, or use a join token created for that name", holder.GetRole(), holder.GetName())
 	}
 	if token.GetUsed() == nil {
 		token = proto.CloneOf(token)

@@ -131,11 +131,11 @@ func (p processor) mintToken(cmd *raftlogv1.Command, op *raftlogv1.MintToken) *r
 func (p processor) checkMinter(cmd *raftlogv1.Command, minter, token *raftlogv1.Token) *raftlogv1.Answer {
 	switch {
 	case !Usable(minter, cmd.GetTime()):
-		return refuse(problem.Unauthenticated, "", "the token that mints was revoked or has expired")
+		return refuse(problem.Unauthenticated, "", "the calling token was revoked or has expired")
 	case token.GetRole() != skerryv1.RoleAgent || minter.GetRole() != skerryv1.RoleAgent:
-		return refuse(problem.PermissionDenied, "role", "an agent's token mints tokens of agents only")
+		return refuse(problem.PermissionDenied, "role", "an agent token can create only agent tokens")
 	case minter.GetDepth() >= MaxTokenDepth:
-		return refuse(problem.LimitExceeded, "", "a token may have at most %d above it", MaxTokenDepth)
+		return refuse(problem.LimitExceeded, "", "a token may have at most %d ancestors", MaxTokenDepth)
 	}
 	usable := 0
 	for _, t := range p.Minted(minter.GetId()) {
@@ -144,7 +144,7 @@ func (p processor) checkMinter(cmd *raftlogv1.Command, minter, token *raftlogv1.
 		}
 	}
 	if usable >= MaxMinted {
-		return refuse(problem.LimitExceeded, "", "a token may have minted at most %d that are valid", MaxMinted)
+		return refuse(problem.LimitExceeded, "", "a token may create at most %d valid tokens", MaxMinted)
 	}
 	return nil
 }
@@ -156,11 +156,11 @@ func (p processor) checkChild(token *raftlogv1.Token, parent string) *raftlogv1.
 	case above == nil || above.GetArchived() != nil:
 		return refuse(problem.NotFound, "parent", "no agent %q", parent)
 	case agent != nil && agent.GetParent() != parent:
-		return refuse(problem.PermissionDenied, "subject", "the name is taken, and not by a child of %q", parent)
+		return refuse(problem.PermissionDenied, "subject", "the name belongs to an agent that is not a child of %q", parent)
 	case agent != nil:
 		return nil
 	case token.GetProject() != "" && token.GetProject() != above.GetProject():
-		return refuse(problem.PermissionDenied, "project", "a child is in its parent's project, %q", above.GetProject())
+		return refuse(problem.PermissionDenied, "project", "a child agent must be in its parent's project, %q", above.GetProject())
 	case len(p.Children(parent)) >= MaxChildren:
 		return refuse(problem.LimitExceeded, "subject", "an agent may have at most %d children", MaxChildren)
 	}
@@ -169,10 +169,10 @@ func (p processor) checkChild(token *raftlogv1.Token, parent string) *raftlogv1.
 		depth++
 	}
 	if depth > MaxTokenDepth {
-		return refuse(problem.LimitExceeded, "subject", "at most %d agents may stand above one", MaxTokenDepth)
+		return refuse(problem.LimitExceeded, "subject", "an agent may have at most %d ancestors", MaxTokenDepth)
 	}
 	if root := p.Root(parent); p.ActiveVersion() >= familyVersion && p.family(root, MaxFamily) >= MaxFamily {
-		return refuse(problem.LimitExceeded, "subject", "at most %d agents may stand below %q in all", MaxFamily, root)
+		return refuse(problem.LimitExceeded, "subject", "at most %d agents may descend from %q", MaxFamily, root)
 	}
 	token.Project = above.GetProject()
 	return nil
@@ -220,13 +220,13 @@ func narrow(minter, token *raftlogv1.Token) *raftlogv1.Answer {
 		}
 	}
 	if minter.GetExpires() != nil && token.GetExpires().AsTime().After(minter.GetExpires().AsTime()) {
-		return refuse(problem.PermissionDenied, "expiresS", "the token that mints expires before")
+		return refuse(problem.PermissionDenied, "expiresS", "the new token would outlive the calling token")
 	}
 	return nil
 }
 
 func wider(field string, i int, value string) *raftlogv1.Answer {
-	return refuse(problem.PermissionDenied, fmt.Sprintf("%s[%d]", field, i), "the token that mints has no %.64q", value)
+	return refuse(problem.PermissionDenied, fmt.Sprintf("%s[%d]", field, i), "the calling token does not allow %.64q", value)
 }
 
 // AllowsRunner reports whether one of the patterns, in which * stands for any

@@ -152,7 +152,7 @@ func MoveWouldLack(w *raftlogv1.Workspace) string {
 	if w.GetLoss() != nil {
 		return fmt.Sprintf("%s were lost on runner %q", what, w.GetRunner())
 	}
-	return fmt.Sprintf("%s are on runner %q alone; they would come back with it as a branch", what, w.GetRunner())
+	return fmt.Sprintf("%s exist only on runner %q; they would become a branch when it returns", what, w.GetRunner())
 }
 
 // endRestore opens a moved workspace for calls, or marks it lost.

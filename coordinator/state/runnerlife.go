@@ -86,7 +86,7 @@ func (p processor) checkRemoval(runner *raftlogv1.Runner) *raftlogv1.Answer {
 	if len(only) > most {
 		more = ", ..."
 	}
-	return refuse(problem.RunnerInUse, "runner", "the latest state of %d workspaces is on runner %q alone: %s%s%s", len(only), runner.GetName(),
+	return refuse(problem.RunnerInUse, "runner", "the latest state of %d workspaces exists only on runner %q: %s%s%s", len(only), runner.GetName(),
 		strings.Join(only[:min(len(only), most)], ", "), more, artifacts)
 }
 

@@ -195,7 +195,7 @@ func load(txn *memdb.Txn, remembered *memory, record *raftlogv1.SnapshotRecord, 
 	case *raftlogv1.SnapshotRecord_Applied:
 		return remembered.load(v.Applied)
 	default:
-		return errors.New("a kind of record that this version does not know; install a newer one")
+		return errors.New("unknown record type; upgrade this coordinator")
 	}
 }
 
@@ -204,7 +204,7 @@ func loadHeader(txn *memdb.Txn, header *raftlogv1.SnapshotHeader) error {
 		return fmt.Errorf("snapshot version %d, this program reads up to %d; install a newer one", header.GetVersion(), Version)
 	}
 	if header.GetCommandVersion() > HighestCommand {
-		return fmt.Errorf("the cluster takes commands of version %d, this program knows up to %d; install a newer one", header.GetCommandVersion(), HighestCommand)
+		return fmt.Errorf("the cluster uses command version %d, but this program supports only up to %d; install a newer one", header.GetCommandVersion(), HighestCommand)
 	}
 	if header.GetNextRunnerNumber() == 0 {
 		return errors.New("header has no next runner number")

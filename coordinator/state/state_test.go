@@ -256,7 +256,7 @@ func TestRestoreRefusals(t *testing.T) {
 		{"no version", records(t, header(0, 1)), "version 0"},
 		{"no header", records(t, runner("a", 1)), "header"},
 		{"two headers", records(t, header(1, 1), header(1, 1)), "header"},
-		{"unknown record", records(t, header(1, 1), &raftlogv1.SnapshotRecord{}), "newer one"},
+		{"unknown record", records(t, header(1, 1), &raftlogv1.SnapshotRecord{}), "unknown record type"},
 		{"same runner twice", records(t, header(1, 3), runner("a", 1), runner("a", 2)), "two records"},
 		{"number twice", records(t, header(1, 3), runner("a", 1), runner("b", 1)), "not its own"},
 		{"number to come", records(t, header(1, 3), runner("a", 3)), "not its own"},

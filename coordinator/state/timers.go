@@ -95,7 +95,7 @@ func (p processor) createTimer(cmd *raftlogv1.Command, timer *raftlogv1.Timer) *
 	case p.Timer(timer.GetId()) != nil:
 		return refuse(problem.AlreadyExists, "id", "timer %q exists", timer.GetId())
 	case len(p.TimersOf(timer.GetAgent())) >= MaxTimers:
-		return refuse(problem.LimitExceeded, "", "%d timers are pending, which is the most; cancel one first", MaxTimers)
+		return refuse(problem.LimitExceeded, "", "the limit of %d pending timers is reached; cancel one first", MaxTimers)
 	}
 	timer = proto.CloneOf(timer)
 	timer.Created = cmd.GetTime()

@@ -105,7 +105,7 @@ func (p processor) createTransfer(cmd *raftlogv1.Command, t *raftlogv1.Transfer)
 	if key := t.GetIdempotencyKey(); key != "" {
 		if known := p.TransferByKey(t.GetAgent(), key); known != nil {
 			if !bytes.Equal(known.GetRequestHash(), t.GetRequestHash()) {
-				return refuse(problem.IdempotencyMismatch, "idempotencyKey", "this key came first with another request")
+				return refuse(problem.IdempotencyMismatch, "idempotencyKey", "this key was already used for a different request")
 			}
 			return transferAnswer(known)
 		}
@@ -124,7 +124,7 @@ func (p processor) createTransfer(cmd *raftlogv1.Command, t *raftlogv1.Transfer)
 
 func (p processor) transferRoom(agent string) *raftlogv1.Answer {
 	if n := len(p.OpenTransfers()); n >= MaxAllActiveTransfers {
-		return refuse(problem.LimitExceeded, "", "%d transfers of all agents have not ended", n)
+		return refuse(problem.LimitExceeded, "", "the cluster has reached its limit of %d unfinished transfers", n)
 	}
 	active := 0
 	for _, t := range p.TransfersOfAgent(agent) {
@@ -133,7 +133,7 @@ func (p processor) transferRoom(agent string) *raftlogv1.Answer {
 		}
 	}
 	if active >= MaxActiveTransfers {
-		return refuse(problem.LimitExceeded, "", "%d transfers of the agent have not ended", active)
+		return refuse(problem.LimitExceeded, "", "the agent has reached its limit of %d unfinished transfers", active)
 	}
 	return nil
 }

@@ -22,10 +22,10 @@ func (s *Service) CopyArtifact(ctx context.Context, req *connect.Request[skerryv
 	case err != nil:
 		return nil, err
 	case place == "":
-		return nil, problem.Invalid("path", "name the file that it is to be", "is empty")
+		return nil, problem.Invalid("path", "give the destination path", "is empty")
 	}
 	if mode := req.Msg.GetIfExists(); mode != "" && mode != "error" && mode != "overwrite" {
-		return nil, problem.Invalid("ifExists", "use error or overwrite", "%.64q is not known", mode)
+		return nil, problem.Invalid("ifExists", "use error or overwrite", "unknown value %.64q", mode)
 	}
 	a, v, err := s.findArtifact(ctx, req.Msg.GetArtifact())
 	if err != nil {

@@ -84,7 +84,7 @@ func (s *Service) ListArtifacts(ctx context.Context, req *connect.Request[skerry
 	project := view.Agent(id.Subject).GetProject()
 	if want := req.Msg.GetProject(); want != "" && want != project {
 		if id.Role != skerryv1.RoleAdmin {
-			return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave project out", "an agent sees the artifacts of its own project alone")
+			return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit project", "an agent can list only its own project's artifacts")
 		}
 		project = want
 	}
@@ -106,7 +106,7 @@ func (s *Service) ListArtifacts(ctx context.Context, req *connect.Request[skerry
 
 func pageLimit(asked uint32) (int, error) {
 	if asked > maxListedArts {
-		return 0, problem.Limit("limit", "200 a page", "ask for less and use nextPageToken")
+		return 0, problem.Limit("limit", "200 per page", "request fewer and use nextPageToken")
 	}
 	if asked == 0 {
 		return listedArtifacts, nil
@@ -133,7 +133,7 @@ func (s *Service) GetArtifact(ctx context.Context, req *connect.Request[skerryv1
 	below := uint64(0)
 	if token := req.Msg.GetPageToken(); token != "" {
 		if below, err = strconv.ParseUint(token, 10, 32); err != nil || below == 0 {
-			return nil, problem.Invalid("pageToken", "use nextPageToken of the previous page, or nothing", "is none of this call's")
+			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
 		}
 	}
 	list := view.VersionsOfArtifact(a.GetId(), uint32(below), limit+1)
@@ -179,7 +179,7 @@ func (s *Service) DownloadArtifact(ctx context.Context, req *connect.Request[ske
 	}
 	offset := req.Msg.GetOffset()
 	if offset > v.GetSize() {
-		return problem.Invalid("offset", "use an offset within the file", "%d is behind the end at %d", offset, v.GetSize())
+		return problem.Invalid("offset", "use an offset within the file", "%d is past the end of the file (%d bytes)", offset, v.GetSize())
 	}
 	begun := false
 	return s.Copies.atCopies(ctx, v, func(to routing.Target) error {
@@ -245,11 +245,11 @@ func (s *Copies) copiesOf(v *raftlogv1.ArtifactVersion) []string {
 
 func withoutCopy(v *raftlogv1.ArtifactVersion, away []string) *problem.Error {
 	if len(away) == 0 {
-		return problem.New(connect.CodeDataLoss, problem.ArtifactLost, "declare the file anew; replicated workspaces have their artifacts on two runners",
-			"no runner has the bytes of version %d any more", v.GetNumber())
+		return problem.New(connect.CodeDataLoss, problem.ArtifactLost, "declare the file again; enable workspace replication to keep artifacts on two runners",
+			"no runner has the content of version %d any more", v.GetNumber())
 	}
 	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call when it is up again (skerry runner list)",
-		"version %d is on runner %s alone, which is not connected", v.GetNumber(), strings.Join(away, " and ")).Retry()
+		"version %d is stored only on runner %s, which is not connected", v.GetNumber(), strings.Join(away, " and ")).Retry()
 }
 
 func reference(a *raftlogv1.Artifact, v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactReference {

@@ -64,7 +64,7 @@ func (s *Service) DeclareArtifacts(ctx context.Context, req *connect.Request[ske
 		return nil, withoutArtifacts(err, to.Link.Name)
 	}
 	if len(res.Msg.GetFiles()) != len(ask.GetFiles()) {
-		return nil, problem.New(connect.CodeInternal, problem.Internal, "look at the runner's log", "runner %q answered for %d of %d files", to.Link.Name, len(res.Msg.GetFiles()), len(ask.GetFiles()))
+		return nil, problem.New(connect.CodeInternal, problem.Internal, "look at the runner's log", "runner %q returned results for %d of %d files", to.Link.Name, len(res.Msg.GetFiles()), len(ask.GetFiles()))
 	}
 	out := &skerryv1.DeclareArtifactsResponse{}
 	for i, kept := range res.Msg.GetFiles() {
@@ -78,13 +78,13 @@ func checkDeclaration(req *skerryv1.DeclareArtifactsRequest) error {
 	several := len(req.GetPaths()) > 1
 	switch {
 	case len(req.GetPaths()) == 0:
-		return problem.Invalid("paths", "name 1 to 50 files of the workspace", "are empty")
+		return problem.Invalid("paths", "name 1 to 50 files of the workspace", "must not be empty")
 	case len(req.GetPaths()) > maxDeclared:
 		return problem.Limit("paths", "50 files", "call again for the others, or pack them into an archive")
 	case several && req.GetName() != "":
-		return problem.Invalid("name", "declare that file by itself, or leave the name out: each artifact is then called as its file", "is of one file alone")
+		return problem.Invalid("name", "declare that file separately, or omit the name to name each artifact after its file", "can be set only when declaring a single file")
 	case several && req.GetBaseVersionId() != "":
-		return problem.Invalid("baseVersionId", "declare that file by itself", "is of one file alone")
+		return problem.Invalid("baseVersionId", "declare that file separately", "can be set only when declaring a single file")
 	case len(req.GetDescription()) > maxArtifactText:
 		return problem.Limit("description", "1000 bytes", "shorten it")
 	case len(req.GetBaseVersionId()) > input.MaxDigest:
@@ -104,7 +104,7 @@ func checkArtifactName(name string) error {
 	case len(name) > maxArtifactName:
 		return problem.Limit("name", "255 bytes", "give a shorter name")
 	case name == "" || name == "." || name == ".." || strings.ContainsFunc(name, odd) || notID == nil:
-		return problem.Invalid("name", "give a name of printable characters without a slash", "%.64q can't be an artifact's name", name)
+		return problem.Invalid("name", "give a name of printable characters without a slash", "%.64q is not a valid artifact name", name)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (s *Service) recordVersion(ctx context.Context, d declaration, kept *skerry
 // unanswered is for a command whose entry this coordinator did not apply, since its
 // state is not the cluster's any more (ErrDiverged): others may have.
 func unanswered() error {
-	return rpcerr.OutcomeUnknown("this coordinator cannot tell what the change came to")
+	return rpcerr.OutcomeUnknown("this coordinator cannot determine whether the change was applied")
 }
 
 func declareRemedy(err error) error {
@@ -183,7 +183,7 @@ func declareRemedy(err error) error {
 	}
 	switch e := rpcerr.From(err); e.Reason {
 	case problem.VersionConflict:
-		e.Remedy = "look at that version, then pass its id as baseVersionId (--base) to follow it, or give another name"
+		e.Remedy = "review that version and pass its id as baseVersionId (--base), or use another name"
 		return e
 	case problem.LimitExceeded:
 		e.Limit = e.Message
@@ -206,7 +206,7 @@ func (s *Service) artifactShare(id auth.Identity, op *raftlogv1.DeclareArtifact)
 	if id.Role != skerryv1.RoleAgent || !full(int(usage.GetArtifacts()), usage.GetBytes()) || !full(view.FamilyArtifacts(view.Root(id.Subject))) {
 		return nil
 	}
-	return problem.Limit("", fmt.Sprintf("%d artifacts or %d bytes of one agent and its family", state.MaxArtifacts/2, most), "delete artifacts or older versions (skerry artifact delete)")
+	return problem.Limit("", fmt.Sprintf("%d artifacts or %d bytes per top-level agent and its descendants", state.MaxArtifacts/2, most), "delete artifacts or older versions (skerry artifact delete)")
 }
 
 // dropVersions lets a runner forget versions that there are not and never will
@@ -230,7 +230,7 @@ func (s *Service) DeleteArtifact(ctx context.Context, req *connect.Request[skerr
 	}
 	id, view := auth.Caller(ctx), s.Store.Read()
 	if id.Role != skerryv1.RoleAdmin && a.GetAgent() != id.Subject && !view.Descends(a.GetAgent(), id.Subject) {
-		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "ask that agent, one above it, or an admin", "agent %q made the artifact", a.GetAgent())
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "ask that agent, one of its ancestors, or an admin", "the artifact was created by agent %q", a.GetAgent())
 	}
 	op, gone := &raftlogv1.DeleteArtifact{Id: a.GetId()}, []*raftlogv1.ArtifactVersion{v}
 	if req.Msg.GetArtifact().GetVersion() > 0 {
@@ -243,7 +243,7 @@ func (s *Service) DeleteArtifact(ctx context.Context, req *connect.Request[skerr
 		err = unanswered()
 	}
 	if e := problem.Of(err); e.GetReason() == problem.InvalidArgument {
-		return nil, problem.Invalid("artifact.version", "leave version out to delete the artifact whole, or declare a newer version first", "is the latest version, which goes with the artifact alone")
+		return nil, problem.Invalid("artifact.version", "omit version to delete the whole artifact, or declare a newer version first", "the latest version cannot be deleted separately")
 	}
 	if err != nil {
 		return nil, err

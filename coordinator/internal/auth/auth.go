@@ -54,6 +54,7 @@ func (id Identity) Networks() string {
 
 type identityKey struct{}
 
+// WithIdentity sets the identity that Caller returns.
 func WithIdentity(ctx context.Context, id Identity) context.Context {
 	return context.WithValue(ctx, identityKey{}, id)
 }
@@ -93,7 +94,7 @@ func (a *Authorizer) Authorize(next http.Handler) http.Handler {
 		}
 		switch {
 		case rule.Rule == nil:
-			a.Refuse(w, r, problem.New(connect.CodeUnimplemented, problem.Unsupported, "look at the API's list of calls", "no such call"))
+			a.Refuse(w, r, problem.New(connect.CodeUnimplemented, problem.Unsupported, "see docs/reference/rpc.md for the available calls", "no such call"))
 		case !slices.Contains(rule.Roles(), id.Role):
 			a.Refuse(w, r, problem.New(connect.CodePermissionDenied, problem.PermissionDenied,
 				"use a token with role "+strings.Join(rule.Roles(), " or "), "a token with role %s may not make this call", id.Role))
@@ -119,7 +120,7 @@ func (a *Authorizer) Authenticate(r *http.Request, now time.Time) (Identity, *pr
 	}
 	id, hash, ok := ParseSecret(strings.TrimSpace(secret))
 	if !ok {
-		return Identity{}, Unauthenticated("the token is not one of Skerry's")
+		return Identity{}, Unauthenticated("the token is malformed")
 	}
 	token := a.Store.Read().Token(id)
 	var stored [sha256.Size]byte
@@ -145,11 +146,13 @@ func expired(token *raftlogv1.Token, now time.Time) bool {
 	return token.GetExpires() != nil && !now.Before(token.GetExpires().AsTime())
 }
 
+// Unauthenticated rejects a caller's credentials.
 func Unauthenticated(why string) *problem.Error {
 	return problem.New(connect.CodeUnauthenticated, problem.Unauthenticated,
 		"ask an admin for a token (skerry token create) and send it as Authorization: Bearer", "%s", why)
 }
 
+// SecretBytes is the number of random bytes in a token.
 const SecretBytes = 32
 
 // ParseSecret splits "sk_<token id without prefix>_<secret>" and hashes the

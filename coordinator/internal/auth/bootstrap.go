@@ -59,6 +59,7 @@ func (i *Issuer) EnsureToken(ctx context.Context, path, role, subject string) (s
 	return secret, nil
 }
 
+// Valid reports whether a secret authenticates this role and subject.
 func (i *Issuer) Valid(secret, role, subject string) bool {
 	r := &http.Request{Header: http.Header{"Authorization": {"Bearer " + secret}}}
 	id, problem := i.Authorizer.Authenticate(r, i.Store.Now())

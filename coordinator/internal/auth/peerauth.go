@@ -85,11 +85,12 @@ func (a *Authorizer) RefusePeer(peer pki.Peer, now time.Time) *problem.Error {
 	return a.RefuseDenied(peer)
 }
 
+// RefuseDenied rejects a denied or unknown member, ignoring expiry.
 func (a *Authorizer) RefuseDenied(peer pki.Peer) *problem.Error {
 	holder := a.Store.Read().Holder(peer.Role, peer.Name)
 	switch {
 	case holder == nil:
-		return noCertificate("the cluster knows no such member")
+		return noCertificate("the certificate's holder is not a member of this cluster")
 	case state.Denied(holder, timestamppb.New(peer.Issued)):
 		return noCertificate("the certificate was denied")
 	}

@@ -61,14 +61,14 @@ func (id Identity) seesToken(view state.Reader, token *raftlogv1.Token) bool {
 // NoPermission refuses a call that the token has no permission for.
 func NoPermission(permission string) *problem.Error {
 	return problem.New(connect.CodePermissionDenied, problem.PermissionDenied,
-		"use a token with it (skerry token create --permission "+permission+")", "the token has no permission %q", permission)
+		"use a token with that permission (skerry token create --permission "+permission+")", "the token lacks the permission %q", permission)
 }
 
 // OutOfScope refuses a runner by name. It says the same of one that does not
 // exist, so that a token learns nothing of runners that it is not for.
 func (id Identity) OutOfScope(runner, field string) *problem.Error {
 	e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied,
-		"use a runner that it is for: "+strings.Join(id.Runners, ", "), "the token is not for runner %.64q", runner)
+		"use a runner that the token allows: "+strings.Join(id.Runners, ", "), "the token does not allow runner %.64q", runner)
 	e.Field = field
 	return e
 }

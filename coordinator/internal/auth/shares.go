@@ -12,7 +12,8 @@ const (
 	// One caller's share of Limits.MaxInFlight, of which few callers can't leave
 	// nothing to others, and what a caller gets in any case.
 	shareOfCalls = 8
-	LeastShare   = 64
+	// LeastShare is the smallest share.
+	LeastShare = 64
 	// Anonymous are callers with neither token nor certificate.
 	Anonymous = "anonymous"
 )
@@ -23,7 +24,7 @@ func (a *Authorizer) enterShare(key, who string) (leave func(), refusal *problem
 	all := a.MaxInFlight
 	most := max(min(all, LeastShare), all/shareOfCalls)
 	if !a.Shares.Take(key, most) {
-		return nil, problem.Limit("", fmt.Sprintf("%d calls at once of %s", most, who), "repeat the call when some have ended").Retry()
+		return nil, problem.Limit("", fmt.Sprintf("%d concurrent calls for %s", most, who), "retry after other calls have finished").Retry()
 	}
 	return func() { a.Shares.Give(key) }, nil
 }
@@ -34,7 +35,7 @@ func (id Identity) share(view state.Reader) (key, who string) {
 	if id.Role != skerryv1.RoleAgent {
 		return id.Role + " " + id.Subject, "one " + id.Role
 	}
-	return id.Role + " " + view.Root(id.Subject), "an agent and its family"
+	return id.Role + " " + view.Root(id.Subject), "a top-level agent and its descendants"
 }
 
 // ShareOf names the group of callers whose limits a caller shares.

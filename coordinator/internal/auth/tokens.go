@@ -55,7 +55,7 @@ func (i *Issuer) CreateToken(ctx context.Context, req *skerryv1.CreateTokenReque
 	}
 	if id := Caller(ctx); id.Role == skerryv1.RoleAgent {
 		if req.GetParent() != "" {
-			return "", nil, problem.Invalid("parent", "leave it out: what your token makes is your own or your child", "is for admins to say")
+			return "", nil, problem.Invalid("parent", "omit it; a new agent automatically becomes your child", "can be set only by an admin")
 		}
 		record.Parent = id.TokenID
 		if err := i.Quota.MakeRoom(id, record); err != nil {
@@ -88,7 +88,7 @@ func (i *Issuer) mintNamed(ctx context.Context, record *raftlogv1.Token, agentPa
 func childOf(role, above string) *problem.Error {
 	remedy := "use another name"
 	if role == skerryv1.RoleAgent {
-		remedy += ", or set parent (--parent " + above + ") if that one may reach all that this one has"
+		remedy += ", or set parent (--parent " + above + ") to confirm that the parent may access all of this agent's work"
 	}
 	e := problem.New(connect.CodeFailedPrecondition, problem.AlreadyExists, remedy, "the name is taken by a child of agent %q", above)
 	e.Field = "subject"
@@ -105,6 +105,7 @@ func (i *Issuer) mintToken(ctx context.Context, record *raftlogv1.Token, agentPa
 	return answer.GetToken(), err
 }
 
+// StoreToken commits a token that has no parent or scope.
 func (i *Issuer) StoreToken(ctx context.Context, record *raftlogv1.Token) (*raftlogv1.Token, error) {
 	answer, err := i.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreateToken{
 		CreateToken: &raftlogv1.CreateToken{Token: record}}})
@@ -146,9 +147,9 @@ func checkToken(role string, req *skerryv1.CreateTokenRequest) error {
 	}
 	switch {
 	case !input.NamePattern.MatchString(req.GetSubject()):
-		return problem.Invalid("subject", input.NameRemedy, "is no valid name")
+		return problem.Invalid("subject", input.NameRemedy, "is not a valid name")
 	case req.GetProject() != "" && !input.NamePattern.MatchString(req.GetProject()):
-		return problem.Invalid("project", input.NameRemedy, "is no valid name")
+		return problem.Invalid("project", input.NameRemedy, "is not a valid name")
 	case len(req.GetDescription()) > maxDescription:
 		return problem.Limit("description", "256 bytes", "shorten it")
 	case req.GetExpiresS() > uint64(maxExpires/time.Second):
@@ -164,22 +165,22 @@ func checkScope(role string, req *skerryv1.CreateTokenRequest) error {
 	scoped := len(req.GetPermissions())+len(req.GetRunners()) > 0 || req.GetParent() != ""
 	switch {
 	case scoped && role != skerryv1.RoleAgent:
-		return problem.Invalid("role", "leave permissions, runners and parent out", "only an agent's token is bounded by them")
+		return problem.Invalid("role", "omit permissions, runners and parent", "must be agent when permissions, runners or parent is set")
 	case len(req.GetRunners()) > maxRunners:
 		return problem.Limit("runners", "64 names or patterns", "use patterns such as gpu-*")
 	case req.GetParent() != "" && !input.NamePattern.MatchString(req.GetParent()):
-		return problem.Invalid("parent", input.NameRemedy, "is no valid name")
+		return problem.Invalid("parent", input.NameRemedy, "is not a valid name")
 	case len(req.GetPermissions()) > len(rules.Permissions):
 		return problem.Limit("permissions", "5 permissions", "name each once")
 	}
 	for i, permission := range req.GetPermissions() {
 		if !slices.Contains(rules.Permissions, permission) {
-			return problem.Invalid(fmt.Sprintf("permissions[%d]", i), "use "+strings.Join(rules.Permissions, ", "), "%.64q is no permission", permission)
+			return problem.Invalid(fmt.Sprintf("permissions[%d]", i), "use "+strings.Join(rules.Permissions, ", "), "unknown permission %.64q", permission)
 		}
 	}
 	for i, pattern := range req.GetRunners() {
 		if !runnerPattern.MatchString(pattern) {
-			return problem.Invalid(fmt.Sprintf("runners[%d]", i), "write a runner's name, with * for any text", "%.64q is no runner's name or pattern", pattern)
+			return problem.Invalid(fmt.Sprintf("runners[%d]", i), "use a runner name, with * as a wildcard", "%.64q is not a valid runner name or pattern", pattern)
 		}
 	}
 	return nil
@@ -192,15 +193,15 @@ func checkPolicies(role string, policies []string) error {
 		return problem.Limit("networkPolicies", "64 policies", "name fewer, or mark policies public in the runners' configuration")
 	}
 	if len(policies) > 0 && role != skerryv1.RoleAgent {
-		return problem.Invalid("networkPolicies", "leave them out: an admin token may name all policies, a runner's none", "go with the role agent alone")
+		return problem.Invalid("networkPolicies", "omit them; admin tokens may use all policies, and runner tokens none", "can be set only for agent tokens")
 	}
 	for i, name := range policies {
 		field := fmt.Sprintf("networkPolicies[%d]", i)
 		if !input.NamePattern.MatchString(name) {
-			return problem.Invalid(field, input.NameRemedy, "%.64q is no policy's name", name)
+			return problem.Invalid(field, input.NameRemedy, "%.64q is not a valid policy name", name)
 		}
 		if name == skerryv1.NetworkNone {
-			return problem.Invalid(field, "leave it out", "every token may name %q", name)
+			return problem.Invalid(field, "leave it out", "every token may already use %q", name)
 		}
 	}
 	return nil
@@ -289,7 +290,7 @@ func (s *TokenService) GetOwnToken(ctx context.Context, _ *connect.Request[skerr
 	id, view := Caller(ctx), s.Store.Read()
 	token := view.Token(id.TokenID)
 	if token == nil {
-		return nil, problem.Missing("", "the token was removed meanwhile")
+		return nil, problem.Missing("", "the token no longer exists")
 	}
 	shown := apiToken(token)
 	if !id.seesToken(view, view.Token(token.GetParent())) {

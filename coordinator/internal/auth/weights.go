@@ -74,6 +74,6 @@ func (w *Quota) MakeRoom(id Identity, record proto.Message) error {
 	if w.add(view, view.Root(id.Subject), proto.Size(record)+state.RecordBytes) {
 		return nil
 	}
-	return problem.Limit("", "64 MiB of timers, inboxes, transfers, artifacts' records and tokens of an agent and its family",
-		"cancel timers (skerry timer cancel), read the inboxes (skerry inbox), and repeat the call some seconds later")
+	return problem.Limit("", "64 MiB of timers, inbox entries, transfers, artifact records and tokens per top-level agent and its descendants",
+		"cancel timers (skerry timer cancel) or read the inboxes (skerry inbox), then retry in a few seconds")
 }

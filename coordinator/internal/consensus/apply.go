@@ -86,11 +86,11 @@ func (n *Node) propose(ctx context.Context, cmd *raftlogv1.Command) (*raftlogv1.
 func RaftProblem(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "this coordinator does not lead").
+		return problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "this coordinator is not the leader").
 			Retry().Because(err)
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return problem.New(connect.CodeUnavailable, problem.StoreFailed, "repeat the call; if it persists, look at the coordinator's disk",
-			"the log did not take the change in time").Retry().Because(err)
+			"timed out waiting to write to the Raft log").Retry().Because(err)
 	}
 	return rpcerr.OutcomeUnknown("the coordinator could not tell whether the change was committed").Because(err)
 }

@@ -96,7 +96,7 @@ func (b *Backups) takeSnapshot(ctx context.Context) (string, error) {
 // under way.
 func (b *Backups) settle(ctx context.Context) error {
 	if err := Wait(ctx, b.Node.Raft.Barrier(recoveryTimeout)); err != nil {
-		return rpcerr.NotLeader("this coordinator could not settle its log").Because(err)
+		return rpcerr.NotLeader("this coordinator could not commit its pending log entries").Because(err)
 	}
 	return nil
 }
@@ -131,8 +131,8 @@ func (b *Backups) RestoreSnapshot(ctx context.Context, in *connect.ClientStream[
 	}
 	info := start.GetInfo()
 	if own := b.Node.Read().Cluster().GetClusterId(); info.GetClusterId() != own && !start.GetForce() {
-		return nil, problem.Invalid("start.info.clusterId", "restore a snapshot of this cluster, or insist with --force",
-			"the snapshot is of cluster %.64q, this is %q", info.GetClusterId(), own)
+		return nil, problem.Invalid("start.info.clusterId", "restore a snapshot of this cluster, or use --force",
+			"the snapshot belongs to cluster %.64q, but this cluster is %q", info.GetClusterId(), own)
 	}
 	spool, err := os.CreateTemp(b.DataDir, ".restore-*")
 	if err != nil {
@@ -190,7 +190,7 @@ func checkSum(info *skerryv1.SnapshotInfo, left uint64, sum hash.Hash) error {
 		return damaged("it is shorter than its header says")
 	}
 	if !bytes.Equal(sum.Sum(nil), info.GetSha256()) {
-		return damaged("its checksum differs")
+		return damaged("its checksum does not match")
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrLeadershipLost is the cause of every context that ends with a tenure.
-var ErrLeadershipLost = errors.New("this coordinator does not lead any more")
+var ErrLeadershipLost = errors.New("this coordinator is no longer the leader")
 
 const (
 	// How long a new leader waits before it tries again what must be done first.
@@ -210,6 +210,7 @@ func (l *Leadership) CheckDiverged() error {
 	return nil
 }
 
+// LeaderPoll is the interval between checks for a leader.
 const LeaderPoll = 20 * time.Millisecond
 
 // ConfirmedTenure gives the tenure that is certainly the present one, else nil.

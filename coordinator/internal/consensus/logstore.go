@@ -32,7 +32,7 @@ func checkEntry(entry *raft.Log) error {
 	if len(entry.Extensions) == 0 || bytes.Equal(entry.Extensions, sumOf(entry)) {
 		return nil
 	}
-	return fmt.Errorf("entry %d is not what was written", entry.Index)
+	return fmt.Errorf("entry %d has a wrong checksum", entry.Index)
 }
 
 // checkStored decodes and checks an entry as it lies in the file under its index.
@@ -45,7 +45,7 @@ func checkStored(key, value []byte) error {
 		return fmt.Errorf("entry %d can't be read: %w", binary.BigEndian.Uint64(key), err)
 	}
 	if entry.Index != binary.BigEndian.Uint64(key) {
-		return fmt.Errorf("entry %d lies in the place of %d", entry.Index, binary.BigEndian.Uint64(key))
+		return fmt.Errorf("entry %d is stored at index %d", entry.Index, binary.BigEndian.Uint64(key))
 	}
 	return checkEntry(&entry)
 }

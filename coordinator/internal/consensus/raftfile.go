@@ -18,7 +18,7 @@ import (
 var ErrDamagedLog = errors.New("the raft log is damaged")
 
 func damagedLog(path string, cause any) error {
-	return fmt.Errorf("%s: %w (%v); a member of a cluster comes back without it: move data_dir away, run skerry cluster remove for this name, and join again with a new token (docs/operations.md); a lone coordinator: restore the last backup",
+	return fmt.Errorf("%s: %w (%v); in a cluster, move data_dir away, run skerry cluster remove for this name, and join again with a new token; for a single coordinator, restore the last backup",
 		path, ErrDamagedLog, cause)
 }
 

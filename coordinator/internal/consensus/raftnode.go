@@ -26,16 +26,17 @@ import (
 
 const (
 	// Log entries that one fsync may carry.
-	maxBatch        = 256
-	snapshotsKept   = 2
-	lockWait        = time.Second
+	maxBatch      = 256
+	snapshotsKept = 2
+	lockWait      = time.Second
+	// RaftLogFile is the log's name in the data directory.
 	RaftLogFile     = "raft.db"
 	dataDirMode     = 0o700
 	recoveryTimeout = 2 * time.Minute
-	// Raft's own calls to other coordinators; a snapshot gets as much for each
-	// 256 KiB.
+	// RaftIOTimeout limits each Raft call, and each 256 KiB of a snapshot.
 	RaftIOTimeout = 3 * time.Second
-	RaftConns     = 4
+	// RaftConns is the number of pooled connections per peer.
+	RaftConns = 4
 	// How long a stop waits for changes under way, which a stalled disk may hold.
 	closeWait = 10 * time.Second
 	// Changes of leadership that may wait to be looked at.
@@ -212,9 +213,9 @@ func (n *Node) checkMembership() error {
 	case len(servers) == 0:
 		return nil
 	case n.Lone && len(servers) > 1:
-		return fmt.Errorf("data_dir is of a member of a cluster of %d coordinators; set cluster.listen", len(servers))
+		return fmt.Errorf("data_dir belongs to a cluster of %d coordinators; set cluster.listen", len(servers))
 	case n.Lone && !own:
-		return fmt.Errorf("data_dir is of the coordinator %q; set name to that", servers[0].ID)
+		return fmt.Errorf("data_dir belongs to coordinator %q; set name to match", servers[0].ID)
 	}
 	return nil
 }
@@ -235,6 +236,7 @@ func incarnation(store *raftboltdb.BoltStore) (string, error) {
 	return text, store.Set(incarnationKey, []byte(text))
 }
 
+// RaftConfig returns the Raft library's settings.
 func RaftConfig(cfg Config) *raft.Config {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(cfg.Name)
@@ -268,6 +270,7 @@ func (n *Node) Servers() []raft.Server {
 	return future.Configuration().Servers
 }
 
+// Server looks up a member in the latest configuration.
 func (n *Node) Server(id raft.ServerID) (raft.Server, bool) {
 	for _, s := range n.Servers() {
 		if s.ID == id {

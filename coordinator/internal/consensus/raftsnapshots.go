@@ -39,9 +39,9 @@ func checkSnapshots(dir string, store raft.SnapshotStore, log raft.LogStore) err
 	}
 	at := filepath.Join(dir, name)
 	if len(list) > 0 && first > 0 && first <= list[0].Index+1 {
-		return fmt.Errorf("%s: %w (%w); the one before it and the log have all that it had: move that directory away and start again", at, ErrDamagedSnapshot, cause)
+		return fmt.Errorf("%s: %w (%w); the previous snapshot and the log contain all its data: move that directory away and start again", at, ErrDamagedSnapshot, cause)
 	}
-	return fmt.Errorf("%s: %w (%w), and the log does not have all that it had; a member of a cluster comes back without it: move data_dir away, run skerry cluster remove for this name, and join again with a new token (docs/operations.md); a lone coordinator: restore the last backup",
+	return fmt.Errorf("%s: %w (%w), and the log cannot replace it; in a cluster, move data_dir away, run skerry cluster remove for this name, and join again with a new token; for a single coordinator, restore the last backup",
 		at, ErrDamagedSnapshot, cause)
 }
 

@@ -22,8 +22,9 @@ import (
 )
 
 const (
+	// RaftHandshake limits one TLS handshake.
 	RaftHandshake = 5 * time.Second
-	// Handshakes at once; others wait in the kernel's queue.
+	// MaxHandshakes run concurrently; others wait in the kernel's queue.
 	MaxHandshakes = 512
 	// Of these, from one address: more are closed at once, so that a stranger who
 	// opens connections and says nothing doesn't keep other members waiting.

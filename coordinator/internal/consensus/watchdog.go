@@ -12,7 +12,7 @@ import (
 
 // errStalled keeps a leader whose disk does not answer from holding the others
 // back.
-var errStalled = errors.New("this coordinator's disk does not take the log")
+var errStalled = errors.New("writes to this coordinator's Raft log are stalled")
 
 // stall knows whether this coordinator's log is being written to for too long.
 type stall struct {

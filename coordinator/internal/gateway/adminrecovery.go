@@ -24,7 +24,7 @@ type (
 
 // RequestAdminToken calls rules.RecoveryPath. The transport chooses the server.
 func RequestAdminToken(ctx context.Context, transport http.RoundTripper, scheme, agent string) (*tokenResponse, error) {
-	client := connect.NewClient[skerryv1.CreateTokenRequest, skerryv1.CreateTokenResponse](consensus.Client{transport}, scheme+"://"+pki.ServerName+rules.RecoveryPath)
+	client := connect.NewClient[skerryv1.CreateTokenRequest, skerryv1.CreateTokenResponse](consensus.Client{RoundTripper: transport}, scheme+"://"+pki.ServerName+rules.RecoveryPath)
 	res, err := client.CallUnary(ctx, connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: agent}))
 	if err != nil {
 		return nil, err

@@ -84,7 +84,7 @@ func MethodLabel(procedure string) string {
 func (o *Observer) Recovered(ctx context.Context, spec connect.Spec, _ http.Header, value any) error {
 	o.Panics.Inc()
 	o.Logger.ErrorContext(ctx, "handler panicked", "call", spec.Procedure, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
-	return problem.New(connect.CodeInternal, problem.Internal, "the daemon's log has the cause", "internal error")
+	return problem.New(connect.CodeInternal, problem.Internal, "see the coordinator's log for the cause", "internal error")
 }
 
 // Refuser writes errors of calls that don't reach a handler.

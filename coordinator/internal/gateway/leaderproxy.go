@@ -25,7 +25,7 @@ import (
 
 const (
 	proxyDial = 2 * time.Second
-	// Silence of the leader after which a connection is given up.
+	// ProxyPing is how long the leader may be silent on a connection.
 	ProxyPing = 2 * time.Second
 	// How long a deposed leader has to end calls in its own words.
 	deposedGrace = time.Second
@@ -33,7 +33,7 @@ const (
 
 // errLeaderChanged ends calls that were passed on to a coordinator which does
 // not lead any more.
-var errLeaderChanged = errors.New("another coordinator leads now")
+var errLeaderChanged = errors.New("another coordinator is now the leader")
 
 // dialError is a connection that was not made: nothing was sent.
 type dialError struct{ err error }
@@ -86,7 +86,7 @@ type leaderTransport struct {
 // RoundTrip implements http.RoundTripper. What certainly reached no leader is
 // sent again, for as long as a call waits for one.
 func (t *leaderTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	waiting, cancel := context.WithTimeoutCause(r.Context(), t.c.LeaderWait, rpcerr.NotLeader("no coordinator leads"))
+	waiting, cancel := context.WithTimeoutCause(r.Context(), t.c.LeaderWait, rpcerr.NotLeader("the cluster has no leader"))
 	defer cancel()
 	body := newReplay(r.Body)
 	for {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// How long a call waits for a leader to be there.
+	// LeaderWait is how long a call waits for a leader.
 	LeaderWait = 5 * time.Second
 	// headerNotLeader in an answer says that nothing was done with the call.
 	headerNotLeader = "Skerry-Not-Leader"
@@ -59,11 +59,11 @@ func (s *Proxy) Leading(next http.Handler) http.Handler {
 			s.Refuse(w, r, rpcerr.From(r.Context().Err()))
 		case s.Node.Lone || forwarded(r):
 			w.Header().Set(headerNotLeader, "1")
-			s.Refuse(w, r, s.Node.NotLeader("this coordinator does not lead"))
+			s.Refuse(w, r, s.Node.NotLeader("this coordinator is not the leader"))
 		case r.URL.Path == link.Path && r.Header.Get(link.HeaderDirect) != "" && s.Leadership.LeaderEndpoint() != "":
 			// A runner that can reach the leader itself needs no relay.
 			w.Header().Set(link.HeaderLeader, s.Leadership.LeaderEndpoint())
-			http.Error(w, "another coordinator leads", http.StatusMisdirectedRequest)
+			http.Error(w, "another coordinator is the leader", http.StatusMisdirectedRequest)
 		default:
 			proxy.ServeHTTP(w, r)
 		}

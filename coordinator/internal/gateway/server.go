@@ -22,7 +22,7 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = 2 * time.Minute
 	maxStreams        = 1000
-	// Of calls that anybody may make; their bodies are small.
+	// OpenBodyTimeout limits reading the small body of an unauthenticated call.
 	OpenBodyTimeout = 10 * time.Second
 	// What a caller's stream may have sent that is not taken yet, and all of its
 	// connection: enough for as many stalled forwarded ports as there may be.
@@ -67,7 +67,7 @@ func (l *Limiter) Bound(next http.Handler, maxRequest int) http.Handler {
 		}
 		defer l.InFlight.Add(-1)
 		if l.InFlight.Add(1) > most {
-			l.Refuse(w, r, problem.Limit("", fmt.Sprintf("%d calls at once", most), "repeat the call a little later").Retry())
+			l.Refuse(w, r, problem.Limit("", fmt.Sprintf("%d concurrent calls", most), "repeat the call a little later").Retry())
 			return
 		}
 		if !rules.For(r.URL.Path).StreamsRequests() {
@@ -101,5 +101,5 @@ func bothWays(r *http.Request) bool {
 
 func needsBothWays() *problem.Error {
 	return problem.New(connect.CodeUnimplemented, problem.Unsupported, "use skerry port-forward, or a Connect or gRPC client over HTTP/2",
-		"this call streams both ways, which plain JSON and HTTP/1.1 cannot")
+		"this call needs bidirectional streaming, which plain JSON and HTTP/1.1 do not support")
 }

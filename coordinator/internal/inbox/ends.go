@@ -166,6 +166,7 @@ type Seen struct {
 
 const seenEach = 16 << 10
 
+// Add marks an execution's completion as seen.
 func (s *Seen) Add(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -43,7 +43,7 @@ func (s *Service) ReadInbox(ctx context.Context, req *connect.Request[skerryv1.R
 	limit := int(req.Msg.GetLimit())
 	switch {
 	case limit > maxEntries:
-		return nil, problem.Limit("limit", "200 entries", "read on from nextCursor")
+		return nil, problem.Limit("limit", "200 entries", "request fewer and continue from nextCursor")
 	case req.Msg.GetWaitMs() > input.MaxWaitMS:
 		return nil, problem.Limit("waitMs", "30000 ms", "call again")
 	case limit == 0:
@@ -69,7 +69,7 @@ func (s *Service) ReadInbox(ctx context.Context, req *connect.Request[skerryv1.R
 func (s *Service) acknowledge(ctx context.Context, agent string, after uint64) error {
 	box := s.Store.Read().Inbox(agent)
 	if after > box.GetLast() {
-		return problem.Invalid("after", "use nextCursor of an earlier answer, or 0", "no entry %d yet: the newest is %d", after, box.GetLast())
+		return problem.Invalid("after", "use nextCursor from an earlier response, or 0", "no entry %d yet: the newest is %d", after, box.GetLast())
 	}
 	if after <= box.GetAcknowledged() {
 		return nil
@@ -100,7 +100,7 @@ func nextCursor(entries []*skerryv1.InboxEntry, after uint64, box *raftlogv1.Inb
 func (s *Service) WatchInbox(ctx context.Context, req *connect.Request[skerryv1.WatchInboxRequest], out *connect.ServerStream[skerryv1.WatchInboxResponse]) error {
 	agent, after := auth.Caller(ctx).Subject, req.Msg.GetAfter()
 	if box := s.Store.Read().Inbox(agent); after > box.GetLast() {
-		return problem.Invalid("after", "use nextCursor of an earlier answer, or 0", "no entry %d yet: the newest is %d", after, box.GetLast())
+		return problem.Invalid("after", "use nextCursor from an earlier response, or 0", "no entry %d yet: the newest is %d", after, box.GetLast())
 	}
 	for first := true; ; first = false {
 		page, view := s.next(ctx, agent, after, first)

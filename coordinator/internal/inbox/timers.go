@@ -24,7 +24,8 @@ import (
 )
 
 const (
-	maxAhead   = 366 * 24 * time.Hour
+	maxAhead = 366 * 24 * time.Hour
+	// MaxMessage limits a reminder, in characters.
 	MaxMessage = 4000
 	// fireBatch is how many timers one command may fire.
 	fireBatch = 256
@@ -82,7 +83,7 @@ func (s *TimerService) checkExecution(ctx context.Context, id string) error {
 		return err
 	}
 	if state := res.Msg.GetExecution().GetState(); skerryv1.Terminal(state) {
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "leave executionId out, or name one that goes on", "the execution has ended (%s)", state)
+		e := problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "omit executionId, or name an execution that has not finished", "the execution has ended (%s)", state)
 		e.Field = "executionId"
 		return e
 	}
@@ -95,9 +96,9 @@ func newTimer(req *skerryv1.CreateTimerRequest, now time.Time) (*raftlogv1.Timer
 	case err != nil:
 		return nil, err
 	case req.GetMessage() == "":
-		return nil, problem.Invalid("message", "say what to be reminded of", "is empty")
+		return nil, problem.Invalid("message", "give the text of the reminder", "is empty")
 	case utf8.RuneCountInString(req.GetMessage()) > MaxMessage:
-		return nil, problem.Limit("message", "4000 characters", "shorten it, or write a file and name it")
+		return nil, problem.Limit("message", "4000 characters", "shorten it, or put the text in a file and mention its path")
 	}
 	return &raftlogv1.Timer{Id: ids.New(ids.Timer, 0, now).String(), Due: timestamppb.New(due), Message: req.GetMessage(),
 		ExecutionId: req.GetExecutionId()}, nil
@@ -105,22 +106,22 @@ func newTimer(req *skerryv1.CreateTimerRequest, now time.Time) (*raftlogv1.Timer
 
 func dueTime(req *skerryv1.CreateTimerRequest, now time.Time) (time.Time, error) {
 	if (req.GetAfterMs() == 0) == (req.GetAt() == "") {
-		return time.Time{}, problem.Invalid("afterMs", "give exactly one of afterMs and at", "is neither alone nor replaced by at")
+		return time.Time{}, problem.Invalid("afterMs", "give exactly one of afterMs and at", "must be set if at is empty, and omitted otherwise")
 	}
 	if ms := req.GetAfterMs(); ms != 0 {
 		if ms > uint64(maxAhead/time.Millisecond) {
-			return time.Time{}, problem.Limit("afterMs", "31622400000 ms (366 days)", "use a nearer time")
+			return time.Time{}, problem.Limit("afterMs", "31622400000 ms (366 days)", "use an earlier time")
 		}
 		return now.Add(time.Duration(ms) * time.Millisecond), nil
 	}
 	due, err := time.Parse(time.RFC3339, req.GetAt())
 	switch {
 	case err != nil:
-		return due, problem.Invalid("at", "write it as 2030-01-31T08:00:00+01:00, with the zone", "%.40q is no time with a zone", req.GetAt())
+		return due, problem.Invalid("at", "write it as 2030-01-31T08:00:00+01:00, with the zone", "%.40q is not an RFC 3339 time with a time zone", req.GetAt())
 	case due.Before(now):
-		return due, problem.Invalid("at", "use a time to come, or afterMs", "is in the past: it is %s", now.UTC().Format(time.RFC3339))
+		return due, problem.Invalid("at", "use a future time, or afterMs", "is in the past; the current time is %s", now.UTC().Format(time.RFC3339))
 	case due.After(now.Add(maxAhead)):
-		return due, problem.Limit("at", "366 days ahead", "use a nearer time")
+		return due, problem.Limit("at", "366 days ahead", "use an earlier time")
 	}
 	return due, nil
 }

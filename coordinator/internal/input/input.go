@@ -11,24 +11,21 @@ import (
 	"skerry.internal/proto/problem"
 )
 
-// Bytes of a workspace's detail that are kept.
-const MaxDetail = 1024
-
-// Bytes of a digest, an id or a state that are kept; true ones are shorter.
-const MaxDigest = 128
-
-const MaxLabelText = 256
-
-const MaxWaitMS = 30_000
+// Limits on input, in bytes unless the name has another unit.
+const (
+	MaxDetail    = 1024
+	MaxDigest    = 128 // also ids and states; valid ones are shorter
+	MaxLabelText = 256
+	MaxPath      = 4096
+	maxPathName  = 255
+	MaxWaitMS    = 30_000
+)
 
 // NamePattern is what agents, runners and projects may be called.
 var NamePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
+// NameRemedy describes NamePattern.
 const NameRemedy = "use 1 to 63 of a-z 0-9 . _ - and start with a letter or digit"
-
-const MaxPath = 4096
-
-const maxPathName = 255
 
 // CheckPath gives a workspace-relative path without empty and "." components.
 func CheckPath(field, p string) (string, error) {
@@ -50,7 +47,7 @@ func CheckPath(field, p string) (string, error) {
 			return "", outside("path has a .. component")
 		}
 		if len(name) > maxPathName {
-			return "", problem.Limit(field, "255 bytes a name", "use shorter names")
+			return "", problem.Limit(field, "255 bytes per path component", "use shorter names")
 		}
 	}
 	if p = path.Clean(p); p == "." {

@@ -22,6 +22,16 @@ import (
 	"skerry.internal/proto/wire"
 )
 
+// Limits on calls to runners.
+const (
+	AskTimeout     = 10 * time.Second // a short query
+	CurrentTimeout = 2 * time.Second  // a query that can fall back on the replicated state
+	AttachTimeout  = 10 * time.Second
+	ReplicaTimeout = 6 * time.Hour // then the copy is retried; received data is kept
+	ReplicaRetry   = 10 * time.Second
+	MaxConcurrent  = 32 // runners that one maintenance task calls concurrently
+)
+
 // Link is one live link and the generated clients that use it.
 type Link struct {
 	Name    string
@@ -73,6 +83,7 @@ type inventory struct {
 	LaunchProblem string
 }
 
+// Inventory returns what the runner last reported.
 func (l *Link) Inventory() inventory {
 	if told := l.told.Load(); told != nil {
 		return *told
@@ -104,6 +115,7 @@ func (l *Link) Take(msg *skerryv1.WatchWorkspacesResponse) {
 	l.told.Store(told)
 }
 
+// New creates the clients for a runner's connection.
 func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Link {
 	opts := wire.ClientOptions()
 	return &Link{
@@ -144,6 +156,7 @@ type Set struct {
 	work sync.WaitGroup
 }
 
+// NewSet returns an empty Set.
 func NewSet() *Set {
 	return &Set{byName: make(map[string]*Link), grace: make(map[string]*time.Timer)}
 }
@@ -163,6 +176,7 @@ func (s *Set) Open(name string) *Link {
 	return nil
 }
 
+// Count returns the number of live links.
 func (s *Set) Count() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -67,7 +67,7 @@ func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
 		// Who sends slowly waits without a turn.
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
-			http.Error(w, "the request broke off, or is too large", http.StatusBadRequest)
+			http.Error(w, "the request is incomplete or too large", http.StatusBadRequest)
 			return
 		}
 		key := a.Authorizer.ShareOf(auth.Caller(r.Context()))

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// IdentityDir, in the data directory, has the coordinator's own certificate.
+	// IdentityDir holds the coordinator's certificate, in the data directory.
 	IdentityDir = "tls"
 	// authorityFile has an authority that is not yet in the replicated state: the
 	// first coordinator of a cluster needs certificates before there is a state.
@@ -174,7 +174,7 @@ func bundleOf(a *raftlogv1.Authority) (out []byte) {
 // signer is the authority that signs.
 func signer(a *raftlogv1.Authority) (*ca.Authority, error) {
 	if len(a.GetKeys()) == 0 {
-		return nil, problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "the cluster has no authority yet").Retry()
+		return nil, problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "the cluster has no CA yet").Retry()
 	}
 	return ca.Load(a.GetKeys()[0].GetCertificate(), a.GetKeys()[0].GetKey())
 }

@@ -106,11 +106,11 @@ func (h *Health) memberStats(ctx context.Context) map[string]*skerryv1.GetMember
 }
 
 func (c *Members) clusterAt(endpoint string) rpc.ClusterServiceClient {
-	return rpc.NewClusterServiceClient(consensus.Client{c.Peers}, endpoint)
+	return rpc.NewClusterServiceClient(consensus.Client{RoundTripper: c.Peers}, endpoint)
 }
 
 func (h *Health) memberAt(endpoint string) rpc.MemberServiceClient {
-	return rpc.NewMemberServiceClient(consensus.Client{h.Peers}, endpoint)
+	return rpc.NewMemberServiceClient(consensus.Client{RoundTripper: h.Peers}, endpoint)
 }
 
 // members lists the coordinators with how they are.
@@ -246,15 +246,15 @@ func (s *ClusterService) refuseAnnouncement(ctx context.Context, m *skerryv1.Ann
 	known := s.Node.Read().Member(m.GetName())
 	switch {
 	case !ok || peer.Role != pki.RoleCoordinator:
-		return auth.Unauthenticated("no certificate of a coordinator")
+		return auth.Unauthenticated("a coordinator's client certificate is required")
 	case m.GetName() != peer.Name:
-		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "announce the name that the certificate has",
-			"the certificate is of coordinator %q", peer.Name)
+		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use the name in the certificate",
+			"the certificate belongs to coordinator %q", peer.Name)
 	case s.Node.Lone:
-		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "set cluster.listen of the coordinator that is there",
-			"this coordinator is a lone one")
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "set cluster.listen on the existing coordinator",
+			"this coordinator is not configured for clustering")
 	case known.GetRemoved() != nil && known.GetIncarnation() == m.GetIncarnation():
-		return problem.New(connect.CodeFailedPrecondition, problem.MemberRemoved, "empty its data_dir and let it join anew",
+		return problem.New(connect.CodeFailedPrecondition, problem.MemberRemoved, "empty its data_dir and join again",
 			"coordinator %q was removed from the cluster", m.GetName())
 	}
 	if refusal := s.Authorizer.RefusePeer(peer, s.Node.Now()); refusal != nil {

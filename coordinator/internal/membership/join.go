@@ -47,7 +47,7 @@ type JoinService struct {
 // Join implements JoinServiceHandler.
 func (s *JoinService) Join(ctx context.Context, req *connect.Request[skerryv1.JoinRequest]) (*connect.Response[skerryv1.JoinResponse], error) {
 	if !input.NamePattern.MatchString(req.Msg.GetName()) {
-		return nil, problem.Invalid("name", input.NameRemedy, "is no valid name")
+		return nil, problem.Invalid("name", input.NameRemedy, "is not a valid name")
 	}
 	if err := checkRequest(req.Msg.GetRequest()); err != nil {
 		return nil, err
@@ -87,14 +87,14 @@ var hostPattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,62}\.?)*$`)
 // checkHosts: a runner has no business with names of hosts.
 func checkHosts(role string, hosts []string) ([]string, error) {
 	if role != pki.RoleCoordinator && len(hosts) > 0 {
-		return nil, problem.Invalid("hosts", "leave them out", "go with coordinators alone")
+		return nil, problem.Invalid("hosts", "leave them out", "can be set only for coordinators")
 	}
 	if len(hosts) > maxHosts {
 		return nil, problem.Limit("hosts", "16 names", "list fewer")
 	}
 	for i, host := range hosts {
 		if net.ParseIP(host) == nil && (len(host) > 253 || !hostPattern.MatchString(host)) {
-			return nil, problem.Invalid(fmt.Sprintf("hosts[%d]", i), "give DNS names or IP addresses", "%.64q is neither", host)
+			return nil, problem.Invalid(fmt.Sprintf("hosts[%d]", i), "give DNS names or IP addresses", "%.64q is not a DNS name or IP address", host)
 		}
 	}
 	return hosts, nil
@@ -104,14 +104,14 @@ func checkHosts(role string, hosts []string) ([]string, error) {
 func (s *JoinService) findJoinToken(text string) (*raftlogv1.JoinToken, error) {
 	parts := strings.Split(strings.TrimSpace(text), ".")
 	if len(parts) != 4 || parts[0] != joinVersion || len(parts[3]) != hex.EncodedLen(auth.SecretBytes) {
-		return nil, badJoinToken("is none: want v1.<authority>.<id>.<secret>")
+		return nil, badJoinToken("is not a join token of the form v1.<authority>.<id>.<secret>")
 	}
 	token := s.Store.Read().JoinToken("jt_" + parts[2])
 	hash := sha256.Sum256([]byte(parts[3]))
 	var stored [sha256.Size]byte
 	copy(stored[:], token.GetHash())
 	if subtle.ConstantTimeCompare(stored[:], hash[:]) != 1 || token == nil {
-		return nil, badJoinToken("it is unknown, revoked or expired")
+		return nil, badJoinToken("the join token is unknown, revoked or expired")
 	}
 	return token, nil
 }
@@ -152,7 +152,7 @@ func (s *JoinService) Renew(ctx context.Context, req *connect.Request[skerryv1.R
 func (s *JoinService) CreateJoinToken(ctx context.Context, req *connect.Request[skerryv1.CreateJoinTokenRequest]) (*connect.Response[skerryv1.CreateJoinTokenResponse], error) {
 	life := defaultJoinLife
 	if n := req.Msg.GetExpiresS(); n > uint64(maxJoinLife/time.Second) {
-		return nil, problem.Limit("expiresS", "604800 seconds", "make a token when it is needed")
+		return nil, problem.Limit("expiresS", "604800 seconds", "use a shorter lifetime")
 	} else if n != 0 {
 		life = time.Duration(n) * time.Second
 	}
@@ -160,7 +160,7 @@ func (s *JoinService) CreateJoinToken(ctx context.Context, req *connect.Request[
 	case req.Msg.GetRole() != pki.RoleRunner && req.Msg.GetRole() != pki.RoleCoordinator:
 		return nil, problem.Invalid("role", "use runner or coordinator", "unknown role")
 	case req.Msg.GetName() != "" && !input.NamePattern.MatchString(req.Msg.GetName()):
-		return nil, problem.Invalid("name", input.NameRemedy, "is no valid name")
+		return nil, problem.Invalid("name", input.NameRemedy, "is not a valid name")
 	}
 	by, err := signer(s.Store.Read().Authority())
 	if err != nil {

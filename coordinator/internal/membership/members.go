@@ -142,8 +142,8 @@ func (c *Members) configure(ctx context.Context, m *raftlogv1.Member) error {
 // admitMember takes in what a coordinator told of itself.
 func (c *Members) admitMember(ctx context.Context, m *raftlogv1.Member) error {
 	if active := c.Node.Read().ActiveVersion(); m.GetCommandVersion() < active {
-		return problem.New(connect.CodeFailedPrecondition, problem.UpgradePending, "upgrade the program of this coordinator",
-			"the cluster takes commands of version %d, coordinator %s knows up to %d", active, m.GetName(), m.GetCommandVersion())
+		return problem.New(connect.CodeFailedPrecondition, problem.UpgradePending, "upgrade this coordinator",
+			"the cluster uses command version %d, but coordinator %s supports only up to %d", active, m.GetName(), m.GetCommandVersion())
 	}
 	unlock, err := c.Node.Membership.Lock(ctx, "")
 	if err != nil {

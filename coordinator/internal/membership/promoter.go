@@ -41,7 +41,7 @@ func (p Promoter) AddVoter(id raft.ServerID, address raft.ServerAddress, _ uint6
 			return added
 		}
 	}
-	return failedFuture{fmt.Errorf("promote %s: it is no member at %s any more", id, address)}
+	return failedFuture{fmt.Errorf("promote %s: it is no longer a member at %s", id, address)}
 }
 
 // failedFuture is a change that was not made, or not seen to be.

@@ -31,7 +31,7 @@ func (c *Members) removeMember(ctx context.Context, name string) error {
 		if _, err := c.transfer(context.WithoutCancel(ctx), ""); err != nil {
 			return err
 		}
-		return rpcerr.NotLeader("the coordinator to be removed led, and has handed that over")
+		return rpcerr.NotLeader("the coordinator to be removed was the leader and has now transferred leadership")
 	}
 	if c.Node.Read().Member(name) != nil {
 		if _, err := c.Node.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveMember{RemoveMember: &raftlogv1.RemoveMember{Name: name}}}); err != nil {
@@ -64,7 +64,7 @@ func (c *Members) mayRemove(ctx context.Context, name string) error {
 	voters, healthy := countVoters(c.Health.members(ctx), name)
 	if voters == 0 || healthy < voters/2+1 {
 		return problem.New(connect.CodeFailedPrecondition, problem.QuorumAtRisk, "start or add other coordinators first",
-			"without %q %d voters would stay, of whom %d are healthy; %d must be", name, voters, healthy, voters/2+1)
+			"removing %q would leave %d voters, of which %d are healthy; a quorum needs %d", name, voters, healthy, voters/2+1)
 	}
 	return nil
 }
@@ -84,12 +84,12 @@ func (c *Members) transfer(ctx context.Context, name string) (leader string, err
 	case name == "":
 		future = c.Node.Raft.LeadershipTransfer()
 	case !found || s.Suffrage != raft.Voter:
-		return "", problem.Missing("name", "no coordinator %.64q with a vote; see skerry cluster members", name)
+		return "", problem.Missing("name", "no voting coordinator %.64q; see skerry cluster members", name)
 	default:
 		future = c.Node.Raft.LeadershipTransferToServer(s.ID, s.Address)
 	}
 	if err := consensus.Wait(ctx, future); err != nil {
-		return "", rpcerr.NotLeader("leadership was not handed over").Because(err)
+		return "", rpcerr.NotLeader("the leadership transfer failed").Because(err)
 	}
 	for ctx.Err() == nil {
 		if _, id := c.Node.Raft.LeaderWithID(); id != "" && id != c.Node.ID {
@@ -97,5 +97,5 @@ func (c *Members) transfer(ctx context.Context, name string) (leader string, err
 		}
 		task.Pause(ctx, consensus.LeaderPoll)
 	}
-	return "", rpcerr.NotLeader("no other coordinator leads yet")
+	return "", rpcerr.NotLeader("no new leader has been elected yet")
 }

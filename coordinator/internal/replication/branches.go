@@ -67,10 +67,10 @@ func (s *WorkspaceService) SetReplication(ctx context.Context, req *connect.Requ
 		}
 	case "", skerryv1.ReplicateNone, skerryv1.ReplicateOnCommit:
 		if interval != 0 {
-			return nil, problem.Invalid("intervalS", "leave it out, or set policy to interval", "goes with policy interval alone")
+			return nil, problem.Invalid("intervalS", "leave it out, or set policy to interval", "can be set only when policy is interval")
 		}
 	default:
-		return nil, problem.Invalid("policy", "use none, on_commit, interval, or nothing for the configured one", "unknown policy")
+		return nil, problem.Invalid("policy", "use none, on_commit or interval, or omit it for the cluster's default", "unknown policy")
 	}
 	if to := req.Msg.GetTarget(); to != "" {
 		if !id.Allows(to) {

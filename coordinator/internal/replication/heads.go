@@ -23,9 +23,8 @@ const (
 	// Heads that one command may carry.
 	maxHeads   = 512
 	headsRetry = time.Second
-	// Commands of heads under way of all runners together: each may have one, and
-	// ten thousand at once would keep all other changes waiting. Meanwhile newer
-	// news take the place of older.
+	// MaxHeadsCommands limits head updates in flight across all runners, so that
+	// they cannot starve other changes. Meanwhile newer heads replace older ones.
 	MaxHeadsCommands = 2048
 )
 

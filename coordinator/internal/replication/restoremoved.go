@@ -26,7 +26,7 @@ const (
 	// maxEnvironmentIDs limits what a runner can put into one workspace record.
 	maxEnvironmentIDs = 16384
 	moveTimeout       = 6 * time.Hour
-	// Workspaces that are restored at once.
+	// RestoresAtOnce limits concurrent restores.
 	RestoresAtOnce = 16
 )
 

@@ -55,9 +55,9 @@ func (s *WorkspaceService) listAll(view state.Reader, id auth.Identity, req *ske
 	limit := int(req.GetLimit())
 	switch {
 	case id.Role != skerryv1.RoleAdmin:
-		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use an admin's token, or leave all out", "an agent's token lists the agent's own workspaces")
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use an admin token, or omit the option all", "only an admin can list the workspaces of all agents")
 	case limit > maxWorkspaces:
-		return nil, problem.Limit("limit", "1000 workspaces", "ask for less and use nextPageToken")
+		return nil, problem.Limit("limit", "1000 workspaces", "request fewer and use nextPageToken")
 	case limit == 0:
 		limit = defaultWorkspaces
 	}

@@ -23,7 +23,7 @@ func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.R
 	case "":
 		return nil, problem.Invalid("runner", "name the runner to ship it to", "is empty")
 	case from:
-		return nil, problem.Invalid("runner", "name another runner; create makes a copy on the same one (base)", "the environment is on runner %q already", from)
+		return nil, problem.Invalid("runner", "name another runner; to copy it on the same runner, create an environment with this one as its base", "the environment is on runner %q already", from)
 	}
 	offer, err := Forward(ctx, source, &skerryv1.OfferEnvironmentRequest{EnvironmentId: m.GetEnvironmentId(), RevisionId: m.GetRevisionId()}, source.Link.Transfers.OfferEnvironment, Reads)
 	if err != nil {

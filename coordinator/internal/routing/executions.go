@@ -157,11 +157,11 @@ func pageRequest(req *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsR
 		out.Limit = defaultExecutions
 	}
 	if out.GetLimit() > maxExecutions {
-		return nil, problem.Limit("limit", "200 executions", "ask for less and use nextPageToken")
+		return nil, problem.Limit("limit", "200 executions", "request fewer and use nextPageToken")
 	}
 	if out.GetPageToken() != "" {
 		if _, err := ids.Parse(ids.Execution, out.GetPageToken()); err != nil {
-			return nil, problem.Invalid("pageToken", "use nextPageToken of the previous page, or nothing", "is none of this call's")
+			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
 		}
 	}
 	switch out.GetState() {
@@ -198,7 +198,7 @@ func (c *Router) runnersToAsk(ctx context.Context, runner string) ([]*raftlogv1.
 func (s *ExecutionService) allRunners(ctx context.Context, runner string) (asked []*raftlogv1.Workspace, err error) {
 	id, view := auth.Caller(ctx), s.Store.Read()
 	if id.Role != skerryv1.RoleAdmin {
-		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it out, or use an admin's token", "everybody: is for admins")
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit everybody, or use an admin token", "only an admin can list the executions of all agents")
 	}
 	if runner != "" && view.Runner(runner) == nil {
 		return nil, UnknownRunner(view, id, runner, "runner")

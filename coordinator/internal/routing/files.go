@@ -52,7 +52,7 @@ func (s *FileService) UploadFile(ctx context.Context, in *connect.ClientStream[s
 }
 
 func noHeader() *problem.Error {
-	return problem.Invalid("header", "send the header as the first message, then data", "the first message is no header")
+	return problem.Invalid("header", "send the header as the first message, then data", "is missing from the first message")
 }
 
 // upload copies the caller's stream to the runner. When the caller's stream

@@ -18,12 +18,13 @@ type effect struct {
 	remedy string
 }
 
+// The effects of calls.
 var (
 	Reads      = effect{}
 	Repeatable = effect{changes: true, safe: true, remedy: "repeat the call with the same arguments"}
 	keyed      = effect{changes: true, safe: true, remedy: "repeat the call with the same idempotencyKey"}
 	unkeyed    = effect{changes: true, remedy: "check whether the work started before you repeat the call; an idempotencyKey makes repeating safe"}
-	appending  = effect{changes: true, remedy: "check whether the file changed before you repeat the call"}
+	appending  = effect{changes: true, remedy: "check whether the change took effect before you repeat the call"}
 )
 
 // byKey is the effect of a call that starts an execution.

@@ -42,8 +42,8 @@ func repeated[Res any](ctx context.Context, c *Router, to Target, opts *skerryv1
 		return res, err
 	}
 	return nil, problem.New(connect.CodeUnavailable, problem.OutcomeUnknown,
-		"repeat the call when the runner is back, or an admin has removed it; in a first call set options.firstUse, or give no idempotencyKey",
-		"runner %q, which had the workspace before, is away, and may have run this key", away).Retry()
+		"retry after the runner reconnects or an admin removes it; if the key is new, set options.firstUse or omit idempotencyKey",
+		"the workspace's previous runner %q is unreachable and may already have run this idempotency key", away).Retry()
 }
 
 // knownAt asks a runner for the execution that a key started there; nil: none.

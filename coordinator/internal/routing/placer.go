@@ -65,7 +65,7 @@ func Conditions(selector []string, field string) ([]placement.Condition, error) 
 	for i, text := range selector {
 		condition, err := placement.ParseCondition(text)
 		if err != nil {
-			return nil, problem.Invalid(fmt.Sprintf("%s[%d]", field, i), err.Error(), "%.64q is no condition on labels", text)
+			return nil, problem.Invalid(fmt.Sprintf("%s[%d]", field, i), err.Error(), "%.64q is not a valid label selector", text)
 		}
 		out = append(out, condition)
 	}
@@ -83,8 +83,8 @@ func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (str
 	// Of runners outside of the token's scope nothing is told.
 	visible := slices.DeleteFunc(d.Rejected, func(r placement.Rejection) bool { return r.Reason == placement.OutOfScope })
 	if slices.ContainsFunc(visible, func(r placement.Rejection) bool { return r.Reason != placement.Down }) {
-		e.Message = "no runner can be taken: " + reject(visible)
-		e.Remedy = "ask for less, or see why: skerry runner explain"
+		e.Message = "no runner is eligible: " + reject(visible)
+		e.Remedy = "relax the requirements, or see the details (skerry runner explain)"
 	}
 	return "", e
 }

@@ -250,12 +250,13 @@ func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Targe
 
 func cordonRemedy(err error) error {
 	if e := rpcerr.From(err); e.Reason == problem.RunnerCordoned {
-		e.Remedy = "name another runner (skerry runner explain), or none to have one chosen"
+		e.Remedy = "name another runner (skerry runner explain), or omit the runner to have one chosen"
 		return e
 	}
 	return err
 }
 
+// CommitWorkspace records a new workspace.
 func (c *Router) CommitWorkspace(ctx context.Context, agent, runner string, number uint32) (*raftlogv1.Workspace, error) {
 	id := ids.New(ids.Workspace, number, c.Store.Now()).String()
 	answer, err := c.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_AssignWorkspace{
@@ -289,6 +290,7 @@ func (c *Router) Reach(ws *raftlogv1.Workspace) (Target, error) {
 	return Target{Link: live, Workspace: ws, family: c.Store.Read().Root(ws.GetAgent())}, nil
 }
 
+// UnknownRunner rejects a name and lists the runners that the caller may use.
 func UnknownRunner(view state.Reader, id auth.Identity, name, field string) *problem.Error {
 	const most = 20
 	var known []string

@@ -81,7 +81,7 @@ func (c *Router) routeBranch(ctx context.Context, sel *skerryv1.WorkspaceSelecto
 		return Target{}, problem.Missing("workspace.branch", "no such branch")
 	}
 	if (sel.GetId() != "" && sel.GetId() != b.GetWorkspace()) || (sel.GetRunner() != "" && sel.GetRunner() != b.GetRunner()) {
-		return Target{}, problem.Invalid("workspace.branch", "name the branch alone", "it is of another workspace or runner")
+		return Target{}, problem.Invalid("workspace.branch", "give only the branch, without id or runner", "belongs to another workspace or runner")
 	}
 	if b.GetState() == skerryv1.BranchLost {
 		return Target{}, LostBranch(b)
@@ -89,6 +89,7 @@ func (c *Router) routeBranch(ctx context.Context, sel *skerryv1.WorkspaceSelecto
 	return c.Reach(AsWorkspace(b))
 }
 
+// LostBranch reports that a runner no longer has a branch.
 func LostBranch(b *raftlogv1.Branch) *problem.Error {
 	return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceLost, "restart the runner with its original data_dir",
 		"runner %q no longer has branch %s", b.GetRunner(), b.GetId())

@@ -20,9 +20,10 @@ func From(err error) *problem.Error {
 	if errors.As(err, &e) {
 		return e
 	}
-	return problem.New(connect.CodeInternal, problem.Internal, "the daemon's log has the cause", "internal error").Because(err)
+	return problem.New(connect.CodeInternal, problem.Internal, "see the coordinator's log for the cause", "internal error").Because(err)
 }
 
+// Unreachable reports that a runner is not connected.
 func Unreachable(runner string) *problem.Error {
 	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable,
 		"repeat the call when the runner is up again (skerry runner list)", "runner %q is not connected", runner).Retry()
@@ -34,10 +35,12 @@ func RunnerGone(err error) bool {
 	return errors.As(err, &e) && e.Reason == problem.RunnerUnreachable
 }
 
+// OutcomeUnknown reports that a change may have taken effect.
 func OutcomeUnknown(format string, args ...any) *problem.Error {
-	return problem.New(connect.CodeUnknown, problem.OutcomeUnknown, "look at the state before you repeat it", format, args...)
+	return problem.New(connect.CodeUnknown, problem.OutcomeUnknown, "check whether the change took effect before you repeat the call", format, args...)
 }
 
+// ShuttingDown reports that this coordinator is stopping.
 func ShuttingDown() *problem.Error {
 	return problem.New(connect.CodeUnavailable, problem.ShuttingDown, "repeat the call", "the coordinator is stopping").Retry()
 }
@@ -70,6 +73,7 @@ func Refusal(f *raftlogv1.Failure) *problem.Error {
 	return &problem.Error{Code: code, Reason: f.GetReason(), Field: f.GetField(), Message: f.GetMessage(), Expected: f.GetExpected()}
 }
 
+// NotLeader reports that a call had no effect and needs a leader.
 func NotLeader(why string) *problem.Error {
 	return problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "%s", why).Retry()
 }

@@ -52,7 +52,7 @@ func (s *Service) UncordonRunner(ctx context.Context, req *connect.Request[skerr
 // DrainRunner implements RunnerServiceHandler.
 func (s *Service) DrainRunner(ctx context.Context, req *connect.Request[skerryv1.DrainRunnerRequest]) (*connect.Response[skerryv1.DrainRunnerResponse], error) {
 	if req.Msg.GetWaitMs() > input.MaxWaitMS {
-		return nil, problem.Limit("waitMs", "30000 ms", "call again, or look at the runner's record")
+		return nil, problem.Limit("waitMs", "30000 ms", "use a shorter wait, and follow progress with skerry runner list")
 	}
 	drain, err := s.newDrain(req.Msg)
 	if err != nil {
@@ -80,7 +80,7 @@ func (s *Service) newDrain(req *skerryv1.DrainRunnerRequest) (*raftlogv1.Drain, 
 		deadline = time.Duration(req.GetDeadlineS()) * time.Second
 	}
 	if deadline > maxDrain {
-		return nil, problem.Limit("deadlineS", "604800 seconds", "drain with a nearer deadline, or cordon the runner")
+		return nil, problem.Limit("deadlineS", "604800 seconds", "use a shorter deadline, or cordon the runner")
 	}
 	drain := &raftlogv1.Drain{Id: ids.New(ids.Drain, 0, now).String(), Started: timestamppb.New(now),
 		Deadline: timestamppb.New(now.Add(deadline)), LeaveRunning: req.GetLeaveRunning()}
@@ -134,7 +134,7 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 func removalRefused(err error) error {
 	e := rpcerr.From(err)
 	if e.Reason == problem.RunnerInUse {
-		e.Remedy = "drain it and replicate its workspaces first (skerry runner drain), or use --force and lose what is only there"
+		e.Remedy = "drain it and replicate its workspaces first (skerry runner drain), or use --force and lose the data that has no other copy"
 	}
 	return e
 }
@@ -202,16 +202,16 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 	drain.Cancelled += cancelled
 	switch {
 	case err == nil && left == 0:
-		drain.Detail = "nothing runs there"
+		drain.Detail = "no executions remain"
 		if drain.GetCancelled() > 0 {
-			drain.Detail = fmt.Sprintf("the deadline cancelled %d executions; nothing runs there", drain.GetCancelled())
+			drain.Detail = fmt.Sprintf("the deadline cancelled %d executions; none remain", drain.GetCancelled())
 		}
 	case err != nil && past:
-		drain.Detail = "the runner could not be asked at the deadline; what runs there is not known"
+		drain.Detail = "the runner was unreachable at the deadline; executions may still be running"
 	case err != nil:
 		return
 	case past && drain.GetLeaveRunning():
-		drain.Left, drain.Detail = left, fmt.Sprintf("the deadline passed; %d executions go on", left)
+		drain.Left, drain.Detail = left, fmt.Sprintf("the deadline passed; %d executions continue", left)
 	case past && !asked:
 		// Of a runner that does not tell how many it cancelled: those that it has.
 		drain.Cancelled = max(drain.GetCancelled(), left)

@@ -222,7 +222,7 @@ func checkRunner(name string, told *skerryv1.Runner) error {
 	}
 	for key, value := range told.GetLabels() {
 		if len(key) > input.MaxLabelText || len(value) > input.MaxLabelText {
-			return problem.Limit("runner.labels", "256 bytes a key or value", "shorten them")
+			return problem.Limit("runner.labels", "256 bytes per key or value", "shorten them")
 		}
 	}
 	if len(told.GetVersion()) > input.MaxLabelText || len(told.GetTier()) > input.MaxLabelText {

@@ -33,7 +33,7 @@ func versionSkew(own, runner string) string {
 	case !ok || !theirs:
 		return ""
 	case major != theirMajor:
-		return fmt.Sprintf("version %s is another major version than the coordinator's %s", runner, own)
+		return fmt.Sprintf("version %s has a different major version from the coordinator's %s", runner, own)
 	case minor-theirMinor > 1:
 		return fmt.Sprintf("version %s is more than one minor version behind the coordinator's %s", runner, own)
 	case theirMinor-minor > 1:

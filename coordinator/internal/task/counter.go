@@ -23,6 +23,7 @@ func (s *Counter) Take(key string, most uint32) bool {
 	return true
 }
 
+// Give undoes a successful Take.
 func (s *Counter) Give(key string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,10 +20,10 @@ func Every(ctx context.Context, interval time.Duration, round func()) {
 	}
 }
 
-// How often certificates and links are looked at though nothing has changed,
-// and how soon after a change.
+// upkeepEvery is how often maintenance runs without a change.
 const upkeepEvery = 10 * time.Second
 
+// ChangeDelay lets a burst of changes finish before maintenance runs.
 const ChangeDelay = 100 * time.Millisecond
 
 // WaitChange waits for changes to come together, or a while; false: ctx ended.

@@ -197,7 +197,7 @@ func (r *transferRun) targetAway(ctx context.Context, t *raftlogv1.Transfer) (do
 		return true, nil
 	}
 	return true, r.commit(ctx, &raftlogv1.UpdateTransfer{State: skerryv1.StateUnknown, Reason: problem.Fenced,
-		Message: "the target's runner is away and its workspace went on elsewhere; what was committed comes back with it as a branch"})
+		Message: "the target runner is unreachable and its workspace has moved; committed files will be available as a branch when the runner returns"})
 }
 
 // progress tells the target what it needs and gives its status.

@@ -22,7 +22,7 @@ const (
 func checkMappings(list []*skerryv1.TransferMapping) ([]*raftlogv1.Mapping, error) {
 	switch {
 	case len(list) == 0:
-		return nil, problem.Invalid("mappings", "name 1 to 50 source and target paths", "are empty")
+		return nil, problem.Invalid("mappings", "name 1 to 50 source and target paths", "must not be empty")
 	case len(list) > maxMappings:
 		return nil, problem.Limit("mappings", "50 mappings", "map directories, or start several transfers")
 	}
@@ -41,7 +41,7 @@ func checkMappings(list []*skerryv1.TransferMapping) ([]*raftlogv1.Mapping, erro
 		out = append(out, &raftlogv1.Mapping{Source: source, Target: target})
 	}
 	if total > state.MaxMappingBytes {
-		return nil, problem.Limit("mappings", fmt.Sprintf("%d bytes of paths together", state.MaxMappingBytes), "map directories, or start several transfers")
+		return nil, problem.Limit("mappings", fmt.Sprintf("%d bytes of paths in total", state.MaxMappingBytes), "map directories, or start several transfers")
 	}
 	return out, checkTargets(out)
 }
@@ -54,7 +54,7 @@ func checkTargets(list []*raftlogv1.Mapping) error {
 	for i := 1; i < len(sorted); i++ {
 		above, below := sorted[i-1].GetTarget(), sorted[i].GetTarget()
 		if above == "" || below == above || strings.HasPrefix(below, above+"/") {
-			return problem.Invalid("mappings", "give each mapping a target of its own", "target %.200q is another one, or lies in it", below)
+			return problem.Invalid("mappings", "give each mapping a target of its own", "target %.200q is the same as, or inside, another target", below)
 		}
 	}
 	return nil

@@ -62,7 +62,7 @@ func (s *Service) StartTransfer(ctx context.Context, req *connect.Request[skerry
 		return nil, err
 	}
 	if id.Role == skerryv1.RoleAgent && openOfFamily(view, id.Subject) >= FamilyTransfers {
-		return nil, problem.Limit("", "1000 transfers of an agent and its family that have not ended", "wait for some, or cancel them (skerry transfer cancel)")
+		return nil, problem.Limit("", "1000 unfinished transfers per top-level agent and its descendants", "wait for transfers to finish, or cancel some (skerry transfer cancel)")
 	}
 	number := view.Runner(t.GetTargetRunner()).GetNumber()
 	t.Id = ids.New(ids.Transfer, number, s.Store.Now()).String()
@@ -102,17 +102,17 @@ func newTransfer(req *skerryv1.StartTransferRequest) (*raftlogv1.Transfer, error
 		conflict = skerryv1.ConflictReject
 	case skerryv1.ConflictReject, skerryv1.ConflictOverwrite:
 	default:
-		return nil, problem.Invalid("conflict", "use reject or overwrite", "%.64q is not known", conflict)
+		return nil, problem.Invalid("conflict", "use reject or overwrite", "unknown value %.64q", conflict)
 	}
 	switch {
 	case req.GetSource() == "":
-		return nil, problem.Invalid("source", "name a workspace id; ListTransferWorkspaces has them", "is empty")
+		return nil, problem.Invalid("source", "give a workspace id from ListTransferWorkspaces", "is empty")
 	case req.GetTarget() == "":
-		return nil, problem.Invalid("target", "name a workspace id; ListTransferWorkspaces has them", "is empty")
+		return nil, problem.Invalid("target", "give a workspace id from ListTransferWorkspaces", "is empty")
 	case len(req.GetIdempotencyKey()) > maxKey:
 		return nil, problem.Limit("idempotencyKey", "128 bytes", "use a shorter key")
 	case len(req.GetSourceSnapshot()) > input.MaxDigest:
-		return nil, problem.Limit("sourceSnapshot", "128 bytes", "use a digest that History shows")
+		return nil, problem.Limit("sourceSnapshot", "128 bytes", "use a snapshot digest from the workspace's history")
 	}
 	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(req)
 	if err != nil {
@@ -212,14 +212,14 @@ func filesRequest(req *skerryv1.GetTransferRequest) (*skerryv1.ListTransferFiles
 	}
 	switch {
 	case ask.GetLimit() > maxTransferPage:
-		return nil, problem.Limit("fileLimit", "1000 files a page", "ask for less and use nextPageToken")
+		return nil, problem.Limit("fileLimit", "1000 files per page", "request fewer and use nextPageToken")
 	case time.Duration(req.GetWaitMs())*time.Millisecond > maxTransferWait:
 		return nil, problem.Limit("waitMs", "30000 ms", "wait again")
 	}
 	if token := req.GetPageToken(); token != "" {
 		after, err := strconv.ParseUint(token, 10, 63)
 		if err != nil {
-			return nil, problem.Invalid("pageToken", "use nextPageToken of the previous page, or nothing", "is none of this call's")
+			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
 		}
 		ask.After = after
 	}
@@ -258,19 +258,19 @@ func (s *Service) addFiles(ctx context.Context, t *raftlogv1.Transfer, ask *sker
 		return
 	}
 	if t.GetStarted() == nil {
-		out.FilesUnavailable = "the target has not begun; files are listed when it has"
+		out.FilesUnavailable = "files are listed once the target runner starts the transfer"
 		return
 	}
 	l := s.Links.Get(t.GetTargetRunner())
 	if l == nil {
-		out.FilesUnavailable = "the target's runner, which has them, is not connected"
+		out.FilesUnavailable = "the file list is on the target runner, which is not connected"
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
 	defer cancel()
 	res, err := l.Transfers.ListTransferFiles(ctx, connect.NewRequest(ask))
 	if err != nil {
-		out.FilesUnavailable = "the target's runner has not got them, or did not answer"
+		out.FilesUnavailable = "the target runner did not return the file list"
 		return
 	}
 	out.Files = res.Msg.GetFiles()
@@ -307,11 +307,11 @@ func (s *Service) ListTransfers(ctx context.Context, req *connect.Request[skerry
 		limit = defaultTransfers
 	}
 	if limit > maxTransfers {
-		return nil, problem.Limit("limit", "200 transfers", "ask for less and use nextPageToken")
+		return nil, problem.Limit("limit", "200 transfers", "request fewer and use nextPageToken")
 	}
 	if token := req.Msg.GetPageToken(); token != "" {
 		if _, err := ids.Parse(ids.Transfer, token); err != nil {
-			return nil, problem.Invalid("pageToken", "use nextPageToken of the previous page, or nothing", "is none of this call's")
+			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
 		}
 	}
 	switch state := req.Msg.GetState(); {
