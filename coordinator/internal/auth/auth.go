@@ -4,6 +4,7 @@ package auth
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
@@ -167,4 +168,12 @@ func ParseSecret(text string) (tokenID string, hash [sha256.Size]byte, ok bool) 
 		return "", hash, false
 	}
 	return "tk_" + id, sha256.Sum256([]byte(secret)), true
+}
+
+// NewSecret returns the random part of a token and the hash to store.
+func NewSecret() (secret string, hash [sha256.Size]byte) {
+	var raw [SecretBytes]byte
+	_, _ = rand.Read(raw[:]) // never fails
+	secret = hex.EncodeToString(raw[:])
+	return secret, sha256.Sum256([]byte(secret))
 }

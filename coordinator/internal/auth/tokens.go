@@ -2,9 +2,6 @@ package auth
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"regexp"
@@ -125,11 +122,7 @@ func NewToken(req *skerryv1.CreateTokenRequest, now time.Time) (*raftlogv1.Token
 		return nil, "", err
 	}
 	id := ids.New(ids.Token, 0, now).String()
-	var raw [SecretBytes]byte
-	// crypto/rand.Read never fails on Linux; it crashes the program instead.
-	_, _ = rand.Read(raw[:])
-	part := hex.EncodeToString(raw[:])
-	hash := sha256.Sum256([]byte(part))
+	part, hash := NewSecret()
 	token := &raftlogv1.Token{Id: id, Hash: hash[:], Role: role, Subject: req.GetSubject(),
 		Project: req.GetProject(), Description: req.GetDescription(), NetworkPolicies: req.GetNetworkPolicies(),
 		Permissions: req.GetPermissions(), Runners: req.GetRunners()}
@@ -235,14 +228,9 @@ func (s *TokenService) ListTokens(ctx context.Context, _ *connect.Request[skerry
 	out := &skerryv1.ListTokensResponse{}
 	view, id := s.Store.Read(), Caller(ctx)
 	for _, t := range tokensNear(view, id) {
-		if !id.seesToken(view, t) {
-			continue
+		if id.seesToken(view, t) {
+			out.Tokens = append(out.Tokens, id.show(view, t))
 		}
-		shown := apiToken(t)
-		if !id.seesToken(view, view.Token(t.GetParent())) {
-			shown.Parent = "" // another agent's
-		}
-		out.Tokens = append(out.Tokens, shown)
 	}
 	return connect.NewResponse(out), nil
 }
@@ -292,9 +280,13 @@ func (s *TokenService) GetOwnToken(ctx context.Context, _ *connect.Request[skerr
 	if token == nil {
 		return nil, problem.Missing("", "the token no longer exists")
 	}
+	return connect.NewResponse(&skerryv1.GetOwnTokenResponse{Token: id.show(view, token), Offered: s.Placer.Offered(id)}), nil
+}
+
+func (id Identity) show(view state.Reader, token *raftlogv1.Token) *skerryv1.Token {
 	shown := apiToken(token)
 	if !id.seesToken(view, view.Token(token.GetParent())) {
 		shown.Parent = "" // another agent's
 	}
-	return connect.NewResponse(&skerryv1.GetOwnTokenResponse{Token: shown, Offered: s.Placer.Offered(id)}), nil
+	return shown
 }

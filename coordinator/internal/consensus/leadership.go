@@ -225,16 +225,12 @@ func (l *Leadership) ConfirmedTenure(ctx context.Context) *tenure {
 // AwaitLeader waits until some coordinator leads that this one can tell the
 // address of, and gives that. It may be this one.
 func (l *Leadership) AwaitLeader(ctx context.Context) (endpoint string, err error) {
-	tick := time.NewTicker(LeaderPoll)
-	defer tick.Stop()
 	for {
 		if endpoint := l.LeaderEndpoint(); endpoint != "" {
 			return endpoint, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Pause(ctx, LeaderPoll) {
 			return "", context.Cause(ctx)
-		case <-tick.C:
 		}
 	}
 }
@@ -253,13 +249,9 @@ func (l *Leadership) LeaderEndpoint() string {
 
 // AwaitTenure waits until this coordinator answers calls itself.
 func (l *Leadership) AwaitTenure(ctx context.Context) error {
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
 	for !l.Leads() {
-		select {
-		case <-ctx.Done():
+		if !task.Pause(ctx, time.Millisecond) {
 			return fmt.Errorf("wait for leadership: %w", ctx.Err())
-		case <-tick.C:
 		}
 	}
 	return nil

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"skerry.internal/coordinator/internal/task"
 )
 
 // errStalled keeps a leader whose disk does not answer from holding the others
@@ -47,16 +49,9 @@ func (s *stall) update(now time.Time) bool {
 // run watches until ctx ends. giveWay is called when a stall begins; it must
 // not wait.
 func (s *stall) run(ctx context.Context, logger *slog.Logger, giveWay func()) {
-	tick := time.NewTicker(s.timeout / 8)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			if !s.update(now) {
-				continue
-			}
+	for task.Pause(ctx, s.timeout/8) {
+		if !s.update(time.Now()) {
+			continue
 		}
 		if s.Stalled.Load() {
 			logger.ErrorContext(ctx, "the disk does not take the log", "for", s.timeout)

@@ -5,6 +5,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"skerry.internal/coordinator/internal/task"
 )
 
 const relaysPoll = 250 * time.Millisecond
@@ -52,26 +54,20 @@ func (r *relays) cutOthers(endpoint string) {
 // FollowLeader ends calls and links that were passed on to a coordinator which
 // was deposed and may not know that: their callers find the present leader.
 func (s *Proxy) FollowLeader(ctx context.Context) {
-	tick := time.NewTicker(relaysPoll)
-	defer tick.Stop()
 	known, since := "", time.Now()
-	for {
-		select {
-		case <-ctx.Done():
+	task.Every(ctx, relaysPoll, func() {
+		now := time.Now()
+		endpoint := s.Leadership.LeaderEndpoint()
+		if endpoint == "" {
 			return
-		case now := <-tick.C:
-			endpoint := s.Leadership.LeaderEndpoint()
-			if endpoint == "" {
-				continue
-			}
-			if endpoint != known {
-				known, since = endpoint, now
-			}
-			if now.Sub(since) >= deposedGrace {
-				s.relayed.cutOthers(endpoint)
-			}
 		}
-	}
+		if endpoint != known {
+			known, since = endpoint, now
+		}
+		if now.Sub(since) >= deposedGrace {
+			s.relayed.cutOthers(endpoint)
+		}
+	})
 }
 
 // withEnd calls end when the body is closed. A body that is both ways of an

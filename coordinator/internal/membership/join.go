@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
@@ -168,11 +167,7 @@ func (s *JoinService) CreateJoinToken(ctx context.Context, req *connect.Request[
 	}
 	now := s.Store.Now()
 	id := ids.New(ids.JoinToken, 0, now).String()
-	var raw [auth.SecretBytes]byte
-	// crypto/rand.Read never fails on Linux; it crashes the program instead.
-	_, _ = rand.Read(raw[:])
-	part := hex.EncodeToString(raw[:])
-	hash := sha256.Sum256([]byte(part))
+	part, hash := auth.NewSecret()
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreateJoinToken{CreateJoinToken: &raftlogv1.CreateJoinToken{
 		Token: &raftlogv1.JoinToken{Id: id, Hash: hash[:], Role: req.Msg.GetRole(), Name: req.Msg.GetName(), Expires: timestamppb.New(now.Add(life))}}}})
 	if err != nil {

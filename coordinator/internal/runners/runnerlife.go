@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -173,22 +174,15 @@ func (d *Drainer) DrainRunners(ctx context.Context) {
 }
 
 func (d *Drainer) advanceDrains(ctx context.Context) (busy bool) {
-	done := make(chan struct{})
-	asked := 0
+	var all sync.WaitGroup
+	defer all.Wait()
 	for _, r := range d.Store.Read().Runners() {
-		if r.GetSchedule() != skerryv1.RunnerDraining {
-			continue
+		if r.GetSchedule() == skerryv1.RunnerDraining {
+			busy = true
+			all.Go(func() { d.advanceDrain(ctx, r, d.Store.Now()) })
 		}
-		asked++
-		go func() {
-			defer func() { done <- struct{}{} }()
-			d.advanceDrain(ctx, r, d.Store.Now())
-		}()
 	}
-	for range asked {
-		<-done
-	}
-	return asked > 0
+	return busy
 }
 
 // advanceDrain looks at one drain and takes its next step.

@@ -28,12 +28,10 @@ const ChangeDelay = 100 * time.Millisecond
 
 // WaitChange waits for changes to come together, or a while; false: ctx ended.
 func WaitChange(ctx context.Context, changed <-chan struct{}) bool {
-	timer := time.NewTimer(upkeepEvery)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-timer.C:
+	case <-time.After(upkeepEvery):
 		return true
 	case <-changed:
 	}
@@ -56,12 +54,10 @@ func AwaitChange(ctx context.Context, changed <-chan struct{}, moment time.Durat
 
 // Pause waits; false: ctx ended before.
 func Pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-timer.C:
+	case <-time.After(d):
 		return true
 	}
 }
