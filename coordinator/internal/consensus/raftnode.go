@@ -143,7 +143,10 @@ func (n *Node) openTransport(cfg Config, log hclog.Logger, logger *slog.Logger) 
 	n.stream = newRaftStream(cfg.Listener, cfg.Identity, cfg.Dial, n.admitRaft, logger)
 	stream := advertised{n.stream, n.Address}
 	n.transport = givingTransport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: stream, MaxPool: RaftConns, Timeout: RaftIOTimeout, Logger: log, MsgpackUseNewTimeFormat: true}), n.Stall}
+		// The library's pipeline can deadlock when a follower rejects an append, as on a
+		// full disk. That follower then gets no more entries (hashicorp/raft#612).
+		MaxRPCsInFlight: 1,
+		Stream:          stream, MaxPool: RaftConns, Timeout: RaftIOTimeout, Logger: log, MsgpackUseNewTimeFormat: true}), n.Stall}
 }
 
 func (n *Node) start(cfg Config, logger *slog.Logger) error {

@@ -26,7 +26,7 @@ const (
 type Problem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Stable, machine-readable, upper snake case: "WORKSPACE_BUSY",
-	// "PATH_OUTSIDE_WORKSPACE", "LIMIT_EXCEEDED", ... (docs/api.md lists all).
+	// "PATH_OUTSIDE_WORKSPACE", "LIMIT_EXCEEDED", ... (docs/reference/errors.md lists all).
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The request field at fault, in lowerCamelCase, when one is.
 	Field string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`

@@ -126,7 +126,7 @@ class Problem(Message):
 
     reason: str = ""
     """Stable, machine-readable, upper snake case: "WORKSPACE_BUSY",
-    "PATH_OUTSIDE_WORKSPACE", "LIMIT_EXCEEDED", ... (docs/api.md lists all)."""
+    "PATH_OUTSIDE_WORKSPACE", "LIMIT_EXCEEDED", ... (docs/reference/errors.md lists all)."""
 
     field: str = ""
     """The request field at fault, in lowerCamelCase, when one is."""
