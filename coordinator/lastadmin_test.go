@@ -43,7 +43,7 @@ func TestLastAdminTokenNeedsForce(t *testing.T) {
 			if err := revoke(k, "other", k.token("admin", "other"), false); err != nil {
 				t.Fatalf("one of two: %v", err)
 			}
-			if err := revoke(k, "last", last, false); problem.Of(err).GetReason() != auth.ReasonLastAdminToken || !k.issuer.Valid(last, "admin", "last") {
+			if err := revoke(k, "last", last, false); problem.Of(err).GetReason() != problem.LastAdminToken || !k.issuer.Valid(last, "admin", "last") {
 				t.Fatalf("without force: %v", err)
 			}
 			if err := revoke(k, "last", last, true); err != nil || k.issuer.Valid(last, "admin", "last") {

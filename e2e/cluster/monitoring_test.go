@@ -185,7 +185,8 @@ func checkDocumentation(t *testing.T, exposed map[string]string) {
 		}
 	}
 	for _, name := range documented {
-		if exposed[name] == "" {
+		// The fake devices here have no DRAM. e2e/compat scrapes those two metrics.
+		if exposed[name] == "" && !strings.HasPrefix(name, "skerry_npu_dram_") {
 			t.Errorf("%s tells of %s, which no daemon has", metricsDoc, name)
 		}
 	}

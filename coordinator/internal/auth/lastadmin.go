@@ -12,9 +12,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// ReasonLastAdminToken refuses a change that would leave no valid admin token.
-const ReasonLastAdminToken = "LAST_ADMIN_TOKEN"
-
 // applyRevocation commits cmd, which revokes the tokens that match revokes.
 // Without force it refuses to revoke the last valid admin token. Admin tokens have
 // no parent, so revoking another token never cascades to one.
@@ -34,7 +31,7 @@ func (i *Issuer) applyRevocation(ctx context.Context, cmd *raftlogv1.Command, fo
 		}
 	}
 	if !force && revoked > 0 && revoked == valid {
-		return nil, problem.New(connect.CodeFailedPrecondition, ReasonLastAdminToken,
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.LastAdminToken,
 			"create another one first (skerry token create --admin --agent NAME), or use --force and run coordinator admin-token on a coordinator's host",
 			"this would revoke the last valid admin token")
 	}
