@@ -234,7 +234,7 @@ func TestMCPRunsAJob(t *testing.T) {
 	d, _ := newNPUs(t, "1")
 	s := d.mcp(t)
 	text, list := s.good("run_npu_job", map[string]any{"operation": "list_workloads"})
-	if len(list["workloads"].([]any)) != 2 || !strings.Contains(text, "npu.smoke_test") || !strings.Contains(text, "not now: ") {
+	if len(list["workloads"].([]any)) != 2 || !strings.Contains(text, "npu.smoke_test") || !strings.Contains(text, "unavailable: ") {
 		t.Errorf("workloads: %s", text)
 	}
 	s.wantReason("JOB_CONFIG_INVALID", "config_path", "run_npu_job", map[string]any{"operation": "submit", "workload_id": "npu.smoke_test", "config_path": "x.json"})

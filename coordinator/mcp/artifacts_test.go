@@ -86,7 +86,7 @@ func TestArtifactTools(t *testing.T) {
 			t.Fatal("the list has no end")
 		}
 		var more bool
-		if _, cursor, more = strings.Cut(list.text[0], "there are more: cursor "); !more {
+		if _, cursor, more = strings.Cut(list.text[0], "next page: cursor "); !more {
 			if listed != 150 {
 				t.Errorf("%d of 150 are listed", listed)
 			}
@@ -94,13 +94,13 @@ func TestArtifactTools(t *testing.T) {
 		}
 		cursor = strings.Trim(cursor, "\"\n")
 	}
-	if got := s.good("read_artifact", `{"name":"report","version":3}`); got.text[0] != "report, version 3, 3 bytes, , lines 1 to 1; the end" || got.text[1] != "one\n" {
+	if got := s.good("read_artifact", `{"name":"report","version":3}`); got.text[0] != "report, version 3, 3 bytes, , lines 1 to 1; end of file" || got.text[1] != "one\n" {
 		t.Errorf("read %q", got.text)
 	}
 	if p := s.call("read_artifact", `{"version":3}`).problem(t); p.Reason != problem.InvalidArgument {
 		t.Errorf("no artifact: %+v", p)
 	}
-	if got := s.good("copy_artifact", `{"artifact_id":"art_1","path":"in/a"}`).text[0]; !strings.Contains(got, "version 4, is now in/a") {
+	if got := s.good("copy_artifact", `{"artifact_id":"art_1","path":"in/a"}`).text[0]; !strings.Contains(got, "version 4, to in/a") {
 		t.Errorf("copied: %s", got)
 	}
 }

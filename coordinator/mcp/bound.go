@@ -40,6 +40,7 @@ type bounded struct {
 func boundExecution(e *skerryv1.Execution) (bounded, error) {
 	for room := outputText; ; room /= 2 {
 		b := proto.CloneOf(e)
+		b.Problem = inToolTerms(b.Problem)
 		boundCommand(b.Command, commandText)
 		boundChanges(b.Changes, changedPaths, changedText)
 		boundSkipped(b.Snapshot, skippedPaths)

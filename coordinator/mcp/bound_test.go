@@ -161,7 +161,7 @@ func TestAnUnendedExecutionSaysHowToGoOn(t *testing.T) {
 		return &skerryv1.Execution{Id: "ex_1", State: "queued", QueuePosition: 2, Problem: "commit failed"}, nil
 	}
 	a := s.good("execution_status", `{"execution_id":"ex_1","wait_ms":250}`)
-	if !strings.Contains(a.text[0], "ex_1 is running\nit goes on") || !strings.Contains(a.text[0], "so far") {
+	if !strings.Contains(a.text[0], "ex_1 is running\nnot finished") || !strings.Contains(a.text[0], "so far") {
 		t.Errorf("got %s", a.text[0])
 	}
 	a = s.good("execution_cancel", `{"execution_id":"ex_1"}`)

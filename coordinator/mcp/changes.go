@@ -5,63 +5,60 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// change is a revision of an environment that is being made, or was.
-type change struct {
-	environment *skerryv1.Environment
-	revision    *skerryv1.EnvironmentRevision
+// change is a response that reports a revision of an environment.
+type change interface {
+	GetEnvironment() *skerryv1.Environment
+	GetRevision() *skerryv1.EnvironmentRevision
 }
 
-// changing makes a call that begins a change, and waits for its end.
-func changing(ctx context.Context, c Environments, a arguments, key string, begin func(ms *uint32) (change, error)) (*result, error) {
-	now, err := waiting[change]{given: a.wait(), usual: usualWaitMS, begin: begin, again: lookAtChange(ctx, c), say: change.goesOn}.run(ctx)
+// changeArgs are the parameters of tools that build a revision.
+type changeArgs struct {
+	Wait *uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for completion. Default: 10000. The build continues afterwards; follow it with environment_history."`
+	Key  string  `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first revision instead of starting another. 1 to 128 characters of A-Z a-z 0-9 . _ : -"`
+}
+
+// start begins a change and waits for its completion.
+func (a changeArgs) start(ctx context.Context, c Clients, begin func(key string, ms *uint32) (change, error)) (*result, error) {
+	key := keyOrNew(a.Key)
+	now, err := waiting[change]{given: a.Wait, usual: usualWaitMS, again: lookAtChange(ctx, c), say: buildingText,
+		begin: func(ms *uint32) (change, error) { return begin(key, ms) }}.run(ctx)
 	if err != nil {
 		return nil, startError(err, key)
 	}
-	return changeResult(now.environment, now.revision)
+	return changeResult(now.GetEnvironment(), now.GetRevision())
 }
 
-// revision shows one revision, and waits for the end of its change.
-func revision(ctx context.Context, c Environments, a arguments, id string) (*result, error) {
-	again := lookAtChange(ctx, c)
-	now, err := waiting[change]{given: a.wait(), again: again, say: change.goesOn, begin: func(ms *uint32) (change, error) {
-		if ms == nil {
-			ms = new(uint32)
-		}
-		return again(change{revision: &skerryv1.EnvironmentRevision{Id: id}}, *ms)
-	}}.run(ctx)
+// revision waits for one revision and shows it.
+func revision(ctx context.Context, c Clients, id string, ms uint32) (*result, error) {
+	from := &skerryv1.GetRevisionResponse{Revision: &skerryv1.EnvironmentRevision{Id: id}}
+	now, err := waiting[change]{given: &ms, from: from, again: lookAtChange(ctx, c), say: buildingText}.run(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return changeResult(now.environment, now.revision)
+	return changeResult(now.GetEnvironment(), now.GetRevision())
 }
 
-func lookAtChange(ctx context.Context, c Environments) func(change, uint32) (change, error) {
+func lookAtChange(ctx context.Context, c Clients) func(change, uint32) (change, error) {
 	return func(now change, ms uint32) (change, error) {
-		res, err := c.GetRevision(ctx, connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: now.revision.GetId(), WaitMs: &ms}))
-		if err != nil {
-			return now, err
-		}
-		return change{res.Msg.Environment, res.Msg.Revision}, nil
+		return invoke(ctx, c.Environments.GetRevision, &skerryv1.GetRevisionRequest{RevisionId: now.GetRevision().GetId(), WaitMs: &ms})
 	}
 }
 
-// goesOn tells in a line how a change goes on; "" when it has ended.
-func (c change) goesOn() string {
-	if c.revision.GetState() != "building" {
+// buildingText is a progress message, or "" once the change has finished.
+func buildingText(c change) string {
+	if c.GetRevision().GetState() != "building" {
 		return ""
 	}
-	text := fmt.Sprintf("revision %s is building", c.revision.GetId())
-	if began := c.revision.GetStarted(); began != nil {
+	text := fmt.Sprintf("revision %s is building", c.GetRevision().GetId())
+	if began := c.GetRevision().GetStarted(); began != nil {
 		text += fmt.Sprintf(" for %s", time.Since(began.AsTime()).Round(time.Second))
 	}
-	if steps := c.revision.GetSteps(); len(steps) > 0 {
+	if steps := c.GetRevision().GetSteps(); len(steps) > 0 {
 		last := steps[len(steps)-1]
-		text += fmt.Sprintf(", at %s: execution_logs of %s has its output", last.GetName(), last.GetExecutionId())
+		text += fmt.Sprintf(", at step %s: read its output with execution_logs for %s", last.GetName(), last.GetExecutionId())
 	}
 	return text
 }

@@ -2,7 +2,6 @@ package mcp
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"strings"
 
@@ -30,250 +29,142 @@ const (
 	listedEnvironments = 100
 	listedRevisions    = 50
 	listedPackages     = 200
-	maxPackages        = 128
 )
 
-func environmentID() param {
-	return param{name: "environmentId", kind: text, required: true, doc: "Id from environment_list."}
+type environmentArgs struct {
+	ID string `json:"environmentId" jsonschema:"ID from environment_list."`
 }
 
-// changeParams are those of calls that begin a change.
-func changeParams() []param {
-	return []param{
-		{name: "wait_ms", kind: number, most: maxWaitMS, doc: "How long to wait for the end, in milliseconds; default 10000. The change goes on after that: see environment_history."},
-		{name: "idempotency_key", kind: text, doc: "The same key changes at most once; a repeat gets the first revision. 1 to 128 of A-Z a-z 0-9 . _ : -"},
-	}
-}
-
-// changeKey is the call's key, or one made for it.
-func changeKey(a arguments) string {
-	if key := get[string](a, "idempotency_key"); key != "" {
-		return key
-	}
-	return "mcp-" + rand.Text()
-}
-
-func environmentList(c Environments) tool {
-	return tool{
-		name: "environment_list", title: "List environments",
-		description: "List the environments of Python and R packages that you may use on a runner: your own, and bases that everybody may use. " +
-			"Give an id as environment_id of run_shell to use one.",
-		params: []param{{name: "runner_id", kind: text, doc: "Runner to ask; default: the one that you already use."}},
-		hints:  hints{readOnly: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			res, err := c.ListEnvironments(ctx, connect.NewRequest(&skerryv1.ListEnvironmentsRequest{Runner: get[string](a, "runner_id")}))
-			if err != nil {
-				return nil, err
-			}
-			all := res.Msg.Environments
-			res.Msg.Environments = all[:min(len(all), listedEnvironments)]
-			var rows strings.Builder
-			for _, e := range res.Msg.Environments {
-				rows.WriteString(environmentText(e) + "\n")
-			}
-			head := fmt.Sprintf("%d environments\n", len(all))
-			if len(all) > listedEnvironments {
-				head = fmt.Sprintf("the first %d of %d environments\n", listedEnvironments, len(all))
-			}
-			return message(res.Msg, head+rows.String())
-		},
-	}
-}
-
-func environmentCreate(c Environments) tool {
-	return tool{
-		name: "environment_create", title: "Make an environment",
-		description: "Make an environment of Python or R packages, empty or from a base. It is seen read-only at /opt/env by commands that name it.",
-		params: append([]param{
-			{name: "name", kind: text, required: true, most: 80, doc: "Unique among yours on the runner: letters, digits, space . _ -"},
-			{name: "language", kind: text, required: true, enum: []string{"python", "r"}, doc: "python or r."},
-			{name: "baseEnvironmentId", kind: text, doc: "Environment to start from."},
-			{name: "manager", kind: text, enum: []string{"pip", "uv", "conda", "cran"}, doc: "Default: the first that the runner has."},
-			{name: "python", kind: text, doc: "Version of Python wanted, such as 3.11, where the manager can choose."},
-			{name: "runner_id", kind: text, doc: "Runner to make it on; default: the one that you already use."},
-		}, changeParams()...),
-		hints: hints{destructive: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			key := changeKey(a)
-			return changing(ctx, c, a, key, func(ms *uint32) (change, error) {
-				res, err := c.CreateEnvironment(ctx, connect.NewRequest(&skerryv1.CreateEnvironmentRequest{Name: get[string](a, "name"), Language: get[string](a, "language"),
-					Base: get[string](a, "baseEnvironmentId"), Manager: get[string](a, "manager"), Python: get[string](a, "python"), Runner: get[string](a, "runner_id"),
-					IdempotencyKey: key, WaitMs: ms}))
-				if err != nil {
-					return change{}, err
-				}
-				return change{res.Msg.Environment, res.Msg.Revision}, nil
+var environmentTools = []tool{{
+	name: "environment_list", title: "List environments", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: readOnly,
+	description: "List your Python and R environments on a runner, and the shared base environments. To use one, pass its ID to run_shell as environment_id.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Runner string `json:"runner_id,omitempty" jsonschema:"Runner to list. Default: your current runner."`
+	}) (*result, error) {
+		return forward(ctx, c.Environments.ListEnvironments, &skerryv1.ListEnvironmentsRequest{Runner: a.Runner}, func(r *skerryv1.ListEnvironmentsResponse) string {
+			head := truncate(&r.Environments, listedEnvironments, "environments")
+			return head + rows(r.Environments, func(e *skerryv1.Environment) string { return environmentText(e) + "\n" })
+		})
+	}),
+}, {
+	name: "environment_create", title: "Create an environment", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: destructive,
+	description: "Create a Python or R environment, empty or from a base environment. It is mounted read-only at /opt/env for commands that use it.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Name     string `json:"name" max:"80" jsonschema:"Name, unique among your environments on the runner. May contain letters, digits, spaces and . _ -"`
+		Language string `json:"language" enum:"python,r" jsonschema:"Language of the environment."`
+		Base     string `json:"baseEnvironmentId,omitempty" jsonschema:"Environment to start from."`
+		Manager  string `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the first one available on the runner."`
+		Python   string `json:"python,omitempty" jsonschema:"Python version, such as 3.11, if the package manager can select one."`
+		Runner   string `json:"runner_id,omitempty" jsonschema:"Runner to create it on. Default: your current runner."`
+		changeArgs
+	}) (*result, error) {
+		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
+			return invoke(ctx, c.Environments.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: a.Name, Language: a.Language,
+				Base: a.Base, Manager: a.Manager, Python: a.Python, Runner: a.Runner, IdempotencyKey: key, WaitMs: ms})
+		})
+	}),
+}, {
+	name: "environment_install", title: "Install packages", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: destructive,
+	description: "Install packages into one of your environments as a new revision. If any installation or check fails, the environment is unchanged. " +
+		"Running commands keep their revision.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		environmentArgs
+		Packages   []string `json:"packages" max:"128" jsonschema:"Packages in the manager's syntax: numpy>=1.26,<3 for pip, python=3.11 for conda, names for R, or ./path/NAME.whl for a wheel in the workspace."`
+		Manager    string   `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
+		Channels   []string `json:"channels,omitempty" max:"16" jsonschema:"Conda channels. The runner must allow them."`
+		Index      string   `json:"indexUrl,omitempty" jsonschema:"Package index for pip. The runner must allow it."`
+		SkipImport bool     `json:"skip_import,omitempty" jsonschema:"Skip the import check, for packages that need a device to load."`
+		changeArgs
+	}) (*result, error) {
+		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
+			return invoke(ctx, c.Environments.InstallPackages, &skerryv1.InstallPackagesRequest{EnvironmentId: a.ID, Packages: a.Packages,
+				Manager: a.Manager, Channels: a.Channels, IndexUrl: a.Index, SkipImport: a.SkipImport, IdempotencyKey: key, WaitMs: ms})
+		})
+	}),
+}, {
+	name: "environment_uninstall", title: "Remove packages", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: destructive,
+	description: "Remove packages from one of your environments as a new revision. Fails without changes if other packages depend on them.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		environmentArgs
+		Packages []string `json:"packages" max:"128" jsonschema:"Package names."`
+		changeArgs
+	}) (*result, error) {
+		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
+			return invoke(ctx, c.Environments.UninstallPackages, &skerryv1.UninstallPackagesRequest{EnvironmentId: a.ID, Packages: a.Packages, IdempotencyKey: key, WaitMs: ms})
+		})
+	}),
+}, {
+	name: "environment_history", title: "Show an environment's revisions", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: readOnly,
+	description: "List an environment's revisions, newest first. With revision_id, show that revision's packages and build steps. Read a step's output with execution_logs.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		ID       string `json:"environmentId,omitempty" jsonschema:"ID from environment_list. Required unless revision_id is set."`
+		Revision string `json:"revision_id,omitempty" jsonschema:"Revision to show."`
+		Wait     uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"With revision_id: milliseconds to wait for the build to finish. Default: 0."`
+	}) (*result, error) {
+		if a.Revision != "" {
+			return revision(ctx, c, a.Revision, a.Wait)
+		}
+		return forward(ctx, c.Environments.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: a.ID}, func(res *skerryv1.ListRevisionsResponse) string {
+			res.Revisions = res.Revisions[:min(len(res.Revisions), listedRevisions)]
+			return environmentText(res.Environment) + "\n" + rows(res.Revisions, func(r *skerryv1.EnvironmentRevision) string {
+				return revisionText(r, r.GetId() == res.Environment.GetHead()) + "\n"
 			})
-		},
-	}
-}
-
-func environmentInstall(c Environments) tool {
-	return tool{
-		name: "environment_install", title: "Install packages",
-		description: "Install packages into an environment of yours as a new revision. It becomes the head only when everything was installed and checked; " +
-			"else the environment stays as it was. Running commands keep what they have.",
-		params: append([]param{
-			environmentID(),
-			{name: "packages", kind: list, required: true, most: maxPackages, doc: "As the manager takes them: numpy>=1.26,<3 for pip, python=3.11 for conda, names for R; ./path/NAME.whl is a wheel of the workspace. At most 128."},
-			{name: "manager", kind: text, enum: []string{"pip", "uv", "conda", "cran"}, doc: "Default: the environment's own."},
-			{name: "channels", kind: list, most: 16, doc: "Conda channels, of those that the runner allows."},
-			{name: "indexUrl", kind: text, doc: "Index for pip, of those that the runner allows."},
-			{name: "skip_import", kind: flag, doc: "Don't import what was installed, to check it: for what needs a device."},
-		}, changeParams()...),
-		hints: hints{destructive: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			key := changeKey(a)
-			return changing(ctx, c, a, key, func(ms *uint32) (change, error) {
-				res, err := c.InstallPackages(ctx, connect.NewRequest(&skerryv1.InstallPackagesRequest{EnvironmentId: get[string](a, "environmentId"),
-					Packages: get[[]string](a, "packages"), Manager: get[string](a, "manager"), Channels: get[[]string](a, "channels"), IndexUrl: get[string](a, "indexUrl"),
-					SkipImport: get[bool](a, "skip_import"), IdempotencyKey: key, WaitMs: ms}))
-				if err != nil {
-					return change{}, err
-				}
-				return change{res.Msg.Environment, res.Msg.Revision}, nil
-			})
-		},
-	}
-}
-
-func environmentUninstall(c Environments) tool {
-	return tool{
-		name: "environment_uninstall", title: "Remove packages",
-		description: "Remove packages from an environment of yours as a new revision. What others need is not removed: then nothing changes.",
-		params: append([]param{
-			environmentID(),
-			{name: "packages", kind: list, required: true, most: maxPackages, doc: "Names, at most 128."},
-		}, changeParams()...),
-		hints: hints{destructive: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			key := changeKey(a)
-			return changing(ctx, c, a, key, func(ms *uint32) (change, error) {
-				res, err := c.UninstallPackages(ctx, connect.NewRequest(&skerryv1.UninstallPackagesRequest{EnvironmentId: get[string](a, "environmentId"),
-					Packages: get[[]string](a, "packages"), IdempotencyKey: key, WaitMs: ms}))
-				if err != nil {
-					return change{}, err
-				}
-				return change{res.Msg.Environment, res.Msg.Revision}, nil
-			})
-		},
-	}
-}
-
-func environmentHistory(c Environments) tool {
-	return tool{
-		name: "environment_history", title: "Look at an environment's revisions",
-		description: "List the revisions of an environment, newest first; or, with revision_id, one revision with its packages, waiting up to wait_ms for the end of its change. " +
-			"The steps' executions have the logs: execution_logs.",
-		params: []param{
-			{name: "environmentId", kind: text, doc: "Id from environment_list. Give it or revision_id."},
-			{name: "revision_id", kind: text, doc: "One revision."},
-			{name: "wait_ms", kind: number, most: maxWaitMS, doc: "How long to wait for the end of the revision's change, in milliseconds; default 0."},
-		},
-		hints: hints{readOnly: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			if id := get[string](a, "revision_id"); id != "" {
-				return revision(ctx, c, a, id)
-			}
-			res, err := c.ListRevisions(ctx, connect.NewRequest(&skerryv1.ListRevisionsRequest{EnvironmentId: get[string](a, "environmentId")}))
-			if err != nil {
-				return nil, err
-			}
-			all := res.Msg.Revisions
-			res.Msg.Revisions = all[:min(len(all), listedRevisions)]
-			text := environmentText(res.Msg.Environment) + "\n"
-			for _, r := range res.Msg.Revisions {
-				text += revisionText(r, r.GetId() == res.Msg.Environment.GetHead()) + "\n"
-			}
-			return message(res.Msg, text)
-		},
-	}
-}
-
-func environmentRollback(c Environments) tool {
-	return tool{
-		name: "environment_rollback", title: "Go back to an older revision",
-		description: "Make an older revision of an environment of yours its head again. Running commands keep what they have.",
-		params:      []param{environmentID(), {name: "revision_id", kind: text, required: true, doc: "Revision from environment_history."}},
-		hints:       hints{destructive: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			res, err := c.RollbackEnvironment(ctx, connect.NewRequest(&skerryv1.RollbackEnvironmentRequest{EnvironmentId: get[string](a, "environmentId"), RevisionId: get[string](a, "revision_id")}))
-			if err != nil {
-				return nil, err
-			}
-			return message(res.Msg.Environment, environmentText(res.Msg.Environment))
-		},
-	}
-}
-
-func environmentExport(c Environments) tool {
-	return tool{
-		name: "environment_export", title: "Export an environment",
-		description: "Give an environment as a file that names its packages: our lock file, from which another can be built, or the form of another tool.",
-		params: []param{
-			environmentID(),
-			{name: "revision_id", kind: text, doc: "Default: the head."},
-			{name: "format", kind: text, enum: []string{"lock", "requirements", "explicit", "renv"}, doc: "lock (default), requirements (pip freeze), explicit (conda) or renv."},
-		},
-		hints: hints{readOnly: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			res, err := c.ExportEnvironment(ctx, connect.NewRequest(&skerryv1.ExportEnvironmentRequest{EnvironmentId: get[string](a, "environmentId"),
-				RevisionId: get[string](a, "revision_id"), Format: get[string](a, "format")}))
-			if err != nil {
-				return nil, err
-			}
-			content := string(res.Msg.Content)
-			if len(content) > maxExport {
-				return message(&skerryv1.ExportEnvironmentResponse{FileName: res.Msg.FileName, RevisionId: res.Msg.RevisionId},
-					fmt.Sprintf("%s has %d bytes, more than the %d that are shown here: use skerry env export", res.Msg.FileName, len(content), maxExport))
-			}
-			return message(&skerryv1.ExportEnvironmentResponse{FileName: res.Msg.FileName, RevisionId: res.Msg.RevisionId}, res.Msg.FileName+" of "+res.Msg.RevisionId, content)
-		},
-	}
-}
+		})
+	}),
+}, {
+	name: "environment_rollback", title: "Roll back an environment", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: idempotent,
+	description: "Make an earlier revision of one of your environments current again. Running commands keep their revision.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		environmentArgs
+		Revision string `json:"revision_id" jsonschema:"Revision ID from environment_history."`
+	}) (*result, error) {
+		res, err := invoke(ctx, c.Environments.RollbackEnvironment, &skerryv1.RollbackEnvironmentRequest{EnvironmentId: a.ID, RevisionId: a.Revision})
+		if err != nil {
+			return nil, err
+		}
+		return message(res.Environment, environmentText(res.Environment))
+	}),
+}, {
+	name: "environment_export", title: "Export an environment", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: readOnly,
+	description: "Export an environment's package list as a Skerry lock file, from which it can be rebuilt, or in the format of pip, conda or renv.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		environmentArgs
+		Revision string `json:"revision_id,omitempty" jsonschema:"Revision to export. Default: the current one."`
+		Format   string `json:"format,omitempty" enum:"lock,requirements,explicit,renv" jsonschema:"lock (default), requirements (pip freeze), explicit (conda) or renv."`
+	}) (*result, error) {
+		res, err := invoke(ctx, c.Environments.ExportEnvironment, &skerryv1.ExportEnvironmentRequest{EnvironmentId: a.ID, RevisionId: a.Revision, Format: a.Format})
+		if err != nil {
+			return nil, err
+		}
+		out := &skerryv1.ExportEnvironmentResponse{FileName: res.FileName, RevisionId: res.RevisionId}
+		if len(res.Content) > maxExport {
+			return message(out, fmt.Sprintf("%s has %d bytes, over this tool's limit of %d: try another format, or list the packages with environment_history", res.FileName, len(res.Content), maxExport))
+		}
+		return message(out, res.FileName+" of "+res.RevisionId, string(res.Content))
+	}),
+}, {
+	name: "environment_ship", title: "Copy an environment to another runner", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: destructive,
+	description: "Copy an environment to another runner, which needs no internet access. The first call creates an environment there; later calls add revisions to it.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		environmentArgs
+		Runner string `json:"runner_id" jsonschema:"Destination runner."`
+		changeArgs
+	}) (*result, error) {
+		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
+			return invoke(ctx, c.Environments.ShipEnvironment, &skerryv1.ShipEnvironmentRequest{EnvironmentId: a.ID, Runner: a.Runner, IdempotencyKey: key, WaitMs: ms})
+		})
+	}),
+}, {
+	name: "environment_delete", title: "Delete an environment", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: idempotent,
+	description: "Delete one of your environments and all its revisions. Running commands that use it continue. Base environments cannot be deleted.",
+	handler: typed(func(ctx context.Context, c Clients, a environmentArgs) (*result, error) {
+		return forward(ctx, c.Environments.DeleteEnvironment, &skerryv1.DeleteEnvironmentRequest{EnvironmentId: a.ID},
+			func(*skerryv1.DeleteEnvironmentResponse) string { return "deleted: " + a.ID })
+	}),
+}}
 
 // maxExport bounds what is shown of a lock file, as every mode of reading is.
 const maxExport = 40 << 10
-
-func environmentShip(c Environments) tool {
-	return tool{
-		name: "environment_ship", title: "Carry an environment to another runner",
-		description: "Carry an environment to another runner, which needs no network for it: a new environment there, or the next revision of what an earlier shipment made.",
-		params: append([]param{
-			environmentID(),
-			{name: "runner_id", kind: text, required: true, doc: "Runner to carry it to."},
-		}, changeParams()...),
-		hints: hints{destructive: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			key := changeKey(a)
-			return changing(ctx, c, a, key, func(ms *uint32) (change, error) {
-				res, err := c.ShipEnvironment(ctx, connect.NewRequest(&skerryv1.ShipEnvironmentRequest{EnvironmentId: get[string](a, "environmentId"), Runner: get[string](a, "runner_id"),
-					IdempotencyKey: key, WaitMs: ms}))
-				if err != nil {
-					return change{}, err
-				}
-				return change{res.Msg.Environment, res.Msg.Revision}, nil
-			})
-		},
-	}
-}
-
-func environmentDelete(c Environments) tool {
-	return tool{
-		name: "environment_delete", title: "Delete an environment",
-		description: "Delete an environment of yours with all its revisions. Running commands that use it go on. Bases can't be deleted.",
-		params:      []param{environmentID()},
-		hints:       hints{destructive: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			id := get[string](a, "environmentId")
-			res, err := c.DeleteEnvironment(ctx, connect.NewRequest(&skerryv1.DeleteEnvironmentRequest{EnvironmentId: id}))
-			if err != nil {
-				return nil, err
-			}
-			return message(res.Msg, "deleted: "+id)
-		},
-	}
-}
 
 // environmentText is an environment on one line.
 func environmentText(e *skerryv1.Environment) string {
@@ -305,9 +196,10 @@ func changeResult(e *skerryv1.Environment, r *skerryv1.EnvironmentRevision) (*re
 	}
 	switch f := r.GetFailure(); {
 	case f != nil:
-		out += fmt.Sprintf("%s at %q: %s\n%s\nthe environment is as it was\n", f.GetReason(), f.GetStep(), f.GetDetail(), f.GetRemedy())
+		f.Remedy = inToolTerms(f.Remedy)
+		out += fmt.Sprintf("%s at %q: %s\n%s\nthe environment is unchanged\n", f.GetReason(), f.GetStep(), f.GetDetail(), f.GetRemedy())
 	case r.GetState() == "building":
-		out += "the change goes on: environment_history with this revision_id and wait_ms waits for its end\n"
+		out += "still building: to wait, call environment_history with this revision_id and wait_ms\n"
 	}
 	all := r.GetPackages()
 	for _, p := range all[:min(len(all), listedPackages)] {

@@ -25,7 +25,7 @@ type failed struct {
 
 // failure is an error as a tool's answer.
 func failure(t tool, err error, redact *redactor) *sdk.CallToolResult {
-	f := describe(err, t.params)
+	f := describe(err, t.handler.params())
 	structured, _ := json.Marshal(map[string]failed{"error": f})
 	return &sdk.CallToolResult{
 		IsError:           true,
@@ -36,6 +36,9 @@ func failure(t tool, err error, redact *redactor) *sdk.CallToolResult {
 
 // String is the form for a model.
 func (f failed) String() string {
+	if f.Field != "" {
+		f.Message = f.Field + ": " + f.Message
+	}
 	out := f.Reason + ": " + f.Message
 	for _, line := range [][2]string{{"field", f.Field}, {"limit", f.Limit}, {"remedy", f.Remedy}} {
 		if line[1] != "" {
@@ -63,7 +66,7 @@ func describe(err error, params []param) failed {
 		return f // it is of this package and has the tool's words
 	}
 	f.Field = parameterName(f.Field, params)
-	f.Message, f.Remedy = toolWords.Replace(f.Message), toolWords.Replace(f.Remedy)
+	f.Message, f.Remedy = inToolTerms(f.Message), inToolTerms(f.Remedy)
 	return f
 }
 
@@ -88,23 +91,15 @@ func transport(err error) failed {
 	case connect.CodeUnavailable:
 		f.Retryable = true
 		f.Message = "the coordinator cannot be reached: " + f.Message
-		f.Remedy = "call again a little later; if that fails, whoever runs Skerry must look"
+		f.Remedy = "retry shortly; if it keeps failing, ask an admin"
 	case connect.CodeCanceled, connect.CodeDeadlineExceeded:
-		f.Retryable, f.Remedy = true, "call again"
+		f.Retryable, f.Remedy = true, "retry the call"
 	case connect.CodeUnauthenticated:
-		f.Remedy = "whoever set up this MCP server must give it a valid token"
+		f.Remedy = "ask an admin to configure this MCP server with a valid token"
 	default:
 	}
 	return f
 }
-
-// toolWords replaces what remedies of the API name by what it is called here.
-var toolWords = strings.NewReplacer(
-	"GetExecution", "execution_status", "ListExecutions", "execution_status", "ReadExecutionLogs", "execution_logs",
-	"CancelExecution", "execution_cancel", "ListFiles", "list_files", "ReadFile", "read_file", "WriteFile", "write_file",
-	"EditFile", "edit_file", "GrepFiles", "grep_files", "GlobFiles", "glob_files",
-	"oldString", "old_string", "replaceAll", "replace_all", "nextPageToken", "next cursor", "pageToken", "cursor", "ifExists", "if_exists", "options.", "",
-	"idempotencyKey", "idempotency_key", "timeoutS", "timeout_s", "waitMs", "wait_ms", "executionId", "execution_id", "afterMs", "after_ms")
 
 // parameterName is the tool's name of a field of the API; what is no parameter
 // of the tool keeps its name in snake case.
@@ -163,7 +158,7 @@ func outcomeUnknown(err error, key string) error {
 	f := describe(err, nil)
 	return problem.New(connect.CodeUnknown, problem.OutcomeUnknown,
 		fmt.Sprintf("repeat the call with idempotency_key %q, which runs it at most once; or look for it with execution_status", key),
-		"the answer was lost and the command may or may not have started (%s: %s)", f.Reason, f.Message).Retry()
+		"the response was lost and the command may or may not have started (%s: %s)", f.Reason, f.Message).Retry()
 }
 
 // clipText bounds a message by bytes.

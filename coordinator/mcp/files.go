@@ -1,11 +1,10 @@
 package mcp
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/wire"
@@ -16,60 +15,106 @@ import (
 const (
 	// listedFiles is how many entries a page has unless more are asked for.
 	listedFiles = 200
-	maxListed   = 500
 	// maxListJSON bounds the structured form of a page of entries: 500 of
 	// usual length fit.
 	maxListJSON = 160 << 10
-	maxContent  = 8 << 20
 )
 
-func listFiles(c Files) tool {
-	return tool{
-		name: "list_files", title: "List files",
-		description: "List files, directories and symlinks of the last committed snapshot of the workspace, with type, size and time. Symlinks are not followed. " +
-			"A page that is not the last has a cursor to go on from; all its pages are of the same snapshot.",
-		params: []param{
-			{name: "path", kind: text, doc: "Directory, relative to the workspace; default: its root."},
-			{name: "glob", kind: text, doc: "Only what matches, relative to path; ** crosses directories: **/*.csv"},
-			{name: "recursive", kind: flag, doc: "Also what lies in directories below."},
-			{name: "limit", kind: number, least: 1, most: maxListed, doc: "At most this many entries; default 200."},
-			{name: "cursor", kind: text, doc: "Go on where an earlier page ended, with the same other parameters."},
-		},
-		hints: hints{readOnly: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			req := &skerryv1.ListFilesRequest{Path: get[string](a, "path"), Glob: get[string](a, "glob"), Recursive: get[bool](a, "recursive"),
-				Limit: listedFiles, PageToken: get[string](a, "cursor")}
-			if n := get[int64](a, "limit"); n > 0 {
-				req.Limit = uint32(n)
-			}
-			page, err := listFit(ctx, c, req)
-			if err != nil {
-				return nil, err
-			}
-			return message(page, listText(req.Path, page))
-		},
-	}
+// lineArgs select a page of lines.
+type lineArgs struct {
+	Offset uint64 `json:"offset,omitempty" min:"1" jsonschema:"First line to read. Default: 1."`
+	Limit  uint32 `json:"limit,omitempty" min:"1" max:"2000" jsonschema:"Maximum number of lines. Default: 2000."`
 }
 
-// listFit lists a page that fits a result. When names are so long that it does
-// not, it asks again for as many as fit, since only the API can make the cursor.
-func listFit(ctx context.Context, c Files, req *skerryv1.ListFilesRequest) (*skerryv1.ListFilesResponse, error) {
-	res, err := c.ListFiles(ctx, connect.NewRequest(req))
-	if err != nil {
-		return nil, err
+var fileTools = []tool{{
+	name: "list_files", title: "List files", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
+	description: "List files, directories and symlinks in the workspace's last committed snapshot, with type, size and modification time. " +
+		"Symlinks are not followed. Returns a cursor if there are more entries. All pages come from the same snapshot.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Path      string `json:"path,omitempty" jsonschema:"Directory, relative to the workspace root (the default)."`
+		Glob      string `json:"glob,omitempty" jsonschema:"List only entries that match this pattern, relative to path. ** matches across directories, as in **/*.csv."`
+		Recursive bool   `json:"recursive,omitempty" jsonschema:"Include the contents of subdirectories."`
+		Limit     uint32 `json:"limit,omitempty" min:"1" max:"500" jsonschema:"Maximum number of entries. Default: 200."`
+		Cursor    string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
+	}) (*result, error) {
+		req := &skerryv1.ListFilesRequest{Path: a.Path, Glob: a.Glob, Recursive: a.Recursive, Limit: cmp.Or(a.Limit, listedFiles), PageToken: a.Cursor}
+		page, err := fitPage(ctx, c.Files.ListFiles, req, &req.Limit, fileText, maxListJSON, func(r *skerryv1.ListFilesResponse) []*skerryv1.FileInfo {
+			if a.Cursor == "" {
+				req.Snapshot = r.Snapshot
+			}
+			return r.Files
+		})
+		if err != nil {
+			return nil, err
+		}
+		head := fmt.Sprintf("%d entries in %s, snapshot %s\n", len(page.Files), pathText(cmp.Or(a.Path, "the workspace")), cmp.Or(page.Snapshot, "none (nothing was committed yet)"))
+		return message(page, head+rows(page.Files, fileText)+nextPage(page.NextPageToken))
+	}),
+}, {
+	name: "read_file", title: "Read a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
+	description: "Read up to 2000 lines or 40 KiB of a text file in the last committed snapshot. The first text block has the next offset; " +
+		"the second is the content. For a binary file, returns only the media type, size and SHA-256.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Path string `json:"path" jsonschema:"File path, relative to the workspace."`
+		lineArgs
+	}) (*result, error) {
+		res, err := invoke(ctx, c.Files.ReadFile, &skerryv1.ReadFileRequest{Path: a.Path, Offset: a.Offset, Limit: a.Limit})
+		if err != nil {
+			return nil, err
+		}
+		return message(res, withContent(readText(res), res.Text)...)
+	}),
+}, {
+	name: "write_file", title: "Write a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: destructive,
+	description: "Write a text file to the workspace atomically and commit it. Creates missing parent directories.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Path     string `json:"path" jsonschema:"File path, relative to the workspace."`
+		Content  string `json:"content" bytes:"8388608" jsonschema:"Text to write or append, at most 8 MiB."`
+		IfExists string `json:"if_exists,omitempty" enum:"error,overwrite,append" jsonschema:"What to do if the file exists. Default: error."`
+	}) (*result, error) {
+		req := &skerryv1.WriteFileRequest{Path: a.Path, IfExists: a.IfExists, Content: &skerryv1.WriteFileRequest_Text{Text: a.Content}}
+		return forward(ctx, c.Files.WriteFile, req, func(r *skerryv1.WriteFileResponse) string {
+			return fmt.Sprintf("wrote %d bytes; %s", r.BytesWritten, committedText(r.File, r.Snapshot))
+		})
+	}),
+}, {
+	name: "edit_file", title: "Edit a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: destructive,
+	description: "Replace exact text in a workspace file of at most 8 MiB and commit it. Unless replace_all is set, the text must occur exactly once; " +
+		"otherwise the file is unchanged and the error reports the number of occurrences.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Path string `json:"path" jsonschema:"File path, relative to the workspace."`
+		Old  string `json:"old_string" bytes:"8388608" jsonschema:"Text to replace, including whitespace and line endings."`
+		New  string `json:"new_string" bytes:"8388608" jsonschema:"Replacement text. May be empty."`
+		All  bool   `json:"replace_all,omitempty" jsonschema:"Replace every occurrence."`
+	}) (*result, error) {
+		req := &skerryv1.EditFileRequest{Path: a.Path, OldString: a.Old, NewString: a.New, ReplaceAll: a.All}
+		return forward(ctx, c.Files.EditFile, req, func(r *skerryv1.EditFileResponse) string {
+			return fmt.Sprintf("replaced %d times; %s", r.Replacements, committedText(r.File, r.Snapshot))
+		})
+	}),
+}}
+
+// committedText describes a written file and shortens the snapshot's list of skipped paths.
+func committedText(f *skerryv1.FileInfo, s *skerryv1.Snapshot) string {
+	boundSkipped(s, skippedPaths)
+	return fmt.Sprintf("%s has %d bytes, %s; snapshot %s", pathText(f.GetPath()), f.GetSize(), f.GetDigest(), s.GetDigest())
+}
+
+// fitPage fetches a page that fits a result. If the items are too long, it lowers
+// the request's limit and asks again, because only the API can create the cursor.
+func fitPage[In, Out any, M proto.Message](ctx context.Context, m method[In, Out], req *In, limit *uint32, text func(M) string, inJSON int, items func(*Out) []M) (*Out, error) {
+	for {
+		page, err := invoke(ctx, m, req)
+		if err != nil {
+			return nil, err
+		}
+		all := items(page)
+		n, err := fitting(all, text, maxText, inJSON)
+		if err != nil || n == len(all) || uint32(n) == *limit {
+			return page, err
+		}
+		*limit = uint32(n)
 	}
-	n, err := fitting(res.Msg.Files, fileText, maxText, maxListJSON)
-	if err != nil || n == len(res.Msg.Files) {
-		return res.Msg, err
-	}
-	req.Limit = uint32(n)
-	if req.PageToken == "" {
-		req.Snapshot = res.Msg.Snapshot
-	}
-	if res, err = c.ListFiles(ctx, connect.NewRequest(req)); err != nil {
-		return nil, err
-	}
-	return res.Msg, nil
 }
 
 // fitting is how many items fit both forms of a result, at least one.
@@ -91,26 +136,6 @@ func fitting[M proto.Message](items []M, shown func(M) string, inText, inJSON in
 	return len(items), nil
 }
 
-func listText(dir string, page *skerryv1.ListFilesResponse) string {
-	var out strings.Builder
-	if dir == "" {
-		dir = "the workspace"
-	}
-	fmt.Fprintf(&out, "%d entries of %s", len(page.Files), pathText(dir))
-	if page.Snapshot == "" {
-		out.WriteString("; nothing was committed yet\n")
-	} else {
-		fmt.Fprintf(&out, ", snapshot %s\n", page.Snapshot)
-	}
-	for _, f := range page.Files {
-		out.WriteString(fileText(f))
-	}
-	if page.NextPageToken != "" {
-		fmt.Fprintf(&out, "there are more: cursor %q\n", page.NextPageToken)
-	}
-	return out.String()
-}
-
 func fileText(f *skerryv1.FileInfo) string {
 	name := pathText(f.Path)
 	if f.Type == "symlink" {
@@ -119,40 +144,14 @@ func fileText(f *skerryv1.FileInfo) string {
 	return fmt.Sprintf("%-7s %10d  %s  %s\n", f.Type, f.Size, stamp(f.Mtime), name)
 }
 
-func readFile(c Files) tool {
-	return tool{
-		name: "read_file", title: "Read a file",
-		description: "Read one page of a text file of the last committed snapshot: at most 2000 lines or 40 KiB, with the line to go on from. " +
-			"The second block of the answer is the text itself. A binary file gives its media type, size and SHA-256 instead.",
-		params: []param{
-			{name: "path", kind: text, required: true, doc: "File, relative to the workspace."},
-			{name: "offset", kind: number, least: 1, doc: "First line, from 1; default 1."},
-			{name: "limit", kind: number, least: 1, most: 2000, doc: "At most this many lines; default 2000."},
-		},
-		hints: hints{readOnly: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			res, err := c.ReadFile(ctx, connect.NewRequest(&skerryv1.ReadFileRequest{Path: get[string](a, "path"),
-				Offset: uint64(get[int64](a, "offset")), Limit: uint32(get[int64](a, "limit"))}))
-			if err != nil {
-				return nil, err
-			}
-			blocks := []string{readText(res.Msg)}
-			if res.Msg.Text != "" {
-				blocks = append(blocks, res.Msg.Text)
-			}
-			return message(res.Msg, blocks...)
-		},
-	}
-}
-
 func readText(r *skerryv1.ReadFileResponse) string {
 	f := r.File
 	out := fmt.Sprintf("%s, %d bytes, %s", pathText(f.GetPath()), f.GetSize(), f.GetDigest())
 	switch {
 	case r.Binary:
-		return out + fmt.Sprintf(", binary, %s: not shown; work on it with a command", r.MediaType)
+		return out + fmt.Sprintf(", binary, %s: not shown; process it with run_shell", r.MediaType)
 	case r.Lines == 0:
-		out += fmt.Sprintf(", no lines from %d on", r.Offset)
+		out += fmt.Sprintf(", no lines at offset %d", r.Offset)
 	default:
 		out += fmt.Sprintf(", lines %d to %d", r.Offset, r.Offset+uint64(r.Lines)-1)
 	}
@@ -162,29 +161,5 @@ func readText(r *skerryv1.ReadFileResponse) string {
 	if r.NextOffset > 0 {
 		return out + fmt.Sprintf("; more from offset %d", r.NextOffset)
 	}
-	return out + "; the end"
-}
-
-func writeFile(c Files) tool {
-	return tool{
-		name: "write_file", title: "Write a file",
-		description: "Write a text file of at most 8 MiB in the workspace in one step, with the directories above it, and commit it.",
-		params: []param{
-			{name: "path", kind: text, required: true, doc: "File, relative to the workspace."},
-			{name: "content", kind: text, required: true, bytes: maxContent, doc: "The whole text, or with if_exists append what to add; at most 8 MiB."},
-			{name: "if_exists", kind: text, enum: []string{"error", "overwrite", "append"}, doc: "What to do when the path exists; default error."},
-		},
-		hints: hints{destructive: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			res, err := c.WriteFile(ctx, connect.NewRequest(&skerryv1.WriteFileRequest{Path: get[string](a, "path"), IfExists: get[string](a, "if_exists"),
-				Content: &skerryv1.WriteFileRequest_Text{Text: get[string](a, "content")}}))
-			if err != nil {
-				return nil, err
-			}
-			f := res.Msg.File
-			boundSkipped(res.Msg.Snapshot, skippedPaths)
-			return message(res.Msg, fmt.Sprintf("wrote %d bytes; %s has %d bytes, %s; snapshot %s",
-				res.Msg.BytesWritten, pathText(f.GetPath()), f.GetSize(), f.GetDigest(), res.Msg.Snapshot.GetDigest()))
-		},
-	}
+	return out + "; end of file"
 }

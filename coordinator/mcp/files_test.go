@@ -103,7 +103,7 @@ func TestReadFile(t *testing.T) {
 		t.Errorf("got %q", a.text)
 	}
 	out = &skerryv1.ReadFileResponse{File: file, Offset: 9}
-	if a = s.good("read_file", `{"path":"a.txt","offset":9}`); len(a.text) != 1 || !strings.Contains(a.text[0], "no lines from 9 on; the end") {
+	if a = s.good("read_file", `{"path":"a.txt","offset":9}`); len(a.text) != 1 || !strings.Contains(a.text[0], "no lines at offset 9; end of file") {
 		t.Errorf("got %q", a.text)
 	}
 }

@@ -25,7 +25,7 @@ func HTTP(choose func(*http.Request) *sdk.Server) func(w http.ResponseWriter, r 
 	return func(w http.ResponseWriter, r *http.Request, body []byte) {
 		// One request with many calls would pass as one.
 		if r.Method == http.MethodPost && bytes.HasPrefix(bytes.TrimLeft(body, " \t\r\n"), []byte("[")) {
-			http.Error(w, "send one message in a request: batches are not part of the protocol any more", http.StatusBadRequest)
+			http.Error(w, "send one message per request: batches are not supported", http.StatusBadRequest)
 			return
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))

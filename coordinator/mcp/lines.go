@@ -12,8 +12,8 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 )
 
-// maxFrame bounds a message: the largest content, every byte escaped.
-const maxFrame = 6*maxContent + 1<<20
+// maxFrame bounds a message: write_file's 8 MiB, every byte escaped.
+const maxFrame = 6*(8<<20) + 1<<20
 
 // lines are the messages that a client sends, one a line. A line that is none is
 // answered with an error and left out: the library would end the session, and with
@@ -85,13 +85,13 @@ func (l *lines) check(long bool) *jsonrpc.Error {
 		return wrong(jsonrpc.CodeInvalidRequest, "the message has more than %d bytes, which is the limit", l.most)
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(l.line), []byte("[")) {
-		return wrong(jsonrpc.CodeInvalidRequest, "send one message a line: batches are not part of the protocol any more")
+		return wrong(jsonrpc.CodeInvalidRequest, "send one message per line: batches are not supported")
 	}
 	if !json.Valid(l.line) { // a decoder would stop after the first value
-		return wrong(jsonrpc.CodeParseError, "the line is not JSON: send one message a line, without line breaks in it")
+		return wrong(jsonrpc.CodeParseError, "the line is not JSON: send one message per line, without line breaks in it")
 	}
 	if _, err := jsonrpc.DecodeMessage(l.line); err != nil {
-		return wrong(jsonrpc.CodeInvalidRequest, "the line is no JSON-RPC 2.0 message: %v", err)
+		return wrong(jsonrpc.CodeInvalidRequest, "the line is not a JSON-RPC 2.0 message: %v", err)
 	}
 	return nil
 }

@@ -1,11 +1,10 @@
 package mcp
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-
-	"connectrpc.com/connect"
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -20,38 +19,26 @@ const (
 	logScan  = 16 << 20
 )
 
-func executionLogs(c Executions) tool {
-	return tool{
-		name: "execution_logs", title: "Read an execution's output",
-		description: "Read one page of at most 40 KiB of an execution's output, also while it runs: both streams in the order of arrival, or one. " +
-			"The answer has next_cursor to go on from, whether the output ends there, and how many bytes retention no longer has. " +
-			"The second block of the answer is the output itself.",
-		params: []param{
-			executionID(true, "The execution."),
-			{name: "cursor", kind: number, doc: "Byte of the output to start at, as an earlier page gave it; default 0. Bytes of both streams count."},
-			{name: "stream", kind: text, enum: []string{"stdout", "stderr"}, doc: "Only this stream; default: both."},
-			{name: "tail", kind: number, least: 1, most: logPageText, doc: "Start this many bytes before the end instead of at cursor; with stream, bytes of that stream."},
-		},
-		hints: hints{readOnly: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			if a.has("tail") && a.has("cursor") {
-				return nil, problem.Invalid("tail", "give one of tail and cursor", "and cursor are both set")
-			}
-			r := logRequest{client: c, id: get[string](a, "execution_id"), stream: get[string](a, "stream")}
-			var p *logPage
-			var err error
-			if a.has("tail") {
-				p, err = r.tail(ctx, int(get[int64](a, "tail")))
-			} else {
-				p, err = r.page(ctx, uint64(get[int64](a, "cursor")))
-			}
-			if err != nil {
-				return nil, err
-			}
-			return p.result()
-		},
-	}
-}
+var logTools = []tool{{
+	name: "execution_logs", title: "Read an execution's output", toolset: "executions", permission: skerryv1.PermissionFiles, effect: readOnly,
+	description: "Read up to 40 KiB of the output of a running or finished execution. The first text block reports next_cursor, " +
+		"whether the output is complete, and how many bytes log retention has dropped. The second block is the output.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		ID     string  `json:"execution_id" jsonschema:"Execution to read."`
+		Cursor *uint64 `json:"cursor,omitempty" jsonschema:"Byte offset to start at: next_cursor of the previous page. It counts both streams. Default: 0."`
+		Stream string  `json:"stream,omitempty" enum:"stdout,stderr" jsonschema:"Read only this stream. Default: both, in order of arrival."`
+		Tail   uint32  `json:"tail,omitempty" min:"1" max:"40960" jsonschema:"Read this many bytes from the end (of the stream, if set). Cannot be combined with cursor."`
+	}) (*result, error) {
+		r := logRequest{client: c.Executions, id: a.ID, stream: a.Stream}
+		switch {
+		case a.Tail == 0:
+			return r.page(ctx, *cmp.Or(a.Cursor, new(uint64)))
+		case a.Cursor != nil:
+			return nil, problem.Invalid("tail", "remove one of them", "cannot be combined with cursor")
+		}
+		return r.tail(ctx, int(a.Tail))
+	}),
+}}
 
 // logPage is the structured form of a page of output.
 type logPage struct {
@@ -75,11 +62,7 @@ func (p *logPage) result() (*result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode result: %w", err)
 	}
-	stream := "output"
-	if p.Stream != "" {
-		stream = p.Stream
-	}
-	head := fmt.Sprintf("execution %s is %s; %s from cursor %d, next_cursor %d", p.ExecutionID, p.State, stream, p.Cursor, p.NextCursor)
+	head := fmt.Sprintf("execution %s is %s; %s from cursor %d, next_cursor %d", p.ExecutionID, p.State, cmp.Or(p.Stream, "output"), p.Cursor, p.NextCursor)
 	switch {
 	case p.End:
 		head += "; this is the end"
@@ -90,13 +73,9 @@ func (p *logPage) result() (*result, error) {
 		head += fmt.Sprintf("; %d bytes are no longer kept", p.DroppedBytes)
 	}
 	if p.Binary {
-		head += "; some bytes are no UTF-8 text and shown as U+FFFD: write them to a file to keep them exact"
+		head += "; invalid UTF-8 is shown as U+FFFD: write binary output to a file instead"
 	}
-	out := &result{structured: b, text: []string{head}}
-	if p.Text != "" {
-		out.text = append(out.text, p.Text)
-	}
-	return out, nil
+	return &result{structured: b, text: withContent(head, p.Text)}, nil
 }
 
 // logRequest reads pages. It always fetches both streams: only then do the
@@ -106,18 +85,9 @@ type logRequest struct {
 	id, stream string
 }
 
-func (r logRequest) fetch(ctx context.Context, cursor uint64, size uint32, tail *uint32) (*skerryv1.ReadExecutionLogsResponse, error) {
-	res, err := r.client.ReadExecutionLogs(ctx, connect.NewRequest(&skerryv1.ReadExecutionLogsRequest{
-		ExecutionId: r.id, Cursor: cursor, MaxBytes: size, TailBytes: tail}))
-	if err != nil {
-		return nil, err
-	}
-	return res.Msg, nil
-}
-
 // page fills a page from cursor on. For one stream it looks further when the
 // other one fills what was fetched.
-func (r logRequest) page(ctx context.Context, cursor uint64) (*logPage, error) {
+func (r logRequest) page(ctx context.Context, cursor uint64) (*result, error) {
 	t := newLogText(r.stream, cursor, logPageText)
 	size, scan := uint32(logPageText), uint64(logPageText)
 	if r.stream != "" {
@@ -125,26 +95,26 @@ func (r logRequest) page(ctx context.Context, cursor uint64) (*logPage, error) {
 	}
 	for {
 		before := t.at
-		got, err := r.fetch(ctx, before, size, nil)
+		got, err := invoke(ctx, r.client.ReadExecutionLogs, &skerryv1.ReadExecutionLogsRequest{ExecutionId: r.id, Cursor: before, MaxBytes: size})
 		if err != nil {
 			return nil, err
 		}
 		t.addPage(got)
 		present := got.End || got.NextCursor-before < uint64(size) // nothing more is there now
 		if t.full || present || t.at-cursor >= scan {
-			return r.finish(t, cursor, got), nil
+			return r.finish(t, cursor, got).result()
 		}
 	}
 }
 
 // tail is the page of the last n bytes. For one stream they are looked for in
 // the last logFetch bytes of both.
-func (r logRequest) tail(ctx context.Context, n int) (*logPage, error) {
+func (r logRequest) tail(ctx context.Context, n int) (*result, error) {
 	bytes := uint32(n)
 	if r.stream != "" {
 		bytes = logFetch
 	}
-	got, err := r.fetch(ctx, 0, logFetch, &bytes)
+	got, err := invoke(ctx, r.client.ReadExecutionLogs, &skerryv1.ReadExecutionLogsRequest{ExecutionId: r.id, MaxBytes: logFetch, TailBytes: &bytes})
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +128,7 @@ func (r logRequest) tail(ctx context.Context, n int) (*logPage, error) {
 	start = startAtCharacter(got.Records, start)
 	t := newLogText(r.stream, start, logPageText)
 	t.addPage(got)
-	return r.finish(t, start, got), nil
+	return r.finish(t, start, got).result()
 }
 
 func (r logRequest) finish(t *logText, cursor uint64, last *skerryv1.ReadExecutionLogsResponse) *logPage {

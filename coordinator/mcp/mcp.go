@@ -6,6 +6,7 @@ package mcp
 import (
 	"context"
 	"log/slog"
+	"slices"
 
 	"connectrpc.com/connect"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
@@ -74,6 +75,13 @@ type Clients struct {
 	Artifacts    Artifacts
 	// Inbox may be nil: then there is none.
 	Inbox Inbox
+	// API reaches the services that have no field above.
+	API Connector
+}
+
+// Connector provides the arguments for any generated Connect client's constructor.
+type Connector interface {
+	Connection() (connect.HTTPClient, string, connect.ClientOption)
 }
 
 // Config is what a server needs beside its clients.
@@ -109,13 +117,13 @@ const (
 	SubscribedElsewhere
 )
 
-const instructions = `Skerry runs commands in a sandbox on a compute host and keeps what they make.
-You have one persistent workspace directory; every command starts a fresh process at its root, without network unless a policy is named.
-A command is a durable execution: when the wait ends before it does, it goes on. Follow it with execution_status (wait_ms up to 30000) and execution_logs, end it with execution_cancel.
-list_files, glob_files, grep_files and read_file show the last committed snapshot; an execution's files are committed when it has ended.
-A long result has a ref: read_tool_output gives it again, or a part of it.
-The resource skerry://inbox tells what ended or was due meanwhile.
-An error says its reason, the field or limit at fault and what to do.`
+const instructions = `Skerry runs commands in a sandbox on a compute host and stores the files they create.
+You have one persistent workspace directory. Every command starts as a new process at its root, with no network access unless you name a policy.
+A command keeps running after the call returns. Follow it with execution_status (wait_ms up to 30000) and execution_logs, or stop it with execution_cancel.
+list_files, glob_files, grep_files and read_file read the last committed snapshot. An execution's files are committed when it finishes.
+A long result has a ref. Pass it to read_tool_output to read or search the result again.
+The resource skerry://inbox reports finished executions, finished transfers and due timers.
+An error names its reason, the field or limit concerned, and a remedy.`
 
 // NewServer makes a server with all tools. Connect it to a transport: Stdio
 // for a client that starts it as a program, or serve it by HTTP.
@@ -135,25 +143,14 @@ func NewServer(c Clients, cfg Config) *sdk.Server {
 	}
 	redact := newRedactor(cfg.Secrets)
 	addResources(s, c, redact)
-	for _, t := range tools(c) {
-		if cfg.Offers != nil && !cfg.Offers(t.permission()) {
+	for _, t := range tools {
+		if cfg.Offers != nil && !cfg.Offers(t.permission) {
 			continue
 		}
-		s.AddTool(t.declare(), t.handler(redact, c.Outputs, cfg.Cancelled))
+		s.AddTool(t.declare(), t.serve(c, redact, cfg.Cancelled))
 	}
 	return s
 }
 
-func tools(c Clients) []tool {
-	return append([]tool{
-		runShell(c.Starter, c.Executions), runCommand(c.Starter, c.Executions),
-		executionStatus(c.Executions), executionLogs(c.Executions), executionCancel(c.Executions),
-		listFiles(c.Files), readFile(c.Files), writeFile(c.Files), editFile(c.Files), grepFiles(c.Files), globFiles(c.Files), getFileProvenance(c.Files),
-		timerCreate(c.Timers), timerList(c.Timers), timerCancel(c.Timers),
-		workspaceTransfer(c.Transfers),
-		environmentList(c.Environments), environmentCreate(c.Environments), environmentInstall(c.Environments), environmentUninstall(c.Environments),
-		environmentHistory(c.Environments), environmentRollback(c.Environments), environmentExport(c.Environments), environmentShip(c.Environments), environmentDelete(c.Environments),
-		runNPUJob(c.NPU, c.Executions),
-		readToolOutput(c.Outputs),
-	}, artifactTools(c.Artifacts)...)
-}
+var tools = slices.Concat(runTools, executionTools, logTools, fileTools, searchTools, provenanceTools, outputTools,
+	artifactTools, transferTools, timerTools, environmentTools, npuTools)

@@ -2,7 +2,6 @@ package mcp
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"strings"
 
@@ -25,119 +24,87 @@ type NPU interface {
 // shownResults bounds the files of a result that the text lists.
 const shownResults = 200
 
-func runNPUJob(c NPU, logs Executions) tool {
-	return tool{
-		name: "run_npu_job", title: "Run a workload on accelerator chips",
-		description: "Run one of the workloads that the runner's operator allows on its NPUs or GPUs, by operation: list_workloads (what there is, with the schema of its configuration), " +
-			"submit, status, logs, result (the files that it left), cancel. A job waits until its chips are free and then has them for itself; its end comes into your inbox.",
-		params: []param{
-			{name: "operation", kind: text, required: true, doc: "What to do.", enum: []string{"list_workloads", "submit", "status", "logs", "result", "cancel"}},
-			{name: "workload_id", kind: text, doc: "submit: id from list_workloads."},
-			{name: "environment_id", kind: text, doc: "submit: environment that it runs in, by id from environment_list; its latest revision is used."},
-			{name: "config_path", kind: text, doc: "submit: its configuration, a file of the workspace."},
-			{name: "job_id", kind: text, doc: "status, logs, result, cancel: the job."},
-			{name: "cursor", kind: number, doc: "logs: byte to start at, as an earlier page gave it; default 0."},
-			{name: "wait_ms", kind: number, most: maxWaitMS, doc: "submit, status: wait this many milliseconds for its end; default 0."},
-			{name: "idempotency_key", kind: text, bytes: 128, doc: "submit: a repeat with the same key starts nothing new."},
-		},
-		hints: hints{destructive: true},
-		call:  func(ctx context.Context, a arguments) (*result, error) { return npuOperation(ctx, c, logs, a) },
-	}
+var npuTools = []tool{{
+	name: "run_npu_job", title: "Run a workload on accelerators", toolset: "npu", permission: skerryv1.PermissionNPU, effect: destructive,
+	description: "Run an admin-approved workload on NPUs or GPUs. Operations: list_workloads (with configuration schemas), submit, status, logs, result (output files), cancel. " +
+		"A job is queued until its devices are free, then uses them exclusively. Its completion is reported in your inbox.",
+	handler: typed(runNPUJob),
+}}
+
+type jobArgs struct {
+	Operation   string `json:"operation" enum:"list_workloads,submit,status,logs,result,cancel" jsonschema:"Operation to perform."`
+	Workload    string `json:"workload_id,omitempty" jsonschema:"For submit: ID from list_workloads."`
+	Environment string `json:"environment_id,omitempty" jsonschema:"For submit: ID from environment_list. The job uses its current revision."`
+	Config      string `json:"config_path,omitempty" jsonschema:"For submit: path of the configuration file in the workspace."`
+	Job         string `json:"job_id,omitempty" jsonschema:"For status, logs, result and cancel: the ID returned by submit."`
+	Cursor      uint64 `json:"cursor,omitempty" jsonschema:"For logs: next_cursor of the previous page. Default: 0."`
+	Wait        uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"For submit and status: milliseconds to wait for completion. Default: 0."`
+	Key         string `json:"idempotency_key,omitempty" bytes:"128" jsonschema:"For submit: repeating a call with the same key does not start another job."`
 }
 
-func npuOperation(ctx context.Context, c NPU, logs Executions, a arguments) (*result, error) {
-	switch get[string](a, "operation") {
-	case "list_workloads":
-		return listWorkloads(ctx, c)
-	case "submit":
-		return submitJob(ctx, c, a)
+func runNPUJob(ctx context.Context, c Clients, a jobArgs) (*result, error) {
+	id, err := ids.Parse(ids.Job, a.Job)
+	switch {
+	case a.Operation == "list_workloads":
+		return forward(ctx, c.NPU.ListWorkloads, &skerryv1.ListWorkloadsRequest{}, func(r *skerryv1.ListWorkloadsResponse) string {
+			return fmt.Sprintf("%d workloads\n", len(r.Workloads)) + rows(r.Workloads, workloadText)
+		})
+	case a.Operation == "submit":
+		return submitJob(ctx, c.NPU, a)
+	case err != nil:
+		return nil, problem.Invalid("job_id", "use the ID returned by submit", "is not a job ID")
+	case a.Operation == "status":
+		return followJob(ctx, c.NPU, waiting[*skerryv1.Job]{given: &a.Wait, from: &skerryv1.Job{Id: id.String()}})
+	case a.Operation == "logs":
+		return logRequest{client: c.Executions, id: id.As(ids.Execution).String()}.page(ctx, a.Cursor)
+	case a.Operation == "result":
+		return jobFiles(ctx, c.NPU, id.String())
 	}
-	id, err := ids.Parse(ids.Job, get[string](a, "job_id"))
-	if err != nil {
-		return nil, problem.Invalid("job_id", "give the id that submit gave", "is no id of a job")
-	}
-	switch get[string](a, "operation") {
-	case "status":
-		again := lookAtJob(ctx, c)
-		return followJob(ctx, c, a, func(ms *uint32) (*skerryv1.Job, error) { return again(&skerryv1.Job{Id: id.String()}, *ms) })
-	case "logs":
-		page, err := logRequest{client: logs, id: id.As(ids.Execution).String()}.page(ctx, uint64(get[int64](a, "cursor")))
-		if err != nil {
-			return nil, err
-		}
-		return page.result()
-	case "result":
-		return jobFiles(ctx, c, id.String())
-	}
-	res, err := c.CancelJob(ctx, connect.NewRequest(&skerryv1.CancelJobRequest{JobId: id.String(), Reason: "cancelled by the agent"}))
+	res, err := invoke(ctx, c.NPU.CancelJob, &skerryv1.CancelJobRequest{JobId: id.String(), Reason: "cancelled by the agent"})
 	if err != nil {
 		return nil, err
 	}
-	return jobResult(res.Msg.Job)
+	return jobResult(res.Job)
 }
 
-func listWorkloads(ctx context.Context, c NPU) (*result, error) {
-	res, err := c.ListWorkloads(ctx, connect.NewRequest(&skerryv1.ListWorkloadsRequest{}))
-	if err != nil {
-		return nil, err
+func workloadText(w *skerryv1.Workload) string {
+	out := w.Id + ": " + w.Label
+	if w.EnvironmentRequired {
+		out += "; needs environment_id"
 	}
-	var rows strings.Builder
-	fmt.Fprintf(&rows, "%d workloads\n", len(res.Msg.Workloads))
-	for _, w := range res.Msg.Workloads {
-		fmt.Fprintf(&rows, "%s: %s", w.Id, w.Label)
-		if w.EnvironmentRequired {
-			rows.WriteString("; needs environment_id")
-		}
-		if w.ConfigRequired {
-			rows.WriteString("; needs config_path")
-		}
-		if w.Unavailable != "" {
-			rows.WriteString("; not now: " + w.Unavailable)
-		}
-		rows.WriteByte('\n')
+	if w.ConfigRequired {
+		out += "; needs config_path"
 	}
-	return message(res.Msg, rows.String())
+	if w.Unavailable != "" {
+		out += "; unavailable: " + w.Unavailable
+	}
+	return out + "\n"
 }
 
-func submitJob(ctx context.Context, c NPU, a arguments) (*result, error) {
-	key := get[string](a, "idempotency_key")
-	if key == "" {
-		key = "mcp-" + rand.Text()
-	}
-	r, err := followJob(ctx, c, a, func(ms *uint32) (*skerryv1.Job, error) {
-		res, err := c.SubmitJob(ctx, connect.NewRequest(&skerryv1.SubmitJobRequest{WorkloadId: get[string](a, "workload_id"), EnvironmentId: get[string](a, "environment_id"),
-			ConfigPath: get[string](a, "config_path"), IdempotencyKey: key, WaitMs: ms}))
-		if err != nil {
-			return nil, err
-		}
-		return res.Msg.Job, nil
-	})
+func submitJob(ctx context.Context, c NPU, a jobArgs) (*result, error) {
+	key := keyOrNew(a.Key)
+	r, err := followJob(ctx, c, waiting[*skerryv1.Job]{given: &a.Wait, begin: func(ms *uint32) (*skerryv1.Job, error) {
+		res, err := invoke(ctx, c.SubmitJob, &skerryv1.SubmitJobRequest{WorkloadId: a.Workload, EnvironmentId: a.Environment, ConfigPath: a.Config, IdempotencyKey: key, WaitMs: ms})
+		return res.GetJob(), err
+	}})
 	if err != nil {
 		return nil, startError(err, key)
 	}
 	return r, nil
 }
 
-// followJob waits for the end of a job, which begin gives.
-func followJob(ctx context.Context, c NPU, a arguments, begin func(ms *uint32) (*skerryv1.Job, error)) (*result, error) {
-	ms := uint32(get[int64](a, "wait_ms"))
-	job, err := waiting[*skerryv1.Job]{given: &ms, begin: begin, again: lookAtJob(ctx, c), say: func(job *skerryv1.Job) string {
-		return runningText(job.GetExecution())
-	}}.run(ctx)
+// followJob waits for the job that w names or begins.
+func followJob(ctx context.Context, c NPU, w waiting[*skerryv1.Job]) (*result, error) {
+	w.say = func(job *skerryv1.Job) string { return runningText(job.GetExecution()) }
+	w.again = func(job *skerryv1.Job, ms uint32) (*skerryv1.Job, error) {
+		res, err := invoke(ctx, c.GetJob, &skerryv1.GetJobRequest{JobId: job.GetId(), WaitMs: &ms})
+		return res.GetJob(), err
+	}
+	job, err := w.run(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return jobResult(job)
-}
-
-func lookAtJob(ctx context.Context, c NPU) func(*skerryv1.Job, uint32) (*skerryv1.Job, error) {
-	return func(job *skerryv1.Job, ms uint32) (*skerryv1.Job, error) {
-		res, err := c.GetJob(ctx, connect.NewRequest(&skerryv1.GetJobRequest{JobId: job.GetId(), WaitMs: &ms}))
-		if err != nil {
-			return nil, err
-		}
-		return res.Msg.Job, nil
-	}
 }
 
 func jobResult(job *skerryv1.Job) (*result, error) {
@@ -148,7 +115,7 @@ func jobResult(job *skerryv1.Job) (*result, error) {
 	job.Execution = e.execution
 	head := fmt.Sprintf("job %s (%s) is %s\n", job.Id, job.WorkloadId, job.State)
 	if e.execution.WaitingFor != "" {
-		head += "it waits for " + e.execution.WaitingFor + "\n"
+		head += "waiting for " + e.execution.WaitingFor + "\n"
 	}
 	return message(job, head+e.text)
 }

@@ -31,7 +31,7 @@ func (r *result) store(ctx context.Context, outputs Outputs, redact *redactor) {
 		return
 	}
 	ref := res.Msg.Ref
-	r.text = append(r.text, fmt.Sprintf("stored as ref %s: %s gives this result again", ref, toolOutputName))
+	r.text = append(r.text, fmt.Sprintf("stored as ref %s: read it again with %s", ref, toolOutputName))
 	r.links = append(r.links, &sdk.ResourceLink{URI: outputsURI + ref, Name: ref, MIMEType: "text/plain"})
 	if rest, ok := strings.CutPrefix(string(r.structured), "{"); ok && rest != "}" {
 		quoted, _ := json.Marshal(ref)
@@ -39,42 +39,29 @@ func (r *result) store(ctx context.Context, outputs Outputs, redact *redactor) {
 	}
 }
 
-func readToolOutput(c Outputs) tool {
-	return tool{
-		name: toolOutputName, title: "Read a stored result",
-		description: "Read a long result of an earlier call again by its ref: by lines (offset, limit), by characters (charOffset, charLimit), or what is around a text (query). " +
-			"Gives at most 40 KiB, verbatim, as the second block of the answer.",
-		params: []param{
-			{name: "ref", kind: text, required: true, doc: "The ref that came with the result."},
-			{name: "offset", kind: number, least: 1, doc: "First line, from 1; default 1."},
-			{name: "limit", kind: number, least: 1, most: 2000, doc: "At most this many lines; default 2000."},
-			{name: "charOffset", kind: number, doc: "First character, from 0."},
-			{name: "charLimit", kind: number, least: 1, most: 40 << 10, doc: "At most this many characters; default 40960."},
-			{name: "query", kind: text, doc: "Literal text to look for, at most 1000 bytes."},
-			{name: "contextChars", kind: number, most: 2000, doc: "Characters shown on each side of a match; default 200."},
-			{name: "maxMatches", kind: number, least: 1, most: 100, doc: "At most this many matches; default 20."},
-			{name: "caseSensitive", kind: flag, doc: "Upper and lower case differ; default false."},
-		},
-		hints: hints{readOnly: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			req := &skerryv1.ReadOutputRequest{Ref: get[string](a, "ref"), Offset: uint64(get[int64](a, "offset")), Limit: uint32(get[int64](a, "limit")),
-				CharLimit: uint32(get[int64](a, "charLimit")), Query: get[string](a, "query"), MaxMatches: uint32(get[int64](a, "maxMatches")), CaseSensitive: get[bool](a, "caseSensitive")}
-			if a.has("charOffset") {
-				from := uint64(get[int64](a, "charOffset"))
-				req.CharOffset = &from
-			}
-			if a.has("contextChars") {
-				around := uint32(get[int64](a, "contextChars"))
-				req.ContextChars = &around
-			}
-			res, err := c.ReadOutput(ctx, connect.NewRequest(req))
-			if err != nil {
-				return nil, err
-			}
-			return message(res.Msg, storedText(req, res.Msg)...)
-		},
-	}
-}
+var outputTools = []tool{{
+	name: toolOutputName, title: "Read a stored result", toolset: "outputs", permission: skerryv1.PermissionFiles, effect: readOnly,
+	description: "Read a long result of an earlier call by its ref. Choose one mode: lines (offset, limit), characters (charOffset, charLimit) or search (query). " +
+		"The second text block has up to 40 KiB of the result, unchanged.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Ref string `json:"ref" jsonschema:"The ref returned with the result."`
+		lineArgs
+		CharOffset    *uint64 `json:"charOffset,omitempty" jsonschema:"First character to read, counted from 0."`
+		CharLimit     uint32  `json:"charLimit,omitempty" min:"1" max:"40960" jsonschema:"Maximum number of characters. Default: 40960."`
+		Query         string  `json:"query,omitempty" jsonschema:"Literal text to find, at most 1000 bytes."`
+		Context       *uint32 `json:"contextChars,omitempty" max:"2000" jsonschema:"Characters to show on each side of a match. Default: 200."`
+		MaxMatches    uint32  `json:"maxMatches,omitempty" min:"1" max:"100" jsonschema:"Maximum number of matches. Default: 20."`
+		CaseSensitive bool    `json:"caseSensitive,omitempty" jsonschema:"Match case. Default: false."`
+	}) (*result, error) {
+		req := &skerryv1.ReadOutputRequest{Ref: a.Ref, Offset: a.Offset, Limit: a.Limit, CharOffset: a.CharOffset, CharLimit: a.CharLimit,
+			Query: a.Query, ContextChars: a.Context, MaxMatches: a.MaxMatches, CaseSensitive: a.CaseSensitive}
+		res, err := invoke(ctx, c.Outputs.ReadOutput, req)
+		if err != nil {
+			return nil, err
+		}
+		return message(res, storedText(req, res)...)
+	}),
+}}
 
 func storedText(req *skerryv1.ReadOutputRequest, r *skerryv1.ReadOutputResponse) []string {
 	head := fmt.Sprintf("%s has %d lines, %d characters", r.Ref, r.TotalLines, r.TotalChars)

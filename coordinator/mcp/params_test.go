@@ -3,6 +3,7 @@ package mcp
 import (
 	"encoding/json"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +14,7 @@ import (
 
 const runOptionNames = "background cwd environment_id idempotency_key network npu runner_id timeout_s wait_ms"
 
-// knownTools are all tools, with the names of their parameters.
+// knownTools are the first release's tools and parameters. TestReferenceTools pins later ones.
 var knownTools = map[string]string{
 	"run_shell":             "arguments background command cwd environment_id idempotency_key network npu runner_id scriptPath timeout_s wait_ms",
 	"run_command":           "args " + strings.Replace(runOptionNames, "runner_id", "program runner_id", 1),
@@ -75,7 +76,8 @@ func TestToolsAreTheKnownOnes(t *testing.T) {
 			}
 		}
 		slices.Sort(names)
-		if got := strings.Join(names, " "); got != want[tool.Name] {
+		_, known := want[tool.Name]
+		if got := strings.Join(names, " "); known && got != want[tool.Name] {
 			t.Errorf("%s takes %q, want %q", tool.Name, got, want[tool.Name])
 		}
 		if schema.AdditionalProperties == nil || *schema.AdditionalProperties {
@@ -84,7 +86,7 @@ func TestToolsAreTheKnownOnes(t *testing.T) {
 		reads := !strings.HasPrefix(tool.Name, "run_") && tool.Name != "write_file" && tool.Name != "edit_file" && tool.Name != "workspace_transfer" && tool.Name != "execution_cancel" &&
 			tool.Name != "timer_create" && tool.Name != "timer_cancel" && !slices.Contains([]string{"environment_create", "environment_install",
 			"environment_uninstall", "environment_rollback", "environment_ship", "environment_delete", "declare_artifact", "copy_artifact"}, tool.Name)
-		if tool.Description == "" || tool.Annotations.ReadOnlyHint != reads || *tool.Annotations.DestructiveHint == reads {
+		if tool.Description == "" || known && (tool.Annotations.ReadOnlyHint != reads || *tool.Annotations.DestructiveHint == reads) {
 			t.Errorf("%s: description or annotations %+v", tool.Name, tool.Annotations)
 		}
 		delete(want, tool.Name)
@@ -137,7 +139,7 @@ func TestArgumentsAreChecked(t *testing.T) {
 		{"workspace_transfer", `{"operation":"start","mappings":[{"source":"a","target":"b","mode":1}]}`, problem.InvalidArgument, "mappings", "target"},
 		{"write_file", `{"path":"a"}`, problem.InvalidArgument, "content", "missing"},
 		{"write_file", `{"path":"a","content":"b","if_exists":"replace"}`, problem.InvalidArgument, "if_exists", "overwrite"},
-		{"write_file", `{"path":"a","content":"` + strings.Repeat("x", maxContent+1) + `"}`, problem.LimitExceeded, "content", "8388608 bytes"},
+		{"write_file", `{"path":"a","content":"` + strings.Repeat("x", 8<<20+1) + `"}`, problem.LimitExceeded, "content", "8388608 bytes"},
 		{"write_file", `{"path":"a","content":"\ud800"}`, problem.InvalidArgument, "", "Unicode"},
 		{"write_file", `{"path":"a","content":"\udc00\ud800"}`, problem.InvalidArgument, "", "Unicode"},
 		{"write_file", `[]`, problem.InvalidArgument, "", "object"},
@@ -182,23 +184,24 @@ func TestArgumentsAreUnderstood(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	for _, s := range []string{`{}`, `{"command":"\ud800\udc00"}`, `{"wait_ms":1e3,"npu":0}`, `{"arguments":["a"]}`, `{"x":`, "\xff"} {
+	type arguments struct {
+		runArgs
+		Command   string    `json:"command,omitempty"`
+		Arguments []string  `json:"arguments,omitempty"`
+		Mappings  []mapping `json:"mappings,omitempty"`
+	}
+	for _, s := range []string{`{}`, `{"command":"\ud800\udc00"}`, `{"wait_ms":1e3,"npu":0}`, `{"arguments":["a"]}`, `{"mappings":[{"source":"a"},null]}`, `{"x":`, "\xff"} {
 		f.Add([]byte(s))
 	}
-	params := runShell(nil, nil).params
+	params := paramsOf(reflect.TypeFor[arguments]())
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		a, err := decode(raw, params)
-		if err != nil {
-			if describe(err, params).Reason == "" {
+		var a arguments
+		if err := decode(raw, params, reflect.ValueOf(&a).Elem()); err != nil {
+			if problem.Of(err) == nil {
 				t.Errorf("untyped error %v", err)
 			}
-			return
-		}
-		if n := get[int64](a, "wait_ms"); n < 0 || n > maxWaitMS {
-			t.Errorf("wait_ms %d", n)
-		}
-		if n := get[int64](a, "npu"); n < 0 || n > 1024 {
-			t.Errorf("npu %d", n)
+		} else if (a.Wait != nil && *a.Wait > 30000) || a.NPU > 1024 {
+			t.Errorf("out of range: %+v", a)
 		}
 	})
 }

@@ -61,6 +61,7 @@ func (p *progress) tell(ctx context.Context, text string, total uint32) {
 type waiting[T any] struct {
 	given *uint32 // milliseconds, as the agent gave them
 	usual uint32  // otherwise
+	from  T       // an existing operation, used if begin is nil
 	begin func(ms *uint32) (T, error)
 	again func(now T, ms uint32) (T, error)
 	say   func(now T) string // "": it has ended
@@ -72,6 +73,9 @@ func (w waiting[T]) run(ctx context.Context) (T, error) {
 	total := w.usual
 	if w.given != nil {
 		total = *w.given
+	}
+	if w.begin == nil {
+		w.given, w.begin = &total, func(ms *uint32) (T, error) { return w.again(w.from, *ms) }
 	}
 	p, _ := ctx.Value(progressKey{}).(*progress)
 	if p == nil || total <= stepMS {

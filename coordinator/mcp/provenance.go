@@ -3,54 +3,33 @@ package mcp
 import (
 	"context"
 	"fmt"
-	"strings"
-
-	"connectrpc.com/connect"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-func getFileProvenance(c Files) tool {
-	return tool{
-		name: "get_file_provenance", title: "Find out what made a file",
-		description: "Tell where a file of the workspace comes from: its SHA-256 and size, the commits that changed it, newest first, and for each the execution with its command and environment, " +
-			"the tool, the upload, the artifact that it is a copy of, or the transfer with the workspace that it came from; also which versions of artifacts have its bytes. What the history that is kept does not tell is unknown.",
-		params: []param{
-			{name: "path", kind: text, required: true, doc: "File, relative to the workspace."},
-			{name: "cursor", kind: text, doc: "Go on where an earlier page ended."},
-		},
-		hints: hints{readOnly: true, idempotent: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			res, err := c.GetFileProvenance(ctx, connect.NewRequest(&skerryv1.GetFileProvenanceRequest{Path: get[string](a, "path"), PageToken: get[string](a, "cursor")}))
-			if err != nil {
-				return nil, err
-			}
-			for _, r := range res.Msg.Revisions {
+var provenanceTools = []tool{{
+	name: "get_file_provenance", title: "Show a file's origin", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
+	description: "Show a file's SHA-256, size and the commits that changed it, newest first. Each commit names its source: an execution (with command and environment), " +
+		"a tool, an upload, an artifact or a transfer. Also lists artifact versions with the same content. A source older than the retained history is reported as unknown.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Path   string `json:"path" jsonschema:"File path, relative to the workspace."`
+		Cursor string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
+	}) (*result, error) {
+		return forward(ctx, c.Files.GetFileProvenance, &skerryv1.GetFileProvenanceRequest{Path: a.Path, PageToken: a.Cursor}, func(p *skerryv1.GetFileProvenanceResponse) string {
+			for _, r := range p.Revisions {
 				boundCommand(r.GetExecution().GetCommand(), 500)
 				boundSkipped(r.GetRevision().GetRevision().GetSnapshot(), 0)
 			}
-			return message(res.Msg, provenanceText(get[string](a, "path"), res.Msg))
-		},
-	}
-}
-
-func provenanceText(path string, p *skerryv1.GetFileProvenanceResponse) string {
-	var out strings.Builder
-	out.WriteString(pathText(path))
-	if f := p.File; f != nil {
-		fmt.Fprintf(&out, ": %s, %d bytes, %s; made by: %s", f.Type, f.Size, f.Digest, p.Source)
-	} else if p.Source != "" {
-		out.WriteString(": is not there any more")
-	}
-	out.WriteByte('\n')
-	for _, r := range p.Revisions {
-		out.WriteString(originText(r))
-	}
-	if p.NextPageToken != "" {
-		fmt.Fprintf(&out, "there may be more: cursor %q\n", p.NextPageToken)
-	}
-	return out.String()
-}
+			head := pathText(a.Path)
+			if f := p.File; f != nil {
+				head += fmt.Sprintf(": %s, %d bytes, %s; made by: %s", f.Type, f.Size, f.Digest, p.Source)
+			} else if p.Source != "" {
+				head += ": no longer exists"
+			}
+			return head + "\n" + rows(p.Revisions, originText) + nextPage(p.NextPageToken)
+		})
+	}),
+}}
 
 func originText(o *skerryv1.FileOrigin) string {
 	r := o.GetRevision()
@@ -60,7 +39,7 @@ func originText(o *skerryv1.FileOrigin) string {
 	}
 	switch e, t := o.GetExecution(), o.GetTransfer(); {
 	case r.GetChange() == "kept":
-		out += ", the oldest commit that is kept: made by unknown"
+		out += ", the oldest retained commit: source unknown"
 	case e != nil:
 		out += fmt.Sprintf(", by execution %s on %s: %s", e.ExecutionId, e.Runner, asked(e.Command))
 		if use := e.Environment; use != nil {

@@ -20,7 +20,7 @@ func TestGetFileProvenance(t *testing.T) {
 	}})
 	a := s.good("get_file_provenance", `{"path":"a"}`)
 	lines := strings.Split(a.text[0], "\n")
-	for i, want := range []string{"sha256:1; made by: execution", "by execution ex_1 on r1: make ", "by transfer tr_1 from workspace ws_1 on r2, path a b", `by edit "a\nb"`, "made by unknown", `cursor "more"`} {
+	for i, want := range []string{"sha256:1; made by: execution", "by execution ex_1 on r1: make ", "by transfer tr_1 from workspace ws_1 on r2, path a b", `by edit "a\nb"`, "source unknown", `cursor "more"`} {
 		if !strings.Contains(lines[i], want) {
 			t.Errorf("line %d is %q, want %q", i, lines[i], want)
 		}

@@ -36,7 +36,7 @@ func addResources(s *sdk.Server, c Clients, redact *redactor) {
 		prefix, _, _ := strings.Cut(template, "{")
 		s.AddResourceTemplate(&sdk.ResourceTemplate{URITemplate: template, Name: name, Description: description, MIMEType: mime}, resource(redact, prefix, mime, read))
 	}
-	offer(filesURI+"{+path}", "file", "A text file of the workspace's last committed snapshot, at most 64 KiB.", "text/plain", func(ctx context.Context, rest string) (string, error) {
+	offer(filesURI+"{+path}", "file", "A text file in the workspace's last committed snapshot, at most 64 KiB.", "text/plain", func(ctx context.Context, rest string) (string, error) {
 		return wholeFile(ctx, c.Files, rest)
 	})
 	if c.Outputs != nil {
@@ -46,10 +46,10 @@ func addResources(s *sdk.Server, c Clients, redact *redactor) {
 	}
 	if c.Inbox != nil {
 		inbox := func(ctx context.Context, rest string) (string, error) { return inboxPage(ctx, c.Inbox, rest) }
-		const entries = "Ends of executions that you have not seen, timers that were due and ends of transfers, as JSON."
+		const entries = "Finished executions that you have not seen, due timers and finished transfers, as JSON."
 		s.AddResource(&sdk.Resource{URI: inboxURI, Name: "inbox", MIMEType: "application/json",
-			Description: entries + " Subscribe to hear of new ones."}, resource(redact, inboxURI, "application/json", inbox))
-		offer(inboxURI+"/{after}", "inbox after a cursor", entries+" Reading it acknowledges what stands at or before the cursor.", "application/json", inbox)
+			Description: entries + " Subscribe to be notified of new entries."}, resource(redact, inboxURI, "application/json", inbox))
+		offer(inboxURI+"/{after}", "inbox after a cursor", entries+" Reading it acknowledges all entries up to and including the cursor.", "application/json", inbox)
 	}
 }
 
@@ -73,7 +73,7 @@ func resource(redact *redactor, prefix, mime string, read func(ctx context.Conte
 }
 
 func tooLarge(what, remedy string) error {
-	return problem.Limit("uri", "65536 bytes", remedy).Because(fmt.Errorf("%s is larger than a resource may be", what))
+	return problem.Limit("uri", "65536 bytes", remedy).Because(fmt.Errorf("%s exceeds the size limit for resources", what))
 }
 
 // wholeFile reads all pages of a text file, of one snapshot.
@@ -88,7 +88,7 @@ func wholeFile(ctx context.Context, c Files, path string) (string, error) {
 		case res.Msg.GetFile().GetSize() > maxResource, res.Msg.OmittedBytes > 0:
 			return "", tooLarge("the file", "read it in pages with the tool read_file")
 		case res.Msg.Binary:
-			return "", problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "work on it with a command", "the file is binary (%s)", res.Msg.MediaType)
+			return "", problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "process it with run_shell", "the file is binary (%s)", res.Msg.MediaType)
 		}
 		out.WriteString(res.Msg.Text)
 		snapshot = res.Msg.Snapshot
@@ -121,7 +121,7 @@ func inboxPage(ctx context.Context, c Inbox, cursor string) (string, error) {
 	if cursor != "" {
 		after, err := strconv.ParseUint(cursor, 10, 64)
 		if err != nil {
-			return "", problem.Invalid("after", "use nextCursor of an earlier answer", "%q is no cursor", cursor)
+			return "", problem.Invalid("after", "use nextCursor from an earlier response", "%q is not a cursor", cursor)
 		}
 		req.After = after
 	}

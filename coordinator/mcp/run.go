@@ -1,119 +1,84 @@
 package mcp
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
-
-	"connectrpc.com/connect"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const maxWaitMS = 30_000
-
-// options are the parameters that run_shell and run_command share.
-func options() []param {
-	return []param{
-		{name: "cwd", kind: text, doc: "Working directory relative to the workspace; default: its root."},
-		{name: "runner_id", kind: text, doc: "Runner to use; default: the one that you already use."},
-		{name: "environment_id", kind: text, doc: "Environment that the command sees, by id from environment_list; it runs on that environment's runner."},
-		{name: "wait_ms", kind: number, most: maxWaitMS, doc: "How long to wait for the end, in milliseconds; default 10000. The command goes on after that."},
-		{name: "background", kind: flag, doc: "Answer at once with the execution id."},
-		{name: "timeout_s", kind: number, most: 1<<32 - 1, doc: "Wall-clock limit in seconds after which the command is ended; 0 or absent: the runner's default."},
-		{name: "npu", kind: number, most: 1024, doc: "Accelerator chips that the command has for itself; it waits until as many are free."},
-		{name: "network", kind: text, doc: "Network policy by name; default \"none\": no network."},
-		{name: "idempotency_key", kind: text, doc: "The same key runs at most once; a repeat gets the first execution. 1 to 128 of A-Z a-z 0-9 . _ : -"},
-	}
+// runArgs are the parameters that run_shell and run_command share.
+type runArgs struct {
+	Cwd         string  `json:"cwd,omitempty" jsonschema:"Working directory, relative to the workspace root (the default)."`
+	Runner      string  `json:"runner_id,omitempty" jsonschema:"Runner to use. Default: your current runner."`
+	Environment string  `json:"environment_id,omitempty" jsonschema:"ID from environment_list. The command runs on that environment's runner, with it mounted at /opt/env."`
+	Wait        *uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for completion. Default: 10000. The command keeps running afterwards."`
+	Background  bool    `json:"background,omitempty" jsonschema:"Return the execution ID immediately."`
+	Timeout     uint32  `json:"timeout_s,omitempty" jsonschema:"Stop the command after this many seconds. If 0 or absent, the runner's default applies."`
+	NPU         uint32  `json:"npu,omitempty" max:"1024" jsonschema:"Number of accelerator devices for exclusive use. The command is queued until they are free."`
+	Network     string  `json:"network,omitempty" jsonschema:"Name of a network policy. Default: none (no network access)."`
+	Key         string  `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first execution instead of starting another. 1 to 128 characters of A-Z a-z 0-9 . _ : -"`
 }
 
-func runOptions(a arguments) *skerryv1.RunOptions {
-	o := &skerryv1.RunOptions{
-		Runner: get[string](a, "runner_id"), Cwd: get[string](a, "cwd"), WaitMs: a.wait(), Background: get[bool](a, "background"),
-		TimeoutS: uint32(get[int64](a, "timeout_s")), Network: get[string](a, "network"), IdempotencyKey: get[string](a, "idempotency_key"),
-		EnvironmentId: get[string](a, "environment_id"), Npu: uint32(get[int64](a, "npu")),
-	}
-	if o.IdempotencyKey == "" {
-		o.IdempotencyKey, o.FirstUse = "mcp-"+rand.Text(), true
-	}
-	return o
-}
+var runTools = []tool{{
+	name: "run_shell", title: "Run a shell command", toolset: "executions", permission: skerryv1.PermissionShell, effect: destructive,
+	description: "Run a bash command (-euo pipefail) or a workspace script in a new sandboxed process. Set exactly one of command and scriptPath. " +
+		"Returns on completion or after wait_ms with the execution ID, state, verdict, output (head and tail if long) and changed files. " +
+		"Standard input is empty. Background processes are killed when the command exits.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Command   string   `json:"command,omitempty" max:"20000" jsonschema:"Bash command, at most 20000 characters."`
+		Script    string   `json:"scriptPath,omitempty" jsonschema:"Path of a bash script, relative to the workspace."`
+		Arguments []string `json:"arguments,omitempty" max:"32" jsonschema:"Positional arguments ($1, $2, ...), at most 512 bytes each."`
+		runArgs
+	}) (*result, error) {
+		return a.start(ctx, c.Executions, func(o *skerryv1.RunOptions) (*skerryv1.Execution, error) {
+			res, err := invoke(ctx, c.Starter.RunShell, &skerryv1.RunShellRequest{Command: a.Command, ScriptPath: a.Script, Arguments: a.Arguments, Options: o})
+			return res.GetExecution(), err
+		})
+	}),
+}, {
+	name: "run_command", title: "Run a program", toolset: "executions", permission: skerryv1.PermissionShell, effect: destructive,
+	description: "Run a program in a new sandboxed process without a shell, so its arguments are passed unchanged. Otherwise works like run_shell.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Program string   `json:"program" jsonschema:"Program name on the PATH, or a path."`
+		Args    []string `json:"args,omitempty" max:"256" jsonschema:"Arguments, at most 16 KiB each and 64 KiB in total."`
+		runArgs
+	}) (*result, error) {
+		return a.start(ctx, c.Executions, func(o *skerryv1.RunOptions) (*skerryv1.Execution, error) {
+			res, err := invoke(ctx, c.Starter.RunCommand, &skerryv1.RunCommandRequest{Program: a.Program, Args: a.Args, Options: o})
+			return res.GetExecution(), err
+		})
+	}),
+}}
 
-func runShell(c Starter, looks Executions) tool {
-	return tool{
-		name: "run_shell", title: "Run a shell command",
-		description: "Run a bash command (-euo pipefail) or a script of the workspace in a fresh sandboxed process at the workspace root. " +
-			"Answers when it has ended or wait_ms has passed, with its execution id, state, verdict, output (head and tail when long) and the files that it created, modified or deleted. " +
-			"Give exactly one of command and scriptPath. Standard input is empty; processes left in the background are ended with the command.",
-		params: append([]param{
-			{name: "command", kind: text, most: 20_000, doc: "Bash text, at most 20000 characters."},
-			{name: "scriptPath", kind: text, doc: "Workspace-relative path of a script that bash runs."},
-			{name: "arguments", kind: list, most: 32, doc: "Positional arguments ($1, $2, ...), at most 32 of 512 bytes each."},
-		}, options()...),
-		hints: hints{destructive: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			o := runOptions(a)
-			return started(ctx, looks, o, func() (*skerryv1.Execution, error) {
-				res, err := c.RunShell(ctx, connect.NewRequest(&skerryv1.RunShellRequest{Command: get[string](a, "command"),
-					ScriptPath: get[string](a, "scriptPath"), Arguments: get[[]string](a, "arguments"), Options: o}))
-				if err != nil {
-					return nil, err
-				}
-				return res.Msg.Execution, nil
-			})
-		},
-	}
-}
+// keyOrNew returns the agent's idempotency key, or generates one.
+func keyOrNew(key string) string { return cmp.Or(key, "mcp-"+rand.Text()) }
 
-func runCommand(c Starter, looks Executions) tool {
-	return tool{
-		name: "run_command", title: "Run a program",
-		description: "Run a program without a shell in a fresh sandboxed process at the workspace root; arguments arrive exactly as given. " +
-			"Otherwise as run_shell.",
-		params: append([]param{
-			{name: "program", kind: text, required: true, doc: "Name on the PATH, or a path."},
-			{name: "args", kind: list, most: 256, doc: "Arguments, at most 256 of 16 KiB each and 64 KiB together."},
-		}, options()...),
-		hints: hints{destructive: true},
-		call: func(ctx context.Context, a arguments) (*result, error) {
-			o := runOptions(a)
-			return started(ctx, looks, o, func() (*skerryv1.Execution, error) {
-				res, err := c.RunCommand(ctx, connect.NewRequest(&skerryv1.RunCommandRequest{Program: get[string](a, "program"),
-					Args: get[[]string](a, "args"), Options: o}))
-				if err != nil {
-					return nil, err
-				}
-				return res.Msg.Execution, nil
-			})
-		},
-	}
-}
-
-// started makes the call that starts an execution, and waits for its end.
-func started(ctx context.Context, looks Executions, o *skerryv1.RunOptions, start func() (*skerryv1.Execution, error)) (*result, error) {
-	w := waiting[*skerryv1.Execution]{given: o.WaitMs, usual: usualWaitMS, again: look(ctx, looks), say: runningText}
-	if o.Background {
+// start starts an execution and waits for its completion.
+func (a runArgs) start(ctx context.Context, c Executions, begin func(*skerryv1.RunOptions) (*skerryv1.Execution, error)) (*result, error) {
+	key := keyOrNew(a.Key)
+	w := waiting[*skerryv1.Execution]{given: a.Wait, usual: usualWaitMS, again: look(ctx, c), say: runningText}
+	if a.Background {
 		w.usual = 0
 	}
 	w.begin = func(ms *uint32) (*skerryv1.Execution, error) {
-		o.WaitMs = ms
-		return start()
+		return begin(&skerryv1.RunOptions{Runner: a.Runner, Cwd: a.Cwd, WaitMs: ms, Background: a.Background, TimeoutS: a.Timeout,
+			Network: a.Network, IdempotencyKey: key, FirstUse: a.Key == "", EnvironmentId: a.Environment, Npu: a.NPU})
 	}
 	e, err := w.run(ctx)
 	if err != nil {
-		passOn(ctx, looks, o.IdempotencyKey)
-		return nil, startError(err, o.IdempotencyKey)
+		passOn(ctx, c, key)
+		return nil, startError(err, key)
 	}
 	return executionResult(e)
 }
 
-// look waits on for the end of an execution.
+// look continues to wait for an execution.
 func look(ctx context.Context, c Executions) func(*skerryv1.Execution, uint32) (*skerryv1.Execution, error) {
 	return func(e *skerryv1.Execution, ms uint32) (*skerryv1.Execution, error) {
-		res, err := c.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: e.GetId(), WaitMs: &ms}))
-		if err != nil {
-			return nil, err
-		}
-		return res.Msg.Execution, nil
+		res, err := invoke(ctx, c.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.GetId(), WaitMs: &ms})
+		return res.GetExecution(), err
 	}
 }
 

@@ -76,10 +76,10 @@ func TestErrorsSpeakTheToolsWords(t *testing.T) {
 		{"write_file", &problem.Error{Code: connect.CodeAlreadyExists, Reason: problem.AlreadyExists, Message: "the path exists", Field: "path", Remedy: "set ifExists to overwrite or append"},
 			failed{Reason: problem.AlreadyExists, Message: "the path exists", Field: "path", Remedy: "set if_exists to overwrite or append"}},
 		{"write_file", connect.NewError(connect.CodeUnauthenticated, errors.New("no")),
-			failed{Reason: "UNAUTHENTICATED", Message: "no", Remedy: "whoever set up this MCP server must give it a valid token"}},
+			failed{Reason: "UNAUTHENTICATED", Message: "no", Remedy: "ask an admin to configure this MCP server with a valid token"}},
 		{"write_file", connect.NewError(connect.CodeUnavailable, errors.New("refused for "+secret)),
 			failed{Reason: "UNAVAILABLE", Message: "the coordinator cannot be reached: refused for [redacted]", Retryable: true,
-				Remedy: "call again a little later; if that fails, whoever runs Skerry must look"}},
+				Remedy: "retry shortly; if it keeps failing, ask an admin"}},
 	} {
 		err = k.err
 		a := s.call(k.tool, map[string]string{"run_shell": `{"command":"x"}`, "write_file": `{"path":"p","content":"c"}`}[k.tool])

@@ -35,7 +35,7 @@ func executionText(e *skerryv1.Execution) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "execution %s %s\n", e.Id, stateText(e))
 	if !skerryv1.Terminal(e.State) {
-		out.WriteString("it goes on; wait with execution_status (wait_ms), read with execution_logs, end with execution_cancel\n")
+		out.WriteString("not finished; wait with execution_status (wait_ms), read output with execution_logs, or stop it with execution_cancel\n")
 	}
 	if e.Problem != "" {
 		fmt.Fprintf(&out, "problem: %s\n", clipText(e.Problem, 1000))
@@ -116,7 +116,7 @@ func writeChanges(out *strings.Builder, e *skerryv1.Execution) {
 
 func firstSkipped(s *skerryv1.Snapshot) string {
 	if len(s.Skipped) == 0 {
-		return "unnamed ones"
+		return "unlisted paths"
 	}
 	first := s.Skipped[0]
 	return pathText(first.Path) + " (" + first.Kind + ": " + first.Reason + ")"
@@ -159,7 +159,7 @@ func executionList(page *skerryv1.ListExecutionsResponse, state string) (*result
 	}
 	head := fmt.Sprintf("%d %sexecutions, newest first\n", len(out.Executions), state)
 	if more {
-		head = fmt.Sprintf("the newest %d %sexecutions; there are more: use state to list fewer kinds\n", len(out.Executions), state)
+		head = fmt.Sprintf("the newest %d %sexecutions; there are more: filter by state\n", len(out.Executions), state)
 	}
 	if len(out.UnreachableRunners) > 0 {
 		head += "partial list; unreachable runners: " + clipText(strings.Join(out.UnreachableRunners, ", "), 500) + "\n"
@@ -171,7 +171,7 @@ func executionList(page *skerryv1.ListExecutionsResponse, state string) (*result
 func summary(e *skerryv1.Execution) *skerryv1.Execution {
 	b := &skerryv1.Execution{Id: e.Id, Agent: e.Agent, Runner: e.Runner, Workspace: e.Workspace, State: e.State, Tier: e.Tier, Backend: e.Backend,
 		Verdict: e.Verdict, Times: e.Times, Command: e.Command, IdempotencyKey: e.IdempotencyKey, QueuePosition: e.QueuePosition,
-		Epoch: e.Epoch, Problem: clipText(e.Problem, 200)}
+		Epoch: e.Epoch, Problem: clipText(inToolTerms(e.Problem), 200)}
 	boundCommand(b.Command, 100)
 	if b.Verdict != nil {
 		b.Verdict.Detail = clipText(b.Verdict.Detail, 200)
@@ -202,4 +202,38 @@ func stamp(t *timestamppb.Timestamp) string {
 		return "-"
 	}
 	return t.AsTime().UTC().Format(time.RFC3339)
+}
+
+// rows concatenates the text of each item.
+func rows[T any](items []T, text func(T) string) string {
+	var out strings.Builder
+	for _, item := range items {
+		out.WriteString(text(item))
+	}
+	return out.String()
+}
+
+// truncate keeps the first items of a list and returns a heading that counts them.
+func truncate[T any](items *[]T, most int, noun string) string {
+	total := len(*items)
+	if total <= most {
+		return fmt.Sprintf("%d %s\n", total, noun)
+	}
+	*items = (*items)[:most]
+	return fmt.Sprintf("the first %d of %d %s\n", most, total, noun)
+}
+
+func nextPage(cursor string) string {
+	if cursor == "" {
+		return ""
+	}
+	return fmt.Sprintf("next page: cursor %q\n", cursor)
+}
+
+// withContent returns a summary block and, unless it is empty, a content block.
+func withContent(summary, content string) []string {
+	if content == "" {
+		return []string{summary}
+	}
+	return []string{summary, content}
 }

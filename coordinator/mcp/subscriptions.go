@@ -39,7 +39,7 @@ type watch struct {
 func (s *subscriptions) options(o *sdk.ServerOptions) {
 	o.SubscribeHandler = func(ctx context.Context, req *sdk.SubscribeRequest) error {
 		if req.Params.URI != inboxURI {
-			return problem.Invalid("uri", "subscribe to "+inboxURI, "only the inbox tells of changes")
+			return problem.Invalid("uri", "subscribe to "+inboxURI, "only the inbox supports subscriptions")
 		}
 		ctx, stop := context.WithCancel(context.WithoutCancel(ctx)) // the request may end before the session
 		s.mu.Lock()

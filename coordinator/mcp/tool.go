@@ -4,27 +4,77 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
+	"reflect"
+	"sync"
 
 	"connectrpc.com/connect"
+	"github.com/google/jsonschema-go/jsonschema"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/wire"
 )
 
-// tool is one call that an agent can make.
+// tool is the whole definition of a tool. Its schema, its visibility and its
+// entry in docs/reference/mcp-tools.md derive from it.
 type tool struct {
 	name, title, description string
-	params                   []param
-	hints                    hints
-	call                     func(context.Context, arguments) (*result, error)
+	toolset                  string // groups related tools
+	permission               string // a token without it does not see the tool
+	effect                   effect
+	handler                  handler
 }
 
-// hints tell a client how careful to be.
-type hints struct{ readOnly, destructive, idempotent bool }
+// effect determines the annotations that clients use to ask for confirmation.
+type effect string
+
+const (
+	readOnly    effect = "read-only"
+	idempotent  effect = "destructive, idempotent"
+	destructive effect = "destructive"
+)
+
+// handler is a tool's function and argument type. Create it with typed.
+type handler struct {
+	params func() []param
+	schema func() *jsonschema.Schema
+	run    func(context.Context, Clients, json.RawMessage) (*result, error)
+}
+
+// typed wraps a function whose arguments are the struct A; see param for its tags.
+// Reflection is deferred so that other commands of the binary do not pay for it.
+func typed[A any](run func(context.Context, Clients, A) (*result, error)) handler {
+	params := sync.OnceValue(func() []param { return paramsOf(reflect.TypeFor[A]()) })
+	schema := sync.OnceValue(func() *jsonschema.Schema { return schemaOf(reflect.TypeFor[A]()) })
+	return handler{params, schema, func(ctx context.Context, c Clients, raw json.RawMessage) (*result, error) {
+		var a A
+		if err := decode(raw, params(), reflect.ValueOf(&a).Elem()); err != nil {
+			return nil, err
+		}
+		return run(ctx, c, a)
+	}}
+}
+
+// method is a unary method of a Connect client.
+type method[In, Out any] = func(context.Context, *connect.Request[In]) (*connect.Response[Out], error)
+
+func invoke[In, Out any](ctx context.Context, m method[In, Out], req *In) (*Out, error) {
+	res, err := m(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}
+
+// forward calls an RPC and returns its response, which text describes and may shorten.
+func forward[In, Out any](ctx context.Context, m method[In, Out], req *In, text func(*Out) string) (*result, error) {
+	res, err := invoke(ctx, m, req)
+	if err != nil {
+		return nil, err
+	}
+	return message(any(res).(proto.Message), text(res))
+}
 
 // result is what a tool answers: the same as JSON, for programs, and as blocks
 // of text, for models. The first block tells about what follows; a second one
@@ -44,54 +94,34 @@ func message(m proto.Message, text ...string) (*result, error) {
 	return &result{structured: b, text: text}, nil
 }
 
-// permission is what a token must have for the tool to be of use.
-func (t tool) permission() string {
-	switch {
-	case t.name == "run_shell", t.name == "run_command", t.name == "execution_cancel":
-		return skerryv1.PermissionShell
-	case t.name == "run_npu_job":
-		return skerryv1.PermissionNPU
-	case t.name == "workspace_transfer":
-		return skerryv1.PermissionTransfer
-	case strings.HasPrefix(t.name, "environment_"):
-		return skerryv1.PermissionEnvironments
-	}
-	return skerryv1.PermissionFiles
-}
-
 func (t tool) declare() *sdk.Tool {
-	closed := false
 	return &sdk.Tool{
-		Name: t.name, Title: t.title, Description: t.description, InputSchema: schema(t.params),
-		Annotations: &sdk.ToolAnnotations{Title: t.title, ReadOnlyHint: t.hints.readOnly, DestructiveHint: &t.hints.destructive,
-			IdempotentHint: t.hints.idempotent, OpenWorldHint: &closed},
+		Name: t.name, Title: t.title, Description: t.description, InputSchema: t.handler.schema(),
+		Annotations: &sdk.ToolAnnotations{Title: t.title, ReadOnlyHint: t.effect == readOnly, DestructiveHint: new(t.effect != readOnly),
+			IdempotentHint: t.effect != destructive, OpenWorldHint: new(false)},
 	}
 }
 
-// handler answers calls. Everything that goes wrong in one is the tool's
+// serve answers calls. Everything that goes wrong in one is the tool's
 // answer, so that the model sees it; a protocol error would hide it.
-func (t tool) handler(redact *redactor, outputs Outputs, cancelled func() bool) sdk.ToolHandler {
+func (t tool) serve(c Clients, redact *redactor, cancelled func() bool) sdk.ToolHandler {
 	return func(ctx context.Context, req *sdk.CallToolRequest) (out *sdk.CallToolResult, _ error) {
 		redact := redact.of(ctx)
 		defer func() {
 			if p := recover(); p != nil {
-				out = failure(t, problem.New(connect.CodeInternal, problem.Internal, "report it", "the tool failed: a fault in Skerry"), redact)
+				out = failure(t, problem.New(connect.CodeInternal, problem.Internal, "report this to an admin", "the tool failed because of a bug in Skerry"), redact)
 			}
 		}()
-		args, err := decode(req.Params.Arguments, t.params)
+		ctx, err := withProgress(ctx, req, redact)
 		if err != nil {
 			return failure(t, err, redact), nil
 		}
-		ctx, err = withProgress(ctx, req, redact)
+		r, err := t.handler.run(context.WithValue(ctx, cancelledKey{}, cancelled), c, req.Params.Arguments)
 		if err != nil {
 			return failure(t, err, redact), nil
 		}
-		r, err := t.call(context.WithValue(ctx, cancelledKey{}, cancelled), args)
-		if err != nil {
-			return failure(t, err, redact), nil
-		}
-		if outputs != nil && t.name != toolOutputName {
-			r.store(ctx, outputs, redact)
+		if c.Outputs != nil && t.name != toolOutputName {
+			r.store(ctx, c.Outputs, redact)
 		}
 		if !knowsLinks(req.Session) {
 			r.links = nil

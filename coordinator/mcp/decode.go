@@ -1,0 +1,154 @@
+package mcp
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/big"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"skerry.internal/proto/problem"
+)
+
+// decode checks a call's arguments and stores them in the struct v. Null means
+// absent. All coercion happens here: the SDK's typed tools would reject "10" for
+// 10, and their errors have no reason, field or remedy.
+func decode(raw json.RawMessage, params []param, v reflect.Value) error {
+	if !validUnicode(raw) {
+		return problem.Invalid("", "write binary files with a command, such as base64 -d", "the arguments are not valid Unicode")
+	}
+	var given map[string]json.RawMessage
+	if len(raw) > 0 && json.Unmarshal(raw, &given) != nil {
+		return problem.Invalid("", "send an object with the tool's parameters", "the arguments are not a JSON object")
+	}
+	for _, p := range params {
+		if value := given[p.name]; value != nil && string(value) != "null" {
+			if err := p.set(v.FieldByIndex(p.Index), value); err != nil {
+				return err
+			}
+		} else if p.required {
+			return problem.Invalid(p.name, "add it: "+p.Tag.Get("jsonschema"), "is missing")
+		}
+		delete(given, p.name)
+	}
+	if len(given) == 0 {
+		return nil
+	}
+	name := slices.Min(slices.Collect(maps.Keys(given)))
+	if len(name) > 64 {
+		name = strings.ToValidUTF8(name[:64], "") + "..."
+	}
+	return problem.Invalid(name, "remove it; this tool takes "+cmp.Or(paramNames(params), "no parameters"), "unknown parameter")
+}
+
+func paramNames(params []param) string {
+	return strings.TrimSuffix(rows(params, func(p param) string { return p.name + ", " }), ", ")
+}
+
+func (p param) set(v reflect.Value, raw json.RawMessage) error {
+	switch {
+	case v.Kind() == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		return p.set(v.Elem(), raw)
+	case v.CanUint():
+		return p.setInteger(v, raw)
+	case v.Kind() == reflect.Slice:
+		return p.setList(v, raw)
+	case json.Unmarshal(raw, v.Addr().Interface()) != nil:
+		return p.wrongType(raw, strings.Replace("a "+v.Kind().String(), "a bool", "true or false", 1))
+	case v.Kind() == reflect.String:
+		return p.checkText(v.String())
+	}
+	return nil
+}
+
+func (p param) checkText(s string) error {
+	switch chars, size, enum := p.limit("max"), p.limit("bytes"), p.enum(); {
+	case chars > 0 && uint64(utf8.RuneCountInString(s)) > chars:
+		return problem.Limit(p.name, fmt.Sprintf("%d characters", chars), "shorten it")
+	case size > 0 && uint64(len(s)) > size:
+		return problem.Limit(p.name, fmt.Sprintf("%d bytes", size), "shorten it, or split it over several calls")
+	case len(enum) > 0 && s != "" && !slices.Contains(enum, s):
+		return problem.Invalid(p.name, "use one of "+strings.Join(enum, ", "), "%.64q is not a valid value", s)
+	}
+	return nil
+}
+
+// setList reads strings or flat objects, whose required fields must be pointers.
+func (p param) setList(v reflect.Value, raw json.RawMessage) error {
+	want, fields := "an array of strings", []param(nil)
+	if item := v.Type().Elem(); item.Kind() == reflect.Struct {
+		fields = paramsOf(item)
+		want = "an array of objects with the keys " + paramNames(fields)
+	} else if items := []*string(nil); json.Unmarshal(raw, &items) != nil || slices.Contains(items, nil) {
+		return p.wrongType(raw, want) // a null would become ""
+	}
+	d := json.NewDecoder(bytes.NewReader(raw))
+	d.DisallowUnknownFields()
+	if d.Decode(v.Addr().Interface()) != nil {
+		return p.wrongType(raw, want)
+	}
+	if most := p.limit("max"); most > 0 && uint64(v.Len()) > most {
+		return problem.Limit(p.name, fmt.Sprintf("%d items", most), "send fewer items per call")
+	}
+	for i := range v.Len() {
+		for _, f := range fields {
+			if f.required && v.Index(i).FieldByIndex(f.Index).IsZero() {
+				return problem.Invalid(fmt.Sprintf("%s[%d]", p.name, i), "send "+want, "has no %s", f.name)
+			}
+		}
+	}
+	return nil
+}
+
+// decimal limits the exponent, because a long one would allocate a huge number.
+var decimal = regexp.MustCompile(`^[-+.\d]+([eE][-+\d]{1,3})?$`)
+
+// setInteger accepts 10, 10.0, 1e1 and "10", which is how the API writes 64-bit numbers.
+func (p param) setInteger(v reflect.Value, raw json.RawMessage) error {
+	digits, n := bytes.Trim(raw, `"`), new(big.Rat)
+	if len(digits) > 32 || !decimal.Match(digits) || n.UnmarshalText(digits) != nil || !n.IsInt() {
+		return p.wrongType(raw, "an integer")
+	}
+	least, most := p.limit("min"), cmp.Or(p.limit("max"), uint64(1)<<min(v.Type().Bits(), 63)-1)
+	remedy := fmt.Sprintf("use %d to %d", least, most)
+	switch {
+	case n.Cmp(new(big.Rat).SetUint64(least)) < 0:
+		return problem.Invalid(p.name, remedy, "must be at least %d", least)
+	case n.Cmp(new(big.Rat).SetUint64(most)) > 0:
+		return problem.Limit(p.name, fmt.Sprint(most), remedy)
+	}
+	v.SetUint(n.Num().Uint64())
+	return nil
+}
+
+func (p param) wrongType(raw json.RawMessage, want string) error {
+	got := map[byte]string{'"': "a string", '{': "an object", '[': "an array of these items", 't': "a boolean", 'f': "a boolean"}[raw[0]]
+	return problem.Invalid(p.name, "send "+want, "cannot be %s", cmp.Or(got, fmt.Sprintf("the number %.40s", raw)))
+}
+
+// validUnicode rejects invalid UTF-8 and unpaired surrogate escapes, which
+// encoding/json would silently replace with U+FFFD.
+func validUnicode(raw []byte) bool {
+	surrogate := func(i int, digits string) bool {
+		return i+6 <= len(raw) && raw[i] == '\\' && raw[i+1] == 'u' && raw[i+2]|0x20 == 'd' && strings.IndexByte(digits, raw[i+3]|0x20) >= 0
+	}
+	for i := 0; i < len(raw); i++ {
+		switch {
+		case raw[i] != '\\':
+		case surrogate(i, "89ab") && surrogate(i+6, "cdef"):
+			i += 11
+		case surrogate(i, "89abcdef"):
+			return false
+		default:
+			i++
+		}
+	}
+	return utf8.Valid(raw)
+}

@@ -1,0 +1,58 @@
+package mcp
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/jsonschema-go/jsonschema"
+
+	"skerry.internal/internal/docstest"
+)
+
+func TestReferenceTools(t *testing.T) {
+	var index [][]string
+	var sections strings.Builder
+	seen := map[string]bool{}
+	for _, d := range tools {
+		if seen[d.name] || slices.Contains([]string{d.name, d.title, d.toolset, d.permission, string(d.effect)}, "") {
+			t.Errorf("tool %q is incomplete or defined twice", d.name)
+		}
+		seen[d.name] = true
+		index = append(index, []string{fmt.Sprintf("[`%s`](#%[1]s)", d.name), d.title, d.toolset, "`" + d.permission + "`", string(d.effect)})
+		fmt.Fprintf(&sections, "\n## %s\n\n%s\n", d.name, d.description)
+		var table [][]string
+		for _, p := range d.handler.params() {
+			s := d.handler.schema().Properties[p.name]
+			table = append(table, []string{"`" + p.name + "`", s.Type, constraints(p, s), strings.ReplaceAll(s.Description, "*", `\*`)})
+		}
+		if len(table) > 0 {
+			sections.WriteString("\n" + docstest.Table([]string{"Parameter", "Type", "Constraints", "Description"}, table))
+		}
+	}
+	docstest.Check(t, "mcp-tools.md", "# MCP tool reference\n\nA tool is listed only for tokens with its permission. The [MCP guide](../mcp.md) covers connections, results and errors.\n\n"+
+		docstest.Table([]string{"Tool", "Purpose", "Toolset", "Permission", "Annotations"}, index)+sections.String())
+}
+
+func constraints(p param, s *jsonschema.Schema) string {
+	var out []string
+	if p.required {
+		out = append(out, "required")
+	}
+	switch {
+	case s.Maximum != nil:
+		out = append(out, fmt.Sprintf("%.0f to %.0f", *s.Minimum, *s.Maximum))
+	case s.Minimum != nil:
+		out = append(out, fmt.Sprintf("at least %.0f", *s.Minimum))
+	case s.MaxItems != nil:
+		out = append(out, fmt.Sprintf("at most %d items", *s.MaxItems))
+	case s.MaxLength != nil:
+		out = append(out, fmt.Sprintf("at most %d characters", *s.MaxLength))
+	case s.Enum != nil:
+		out = append(out, "`"+strings.Join(p.enum(), "`, `")+"`")
+	case p.limit("bytes") > 0:
+		out = append(out, fmt.Sprintf("at most %d bytes", p.limit("bytes")))
+	}
+	return strings.Join(out, "; ")
+}

@@ -1,0 +1,73 @@
+package mcp
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+const askAdmin = "ask an admin to "
+
+// toolTerms maps what to recommend to an agent to a pattern for the CLI commands,
+// RPCs and fields that the daemons' errors name instead.
+var toolTerms = [][2]string{
+	{"execution_status", `GetExecution|ListExecutions`},
+	{"execution_logs", `ReadExecutionLogs|skerry exec logs`},
+	{"execution_cancel", `CancelExecution`},
+	{"list_files", `ListFiles`}, {"read_file", `ReadFile`}, {"write_file", `WriteFile`},
+	{"edit_file", `EditFile`}, {"grep_files", `GrepFiles`}, {"glob_files", `GlobFiles`},
+	{"write_file with if_exists append", `UploadFile`},
+	{"a pipe in run_shell", `WriteInput`},
+	{"execution_status shows", `History shows`},
+	{"execution_status lists your executions", `History lists the workspace's commits`},
+	{"environment_list", `(environment_list(,| or) )?skerry env list`},
+	{"environment_install", `(environment_install(,| or) )?skerry env install`},
+	{"environment_history", `skerry env (history|show)`},
+	{"environment_export", `skerry env export`},
+	{"run_npu_job with operation status", `GetJob`},
+	{"run_npu_job with operation list_workloads", `(run_npu_job with list_workloads,? or )?skerry npu workloads`},
+	{"workspace_transfer with operation workspaces", `ListTransferWorkspaces`},
+	{"workspace_transfer with operation cancel", `skerry transfer cancel`},
+	{"timer_cancel", `skerry timer cancel`},
+	{"the resource " + inboxURI, `skerry inbox`},
+	{askAdmin + "repair the workspace", `RepairWorkspace( \(skerry workspace repair\))?|skerry workspace repair`},
+	{"a reassignment of workspace", `skerry workspace reassign`},
+	{askAdmin + "check the devices", `(skerry runner list, )?skerry npu devices`},
+	{askAdmin + "check the runners", `skerry runner (list|explain)|(skerry|runnerd) doctor[^;)]*`},
+	{askAdmin + "check the runner's store", `(check the source with .)?runnerd cas [^;)]*`},
+	{askAdmin + "start a runner", `start a runnerd`},
+	{askAdmin + "uncordon the runner", `skerry runner uncordon`},
+	{"ask an admin for a token", `ask an admin for a token \(skerry token create\)`},
+	{askAdmin + "create the token", `skerry token create( --[^)]*)?`},
+	{askAdmin + "do this", `skerry (artifact delete|runner drain|port-forward|cluster [\w-]+)`},
+	{"cursor", `pageToken`}, {"next cursor", `nextPageToken`},
+}
+
+// apiField matches request fields whose parameters are in snake case.
+const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId)|options\.(runner|cwd|network|npu|background|environmentId)`
+
+// termPatterns has one pattern per row of toolTerms, then one for apiField. A term
+// must stand alone, so that paths such as src/ReadFile.go do not match.
+var termPatterns = sync.OnceValue(func() (patterns []*regexp.Regexp) {
+	for _, row := range append(slices.Clip(toolTerms), [2]string{"", apiField}) {
+		verb := ""
+		if strings.HasPrefix(row[0], askAdmin) {
+			verb = `(?:(?:see|run|call|use|use one that):? )?`
+		}
+		patterns = append(patterns, regexp.MustCompile(`(^|[ (])`+verb+"`?("+row[1]+")`?(?P<end>$|[ ),;:])"))
+	}
+	return patterns
+})
+
+// inToolTerms rewrites a daemon's error text for an agent that has only tools.
+func inToolTerms(s string) string {
+	if s == "" {
+		return s
+	}
+	patterns := termPatterns()
+	for i, row := range toolTerms {
+		s = patterns[i].ReplaceAllString(s, "${1}"+row[0]+"${end}")
+	}
+	return patterns[len(toolTerms)].ReplaceAllStringFunc(s, func(field string) string { return snake(strings.Replace(field, "options.", "", 1)) })
+}
