@@ -36,6 +36,9 @@ type Client struct {
 	Workspaces   skerryv1connect.WorkspaceServiceClient
 
 	transport *transport
+	doer      *http.Client
+	baseURL   string
+	retry     connect.ClientOption
 }
 
 // New returns a client for exactly cfg; use [LoadConfig] to apply the environment
@@ -70,8 +73,16 @@ func New(cfg Config) (*Client, error) {
 		Tokens:       skerryv1connect.NewTokenServiceClient(doer, endpoints[0], retry),
 		Transfers:    skerryv1connect.NewTransferServiceClient(doer, endpoints[0], retry),
 		Workspaces:   skerryv1connect.NewWorkspaceServiceClient(doer, endpoints[0], retry),
-		transport:    t,
+		transport:    t, doer: doer, baseURL: endpoints[0], retry: retry,
 	}, nil
+}
+
+// Connection returns the arguments for a generated client's constructor, for
+// services that have no field in Client:
+//
+//	skerryv1connect.NewFileServiceClient(c.Connection())
+func (c *Client) Connection() (connect.HTTPClient, string, connect.ClientOption) {
+	return c.doer, c.baseURL, c.retry
 }
 
 // Close releases idle connections. Calls in flight and executions continue.

@@ -214,7 +214,7 @@ func TestMCPFollowsAndCancels(t *testing.T) {
 	if got != "€\n" {
 		t.Errorf("log %q", got)
 	}
-	if text, e := s.good("execution_status", map[string]any{"execution_id": id, "wait_ms": 1}); e["state"] != "running" || !strings.Contains(text, "it goes on") {
+	if text, e := s.good("execution_status", map[string]any{"execution_id": id, "wait_ms": 1}); e["state"] != "running" || !strings.Contains(text, "not finished") {
 		t.Errorf("status: %s", text)
 	}
 	if text, e := s.good("execution_cancel", map[string]any{"execution_id": id}); e["state"] != "cancelled" {
@@ -287,5 +287,27 @@ func TestMCPNeedsAToken(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	if err == nil || cmd.ProcessState.ExitCode() != 125 || !strings.Contains(string(out), "SKERRY_TOKEN") {
 		t.Errorf("exit %d: %s", cmd.ProcessState.ExitCode(), out)
+	}
+}
+
+func TestMCPCallCommand(t *testing.T) {
+	t.Parallel()
+	d := newDev(t)
+	for _, step := range []struct {
+		args, want string
+		fails      bool
+	}{
+		{`write_file {"path":"a","content":"hello"}`, "wrote 5 bytes", false},
+		{`read_file {"path":"a"} --json`, `"text":"hello"`, false},
+		{`list_files`, "1 entries", false},
+		{`read_file {"path":"b"}`, "NOT_FOUND: path: ", true},
+		{`read_file {`, "not valid JSON", true},
+		{`nothing`, "unknown tool", true},
+	} {
+		cmd := exec.Command(filepath.Join(binDir, "skerry"), strings.Fields("mcp call "+step.args)...)
+		cmd.Env = d.env()
+		if out, err := cmd.CombinedOutput(); (err != nil) != step.fails || !strings.Contains(string(out), step.want) {
+			t.Errorf("%s: %v: %s", step.args, err, out)
+		}
 	}
 }

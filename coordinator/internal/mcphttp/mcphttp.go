@@ -128,10 +128,16 @@ func (s *mcpServers) choose(r *http.Request) *sdk.Server {
 	return s.known[key]
 }
 
-func (a *Adapter) mcpClients(h connect.HTTPClient) mcp.Clients {
-	const base = "http://coordinator" // names nothing: there is no connection
+const base = "http://coordinator" // names nothing: there is no connection
+
+// Connection implements mcp.Connector.
+func (p inProcess) Connection() (connect.HTTPClient, string, connect.ClientOption) {
+	return p, base, connect.WithClientOptions()
+}
+
+func (a *Adapter) mcpClients(h inProcess) mcp.Clients {
 	executions := rpc.NewExecutionServiceClient(h, base)
-	return mcp.Clients{Starter: executions, Executions: executions, Files: rpc.NewFileServiceClient(h, base), Timers: rpc.NewTimerServiceClient(h, base),
+	return mcp.Clients{API: h, Starter: executions, Executions: executions, Files: rpc.NewFileServiceClient(h, base), Timers: rpc.NewTimerServiceClient(h, base),
 		Transfers: rpc.NewTransferServiceClient(h, base), Environments: rpc.NewEnvironmentServiceClient(h, base), NPU: rpc.NewNPUServiceClient(h, base),
 		Outputs: rpc.NewOutputServiceClient(h, base), Artifacts: rpc.NewArtifactServiceClient(h, base), Inbox: followedInbox{rpc.NewInboxServiceClient(h, base), a.Inbox}}
 }

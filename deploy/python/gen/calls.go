@@ -128,7 +128,7 @@ func paramValue(f *protogen.Field) string {
 func (c *callWriter) end(all []*protogen.Service) {
 	c.out.P("\n\nclass AsyncCalls:\n    \"\"\"All services of an endpoint.\"\"\"\n\n    def __init__(self, link: AsyncLink) -> None:")
 	for _, s := range all {
-		c.out.P("        self.", services[s.GoName], " = ", s.GoName, "(link)")
+		c.out.P("        self.", attribute(s), " = ", s.GoName, "(link)")
 	}
 }
 

@@ -4,19 +4,36 @@
 package main
 
 import (
-	"fmt"
+	"errors"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/compiler/protogen"
+	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/pluginpb"
 )
 
-// services are those that agents and who starts them call, and the names that
-// the client has for them. Members of a cluster and runners use others.
-var services = map[string]string{
-	"ExecutionService": "executions", "FileService": "files", "WorkspaceService": "workspaces", "RunnerService": "runners",
-	"NPUService": "npu", "TimerService": "timers", "OutputService": "outputs", "InboxService": "inbox", "AgentService": "agents",
-	"TokenService": "tokens", "EnvironmentService": "environments", "TransferService": "transfers", "ArtifactService": "artifacts",
+// forAgents reports whether a service has an RPC with ROLE_AGENT. It reads the
+// option by reflection, so that the generator builds without generated code.
+func forAgents(s *descriptorpb.ServiceDescriptorProto) (found bool) {
+	for _, m := range s.Method {
+		for option, rule := range m.GetOptions().ProtoReflect().Range {
+			if option.FullName() == "skerry.v1.rule" {
+				role := option.Message().Fields().ByName("role")
+				found = found || rule.Message().Get(role).Enum() == role.Enum().Values().ByName("ROLE_AGENT").Number()
+			}
+		}
+	}
+	return found
+}
+
+// attribute returns the client's name for a service: "files" for FileService.
+func attribute(s *protogen.Service) string {
+	name := strings.ToLower(strings.TrimSuffix(s.GoName, "Service"))
+	if name == "npu" || strings.HasSuffix(name, "x") || strings.HasSuffix(name, "s") || strings.HasSuffix(name, "h") {
+		return name
+	}
+	return name + "s"
 }
 
 func main() {
@@ -25,13 +42,13 @@ func main() {
 		var calls []*protogen.Service
 		for _, f := range p.Files {
 			for _, s := range f.Services {
-				if services[s.GoName] != "" && f.GoPackageName == "skerryv1" {
+				if forAgents(f.Proto.Service[s.Desc.Index()]) && f.GoPackageName == "skerryv1" {
 					calls = append(calls, s)
 				}
 			}
 		}
-		if len(calls) != len(services) {
-			return fmt.Errorf("%d of %d services found", len(calls), len(services))
+		if len(calls) == 0 {
+			return errors.New("no service has an RPC for agents")
 		}
 		slices.SortFunc(calls, func(a, b *protogen.Service) int { return order(a.GoName, b.GoName) })
 		m := &messages{out: p.NewGeneratedFile("messages.py", ""), seen: map[string]bool{}}

@@ -2,11 +2,16 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
@@ -16,7 +21,7 @@ import (
 )
 
 func mcpCommand(a *app) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "mcp", Short: "Serve the Model Context Protocol (MCP) on standard input and output", Args: cobra.NoArgs,
 		Long: "Serve the agent's tools to an MCP client that starts this command; see docs/mcp.md.\n" +
 			"The endpoint and token are found as for any other command. Executions continue after the client exits.",
@@ -25,25 +30,77 @@ func mcpCommand(a *app) *cobra.Command {
 			return serveMCP(cmd.Context(), a)
 		},
 	}
+	cmd.AddCommand(&cobra.Command{
+		Use: "call TOOL [JSON]", Short: "Call one MCP tool and print its result", Args: cobra.RangeArgs(1, 2),
+		Example: `  skerry mcp call grep_files '{"pattern": "TODO"}'`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return callTool(cmd.Context(), a, args[0], json.RawMessage(append(args, "{}")[1]))
+		},
+	})
+	return cmd
+}
+
+func mcpServer(ctx context.Context, a *app) (*sdk.Server, error) {
+	saved, err := client.LoadConfig(a.config)
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.New(saved)
+	if err != nil {
+		return nil, err
+	}
+	logger := slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	offered := offeredTools(ctx, c)
+	return mcp.NewServer(mcp.Clients{Starter: c.Executions, Executions: c.Executions, Files: c.Files, Timers: c.Timers, Transfers: c.Transfers, Environments: c.Environments, NPU: c.NPU, Outputs: c.Outputs, Artifacts: c.Artifacts,
+		API: c, Inbox: followedInbox{c.Inbox}},
+		mcp.Config{Version: a.Version, Secrets: []string{saved.Token}, Logger: logger, Offers: offered, Subscriptions: mcp.Subscribed,
+			Cancelled: func() bool { return ctx.Err() == nil }}), nil
+}
+
+// callTool makes every tool available to people, including those without a command.
+func callTool(ctx context.Context, a *app, name string, arguments json.RawMessage) error {
+	if !json.Valid(arguments) {
+		return errors.New(`the arguments are not valid JSON; pass an object such as '{"path": "a.txt"}'`)
+	}
+	server, err := mcpServer(ctx, a)
+	if err != nil {
+		return err
+	}
+	near, far := sdk.NewInMemoryTransports()
+	go func() { _ = server.Run(ctx, far) }() // ends with the session
+	session, err := sdk.NewClient(&sdk.Implementation{Name: "skerry", Version: a.Version}, nil).Connect(ctx, near, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = session.Close() }()
+	res, err := session.CallTool(ctx, &sdk.CallToolParams{Name: name, Arguments: arguments})
+	if err != nil {
+		return err
+	}
+	var blocks []string
+	for _, content := range res.Content {
+		if block, ok := content.(*sdk.TextContent); ok {
+			blocks = append(blocks, strings.TrimSuffix(block.Text, "\n"))
+		}
+	}
+	switch text := strings.Join(blocks, "\n"); {
+	case res.IsError:
+		return errors.New(text)
+	case a.json:
+		return json.NewEncoder(a.stdout).Encode(res.StructuredContent)
+	default:
+		_, err = fmt.Fprintln(a.stdout, text)
+		return err
+	}
 }
 
 // serveMCP ends with the input, or at once with ctx: nothing is lost, since
 // what runs does not depend on this program.
 func serveMCP(ctx context.Context, a *app) error {
-	saved, err := client.LoadConfig(a.config)
+	server, err := mcpServer(ctx, a)
 	if err != nil {
 		return err
 	}
-	c, err := client.New(saved)
-	if err != nil {
-		return err
-	}
-	logger := slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	offered := offeredTools(ctx, c)
-	server := mcp.NewServer(mcp.Clients{Starter: c.Executions, Executions: c.Executions, Files: c.Files, Timers: c.Timers, Transfers: c.Transfers, Environments: c.Environments, NPU: c.NPU, Outputs: c.Outputs, Artifacts: c.Artifacts,
-		Inbox: followedInbox{c.Inbox}},
-		mcp.Config{Version: a.Version, Secrets: []string{saved.Token}, Logger: logger, Offers: offered, Subscriptions: mcp.Subscribed,
-			Cancelled: func() bool { return ctx.Err() == nil }})
 	ended := make(chan error, 1)
 	go func() { ended <- server.Run(ctx, mcp.Stdio(a.stdin, a.stdout)) }()
 	select {

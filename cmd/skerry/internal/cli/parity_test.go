@@ -85,13 +85,12 @@ func TestEveryToolHasACommand(t *testing.T) {
 	}
 	root := (&app{}).command()
 	for _, tool := range listed.Tools {
-		if !strings.Contains(string(manual), "`"+tool.Name+"`") && !strings.HasPrefix(tool.Name, "environment_") {
-			t.Errorf("%s: docs/cli.md does not tell which command does the same", tool.Name)
-		}
 		by, ok := toolCommands[tool.Name]
 		if !ok {
-			t.Errorf("%s: say in toolCommands which command does the same", tool.Name)
-			continue
+			continue // its command is "skerry mcp call"
+		}
+		if !strings.Contains(string(manual), "`"+tool.Name+"`") && !strings.HasPrefix(tool.Name, "environment_") {
+			t.Errorf("%s: docs/cli.md does not tell which command does the same", tool.Name)
 		}
 		var commands []*cobra.Command
 		for _, name := range by.commands {
