@@ -78,6 +78,13 @@ func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (str
 	if name := placement.Best(runners, req); name != "" {
 		return name, nil
 	}
+	// An unhealthy runner is the last resort: its own error names the limit or the failure.
+	for i := range runners {
+		runners[i].LaunchProblem = ""
+	}
+	if name := placement.Best(runners, req); name != "" {
+		return name, nil
+	}
 	d := placement.Place(runners, req)
 	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd, or wait until one is up (skerry runner list)", "no runner is up").Retry()
 	// Of runners outside of the token's scope nothing is told.
