@@ -74,7 +74,7 @@ func (p param) checkText(s string) error {
 		return problem.Limit(p.name, fmt.Sprintf("%d characters", chars), "shorten it")
 	case size > 0 && uint64(len(s)) > size:
 		return problem.Limit(p.name, fmt.Sprintf("%d bytes", size), "shorten it, or split it over several calls")
-	case len(enum) > 0 && s != "" && !slices.Contains(enum, s):
+	case len(enum) > 0 && (s != "" || p.name == "operation") && !slices.Contains(enum, s): // an operation has no default
 		return problem.Invalid(p.name, "use one of "+strings.Join(enum, ", "), "%.64q is not a valid value", s)
 	}
 	return nil

@@ -101,6 +101,8 @@ func TestArgumentsAreChecked(t *testing.T) {
 	long := strings.Repeat("x", 20_001)
 	for _, k := range []struct{ tool, args, reason, field, says string }{
 		{"run_shell", `{"command":"a","shell":"b"}`, problem.InvalidArgument, "shell", "unknown"},
+		{"run_npu_job", `{"operation":"","job_id":"job_1"}`, problem.InvalidArgument, "operation", "not a valid value"},
+		{"workspace_transfer", `{"operation":"","transfer_id":"tr_1"}`, problem.InvalidArgument, "operation", "not a valid value"},
 		{"run_shell", `{"Command":"a"}`, problem.InvalidArgument, "Command", "unknown"},
 		{"run_shell", `{"command":"a","script_path":"b"}`, problem.InvalidArgument, "script_path", "scriptPath"},
 		{"execution_logs", `{"execution_id":"ex_1","pageToken":"x"}`, problem.InvalidArgument, "pageToken", "unknown"},
