@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -96,11 +97,13 @@ func loadFile(into any, src Source) error {
 	return nil
 }
 
+var unknownKey = regexp.MustCompile(`field (\S+) not found in type [\w.]+`)
+
 // yamlText puts the library's several errors, each with its line, on one line.
 func yamlText(err error) string {
 	var typed *yaml.TypeError
 	if errors.As(err, &typed) {
-		return strings.Join(typed.Errors, "; ")
+		return unknownKey.ReplaceAllString(strings.Join(typed.Errors, "; "), "unknown key $1 (see the configuration reference)")
 	}
 	return strings.TrimPrefix(err.Error(), "yaml: ")
 }

@@ -96,7 +96,7 @@ func TestRefusals(t *testing.T) {
 		flag map[string]string
 		want []string
 	}{
-		{"unknown key", "data_dir: /x\nraft:\n  hartbeat: 1s\n", nil, nil, []string{"line 3", "hartbeat", "c.yaml"}},
+		{"unknown key", "data_dir: /x\nraft:\n  hartbeat: 1s\n", nil, nil, []string{"line 3", "unknown key hartbeat", "c.yaml"}},
 		{"wrong type", "slots: many\n", nil, nil, []string{"line 1", "many"}},
 		{"bad duration", "raft: {heartbeat_timeout: -1s}\n", nil, nil, []string{"-1s"}},
 		{"not yaml", "a: [\n", nil, nil, []string{"c.yaml"}},

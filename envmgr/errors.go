@@ -50,9 +50,9 @@ func limit(field, bound, remedy string) *Error {
 }
 
 func noEnvironment() *Error {
-	return Refuse(NotFound, "environmentId", "see skerry env list", "no such environment")
+	return Refuse(NotFound, "environmentId", "use an ID (env_...) from skerry env list", "no such environment")
 }
 
 func noRevision() *Error {
-	return Refuse(NotFound, "revisionId", "see skerry env history", "no such revision")
+	return Refuse(NotFound, "revisionId", "use an ID (rev_...) from skerry env history", "no such revision")
 }

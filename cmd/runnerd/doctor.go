@@ -34,6 +34,9 @@ func doctor() *cobra.Command {
 				err = json.NewEncoder(cmd.OutOrStdout()).Encode(report)
 			} else {
 				_, err = fmt.Fprint(cmd.OutOrStdout(), report)
+				if err == nil && report.Tier != sandbox.TierNone {
+					_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nThis host can run sandboxes with the configured backend, %s.\n", report.Backend)
+				}
 			}
 			if err == nil && report.Tier == sandbox.TierNone {
 				err = errors.New("no sandbox can be made on this host")

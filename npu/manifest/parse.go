@@ -280,7 +280,7 @@ func (p *parser) unusable(t part, always bool) string {
 		}
 	case "file":
 		if p.w.Files[t.name] == nil {
-			return "${file:" + t.name + "}, which files does not list"
+			return "${file:" + t.name + "}, which files does not list or which could not be read"
 		}
 	case "asset":
 		if a := p.w.asset(t.name); a == nil {

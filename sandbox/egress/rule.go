@@ -40,6 +40,9 @@ func ParseRule(text string) (Rule, error) {
 }
 
 func parseRule(text string) (Rule, error) {
+	if strings.Contains(text, "://") {
+		return Rule{}, errors.New("is a URL; write a rule as host or host:port")
+	}
 	rest, suffix := strings.CutPrefix(text, "*.")
 	const anyPort = 1 // stands for none: a rule with port 1 is spelled out
 	_, port, err := splitPort(rest, anyPort)

@@ -150,7 +150,7 @@ func expired(token *raftlogv1.Token, now time.Time) bool {
 // Unauthenticated rejects a caller's credentials.
 func Unauthenticated(why string) *problem.Error {
 	return problem.New(connect.CodeUnauthenticated, problem.Unauthenticated,
-		"ask an admin for a token (skerry token create) and send it as Authorization: Bearer", "%s", why)
+		"ask an admin for a token (skerry token create) and set SKERRY_TOKEN, or send it as Authorization: Bearer", "%s", why)
 }
 
 // SecretBytes is the number of random bytes in a token.

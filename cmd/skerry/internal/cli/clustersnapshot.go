@@ -88,14 +88,16 @@ func clusterRestore(a *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "restore FILE", Short: "Restore the cluster state from a backup", Args: cobra.ExactArgs(1),
-		Long: "Replace all agents, tokens, runners, workspace records, transfers, timers and inboxes with those in a file\n" +
-			"from skerry cluster snapshot. Later changes are lost. The coordinators, cluster name, CA and certificates are unchanged.",
+		Long: "Replace all agents, tokens, transfers, timers and inboxes with those in a file\n" +
+			"from skerry cluster snapshot. Later changes are lost, including token revocations.\n" +
+			"The coordinators, cluster name, CA, certificates, current runners and workspace locations are kept.",
 		Example: "  skerry cluster restore /backup/skerry-2026-01-31.snapshot",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			res, err := restoreSnapshot(cmd.Context(), c, args[0], force)
 			if err != nil {
 				return err
 			}
+			_, _ = fmt.Fprintln(a.stderr, "skerry: tokens revoked after the snapshot are valid again; revoke them again")
 			if a.json {
 				return a.printJSON(res)
 			}

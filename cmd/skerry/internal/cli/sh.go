@@ -95,7 +95,7 @@ func shCommand(a *app) *cobra.Command {
 	var script bool
 	c := &cobra.Command{
 		Use: "sh [flags] 'COMMAND' [ARG...]", Short: "Run a shell command in the agent's workspace",
-		Long:    "Run a shell command in the agent's workspace. With -it, it is attached to this terminal; omit COMMAND for an interactive bash.",
+		Long:    "Run a shell command in the agent's workspace. Bash runs with -euo pipefail, so it stops at the first failure.\nWith -it, it is attached to this terminal; omit COMMAND for an interactive bash.",
 		Example: "  skerry sh -it\n  tar c data | skerry sh -i 'tar x'\n  skerry sh 'python3 analyse.py > out.csv'\n  skerry sh --background --timeout 6h ./train.sh\n  skerry sh --env env_01... 'python train.py'\n  skerry sh --network pypi 'pip install --target lib attrs'\n  skerry sh --script jobs/run.sh -- --fast",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if f.terminal && !script {

@@ -53,7 +53,7 @@ func tokenCreate(a *app) *cobra.Command {
 	c.Flags().StringVar(&runner, "runner", "", "runner that the token is for")
 	c.Flags().BoolVar(&admin, "admin", false, "give the agent's token the admin role")
 	c.Flags().StringVar(&req.Project, "project", "", "project of a new agent")
-	c.Flags().DurationVar(&expires, "expires", 0, "lifetime of the token (default: until revoked)")
+	c.Flags().DurationVar(&expires, "expires", 0, "lifetime of the token, such as 720h (default: until revoked)")
 	c.Flags().StringSliceVar(&req.NetworkPolicies, "network", nil, "network policy that the token may use (repeatable)")
 	c.Flags().StringSliceVar(&req.Permissions, "permission", nil, "permission in addition to files: shell, environments, npu or transfer (repeatable; default: all)")
 	c.Flags().StringSliceVar(&req.Runners, "runner-scope", nil, "runner that the agent's token may use, by name or pattern (repeatable; default: all)")

@@ -86,7 +86,7 @@ func WithoutRunners(runners []string) string {
 func unreachableRemedy(err error) string {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {
-		return "pass its CA certificate with --ca-file or SKERRY_CA_FILE"
+		return "pass its current CA certificate with --ca-file or SKERRY_CA_FILE"
 	}
 	return "check the endpoint, or start one here with: skerry dev"
 }
