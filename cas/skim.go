@@ -42,7 +42,7 @@ func (k *Skimmer) File(ctx context.Context, x Entry, fn func([]byte) error) erro
 		return err
 	}
 	for _, c := range file.list.Chunks {
-		err := k.Objects(ctx, []Digest{Digest{c.Digest}}, func(_ Digest, content []byte) error {
+		err := k.Objects(ctx, []Digest{{c.Digest}}, func(_ Digest, content []byte) error {
 			if int64(len(content)) != c.Size {
 				return fmt.Errorf("chunk %s has %d bytes, its file says %d: %w", c.Digest, len(content), c.Size, ErrCorrupt)
 			}

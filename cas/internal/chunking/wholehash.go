@@ -9,7 +9,7 @@ import (
 	"skerry.internal/cas/internal/object"
 )
 
-// errMemoryStale: what was remembered of a file and what is read of it do not
+// ErrMemoryStale means that what was remembered of a file and what is read of it do not
 // go together, for instance since it changes. It is to be read without.
 var ErrMemoryStale = errors.New("the file is not as it was a moment ago")
 
