@@ -18,18 +18,26 @@ type Holes struct {
 // FindHoles asks the file system where a file with fewer blocks than bytes
 // has its data. One that cannot tell has no holes.
 func FindHoles(fd int, size int64) Holes {
+	return findHoles(func(at int64, whence int) (int64, error) { return unix.Seek(fd, at, whence) }, size)
+}
+
+func findHoles(seek func(at int64, whence int) (int64, error), size int64) Holes {
 	h := Holes{Sparse: true, size: size}
 	for at := int64(0); at < size; {
-		data, err := unix.Seek(fd, at, unix.SEEK_DATA)
+		data, err := seek(at, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) || err == nil && data >= size {
 			break // only a hole is left
 		}
 		if err != nil {
 			return Holes{}
 		}
-		hole, err := unix.Seek(fd, data, unix.SEEK_HOLE)
+		hole, err := seek(data, unix.SEEK_HOLE)
 		if err != nil || hole <= data {
 			return Holes{}
+		}
+		// A writer can fill a hole between two seeks. The format forbids adjacent extents.
+		if last := len(h.Data) - 1; last >= 0 && data == at {
+			data, h.Data = h.Data[last].Offset, h.Data[:last]
 		}
 		at = min(hole, size)
 		h.Data = append(h.Data, Extent{data, at - data})
