@@ -50,7 +50,7 @@ func delayed(ctx context.Context) (*link, error) {
 			l.teardown = func() { stop(); clean() }
 			err = commands(ctx,
 				"ip -n "+a+" addr add 10.213.77.1 peer 10.213.77.2 dev tun0", "ip -n "+b+" addr add 10.213.77.2 peer 10.213.77.1 dev tun0",
-				"ip -n "+a+" link set tun0 up txqueuelen 100000", "ip -n "+b+" link set tun0 up txqueuelen 100000")
+				"ip -n "+a+" link set tun0 up txqueuelen 32000", "ip -n "+b+" link set tun0 up txqueuelen 32000")
 		}
 	}
 	if err != nil {
