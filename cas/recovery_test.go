@@ -12,6 +12,7 @@ import (
 	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
+	"skerry.internal/internal/suitetest"
 )
 
 // copyStore copies a store's directory as a crash would leave it.
@@ -22,7 +23,7 @@ func copyStore(t testing.TB, from string) string {
 
 func copyStoreTo(t testing.TB, to, from string) string {
 	t.Helper()
-	if err := os.CopyFS(to, emptyReserve{os.DirFS(from)}); err != nil {
+	if err := suitetest.CopyLive(to, emptyReserve{os.DirFS(from)}); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(filepath.Join(from, "reserve")); err == nil {

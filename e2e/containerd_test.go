@@ -68,7 +68,7 @@ func TestI2ContainerdExecutionSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	d, ctrd := newContainerdDev(t, "")
 	c := d.admin()
-	e := c.start(t, `for i in $(seq 60); do echo line $i; sleep 0.1; done; exit 7`, nil)
+	e := c.start(t, `for i in $(seq 60); do echo line $i; sleep 0.1; done; until [ -e go ]; do sleep 0.05; done; exit 7`, nil)
 	d.eventually("five lines", func() bool { return strings.Contains(c.log(t, e.Id, ""), "line 5\n") })
 	d.kill()
 	ctrd.Kill()
@@ -79,6 +79,7 @@ func TestI2ContainerdExecutionSurvivesKill9(t *testing.T) {
 		t.Fatalf("after a restart the execution is %s (%v)", got.State, got.Verdict)
 	}
 	ctrd.Kill() // and away at the end
+	d.signal("go")
 	end := c.wait(t, e.Id)
 	wantState(t, end, "failed", "exited")
 	if end.Verdict.GetExitCode() != 7 || end.Backend != "containerd" {
@@ -140,7 +141,7 @@ func TestContainerdLeftoverThatHangs(t *testing.T) {
 	t.Parallel()
 	d, ctrd := newContainerdDev(t, "")
 	c := d.admin()
-	e := c.start(t, "echo up; sleep 1", nil)
+	e := c.start(t, "echo up; until [ -e go ]; do sleep 0.05; done", nil)
 	d.eventually("it runs", func() bool { return strings.Contains(c.log(t, e.Id, ""), "up") })
 	signal := func(s syscall.Signal) {
 		for _, pid := range ctrd.Shims() {
@@ -151,6 +152,7 @@ func TestContainerdLeftoverThatHangs(t *testing.T) {
 	}
 	signal(syscall.SIGSTOP)
 	defer signal(syscall.SIGCONT)
+	d.signal("go")
 	wantState(t, c.wait(t, e.Id), "completed", "exited")
 	d.kill()
 	d.start()

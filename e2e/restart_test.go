@@ -85,10 +85,11 @@ func TestI2EndWhileTheDaemonIsDown(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
-	first := c.start(t, "echo begun; sleep 1; echo made > made; exit 4", nil)
+	first := c.start(t, "echo begun; until [ -e go ]; do sleep 0.05; done; rm go; echo made > made; exit 4", nil)
 	second := c.start(t, "cat made > copy; echo second", nil)
 	d.eventually("the first runs", func() bool { return c.log(t, first.Id, "") != "" })
 	d.kill()
+	d.signal("go")
 	d.eventually("the first has ended", func() bool {
 		_, err := os.Stat(filepath.Join(d.dir, "data", "runner", "executions", first.Id, "exit.json"))
 		return err == nil

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/suitetest"
 )
 
 // Writers of the same blobs, readers, evictions, flushes and collections at
@@ -65,7 +66,7 @@ func TestEverythingAtOnce(t *testing.T) {
 	must(t, b.svc.blobs.flush(t.Context()))
 	// A crash now loses nothing that is said to be there.
 	image := filepath.Join(t.TempDir(), "crash")
-	must(t, os.CopyFS(image, os.DirFS(b.dir)))
+	must(t, suitetest.CopyLive(image, os.DirFS(b.dir)))
 	must(t, os.Remove(filepath.Join(image, "token"))) // made anew
 	var before []int
 	for _, c := range blobs {
