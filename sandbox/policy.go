@@ -101,6 +101,9 @@ type Policy struct {
 	// its own groups, whatever stands here.
 	Devices      []Bind
 	DeviceGroups []int
+	// PCIDevices are the PCI addresses of Devices, such as "0000:c1:00.0". The
+	// sandbox's /sys shows these and no other device.
+	PCIDevices []string
 
 	Args []string
 	// Cwd inside the sandbox; empty is WorkspaceDir.
