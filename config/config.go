@@ -4,16 +4,16 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"skerry.internal/internal/textfile"
 )
 
 // Source is where the values of a configuration come from.
@@ -54,11 +54,12 @@ type Validator interface{ Validate() error }
 // Load fills into, a pointer to a struct that holds the defaults, and then
 // calls its Validate when it has one.
 func Load(into any, src Source) error {
-	if err := loadFile(into, src); err != nil {
-		return err
-	}
 	fields, err := leaves(into)
 	if err != nil {
+		return err
+	}
+	doc := &document{lines: map[string]int{}}
+	if err := loadFile(doc, into, src); err != nil {
 		return err
 	}
 	if err := applyEnviron(fields, src.EnvPrefix, src.Environ); err != nil {
@@ -69,41 +70,54 @@ func Load(into any, src Source) error {
 	}
 	if v, ok := into.(Validator); ok {
 		if err := v.Validate(); err != nil {
-			return fmt.Errorf("configuration: %w", err)
+			return fmt.Errorf("%s: %w", src.origin(doc, err), err)
 		}
 	}
 	return nil
 }
 
-func loadFile(into any, src Source) error {
+// origin says where the value that err refuses was set.
+func (src Source) origin(doc *document, err error) string {
+	bad, ok := errors.AsType[*FieldError](err)
+	if !ok {
+		return "configuration"
+	}
+	variable := field{path: bad.Field}.envName(src.EnvPrefix)
+	switch _, flag := src.Flags[bad.Field]; {
+	case flag:
+		return "flag"
+	case src.EnvPrefix != "" && slices.ContainsFunc(src.Environ, func(e string) bool { return strings.HasPrefix(e, variable+"=") }):
+		return "environment variable " + variable
+	case doc.line(bad.Field) > 0:
+		return fmt.Sprintf("configuration %s: line %d", src.Path, doc.line(bad.Field))
+	case len(doc.lines) > 0:
+		return "configuration " + src.Path
+	}
+	return "configuration"
+}
+
+func loadFile(doc *document, into any, src Source) error {
 	if src.Path == "" {
 		return nil
 	}
-	data, err := os.ReadFile(src.Path)
+	data, err := textfile.Read(src.Path)
 	if errors.Is(err, fs.ErrNotExist) && src.Optional {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("read configuration: %w", err)
 	}
-	dec := yaml.NewDecoder(bytes.NewReader(data))
-	dec.KnownFields(true)
-	if err := dec.Decode(into); err != nil && !errors.Is(err, io.EOF) {
+	if err := doc.decode(data, into); err != nil {
 		return fmt.Errorf("configuration %s: %s", src.Path, yamlText(err))
-	}
-	if err := dec.Decode(new(any)); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("configuration %s: more than one document", src.Path)
 	}
 	return nil
 }
-
-var unknownKey = regexp.MustCompile(`field (\S+) not found in type [\w.]+`)
 
 // yamlText puts the library's several errors, each with its line, on one line.
 func yamlText(err error) string {
 	var typed *yaml.TypeError
 	if errors.As(err, &typed) {
-		return unknownKey.ReplaceAllString(strings.Join(typed.Errors, "; "), "unknown key $1 (see the configuration reference)")
+		return strings.Join(typed.Errors, "; ")
 	}
 	return strings.TrimPrefix(err.Error(), "yaml: ")
 }

@@ -151,7 +151,7 @@ func TestBytes(t *testing.T) {
 			t.Errorf("%s: back %d, %v", want, back, err)
 		}
 	}
-	for _, text := range []string{"", "x", "-1", "1.5GiB", "99999999999TiB", "1 KB"} {
+	for _, text := range []string{"", "x", "-1", "1,5GiB", "99999999999TiB", "1 XB"} {
 		var got Bytes
 		if err := got.UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q: no error, %d", text, got)

@@ -1,14 +1,14 @@
 package config
 
 import (
-	"fmt"
-	"math"
 	"strconv"
-	"strings"
 	"time"
+
+	"skerry.internal/internal/units"
 )
 
-// Duration is a time.Duration written as text such as "10s" or "1h30m".
+// Duration is a time.Duration written as text such as "1h30m", "7d" or "1-00:00:00".
+// Duration flags get the same spellings from internal/cliflag.
 type Duration time.Duration
 
 // D gives the standard type.
@@ -22,29 +22,28 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil
 
 // UnmarshalText implements encoding.TextUnmarshaler; it refuses negative values.
 func (d *Duration) UnmarshalText(text []byte) error {
-	v, err := time.ParseDuration(string(text))
-	if err != nil || v < 0 {
-		return fmt.Errorf("%q is not a duration such as 10s or 1h30m", text)
+	v, err := units.ParseDuration(string(text))
+	if err != nil {
+		return err
 	}
 	*d = Duration(v)
 	return nil
 }
 
-// Bytes is a size written as text such as "64MiB"; units are powers of 1024
-// with an i (KiB, MiB, GiB, TiB), of 1000 without (kB, MB, GB, TB), or none.
+// Bytes is a size written as text such as "64MiB" or "1.5G". G, Gi and GiB are
+// powers of 1024; GB is a power of 1000.
 type Bytes uint64
 
-var units = []struct {
+var binaryUnits = []struct {
 	suffix string
 	size   uint64
 }{
 	{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10},
-	{"TB", 1e12}, {"GB", 1e9}, {"MB", 1e6}, {"kB", 1e3}, {"B", 1},
 }
 
 // String gives the largest binary unit that divides b.
 func (b Bytes) String() string {
-	for _, u := range units[:4] {
+	for _, u := range binaryUnits {
 		if b != 0 && uint64(b)%u.size == 0 {
 			return strconv.FormatUint(uint64(b)/u.size, 10) + u.suffix
 		}
@@ -57,17 +56,10 @@ func (b Bytes) MarshalText() ([]byte, error) { return []byte(b.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (b *Bytes) UnmarshalText(text []byte) error {
-	number, size := strings.TrimSpace(string(text)), uint64(1)
-	for _, u := range units {
-		if rest, ok := strings.CutSuffix(number, u.suffix); ok {
-			number, size = strings.TrimSpace(rest), u.size
-			break
-		}
+	n, err := units.ParseSize(string(text))
+	if err != nil {
+		return err
 	}
-	n, err := strconv.ParseUint(number, 10, 64)
-	if err != nil || n > math.MaxInt64/size {
-		return fmt.Errorf("%q is not a size such as 512KiB, 64MiB or 1GB", text)
-	}
-	*b = Bytes(n * size)
+	*b = Bytes(n)
 	return nil
 }
