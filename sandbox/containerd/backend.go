@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"sync"
 
 	"github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/mount"
@@ -68,7 +69,7 @@ type Backend struct {
 	config  Config
 	client  *client.Client
 	filters *seccomp.Compiler
-	root    string // committed snapshot of the image, "" without one
+	images  *sync.Map // of unpacked, by name
 }
 
 // New makes a backend; Prepare must come before its first sandbox. Close it.
@@ -81,7 +82,7 @@ func New(config Config) (*Backend, error) {
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	return &Backend{config: config, client: c, filters: seccomp.NewCompiler(runtime.GOARCH)}, nil
+	return &Backend{config: config, client: c, filters: seccomp.NewCompiler(runtime.GOARCH), images: new(sync.Map)}, nil
 }
 
 // Close ends the connection. Sandboxes go on.
@@ -139,9 +140,9 @@ func (b *Backend) begin(ctx context.Context, id, rootfs string, doc *specs.Spec,
 		return err
 	}
 	mounts := []mount.Mount{{Type: "bind", Source: rootfs, Options: []string{"rbind", "ro", "nosuid", "nodev"}}}
-	if b.config.Image != "" {
+	if b.imageOf(doc) != "" {
 		var err error
-		if mounts, err = b.viewOfImage(ctx, id); err != nil {
+		if mounts, err = b.viewOfImage(ctx, id, doc); err != nil {
 			return err
 		}
 	}

@@ -1,8 +1,10 @@
 package containerd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -19,9 +21,28 @@ var ErrUnsupported = errors.New("containerd can't express")
 // groupDir holds runc's control groups in each hierarchy.
 const groupDir = "/skerry-containerd"
 
+// Annotations that a document for this backend may have.
+const (
+	// ImageAnnotation names an image to use instead of Config.Image.
+	ImageAnnotation = "skerry/image"
+	// GroupsAnnotation lists the host gids that may open the devices, separated by spaces.
+	GroupsAnnotation = "skerry/device-groups"
+)
+
+func (b *Backend) imageOf(doc *specs.Spec) string {
+	return cmp.Or(doc.Annotations[ImageAnnotation], b.config.Image)
+}
+
 // check refuses what an older runc would ignore.
 func check(doc *specs.Spec) error {
-	if err := document.Check(doc); err != nil {
+	rest := *doc
+	rest.Annotations = maps.Clone(doc.Annotations)
+	delete(rest.Annotations, ImageAnnotation)
+	delete(rest.Annotations, GroupsAnnotation)
+	if len(rest.Annotations) == 0 {
+		rest.Annotations = nil
+	}
+	if err := document.Check(&rest); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
 	var have []specs.LinuxNamespaceType
@@ -60,6 +81,7 @@ func check(doc *specs.Spec) error {
 //     container before anybody read them, and on version 1 there'd be one path
 //     for controllers whose usable roots differ.
 //   - With an image, the host's system directories are not shown.
+//   - The device cgroup allows the mounted devices, and the process is in their groups.
 func (b *Backend) adapt(id, dir string, doc *specs.Spec) (*specs.Spec, error) {
 	if err := check(doc); err != nil {
 		return nil, err
@@ -85,9 +107,13 @@ func (b *Backend) adapt(id, dir string, doc *specs.Spec) (*specs.Spec, error) {
 		}
 	}
 	linux.CgroupsPath = filepath.Join(groupDir, id)
-	linux.Resources = &specs.LinuxResources{Devices: []specs.LinuxDeviceCgroup{{Allow: false, Access: "rwm"}}}
+	devices, err := deviceRules(doc)
+	if err != nil {
+		return nil, err
+	}
+	linux.Resources = &specs.LinuxResources{Devices: devices}
 	linux.Seccomp = forLibseccomp(doc.Linux.Seccomp)
-	return &out, nil
+	return &out, joinDeviceGroups(&out)
 }
 
 func (b *Backend) mounts(dir string, doc *specs.Spec) []specs.Mount {
@@ -96,8 +122,11 @@ func (b *Backend) mounts(dir string, doc *specs.Spec) []specs.Mount {
 	var out []specs.Mount
 	for _, m := range doc.Mounts {
 		switch {
-		case b.config.Image != "" && b.isSystem(m):
+		case b.imageOf(doc) != "" && b.isSystem(m):
 			continue
+		case isDevice(m):
+			// Any flag makes runc remount, which fails if the host's /dev is noexec.
+			m.Options = []string{"bind"}
 		case m.Type == "tmpfs" && m.Destination == "/dev":
 			m.Options = append(slices.Clone(m.Options), "ro")
 		case m.Type == "tmpfs":

@@ -20,69 +20,94 @@ import (
 	"github.com/containerd/containerd/v2/core/snapshots"
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/image-spec/identity"
+	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 )
 
-// Prepare makes the image ready, if there is one: unpacked, and with the mount
-// points and files that a sandbox needs in a committed snapshot of its own, of
-// which each execution gets a read-only view.
+// Prepare removes what an interrupted daemon left and makes the default image
+// ready, if there is one.
 func (b *Backend) Prepare(ctx context.Context) error {
-	if b.config.Image == "" {
-		return nil
-	}
 	ctx = b.within(ctx)
-	chain, err := b.unpack(ctx)
-	if err != nil {
+	cleared := b.clearWork(ctx, b.client.SnapshotService(b.config.Snapshotter))
+	if b.config.Image == "" {
+		return nil // sandboxes without an image need no working snapshotter
+	}
+	if _, err := b.load(ctx, b.config.Image); err != nil {
 		return err
 	}
-	key, err := b.rootName(chain)
-	if err != nil {
-		return err
+	if cleared != nil {
+		return fmt.Errorf("clear what an earlier daemon left: %w", unavailable(cleared))
 	}
-	snapshotter := b.client.SnapshotService(b.config.Snapshotter)
-	if err := b.clearWork(ctx, snapshotter); err != nil {
-		return fmt.Errorf("clear what an earlier daemon left: %w", unavailable(err))
-	}
-	if _, err := snapshotter.Stat(ctx, key); err == nil {
-		b.root = key
-		return nil
-	} else if !errdefs.IsNotFound(err) {
-		return fmt.Errorf("look for the image's root: %w", unavailable(err))
-	}
-	if err := b.commitRoot(ctx, snapshotter, key, chain); err != nil {
-		return fmt.Errorf("prepare image %s: %w", b.config.Image, unavailable(err))
-	}
-	b.root = key
-	return nil
+	_, err := b.rootOf(ctx, b.config.Image, nil)
+	return err
 }
 
-// unpack gives the name of the snapshot of all the image's layers.
-func (b *Backend) unpack(ctx context.Context) (string, error) {
-	image, err := b.client.GetImage(ctx, b.config.Image)
+// unpacked is an image that is ready for use.
+type unpacked struct {
+	chain string // the snapshot of all its layers
+	env   []string
+}
+
+// ImageEnv returns the NAME=value pairs of an image after Prepare or Pull.
+func (b *Backend) ImageEnv(name string) []string { return b.loaded(name).env }
+
+func (b *Backend) loaded(name string) unpacked {
+	value, _ := b.images.Load(name)
+	image, _ := value.(unpacked)
+	return image
+}
+
+// load unpacks an image of the namespace and reads its configuration.
+func (b *Backend) load(ctx context.Context, name string) (unpacked, error) {
+	image, err := b.client.GetImage(ctx, name)
 	if errdefs.IsNotFound(err) {
-		return "", &UnavailableError{fmt.Sprintf("it has no image %q in the namespace %q", b.config.Image, b.config.Namespace),
-			fmt.Sprintf("ctr --namespace %s images pull %s (or import)", b.config.Namespace, b.config.Image), err}
+		return unpacked{}, &UnavailableError{fmt.Sprintf("it has no image %q in the namespace %q", name, b.config.Namespace),
+			fmt.Sprintf("ctr --namespace %s images pull %s (or import)", b.config.Namespace, name), err}
 	}
 	if err != nil {
-		return "", fmt.Errorf("look for image: %w", unavailable(err))
+		return unpacked{}, fmt.Errorf("look for image: %w", unavailable(err))
 	}
 	done, err := image.IsUnpacked(ctx, b.config.Snapshotter)
 	if err == nil && !done {
 		err = image.Unpack(ctx, b.config.Snapshotter)
 	}
 	if err != nil {
-		return "", &UnavailableError{"the image can't be unpacked: " + err.Error(), "look at the snapshotter (sandbox.containerd.snapshotter), and pull the image again", err}
+		return unpacked{}, &UnavailableError{"the image can't be unpacked: " + err.Error(), "look at the snapshotter (sandbox.containerd.snapshotter), and pull the image again", err}
 	}
-	layers, err := image.RootFS(ctx)
+	spec, err := image.Spec(ctx)
 	if err != nil {
-		return "", fmt.Errorf("read image: %w", unavailable(err))
+		return unpacked{}, fmt.Errorf("read image: %w", unavailable(err))
 	}
-	return identity.ChainID(layers).String(), nil
+	ready := unpacked{chain: identity.ChainID(spec.RootFS.DiffIDs).String(), env: spec.Config.Env}
+	b.images.Store(name, ready)
+	return ready, nil
+}
+
+// rootOf returns a committed snapshot of the image with the mount points and
+// files that a sandbox needs. Executions with the same mount points share it.
+func (b *Backend) rootOf(ctx context.Context, name string, extra []mountPoint) (key string, err error) {
+	image := b.loaded(name)
+	if image.chain == "" { // an earlier daemon pulled it
+		if image, err = b.load(ctx, name); err != nil {
+			return "", err
+		}
+	}
+	if key, err = b.rootName(image.chain, extra); err != nil {
+		return "", err
+	}
+	snapshotter := b.client.SnapshotService(b.config.Snapshotter)
+	if _, err = snapshotter.Stat(ctx, key); errdefs.IsNotFound(err) {
+		err = b.commitRoot(ctx, snapshotter, key, image.chain, extra)
+	}
+	if err != nil {
+		return "", fmt.Errorf("prepare image %s: %w", name, unavailable(err))
+	}
+	return key, nil
 }
 
 // rootName changes with the image and with all that is added to it.
-func (b *Backend) rootName(chain string) (string, error) {
-	text, err := json.Marshal([]any{chain, b.config.MountPoints, b.config.Files, b.config.Links, b.config.Append, b.config.Init})
+func (b *Backend) rootName(chain string, extra []mountPoint) (string, error) {
+	text, err := json.Marshal([]any{chain, extra, b.config.MountPoints, b.config.Files, b.config.Links, b.config.Append, b.config.Init})
 	if err != nil {
 		return "", fmt.Errorf("name the image's root: %w", err)
 	}
@@ -135,7 +160,7 @@ func (b *Backend) clearWork(ctx context.Context, s snapshots.Snapshotter) error 
 	return nil
 }
 
-func (b *Backend) commitRoot(ctx context.Context, s snapshots.Snapshotter, key, chain string) (err error) {
+func (b *Backend) commitRoot(ctx context.Context, s snapshots.Snapshotter, key, chain string, extra []mountPoint) (err error) {
 	work := key + workInfix + strings.ToLower(rand.Text()) // two daemons may do this at once
 	mounts, err := s.Prepare(ctx, work, chain, b.keep())
 	if err != nil {
@@ -154,7 +179,7 @@ func (b *Backend) commitRoot(ctx context.Context, s snapshots.Snapshotter, key, 
 	if err := mount.All(mounts, dir); err != nil {
 		return err
 	}
-	err = b.furnish(dir)
+	err = b.furnish(dir, extra)
 	if err = errors.Join(err, mount.Unmount(dir, 0)); err != nil {
 		return err
 	}
@@ -166,7 +191,7 @@ func (b *Backend) commitRoot(ctx context.Context, s snapshots.Snapshotter, key, 
 }
 
 // furnish adds what is missing. The image's links lead nowhere but into itself.
-func (b *Backend) furnish(dir string) error {
+func (b *Backend) furnish(dir string, extra []mountPoint) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -204,7 +229,7 @@ func (b *Backend) furnish(dir string) error {
 			return fmt.Errorf("file %s: %w", name, err)
 		}
 	}
-	return nil
+	return createPoints(root, extra)
 }
 
 // makeDir makes a directory that is one all the way, not by way of links: runc
@@ -302,16 +327,20 @@ func appendTo(root *os.Root, name, lines string) error {
 }
 
 // viewOfImage is the execution's own read-only snapshot.
-func (b *Backend) viewOfImage(ctx context.Context, id string) ([]mount.Mount, error) {
+func (b *Backend) viewOfImage(ctx context.Context, id string, doc *specs.Spec) ([]mount.Mount, error) {
+	root, err := b.rootOf(ctx, b.imageOf(doc), b.extraPoints(doc.Mounts))
+	if err != nil {
+		return nil, err
+	}
 	s := b.client.SnapshotService(b.config.Snapshotter)
-	mounts, err := s.View(ctx, id, b.root, b.keep())
+	mounts, err := s.View(ctx, id, root, b.keep())
 	if errdefs.IsAlreadyExists(err) {
 		if err = absent(s.Remove(ctx, id)); err == nil {
-			mounts, err = s.View(ctx, id, b.root, b.keep())
+			mounts, err = s.View(ctx, id, root, b.keep())
 		}
 	}
 	if errdefs.IsNotFound(err) {
-		return nil, &UnavailableError{"the prepared root of the image was removed", "restart the daemon, which prepares it again", err}
+		return nil, &UnavailableError{"the prepared root of the image was removed", "run the command again", err}
 	}
 	for i := range mounts { // whatever devices and set-id programs the image has
 		mounts[i].Options = append(mounts[i].Options, "nosuid", "nodev")
@@ -320,5 +349,9 @@ func (b *Backend) viewOfImage(ctx context.Context, id string) ([]mount.Mount, er
 }
 
 func (b *Backend) dropView(ctx context.Context, id string) error {
-	return absent(b.client.SnapshotService(b.config.Snapshotter).Remove(ctx, id))
+	record, err := b.client.ContainerService().Get(ctx, id)
+	if err != nil || record.SnapshotKey == "" {
+		return absent(err)
+	}
+	return absent(b.client.SnapshotService(record.Snapshotter).Remove(ctx, id))
 }

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // killShims ends the shims of an execution that has no task. containerd tells a
@@ -30,20 +28,18 @@ func killShims(namespace, id string) error {
 	return errors.Join(errs...)
 }
 
-// killShim looks again once it holds the process: the number may be another's.
+// killShim checks the process again after it has a handle, because the PID may
+// have been reused. os.Process uses a pidfd if the kernel has them, else the PID.
 func killShim(pid int, namespace, id string) error {
-	fd, err := unix.PidfdOpen(pid, 0)
-	if errors.Is(err, unix.ESRCH) {
-		return nil
-	}
+	process, err := os.FindProcess(pid)
 	if err != nil {
 		return fmt.Errorf("shim %d: %w", pid, err)
 	}
-	defer func() { _ = unix.Close(fd) }()
+	defer func() { _ = process.Release() }()
 	if !isShim(pid, namespace, id) {
 		return nil
 	}
-	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
+	if err := process.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("end shim %d: %w", pid, err)
 	}
 	return nil

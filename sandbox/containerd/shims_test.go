@@ -2,9 +2,12 @@ package containerd
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"syscall"
 	"testing"
+
+	bpf "github.com/elastic/go-seccomp-bpf"
 )
 
 // A shim that containerd has forgotten is ended, and no other.
@@ -40,6 +43,25 @@ func TestForgottenShimIsEnded(t *testing.T) {
 			t.Errorf("%q was ended", other.Args)
 		}
 	}
+}
+
+// Linux before 5.3 has no pidfd_open.
+func TestShimIsEndedWithoutPidfd(t *testing.T) {
+	const child = "SKERRY_TEST_NO_PIDFD"
+	if os.Getenv(child) == "" {
+		cmd := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), child+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return
+	}
+	policy := bpf.Policy{DefaultAction: bpf.ActionAllow, Syscalls: []bpf.SyscallGroup{
+		{Names: []string{"pidfd_open", "pidfd_send_signal"}, Action: bpf.ActionErrno | bpf.Action(syscall.ENOSYS)}}}
+	if err := bpf.LoadFilter(bpf.Filter{NoNewPrivs: true, Flag: bpf.FilterFlagTSync, Policy: policy}); err != nil {
+		t.Fatal(err)
+	}
+	TestForgottenShimIsEnded(t)
 }
 
 // alive is false for one that ended and was not waited for.

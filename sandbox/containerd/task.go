@@ -40,8 +40,8 @@ func (b *Backend) createContainer(ctx context.Context, id string, doc *specs.Spe
 	}
 	record := containers.Container{ID: id, Labels: map[string]string{ownerLabel: b.config.Owner}, Spec: spec,
 		Runtime: containers.RuntimeInfo{Name: b.config.Runtime, Options: options}}
-	if b.config.Image != "" {
-		record.Image, record.Snapshotter, record.SnapshotKey = b.config.Image, b.config.Snapshotter, id
+	if image := b.imageOf(doc); image != "" {
+		record.Image, record.Snapshotter, record.SnapshotKey = image, b.config.Snapshotter, id
 	}
 	_, err = b.client.ContainerService().Create(ctx, record)
 	if errdefs.IsAlreadyExists(err) {
@@ -91,10 +91,8 @@ func (b *Backend) remove(ctx context.Context, id string) error {
 	if err := b.removeTask(ctx, id); err != nil {
 		return err
 	}
-	if b.config.Image != "" {
-		if err := b.dropView(ctx, id); err != nil {
-			return err
-		}
+	if err := b.dropView(ctx, id); err != nil {
+		return err
 	}
 	if err := removeGroups(id); err != nil {
 		return err
