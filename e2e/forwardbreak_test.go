@@ -149,8 +149,14 @@ func TestBrokenForwardsLookBrokenHere(t *testing.T) {
 	if _, err := io.CopyN(io.Discard, conn, 1<<20); err != nil {
 		t.Fatal(err)
 	}
+	// A client that keeps reading reaches the killed server's EOF before the execution ends.
+	read := make(chan error, 1)
+	go func() {
+		_, err := io.Copy(io.Discard, conn)
+		read <- err
+	}()
 	d.cancel(c, e.Id)
-	if _, err := io.Copy(io.Discard, conn); !errors.Is(err, syscall.ECONNRESET) {
+	if err := <-read; !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the execution's end in the middle of an answer: %v", err)
 	}
 	if err := cmd.Wait(); err != nil {

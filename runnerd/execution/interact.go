@@ -205,6 +205,19 @@ type Forward struct {
 	// Closing is closed when the runner shuts down.
 	Closing <-chan struct{}
 	release func()
+	handle  *supervisor.Handle
+}
+
+// Interrupted reports whether the supervisor is stopping the command, or has
+// stopped it. The kernel closes a killed server's sockets in order, so EOF then
+// does not mean that the response is complete.
+func (f *Forward) Interrupted(ctx context.Context) bool {
+	s, err := f.handle.Status(ctx)
+	if err != nil || s.ShimPID != 0 {
+		return s.Stopping != ""
+	}
+	exit, err := f.handle.Wait(ctx)
+	return err != nil || exit.Kind != supervisor.KindExited
 }
 
 // Close breaks the connection off, whatever is on its way, so that its server
@@ -240,7 +253,7 @@ func (e *Engine) Connect(ctx context.Context, agent, id string, port uint16) (*F
 		release()
 		return nil, err
 	}
-	return &Forward{TCPConn: conn, Ended: x.done, Closing: e.ctx.Done(), release: release}, nil
+	return &Forward{TCPConn: conn, Ended: x.done, Closing: e.ctx.Done(), release: release, handle: x.supervisor()}, nil
 }
 
 func tooManyForwards() error {

@@ -69,7 +69,7 @@ func (f *forwarding) run(ctx context.Context, first *skerryv1.PortForwardRequest
 	// It may outlive this call by a moment: it ends when its stream does.
 	sent := make(chan bool, 1)
 	go func() { sent <- f.toServer(first) }()
-	if err := f.toClient(); err != nil {
+	if err := f.toClient(ctx); err != nil {
 		return err
 	}
 	select { // the server says no more, but may still listen
@@ -136,7 +136,7 @@ func (f *forwarding) toServer(msg *skerryv1.PortForwardRequest) (whole bool) {
 	}
 }
 
-func (f *forwarding) toClient() error {
+func (f *forwarding) toClient(ctx context.Context) error {
 	buf := make([]byte, maxForwardData)
 	for {
 		n, err := f.conn.Read(buf)
@@ -146,7 +146,7 @@ func (f *forwarding) toClient() error {
 				return err
 			}
 		}
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, io.EOF) && !f.conn.Interrupted(ctx) {
 			return f.stream.Send(&skerryv1.PortForwardResponse{End: true})
 		}
 		if err != nil {
