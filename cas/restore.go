@@ -186,7 +186,7 @@ func EndRestores(dest string) error {
 		}
 		name := filepath.Join(parent, x.Name())
 		if filepath.Ext(name) == asideSuffix {
-			err := unix.Renameat2(unix.AT_FDCWD, name, unix.AT_FDCWD, dest, unix.RENAME_NOREPLACE)
+			err := atomicfile.RenameNoReplace(unix.AT_FDCWD, name, unix.AT_FDCWD, dest)
 			if err == nil {
 				err = atomicfile.SyncDir(parent)
 			}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/atomicfile"
 	"skerry.internal/proto/problem"
 )
 
@@ -246,7 +247,7 @@ func (p *placer) putOne(item Placement, made string) error {
 		return p.mkdir(parent, name, item.Entry.Mode)
 	}
 	dir := int(parent.Fd())
-	err = unix.Renameat2(unix.AT_FDCWD, made, dir, name, unix.RENAME_NOREPLACE)
+	err = atomicfile.RenameNoReplace(unix.AT_FDCWD, made, dir, name)
 	if !errors.Is(err, fs.ErrExist) {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/atomicfile"
 	"skerry.internal/proto/problem"
 )
 
@@ -156,7 +157,7 @@ func (w *Workspace) movable(dir *os.File, name string) (uint32, error) {
 // that name goes to old, in one step where the file system can.
 func exchange(from, to *os.File, name, old string) error {
 	src, dst := int(from.Fd()), int(to.Fd())
-	err := unix.Renameat2(src, name, dst, name, unix.RENAME_NOREPLACE)
+	err := atomicfile.RenameNoReplace(src, name, dst, name)
 	if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
@@ -167,5 +168,5 @@ func exchange(from, to *os.File, name, old string) error {
 	if err := unix.Renameat(dst, name, unix.AT_FDCWD, old); err != nil {
 		return err
 	}
-	return unix.Renameat2(src, name, dst, name, unix.RENAME_NOREPLACE)
+	return atomicfile.RenameNoReplace(src, name, dst, name)
 }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/atomicfile"
 	"skerry.internal/proto/problem"
 )
 
@@ -170,7 +171,7 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 	if mode == 0 {
 		mode = 0o644
 	}
-	dir, flags := int(parent.Fd()), uint(unix.RENAME_NOREPLACE)
+	dir, rename := int(parent.Fd()), atomicfile.RenameNoReplace
 	var old unix.Stat_t
 	err := unix.Fstatat(dir, name, &old, unix.AT_SYMLINK_NOFOLLOW)
 	switch {
@@ -178,7 +179,7 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 	case err != nil:
 		return pathError(err)
 	default:
-		flags = 0
+		rename = unix.Renameat
 		if err := s.replace(ctx, dir, name, &old, req.IfExists); err != nil {
 			return err
 		}
@@ -187,7 +188,7 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 	if err := s.finish(mode); err != nil {
 		return err
 	}
-	if err := unix.Renameat2(unix.AT_FDCWD, s.name, dir, name, flags); err != nil {
+	if err := rename(unix.AT_FDCWD, s.name, dir, name); err != nil {
 		return pathError(fmt.Errorf("install %s: %w", name, err))
 	}
 	if err := parent.Sync(); err != nil {
