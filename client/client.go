@@ -44,6 +44,7 @@ type Client struct {
 // New returns a client for exactly cfg; use [LoadConfig] to apply the environment
 // and the context file. It does not connect until the first call.
 func New(cfg Config) (*Client, error) {
+	cfg = cfg.completed()
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}

@@ -11,11 +11,12 @@ import (
 	"path/filepath"
 
 	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/textfile"
 )
 
 // Config says which cluster to call, and as whom.
 type Config struct {
-	// Endpoint is a coordinator's URL, or several separated by commas.
+	// Endpoint is a coordinator's URL or HOST[:PORT], or several separated by commas.
 	Endpoint string
 	// Token is the bearer token of an agent or admin.
 	Token string
@@ -39,6 +40,7 @@ func LoadConfig(c Config) (Config, error) {
 	c.Endpoint = cmp.Or(c.Endpoint, os.Getenv("SKERRY_ENDPOINT"))
 	c.Token = cmp.Or(c.Token, os.Getenv("SKERRY_TOKEN"))
 	c.CAFile = cmp.Or(c.CAFile, os.Getenv("SKERRY_CA_FILE"))
+	c = c.completed()
 	if c.Endpoint != "" && c.Token != "" {
 		return c, c.check()
 	}
@@ -50,6 +52,7 @@ func LoadConfig(c Config) (Config, error) {
 		c.Token = saved.Token
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, saved.Endpoint)
+	c = c.completed()
 	return c, c.check()
 }
 
@@ -81,7 +84,7 @@ func (c Config) read() (saved savedContext, err error) {
 	if err != nil {
 		return saved, err
 	}
-	b, err := os.ReadFile(path)
+	b, err := textfile.Read(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return saved, nil
 	}
@@ -99,7 +102,7 @@ func (c Config) check() error {
 	case len(splitEndpoints(c.Endpoint)) == 0:
 		return errors.New("no endpoint; set SKERRY_ENDPOINT and SKERRY_TOKEN, or start one here with: skerry dev")
 	case c.Token == "":
-		return fmt.Errorf("no token for %s; set SKERRY_TOKEN; a saved token continuesly to its own endpoint", c.Endpoint)
+		return fmt.Errorf("no token for %s; set SKERRY_TOKEN; a saved token is sent only to its own endpoint", c.Endpoint)
 	}
 	return checkEndpoints(c.Endpoint)
 }

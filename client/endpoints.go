@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+
+	"skerry.internal/internal/endpoint"
+	"skerry.internal/internal/textfile"
 )
 
 // splitEndpoints gives the endpoints of a list that is separated by commas.
@@ -48,4 +51,11 @@ func within(list, all string) bool {
 		}
 	}
 	return true
+}
+
+// completed gives endpoints a scheme, and trims the token.
+func (c Config) completed() Config {
+	c.Endpoint = strings.Join(endpoint.CompleteAll(strings.Split(c.Endpoint, ","), c.CAFile != ""), ",")
+	c.Token = textfile.Trim(c.Token)
+	return c
 }

@@ -106,3 +106,11 @@ func TestEndpointLists(t *testing.T) {
 		}
 	}
 }
+
+func TestEndpointsAndTokensAsTyped(t *testing.T) {
+	t.Setenv("SKERRY_CA_FILE", "")
+	c, err := LoadConfig(Config{Endpoint: "head, localhost:9", Token: "\ufefftoken\r"})
+	if err != nil || c.Endpoint != "https://head:7420,http://localhost:9" || c.Token != "token" {
+		t.Errorf("%+v, %v", c, err)
+	}
+}

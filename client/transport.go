@@ -5,11 +5,11 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"sync/atomic"
 
 	"skerry.internal/client/internal/failover"
+	"skerry.internal/internal/textfile"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -29,7 +29,7 @@ func newTransport(cfg Config) (*transport, error) {
 		calls = standard.Clone()
 	}
 	if cfg.CAFile != "" {
-		pem, err := os.ReadFile(cfg.CAFile)
+		pem, err := textfile.Read(cfg.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("ca-file: %w", err)
 		}

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net/url"
+	"strings"
 
 	"skerry.internal/internal/endpoint"
 )
@@ -10,7 +11,7 @@ import (
 // Endpoint returns a coordinator's URL. Text without a scheme gets https, and
 // port 7420 if it has none.
 func Endpoint(text string) (string, error) {
-	u, err := url.Parse(endpoint.Complete(text, true))
+	u, err := url.Parse(strings.TrimRight(endpoint.Complete(text, true), "/"))
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" || u.Path != "" {
 		return "", fmt.Errorf("%q is not an endpoint such as head, head:7420 or https://head:7420", text)
 	}

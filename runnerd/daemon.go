@@ -25,6 +25,8 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/cas/reapi"
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/endpoint"
+	"skerry.internal/internal/textfile"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
@@ -123,6 +125,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if d.identity, err = identity.Open(filepath.Join(cfg.DataDir, "tls")); err != nil {
 		return err
 	}
+	d.cfg.Coordinators = endpoint.CompleteAll(cfg.Coordinators, d.identity.Ready() || cfg.JoinTokenFile != "" || cfg.TLS.CAFile != "")
 	d.registerSelf(d.deps.Metrics)
 	if d.membership, err = d.newMembership(); err != nil {
 		return err
@@ -350,7 +353,7 @@ func (d *Daemon) onLink(endpoint string, up bool) {
 // Token reads the configured token file; each dial calls it, so that a new
 // token is used without a restart.
 func (c Config) Token() (string, error) {
-	b, err := os.ReadFile(c.TokenFile)
+	b, err := textfile.Read(c.TokenFile)
 	if err != nil {
 		return "", fmt.Errorf("token_file: %w", err)
 	}
@@ -398,7 +401,7 @@ func (t TLS) config() (*tls.Config, error) {
 	if t.CAFile == "" {
 		return c, nil
 	}
-	pem, err := os.ReadFile(t.CAFile)
+	pem, err := textfile.Read(t.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("tls.ca_file: %w", err)
 	}

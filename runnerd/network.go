@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/textfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/egress"
 )
@@ -158,7 +158,7 @@ func (n Network) gateway(dir, socket, runner string) (egress.Config, error) {
 	}
 	var auth string
 	if file := n.UpstreamProxy.AuthFile; file != "" {
-		b, err := os.ReadFile(file)
+		b, err := textfile.Read(file)
 		if err != nil {
 			return c, fmt.Errorf("network.upstream_proxy.auth_file: %w", err)
 		}

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
+
+	"skerry.internal/internal/textfile"
 )
 
 // minToken is the fewest bytes of a token: other users of the host can try.
@@ -32,7 +34,7 @@ func ReadToken(file string) (Token, error) {
 	if info.Mode().Perm()&0o077 != 0 {
 		return Token{}, fmt.Errorf("%s: others may read it; run: chmod 600 %s", file, file)
 	}
-	b, err := os.ReadFile(file)
+	b, err := textfile.Read(file)
 	if err != nil {
 		return Token{}, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
+	"skerry.internal/internal/textfile"
 )
 
 // needsNoStore keeps the flag that all other store commands require from
@@ -131,7 +132,7 @@ func signingKey(path string) (ed25519.PrivateKey, error) {
 	text := []byte(os.Getenv(signingKeyEnv))
 	if path != "" {
 		var err error
-		if text, err = os.ReadFile(path); err != nil {
+		if text, err = textfile.Read(path); err != nil {
 			return nil, err
 		}
 	} else if len(text) == 0 {
@@ -145,7 +146,7 @@ const grantEnv = "SKERRY_GRANT"
 // grantToken finds the token that --grant means.
 func grantToken(flag string) (string, error) {
 	if path, isFile := strings.CutPrefix(flag, "@"); isFile {
-		text, err := os.ReadFile(path)
+		text, err := textfile.Read(path)
 		return strings.TrimSpace(string(text)), err
 	}
 	if flag == "" {

@@ -18,6 +18,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
+	"skerry.internal/internal/textfile"
 	"skerry.internal/runnerd/peerrpc"
 )
 
@@ -28,7 +29,7 @@ func (t *tlsFlags) pool() (*x509.CertPool, error) {
 	if t.ca == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(t.ca)
+	text, err := textfile.Read(t.ca)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +128,7 @@ func (o *serveFlags) serve(ctx context.Context, s *cas.Store, ready func(serveRe
 }
 
 func publicKey(path string) (ed25519.PublicKey, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}

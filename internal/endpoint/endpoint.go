@@ -10,16 +10,17 @@ import (
 const defaultPort = "7420"
 
 // Complete turns HOST or HOST:PORT into an https URL. A loopback host gets http,
-// which skerry dev serves, unless tls is set. Other text loses only surrounding
-// white space and trailing slashes; the caller validates the result.
+// which skerry dev serves, unless tls is set. The caller validates the result.
 func Complete(text string, tls bool) string {
-	hasScheme := strings.Contains(text, ":/")
+	if strings.Contains(text, ":/") {
+		return text
+	}
 	text = strings.TrimRight(strings.TrimSpace(text), "/")
 	if net.ParseIP(text) != nil {
 		text = net.JoinHostPort(text, defaultPort)
 	}
 	u, err := url.Parse("https://" + text)
-	if hasScheme || err != nil || u.Hostname() == "" || u.Host != text {
+	if err != nil || u.Hostname() == "" || u.Host != text {
 		return text
 	}
 	if u.Port() == "" {

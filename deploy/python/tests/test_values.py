@@ -40,10 +40,16 @@ class Context(unittest.TestCase):
         with self.assertRaisesRegex(ValueError, "no token for http://c:1"):
             resolve("http://c:1")
 
+    def test_endpoints_and_tokens_as_typed(self) -> None:
+        context = resolve("head, head2:9,localhost:9", "\ufefftoken\r\n")
+        self.assertEqual(context.endpoints, ("https://head:7420", "https://head2:9", "http://localhost:9"))
+        self.assertEqual(context.token, "token")
+        self.assertEqual(resolve("127.0.0.1", "token", "ca.pem").endpoints, ("https://127.0.0.1:7420",))
+
     def test_what_cannot_be_called_is_refused(self) -> None:
         with self.assertRaisesRegex(ValueError, "no endpoint"):
             resolve()
-        for endpoint in ("skerry:7420", "ftp://a", "http://me@a", "http://a,http://b/path"):
+        for endpoint in ("skerry:port", "ftp://a", "http://me@a", "http://a,http://b/path"):
             with self.assertRaisesRegex(ValueError, "^endpoint: "):
                 resolve(endpoint, "token")
         with self.assertRaisesRegex(ValueError, "^ca_file: /none has no"):

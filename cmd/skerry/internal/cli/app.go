@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/cliflag"
 )
 
 // exitError ends the program with a code and, unless err is nil, a message.
@@ -49,7 +50,7 @@ func (p Program) Run(ctx context.Context, args []string, stdin *os.File, stdout,
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := cliflag.Adapt(root).ExecuteContextC(ctx)
 	if err == nil {
 		return 0
 	}

@@ -3,13 +3,13 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/textfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -80,7 +80,7 @@ func readLock(path string) ([]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
-	b, err := os.ReadFile(path)
+	b, err := textfile.Read(path)
 	if err == nil && len(b) == 0 {
 		err = errors.New("is empty")
 	}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import ssl
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -30,8 +31,10 @@ def resolve(endpoint: str = "", token: str = "", ca_file: str = "", context_file
     """Arguments come first, then SKERRY_ENDPOINT, SKERRY_TOKEN and SKERRY_CA_FILE, then
     the context file (SKERRY_CONTEXT, or context.json in the user's configuration),
     which `skerry dev` writes. Several endpoints are separated by commas."""
+    ca_file = ca_file or os.environ.get("SKERRY_CA_FILE", "")
     endpoint = endpoint or os.environ.get("SKERRY_ENDPOINT", "")
-    token = token or os.environ.get("SKERRY_TOKEN", "")
+    endpoint = ",".join(_complete(one.strip(), bool(ca_file)) for one in endpoint.split(","))
+    token = (token or os.environ.get("SKERRY_TOKEN", "")).removeprefix("\ufeff").strip()
     if not (endpoint and token):
         saved = _saved(context_file)
         known = _split(saved.get("endpoint", ""))
@@ -46,7 +49,16 @@ def resolve(endpoint: str = "", token: str = "", ca_file: str = "", context_file
         raise ValueError(f"no token for {endpoint}; set SKERRY_TOKEN; a saved token goes only to its own endpoint")
     for one in endpoints:
         _check(one, alone=len(endpoints) == 1)
-    return Context(endpoints, token, ca_file or os.environ.get("SKERRY_CA_FILE", ""))
+    return Context(endpoints, token, ca_file)
+
+
+def _complete(text: str, tls: bool) -> str:
+    """Turns HOST[:PORT] into a URL: https, or http for loopback without a CA file."""
+    match = re.fullmatch(r"([\w.-]+|\[[\da-fA-F:.]+\])(:\d+)?/*", text)
+    if not match:
+        return text
+    plain = not tls and re.fullmatch(r"localhost|127(\.\d+){3}|\[::1\]", match[1])
+    return f"{'http' if plain else 'https'}://{match[1]}{match[2] or ':7420'}"
 
 
 def _split(text: str) -> tuple[str, ...]:
@@ -66,7 +78,7 @@ def _check(endpoint: str, alone: bool) -> None:
 def _saved(context_file: str) -> dict[str, str]:
     path = Path(context_file or os.environ.get("SKERRY_CONTEXT") or _default())
     try:
-        text = path.read_text()
+        text = path.read_bytes()
     except FileNotFoundError:
         return {}
     try:
