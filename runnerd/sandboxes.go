@@ -20,6 +20,8 @@ type Sandbox struct {
 	// Backends to try in order: bubblewrap, containerd. The first that works and meets require_tier runs all sandboxes.
 	Backends   []string   `yaml:"backends"`
 	Containerd Containerd `yaml:"containerd"`
+	// Images that a request may select. The runner pulls each on first use. Needs the containerd backend.
+	Images []string `yaml:"images"`
 	// Path of bubblewrap. Empty searches PATH.
 	Bwrap string `yaml:"bwrap"`
 	// Path of runnerd-shim. Empty means the directory of runnerd.
@@ -44,6 +46,10 @@ type Containerd struct {
 	Image string `yaml:"image"`
 	// Snapshotter that unpacks the image.
 	Snapshotter string `yaml:"snapshotter"`
+	// Directory of registry mirrors and certificates (HOST/hosts.toml). Empty means /etc/containerd/certs.d.
+	HostsDir string `yaml:"hosts_dir"`
+	// File with registry credentials, as docker login writes it. Empty means anonymous pulls.
+	AuthFile string `yaml:"auth_file"`
 }
 
 // What Containerd.Rootfs may be.

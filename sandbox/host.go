@@ -135,13 +135,10 @@ func (h *Host) document(p Policy) (*specs.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.Spec()
+	return h.backendSpec(p)
 }
 
 func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
-	if len(p.Devices) > 0 && h.config.Backend != Bubblewrap {
-		return supervisor.Spec{}, &PolicyError{"Devices", "sandboxes by " + h.config.Backend + " get no devices; put bubblewrap first", nil}
-	}
 	doc, err := h.document(p)
 	if err != nil {
 		return supervisor.Spec{}, err

@@ -80,6 +80,8 @@ type Policy struct {
 	// Rootfs is the host path of the read-only root (see BuildRootfs): /etc,
 	// mount points, nothing else.
 	Rootfs string
+	// Image replaces the default root file system. Call Host.PullImage first.
+	Image string
 	// System directories of the host are seen read-only at their own paths.
 	System []string
 	// Workspace is the host path of the directory seen at WorkspaceDir. It must
