@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"skerry.internal/internal/textfile"
 )
 
 // Header is a header field that the gateway puts into plain requests for the
@@ -71,7 +73,11 @@ func (h Header) value() (string, error) {
 	if err != nil {
 		return "", errors.New("can't be read")
 	}
-	text := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
+	decoded, err := textfile.Decode(b)
+	if err != nil {
+		return "", errors.New("can't be read")
+	}
+	text := strings.TrimSuffix(strings.TrimSuffix(string(decoded), "\n"), "\r")
 	switch {
 	case text == "":
 		return "", errors.New("is empty")
