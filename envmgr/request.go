@@ -179,7 +179,7 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 	if req.Manager == "" {
 		req.Manager = env.Manager
 	}
-	m, err := s.manager(ctx, "manager", req.Manager, env.Language)
+	m, err := s.managerIn(ctx, env, req.Manager)
 	if err != nil {
 		return env, Revision{}, err
 	}

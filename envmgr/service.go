@@ -220,6 +220,16 @@ func hashOf(request any) (string, error) {
 	return hex.EncodeToString(sum[:]), nil
 }
 
+// managerIn finds the manager of a change. A conda environment has its own pip,
+// so the host needs none.
+func (s *Service) managerIn(ctx context.Context, env Environment, name string) (Manager, error) {
+	m, err := s.manager(ctx, "manager", name, env.Language)
+	if own, missing := s.named(name); err != nil && missing == nil && name == "pip" && env.Manager == "conda" && env.Language == Python {
+		return own, nil
+	}
+	return m, err
+}
+
 // manager finds one by name; "": the first that knows the language and that the
 // host can run.
 func (s *Service) manager(ctx context.Context, field, name string, l Language) (Manager, error) {

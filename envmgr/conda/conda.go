@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/envmgr/internal/pydriver"
 )
 
 //go:embed driver.py
@@ -38,7 +39,7 @@ var shipped []byte
 // Config is what an operator chooses.
 type Config struct {
 	// Python is the host's interpreter, where sandboxes see it, that runs our driver.
-	// Environments don't use it.
+	// Only Rattler requires it.
 	Python string
 	// Command is micromamba, mamba or conda. Rattler is the directory that py-rattler
 	// was installed in. Both must lie where sandboxes see them. Neither: a command
@@ -195,9 +196,29 @@ func (m *Manager) step(p plan, name, does string) (envmgr.Step, error) {
 	if err != nil {
 		return envmgr.Step{}, fmt.Errorf("plan of step %s: %w", name, err)
 	}
-	return envmgr.Step{Name: name, Argv: []string{m.cfg.Python, "-I", envmgr.ScratchDir + "/driver.py"}, Timeout: m.cfg.Timeout,
-		Files: map[string][]byte{"driver.py": driver, "layers.py": Layers, "withrattler.py": withRattler, "withcommand.py": withCommand, "plan.json": b},
-		Env:   map[string]string{"LC_ALL": "C.UTF-8", "PYTHONNOUSERSITE": "1", "PYTHONDONTWRITEBYTECODE": "1"}}, nil
+	s := pydriver.Step(name, m.cfg.Python, map[string][]byte{"driver.py": driver, "layers.py": Layers, "withrattler.py": withRattler, "withcommand.py": withCommand, "plan.json": b})
+	s.Timeout = m.cfg.Timeout
+	if p.Tool == "rattler" { // the library belongs to the host's Python
+		s.Argv = []string{m.cfg.Python, "-I", envmgr.ScratchDir + "/driver.py"}
+	} else if does == "make" && p.Operation != string(envmgr.OpUninstall) {
+		s.Files["bootstrap"] = []byte(strings.Join(p.bootstrap(), "\n") + "\n")
+	}
+	return s, nil
+}
+
+// bootstrap is the command that installs a Python for the driver if there is none.
+func (p *plan) bootstrap() []string {
+	argv := []string{p.Path, "create", "python>=3.6", "--yes", "--quiet", "--copy", "--override-channels"}
+	if p.Tool != "conda" {
+		argv = append(argv, "--no-rc", "--no-env", "--root-prefix", envmgr.ScratchDir+"/root")
+	}
+	if p.Offline {
+		argv = append(argv, "--offline")
+	}
+	for _, channel := range p.Channels {
+		argv = append(argv, "--channel", channel)
+	}
+	return argv
 }
 
 // adopted looks at what came from another runner. Its digest says that it is whole;

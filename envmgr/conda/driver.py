@@ -1,6 +1,6 @@
 """One step of a change of a conda environment: reads plan.json, does what it says
-to the prefix and leaves result.json. It runs in the step's sandbox under the
-host's interpreter, isolated (-I); the environment has an interpreter of its own.
+to the prefix and leaves result.json. It runs in the step's sandbox under
+Python 3.6 or newer, isolated (-I); the environment has an interpreter of its own.
 """
 
 import json
@@ -8,6 +8,7 @@ import os
 import pathlib
 import platform
 import re
+import shutil
 import subprocess
 import sys
 
@@ -102,6 +103,8 @@ def make():
     have = layers.records(PREFIX)
     scripts(have, before)
     compiled(have)
+    if [int(n) for n in re.findall("[0-9]+", have.get("python", {}).get("version", ""))[:2]] >= [3, 6]:
+        shutil.rmtree(PREFIX / ".skerry-python", ignore_errors=True)  # see start.sh
 
 
 def scripts(have, before):
@@ -184,7 +187,7 @@ def unusable(name, have):
 
 def fails(name, what, argv):
     try:
-        run = subprocess.run(argv, cwd="/tmp", stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, errors="replace",
+        run = subprocess.run(argv, cwd="/tmp", stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, universal_newlines=True, errors="replace",
                              check=False, timeout=IMPORT_SECONDS)
         why = (run.stderr.strip().splitlines() or [f"exit code {run.returncode}"])[-1] if run.returncode else ""
     except (OSError, subprocess.TimeoutExpired) as e:
@@ -212,7 +215,7 @@ def this_platform(have):
     program, package = (("python", "python") if PLAN["language"] == "python" else ("R", "r-base"))
     if package not in have:
         raise Refused("is not installed, and the environment is for " + PLAN["language"], package, "install it")
-    run = subprocess.run([str(PREFIX / "bin" / program), "--version"], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
+    run = subprocess.run([str(PREFIX / "bin" / program), "--version"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, check=False,
                          timeout=IMPORT_SECONDS)
     said = re.search(r"[0-9]+\.[0-9][0-9a-z.]*", run.stdout)
     if run.returncode != 0 or not said:

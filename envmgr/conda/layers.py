@@ -2,17 +2,61 @@
 conda's tools keep in conda-meta. Drivers of other managers use it too.
 """
 
-import importlib.metadata
+import csv
+import email
 import json
+import os
+import pathlib
 import re
 import subprocess
+from typing import Iterable, List, Optional
+
+
+class Distribution:
+    """An installed Python package. importlib.metadata needs Python 3.8, and hides missing files since 3.12."""
+
+    def __init__(self, path: pathlib.Path) -> None:
+        self.path = path
+        self.metadata_file = next((f for f in (path / "METADATA", path / "PKG-INFO") if f.is_file()), path)
+        self.metadata = email.message_from_string(self.read_text(str(self.metadata_file)) or "")
+        self.version = self.metadata["Version"]
+
+    def read_text(self, name: str) -> Optional[str]:
+        file = self.path / name
+        return file.read_text(encoding="utf-8", errors="replace") if file.is_file() else None
+
+    def lines(self, name: str) -> List[str]:
+        return [line for line in (self.read_text(name) or "").splitlines() if line]
+
+    @property
+    def files(self) -> List[pathlib.Path]:
+        """Paths relative to the site directory."""
+        names = [row[0] for row in csv.reader(self.lines("RECORD"))]
+        names += [os.path.normpath(os.path.join(self.path.name, line)) for line in self.lines("installed-files.txt")]
+        return [pathlib.Path(name) for name in names]
+
+    @property
+    def requires(self) -> List[str]:
+        found, extra, marker = self.metadata.get_all("Requires-Dist") or [], "", ""
+        for line in [] if found else self.lines("requires.txt"):
+            if line.startswith("["):
+                extra, _, marker = line.strip("[]").partition(":")
+            elif not extra:
+                found.append(f"{line}; {marker}" if marker else line)
+        return found
+
+
+def installed(sites: Iterable[str]) -> List[Distribution]:
+    """The packages in site directories. One may be a link to another, as lib64 is on RHEL."""
+    real = sorted({os.path.realpath(site) for site in sites})
+    return [Distribution(p) for site in real for p in sorted(pathlib.Path(site).glob("*-info")) if p.suffix in (".dist-info", ".egg-info")]
 
 
 def records(prefix):
     """The records of conda's packages, by name; none where conda made nothing."""
     found = {}
     for file in sorted((prefix / "conda-meta").glob("*.json")):
-        record = json.loads(file.read_text())
+        record = json.loads(file.read_text(encoding="utf-8"))
         found[record["name"]] = record
     return found
 
@@ -38,8 +82,8 @@ def distributions(prefix, have):
         return [], []
     files = {file for record in have.values() for file in record.get("files", ())}
     own, others = [], []
-    for d in importlib.metadata.distributions(path=[str(where)]):
-        (own if str((d._path / "METADATA").relative_to(prefix)) in files else others).append(d)
+    for d in installed([str(where)]):
+        (own if os.path.relpath(d.metadata_file, prefix) in files else others).append(d)
     return own, others
 
 
@@ -56,7 +100,7 @@ def markers(python):
             "platform_machine": platform.machine(), "platform_release": platform.release(), "platform_system": platform.system(),
             "platform_version": platform.version(), "platform_python_implementation": platform.python_implementation(),
             "python_full_version": version, "python_version": ".".join(version.split(".")[:2]), "extra": ""}))"""
-    return json.loads(subprocess.run([python, "-I", "-c", code], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True).stdout)
+    return json.loads(subprocess.run([python, "-I", "-c", code], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, check=True).stdout)
 
 
 def needs_missing(name, d, found, markers):

@@ -51,9 +51,6 @@ func (m *Manager) tool(ctx context.Context) (tool, error) {
 }
 
 func (m *Manager) find(ctx context.Context) (tool, error) {
-	if info, err := os.Stat(m.cfg.Python); err != nil || info.IsDir() || info.Mode()&0o111 == 0 {
-		return tool{}, fmt.Errorf("%s is not a Python interpreter, which the driver needs (environments.python)", m.cfg.Python)
-	}
 	switch {
 	case m.cfg.Command != "":
 		return askCommand(ctx, m.cfg.Command)

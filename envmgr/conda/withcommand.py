@@ -16,7 +16,7 @@ class Command:
         self.plan, self.scratch, self.explained = plan, scratch, explained
 
     def version(self):
-        run = subprocess.run([self.plan["path"], "--version"], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True)
+        run = subprocess.run([self.plan["path"], "--version"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, check=True)
         return run.stdout.split("\n")[0].split()[-1]
 
     def fits(self, spec, prefix, record):
@@ -82,7 +82,7 @@ class Command:
         print("+", " ".join(argv), flush=True)
         environment = {**os.environ, "CONDA_PKGS_DIRS": str(self.scratch / "root" / "pkgs"), "CONDA_REPORT_ERRORS": "false"}
         began = time.time()
-        run = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", env=environment, check=False)
+        run = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, errors="replace", env=environment, check=False)
         print(f"ended with {run.returncode} after {time.time() - began:.0f} s", flush=True)
         sys.stderr.write(run.stderr)
         said = answer(run.stdout)

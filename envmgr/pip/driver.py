@@ -1,10 +1,9 @@
 """One step of a change of a Python environment: reads plan.json, does what it
 says to the prefix and leaves result.json. It runs in the step's sandbox under
-the host's interpreter, isolated (-I), with the standard library and pip alone.
+Python 3.6 or newer, isolated (-I), with the standard library and pip alone.
 """
 
 import hashlib
-import importlib.metadata
 import json
 import os
 import pathlib
@@ -12,7 +11,9 @@ import platform
 import re
 import subprocess
 import sys
+import types
 import urllib.parse
+from typing import Any, Dict, List
 
 SCRATCH = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(SCRATCH))
@@ -54,7 +55,7 @@ BARE = r"lines of output\]|See above for output|Encountered error while generati
 def told(argv):
     """Runs a command whose errors, which also go to the log, say what is wrong."""
     print("+", " ".join(argv), flush=True)
-    process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, errors="replace")
+    process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, universal_newlines=True, errors="replace")
     errors, said = [], []
     for line in process.stderr:
         sys.stderr.write(line)
@@ -110,7 +111,27 @@ def pip():
     common = ["--isolated", "--no-input", "--disable-pip-version-check"]
     if "pip" in BELOW:
         return [PYTHON, "-I", "-m", "pip", *common]
-    return [PLAN["interpreter"], "-I", "-m", "pip", *common, "--python", PYTHON]
+    # The host's pip, without the host's other packages. --python needs pip 22.3.
+    link = SCRATCH / "host" / "pip"
+    link.parent.mkdir()
+    link.symlink_to(os.path.dirname(own_pip().__file__))
+    return [PYTHON, "-I", str(link), *common]
+
+
+def own_pip() -> types.ModuleType:
+    try:
+        import pip
+    except ImportError:
+        raise Refused("neither the host nor the environment has pip", remedy="install pip with manager conda first") from None
+    return pip
+
+
+def pip_release() -> List[int]:
+    version = BELOW["pip"].version if "pip" in BELOW else own_pip().__version__
+    release = [int(n) for n in re.findall("[0-9]+", version)[:2]]
+    if release < [21, 3]:
+        raise Refused(f"is version {version}, but 21.3 or newer is needed", "pip", "install 'pip>=21.3' with manager conda first")
+    return release
 
 
 def kept():
@@ -148,7 +169,10 @@ def wanted(packages=None):
 
 
 def install():
-    argv = [*pip(), "--no-cache-dir", "install", "--no-compile", "--report", str(SCRATCH / "report.json"), "--progress-bar", "off"]
+    argv = [*pip(), "--no-cache-dir", "install", "--no-compile", "--progress-bar", "off"]
+    report, reports = SCRATCH / "report", pip_release() >= [23]
+    # Older versions build a setup.py with the environment's setuptools, which may be missing.
+    argv += ["--report", str(report)] if reports else ["--log", str(report), "--use-pep517"]
     if PLAN.get("only_binary"):
         argv.append("--only-binary=:all:")
     if PLAN.get("locked"):
@@ -157,7 +181,7 @@ def install():
     out = []
     for packages in calls():
         told([*argv, "--requirement", wanted(packages)])
-        out += fetched(json.loads((SCRATCH / "report.json").read_text()))
+        out += fetched(json.loads(report.read_text()) if reports else report_of_log(report.read_text(errors="replace")))
     compiled()
     unasked()
     return {"fetched": out}
@@ -166,11 +190,11 @@ def install():
 def unasked():
     """A lock names all packages to the tool, which then takes all for asked for."""
     for d in installed():
-        mark = d._path / "REQUESTED"
+        mark = d.path / "REQUESTED"
         if layers.normal(d.metadata["Name"] or "") in (PLAN.get("unasked") or ()) and mark.exists():
             mark.unlink()
-            record = (d._path / "RECORD").read_text().splitlines(keepends=True)
-            (d._path / "RECORD").write_text("".join(line for line in record if not line.startswith(f"{d._path.name}/REQUESTED,")))
+            record = (d.path / "RECORD").read_text().splitlines(keepends=True)
+            (d.path / "RECORD").write_text("".join(line for line in record if not line.startswith(f"{d.path.name}/REQUESTED,")))
 
 
 def calls():
@@ -184,6 +208,19 @@ def calls():
 def compiled():
     """Byte code that needs no time stamps: a copy of the prefix has others."""
     command([PYTHON, "-I", "-m", "compileall", "-q", "-q", "-j", "0", "--invalidation-mode", "unchecked-hash", site()])
+
+
+def report_of_log(log: str) -> Dict[str, Any]:
+    """Imitates --report, which has digests since pip 23. The log also names candidates that pip rejected."""
+    wanted = {layers.normal(f"{name}-{version}"): {"name": name, "version": version} for name, version in versions().items()}
+    items = []
+    for link in re.findall(r"Added (?:.*? from )??([a-z]+://\S+).* to build tracker", log):
+        url, fragment = urllib.parse.urldefrag(link)
+        file = urllib.parse.unquote(urllib.parse.urlparse(url).path.rsplit("/", 1)[-1])
+        stem = layers.normal("-".join(file.split("-")[:2]) if file.endswith(".whl") else re.sub(r"(\.tar)?\.\w+$", "", file))
+        if stem in wanted:
+            items.append({"metadata": wanted[stem], "download_info": {"url": url, "archive_info": {"hashes": dict(urllib.parse.parse_qsl(fragment))}}})
+    return {"install": items}
 
 
 def fetched(report):
@@ -256,10 +293,10 @@ def uv_fetched(compile, new):
     if not pins:
         return out
     (SCRATCH / "taken.txt").write_text(pins)
-    run = command([*compile, *uv_sources(), "--no-deps", "--format", "pylock.toml", "--no-header", "--quiet", str(SCRATCH / "taken.txt")], stdout=subprocess.PIPE, text=True)
+    run = command([*compile, *uv_sources(), "--no-deps", "--format", "pylock.toml", "--no-header", "--quiet", str(SCRATCH / "taken.txt")], stdout=subprocess.PIPE, universal_newlines=True)
     try:
         taken = toml(run.stdout)["packages"] if run.returncode == 0 else []
-    except ValueError:
+    except (ValueError, ImportError):
         taken = []
     if not taken:
         print("uv does not tell the digests of what it took: a rebuild can't check these files", file=sys.stderr)
@@ -299,7 +336,7 @@ def uv_sources():
 def inside(expression):
     """What the environment's own interpreter says."""
     run = subprocess.run([PYTHON, "-I", "-c", f"import json, sys, sysconfig, platform, os; print(json.dumps({expression}))"],
-                         stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False, timeout=IMPORT_SECONDS)
+                         stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, check=False, timeout=IMPORT_SECONDS)
     if run.returncode != 0:
         raise Refused("the environment's interpreter does not run: " + run.stderr.strip()[-500:], package="python")
     try:
@@ -313,35 +350,34 @@ def site():
 
 
 def installed():
-    paths = list(dict.fromkeys(inside("[sysconfig.get_path('purelib'), sysconfig.get_path('platlib')]")))
-    return list(importlib.metadata.distributions(path=paths))
+    return layers.installed(inside("[sysconfig.get_path('purelib'), sysconfig.get_path('platlib')]"))
 
 
 def check():
     """Looks at the whole prefix, which is read-only, and at what was asked for."""
     from pip._vendor.packaging.requirements import Requirement
 
-    markers, lower, found, problems = layers.markers(PYTHON), {d._path for d in BELOW.values()}, {}, []
+    markers, lower, found, problems = layers.markers(PYTHON), {d.path for d in BELOW.values()}, {}, []
     for d in installed():
-        if d._path in lower:
+        if d.path in lower:
             continue
         name = d.metadata["Name"]
         if not name or not d.version:
-            problems.append({"package": pathlib.Path(str(d._path)).name, "detail": "its metadata is incomplete"})
+            problems.append({"package": pathlib.Path(str(d.path)).name, "detail": "its metadata is incomplete"})
             continue
         if layers.normal(name) in found or layers.normal(name) in BELOW:
             problems.append({"package": layers.normal(name), "detail": "is installed twice"})
         found[layers.normal(name)] = d
     for name, d in found.items():
-        problems += files_missing(name, d) + layers.needs_missing(name, d, BELOW | found, markers)
-    problems += asked_for(BELOW | found, markers, Requirement)
+        problems += files_missing(name, d) + layers.needs_missing(name, d, {**BELOW, **found}, markers)
+    problems += asked_for({**BELOW, **found}, markers, Requirement)
     return {"problems": problems, "packages": [layers.package(r) for r in CONDA.values()] + [package(n, d) for n, d in found.items()], "platform": this_platform()}
 
 
 def files_missing(name, d):
     if d.read_text("RECORD") is None and d.read_text("installed-files.txt") is None:
         return [{"package": name, "detail": "has no list of its files (RECORD)"}] if d.read_text("direct_url.json") or d.read_text("WHEEL") else []
-    lost = [str(f) for f in d.files or () if not str(f).endswith(".pyc") and not os.path.lexists(d.locate_file(f))]
+    lost = [str(f) for f in d.files or () if not str(f).endswith(".pyc") and not os.path.lexists(d.path.parent / f)]
     return [{"package": name, "detail": f"{len(lost)} of its files are missing, such as {lost[0]}"}] if lost else []
 
 
@@ -378,7 +414,7 @@ def not_importable(name, d):
     for module in modules(name, d):
         try:
             run = subprocess.run([PYTHON, "-I", "-c", "import importlib, sys; importlib.import_module(sys.argv[1])", module], cwd="/tmp",
-                                 stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True, errors="replace",
+                                 stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, universal_newlines=True, errors="replace",
                                  check=False, timeout=IMPORT_SECONDS)
             why = run.stderr.strip().splitlines()[-1:] or [f"exit code {run.returncode}"] if run.returncode else []
         except subprocess.TimeoutExpired:
@@ -421,11 +457,9 @@ def this_platform():
 
 
 def tools():
-    import pip
-
-    out = {"python": platform.python_version(), "pip": pip.__version__}
+    out = {"python": platform.python_version(), "pip": own_pip().__version__}
     if PLAN.get("uv"):
-        run = subprocess.run([PLAN["uv"], "--version"], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True)
+        run = subprocess.run([PLAN["uv"], "--version"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, check=True)
         out["uv"] = run.stdout.split()[1]
     return out
 
@@ -436,8 +470,9 @@ def main():
         directory = SCRATCH / variable.lower()
         directory.mkdir(exist_ok=True)
         os.environ[variable] = str(directory)
-    result = {"tools": tools()}
+    result = {}
     try:
+        result["tools"] = tools()
         if PLAN["step"] == "check":
             result.update(check())
         elif PLAN["operation"] == "create":

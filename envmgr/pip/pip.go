@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/conda"
+	"skerry.internal/envmgr/internal/pydriver"
 )
 
 //go:embed driver.py
@@ -71,7 +72,10 @@ func (m *Manager) Available(ctx context.Context) error {
 			return fmt.Errorf("%s is not a program (environments.uv)", m.cfg.UV)
 		}
 	}
-	_, err := m.site(ctx)
+	site, err := m.site(ctx)
+	if err == nil && site.OldPip != "" && m.cfg.UV == "" {
+		return fmt.Errorf("the host has pip %s, but 21.3 or newer is needed; use manager conda, or upgrade the pip of environments.python", site.OldPip)
+	}
 	return err
 }
 
@@ -178,8 +182,9 @@ func (m *Manager) step(p plan, name string, hosts []string, ca []byte) (envmgr.S
 	if ca != nil {
 		files["ca.pem"] = ca
 	}
-	return envmgr.Step{Name: name, Argv: []string{m.cfg.Interpreter, "-I", envmgr.ScratchDir + "/driver.py"}, Files: files, Hosts: hosts,
-		Env: map[string]string{"LC_ALL": "C.UTF-8", "PYTHONNOUSERSITE": "1", "PYTHONDONTWRITEBYTECODE": "1"}, Timeout: m.cfg.Timeout}, nil
+	s := pydriver.Step(name, m.cfg.Interpreter, files)
+	s.Hosts, s.Timeout = hosts, m.cfg.Timeout
+	return s, nil
 }
 
 const maxCertificates = 4 << 20

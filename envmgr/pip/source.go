@@ -155,12 +155,20 @@ type siteConfig struct {
 	Cert  string   `json:"cert"`
 	// Version of the interpreter.
 	Version string `json:"version"`
+	// OldPip is pip's version if that is too old to install packages.
+	OldPip string `json:"old_pip"`
 }
 
 // askSite has the host's own pip say what it would use: the default index is in
 // no other place. The program text is ours and the configuration the operator's.
 const askSite = `
-import json, platform
+import json, platform, re, sys
+if sys.version_info < (3, 6):
+    sys.exit("it is Python %s, but 3.6 or newer is needed" % platform.python_version())
+import pip
+release = [int(n) for n in re.findall("[0-9]+", pip.__version__)[:2]]
+if release < [19]:
+    sys.exit("it has pip %s, but 21.3 or newer is needed" % pip.__version__)
 from pip._internal.models.index import PyPI
 from pip._internal.configuration import Configuration
 c = Configuration(isolated=False)
@@ -176,7 +184,7 @@ for key, value in have.items():
 index = found.get("index-url") or PyPI.simple_url
 files = [PyPI.file_storage_domain + ":443"] if index == PyPI.simple_url else []
 print(json.dumps({"index": index, "extra": found.get("extra-index-url", "").split(), "links": [], "files": files, "cert": found.get("cert", ""),
-    "version": platform.python_version()}))
+    "version": platform.python_version(), "old_pip": pip.__version__ if release < [21, 3] else ""}))
 `
 
 const siteTimeout = 30 * time.Second
@@ -196,7 +204,7 @@ func (m *Manager) site(ctx context.Context) (siteConfig, error) {
 		err = json.Unmarshal(out, &c)
 	}
 	if err != nil {
-		return c, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin: install pip for this interpreter (python3-pip)", "the host's %s has no pip that can be asked: %s", m.cfg.Interpreter, whyNot(err))
+		return c, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin to install or upgrade pip (python3-pip) for environments.python; in a conda environment, indexUrl or environments.preset also works", "the host's %s has no usable pip: %s", m.cfg.Interpreter, whyNot(err))
 	}
 	m.asked = &c
 	return c, nil

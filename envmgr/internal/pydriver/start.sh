@@ -1,0 +1,24 @@
+#!/bin/sh
+# Runs driver.py with the best Python in the sandbox. $1 is the host's, which may
+# be old or missing. If there is none, the command in the file "bootstrap" (one
+# argument per line) installs one.
+set -eu
+host=$1 own=/opt/env/bin/python spare=/opt/env/.skerry-python
+
+usable='import sys; assert sys.version_info >= (3, 6)'
+with_pip="$usable; import pip; assert [int(n) for n in pip.__version__.split('.')[:2]] >= [21, 3]"
+
+try() {
+	if "$1" -I -c "$2" 2>/dev/null; then exec "$1" -I /workspace/driver.py; fi
+}
+try "$host" "$with_pip"
+try $own "$with_pip"
+for python in "$host" $spare/bin/python $own; do try "$python" "$usable"; done
+
+if [ -e /workspace/bootstrap ]; then
+	set --
+	while IFS= read -r argument; do set -- "$@" "$argument"; done </workspace/bootstrap
+	HOME=/workspace/home CONDA_PKGS_DIRS=/workspace/root/pkgs "$@" --prefix $spare >&2
+	try $spare/bin/python "$usable"
+fi
+echo '{"problems": [{"detail": "neither the host nor the environment has Python 3.6 or newer", "remedy": "install any package with conda first, which adds one"}]}' >/workspace/result.json
