@@ -28,6 +28,7 @@ type prober struct {
 	config Config
 	host   *Host
 	bwrap  string
+	help   string // bubblewrap's usage text
 	// notMade is why the backend could not make a sandbox.
 	notMade error
 }
@@ -45,12 +46,14 @@ func (p *prober) run(ctx context.Context) error {
 	p.cgroups()
 	p.quotas()
 	p.host.backend = bwrapBackend{bubblewrap.New(bubblewrap.Config{
-		Path:          p.bwrap,
-		BindFD:        p.host.report.has(BindByFD),
-		DisableUserns: disable,
-		Init:          InitPath,
-		SystemDirs:    p.host.system.Dirs,
-		StageDirs:     stageDirs,
+		Path:              p.bwrap,
+		BindFD:            p.hasOption("--bind-fd"),
+		Legacy:            !p.hasOption("--size"),
+		LeavesBoundingSet: p.leavesBoundingSet(ctx),
+		DisableUserns:     disable,
+		Init:              InitPath,
+		SystemDirs:        p.host.system.Dirs,
+		StageDirs:         stageDirs,
 	})}
 	if err := p.tryComplete(ctx, choose(disable, "by bubblewrap and seccomp", "by seccomp")); err != nil {
 		return err
@@ -67,7 +70,7 @@ func (p *prober) add(g Guarantee) {
 }
 
 func (p *prober) findBwrap(ctx context.Context) bool {
-	g := Guarantee{Name: Bubblewrap, Remedy: "install the package bubblewrap (0.8 or newer), or set its path"}
+	g := Guarantee{Name: Bubblewrap, Remedy: "install the package bubblewrap (0.4.0 or newer), or set sandbox.bwrap"}
 	path := p.config.Bwrap
 	if path == "" {
 		path = "bwrap"
@@ -89,15 +92,25 @@ func (p *prober) findBwrap(ctx context.Context) bool {
 		return false
 	}
 	help, _ := exec.CommandContext(ctx, path, "--help").CombinedOutput()
-	g.Available, g.Why = true, strings.TrimSpace(string(version))
+	p.help = string(help)
+	g.Available, g.Why = true, strings.TrimSpace(string(version))+" at "+path
 	if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeSetuid != 0 {
 		g.Available, g.Why = false, path+" is setuid: a privileged program that takes an agent's arguments"
 		g.Remedy = "chmod u-s " + path
 	}
 	p.add(g)
-	p.add(Guarantee{Name: BindByFD, Available: bytes.Contains(help, []byte("--bind-fd")),
-		Remedy: "bubblewrap 0.10, or 0.8 of Debian 12; without it, a directory swapped during the set-up is not noticed"})
+	p.add(Guarantee{Name: BindByFD, Available: true, Why: choose(p.hasOption("--bind-fd"), "by bubblewrap", "by init")})
 	return g.Available
+}
+
+func (p *prober) hasOption(option string) bool { return strings.Contains(p.help, option+" ") }
+
+// leavesBoundingSet finds two defects. Old versions do not empty the set in the
+// second user namespace that --dev needs, and every version knows only the
+// capabilities of the headers that it was built with.
+func (p *prober) leavesBoundingSet(ctx context.Context) bool {
+	args := p.base("--dev", "/dev", "--proc", "/proc")
+	return p.try(ctx, append(args[:len(args)-1], "grep", "-q", "^CapBnd:.*[1-9a-f]", "/proc/self/status")) == nil
 }
 
 // base is the least sandbox that can run something.
@@ -128,12 +141,32 @@ func (p *prober) tryOption(ctx context.Context, option string) bool {
 
 func (p *prober) tryUserns(ctx context.Context) bool {
 	err := p.try(ctx, p.base())
+	if remedy := bwrapRemedy(err); remedy != "" {
+		found := p.host.report.Guarantees[0].Why
+		p.host.report.Guarantees = []Guarantee{{Name: Bubblewrap, Why: found + " fails: " + err.Error(), Remedy: remedy}}
+		return false
+	}
 	g := Guarantee{Name: UserNamespaces, Available: err == nil}
 	if err != nil {
 		g.Why, g.Remedy = explainUserns(p.config.sysctls, err)
 	}
 	p.add(g)
 	return err == nil
+}
+
+// bwrapRemedy returns "" unless the program itself is the cause of the failure.
+func bwrapRemedy(failure error) string {
+	switch {
+	case failure == nil:
+		return ""
+	case errors.Is(failure, os.ErrPermission):
+		return "install it where every user can execute it; sandboxes do not run as root"
+	case strings.Contains(failure.Error(), "Unknown option"):
+		return "install bubblewrap 0.4.0 or newer"
+	case strings.Contains(failure.Error(), "Function not implemented"):
+		return "this build needs a newer kernel; set sandbox.bwrap to the distribution's own package or to a version before 0.12"
+	}
+	return ""
 }
 
 func (p *prober) tryProc(ctx context.Context) bool {

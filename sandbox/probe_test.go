@@ -122,7 +122,7 @@ func TestOldBwrap(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := newWorld(t, func(c *Config) { c.Bwrap = path })
-	if w.host.Report().has(BindByFD) {
+	if g, _ := w.host.Report().Get(BindByFD); g.Why != "by init" {
 		t.Error("an option was found that isn't there")
 	}
 	if r := w.shell(t, "touch x; ls /workspace; ls -l /proc/self/fd | grep -c -e private"); r.stdout != "x\n0\n" {

@@ -31,25 +31,21 @@ func (p *prober) tryComplete(ctx context.Context, nested string) error {
 	if err != nil {
 		return err
 	}
-	judge := func(name string, ok bool, why string) {
-		g := Guarantee{Name: name, Available: failure == "" && ok, Why: why}
-		if !g.Available {
-			g.Why = strings.TrimSpace(failure + " " + strings.Join(seen, "; "))
-			g.Remedy = "a kernel with CONFIG_SECCOMP_FILTER and network namespaces; then ask the project, with this report"
-		}
-		p.addMade(g)
+	p.addMade(Guarantee{Name: Launch, Available: failure == "", Why: failure,
+		Remedy: "fix the cause above; sandboxes need bash, and a runnerd-shim of this version that every user can execute"})
+	if failure != "" && p.notMade == nil {
+		return nil // nothing else could be checked
 	}
-	has := func(line string) bool {
-		for _, s := range seen {
-			if s == line {
-				return true
-			}
-		}
-		return false
+	judge := func(name string, ok bool, how, remedy string) {
+		p.addMade(Guarantee{Name: name, Available: ok, Why: choose(ok, how, "the sandbox has "+strings.Join(seen, "; ")), Remedy: remedy})
 	}
-	judge(Seccomp, has("Seccomp: 2") && has("NoNewPrivs: 1") && has("CapEff: 0000000000000000") && has("CapBnd: 0000000000000000"), "")
-	judge(NetworkNoneG, onlyLoopback(seen), "")
-	judge(NestedUserns, has("nested no"), nested)
+	has := func(line string) bool { return slices.Contains(seen, line) }
+	const needsFilter = "use a kernel with CONFIG_SECCOMP_FILTER"
+	judge(Seccomp, has("Seccomp: 2"), "", needsFilter)
+	judge(NoPrivileges, has("NoNewPrivs: 1") && has("CapEff: 0000000000000000") && has("CapBnd: 0000000000000000"), "",
+		"use the runnerd-shim of this version, and the distribution's "+p.config.Backend)
+	judge(NetworkNoneG, onlyLoopback(seen), "", "tunnel modules add interfaces to every namespace: sysctl -w net.core.fb_tunnels_only_for_init_net=1")
+	judge(NestedUserns, has("nested no"), nested, needsFilter)
 	return p.tryEgress(ctx)
 }
 
@@ -158,8 +154,11 @@ func (p *prober) look(ctx context.Context, script string, egress bool) (seen []s
 	if err != nil {
 		return nil, "", err
 	}
-	if exit.Kind != supervisor.KindExited || *exit.Code != 0 {
-		return nil, fmt.Sprintf("a complete sandbox does not work: %s %s", exit.Kind, exit.Detail), nil
+	if exit.Kind == supervisor.KindExited && *exit.Code != 0 {
+		return nil, fmt.Sprintf("the test script exited with status %d", *exit.Code), nil
+	}
+	if exit.Kind != supervisor.KindExited {
+		return nil, fmt.Sprintf("%s: %s", exit.Kind, exit.Detail), nil
 	}
 	return strings.Split(strings.TrimSpace(string(out)), "\n"), "", err
 }

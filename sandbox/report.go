@@ -81,11 +81,31 @@ const (
 	// ProjectQuota: the file system refuses a write over a workspace's quota.
 	// Without, the quota is watched while a command runs.
 	ProjectQuota = "project-quota"
+	// Launch: a complete sandbox starts and runs a command.
+	Launch = "launch"
+	// NoPrivileges: a command has no capabilities and cannot gain any.
+	NoPrivileges = "no-privileges"
 )
+
+// meanings explain the names in the printed report.
+var meanings = map[string]string{
+	UserNamespaces:  "unprivileged users can create sandboxes",
+	ProcMount:       "sandboxes get their own /proc",
+	Seccomp:         "dangerous system calls are blocked",
+	NetworkNoneG:    "sandboxes have only a loopback interface",
+	NetworkAllowed:  "allowed hosts can be reached",
+	NestedUserns:    "commands cannot create namespaces",
+	CgroupNamespace: "the host's cgroup paths are hidden",
+	UIDSeparation:   "each agent has its own host uid",
+	BindByFD:        "a swapped mount source is detected",
+	ProjectQuota:    "the file system enforces workspace quotas",
+	Launch:          "a test command runs",
+	NoPrivileges:    "commands have no capabilities",
+}
 
 // needed are the guarantees without which nothing runs.
 func needed(backend string) []string {
-	common := []string{backend, Seccomp, NetworkNoneG, NestedUserns}
+	common := []string{backend, Launch, Seccomp, NoPrivileges, NetworkNoneG, NestedUserns}
 	if backend == Bubblewrap {
 		return append(common, UserNamespaces, ProcMount)
 	}
@@ -176,6 +196,9 @@ func (r Report) String() string {
 			mark = "MISSING"
 		}
 		fmt.Fprintf(&b, "%s %s", mark, g.Name)
+		if meaning := meanings[g.Name]; meaning != "" {
+			fmt.Fprintf(&b, " (%s)", meaning)
+		}
 		if g.Why != "" {
 			fmt.Fprintf(&b, ": %s", g.Why)
 		}

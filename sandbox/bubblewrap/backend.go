@@ -25,8 +25,16 @@ type Config struct {
 	// Path of the program.
 	Path string
 	// BindFD: it has --bind-fd, which checks that what was mounted is what the
-	// descriptor refers to (bubblewrap 0.10, and 0.8 of Debian 12).
+	// descriptor refers to (bubblewrap 0.10, and 0.8 of Debian 12). Without it,
+	// init makes that check.
 	BindFD bool
+	// Legacy restricts the command line to the options of bubblewrap 0.4.0. The
+	// supervisor then sets the size and mode of each tmpfs. The caller must leave
+	// the spec's Env empty, since the sandbox would inherit it.
+	Legacy bool
+	// LeavesBoundingSet: it does not empty the capability bounding set. Init then
+	// gets CAP_SETPCAP, with which it empties all of the command's sets.
+	LeavesBoundingSet bool
 	// DisableUserns: its --disable-userns works here. Without it, seccomp alone
 	// keeps sandboxed code from making user name spaces.
 	DisableUserns bool
@@ -71,12 +79,17 @@ func (b *Backend) Command(spec *specs.Spec, daemonUID int) (supervisor.Spec, err
 		}
 		options = append(options, "--seccomp", t.addFile(supervisor.FileArg{Name: "seccomp", Data: program}))
 	}
-	out.Argv = []string{b.config.Path, "--args", "{fd:args}", "--", b.config.Init, "init", "{fd:control}", "--"}
+	out.Argv = []string{b.config.Path, "--args", "{fd:args}", "--", b.config.Init, "init"}
+	if checks := t.bindChecks(); len(checks) > 0 {
+		t.files = append(t.files, supervisor.FileArg{Name: "binds", Args: checks})
+		out.Argv = append(out.Argv, "--check-binds", "{path:binds}")
+	}
+	out.Argv = append(out.Argv, "{fd:control}", "--")
 	for _, arg := range spec.Process.Args {
 		out.Argv = append(out.Argv, supervisor.Literal(arg))
 	}
 	out.Files = append(t.files, supervisor.FileArg{Name: "args", Args: options})
-	out.Limits = document.Limits(spec)
+	out.Limits, out.Tmpfs = document.Limits(spec), t.unsized
 	return out, t.setCredential(&out, daemonUID)
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"skerry.internal/sandbox/supervisor"
 )
 
 // mounts translates the document's mounts in their order. bubblewrap makes
@@ -15,6 +17,8 @@ import (
 func (t *translation) mounts() ([]string, error) {
 	var out []string
 	for _, m := range t.spec.Mounts {
+		// Init cannot see, and need not check, a bind that this mount covers.
+		t.unchecked = slices.DeleteFunc(t.unchecked, func(b uncheckedBind) bool { return under(b.target, []string{m.Destination}) })
 		args, err := t.mount(m)
 		if err != nil {
 			return nil, err
@@ -49,7 +53,7 @@ func (t *translation) mount(m specs.Mount) ([]string, error) {
 		// Part of --dev.
 		return nil, onlyOptions(m, "nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620")
 	case m.Type == "tmpfs":
-		return tmpfs(m)
+		return t.tmpfs(m)
 	case m.Type == "bind" && slices.Contains(m.Options, "dev"):
 		t.named = append(t.named, m.Source)
 		return []string{"--dev-bind", m.Source, m.Destination}, onlyOptions(m, "bind", "rw", "nosuid", "dev")
@@ -68,25 +72,29 @@ func (t *translation) dev(m specs.Mount) ([]string, error) {
 	return []string{"--dev", "/dev"}, onlyOptions(m, "nosuid", "strictatime", "mode=755", "size=65536k")
 }
 
-func tmpfs(m specs.Mount) ([]string, error) {
-	var size, mode string
+func (t *translation) tmpfs(m specs.Mount) ([]string, error) {
+	size, mode := "", "755"
 	for _, option := range m.Options {
 		if v, ok := strings.CutPrefix(option, "size="); ok {
-			if _, err := strconv.ParseUint(v, 10, 63); err != nil {
-				return nil, unsupported("tmpfs size %q at %s: want bytes", v, m.Destination)
-			}
 			size = v
 		}
 		if v, ok := strings.CutPrefix(option, "mode="); ok {
 			mode = v
 		}
 	}
-	if size == "" || size == "0" {
-		return nil, unsupported("a tmpfs without a size at %s", m.Destination)
+	bytes, err := strconv.ParseUint(size, 10, 63)
+	if err != nil || bytes == 0 {
+		return nil, unsupported("tmpfs size %q at %s: want bytes", size, m.Destination)
 	}
-	out := []string{"--size", size}
-	if mode != "" {
-		out = append(out, "--perms", mode)
+	bits, err := strconv.ParseUint(mode, 8, 12)
+	if err != nil {
+		return nil, unsupported("tmpfs mode %q at %s", mode, m.Destination)
+	}
+	var out []string
+	if t.config.Legacy {
+		t.unsized = append(t.unsized, supervisor.Tmpfs{Path: m.Destination, Bytes: bytes, Mode: uint32(bits)})
+	} else {
+		out = []string{"--size", size, "--perms", mode}
 	}
 	return append(out, "--tmpfs", m.Destination), onlyOptions(m, "nosuid", "nodev", "size="+size, "mode="+mode)
 }
@@ -115,7 +123,7 @@ func masks(spec *specs.Spec) []string {
 		switch {
 		case err != nil || info.Mode().Perm()&0o007 == 0:
 		case info.IsDir():
-			out = append(out, "--size", "4096", "--tmpfs", p, "--remount-ro", p)
+			out = append(out, "--tmpfs", p, "--remount-ro", p)
 		default:
 			// A device node on a mount with nodev can't even be opened.
 			out = append(out, "--ro-bind", "/dev/null", p)

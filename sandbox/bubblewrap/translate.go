@@ -12,10 +12,23 @@ import (
 
 // translation is one document on its way to a command line.
 type translation struct {
-	config Config
-	spec   *specs.Spec
-	files  []supervisor.FileArg
-	named  []string // sources named by path
+	config    Config
+	spec      *specs.Spec
+	files     []supervisor.FileArg
+	named     []string // sources named by path
+	unsized   []supervisor.Tmpfs
+	unchecked []uncheckedBind
+}
+
+// uncheckedBind is a descriptor that bubblewrap mounts by its path.
+type uncheckedBind struct{ fd, target string }
+
+func (t *translation) bindChecks() []string {
+	var out []string
+	for _, b := range t.unchecked {
+		out = append(out, b.fd, b.target)
+	}
+	return out
 }
 
 // options are bubblewrap's, in the order in which it acts on them.
@@ -24,7 +37,15 @@ func (t *translation) options() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	out = append(out, "--die-with-parent", "--new-session", "--as-pid-1", "--cap-drop", "ALL", "--clearenv")
+	out = append(out, "--die-with-parent", "--new-session", "--as-pid-1", "--cap-drop", "ALL")
+	if t.config.LeavesBoundingSet {
+		out = append(out, "--cap-add", "CAP_SETPCAP")
+	}
+	if t.config.Legacy {
+		out = append(out, "--unsetenv", supervisor.MarkEnv)
+	} else {
+		out = append(out, "--clearenv")
+	}
 	for _, pair := range t.spec.Process.Env {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || name == "" {
@@ -90,6 +111,7 @@ func (t *translation) bind(readOnly bool, source, target string) []string {
 	if t.config.BindFD {
 		return []string{choose(readOnly, "--ro-bind-fd", "--bind-fd"), fd, target}
 	}
+	t.unchecked = append(t.unchecked, uncheckedBind{fd, target})
 	return []string{choose(readOnly, "--ro-bind", "--bind"), "{path:" + name + "}", target}
 }
 

@@ -50,7 +50,7 @@ func Enforced(dir string) error {
 	defer f.Close()
 	state := [32]uint64{1} // FS_QSTATV_VERSION1
 	if err := quotactl(f, getState, 0, unsafe.Pointer(&state)); err != nil {
-		return fmt.Errorf("%w (it is not mounted with prjquota, or the kernel is older than 5.14: %w)", ErrNoProjectQuota, err)
+		return fmt.Errorf("%w (it is not mounted with prjquota: %w)", ErrNoProjectQuota, err)
 	}
 	if (*[4]uint16)(unsafe.Pointer(&state))[1]&projectEnforced == 0 {
 		return fmt.Errorf("%w (it is not mounted with prjquota)", ErrNoProjectQuota)
@@ -61,9 +61,12 @@ func Enforced(dir string) error {
 	return nil
 }
 
-// quotactl is quotactl_fd(2), since Linux 5.14.
+// quotactl is quotactl_fd(2), or quotactl(2) before Linux 5.14.
 func quotactl(f *os.File, cmd, id uint32, arg unsafe.Pointer) error {
 	_, _, errno := unix.Syscall6(unix.SYS_QUOTACTL_FD, f.Fd(), uintptr(cmd), uintptr(id), uintptr(arg), 0, 0)
+	if errno == unix.ENOSYS {
+		return quotactlByDevice(f, cmd, id, arg)
+	}
 	if errno != 0 {
 		return os.NewSyscallError("quotactl_fd", errno)
 	}

@@ -126,11 +126,20 @@ func (d *door) accept() (conn, pidfd, pid int, uid uint32, err error) {
 
 // peerPidfd asks the kernel for the very process that connected (Linux 6.5), or
 // opens the one that has its number: it waits for an answer, so it is the same.
+// Without pidfds, the descriptor only reports the exit.
 func peerPidfd(conn, pid int) (int, error) {
 	if fd, err := unix.GetsockoptInt(conn, unix.SOL_SOCKET, unix.SO_PEERPIDFD); err == nil {
 		return fd, nil
 	}
-	return unix.PidfdOpen(pid, 0)
+	fd, err := unix.PidfdOpen(pid, 0)
+	if !lacksPidfd(err) {
+		return fd, err
+	}
+	id, _, err := identify(pid)
+	if err != nil {
+		return -1, err
+	}
+	return id.exitEvent(conn)
 }
 
 // superviseGuest is supervise for a sandbox that connects. The door opens last:
@@ -173,14 +182,17 @@ func (r *run) admit() {
 		r.breakOff(err.Error())
 		return
 	}
-	if err := r.checkInit(pid, uid); err != nil {
+	if err = r.checkInit(pid, uid); err == nil {
+		r.guest, _, err = identify(pid)
+	}
+	if err != nil {
 		unix.Close(conn)
 		unix.Close(pidfd)
 		r.breakOff(err.Error())
 		return
 	}
 	r.child.pid, r.child.control, r.initFD = pid, conn, pidfd
-	r.reaper.setInit(pidfd)
+	r.reaper.setInit(r.guest, pidfd)
 	if err := r.furnish(conn); err != nil {
 		r.breakOff(err.Error())
 	}

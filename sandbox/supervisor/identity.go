@@ -65,16 +65,25 @@ func bootID() (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// identify reads who pid is right now, and its parent.
-func identify(pid int) (procID, int, error) {
+// statFields returns /proc/PID/stat from its third field, the state, onwards.
+func statFields(pid int) ([][]byte, error) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
-		return procID{}, 0, fmt.Errorf("identify process: %w", err)
+		return nil, fmt.Errorf("identify process: %w", err)
 	}
 	// The command name, in parentheses, may itself hold spaces and parentheses.
 	fields := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
 	if len(fields) < 20 {
-		return procID{}, 0, fmt.Errorf("identify process %d: short stat line", pid)
+		return nil, fmt.Errorf("identify process %d: short stat line", pid)
+	}
+	return fields, nil
+}
+
+// identify reads who pid is right now, and its parent.
+func identify(pid int) (procID, int, error) {
+	fields, err := statFields(pid)
+	if err != nil {
+		return procID{}, 0, err
 	}
 	start, err := strconv.ParseUint(string(fields[19]), 10, 64)
 	if err != nil {
@@ -112,6 +121,9 @@ func (p procID) open() (int, bool, error) {
 // reports its end only after it has killed and reaped the rest.
 func (p procID) killAndWait() error {
 	fd, alive, err := p.open()
+	if lacksPidfd(err) {
+		return p.killAndPoll()
+	}
 	if err != nil || !alive {
 		return err
 	}

@@ -93,12 +93,14 @@ func sealInit(control int) error {
 }
 
 func closeOnExecAll() error {
-	var lim syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim); err != nil {
+	entries, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
 		return err
 	}
-	for fd := 3; fd < int(min(lim.Cur, 65536)); fd++ {
-		unix.CloseOnExec(fd)
+	for _, e := range entries {
+		if fd, err := strconv.Atoi(e.Name()); err == nil && fd > unix.Stderr {
+			unix.CloseOnExec(fd)
+		}
 	}
 	return nil
 }
@@ -164,8 +166,11 @@ func reap(control, leader int, drain time.Duration) error {
 			}
 			os.Exit(0)
 		}
+		if status.Stopped() { // a child called PTRACE_TRACEME; its usage is not final
+			continue
+		}
 		sum.add(&usage)
-		if pid != leader || !(status.Exited() || status.Signaled()) {
+		if pid != leader {
 			continue
 		}
 		if err := send(control, leaderEnd{status, usage.Maxrss << 10}.encode()); err != nil {

@@ -28,6 +28,7 @@ type leaderPlan struct {
 	input    uintptr
 	streams  uintptr
 	terminal bool
+	caps     capabilityDrop
 	limits   []rlimitArg
 	paths    []*byte
 	argv     **byte
@@ -51,6 +52,7 @@ const (
 	stageHandshake
 	stageExec
 	stageInput
+	stageCapabilities
 )
 
 // startLeader forks the leader into a session of its own and returns when it
@@ -79,7 +81,7 @@ func startLeader(control int, argv []string, limits []rlimit, in leaderInput) (i
 }
 
 func newLeaderPlan(control int, argv []string, limits []rlimit) (*leaderPlan, error) {
-	plan := &leaderPlan{control: uintptr(control), message: [1]byte{msgReady}}
+	plan := &leaderPlan{control: uintptr(control), message: [1]byte{msgReady}, caps: newCapabilityDrop()}
 	for _, l := range limits {
 		v := l.value
 		var now syscall.Rlimit
@@ -175,6 +177,9 @@ func becomeLeader(p *leaderPlan) {
 		if errno = takeTerminal(p); errno != 0 {
 			giveUp(p, stageInput, errno)
 		}
+	}
+	if errno = p.caps.apply(); errno != 0 {
+		giveUp(p, stageCapabilities, errno)
 	}
 	for i := range p.limits {
 		l := &p.limits[i]

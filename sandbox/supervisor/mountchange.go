@@ -16,28 +16,38 @@ import (
 // command, which has no more rights, cannot reach it either.
 var errMountClosed = errors.New("the mount point is not accessible")
 
-// mountChange is one mount(2) call in another mount namespace. A forked child
-// makes it, because only a single-threaded process can join a user namespace.
+// mountChange is a series of mount(2) calls in another mount namespace. A forked child
+// makes them, because only a single-threaded process can join a user namespace.
 type mountChange struct {
 	namespaces []uintptr // descriptors, joined in order
-	point      *byte
-	flags      uintptr
+	calls      []mountCall
 	report     uintptr // pipe for result
 	result     [2]byte // errno, and 1 if the path lookup caused it
 }
 
+type mountCall struct {
+	point, data *byte
+	flags       uintptr
+	mode        uintptr // set on the mount's root afterwards, unless zero
+}
+
 // changeMount sets the flags or propagation of a mount in pid's namespace.
 func changeMount(pid int, point string, flags uintptr, deadline time.Time) error {
+	name, err := unix.BytePtrFromString(point)
+	if err != nil {
+		return err
+	}
+	return changeMounts(pid, []mountCall{{point: name, flags: flags}}, os.Geteuid() != 0, deadline)
+}
+
+func changeMounts(pid int, calls []mountCall, joinUserns bool, deadline time.Time) error {
 	mounts, err := unix.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open mount namespace: %w", err)
 	}
 	defer unix.Close(mounts)
-	c := &mountChange{namespaces: []uintptr{uintptr(mounts)}, flags: flags}
-	if c.point, err = unix.BytePtrFromString(point); err != nil {
-		return err
-	}
-	if os.Geteuid() != 0 {
+	c := &mountChange{namespaces: []uintptr{uintptr(mounts)}, calls: calls}
+	if joinUserns {
 		// An ordinary user has every capability in a user namespace that it owns.
 		owner, err := unix.IoctlRetInt(mounts, unix.NS_GET_USERNS)
 		if err != nil {
@@ -109,11 +119,20 @@ func (c *mountChange) apply() syscall.Errno {
 			return errno
 		}
 	}
-	// A separate lookup tells a closed path from a security module's refusal.
-	if _, _, errno := syscall.RawSyscall(unix.SYS_OPENAT, 0, uintptr(unsafe.Pointer(c.point)), unix.O_PATH); errno != 0 {
-		c.result[1] = 1
-		return errno
+	for i := range c.calls {
+		call := &c.calls[i]
+		// A separate lookup tells a closed path from a security module's refusal.
+		if _, _, errno := syscall.RawSyscall(unix.SYS_OPENAT, 0, uintptr(unsafe.Pointer(call.point)), unix.O_PATH); errno != 0 {
+			c.result[1] = 1
+			return errno
+		}
+		_, _, errno := syscall.RawSyscall6(unix.SYS_MOUNT, 0, uintptr(unsafe.Pointer(call.point)), 0, call.flags, uintptr(unsafe.Pointer(call.data)), 0)
+		if errno == 0 && call.mode != 0 {
+			_, _, errno = syscall.RawSyscall(unix.SYS_FCHMODAT, 0, uintptr(unsafe.Pointer(call.point)), call.mode)
+		}
+		if errno != 0 {
+			return errno
+		}
 	}
-	_, _, errno := syscall.RawSyscall6(unix.SYS_MOUNT, 0, uintptr(unsafe.Pointer(c.point)), 0, c.flags, 0, 0)
-	return errno
+	return 0
 }

@@ -20,6 +20,7 @@ type reaper struct {
 
 	mu     sync.Mutex
 	host   int // 0 once reaped: its pid may then be reused
+	init   procID
 	initFD int // pidfd of init, -1 while unknown
 	status syscall.WaitStatus
 	sum    Usage
@@ -74,10 +75,10 @@ func (r *reaper) waitOne() bool {
 	return true
 }
 
-func (r *reaper) setInit(fd int) {
+func (r *reaper) setInit(id procID, fd int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.initFD = fd
+	r.init, r.initFD = id, fd
 }
 
 // kill ends init, and with it the namespace, or bwrap where init is not known.
@@ -91,7 +92,7 @@ func (r *reaper) kill() {
 }
 
 func (r *reaper) killInit() bool {
-	return r.initFD >= 0 && unix.PidfdSendSignal(r.initFD, unix.SIGKILL, nil, 0) == nil
+	return r.initFD >= 0 && r.init.signal(r.initFD, unix.SIGKILL) == nil
 }
 
 // killChildren kills what the shim has inherited. bwrap asks for its own child's

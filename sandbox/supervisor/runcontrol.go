@@ -78,7 +78,7 @@ func (r *run) hello(pid int) {
 	ours := gone || err == nil && (parent == r.child.pid || parent == os.Getpid())
 	if r.spec.connects() {
 		ours = pid == r.child.pid // admitted, and held by a pidfd
-		gone = gone || ours && errors.Is(unix.PidfdSendSignal(r.initFD, 0, nil, 0), unix.ESRCH)
+		gone = gone || ours && errors.Is(r.guest.signal(r.initFD, 0), unix.ESRCH)
 	}
 	if !ours || !gone && err != nil || r.identity.Init.PID != 0 {
 		r.breakOff(fmt.Sprintf("init reported itself as process %d, which isn't the sandbox's", pid))
@@ -93,7 +93,7 @@ func (r *run) hello(pid int) {
 			r.initFD = fd
 		}
 	}
-	r.reaper.setInit(r.initFD)
+	r.reaper.setInit(id, r.initFD)
 	if r.out.broken != "" {
 		return // killed already
 	}
@@ -154,6 +154,9 @@ func (r *run) ready(pid int) {
 	err := r.cgroups.enter(pid)
 	if err := setAffinity(pid, r.spec.CPUs); err != nil {
 		r.notes = append(r.notes, err.Error())
+	}
+	if err == nil {
+		err = limitTmpfs(pid, r.spec.Tmpfs, r.deadline)
 	}
 	if err == nil && r.spec.SealMounts {
 		err = sealMounts(pid, r.deadline)

@@ -56,6 +56,8 @@ type Spec struct {
 	// SealMounts stops host mounts from propagating into the sandbox and makes
 	// every mount below a read-only bind read-only, before the command starts.
 	SealMounts bool `json:"sealMounts,omitempty"`
+	// Tmpfs are mounts whose size and mode the shim sets before the command starts.
+	Tmpfs []Tmpfs `json:"tmpfs,omitempty"`
 	// Stdin names a file in the execution's directory; empty is /dev/null.
 	Stdin   string        `json:"stdin,omitempty"`
 	Timeout time.Duration `json:"timeoutNanos,omitempty"`

@@ -8,11 +8,11 @@ import (
 	"strconv"
 )
 
-// markEnv is set in the environment of the host command, never inside of the
+// MarkEnv is set in the environment of the host command, never inside of the
 // sandbox, to the execution's directory.
-const markEnv = "SKERRY_EXECUTION_DIR"
+const MarkEnv = "SKERRY_EXECUTION_DIR"
 
-func mark(dir string) string { return markEnv + "=" + dir }
+func mark(dir string) string { return MarkEnv + "=" + dir }
 
 // killStrays ends what a shim that was killed during the set-up may have left:
 // bubblewrap asks for its child's death together with its own only late, and a

@@ -79,7 +79,8 @@ type run struct {
 	server  *server
 	quota   *quotaWatch // nil: none
 	child   launched
-	door    *door // of a sandbox that connects, else nil
+	door    *door  // of a sandbox that connects, else nil
+	guest   procID // the init that connected
 	reaper  *reaper
 	input   *input // nil unless it is interactive
 
