@@ -8,6 +8,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/internal/endpoint"
 )
 
 // Cluster says how this coordinator belongs to a cluster of several. Listen
@@ -51,6 +52,7 @@ const (
 
 // withDefaults fills in what depends on other values.
 func (c Config) withDefaults() Config {
+	c.Advertise, c.Cluster.Join = endpoint.Complete(c.Advertise, true), endpoint.CompleteAll(c.Cluster.Join, true)
 	timeout := loneTimeout
 	if c.Cluster.Enabled() {
 		timeout = clusterTimeout
@@ -77,7 +79,7 @@ func (c *Config) validateCluster() error {
 	if _, _, err := net.SplitHostPort(c.Cluster.Listen); err != nil {
 		return bad("cluster.listen", "is not a valid host:port", "use an address such as 10.0.0.1:7422")
 	}
-	u, err := url.Parse(c.Advertise)
+	u, err := url.Parse(endpoint.Complete(c.Advertise, true))
 	if err != nil || u.Scheme != "https" || u.Port() == "" || u.Path != "" {
 		return bad("advertise", "must have the form https://host:port", "use the URL at which other coordinators and runners reach this API")
 	}

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -22,6 +21,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/textfile"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -227,7 +227,7 @@ func (c *Coordinator) shut(ctx context.Context) error {
 // join gets this coordinator's first certificate from the cluster, by its join
 // token. It tries until ctx ends or the token is refused.
 func (c *Coordinator) join(ctx context.Context) error {
-	text, err := os.ReadFile(c.cfg.Cluster.JoinTokenFile)
+	text, err := textfile.Read(c.cfg.Cluster.JoinTokenFile)
 	if err != nil {
 		return fmt.Errorf("cluster.join_token_file: %w", err)
 	}

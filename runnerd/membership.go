@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/textfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
@@ -131,7 +132,7 @@ func (m *membership) joinToken() (string, error) {
 	if m.d.cfg.JoinTokenFile == "" {
 		return "", errors.New("join_token_file is not set")
 	}
-	text, err := os.ReadFile(m.d.cfg.JoinTokenFile)
+	text, err := textfile.Read(m.d.cfg.JoinTokenFile)
 	if err != nil {
 		return "", fmt.Errorf("join_token_file: %w", err)
 	}
