@@ -132,6 +132,8 @@ func (p processor) createJoinToken(cmd *raftlogv1.Command, token *raftlogv1.Join
 	switch {
 	case token.GetId() == "" || len(token.GetHash()) == 0 || token.GetExpires() == nil:
 		return refuse(problem.InvalidArgument, "token", "id, hash or expiry is empty")
+	case token.GetNamePattern() != "" && !patternSyntax.MatchString(token.GetNamePattern()):
+		return refuse(problem.InvalidArgument, "namePattern", "is not a valid pattern; use lower-case names with *, ? and numeric ranges, such as gpu-*,node[01-64]")
 	case p.JoinToken(token.GetId()) != nil:
 		return refuse(problem.AlreadyExists, "id", "join token %q exists", token.GetId())
 	}
@@ -228,13 +230,17 @@ func (p processor) useJoinToken(cmd *raftlogv1.Command, op *raftlogv1.IssueCerti
 		return refuse(problem.PermissionDenied, "token", "it is for a %s", token.GetRole())
 	case token.GetName() != "" && token.GetName() != holder.GetName():
 		return refuse(problem.PermissionDenied, "name", "the token is for %q", token.GetName())
+	case token.GetNamePattern() != "" && !matchName(token.GetNamePattern(), holder.GetName()):
+		return refuse(problem.PermissionDenied, "name", "%q does not match the token's pattern %q", holder.GetName(), token.GetNamePattern())
+	case token.GetMaxUses() != 0:
+		return p.countJoin(token, known, holder, now)
 	case token.GetUsed() != nil && !again:
 		return refuse(problem.Unauthenticated, "token", "it was used already, by %q; a reimaged node needs a new join token created for its name", token.GetUsedBy())
 	case token.GetUsed() != nil && Denied(known, token.GetUsed()):
 		// Its repetition would give back what the denial took.
 		return refuse(problem.Unauthenticated, "token", "the certificates of %s %q were denied after it was used", holder.GetRole(), holder.GetName())
 	case token.GetName() == "" && p.taken(known, holder, now):
-		return refuse(problem.AlreadyExists, "name", "a %s named %q already exists; remove it first, or use a join token created for that name", holder.GetRole(), holder.GetName())
+		return refuseTaken(holder)
 	}
 	if token.GetUsed() == nil {
 		token = proto.CloneOf(token)
@@ -242,6 +248,29 @@ func (p processor) useJoinToken(cmd *raftlogv1.Command, op *raftlogv1.IssueCerti
 		p.put(tableJoinTokens, token)
 	}
 	return nil
+}
+
+// countJoin spends one use of a multi-use token.
+func (p processor) countJoin(token *raftlogv1.JoinToken, known, holder *raftlogv1.CertificateHolder, now *timestamppb.Timestamp) *raftlogv1.Answer {
+	switch {
+	case Denied(known, token.GetCreated()):
+		// The denied host may still have the token, and would rejoin by itself.
+		return refuse(problem.Unauthenticated, "token", "%s %q was denied after the token was created; create a new join token", holder.GetRole(), holder.GetName())
+	case p.taken(known, holder, now):
+		return refuseTaken(holder)
+	case bytes.Equal(known.GetKey(), holder.GetKey()) && !Denied(known, known.GetIssued()) && now.AsTime().Before(known.GetExpires().AsTime()):
+		return nil // a repeated call by a member that could renew anyway
+	case token.GetUses() >= token.GetMaxUses():
+		return refuse(problem.Unauthenticated, "token", "all its %d uses are spent; create a new join token", token.GetMaxUses())
+	}
+	token = proto.CloneOf(token)
+	token.Uses, token.Used, token.UsedBy = token.GetUses()+1, now, holder.GetName()
+	p.put(tableJoinTokens, token)
+	return nil
+}
+
+func refuseTaken(holder *raftlogv1.CertificateHolder) *raftlogv1.Answer {
+	return refuse(problem.AlreadyExists, "name", "a %s named %q already exists; remove it first, or use a join token created for that name", holder.GetRole(), holder.GetName())
 }
 
 // taken: another key has a certificate in this name that is good.

@@ -18,12 +18,17 @@ const (
 	artifactVersion = 4
 	// recoveryVersion has store checks, handovers and environments that move.
 	recoveryVersion = 5
+	// multiUseVersion has join tokens with a use count or a name pattern.
+	multiUseVersion = 5
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
 // put into the log. Operations of the cluster itself are of version 1, since
 // whoever is a member of one knows them: they are needed to raise the version.
 func CommandVersion(cmd *raftlogv1.Command) uint32 {
+	if t := cmd.GetCreateJoinToken().GetToken(); t.GetMaxUses() != 0 || t.GetNamePattern() != "" {
+		return multiUseVersion
+	}
 	switch cmd.GetOp().(type) {
 	case *raftlogv1.Command_InitCluster, *raftlogv1.Command_RegisterRunner, *raftlogv1.Command_SetRunnerState,
 		*raftlogv1.Command_CreateToken, *raftlogv1.Command_RevokeToken, *raftlogv1.Command_AssignWorkspace,

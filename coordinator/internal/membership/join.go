@@ -32,6 +32,7 @@ const (
 	maxJoinLife     = 7 * 24 * time.Hour
 	joinVersion     = "v1"
 	maxCSR          = 4 << 10
+	maxNamePattern  = 256
 )
 
 // JoinService implements skerry.v1.JoinService.
@@ -160,6 +161,14 @@ func (s *JoinService) CreateJoinToken(ctx context.Context, req *connect.Request[
 		return nil, problem.Invalid("role", "use runner or coordinator", "unknown role")
 	case req.Msg.GetName() != "" && !input.NamePattern.MatchString(req.Msg.GetName()):
 		return nil, problem.Invalid("name", input.NameRemedy, "is not a valid name")
+	case req.Msg.GetName() != "" && (req.Msg.GetMaxUses() > 1 || req.Msg.GetNamePattern() != ""):
+		return nil, problem.Invalid("name", "use only a name pattern", "cannot be combined with several uses or a name pattern")
+	case len(req.Msg.GetNamePattern()) > maxNamePattern:
+		return nil, problem.Limit("namePattern", "256 bytes", "use wildcards or ranges")
+	}
+	uses := req.Msg.GetMaxUses()
+	if uses == 1 {
+		uses = 0 // the form that every command version has
 	}
 	by, err := signer(s.Store.Read().Authority())
 	if err != nil {
@@ -169,7 +178,8 @@ func (s *JoinService) CreateJoinToken(ctx context.Context, req *connect.Request[
 	id := ids.New(ids.JoinToken, 0, now).String()
 	part, hash := auth.NewSecret()
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreateJoinToken{CreateJoinToken: &raftlogv1.CreateJoinToken{
-		Token: &raftlogv1.JoinToken{Id: id, Hash: hash[:], Role: req.Msg.GetRole(), Name: req.Msg.GetName(), Expires: timestamppb.New(now.Add(life))}}}})
+		Token: &raftlogv1.JoinToken{Id: id, Hash: hash[:], Role: req.Msg.GetRole(), Name: req.Msg.GetName(), Expires: timestamppb.New(now.Add(life)),
+			MaxUses: uses, NamePattern: req.Msg.GetNamePattern()}}}})
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +189,7 @@ func (s *JoinService) CreateJoinToken(ctx context.Context, req *connect.Request[
 
 func apiJoinToken(t *raftlogv1.JoinToken) *skerryv1.JoinToken {
 	return &skerryv1.JoinToken{Id: t.GetId(), Role: t.GetRole(), Name: t.GetName(), Created: t.GetCreated(), Expires: t.GetExpires(),
-		Revoked: t.GetRevoked(), Used: t.GetUsed(), UsedBy: t.GetUsedBy()}
+		Revoked: t.GetRevoked(), Used: t.GetUsed(), UsedBy: t.GetUsedBy(), MaxUses: t.GetMaxUses(), Uses: t.GetUses(), NamePattern: t.GetNamePattern()}
 }
 
 // ListJoinTokens implements JoinServiceHandler.

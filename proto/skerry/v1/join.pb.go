@@ -268,7 +268,11 @@ type CreateJoinTokenRequest struct {
 	// Only a member of this name may use it; empty: any that is not taken.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Seconds of validity, at most 604800; 0: 3600.
-	ExpiresS      uint64 `protobuf:"varint,3,opt,name=expires_s,json=expiresS,proto3" json:"expires_s,omitempty"`
+	ExpiresS uint64 `protobuf:"varint,3,opt,name=expires_s,json=expiresS,proto3" json:"expires_s,omitempty"`
+	// How many members may join with the token; 0 means 1.
+	MaxUses uint32 `protobuf:"varint,4,opt,name=max_uses,json=maxUses,proto3" json:"max_uses,omitempty"`
+	// Names that may join, with *, ? and numeric ranges: "gpu-*,node[01-64]". Empty allows any.
+	NamePattern   string `protobuf:"bytes,5,opt,name=name_pattern,json=namePattern,proto3" json:"name_pattern,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -322,6 +326,20 @@ func (x *CreateJoinTokenRequest) GetExpiresS() uint64 {
 		return x.ExpiresS
 	}
 	return 0
+}
+
+func (x *CreateJoinTokenRequest) GetMaxUses() uint32 {
+	if x != nil {
+		return x.MaxUses
+	}
+	return 0
+}
+
+func (x *CreateJoinTokenRequest) GetNamePattern() string {
+	if x != nil {
+		return x.NamePattern
+	}
+	return ""
 }
 
 type CreateJoinTokenResponse struct {
@@ -545,7 +563,7 @@ func (x *RevokeJoinTokenResponse) GetToken() *JoinToken {
 	return nil
 }
 
-// JoinToken is good for one member, once.
+// JoinToken admits a limited number of members.
 type JoinToken struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -555,8 +573,12 @@ type JoinToken struct {
 	Expires *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`
 	Revoked *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	Used    *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=used,proto3" json:"used,omitempty"`
-	// Who used it.
-	UsedBy        string `protobuf:"bytes,8,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
+	// Who used it last.
+	UsedBy string `protobuf:"bytes,8,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
+	// Limit and count of a multi-use token. Both are 0 for a single-use token.
+	MaxUses       uint32 `protobuf:"varint,9,opt,name=max_uses,json=maxUses,proto3" json:"max_uses,omitempty"`
+	Uses          uint32 `protobuf:"varint,10,opt,name=uses,proto3" json:"uses,omitempty"`
+	NamePattern   string `protobuf:"bytes,11,opt,name=name_pattern,json=namePattern,proto3" json:"name_pattern,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -643,6 +665,27 @@ func (x *JoinToken) GetUsed() *timestamppb.Timestamp {
 func (x *JoinToken) GetUsedBy() string {
 	if x != nil {
 		return x.UsedBy
+	}
+	return ""
+}
+
+func (x *JoinToken) GetMaxUses() uint32 {
+	if x != nil {
+		return x.MaxUses
+	}
+	return 0
+}
+
+func (x *JoinToken) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
+}
+
+func (x *JoinToken) GetNamePattern() string {
+	if x != nil {
+		return x.NamePattern
 	}
 	return ""
 }
@@ -1108,11 +1151,13 @@ const file_skerry_v1_join_proto_rawDesc = "" +
 	"\x05hosts\x18\x02 \x03(\tR\x05hosts\"S\n" +
 	"\rRenewResponse\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12 \n" +
-	"\vauthorities\x18\x02 \x01(\fR\vauthorities\"]\n" +
+	"\vauthorities\x18\x02 \x01(\fR\vauthorities\"\x9b\x01\n" +
 	"\x16CreateJoinTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
-	"\texpires_s\x18\x03 \x01(\x04R\bexpiresS\"]\n" +
+	"\texpires_s\x18\x03 \x01(\x04R\bexpiresS\x12\x19\n" +
+	"\bmax_uses\x18\x04 \x01(\rR\amaxUses\x12!\n" +
+	"\fname_pattern\x18\x05 \x01(\tR\vnamePattern\"]\n" +
 	"\x17CreateJoinTokenResponse\x12*\n" +
 	"\x05token\x18\x01 \x01(\v2\x14.skerry.v1.JoinTokenR\x05token\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\"\x17\n" +
@@ -1122,7 +1167,7 @@ const file_skerry_v1_join_proto_rawDesc = "" +
 	"\x16RevokeJoinTokenRequest\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\tR\atokenId\"E\n" +
 	"\x17RevokeJoinTokenResponse\x12*\n" +
-	"\x05token\x18\x01 \x01(\v2\x14.skerry.v1.JoinTokenR\x05token\"\xae\x02\n" +
+	"\x05token\x18\x01 \x01(\v2\x14.skerry.v1.JoinTokenR\x05token\"\x80\x03\n" +
 	"\tJoinToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1131,7 +1176,11 @@ const file_skerry_v1_join_proto_rawDesc = "" +
 	"\aexpires\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\x124\n" +
 	"\arevoked\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\arevoked\x12.\n" +
 	"\x04used\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04used\x12\x17\n" +
-	"\aused_by\x18\b \x01(\tR\x06usedBy\"\x15\n" +
+	"\aused_by\x18\b \x01(\tR\x06usedBy\x12\x19\n" +
+	"\bmax_uses\x18\t \x01(\rR\amaxUses\x12\x12\n" +
+	"\x04uses\x18\n" +
+	" \x01(\rR\x04uses\x12!\n" +
+	"\fname_pattern\x18\v \x01(\tR\vnamePattern\"\x15\n" +
 	"\x13GetAuthorityRequest\"J\n" +
 	"\x14GetAuthorityResponse\x122\n" +
 	"\tauthority\x18\x01 \x01(\v2\x14.skerry.v1.AuthorityR\tauthority\".\n" +

@@ -1,9 +1,13 @@
 package cli
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
@@ -15,13 +19,14 @@ func clusterJoinToken(a *app) *cobra.Command {
 	req := &skerryv1.CreateJoinTokenRequest{}
 	var expires time.Duration
 	c := &cobra.Command{
-		Use: "join-token", Short: "Create a single-use join token for a runner or coordinator", Args: cobra.NoArgs,
-		Long: "Create a single-use join token and print it once. Save it in the new member's join_token_file.\n" +
+		Use: "join-token", Short: "Create a join token for runners or coordinators", Args: cobra.NoArgs,
+		Long: "Create a join token and print it once. Pass it to runnerd join or coordinator join, or save it in join_token_file.\n" +
 			"With --name, only that member can use it, and it may replace an existing member of that name.",
-		Example: "  skerry cluster join-token --runner --name node17 > join.token\n  skerry cluster join-token --coordinator --name head2 --expires 15m",
+		Example: "  skerry cluster join-token --runner --name node17 > join.token\n" +
+			"  skerry cluster join-token --runner --uses 64 --name-pattern 'node[01-64]' --expires 24h\n  skerry cluster join-token --coordinator --name head2 --expires 15m",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			req.ExpiresS = uint64(expires / time.Second)
-			return call(cmd, a, c.Joins.CreateJoinToken, req, func(res *skerryv1.CreateJoinTokenResponse) error {
+			return call(cmd, a, joinTokens{c}.create, req, func(res *skerryv1.CreateJoinTokenResponse) error {
 				fmt.Fprintf(a.stderr, "%s is valid until %s\n", res.Token.Id, res.Token.Expires.AsTime().Local().Format(time.DateTime))
 				return a.println(res.Secret)
 			})
@@ -30,6 +35,8 @@ func clusterJoinToken(a *app) *cobra.Command {
 	var runner, coordinator bool
 	c.Flags().BoolVar(&runner, "runner", false, "create a token for a runner")
 	c.Flags().BoolVar(&coordinator, "coordinator", false, "create a token for a coordinator")
+	c.Flags().Uint32Var(&req.MaxUses, "uses", 1, "number of members that may join with it")
+	c.Flags().StringVar(&req.NamePattern, "name-pattern", "", "names that may join, with *, ? and numeric ranges: 'gpu-*,node[01-64]'")
 	c.Flags().StringVar(&req.Name, "name", "", "only a member of this name may use it")
 	c.Flags().DurationVar(&expires, "expires", time.Hour, "lifetime of the token, at most 168h")
 	c.MarkFlagsOneRequired("runner", "coordinator")
@@ -44,6 +51,23 @@ func clusterJoinToken(a *app) *cobra.Command {
 	return c
 }
 
+type joinTokens struct{ *client.Client }
+
+// create discards the secret if an older coordinator ignored the requested limits.
+func (c joinTokens) create(ctx context.Context, req *connect.Request[skerryv1.CreateJoinTokenRequest]) (*connect.Response[skerryv1.CreateJoinTokenResponse], error) {
+	if req.Msg.MaxUses == 0 {
+		return nil, errors.New("--uses: must be at least 1")
+	}
+	if req.Msg.MaxUses == 1 {
+		req.Msg.MaxUses = 0
+	}
+	res, err := c.Joins.CreateJoinToken(ctx, req)
+	if err == nil && (res.Msg.Token.GetMaxUses() != req.Msg.MaxUses || res.Msg.Token.GetNamePattern() != req.Msg.NamePattern) {
+		return nil, errors.New("the coordinator is too old for --uses and --name-pattern; upgrade all coordinators first")
+	}
+	return res, err
+}
+
 func joinTokenList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List join tokens that have not expired", Example: "  skerry cluster join-token list", Args: cobra.NoArgs,
@@ -51,7 +75,7 @@ func joinTokenList(a *app) *cobra.Command {
 			return call(cmd, a, c.Joins.ListJoinTokens, &skerryv1.ListJoinTokensRequest{}, func(res *skerryv1.ListJoinTokensResponse) error {
 				rows := [][]string{{"ID", "ROLE", "NAME", "STATE", "EXPIRES"}}
 				for _, t := range res.Tokens {
-					rows = append(rows, []string{t.Id, t.Role, display.OrDash(t.Name), joinTokenState(t), t.Expires.AsTime().Local().Format(time.DateTime)})
+					rows = append(rows, []string{t.Id, t.Role, display.OrDash(cmp.Or(t.Name, t.NamePattern)), joinTokenState(t), t.Expires.AsTime().Local().Format(time.DateTime)})
 				}
 				return a.table(rows)
 			})
@@ -63,6 +87,8 @@ func joinTokenState(t *skerryv1.JoinToken) string {
 	switch {
 	case t.Revoked != nil:
 		return "revoked"
+	case t.MaxUses != 0:
+		return fmt.Sprintf("used %d of %d", t.Uses, t.MaxUses)
 	case t.Used != nil:
 		return "used by " + display.OneLine(t.UsedBy)
 	}

@@ -3928,7 +3928,11 @@ type JoinToken struct {
 	Used    *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=used,proto3" json:"used,omitempty"`
 	UsedBy  string                 `protobuf:"bytes,9,opt,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
 	// SHA-256 of the public key that used it.
-	UsedKey       []byte `protobuf:"bytes,10,opt,name=used_key,json=usedKey,proto3" json:"used_key,omitempty"`
+	UsedKey []byte `protobuf:"bytes,10,opt,name=used_key,json=usedKey,proto3" json:"used_key,omitempty"`
+	// The fields below need command version 5. A single-use token has max_uses and uses 0.
+	MaxUses       uint32 `protobuf:"varint,11,opt,name=max_uses,json=maxUses,proto3" json:"max_uses,omitempty"`
+	Uses          uint32 `protobuf:"varint,12,opt,name=uses,proto3" json:"uses,omitempty"`
+	NamePattern   string `protobuf:"bytes,13,opt,name=name_pattern,json=namePattern,proto3" json:"name_pattern,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4031,6 +4035,27 @@ func (x *JoinToken) GetUsedKey() []byte {
 		return x.UsedKey
 	}
 	return nil
+}
+
+func (x *JoinToken) GetMaxUses() uint32 {
+	if x != nil {
+		return x.MaxUses
+	}
+	return 0
+}
+
+func (x *JoinToken) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
+}
+
+func (x *JoinToken) GetNamePattern() string {
+	if x != nil {
+		return x.NamePattern
+	}
+	return ""
 }
 
 type CertificateHolder struct {
@@ -7092,7 +7117,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x12\x14\n" +
 	"\x05phase\x18\x02 \x01(\tR\x05phase\x123\n" +
 	"\x04keys\x18\x03 \x03(\v2\x1f.skerry.raftlog.v1.AuthorityKeyR\x04keys\x124\n" +
-	"\achanged\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\achanged\"\xdd\x02\n" +
+	"\achanged\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\achanged\"\xaf\x03\n" +
 	"\tJoinToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x12\n" +
@@ -7104,7 +7129,10 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04used\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x04used\x12\x17\n" +
 	"\aused_by\x18\t \x01(\tR\x06usedBy\x12\x19\n" +
 	"\bused_key\x18\n" +
-	" \x01(\fR\ausedKey\"\xa3\x02\n" +
+	" \x01(\fR\ausedKey\x12\x19\n" +
+	"\bmax_uses\x18\v \x01(\rR\amaxUses\x12\x12\n" +
+	"\x04uses\x18\f \x01(\rR\x04uses\x12!\n" +
+	"\fname_pattern\x18\r \x01(\tR\vnamePattern\"\xa3\x02\n" +
 	"\x11CertificateHolder\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +

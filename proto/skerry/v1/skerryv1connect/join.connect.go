@@ -64,7 +64,7 @@ type JoinServiceClient interface {
 	// Renew issues the next certificate for the key of the client certificate, up to 7
 	// days after that expired.
 	Renew(context.Context, *connect.Request[v1.RenewRequest]) (*connect.Response[v1.RenewResponse], error)
-	// CreateJoinToken creates a token for one coordinator or runner. The secret is
+	// CreateJoinToken creates a token for coordinators or runners. The secret is
 	// returned only once.
 	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
 	// ListJoinTokens lists join tokens without their secrets.
@@ -204,7 +204,7 @@ type JoinServiceHandler interface {
 	// Renew issues the next certificate for the key of the client certificate, up to 7
 	// days after that expired.
 	Renew(context.Context, *connect.Request[v1.RenewRequest]) (*connect.Response[v1.RenewResponse], error)
-	// CreateJoinToken creates a token for one coordinator or runner. The secret is
+	// CreateJoinToken creates a token for coordinators or runners. The secret is
 	// returned only once.
 	CreateJoinToken(context.Context, *connect.Request[v1.CreateJoinTokenRequest]) (*connect.Response[v1.CreateJoinTokenResponse], error)
 	// ListJoinTokens lists join tokens without their secrets.
