@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"skerry.internal/internal/clientfile"
 	"skerry.internal/internal/textfile"
@@ -31,11 +32,12 @@ type Config struct {
 type savedContext struct {
 	Endpoint string `json:"endpoint"`
 	Token    string `json:"token"`
+	CAFile   string `json:"ca_file,omitempty"`
 }
 
 // LoadConfig fills the empty fields of c as the skerry command does: from
 // SKERRY_ENDPOINT, SKERRY_TOKEN and SKERRY_CA_FILE, then from the context file.
-// A saved token is used only for the endpoints that it was saved with.
+// A saved token or CA file is used only for the endpoints that it was saved with.
 func LoadConfig(c Config) (Config, error) {
 	c.Endpoint = cmp.Or(c.Endpoint, os.Getenv("SKERRY_ENDPOINT"))
 	c.Token = cmp.Or(c.Token, os.Getenv("SKERRY_TOKEN"))
@@ -48,16 +50,17 @@ func LoadConfig(c Config) (Config, error) {
 	if err != nil {
 		return c, err
 	}
-	if c.Token == "" && within(c.Endpoint, saved.Endpoint) {
-		c.Token = saved.Token
+	if within(c.Endpoint, saved.Endpoint) {
+		c.Token, c.CAFile = cmp.Or(c.Token, saved.Token), cmp.Or(c.CAFile, saved.CAFile)
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, saved.Endpoint)
 	c = c.completed()
 	return c, c.check()
 }
 
-// Save replaces the context file with c's endpoint and token, and returns its
-// path. The file has mode 0600.
+// Save replaces the context file with c's endpoint, token and CA file, and returns
+// its path. The file has mode 0600. An earlier context for another https endpoint
+// is kept in PATH.previous.
 func (c Config) Save() (path string, err error) {
 	if path, err = c.path(); err != nil {
 		return "", err
@@ -65,7 +68,16 @@ func (c Config) Save() (path string, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", fmt.Errorf("write context: %w", err)
 	}
-	return path, clientfile.WriteSecret(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(savedContext{c.Endpoint, c.Token}) })
+	if old, err := c.read(); err == nil && old.Endpoint != c.Endpoint && strings.HasPrefix(old.Endpoint, "https://") {
+		if err := old.write(path + ".previous"); err != nil {
+			return "", err
+		}
+	}
+	return path, savedContext{c.Endpoint, c.Token, c.CAFile}.write(path)
+}
+
+func (s savedContext) write(path string) error {
+	return clientfile.WriteSecret(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(s) })
 }
 
 func (c Config) path() (string, error) {

@@ -22,6 +22,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator"
 	"skerry.internal/daemon"
+	"skerry.internal/internal/cliflag"
 )
 
 // version is set by -ldflags "-X main.version=...".
@@ -32,7 +33,7 @@ const startTimeout = 5 * time.Minute
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := command(os.Environ()).ExecuteContext(ctx)
+	err := cliflag.Adapt(command(os.Environ())).ExecuteContext(ctx)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "coordinator:", err)
@@ -88,7 +89,7 @@ func command(environ []string) *cobra.Command {
 	for _, f := range flags {
 		cmd.Flags().String(f.name, "", f.usage)
 	}
-	cmd.AddCommand(adminTokenCommand(environ), &cobra.Command{Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+	cmd.AddCommand(initCommand(), joinCommand(), adminTokenCommand(environ), &cobra.Command{Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), "coordinator", version) }})
 	return cmd
 }

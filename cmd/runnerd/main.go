@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/daemon"
+	"skerry.internal/internal/cliflag"
 	"skerry.internal/proto/link"
 	"skerry.internal/runnerd"
 )
@@ -31,7 +32,7 @@ const exitDuplicate = 3
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := command().ExecuteContext(ctx); err != nil {
+	if err := cliflag.Adapt(command()).ExecuteContext(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "runnerd:", err)
 		if errors.Is(err, link.ErrDuplicate) {
 			os.Exit(exitDuplicate)
@@ -70,7 +71,7 @@ func command() *cobra.Command {
 	c.Flags().StringVar(&name, "name", "", "overrides name")
 	c.Flags().StringVar(&metricsListen, "metrics-listen", "", "overrides metrics_listen")
 	c.Flags().BoolVar(&printConfig, "print-config", false, "print the effective configuration and exit")
-	c.AddCommand(doctor(), casCommand(), &cobra.Command{
+	c.AddCommand(joinCommand(), doctor(), casCommand(), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), version) },
 	})
@@ -81,7 +82,7 @@ func serve(ctx context.Context, cfg runnerd.Config) error {
 	log := cfg.Log.New(os.Stderr)
 	registry := daemon.NewRegistry("runnerd", version)
 	if len(cfg.Coordinators) == 0 {
-		return &config.FieldError{Field: "coordinators", Problem: "is empty", Remedy: "list at least one endpoint, such as https://head:7420"}
+		return &config.FieldError{Field: "coordinators", Problem: "is empty", Remedy: "run runnerd join, or list at least one endpoint, such as https://head:7420"}
 	}
 	d, err := runnerd.New(ctx, cfg, runnerd.Deps{Logger: log, Metrics: registry, Version: version})
 	if err != nil {
