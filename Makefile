@@ -6,10 +6,11 @@ export CGO_ENABLED ?= 0
 GOFLAGS_BUILD := -trimpath -buildvcs=false
 BINARIES := skerry runnerd coordinator runnerd-shim
 PACKAGES := ./...
+BIN := bin
 
 .PHONY: help
 help: ## Show this list
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 12
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
 
 .PHONY: setup
 setup: ## Install what building and testing need (as root; says what it installs)
@@ -21,8 +22,22 @@ setup-demo:
 
 .PHONY: build
 build: ## Build the four static binaries into bin/
-	@mkdir -p bin
-	@for b in $(BINARIES); do go build $(GOFLAGS_BUILD) -ldflags '$(LDFLAGS)' -o bin/$$b ./cmd/$$b || exit 1; done
+	@mkdir -p '$(BIN)'
+	@for b in $(BINARIES); do go build $(GOFLAGS_BUILD) -ldflags '$(LDFLAGS)' -o '$(BIN)'/$$b ./cmd/$$b || exit 1; done
+
+# sudo often has no go in its PATH; install then uses the result of make build.
+PREFIX ?= /usr/local
+.PHONY: install
+install: $(if $(shell command -v go),build) ## Install under PREFIX (default /usr/local; DESTDIR stages it)
+	@deploy/package/install.sh bin '$(PREFIX)' '$(DESTDIR)'
+	@echo 'installed in $(DESTDIR)$(PREFIX)'
+
+ARCHES := amd64 arm64
+FORMATS := deb rpm tar
+DIST := dist
+.PHONY: packages
+packages: $(if $(wildcard bin/runnerd-shim),,build) bin/tools/nfpm ## Build .deb, .rpm and tarballs into dist/ (ARCHES=arm64 FORMATS=rpm for a part)
+	@deploy/package/build.sh '$(VERSION)' '$(DIST)' '$(ARCHES)' '$(FORMATS)'
 
 .PHONY: tools
 tools: bin/tools/buf ## Build the pinned developer tools into bin/tools/
@@ -35,6 +50,10 @@ bin/tools/golangci-lint: deploy/tools/lint/go.mod
 	@mkdir -p bin/tools
 	@echo "building golangci-lint (minutes, the first time)"
 	@cd deploy/tools/lint && go build -ldflags '-s -w' -o $(CURDIR)/bin/tools/golangci-lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+bin/tools/nfpm: deploy/tools/nfpm/go.mod
+	@mkdir -p bin/tools
+	@echo "building nfpm (a minute, the first time)"
+	@cd deploy/tools/nfpm && go build -ldflags '-s -w' -o '$(CURDIR)/$@' github.com/goreleaser/nfpm/v2/cmd/nfpm
 
 .PHONY: gen
 gen: bin/tools/buf ## Generate code from proto/
@@ -78,9 +97,9 @@ test: build-tests ## Install what the tests need and run them
 	@$(RUN_TESTS) $(TEST_FLAGS) -skip '$(INSTALLER_TESTS)' $(LONGEST) $(PACKAGES)
 	@echo 'make race adds the longer pip, conda and R tests; make test-long adds load and VM tests'
 
-.PHONY: test-long test-load test-vm
-test-long: ## Run test-load, then test-vm
-	@$(MAKE) --no-print-directory -j1 test-load test-vm
+.PHONY: test-long test-load test-vm test-packages test-install
+test-long: ## Run test-load, test-vm and test-packages
+	@$(MAKE) --no-print-directory -j1 test-load test-vm test-packages
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
@@ -90,6 +109,14 @@ test-load: build-tests ## Run the tests at full size, with the load tests (PACKA
 test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" for a part)
 	@deploy/scripts/setup.sh vmtest
 	@deploy/vmtest/vmtest run $(CASES)
+
+GUESTS := debian11 arm64
+test-packages: ## Install, use and upgrade the .deb in a Debian 11 VM and an arm64 VM (as root; GUESTS=arm64 for one)
+	@deploy/scripts/setup.sh vmtest-arm64
+	@for guest in $(GUESTS); do VMTEST_GUEST=$$guest deploy/vmtest/vmtest run || exit 1; done
+
+test-install: setup-demo ## Install into a temporary prefix and run the demo from there
+	@deploy/package/check.sh
 
 .PHONY: race
 RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/...

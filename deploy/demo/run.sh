@@ -4,6 +4,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 skerry=$here/../../bin/skerry
+[ -x "$skerry" ] || skerry=$here/../../../bin/skerry # installed in PREFIX/share/skerry/demo
 work=$(mktemp -d)
 canary=$(mktemp) && chmod 644 "$canary" # a host file that every user can read
 data=${1:-$work/data}

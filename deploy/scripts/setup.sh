@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | race | lint | vmtest]   (default: test)
+# Usage: setup.sh [demo | test | race | lint | vmtest | vmtest-arm64]   (default: test)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -51,12 +51,20 @@ for_vmtest() {
 	PATH=$PATH:/usr/sbin command -v debugfs >/dev/null || need+=(e2fsprogs)
 }
 
+for_vmtest_arm64() {
+	for_vmtest
+	command -v qemu-system-aarch64 >/dev/null || need+=(qemu-system-arm)
+	PATH=$PATH:/usr/sbin command -v depmod >/dev/null || need+=(kmod)
+	command -v cpio >/dev/null || need+=(cpio)
+}
+
 case $goal in
 demo) for_demo ;;
 test | race) for_test ;;
 lint) for_lint ;;
 vmtest) for_vmtest ;;
-*) echo "usage: setup.sh [demo | test | race | lint | vmtest]" >&2; exit 2 ;;
+vmtest-arm64) for_vmtest_arm64 ;;
+*) echo "usage: setup.sh [demo | test | race | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -118,7 +126,7 @@ linters() {
 }
 case $goal in
 lint) linters; exit ;;
-demo | vmtest) exit ;;
+demo | vmtest*) exit ;;
 esac
 
 # Programs of which environments are made, at the versions that the tests know.

@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Installs the programs in BIN and their support files under DESTDIR/PREFIX.
+# The programs in bin/ generate the completions, so BIN may be for another architecture.
+# Usage, from the top of the source tree: install.sh BIN PREFIX [DESTDIR]
+set -euo pipefail
+umask 022
+bin=$1 prefix=$(realpath -ms "${2/#\~/${HOME:-}}")
+to=${3:-}$prefix
+[ -x "$bin/runnerd-shim" ] || { echo "install: $bin has no programs; run make build, which needs Go" >&2; exit 1; }
+
+# put MODE DIRECTORY FILE... leaves the mode of an existing directory alone.
+put() { mkdir -p "$to/$2" && install -m "$1" -t "$to/$2" "${@:3}"; }
+write() { mkdir -p "$to/${1%/*}" && cat >"$to/$1"; }
+
+put 755 bin "$bin"/{skerry,coordinator,runnerd,runnerd-shim}
+for daemon in coordinator runnerd; do
+	unit=$(<deploy/systemd/$daemon.service)
+	printf '%s\n' "${unit%%ExecStart=*}ExecStart=\"${prefix//%/%%}/bin/$daemon\"${unit#*"ExecStart=/usr/local/bin/$daemon"}" |
+		write lib/systemd/system/$daemon.service
+done
+write lib/sysusers.d/skerry-coordinator.conf <deploy/systemd/skerry-coordinator.sysusers.conf
+
+for program in skerry coordinator runnerd; do
+	bin/$program completion bash | write share/bash-completion/completions/$program
+	bin/$program completion zsh | write share/zsh/site-functions/_$program
+	bin/$program completion fish | write share/fish/vendor_completions.d/$program.fish
+	awk -v program=$program -f deploy/package/man.awk docs/reference/cli.md | gzip -9n | write share/man/man1/$program.1.gz
+done
+
+put 644 share/skerry/examples deploy/examples/*.yaml
+put 644 share/skerry/apparmor deploy/apparmor/skerry
+put 644 share/skerry/monitoring deploy/prometheus/rules/skerry.yml deploy/grafana/skerry.json
+put 644 share/skerry/demo deploy/demo/{analyse.py,proteins.fasta}
+put 755 share/skerry/demo deploy/demo/run.sh
+put 644 share/doc/skerry README.md LICENSE
+put 644 share/doc/skerry/docs docs/*.md
+put 644 share/doc/skerry/docs/reference docs/reference/*.md
