@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -31,7 +32,7 @@ func (d *document) decode(data []byte, into any) error {
 	if err := dec.Decode(&root); errors.Is(err, io.EOF) {
 		return nil
 	} else if err != nil {
-		return err
+		return syntaxError(data, err)
 	}
 	if err := dec.Decode(new(any)); !errors.Is(err, io.EOF) {
 		return errors.New("more than one document")
@@ -45,6 +46,21 @@ func (d *document) decode(data []byte, into any) error {
 		return &yaml.TypeError{Errors: d.problems}
 	}
 	return checked.Decode(into)
+}
+
+// syntaxError adds the causes that are invisible in an editor.
+func syntaxError(data []byte, err error) error {
+	for i, line := range strings.Split(string(data), "\n") {
+		switch {
+		case !utf8.ValidString(line):
+			return fmt.Errorf("%w; line %d is not UTF-8, so save the file as UTF-8", err, i+1)
+		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
+			return fmt.Errorf("%w; line %d is indented with a tab, but YAML needs spaces", err, i+1)
+		case strings.ContainsAny(line, "\u00a0\uff1a"):
+			return fmt.Errorf("%w; line %d has a no-break space or a full-width colon, so retype it", err, i+1)
+		}
+	}
+	return err
 }
 
 // check returns a corrected copy of node, which aliases may use for other types.

@@ -60,7 +60,7 @@ def told(argv):
     for line in process.stderr:
         sys.stderr.write(line)
         sys.stderr.flush()
-        denied = re.search(r"Denied by Skerry[^')]*\)?", line)
+        denied = re.search(r"Denied by Skerry[^')]*\)?|certificate verify failed", line)
         if denied and denied[0] not in errors:
             errors.append(denied[0])
         elif not line.strip() or line.strip() == "[end of output]":
@@ -80,6 +80,7 @@ REMEDIES = (
     ("special_address", "ask the runner's admin: the source has an address that is not public, which environments.extra_hosts must name with its port"),
     ("Denied by Skerry", "ask the runner's admin: the source is not among the hosts that installs may reach (environments.extra_hosts)"),
     ("tunnel error", "ask the runner's admin: the source is not among the hosts that installs may reach (environments.extra_hosts)"),
+    ("certificate verify failed", "ask the runner's admin to set cert in the host's pip configuration"),
     ("No matching distribution found", "check name and version, or ask with another index"),
     ("was not found in the", "check name and version, or ask with another index"),
     ("No space left on device", "free space, or ask the runner's admin"),
@@ -156,6 +157,7 @@ def pip_sources():
         argv += ["--find-links", directory]
     if (SCRATCH / "ca.pem").exists():
         argv += ["--cert", str(SCRATCH / "ca.pem")]
+        os.environ["PIP_CERT"] = argv[-1]  # pip before 25 drops the option when it installs build dependencies
     return argv
 
 

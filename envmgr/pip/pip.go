@@ -133,7 +133,7 @@ type plan struct {
 }
 
 // Plan implements envmgr.Manager.
-func (m *Manager) Plan(_ context.Context, env envmgr.Environment, rev envmgr.Revision, parent *envmgr.Revision) ([]envmgr.Step, error) {
+func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.Revision, parent *envmgr.Revision) ([]envmgr.Step, error) {
 	c := rev.Change
 	p := plan{Operation: string(rev.Operation), Prefix: envmgr.PrefixDir, Interpreter: m.cfg.Interpreter, UV: m.cfg.UV, Packages: c.Packages,
 		Index: c.Sources.Index, ExtraIndexes: c.Sources.ExtraIndexes, FindLinks: c.Sources.FindLinks, Offline: c.Sources.Offline,
@@ -154,7 +154,7 @@ func (m *Manager) Plan(_ context.Context, env envmgr.Environment, rev envmgr.Rev
 	default:
 		making = false
 	}
-	ca, err := m.certificates()
+	ca, err := m.certificates(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -190,13 +190,19 @@ func (m *Manager) step(p plan, name string, hosts []string, ca []byte) (envmgr.S
 const maxCertificates = 4 << 20
 
 // certificates are those that the site's pip trusts; nil: its own.
-func (m *Manager) certificates() ([]byte, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.asked == nil || m.asked.Cert == "" {
+func (m *Manager) certificates(ctx context.Context) ([]byte, error) {
+	site, err := m.site(ctx)
+	if err != nil { // no pip on the host; conda's would not know the site's CAs
+		for _, bundle := range []string{"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"} {
+			if b, err := os.ReadFile(bundle); err == nil {
+				return b, nil
+			}
+		}
+	}
+	if site.Cert == "" {
 		return nil, nil
 	}
-	b, err := os.ReadFile(filepath.Clean(m.asked.Cert))
+	b, err := os.ReadFile(filepath.Clean(site.Cert))
 	if err != nil || len(b) > maxCertificates {
 		return nil, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin: the host's configuration of pip names it as cert", "the file of certificates can't be read")
 	}
