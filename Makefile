@@ -86,7 +86,7 @@ LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e/cluster ./e2e ./sandbox/superv
 RUN_TESTS := $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN=$(CURDIR)/bin deploy/scripts/test.sh
 # These tests of ./runnerd spend their time in pip, conda and R, which the race
 # detector does not slow down. CI runs them once, in make race.
-INSTALLER_TESTS := ^Test((Pip|Conda|R)Environment|LockWithSomeDigests|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision)$$
+INSTALLER_TESTS := ^Test((Pip|OldestPip|Conda|R)Environment|CondaWithoutHostPython|LockWithSomeDigests|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision)$$
 
 .PHONY: build-tests
 build-tests: setup build

@@ -142,6 +142,18 @@ tool() { # directory, what it has when it is there, package
 tool uv bin/uv uv==0.13.9
 tool rattler rattler/__init__.py py-rattler==0.28.0
 
+conda_tool() { # directory, what it has when it is there, packages
+	[ ! -e "$tools/$1/$2" ] || return 0
+	need_root "${@:3}"
+	echo "setup: installing ${*:3} in $tools/$1"
+	if ! "${sudo[@]:-env}" "$(command -v micromamba || echo micromamba)" create --quiet --yes --copy --prefix "$tools/$1" --channel conda-forge "${@:3}"; then
+		echo "setup: installing ${*:3} needs micromamba in PATH; those tests are left out" >&2
+		[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+	fi
+}
+conda_tool python3.6 bin/pip python=3.6 pip=21.3
+conda_tool micromamba bin/micromamba 'micromamba>=2'
+
 # What the tests of clients run: wheels and packages of Node, at locked versions.
 clients() {
 	local from=e2e/clients to=$tools/clients
