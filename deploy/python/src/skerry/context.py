@@ -39,8 +39,9 @@ def resolve(endpoint: str = "", token: str = "", ca_file: str = "", context_file
         saved = _saved(context_file)
         known = _split(saved.get("endpoint", ""))
         # A token goes only to the endpoint that it was saved with.
-        if not token and set(_split(endpoint)) <= set(known):
-            token = saved.get("token", "")
+        if set(_split(endpoint)) <= set(known):
+            token = token or saved.get("token", "")
+            ca_file = ca_file or saved.get("ca_file", "")
         endpoint = endpoint or saved.get("endpoint", "")
     endpoints = _split(endpoint)
     if not endpoints:
@@ -83,7 +84,7 @@ def _saved(context_file: str) -> dict[str, str]:
         return {}
     try:
         saved = json.loads(text)
-        return {key: str(saved.get(key, "")) for key in ("endpoint", "token")}
+        return {key: str(saved.get(key, "")) for key in ("endpoint", "token", "ca_file")}
     except (ValueError, AttributeError) as e:
         raise ValueError(f"read context {path}: {e}; delete it, or start skerry dev, which writes it") from None
 
