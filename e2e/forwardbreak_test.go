@@ -167,11 +167,11 @@ func TestBrokenForwardsLookBrokenHere(t *testing.T) {
 // A connection that carries nothing is closed after a time.
 func TestIdleForwardIsClosed(t *testing.T) {
 	t.Parallel()
-	file := writeFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"), "forward_idle: 1s\n")
+	file := writeFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"), "forward_idle: 4s\n")
 	d := newDevWith(t, []string{"--runner-config", file})
 	c, token := d.agent("forwarder")
 	e := d.judge(c)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	s, err := d.openPort(ctx, token, e.Id, 9000)
 	if err != nil {
@@ -185,7 +185,7 @@ func TestIdleForwardIsClosed(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 	}
 	_, err = s.Receive()
-	if p := problem.Of(err); p.GetReason() != problem.LimitExceeded || p.GetLimit() == "" || time.Since(began) < 2500*time.Millisecond {
+	if p := problem.Of(err); p.GetReason() != problem.LimitExceeded || p.GetLimit() == "" || time.Since(began) < 5500*time.Millisecond {
 		t.Errorf("after %s: %v", time.Since(began), err)
 	}
 	d.eventually("the server sees a break", func() bool { return c.log(t, e.Id, "") == "up\nbroken\n" })

@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -240,17 +242,22 @@ func TestF14TheCommandFollowsAcrossARestart(t *testing.T) {
 	address := freePort(t)
 	d := newDevWith(t, []string{"--listen", address})
 	c := d.admin()
-	e := c.start(t, `for i in $(seq 40); do echo line $i; sleep 0.1; done; exit 3`, nil)
+	e := c.start(t, `for i in $(seq 40); do echo line $i; until [ $i -lt 20 -o -e go ]; do sleep 0.05; done; done; exit 3`, nil)
 	follow := exec.Command(filepath.Join(binDir, "skerry"), "exec", "logs", "--follow", e.Id)
 	follow.Env = d.env()
 	var out bytes.Buffer
-	follow.Stdout, follow.Stderr = &out, os.Stderr
-	if err := follow.Start(); err != nil {
+	follow.Stderr = os.Stderr
+	lines, err := follow.StdoutPipe()
+	if err := errors.Join(err, follow.Start()); err != nil {
 		t.Fatal(err)
 	}
-	d.eventually("some lines", func() bool { return strings.Contains(c.log(t, e.Id, ""), "line 9\n") })
+	if _, err := io.CopyN(&out, lines, 60); err != nil {
+		t.Fatal(err)
+	}
 	d.kill()
+	d.signal("go")
 	d.start()
+	_, _ = io.Copy(&out, lines)
 	if err := follow.Wait(); err != nil {
 		t.Fatal(err)
 	}
