@@ -162,6 +162,8 @@ func TestNeeds(t *testing.T) {
   hooks:
   - {hookName: createContainer, path: /usr/bin/vendor-ctk, args: [vendor-ctk, hook, update-ldcache, --folder, /usr/lib/x86_64-linux-gnu, --folder=/opt/vendor/cuda]}
   - {hookName: createContainer, path: /usr/bin/vendor-ctk, args: [vendor-ctk, create-symlinks, --link, "x::/usr/bin/env"]}
+  - {hookName: createContainer, path: /usr/bin/nvidia-cdi-hook, args: [nvidia-cdi-hook, create-symlinks, --link, "../card1::/dev/dri/by-path/pci-0000:01:00.0-card"]}
+  - {hookName: createContainer, path: /usr/bin/nvidia-cdi-hook, args: [nvidia-cdi-hook, update-application-profile]}
 `))
 	d := New(h.Config)
 	got, err := d.Needs(scan(t, h).Devices)
@@ -190,7 +192,7 @@ func TestFaults(t *testing.T) {
 		edits, want string
 	}{
 		"hook":         {"hooks: [{hookName: prestart, path: /usr/bin/setup, args: [setup, --all]}]", "NOT_SUPPORTED: the spec has the hook setup (setup --all)"},
-		"links":        {"hooks: [{hookName: createContainer, path: /x, args: [x, create-symlinks, --link, 'a::/dev/dri/by-path/a']}]", "the hook create-symlinks"},
+		"links":        {"hooks: [{hookName: createContainer, path: /x, args: [x, create-symlinks, --link, 'a::/dev/vendor/a']}]", "the hook create-symlinks"},
 		"links away":   {"hooks: [{hookName: createContainer, path: /x, args: [x, create-symlinks, --link, 'a::/usr/lib/gone.so']}]", "the hook create-symlinks"},
 		"interface":    {"netDevices: [{hostInterfaceName: ib0, name: ib0}]", "NOT_SUPPORTED: the spec asks for the network interface ib0"},
 		"RDT":          {"intelRdt: {closID: a}", "a class of Intel RDT"},

@@ -12,9 +12,9 @@ import (
 )
 
 // moot are hooks that change what sandboxes do not have: an image with libraries
-// that are older than the driver, directories below /dev that nobody may enter, and
-// the right to make device nodes.
-var moot = []string{"enable-cuda-compat", "chmod", "disable-device-node-modification"}
+// that are older than the driver, directories below /dev that nobody may enter, the
+// right to make device nodes, and unleased GPUs to hide from EGL and Vulkan.
+var moot = []string{"enable-cuda-compat", "chmod", "disable-device-node-modification", "update-application-profile"}
 
 // hook sees to it that what the hook is for is so anyhow. It would run as root, in
 // the middle of making a container; nothing does that here.
@@ -41,9 +41,13 @@ func (b *builder) hook(h *specs.Hook) {
 var searched = regexp.MustCompile(`^(/usr)?/lib(32|64)?(/[a-z0-9_]+-linux-gnu[a-z0-9]*)?/?$`)
 
 // missing says that a link, as TARGET::PLACE, is not what sandboxes see already:
-// they see the host's /usr.
+// they see the host's /usr. Links in /dev/dri/by-path are only aliases of nodes that
+// the sandbox has.
 func missing(link string) bool {
 	_, place, ok := strings.Cut(link, "::")
+	if path.Dir(place) == "/dev/dri/by-path" {
+		return false
+	}
 	if !ok || path.Clean(place) != place || !strings.HasPrefix(place, "/usr/") {
 		return true
 	}
