@@ -13,7 +13,7 @@ import (
 // frameworks that answer as the real ones do, and fail where STUB says: as
 // "hangs cuda:1".
 const stubTorch = `
-import os, signal, time
+import os, signal, sys, time
 __version__ = "2.9"
 class Module:
     def set_device(self, n): print("noise of the framework")
@@ -35,11 +35,23 @@ class Tensor:
 def arange(n): return Tensor(str(n))
 def matmul(a, b): return Tensor(a.text + " * " + b.text)
 def equal(a, b): return a.text == b.text
+class Vector(list):
+    def tolist(self): return list(self)
+def full(shape, value, device): return Vector([value] * shape[0])
+class distributed:  # the ranks meet in the working directory
+    def init_process_group(backend): assert backend == ("hccl" if "torch_npu" in sys.modules else "nccl")
+    def barrier(): pass
+    def all_reduce(v):
+        if os.environ.get("STUB") == "disconnected": return
+        os.mkdir(str(v[0]))
+        while len(os.listdir()) < int(os.environ["WORLD_SIZE"]): time.sleep(0.01)
+        v[:] = [sum(map(float, os.listdir()))] * len(v)
 `
 
 type smokeReport struct {
 	OK, Computed bool
 	Framework    string
+	AllReduce    struct{ Ranks []struct{ Error string } } `json:"all_reduce"`
 	Devices      []struct {
 		Device         int
 		OK             bool
@@ -130,6 +142,15 @@ func TestSmokeTest(t *testing.T) {
 				t.Errorf("%d %+v", code, report)
 			}
 		})
+	}
+}
+
+func TestSmokeTestOfDevicesThatCannotCommunicate(t *testing.T) {
+	modules := t.TempDir()
+	write(t, modules, "torch.py", stubTorch)
+	report, code := smoke(t, catalogue(t, "").Workload("npu.smoke_test"), 2, "PYTHONPATH="+modules, "STUB=disconnected")
+	if ranks := report.AllReduce.Ranks; code != 1 || report.OK || len(ranks) != 2 || !strings.Contains(ranks[1].Error, "wrong sum") {
+		t.Errorf("%d %+v", code, report)
 	}
 }
 

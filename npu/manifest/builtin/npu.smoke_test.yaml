@@ -1,8 +1,8 @@
 id: npu.smoke_test
 label: Smoke test
 description: >-
-  Proves that a framework can compute on each leased device. Prints a report in
-  JSON, and fails unless all of them work.
+  Checks the driver and toolkit on each leased device. With a framework, it also
+  computes on each and runs an all-reduce across them. Prints a JSON report.
 argv: ["${python}", "${file:smoke_test.py}", "--devices", "${npu:ids}"]
 files: [smoke_test.py]
 chips: {min: 1, max: 1024, default: 1}

@@ -1,12 +1,15 @@
 """Proves that each device that a job was given can compute.
 
 The framework is that of the environment: torch_npu or mindspore for Ascend chips,
-torch for GPUs. Without one, the devices are opened and the driver's tool is asked.
+torch for GPUs. Without one, the devices are opened, the driver's tool is asked and,
+on Ascend, the toolkit copies data to each chip and back.
 Each device is tried in a process of its own, all at once, so that one that hangs
-or crashes is told and hides no other. The report is the only output on stdout.
+or crashes is told and hides no other. With a framework, several devices then run an
+all-reduce. The report is the only output on stdout.
 """
 
 import argparse
+import ctypes
 import glob
 import importlib.util
 import json
@@ -14,12 +17,15 @@ import os
 import platform
 import re
 import shutil
+import signal
+import socket
 import subprocess
 import sys
 import time
+from typing import Any, Dict, List
 
 SIZE = 256
-# Device nodes in a sandbox, numbered from 0, and the tool that asks their driver.
+# Device nodes in a sandbox, and the tool that asks their driver.
 KINDS = (
     ("ascend", "/dev/davinci", ["npu-smi", "info"]),
     ("nvidia", "/dev/nvidia", ["nvidia-smi", "-L"]),
@@ -94,8 +100,35 @@ def with_mindspore(device):
     return {"version": mindspore.__version__}
 
 
+def check_toolkit(device: int) -> None:
+    """Copies bytes to an Ascend chip and back through CANN's runtime."""
+    try:
+        acl = ctypes.CDLL("libascendcl.so")
+    except OSError as error:
+        raise RuntimeError("cannot load the CANN toolkit (%s); check npu.ascend.set_env or the image" % error) from error
+    operators = os.environ.get("ASCEND_OPP_PATH")
+    if operators and not os.path.isdir(operators):
+        raise RuntimeError("the CANN toolkit has no operators: ASCEND_OPP_PATH is not a directory")
+
+    def call(name: str, *args: object) -> None:
+        code = getattr(acl, name)(*args)
+        if code != 0:
+            raise RuntimeError("the CANN toolkit's %s returned %d" % (name, code))
+
+    to_device, to_host = 1, 2  # aclrtMemcpyKind
+    sent, received = os.urandom(SIZE), ctypes.create_string_buffer(SIZE)
+    memory, size = ctypes.c_void_p(), ctypes.c_size_t(SIZE)
+    call("aclInit", None)
+    call("aclrtSetDevice", device)
+    call("aclrtMalloc", ctypes.byref(memory), size, 0)
+    call("aclrtMemcpy", memory, size, sent, size, to_device)
+    call("aclrtMemcpy", received, size, memory, size, to_host)
+    if received.raw != sent:
+        raise RuntimeError("the device returned different bytes")
+
+
 def with_driver(device):
-    _, prefix, tool = kind_of_devices()
+    kind, prefix, tool = kind_of_devices()
     found = nodes(prefix) if prefix else []
     if device >= len(found):
         raise RuntimeError("no framework is installed, and there is no device node that is known")
@@ -107,7 +140,46 @@ def with_driver(device):
         if run.returncode != 0:
             raise RuntimeError("%s ended with %d: %s" % (tool[0], run.returncode, text[:300]))
         result["driver"] = "answers"
+    if kind == "ascend":
+        check_toolkit(device)
+        result["toolkit"] = "works"
     return result
+
+
+def check_sum(values: List[float]) -> Dict[str, Any]:
+    """Each rank contributed its number plus one."""
+    ranks = int(os.environ["WORLD_SIZE"])
+    if values != [ranks * (ranks + 1) / 2] * SIZE:
+        raise RuntimeError("the all-reduce returned a wrong sum")
+    return {}
+
+
+def with_torch_all_reduce(device: int, name: str = "cuda", backend: str = "nccl") -> Dict[str, Any]:
+    import torch
+
+    getattr(torch, name).set_device(device)
+    torch.distributed.init_process_group(backend)
+    values = torch.full((SIZE,), int(os.environ["RANK"]) + 1.0, device="%s:%d" % (name, device))
+    torch.distributed.all_reduce(values)
+    result = check_sum(values.tolist())
+    torch.distributed.barrier()  # rank 0 must not exit while others use its store
+    return result
+
+
+def with_torch_npu_all_reduce(device: int) -> Dict[str, Any]:
+    importlib.import_module("torch_npu")
+    return with_torch_all_reduce(device, "npu", "hccl")
+
+
+def with_mindspore_all_reduce(device: int) -> Dict[str, Any]:
+    import mindspore
+
+    mindspore.set_context(device_target="Ascend", device_id=device)
+    importlib.import_module("mindspore.communication").init("hccl")
+    if os.environ["MS_ROLE"] == "MS_SCHED":
+        signal.pause()  # serves the ranks until it is killed
+    values = mindspore.Tensor([int(os.environ["RANK"]) + 1.0] * SIZE, mindspore.float32)
+    return check_sum(mindspore.ops.AllReduce()(values).asnumpy().tolist())
 
 
 def try_one(framework, device):
@@ -139,6 +211,27 @@ def collect(child, deadline):
         return {"ok": False, "error": "the process that used the device ended with %d" % child.returncode}
 
 
+def start(check: str, device: int, **env: str) -> "subprocess.Popen[bytes]":
+    argv = [sys.executable, os.path.abspath(__file__), "--one", check, "--devices", str(device)]
+    return subprocess.Popen(argv, stdout=subprocess.PIPE, stdin=subprocess.DEVNULL, env=dict(os.environ, **env))
+
+
+def all_reduce(framework: str, devices: List[int], deadline: float) -> Dict[str, Any]:
+    """Runs one rank per device. They meet on the loopback interface."""
+    host, size, check = "127.0.0.1", str(len(devices)), framework + "_all_reduce"
+    with socket.socket() as unused:
+        unused.bind((host, 0))
+        port = str(unused.getsockname()[1])
+    env = dict(MASTER_ADDR=host, MASTER_PORT=port, WORLD_SIZE=size, MS_SCHED_HOST=host, MS_SCHED_PORT=port, MS_WORKER_NUM=size)
+    scheduler = start(check, devices[0], MS_ROLE="MS_SCHED", **env) if framework == "mindspore" else None
+    ranks = [start(check, d, RANK=str(i), MS_NODE_ID=str(i), MS_ROLE="MS_WORKER", **env) for i, d in enumerate(devices)]
+    results = [dict(collect(rank, deadline), device=d) for d, rank in zip(devices, ranks)]
+    if scheduler:
+        scheduler.kill()
+        scheduler.wait()
+    return {"ok": all(r["ok"] for r in results), "ranks": results}
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--devices", required=True, help="numbers, as 0,1")
@@ -150,13 +243,15 @@ def main():
         try_one(args.one, devices[0])
     framework = choose(kind_of_devices()[0])
     deadline = time.monotonic() + args.timeout
-    me = [sys.executable, os.path.abspath(__file__), "--one", framework, "--devices"]
-    children = [subprocess.Popen(me + [str(d)], stdout=subprocess.PIPE, stdin=subprocess.DEVNULL) for d in devices]
+    children = [start(framework, d) for d in devices]
     results = []
     for device, child in zip(devices, children):
         results.append(dict(collect(child, deadline), device=device))
     ok = all(r["ok"] for r in results)
     report = {"ok": ok, "framework": framework, "computed": framework != "driver", "python": platform.python_version(), "devices": results}
+    if ok and framework != "driver" and len(devices) > 1:
+        report["all_reduce"] = all_reduce(framework, devices, deadline)
+        ok = report["ok"] = report["all_reduce"]["ok"]
     print(json.dumps(report, indent=2, sort_keys=True))
     return 0 if ok else 1
 
