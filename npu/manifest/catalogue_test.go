@@ -54,7 +54,7 @@ func TestBrokenManifestHidesTheBuiltInOne(t *testing.T) {
 		t.Fatal("no built-in workload")
 	}
 	dir := t.TempDir()
-	write(t, dir, "a.yaml", replace(least, "id: a", "id: npu.smoke_test", "1h", "1 hour"))
+	write(t, dir, "a.yaml", replace(least, "id: a", "id: npu.smoke_test", "1h", "1 eon"))
 	if c := catalogue(t, dir); c.Workload("npu.smoke_test") != nil || len(c.Problems()) != 1 {
 		t.Errorf("%v", c.Problems())
 	}

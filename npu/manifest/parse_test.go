@@ -43,6 +43,13 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
+func TestSlurmSpellings(t *testing.T) {
+	w := load(t, replace(replace(least, "{count: 1}", "{min_memory: 1.5Gi}"), "1h", "1-00:30:00"), nil)
+	if w.Chips.MinMemory != 3<<29 || w.TimeLimit != 24*time.Hour+30*time.Minute {
+		t.Errorf("%+v", w)
+	}
+}
+
 // Each problem has the line that it is on.
 func TestProblems(t *testing.T) {
 	tests := map[string]struct{ text, want string }{
@@ -74,7 +81,7 @@ func TestProblems(t *testing.T) {
 		"no chips":              {replace(least, "{count: 1}", "{count: 0}"), `"0" is not a number from 1 to 1024`},
 		"bad size":              {replace(least, "{count: 1}", "{min_memory: 3GX}"), `"3GX" is not a size`},
 		"huge size":             {replace(least, "{count: 1}", "{min_memory: 99999999TiB}"), "is not a size"},
-		"bad time":              {replace(least, "1h", "1 hour"), `x.yaml:6: "1 hour" is not a duration`},
+		"bad time":              {replace(least, "1h", "1 eon"), `x.yaml:6: "1 eon" is not a duration`},
 		"no time":               {replace(least, "1h", "0s"), "is not a duration"},
 		"on the host":           {least + "isolation: host\n", "x.yaml:7: jobs run only in sandboxes"},
 		"bad network":           {least + "network: all\n", "x.yaml:7: want none, or a list of rules"},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"skerry.internal/internal/units"
 )
 
 // reader goes through the nodes of a manifest and notes what is wrong with them.
@@ -215,16 +216,14 @@ func (r *reader) duration(to *time.Duration, least, most time.Duration) func(*ya
 		if !ok {
 			return
 		}
-		d, err := time.ParseDuration(s)
+		d, err := units.ParseDuration(s)
 		if err != nil || d < least || d > most {
-			r.fail(n, "%q is not a duration from %s to %s, such as 90s or 1h30m", clip(s), least, most)
+			r.fail(n, "%q is not a duration from %s to %s, such as 90s, 1h30m or 7d", clip(s), least, most)
 			return
 		}
 		*to = d
 	}
 }
-
-var units = map[string]uint64{"": 1, "B": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40, "kB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12}
 
 func (r *reader) size(to *uint64) func(*yaml.Node) {
 	return func(n *yaml.Node) {
@@ -232,13 +231,11 @@ func (r *reader) size(to *uint64) func(*yaml.Node) {
 		if !ok {
 			return
 		}
-		digits := strings.TrimRight(s, "BKMGTik ")
-		unit, known := units[strings.TrimSpace(s[len(digits):])]
-		count, err := strconv.ParseUint(digits, 10, 64)
-		if err != nil || !known || count > math.MaxInt64/unit {
+		bytes, err := units.ParseSize(s)
+		if err != nil || bytes < 0 {
 			r.fail(n, "%q is not a size such as 512MiB or 32GiB", clip(s))
 			return
 		}
-		*to = count * unit
+		*to = uint64(bytes)
 	}
 }
