@@ -13,13 +13,13 @@ import (
 )
 
 // smi prints as npu-smi does: of all chips on the host, and of those whose nodes it
-// finds in a sandbox, numbered anew.
+// finds in a sandbox.
 const smi = `#!/bin/sh
 row() { echo "| $1 910B2C | OK | 90 50 0 / 0 |"; echo "| 0 | 0000:$2:00.0 | 0 0 / 0 3000 / 65536 |"; echo "+===+===+===+"; }
 case "$*" in
 info) echo "| NPU Name | Health | Power(W) Temp(C) Hugepages-Usage(page) |"
 	echo "| Chip | Bus-Id | AICore(%) Memory-Usage(MB) HBM-Usage(MB) |"
-	if [ ! -e /dev/davinci0 ]; then row 0 13; row 4 15; exit; fi
+	if [ ! -e /dev/davinci_manager ]; then row 0 13; row 4 15; exit; fi
 	for d in /dev/davinci[0-9]; do row "${d#/dev/davinci}" "1$(stat -c %T "$d")"; done;;
 "info -m") printf 'NPU ID  Chip ID  Chip Logic ID  Chip Name\n0  0  1  910B2C\n4  0  0  910B2C\n';;
 esac

@@ -41,16 +41,15 @@ func (q *Queue) SetPolicy(p Policy) {
 // Offer adds a device or changes what is known of it, and its state. The state of
 // a device that a grant holds stays StateHeld.
 func (q *Queue) Offer(d Device, state State) {
-	i, ok := slices.BinarySearchFunc(q.slots, d, func(s *Slot, d Device) int { return Compare(s.Device, d) })
-	if !ok {
-		if old := q.slot(d.ID); old != nil { // its number changed: ids are by number, so this is another
-			q.drop(d.ID)
-			i, _ = slices.BinarySearchFunc(q.slots, d, func(s *Slot, d Device) int { return Compare(s.Device, d) })
-		}
-		q.slots = slices.Insert(q.slots, i, &Slot{Device: d, State: state})
-		return
+	s := q.slot(d.ID)
+	if s == nil {
+		s = &Slot{}
 	}
-	s := q.slots[i]
+	if Compare(s.Device, d) != 0 { // it is new, or its logic id changed with another chip's absence
+		q.drop(d.ID)
+		i, _ := slices.BinarySearchFunc(q.slots, d, func(s *Slot, d Device) int { return Compare(s.Device, d) })
+		q.slots = slices.Insert(q.slots, i, s)
+	}
 	s.Device = d
 	if s.State != StateHeld {
 		s.State = state
@@ -95,6 +94,9 @@ func (q *Queue) Check(r Request) error {
 	}
 	if have := q.largest(r.shape(), anySlot); have < r.Count {
 		return fmt.Errorf("%w: %d devices, and the host has %d such", ErrImpossible, r.Count, have)
+	}
+	if !q.possible(r.shape(), anySlot) {
+		return fmt.Errorf("%w: the host's topology does not connect %d devices; valid counts are %v", ErrImpossible, r.Count, q.ValidCounts(r))
 	}
 	if len(q.requests) >= q.policy.MaxQueuedAll {
 		return &LimitError{"queued", q.policy.MaxQueuedAll}

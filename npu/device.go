@@ -14,11 +14,11 @@ type CardID int
 // ChipID is the number of a chip on its card, from 0.
 type ChipID int
 
-// LogicID is the number in the name of a chip's device node, /dev/davinciN.
+// LogicID is a chip's index among those that are present.
 type LogicID int
 
 // PhysicalID is the number by which board management and HCCL's rank tables name
-// a chip.
+// a chip. Before the Ascend 950, it is also N in /dev/davinciN.
 type PhysicalID int
 
 // Unknown is the value of an id that the host's tools did not tell.
@@ -74,6 +74,9 @@ type Device struct {
 	Node string
 
 	Readings Readings
+
+	// Topology is the same for all devices of a kind and model. Nil: no restriction.
+	Topology *Topology `json:"-"`
 }
 
 // Readings are what a scan measured; nil where the tool did not tell.

@@ -2,6 +2,7 @@ package npu
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -46,6 +47,24 @@ type Needs struct {
 	Groups []int
 	// Visible are the devices as the sandbox numbers them: Visible[i] is i there.
 	Visible []DeviceID
+	// Defaults are variables that a command may override.
+	Defaults map[string]string
+	// PCIDevices are the addresses that the sandbox's /sys must list.
+	PCIDevices []string
+	// InImage, if set, replaces these needs in a container image, which brings its
+	// own toolkit.
+	InImage *Needs
+}
+
+// PCIAddresses returns the known bus addresses of the devices, each once.
+func PCIAddresses(devices []Device) []string {
+	var out []string
+	for _, d := range devices {
+		if d.Bus != "" && !slices.Contains(out, d.Bus) {
+			out = append(out, d.Bus)
+		}
+	}
+	return out
 }
 
 // Node is a character device in a sandbox.

@@ -88,7 +88,7 @@ func (q *Queue) survey(now time.Time) (fits, feasible bool, met time.Time) {
 	for _, s := range q.shapes {
 		s.fits = choose(q.slots, s.shape, anySlot) != nil
 		s.fitsOutside = s.fits && (!reserved || choose(q.slots, s.shape, outside) != nil)
-		s.feasible = !s.fits && !reserved && q.largest(s.shape, (*Slot).comesBack) >= s.count
+		s.feasible = !s.fits && !reserved && q.possible(s.shape, (*Slot).comesBack)
 		fits, feasible = fits || s.fits, feasible || s.feasible
 	}
 	return fits, feasible, met

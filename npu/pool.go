@@ -47,7 +47,7 @@ func (s *Slot) comesBack() bool {
 }
 
 // choose picks devices for a shape among those that usable allows; nil where it
-// does not fit. It leaves whole cards to others where it can, and takes devices
+// does not fit. Without a Topology, it leaves whole cards to others where it can, and takes devices
 // that are close to each other: of as few cards as possible, then of one PCI root.
 // Of equal choices it takes the lowest numbers.
 func choose(slots []*Slot, sh shape, usable func(*Slot) bool) []*Slot {
@@ -66,8 +66,8 @@ func choose(slots []*Slot, sh shape, usable func(*Slot) bool) []*Slot {
 	// The smallest group that fits leaves most to larger requests.
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(len(groups[a]), len(groups[b])) })
 	for _, name := range names {
-		if len(groups[name]) >= sh.count {
-			return closest(groups[name], sh.count)
+		if taken := fit(groups[name], sh.count); taken != nil {
+			return taken
 		}
 	}
 	return nil
@@ -88,7 +88,6 @@ func closest(slots []*Slot, n int) []*Slot {
 		taken = append(taken, c.slots[:min(n-len(taken), len(c.slots))]...)
 		cards = slices.Delete(cards, i, i+1)
 	}
-	slices.SortFunc(taken, func(a, b *Slot) int { return Compare(a.Device, b.Device) })
 	return taken
 }
 

@@ -9,7 +9,7 @@ import (
 // be met with the devices that are left, or whose agent holds as much as it may.
 func (q *Queue) dropReservation() {
 	r, ok := q.requests[q.reserved]
-	if !ok || q.over(r) || q.largest(r.shape(), (*Slot).comesBack) < r.Count {
+	if !ok || q.over(r) || !q.possible(r.shape(), (*Slot).comesBack) {
 		q.reserved = ""
 	}
 }
@@ -35,25 +35,21 @@ var never = time.Unix(1<<40, 0)
 // metAt is the earliest time at which the limits of what runs make sure that a
 // request fits.
 func (q *Queue) metAt(r Request, now time.Time) time.Time {
-	ends := map[string][]time.Time{}
-	for _, s := range q.slots {
-		if !s.matches(r.shape()) || !s.comesBack() {
-			continue
+	freeAt := func(s *Slot) time.Time {
+		switch {
+		case s.State != StateHeld:
+			return now
+		case s.Until.IsZero():
+			return never
 		}
-		end := now
-		if s.State == StateHeld {
-			if end = s.Until; end.IsZero() {
-				end = never
-			}
-		}
-		ends[s.group()] = append(ends[s.group()], end)
+		return s.Until
 	}
 	earliest := never
-	for _, all := range ends {
-		if len(all) >= r.Count {
-			slices.SortFunc(all, time.Time.Compare)
-			if t := all[r.Count-1]; t.Before(earliest) {
-				earliest = t
+	for _, group := range q.groups(r.shape(), (*Slot).comesBack) {
+		slices.SortFunc(group, func(a, b *Slot) int { return freeAt(a).Compare(freeAt(b)) })
+		for n := r.Count; n <= len(group) && freeAt(group[n-1]).Before(earliest); n++ {
+			if fit(group[:n], r.Count) != nil {
+				earliest = freeAt(group[n-1])
 			}
 		}
 	}
@@ -73,6 +69,8 @@ type Outlook struct {
 	Reserved bool
 	// AgentFull: its agent holds as many as it may.
 	AgentFull bool
+	// Scattered: enough devices are free, but the topology does not connect them.
+	Scattered bool
 }
 
 // Outlook tells why a request waits; false where it does not.
@@ -84,6 +82,7 @@ func (q *Queue) Outlook(id string, now time.Time) (Outlook, bool) {
 	out := Outlook{Count: r.Count, Reserved: q.reserved == id, AgentFull: q.over(r),
 		Free: q.largest(r.shape(), func(s *Slot) bool { return s.State == StateFree }),
 		Have: q.largest(r.shape(), (*Slot).comesBack)}
+	out.Scattered = out.Free >= r.Count && choose(q.slots, r.shape(), anySlot) == nil
 	mine := q.accounts[r.payer()]
 	rank := mine.rank(now, &q.policy)
 	for _, a := range q.active {

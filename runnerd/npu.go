@@ -53,10 +53,15 @@ type AscendPaths struct {
 	SMI string `yaml:"npu_smi"`
 	// Driver directory. Empty means /usr/local/Ascend/driver.
 	Driver string `yaml:"driver"`
-	// Toolkit directory. Empty means /usr/local/Ascend/ascend-toolkit/latest.
+	// Toolkit directory. Empty means /usr/local/Ascend/ascend-toolkit/latest, or /usr/local/Ascend/cann if only that exists.
 	Toolkit string `yaml:"toolkit"`
 	// Additional paths mounted read-only for commands with devices.
 	Mounts []string `yaml:"mounts"`
+	// Scripts that set the toolkit's variables, sourced in order. Empty means the set_env.sh of the toolkit and of NNAL/ATB.
+	SetEnv []string `yaml:"set_env"`
+	// Name the nodes in a sandbox /dev/davinci0 upwards instead of as on the host. The driver's health query then fails.
+	RenumberNodes bool           `yaml:"renumber_nodes"`
+	Topology      AscendTopology `yaml:"topology"`
 }
 
 // NvidiaPaths are files of the host; empty: the vendor's places.
@@ -86,7 +91,7 @@ type CDI struct {
 const driverAuto = "auto"
 
 func defaultNPU() NPU {
-	return NPU{Drivers: []string{driverAuto}, ScanEvery: config.Duration(15e9), Weights: map[string]float64{}, Assets: map[string]string{}, ReserveAfter: config.Duration(600e9), Ascend: AscendPaths{Mounts: []string{}},
+	return NPU{Drivers: []string{driverAuto}, ScanEvery: config.Duration(15e9), Weights: map[string]float64{}, Assets: map[string]string{}, ReserveAfter: config.Duration(600e9), Ascend: AscendPaths{Mounts: []string{}, SetEnv: []string{}, Topology: AscendTopology{Counts: []int{}}},
 		Nvidia: NvidiaPaths{Libraries: []string{}, Mounts: []string{}}, CDI: CDI{Dirs: []string{}, Kinds: []string{}, IgnoreHooks: []string{}}}
 }
 
@@ -109,7 +114,7 @@ func (n NPU) validate() error {
 	if n.Fake < 0 || n.Fake > 1024 || n.PerAgent < 0 || n.ScanEvery <= 0 || n.ReserveAfter < 0 {
 		return &config.FieldError{Field: "npu.scan_every", Problem: "scan_every must be over 0; fake (at most 1024), per_agent and reserve_after not negative", Remedy: "use the defaults"}
 	}
-	return nil
+	return n.Ascend.validate()
 }
 
 // drivers of the configuration, whether they find anything or not.
@@ -118,7 +123,8 @@ func (n NPU) drivers() []npu.Driver {
 		return slices.Contains(n.Drivers, name) || present && slices.Contains(n.Drivers, driverAuto)
 	}
 	var out []npu.Driver
-	a := ascend.New(ascend.Config{Dev: n.Ascend.Dev, SMI: n.Ascend.SMI, Driver: n.Ascend.Driver, Toolkit: n.Ascend.Toolkit, Mounts: n.Ascend.Mounts})
+	a := ascend.New(ascend.Config{Dev: n.Ascend.Dev, SMI: n.Ascend.SMI, Driver: n.Ascend.Driver, Toolkit: n.Ascend.Toolkit, Mounts: n.Ascend.Mounts,
+		SetEnv: n.Ascend.SetEnv, RenumberNodes: n.Ascend.RenumberNodes, Topology: n.Ascend.Topology.rules()})
 	if wants("ascend", a.Present()) {
 		out = append(out, a)
 	}

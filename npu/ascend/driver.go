@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -35,12 +37,20 @@ type Config struct {
 	Mounts []string
 	// Timeout bounds one run of the tool, which can take more than 3 s; 15 s.
 	Timeout time.Duration
+	// SetEnv are the scripts that set the toolkit's variables; the set_env.sh of
+	// Toolkit and of NNAL/ATB beside it.
+	SetEnv []string
+	// RenumberNodes names a sandbox's nodes from 0 instead of as on the host.
+	RenumberNodes bool
+	// Topology replaces the detected rules.
+	Topology *npu.Topology
 }
 
 // Driver is an npu.Driver of Ascend chips.
 type Driver struct {
-	cfg   Config
-	stuck tool.Stuck
+	cfg     Config
+	stuck   tool.Stuck
+	toolkit atomic.Pointer[captured]
 
 	mu sync.Mutex
 	// numbers are what `npu-smi info -m` told last of each chip.
@@ -62,7 +72,11 @@ func New(cfg Config) *Driver {
 	}
 	set(&cfg.Dev, "/dev")
 	set(&cfg.Driver, "/usr/local/Ascend/driver")
-	set(&cfg.Toolkit, "/usr/local/Ascend/ascend-toolkit/latest")
+	const latest, cann = "/usr/local/Ascend/ascend-toolkit/latest", "/usr/local/Ascend/cann"
+	if !exists(latest) && exists(cann) {
+		set(&cfg.Toolkit, cann)
+	}
+	set(&cfg.Toolkit, latest)
 	set(&cfg.Etc, "/etc")
 	if cfg.SMI == "" {
 		cfg.SMI = "/usr/local/bin/npu-smi"
@@ -106,6 +120,9 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	d.remember(table.chips, mapping)
 	scan.Devices = d.devices(table.chips, mapping)
 	npu.Sort(scan.Devices)
+	if fault := d.captureToolkit(ctx); fault != nil {
+		scan.Unreadable = append(scan.Unreadable, fault.Detail)
+	}
 	return scan, nil
 }
 
@@ -161,7 +178,11 @@ func (d *Driver) devices(chips []chip, mapping map[place]ids) []npu.Device {
 				Physical: m.physical, Health: npu.HealthUnknown})
 		}
 	}
-	d.numberByNodes(out)
+	nodes := d.nodeNumbers()
+	numberByNodes(out, nodes)
+	inferPhysical(out, nodes)
+	d.setTopology(out)
+	disownTwins(out)
 	for i := range out {
 		d.locate(&out[i])
 	}
@@ -172,7 +193,7 @@ func (d *Driver) devices(chips []chip, mapping map[place]ids) []npu.Device {
 // physical ids are exactly the numbers of the nodes that there are, they are taken
 // for them. The probe of each compares the chip's bus address, so that a wrong
 // guess offers nothing.
-func (d *Driver) numberByNodes(devices []npu.Device) {
+func numberByNodes(devices []npu.Device, nodes []int) {
 	byPhysical := map[npu.PhysicalID]bool{}
 	for _, dev := range devices {
 		if dev.Logic != npu.Unknown || dev.Physical == npu.Unknown || dev.Bus == "" || byPhysical[dev.Physical] {
@@ -180,18 +201,24 @@ func (d *Driver) numberByNodes(devices []npu.Device) {
 		}
 		byPhysical[dev.Physical] = true
 	}
-	nodes, err := filepath.Glob(filepath.Join(d.cfg.Dev, chipNode+"[0-9]*"))
-	if err != nil || len(nodes) != len(devices) {
+	if len(nodes) != len(devices) || slices.ContainsFunc(nodes, func(n int) bool { return !byPhysical[npu.PhysicalID(n)] }) {
 		return
-	}
-	for _, node := range nodes {
-		n, err := strconv.Atoi(filepath.Base(node)[len(chipNode):])
-		if err != nil || !byPhysical[npu.PhysicalID(n)] {
-			return
-		}
 	}
 	for i := range devices {
 		devices[i].Logic = npu.LogicID(devices[i].Physical)
+	}
+}
+
+// disownTwins takes the number from chips that claim the same node.
+func disownTwins(devices []npu.Device) {
+	claims := map[int]int{}
+	for _, dev := range devices {
+		claims[nodeNumber(dev)]++
+	}
+	for i, dev := range devices {
+		if claims[nodeNumber(dev)] > 1 {
+			devices[i].Logic = npu.Unknown
+		}
 	}
 }
 
@@ -202,8 +229,8 @@ func (d *Driver) locate(dev *npu.Device) {
 		dev.Fault = npu.Faultf(npu.ReasonNoNumber, "no tool reported which device node is NPU %d chip %d", dev.Card, dev.Chip)
 		return
 	}
-	dev.ID = npu.DeviceID("ascend" + strconv.Itoa(int(dev.Logic)))
-	dev.Node = filepath.Join(d.cfg.Dev, chipNode+strconv.Itoa(int(dev.Logic)))
+	dev.ID = npu.DeviceID("ascend" + strconv.Itoa(nodeNumber(*dev)))
+	dev.Node = filepath.Join(d.cfg.Dev, chipNode+strconv.Itoa(nodeNumber(*dev)))
 	switch err := characterDevice(dev.Node); {
 	case err != nil:
 		dev.Fault = npu.Faultf(npu.ReasonNoNode, "%v", err)

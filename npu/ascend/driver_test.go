@@ -294,7 +294,7 @@ func TestNeeds(t *testing.T) {
 	for _, n := range needs.Nodes {
 		inside[n.Sandbox] = strings.TrimPrefix(n.Host, h.Dev)
 	}
-	if want := map[string]string{"/dev/davinci0": "/davinci3", "/dev/davinci1": "/davinci5", "/dev/davinci_manager": "/davinci_manager",
+	if want := map[string]string{"/dev/davinci3": "/davinci3", "/dev/davinci5": "/davinci5", "/dev/davinci_manager": "/davinci_manager",
 		"/dev/devmm_svm": "/devmm_svm", "/dev/hisi_hdc": "/hisi_hdc", "/dev/uburma/a": "/uburma/a"}; !reflect.DeepEqual(inside, want) {
 		t.Errorf("nodes %v", inside)
 	}
@@ -320,6 +320,10 @@ func TestNeeds(t *testing.T) {
 	}
 	if !slices.Contains(needs.Paths["LD_LIBRARY_PATH"], h.Driver+"/lib64/common") {
 		t.Errorf("%v", needs.Paths)
+	}
+	h.RenumberNodes = true
+	if n, err := New(h.Config).Needs(devices); err != nil || n.Nodes[0].Sandbox != "/dev/davinci0" || n.Nodes[1].Sandbox != "/dev/davinci1" {
+		t.Errorf("renumbered: %v, %v", n.Nodes, err)
 	}
 	slices.Reverse(devices)
 	if _, err := d.Needs(devices); err == nil {

@@ -4,8 +4,10 @@ import (
 	"bufio"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,41 +28,66 @@ const (
 // of the first ones.
 var sharedNodes = []string{managerNode, "devmm_svm", hdcNode, "dvpp_cmdlist", "uburma/*", "ummu/*"}
 
-// Needs implements npu.Driver. A fresh /dev holds only these chips, numbered from 0
-// in ascending order: a node of a chip that another mount namespace holds would
-// fail all of them (-8020).
+// Needs implements npu.Driver. A fresh /dev holds only these chips: a node of a chip
+// that another mount namespace holds would fail all of them (-8020).
+//
+// Nodes keep their names, which the driver's health query looks for, while the
+// driver numbers the chips from 0. They get no second name: the runtime counts the
+// names that it can open and fails if that is not the number of chips.
 func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
-	needs := npu.Needs{Env: d.environment(len(devices)), Paths: d.paths()}
+	driver, err := d.driverNeeds(devices)
+	if err != nil {
+		return npu.Needs{}, err
+	}
+	needs := driver
+	needs.Env, needs.Paths, needs.Mounts, needs.InImage = maps.Clone(driver.Env), d.paths(), slices.Clone(driver.Mounts), &driver
+	if err := d.addToolkit(&needs); err != nil {
+		return npu.Needs{}, err
+	}
+	return needs, nil
+}
+
+// driverNeeds are the needs without a toolkit.
+func (d *Driver) driverNeeds(devices []npu.Device) (npu.Needs, error) {
+	needs := npu.Needs{Env: environment(len(devices)), Paths: d.paths(), Mounts: d.mounts(), PCIDevices: npu.PCIAddresses(devices)}
 	last := npu.LogicID(npu.Unknown)
 	for i, dev := range devices {
 		if dev.Logic <= last {
 			return npu.Needs{}, fmt.Errorf("device %s does not follow in ascending order", dev.ID)
 		}
 		last = dev.Logic
-		if err := needsNode(&needs, dev.Node, "/dev/"+chipNode+strconv.Itoa(i)); err != nil {
+		name := filepath.Base(dev.Node)
+		if d.cfg.RenumberNodes {
+			name = chipNode + strconv.Itoa(i)
+		}
+		if err := needsNode(&needs, dev.Node, "/dev/"+name); err != nil {
 			return npu.Needs{}, npu.Faultf(npu.ReasonNoNode, "%v", err)
 		}
 		needs.Visible = append(needs.Visible, dev.ID)
 	}
+	err := d.addSharedNodes(&needs)
+	return needs, err
+}
+
+func (d *Driver) addSharedNodes(needs *npu.Needs) error {
 	found := map[string]bool{}
 	for _, pattern := range sharedNodes {
 		nodes, err := filepath.Glob(filepath.Join(d.cfg.Dev, pattern))
 		if err != nil {
-			return npu.Needs{}, fmt.Errorf("look for %s: %w", pattern, err)
+			return fmt.Errorf("look for %s: %w", pattern, err)
 		}
 		for _, node := range nodes {
 			name, err := filepath.Rel(d.cfg.Dev, node)
-			if err != nil || needsNode(&needs, node, "/dev/"+name) != nil {
+			if err != nil || needsNode(needs, node, "/dev/"+name) != nil {
 				continue // not a device: nothing to bind
 			}
 			found[pattern] = true
 		}
 	}
 	if !found[managerNode] && !found[hdcNode] {
-		return npu.Needs{}, npu.Faultf(npu.ReasonNoNode, "%s has neither %s nor %s", d.cfg.Dev, managerNode, hdcNode)
+		return npu.Faultf(npu.ReasonNoNode, "%s has neither %s nor %s", d.cfg.Dev, managerNode, hdcNode)
 	}
-	needs.Mounts = d.mounts()
-	return needs, nil
+	return nil
 }
 
 // needsNode adds a node, and the group that may open it where not everybody may.
@@ -99,7 +126,8 @@ func (d *Driver) mounts() []npu.Mount {
 		out = append(out, npu.Mount{Host: host, Sandbox: sandbox})
 	}
 	add(d.cfg.Driver, d.cfg.Driver)
-	add(d.cfg.Toolkit, d.cfg.Toolkit)
+	// The management library detects a container by this name. It never reads the file.
+	add(filepath.Join(d.cfg.Driver, "version.info"), "/.dockerenv")
 	add(d.cfg.SMI, d.cfg.SMI)
 	add("/usr/local/dcmi", "/usr/local/dcmi")
 	add("/var/queue_schedule", "/var/queue_schedule")
@@ -138,12 +166,7 @@ func (d *Driver) baseList() []string {
 // paths are the variables that hold lists. libc_sec.so stands only in
 // driver/lib64/common.
 func (d *Driver) paths() map[string][]string {
-	kit := d.cfg.Toolkit
-	return map[string][]string{
-		"LD_LIBRARY_PATH": append(driverLibraries(d.cfg.Driver), kit+"/lib64", kit+"/lib64/plugin/opskernel", kit+"/lib64/plugin/nnengine"),
-		"PYTHONPATH":      {kit + "/python/site-packages", kit + "/opp/built-in/op_impl/ai_core/tbe"},
-		"PATH":            {kit + "/bin", filepath.Dir(d.cfg.SMI)},
-	}
+	return map[string][]string{"LD_LIBRARY_PATH": driverLibraries(d.cfg.Driver), "PATH": {filepath.Dir(d.cfg.SMI)}}
 }
 
 func driverLibraries(driver string) []string {
@@ -155,20 +178,12 @@ func (d *Driver) libraries(driver string) map[string]string {
 	return map[string]string{"LD_LIBRARY_PATH": strings.Join(driverLibraries(driver), ":")}
 }
 
-func (d *Driver) environment(n int) map[string]string {
-	kit := d.cfg.Toolkit
+func environment(n int) map[string]string {
 	visible := make([]string, n)
 	for i := range visible {
 		visible[i] = strconv.Itoa(i)
 	}
-	return map[string]string{
-		"ASCEND_RT_VISIBLE_DEVICES": strings.Join(visible, ","),
-		"ASCEND_TOOLKIT_HOME":       kit,
-		"ASCEND_HOME_PATH":          kit,
-		"ASCEND_AICPU_PATH":         kit,
-		"ASCEND_OPP_PATH":           kit + "/opp",
-		"TOOLCHAIN_HOME":            kit + "/toolkit",
-	}
+	return map[string]string{"ASCEND_RT_VISIBLE_DEVICES": strings.Join(visible, ",")}
 }
 
 // Probe implements npu.Driver: the tool sees its chip from inside.

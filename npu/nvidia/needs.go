@@ -24,7 +24,7 @@ const (
 // find them by the numbers in /proc.
 func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
 	needs := npu.Needs{Mounts: d.mounts(), Env: map[string]string{"CUDA_DEVICE_ORDER": "PCI_BUS_ID", "CUDA_VISIBLE_DEVICES": visible(devices)},
-		Paths: map[string][]string{}}
+		Paths: map[string][]string{}, PCIDevices: npu.PCIAddresses(devices)}
 	if len(d.cfg.Libraries) > 0 {
 		needs.Paths["LD_LIBRARY_PATH"] = slices.Clone(d.cfg.Libraries)
 	}

@@ -31,6 +31,8 @@ type Command struct {
 	MaxOutput int
 	// Stuck remembers runs that could not be killed; required.
 	Stuck *Stuck
+	// User runs the tool instead of the daemon's own user, if set.
+	User *syscall.Credential
 }
 
 // Stuck counts the runs of a tool that hang in the kernel, where no signal ends
@@ -55,7 +57,7 @@ func (c Command) Run(ctx context.Context) (out string, code int, fault *npu.Faul
 	cmd.Stdout, cmd.Stderr = printed, printed
 	cmd.Env = append([]string{searchPath, "LC_ALL=C"}, c.Env...)
 	cmd.WaitDelay = time.Second // of a child that keeps the output open
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: c.User}
 	cmd.Cancel = func() error { return unix.Kill(-cmd.Process.Pid, unix.SIGKILL) }
 	ended, err := c.wait(limited, cmd)
 	var exit *exec.ExitError

@@ -70,6 +70,8 @@ func (d *Devices) WaitingFor(id string) string {
 		return "devices: the agent holds as many as it may"
 	case o.Have < o.Count:
 		return fmt.Sprintf("devices: it needs %d, and the runner offers %d now", o.Count, o.Have)
+	case o.Scattered:
+		return fmt.Sprintf("devices: %d are free, but the topology connects no %d of them", o.Free, o.Count)
 	case o.Ahead > 0:
 		return fmt.Sprintf("devices: %d requests come before it, %d of %d are free", o.Ahead, o.Free, o.Have)
 	}

@@ -17,17 +17,26 @@ const systemDir = "/usr/"
 // Give adds to a policy what its command needs to use devices, for which sandboxes
 // of the host then have a place.
 func Give(host *sandbox.Host, p *sandbox.Policy, needs npu.Needs) error {
+	inImage := host.Image(*p) != ""
+	if inImage && needs.InImage != nil {
+		needs = *needs.InImage
+	}
 	for _, n := range needs.Nodes {
 		p.Devices = append(p.Devices, sandbox.Bind{Source: n.Host, Target: n.Sandbox})
 	}
+	env := map[string]string{}
+	maps.Copy(env, needs.Defaults)
+	maps.Copy(env, p.Env)
+	maps.Copy(env, needs.Env) // which devices there are is not the agent's to say
+	p.Env, p.Paths, p.DeviceGroups, p.PCIDevices = env, needs.Paths, needs.Groups, needs.PCIDevices
+	if inImage { // it shows nothing of the host, and the backend creates its mount points
+		for _, m := range needs.Mounts {
+			p.ReadOnly = append(p.ReadOnly, sandbox.Bind{Source: m.Host, Target: m.Sandbox})
+		}
+		return nil
+	}
 	shown := binds(needs.Mounts)
 	p.ReadOnly = append(p.ReadOnly, shown...)
-	env := maps.Clone(p.Env)
-	if env == nil {
-		env = map[string]string{}
-	}
-	maps.Copy(env, needs.Env) // which devices there are is not the agent's to say
-	p.Env, p.Paths, p.DeviceGroups = env, needs.Paths, needs.Groups
 	return host.MakePlaces(shown)
 }
 

@@ -1,0 +1,75 @@
+package ascend
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"skerry.internal/npu"
+)
+
+// nodeNumber is N in the chip's /dev/davinciN: the logic id on the 950, and the
+// physical id before it.
+func nodeNumber(dev npu.Device) int {
+	if dev.Physical == npu.Unknown || strings.HasPrefix(model(dev), "950") {
+		return int(dev.Logic)
+	}
+	return int(dev.Physical)
+}
+
+// nodeNumbers returns the numbers of the host's chip nodes in ascending order.
+func (d *Driver) nodeNumbers() []int {
+	entries, _ := os.ReadDir(d.cfg.Dev) // locate reports missing nodes
+	var numbers []int
+	for _, e := range entries {
+		digits, ok := strings.CutPrefix(e.Name(), chipNode)
+		if n, err := strconv.Atoi(digits); ok && err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers
+}
+
+// inferPhysical fills in physical ids, which npu-smi prints only from A3 on. The
+// probe compares bus addresses, so a wrong inference offers no wrong chip.
+func inferPhysical(devices []npu.Device, nodes []int) {
+	if slices.ContainsFunc(devices, func(dev npu.Device) bool { return dev.Physical != npu.Unknown }) {
+		return
+	}
+	npu.Sort(devices)
+	board := cardsArePhysical(devices, nodes)
+	// Logic ids count the present chips in the order of their physical ids.
+	ranked := len(nodes) > 0 && len(nodes) == len(devices) && int(devices[len(devices)-1].Logic) == len(nodes)-1
+	for i, dev := range devices {
+		switch {
+		case dev.Logic == npu.Unknown:
+		case board:
+			devices[i].Physical = npu.PhysicalID(dev.Card)
+		case ranked:
+			devices[i].Physical = npu.PhysicalID(nodes[dev.Logic])
+		default:
+			devices[i].Physical = npu.PhysicalID(dev.Logic)
+		}
+	}
+}
+
+// cardsArePhysical recognizes 910 server boards, whose NPU id is the physical id.
+// It tolerates either a chip without a node or a node without a chip.
+func cardsArePhysical(devices []npu.Device, nodes []int) bool {
+	var cards []int
+	matched := 0
+	for _, dev := range devices {
+		if dev.Chip != 0 || int(dev.Card) < int(dev.Logic) || strings.HasPrefix(model(dev), "310") {
+			return false
+		}
+		if dev.Logic != npu.Unknown {
+			cards = append(cards, int(dev.Card))
+		}
+		if slices.Contains(nodes, int(dev.Card)) {
+			matched++
+		}
+	}
+	return slices.IsSorted(cards) && matched > 0 && matched == min(len(devices), len(nodes))
+}
