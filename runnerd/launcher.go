@@ -20,6 +20,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/images"
 	"skerry.internal/runnerd/rpc"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
@@ -38,6 +39,8 @@ type launcher struct {
 	devices *devices.Devices
 	jobs    devices.JobFiles
 	host    *sandbox.Host
+	images  *images.Allowlist
+	log     *slog.Logger
 	shim    string
 	net     *egress.Gateway
 	ends    *ends
@@ -64,6 +67,7 @@ func newLauncher(ctx context.Context, cfg Config, log *slog.Logger, reg promethe
 		return nil, err
 	}
 	l := &launcher{cfg: cfg, drivers: drivers, jobs: devices.JobFiles{Dir: filepath.Join(cfg.DataDir, "jobs"), Log: log}, host: host, shim: shim, ends: newEnds(host.End, log)}
+	l.images, l.log = cfg.Sandbox.allowedImages(host), log
 	l.net, err = openGateway(cfg, log, reg)
 	if err == nil {
 		l.cpus, err = sandbox.NewProcessors()
@@ -127,26 +131,30 @@ func (l *launcher) atLeast(tier string) bool {
 // Backend implements execution.Launcher.
 func (l *launcher) Backend() string { return l.host.Backend() }
 
+// basePolicy is the part of a policy that the configuration decides.
+func (c Config) basePolicy() sandbox.Policy {
+	limits := c.Limits
+	policy := sandbox.Policy{
+		TmpBytes: int64(limits.TmpBytes),
+		ShmBytes: int64(limits.ShmBytes),
+		Network:  sandbox.NetworkNone,
+		Limits: sandbox.Limits{CPUs: limits.CPUs, MemoryBytes: int64(limits.Memory), MaxProcs: int64(limits.Processes),
+			NoFile: limits.OpenFiles, FileSize: uint64(limits.FileBytes)},
+		ThreadsHint: limits.ThreadsHint,
+	}
+	for _, p := range c.Sandbox.ReadOnly {
+		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: p, Target: p})
+	}
+	return policy
+}
+
 // policy is what an execution may see and use. Its way to the gateway is made
 // once and found again when asked for again.
 func (l *launcher) policy(id string, w *workspace.Workspace, launch execution.Launch) (sandbox.Policy, error) {
-	limits := l.cfg.Limits
-	policy := sandbox.Policy{
-		Workspace: w.Tree(),
-		Args:      launch.Argv,
-		Cwd:       path.Join(sandbox.WorkspaceDir, launch.Cwd),
-		Env:       launch.Env,
-		TmpBytes:  int64(limits.TmpBytes),
-		ShmBytes:  int64(limits.ShmBytes),
-		Network:   sandbox.NetworkNone,
-		Limits: sandbox.Limits{CPUs: limits.CPUs, MemoryBytes: int64(limits.Memory), MaxProcs: int64(limits.Processes),
-			NoFile: limits.OpenFiles, FileSize: uint64(limits.FileBytes)},
-		CPUSet:      l.cpus.Take(id, limits.CPUs),
-		ThreadsHint: limits.ThreadsHint,
-	}
-	for _, p := range l.cfg.Sandbox.ReadOnly {
-		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: p, Target: p})
-	}
+	policy := l.cfg.basePolicy()
+	policy.Workspace, policy.Cwd = w.Tree(), path.Join(sandbox.WorkspaceDir, launch.Cwd)
+	policy.Args, policy.Env, policy.Image = launch.Argv, launch.Env, launch.Image
+	policy.CPUSet = l.cpus.Take(id, l.cfg.Limits.CPUs)
 	l.environment(w, launch, &policy)
 	if launch.Devices != nil {
 		needs, err := l.devices.Needs(id)
@@ -313,6 +321,14 @@ func (l *launcher) Begin(ctx context.Context, id string, w *workspace.Workspace,
 
 // Acquire implements execution.Launcher.
 func (l *launcher) Acquire(ctx context.Context, record *skerryv1.Execution, launch execution.Launch) error {
+	if launch.Image != "" { // first, so that no device is idle during a download
+		if err := l.pullImage(ctx, record.GetId(), launch.Image); err != nil {
+			return err
+		}
+	}
+	if launch.Devices == nil {
+		return nil
+	}
 	if l.devices == nil {
 		return &execution.RefusedError{Detail: "the runner has no devices any more"}
 	}
@@ -329,8 +345,8 @@ func (l *launcher) Held(id string) []*skerryv1.DeviceUse {
 
 // WaitingFor implements execution.Launcher.
 func (l *launcher) WaitingFor(id string) string {
-	if l.devices == nil {
-		return ""
+	if pull := l.images.WaitingFor(id); pull != "" || l.devices == nil {
+		return pull
 	}
 	return l.devices.WaitingFor(id)
 }

@@ -17,6 +17,7 @@ type runArgs struct {
 	Background  bool    `json:"background,omitempty" jsonschema:"Return the execution ID immediately."`
 	Timeout     uint32  `json:"timeout_s,omitempty" jsonschema:"Stop the command after this many seconds. If 0 or absent, the runner's default applies."`
 	NPU         uint32  `json:"npu,omitempty" max:"1024" jsonschema:"Number of accelerator devices for exclusive use. The command is queued until they are free."`
+	Image       string  `json:"image,omitempty" jsonschema:"Container image to run in. The operator must allow it."`
 	Network     string  `json:"network,omitempty" jsonschema:"Name of a network policy. Default: none (no network access)."`
 	Key         string  `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first execution instead of starting another. 1 to 128 characters of A-Z a-z 0-9 . _ : -"`
 }
@@ -64,7 +65,7 @@ func (a runArgs) start(ctx context.Context, c Executions, begin func(*skerryv1.R
 	}
 	w.begin = func(ms *uint32) (*skerryv1.Execution, error) {
 		return begin(&skerryv1.RunOptions{Runner: a.Runner, Cwd: a.Cwd, WaitMs: ms, Background: a.Background, TimeoutS: a.Timeout,
-			Network: a.Network, IdempotencyKey: key, FirstUse: a.Key == "", EnvironmentId: a.Environment, Npu: a.NPU})
+			Network: a.Network, IdempotencyKey: key, FirstUse: a.Key == "", EnvironmentId: a.Environment, Npu: a.NPU, Image: a.Image})
 	}
 	e, err := w.run(ctx)
 	if err != nil {

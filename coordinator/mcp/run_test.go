@@ -36,10 +36,10 @@ func TestRunPassesEverything(t *testing.T) {
 			return ended(0), nil
 		}}
 	s := newSession(t, f)
-	rest := `"cwd":"d","runner_id":"r","environment_id":"env_1","wait_ms":0,"background":true,"timeout_s":5,"npu":0,"network":"none","idempotency_key":"k"}`
+	rest := `"cwd":"d","runner_id":"r","environment_id":"env_1","wait_ms":0,"background":true,"timeout_s":5,"npu":0,"image":"i:1","network":"none","idempotency_key":"k"}`
 	a := s.good("run_shell", `{"command":"c","arguments":["1","2"],`+rest)
 	zero := uint32(0)
-	o := &skerryv1.RunOptions{Cwd: "d", Runner: "r", WaitMs: &zero, Background: true, TimeoutS: 5, Network: "none", IdempotencyKey: "k", EnvironmentId: "env_1"}
+	o := &skerryv1.RunOptions{Cwd: "d", Runner: "r", WaitMs: &zero, Background: true, TimeoutS: 5, Network: "none", IdempotencyKey: "k", EnvironmentId: "env_1", Image: "i:1"}
 	if want := (&skerryv1.RunShellRequest{Command: "c", Arguments: []string{"1", "2"}, Options: o}); !proto.Equal(shell, want) {
 		t.Errorf("sent %v", shell)
 	}

@@ -23,7 +23,7 @@ func (e *Engine) Get(ctx context.Context, agent, id string) (*skerryv1.Execution
 		if r.Agent != agent {
 			return nil, missing(id)
 		}
-		if r.State == skerryv1.StateQueued && x.launch.Devices != nil {
+		if r.State == skerryv1.StateQueued && x.launch.acquires() {
 			r.WaitingFor = e.launcher.WaitingFor(id)
 		}
 		if r.State == skerryv1.StateRunning {

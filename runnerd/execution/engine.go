@@ -43,6 +43,8 @@ type Launch struct {
 	Input *supervisor.Input `json:"input,omitempty"`
 	// Environment is the revision whose prefix it sees, read-only; "": none.
 	Environment string `json:"environment,omitempty"`
+	// Image is the container image that the request selected, if any.
+	Image string `json:"image,omitempty"`
 	// Devices, if set, are accelerators that it waits for and has for itself.
 	Devices *Devices `json:"devices,omitempty"`
 	// Job is set when the command is a workload of the operator's.
@@ -89,6 +91,9 @@ type Job struct {
 	Grace time.Duration `json:"grace,omitempty"`
 }
 
+// acquires reports whether the launch needs Launcher.Acquire.
+func (l Launch) acquires() bool { return l.Devices != nil || l.Image != "" }
+
 // uses tells whether the execution needs the revision's directory.
 func (l Launch) uses(revision string) bool {
 	return l.Environment == revision || l.Build != nil && l.Build.Tools == revision
@@ -102,7 +107,7 @@ type Launcher interface {
 	// Backend names who makes the sandboxes.
 	Backend() string
 	// Acquire waits until the execution, whose turn in its workspace has come, has its
-	// devices. They are its own until Release, also over a restart of the daemon. It
+	// image and devices. The devices are its own until Release, also over a restart of the daemon. It
 	// may give a *RefusedError.
 	Acquire(ctx context.Context, record *skerryv1.Execution, l Launch) error
 	// Held are the devices that an execution has.

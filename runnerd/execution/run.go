@@ -57,7 +57,7 @@ const (
 	turnClosed                // the engine closes; it holds nothing
 )
 
-// turn waits for the workspace, then for the devices that the execution needs, and
+// turn waits for the workspace, then for the image and devices that the execution needs, and
 // then for a slot: what waits keeps nothing that others could use. What was
 // started before cannot be cancelled by not starting it.
 func (e *Engine) turn(x *live, started bool) turn {
@@ -75,8 +75,11 @@ func (e *Engine) turn(x *live, started bool) turn {
 	if !started && x.w.Fenced() { // accepted just before the fence
 		return turnCancelled
 	}
-	if x.launch.Devices != nil {
+	if x.launch.acquires() {
 		e.acquire(x, started)
+		if e.ctx.Err() != nil { // the select below could still take a free slot
+			return turnClosed
+		}
 	}
 	select {
 	case e.slots <- struct{}{}:

@@ -40,6 +40,8 @@ type Config struct {
 	// TierAtLeast says whether the runner's tier is at least the named one.
 	TierAtLeast func(string) bool
 	Networks    Networks
+	// ResolveImage returns the full name of an allowed image. Nil allows none.
+	ResolveImage func(name string) (string, error)
 	// DefaultTimeout and MaxTimeout bound an execution's wall-clock time.
 	DefaultTimeout, MaxTimeout time.Duration
 	// ForwardIdle is how long a forwarded connection may carry nothing.

@@ -143,9 +143,22 @@ func (s *Services) launch(h http.Header, argv []string, o *skerryv1.RunOptions, 
 	if err := s.checkTier(o.GetRequireTier()); err != nil {
 		return l, err
 	}
+	if l.Image, err = s.image(o.GetImage()); err != nil {
+		return l, err
+	}
 	l.Timeout, err = s.timeout(o.GetTimeoutS())
-	command.TimeoutS, command.Network = uint32(l.Timeout/time.Second), l.Network
+	command.TimeoutS, command.Network, command.Image = uint32(l.Timeout/time.Second), l.Network, l.Image
 	return l, err
+}
+
+func (s *Services) image(name string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+	if s.cfg.ResolveImage == nil {
+		return "", unsupported("options.image", "this runner has no images", "use another runner")
+	}
+	return s.cfg.ResolveImage(name)
 }
 
 func checkEnv(env map[string]string) error {

@@ -29,6 +29,8 @@ type Image struct {
 	SetID []string
 	// Entries are added as they are: devices, pipes, directories.
 	Entries []tar.Header
+	// Env is the image's ENV, as NAME=value.
+	Env []string
 }
 
 // Import puts the image into the namespace under a name.
@@ -41,10 +43,11 @@ func (c *Containerd) Import(namespace, name string, image Image) {
 	c.Ctr(namespace, "images", "import", archive)
 }
 
-// archive is an OCI image layout in a tar file.
-func (i Image) archive(t testing.TB, name string) []byte {
+// blobs returns the files of an OCI image layout, without its index, and the
+// descriptor of the manifest.
+func (i Image) blobs(t testing.TB) (map[string][]byte, map[string]any) {
 	layer := i.layer(t)
-	config := map[string]any{"architecture": runtime.GOARCH, "os": "linux",
+	config := map[string]any{"architecture": runtime.GOARCH, "os": "linux", "config": map[string]any{"Env": i.Env},
 		"rootfs": map[string]any{"type": "layers", "diff_ids": []string{digest(layer)}}}
 	files := map[string][]byte{"oci-layout": []byte(`{"imageLayoutVersion":"1.0.0"}`)}
 	blob := func(media string, content []byte) map[string]any {
@@ -55,6 +58,12 @@ func (i Image) archive(t testing.TB, name string) []byte {
 	const vendor = "application/vnd.oci.image."
 	manifest := blob(vendor+"manifest.v1+json", encode(t, map[string]any{"schemaVersion": 2, "mediaType": vendor + "manifest.v1+json",
 		"config": blob(vendor+"config.v1+json", encode(t, config)), "layers": []any{blob(vendor+"layer.v1.tar", layer)}}))
+	return files, manifest
+}
+
+// archive is an OCI image layout in a tar file.
+func (i Image) archive(t testing.TB, name string) []byte {
+	files, manifest := i.blobs(t)
 	manifest["annotations"] = map[string]string{"io.containerd.image.name": name, "org.opencontainers.image.ref.name": name}
 	files["index.json"] = encode(t, map[string]any{"schemaVersion": 2, "manifests": []any{manifest}})
 	a := newArchive(t)

@@ -66,7 +66,10 @@ type RunOptions struct {
 	// call goes on while a runner that had the workspace before is away, where
 	// others are refused with OUTCOME_UNKNOWN, as that runner may know their key.
 	// Never set it in a repetition.
-	FirstUse      bool `protobuf:"varint,21,opt,name=first_use,json=firstUse,proto3" json:"first_use,omitempty"`
+	FirstUse bool `protobuf:"varint,21,opt,name=first_use,json=firstUse,proto3" json:"first_use,omitempty"`
+	// Container image to run in, one of those that the runner's operator allows. The
+	// execution stays queued while the runner pulls it. Empty: the runner's default.
+	Image         string `protobuf:"bytes,22,opt,name=image,proto3" json:"image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,6 +214,13 @@ func (x *RunOptions) GetFirstUse() bool {
 		return x.FirstUse
 	}
 	return false
+}
+
+func (x *RunOptions) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
 }
 
 // Interactive says how input reaches a running command: one of the two.
@@ -2050,7 +2060,9 @@ type Command struct {
 	Cwd       string   `protobuf:"bytes,5,opt,name=cwd,proto3" json:"cwd,omitempty"`
 	TimeoutS  uint32   `protobuf:"varint,6,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
 	// Network policy that it ran under.
-	Network       string `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
+	Network string `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
+	// Full name of the image that the request selected, if any.
+	Image         string `protobuf:"bytes,8,opt,name=image,proto3" json:"image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2130,6 +2142,13 @@ func (x *Command) GetTimeoutS() uint32 {
 func (x *Command) GetNetwork() string {
 	if x != nil {
 		return x.Network
+	}
+	return ""
+}
+
+func (x *Command) GetImage() string {
+	if x != nil {
+		return x.Image
 	}
 	return ""
 }
@@ -2460,7 +2479,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xd7\x04\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xed\x04\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2481,7 +2500,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x03npu\x18\r \x01(\rR\x03npu\x12\x19\n" +
 	"\bnpu_kind\x18\x0e \x01(\tR\anpuKind\x12'\n" +
 	"\x0frunner_selector\x18\x14 \x03(\tR\x0erunnerSelector\x12\x1b\n" +
-	"\tfirst_use\x18\x15 \x01(\bR\bfirstUse\x1a6\n" +
+	"\tfirst_use\x18\x15 \x01(\bR\bfirstUse\x12\x14\n" +
+	"\x05image\x18\x16 \x01(\tR\x05image\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
@@ -2631,7 +2651,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\xbb\x01\n" +
+	"outputList\"\xd1\x01\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -2640,7 +2660,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\targuments\x18\x04 \x03(\tR\targuments\x12\x10\n" +
 	"\x03cwd\x18\x05 \x01(\tR\x03cwd\x12\x1b\n" +
 	"\ttimeout_s\x18\x06 \x01(\rR\btimeoutS\x12\x18\n" +
-	"\anetwork\x18\a \x01(\tR\anetwork\"\x93\x01\n" +
+	"\anetwork\x18\a \x01(\tR\anetwork\x12\x14\n" +
+	"\x05image\x18\b \x01(\tR\x05image\"\x93\x01\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +

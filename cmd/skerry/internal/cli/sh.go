@@ -31,6 +31,7 @@ type runFlags struct {
 	network     string
 	npu         uint32
 	npuKind     string
+	image       string
 	labels      []string
 	interactiveFlags
 }
@@ -50,11 +51,12 @@ func (f *runFlags) register(c *cobra.Command) {
 	flags.StringVar(&f.network, "network", "", "name of a network policy, or none (default: the runner's network.default)")
 	flags.Uint32Var(&f.npu, "npu", 0, "number of accelerator devices to lease; the command waits until they are free")
 	flags.StringVar(&f.npuKind, "npu-kind", "", "kind of device, such as ascend (default: any)")
+	flags.StringVar(&f.image, "image", "", "container image to run in, from the runner's sandbox.images (default: the runner's root file system)")
 	flags.StringVar(&f.requireTier, "require-tier", "", "fail unless the runner's sandbox tier is at least this")
 }
 
 func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
-	o := &skerryv1.RunOptions{Runner: f.runner, Cwd: f.cwd, IdempotencyKey: f.key, RequireTier: f.requireTier, Network: f.network, RunnerSelector: f.labels, Npu: f.npu, NpuKind: f.npuKind}
+	o := &skerryv1.RunOptions{Runner: f.runner, Cwd: f.cwd, IdempotencyKey: f.key, RequireTier: f.requireTier, Network: f.network, RunnerSelector: f.labels, Npu: f.npu, NpuKind: f.npuKind, Image: f.image}
 	if f.wait < 0 {
 		return nil, errors.New("wait: must not be negative")
 	}

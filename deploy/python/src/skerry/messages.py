@@ -730,6 +730,9 @@ class Command(Message):
     network: str = ""
     """Network policy that it ran under."""
 
+    image: str = ""
+    """Full name of the image that the request selected, if any."""
+
 
 class EnvironmentUse(Message):
     """EnvironmentUse is what an execution was given."""
@@ -930,6 +933,10 @@ class RunOptions(Message):
     call goes on while a runner that had the workspace before is away, where
     others are refused with OUTCOME_UNKNOWN, as that runner may know their key.
     Never set it in a repetition."""
+
+    image: str = ""
+    """Container image to run in, one of those that the runner's operator allows. The
+    execution stays queued while the runner pulls it. Empty: the runner's default."""
 
 
 class RunCommandResponse(Message):

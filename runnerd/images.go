@@ -1,0 +1,53 @@
+package runnerd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"skerry.internal/config"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/images"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/containerd"
+)
+
+func (s Sandbox) validateImages() error {
+	if len(s.Images) > 0 && !s.uses(sandbox.Containerd) {
+		return &config.FieldError{Field: "sandbox.images", Problem: "needs the containerd backend", Remedy: "put containerd first in sandbox.backends"}
+	}
+	for i, name := range s.Images {
+		if _, err := images.FullName(name); err != nil {
+			return &config.FieldError{Field: fmt.Sprintf("sandbox.images[%d]", i), Problem: fmt.Sprintf("%q is not an image name: %v", name, err),
+				Remedy: "use HOST/NAME:TAG or HOST/NAME@DIGEST"}
+		}
+	}
+	return nil
+}
+
+// allowedImages is empty if the runner uses bubblewrap.
+func (s Sandbox) allowedImages(host *sandbox.Host) *images.Allowlist {
+	var names []string
+	if host.Backend() == sandbox.Containerd {
+		names = append(slices.Clone(s.Images), s.Containerd.Image)
+	}
+	from := containerd.Registries{HostsDir: cmp.Or(s.Containerd.HostsDir, "/etc/containerd/certs.d"), AuthFile: s.Containerd.AuthFile}
+	return images.New(names, func(ctx context.Context, name string) error { return host.PullImage(ctx, name, from) })
+}
+
+// pullImage logs the cause of a failure instead of returning it to the agent,
+// because it can contain host paths and signed URLs.
+func (l *launcher) pullImage(ctx context.Context, id, name string) error {
+	err := l.images.Pull(ctx, id, name)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	l.log.Error("image pull failed", "execution", id, "image", name, "err", err)
+	if errdefs.IsNotFound(err) {
+		return &execution.RefusedError{Detail: "the registry has no image " + name + " for this platform; ask the operator to check sandbox.images"}
+	}
+	return &execution.RefusedError{Detail: "the image " + name + " could not be pulled; try again, or ask the operator to check the runner's log"}
+}
