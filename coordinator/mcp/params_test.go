@@ -12,11 +12,11 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const runOptionNames = "background cwd environment_id idempotency_key network npu runner_id timeout_s wait_ms"
+const runOptionNames = "background cwd environment_id idempotency_key image network npu runner_id timeout_s wait_ms"
 
 // knownTools are the first release's tools and parameters. TestReferenceTools pins later ones.
 var knownTools = map[string]string{
-	"run_shell":             "arguments background command cwd environment_id idempotency_key network npu runner_id scriptPath timeout_s wait_ms",
+	"run_shell":             "arguments background command cwd environment_id idempotency_key image network npu runner_id scriptPath timeout_s wait_ms",
 	"run_command":           "args " + strings.Replace(runOptionNames, "runner_id", "program runner_id", 1),
 	"execution_status":      "execution_id state wait_ms",
 	"execution_logs":        "cursor execution_id stream tail",
