@@ -61,7 +61,7 @@ func newLauncher(ctx context.Context, cfg Config, log *slog.Logger, reg promethe
 	if err := os.MkdirAll(state, 0o755); err != nil {
 		return nil, err
 	}
-	drivers := cfg.NPU.drivers()
+	drivers := cfg.NPU.drivers(cfg.DataDir)
 	host, err := openSandbox(ctx, cfg, sandbox.Config{Shim: shim, StateDir: state}, log)
 	if err != nil {
 		return nil, err

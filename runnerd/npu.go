@@ -118,13 +118,13 @@ func (n NPU) validate() error {
 }
 
 // drivers of the configuration, whether they find anything or not.
-func (n NPU) drivers() []npu.Driver {
+func (n NPU) drivers(dataDir string) []npu.Driver {
 	wants := func(name string, present bool) bool {
 		return slices.Contains(n.Drivers, name) || present && slices.Contains(n.Drivers, driverAuto)
 	}
 	var out []npu.Driver
 	a := ascend.New(ascend.Config{Dev: n.Ascend.Dev, SMI: n.Ascend.SMI, Driver: n.Ascend.Driver, Toolkit: n.Ascend.Toolkit, Mounts: n.Ascend.Mounts,
-		SetEnv: n.Ascend.SetEnv, RenumberNodes: n.Ascend.RenumberNodes, Topology: n.Ascend.Topology.rules()})
+		SetEnv: n.Ascend.SetEnv, DataDir: dataDir, RenumberNodes: n.Ascend.RenumberNodes, Topology: n.Ascend.Topology.rules()})
 	if wants("ascend", a.Present()) {
 		out = append(out, a)
 	}

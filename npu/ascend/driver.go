@@ -40,6 +40,8 @@ type Config struct {
 	// SetEnv are the scripts that set the toolkit's variables; the set_env.sh of
 	// Toolkit and of NNAL/ATB beside it.
 	SetEnv []string
+	// DataDir is never mounted on behalf of a script, in whole or in part.
+	DataDir string
 	// RenumberNodes names a sandbox's nodes from 0 instead of as on the host.
 	RenumberNodes bool
 	// Topology replaces the detected rules.

@@ -52,6 +52,18 @@ export ASCEND_HOME_PATH=$PWD PATH=$PWD/ccec:$PATH PYTHONPATH=$PWD/py:$PYTHONPATH
 	}
 }
 
+func TestI7SetEnvDoesNotExposeTheDataDirectory(t *testing.T) {
+	h, root := siteHost(t)
+	h.write("toolkit/set_env.sh", "export SITE="+root)
+	for dataDir, want := range map[string]bool{t.TempDir(): true, h.Etc: false} {
+		h.DataDir = dataDir
+		n, err := scannedNeeds(t, New(h.Config))
+		if err != nil || slices.Contains(n.Mounts, npu.Mount{Host: root, Sandbox: root}) != want {
+			t.Errorf("data in %s: %v, %v", dataDir, n.Mounts, err)
+		}
+	}
+}
+
 func TestBrokenSetEnv(t *testing.T) {
 	for script, want := range map[string]string{"": "No such file", "export A=1\nif then": "syntax error", "echo no licence; exit": "no licence",
 		"export A=1\r\n": "Unix line endings", "\ufeffexport A=1\nexport B=1\n": "byte order mark"} {

@@ -30,7 +30,7 @@ func (d *Driver) addToolkit(needs *npu.Needs) error {
 		referred = append(referred, addVariables(needs, needs.Env, conventionalLayout(kit))...)
 	}
 	for _, path := range mountsFor(referred) {
-		if !slices.ContainsFunc(needs.Mounts, func(m npu.Mount) bool { return within(path, m.Sandbox) }) {
+		if !overlaps(path, d.cfg.DataDir) && !slices.ContainsFunc(needs.Mounts, func(m npu.Mount) bool { return within(path, m.Sandbox) }) {
 			needs.Mounts = append(needs.Mounts, npu.Mount{Host: path, Sandbox: path})
 		}
 	}
@@ -98,6 +98,13 @@ func mountable(path string) bool {
 	}
 	info, err := os.Stat(path)
 	return err == nil && (info.IsDir() || info.Mode().IsRegular())
+}
+
+// overlaps reports whether one of two existing paths contains the other.
+func overlaps(a, b string) bool {
+	a, errA := filepath.EvalSymlinks(a)
+	b, errB := filepath.EvalSymlinks(b)
+	return errA == nil && errB == nil && (within(a, b) || within(b, a))
 }
 
 func within(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
