@@ -87,7 +87,7 @@ var hostPattern = regexp.MustCompile(`^[A-Za-z0-9_]([A-Za-z0-9_-]{0,62}\.?)*$`)
 // checkHosts: a runner has no business with names of hosts.
 func checkHosts(role string, hosts []string) ([]string, error) {
 	if role != pki.RoleCoordinator && len(hosts) > 0 {
-		return nil, problem.Invalid("hosts", "leave them out", "can be set only for coordinators")
+		return nil, problem.Invalid("hosts", "leave them out, or use a join token for a coordinator", "can be set only for coordinators")
 	}
 	if len(hosts) > maxHosts {
 		return nil, problem.Limit("hosts", "16 names", "list fewer")
