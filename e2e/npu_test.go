@@ -19,6 +19,7 @@ func newNPUs(t *testing.T, count string) (d *dev, state string) {
 	state = t.TempDir()
 	d = newDev(t, "SKERRY_RUNNERD_NPU_DRIVERS=fake", "SKERRY_RUNNERD_NPU_FAKE="+count, "SKERRY_RUNNERD_NPU_FAKE_STATE="+state, "SKERRY_RUNNERD_NPU_SCAN_EVERY=100ms")
 	d.eventually("all chips are free", func() bool { return !strings.Contains(d.chips(t), "-") })
+	d.awaitOffered(t, strings.Count(d.chips(t), "f"))
 	return d, state
 }
 
@@ -52,6 +53,17 @@ func (d *dev) awaitChips(t *testing.T, want string) {
 		}
 	}()
 	d.eventually("chips are "+want, func() bool { got = d.chips(t); return got == want })
+	d.awaitOffered(t, strings.Count(want, "f"))
+}
+
+// awaitOffered waits until placement counts at least n chips. The coordinator
+// learns of them with the runner's next load report.
+func (d *dev) awaitOffered(t *testing.T, n int) {
+	t.Helper()
+	d.eventually("the coordinator counts the chips", func() bool {
+		res, err := d.admin().run.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{}))
+		return err == nil && len(res.Msg.Runners[0].Devices) > 0 && int(res.Msg.Runners[0].Devices[0].Count) >= n
+	})
 }
 
 func ids(e *skerryv1.Execution) string {
