@@ -6,6 +6,7 @@ import "strings"
 // about the host's users, network or secrets.
 var publicEtc = []string{
 	"ssl", "pki", "ca-certificates", "ca-certificates.conf", // certificates of authorities
+	"crypto-policies",                                           // included by the TLS configuration of RHEL and SUSE
 	"alternatives", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", // how programs and libraries are found
 	"localtime", "timezone", "locale.alias", "locale.conf", "fonts", // F22
 	"os-release", "debian_version", "redhat-release", "openEuler-release",
@@ -13,6 +14,13 @@ var publicEtc = []string{
 	"R", "perl", "python3", "python3.9", "python3.10", "python3.11", "python3.12", "python3.13", "java-11-openjdk", "java-17-openjdk", "java-21-openjdk",
 	"java", "javadoc", "jvm", "OpenCL", "vulkan", "openmpi", "pmix", "ImageMagick-6", "ImageMagick-7", "groff", "texmf",
 }
+
+// suseCertificates is where the links in SUSE's /etc/ssl lead.
+const suseCertificates = "/var/lib/ca-certificates"
+
+// privateEtc are never copied, even if all users can read them, as is usual for
+// RHEL's subscription keys.
+var privateEtc = []string{"/etc/pki/consumer", "/etc/pki/entitlement", "/etc/pki/tls/private", "/etc/ssl/private"}
 
 // generatedEtc are the files that make the sandbox's user resolvable (F22) and
 // name nothing of the host. There is no resolver: names resolve at the egress

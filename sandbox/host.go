@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/cgroup"
+	"skerry.internal/sandbox/internal/sysfs"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -37,7 +39,11 @@ type Config struct {
 	Backend    string
 	Containerd ContainerdConfig
 
-	sysctls string // for tests; "/proc/sys"
+	// DenyPtrace sets Policy.DenyPtrace for every sandbox.
+	DenyPtrace bool
+
+	hostRoot string // for tests; "/", whose /etc and /sys are copied
+	sysctls  string // for tests; "/proc/sys"
 }
 
 // defaultProbeID is the user next to nobody, which hardly anything uses.
@@ -45,12 +51,13 @@ const defaultProbeID = 65533
 
 // Host makes sandboxes on this machine. It is safe for concurrent use.
 type Host struct {
-	config  Config
-	report  Report
-	system  System
-	places  places
-	layout  cgroup.Layout
-	backend backend // nil where none works
+	config   Config
+	report   Report
+	system   System
+	places   places
+	sysStore string // see sysfs.OpenStore
+	layout   cgroup.Layout
+	backend  backend // nil where none works
 	// processesByRlimit: the kernel counts processes by user name space (since
 	// Linux 5.14), so that RLIMIT_NPROC holds for exactly one sandbox.
 	processesByRlimit bool
@@ -65,6 +72,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	}
 	orDefault(&config.ProbeUID, uint32(defaultProbeID))
 	orDefault(&config.ProbeGID, config.ProbeUID)
+	orDefault(&config.hostRoot, "/")
 	orDefault(&config.sysctls, "/proc/sys")
 	orDefault(&config.Backend, Bubblewrap)
 	h := &Host{config: config, report: Report{Backend: config.Backend}}
@@ -73,8 +81,11 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	if h.system, err = DetectSystem(); err != nil {
 		return nil, err
 	}
-	if h.places.rootfs, err = BuildRootfs(config.StateDir, h.system, config.MountPoints, nil); err != nil {
+	if h.places.rootfs, err = buildRootfs(config.hostRoot, config.StateDir, h.system, config.MountPoints, nil); err != nil {
 		return nil, err
+	}
+	if h.sysStore, err = sysfs.OpenStore(config.StateDir); err != nil {
+		return nil, fmt.Errorf("prepare /sys: %w", err)
 	}
 	if err := sweepTried(config.StateDir); err != nil {
 		return nil, fmt.Errorf("remove old probes: %w", err)
@@ -131,11 +142,27 @@ func (h *Host) Command(id string, p Policy) (supervisor.Spec, error) {
 func (h *Host) document(p Policy) (*specs.Spec, error) {
 	p.Rootfs, p.System, p.Init = h.places.root(), h.system.Dirs, h.config.Shim
 	p.CgroupNamespace = h.report.has(CgroupNamespace)
-	p, err := h.tellProcessors(p)
+	p.DenyPtrace = p.DenyPtrace || h.config.DenyPtrace
+	sys, err := h.sysBinds(p)
 	if err != nil {
 		return nil, err
 	}
+	p.ReadOnly = slices.Concat(sys, p.ReadOnly)
+	h.followLinks(p.ReadOnly)
 	return h.backendSpec(p)
+}
+
+// followLinks resolves the sources that the operator configured, such as a /data that
+// links to /mnt/data. Other sources may be an agent's, so they are never followed.
+func (h *Host) followLinks(binds []Bind) {
+	for i, b := range binds {
+		if !slices.Contains(h.config.MountPoints, b.Source) {
+			continue
+		}
+		if resolved, err := filepath.EvalSymlinks(b.Source); err == nil {
+			binds[i].Source = resolved
+		}
+	}
 }
 
 func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {

@@ -43,6 +43,9 @@ for f in /marker /usr/x /etc/x /tmp/x; do touch $f 2>/dev/null && echo wrote $f;
 	if want := "of the image\nagent\n1000\n/workspace\nmade\nhome\nwrote /tmp/x\n2\nold\n3\n"; r.stdout != want || r.Kind != supervisor.KindExited || *r.Code != 5 {
 		t.Errorf("%q, want %q (%+v, %q)", r.stdout, want, r.Exit, r.stderr)
 	}
+	limited := w.policy
+	limited.Limits.MemoryBytes = 1 << 30
+	w.expect(t, limited, "cat /sys/fs/cgroup/memory.max; grep -c . /sys/devices/system/cpu/possible", "1073741824\n1\n")
 	if _, err := os.Stat(w.workspace + "/x"); err != nil {
 		t.Error(err)
 	}

@@ -37,7 +37,7 @@ func (h *Host) MakePlaces(binds []Bind) error {
 			}
 			continue
 		}
-		if _, err := os.Lstat(filepath.Join(h.places.rootfs, b.Target)); err == nil {
+		if _, err := os.Lstat(filepath.Join(h.places.rootfs, mountTarget(b.Target))); err == nil {
 			continue
 		}
 		info, err := os.Stat(b.Source)
@@ -55,10 +55,19 @@ func (h *Host) MakePlaces(binds []Bind) error {
 	}
 	slices.Sort(dirs)
 	slices.Sort(files)
-	rootfs, err := BuildRootfs(h.config.StateDir, h.system, slices.Concat(h.config.MountPoints, dirs), files)
+	rootfs, err := buildRootfs(h.config.hostRoot, h.config.StateDir, h.system, slices.Concat(h.config.MountPoints, dirs), files)
 	if err != nil {
 		return err
 	}
 	h.places.rootfs, h.places.dirs, h.places.files = rootfs, dirs, files
 	return nil
+}
+
+// mountTarget resolves the sandbox's links /var/tmp and /var/run in a target. While
+// the sandbox is built, they would lead out of its root directory.
+func mountTarget(path string) string {
+	if strings.HasPrefix(path, "/var/tmp/") || strings.HasPrefix(path, "/var/run/") {
+		return strings.TrimPrefix(path, "/var")
+	}
+	return path
 }

@@ -29,7 +29,7 @@ const (
 // its own path, would cover, or that it must not lie in; "" for none.
 func OwnPlace(dir string) string {
 	inits := path.Dir(InitPath)
-	for _, own := range []string{"/proc", "/dev", "/tmp", "/run", "/etc", "/var/tmp", HomeDir, WorkspaceDir, inits} {
+	for _, own := range []string{"/proc", "/dev", "/tmp", "/run", "/etc", "/var/tmp", "/var/run", HomeDir, WorkspaceDir, inits} {
 		if own == dir || strings.HasPrefix(own, strings.TrimSuffix(dir, "/")+"/") {
 			return own
 		}
@@ -142,6 +142,9 @@ type Policy struct {
 	ThreadsHint int
 	// CgroupNamespace hides the host's control group paths.
 	CgroupNamespace bool
+	// DenyPtrace blocks ptrace and process_vm_readv/writev among the command's own
+	// processes. Init is out of their reach either way.
+	DenyPtrace bool
 }
 
 // SecretDir is where secrets in files are seen.

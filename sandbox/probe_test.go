@@ -125,6 +125,7 @@ func TestOldBwrap(t *testing.T) {
 	if g, _ := w.host.Report().Get(BindByFD); g.Why != "by init" {
 		t.Error("an option was found that isn't there")
 	}
+	mountOtherWorkspace(t, w)
 	if r := w.shell(t, "touch x; ls /workspace; ls -l /proc/self/fd | grep -c -e private"); r.stdout != "x\n0\n" {
 		t.Errorf("stdout %q, %+v", r.stdout, r.Exit)
 	}

@@ -3,15 +3,10 @@ package sandbox
 import (
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
-
-	"skerry.internal/internal/atomicfile"
 )
 
 // Processors spreads executions with a CPU limit over the processors that the
@@ -118,32 +113,4 @@ func (p Policy) threads() int {
 		return len(p.CPUSet)
 	}
 	return int(math.Ceil(p.Limits.CPUs))
-}
-
-// onlineFile is where the C library, and so Python's os.cpu_count, looks how
-// many processors there are. It does not ask for the affinity.
-const onlineFile = "/sys/devices/system/cpu/online"
-
-// tellProcessors binds a file over onlineFile that says what the code has.
-func (h *Host) tellProcessors(p Policy) (Policy, error) {
-	n := len(p.CPUSet)
-	if n == 0 {
-		return p, nil
-	}
-	path := filepath.Join(h.config.StateDir, "online-"+strconv.Itoa(n))
-	if _, err := os.Stat(path); err != nil {
-		if err := writeOnline(path, n); err != nil {
-			return p, fmt.Errorf("set the visible CPUs: %w", err)
-		}
-	}
-	p.ReadOnly = append(slices.Clone(p.ReadOnly), Bind{Source: path, Target: onlineFile})
-	return p, nil
-}
-
-func writeOnline(path string, n int) error {
-	text := "0\n"
-	if n > 1 {
-		text = fmt.Sprintf("0-%d\n", n-1)
-	}
-	return atomicfile.Write(path, []byte(text), 0o444)
 }

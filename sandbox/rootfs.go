@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"skerry.internal/sandbox/internal/sysfs"
 )
 
 // System is what of the host's own tools a sandbox shows.
@@ -53,12 +55,16 @@ func DetectSystem() (System, error) {
 // A directory that exists is never changed: another content gets another name,
 // so that running sandboxes keep theirs.
 func BuildRootfs(parent string, system System, mountPoints, fileMountPoints []string) (string, error) {
+	return buildRootfs("/", parent, system, mountPoints, fileMountPoints)
+}
+
+func buildRootfs(from, parent string, system System, mountPoints, fileMountPoints []string) (string, error) {
 	tmp, err := os.MkdirTemp(parent, ".rootfs-")
 	if err != nil {
 		return "", fmt.Errorf("build rootfs: %w", err)
 	}
 	defer os.RemoveAll(tmp)
-	b := &rootfsBuilder{dir: tmp, sum: sha256.New()}
+	b := &rootfsBuilder{from: from, dir: tmp, sum: sha256.New()}
 	if err := b.build(system, mountPoints, fileMountPoints); err != nil {
 		return "", fmt.Errorf("build rootfs: %w", err)
 	}
@@ -75,6 +81,7 @@ func BuildRootfs(parent string, system System, mountPoints, fileMountPoints []st
 
 // rootfsBuilder writes a tree and sums up what it writes.
 type rootfsBuilder struct {
+	from  string // the host's root
 	dir   string
 	sum   hash.Hash
 	bytes int64
@@ -87,7 +94,7 @@ func (b *rootfsBuilder) build(system System, mountPoints, fileMountPoints []stri
 		if !filepath.IsAbs(dir) {
 			return fmt.Errorf("mount point %q is not an absolute path", dir)
 		}
-		if err := b.mkdir(dir); err != nil {
+		if err := b.mkdir(mountTarget(dir)); err != nil {
 			return err
 		}
 	}
@@ -103,7 +110,7 @@ func (b *rootfsBuilder) build(system System, mountPoints, fileMountPoints []stri
 	if err := b.write(InitPath, nil); err != nil {
 		return err
 	}
-	if err := b.writeOnline(); err != nil {
+	if err := errors.Join(b.writeSys(), b.copyPublic(suseCertificates)); err != nil {
 		return err
 	}
 	for _, name := range publicEtc {
@@ -112,6 +119,7 @@ func (b *rootfsBuilder) build(system System, mountPoints, fileMountPoints []stri
 		}
 	}
 	for _, path := range fileMountPoints {
+		path = mountTarget(path)
 		if _, err := os.Lstat(b.host(path)); err == nil {
 			continue // a public file has this name
 		}
@@ -122,12 +130,14 @@ func (b *rootfsBuilder) build(system System, mountPoints, fileMountPoints []stri
 	return b.writeGenerated()
 }
 
-// writeOnline is the only file of /sys: see tellProcessors. Empty, on a host
-// without sysfs, it makes the C library look elsewhere.
-func (b *rootfsBuilder) writeOnline() error {
-	online, _ := os.ReadFile(onlineFile)
-	return b.write(onlineFile, online)
+// writeSys writes the part of /sys that all sandboxes share; see sysBinds.
+func (b *rootfsBuilder) writeSys() error {
+	tree := sysfs.Topology(os.DirFS(b.source(sysDir)))
+	b.note("tree", sysDir, tree.Digest())
+	return tree.Write(b.host(sysDir))
 }
+
+func (b *rootfsBuilder) source(path string) string { return filepath.Join(b.from, path) }
 
 func (b *rootfsBuilder) host(path string) string { return filepath.Join(b.dir, path) }
 
@@ -171,8 +181,8 @@ const maxEtcBytes = 64 << 20
 // it. What isn't there is left out, what is neither file, directory nor link
 // too.
 func (b *rootfsBuilder) copyPublic(path string) error {
-	info, err := os.Lstat(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	info, err := os.Lstat(b.source(path))
+	if errors.Is(err, fs.ErrNotExist) || slices.Contains(privateEtc, path) {
 		return nil
 	}
 	if err != nil {
@@ -180,11 +190,11 @@ func (b *rootfsBuilder) copyPublic(path string) error {
 	}
 	switch {
 	case info.Mode()&fs.ModeSymlink != 0:
-		target, err := os.Readlink(path)
+		target, err := os.Readlink(b.source(path))
 		if err != nil {
 			return err
 		}
-		return b.symlink(path, target)
+		return errors.Join(b.mkdir(filepath.Dir(path)), b.symlink(path, target))
 	case info.IsDir() && info.Mode()&0o005 == 0o005:
 		return b.copyDir(path)
 	case info.Mode().IsRegular() && info.Mode()&0o004 != 0:
@@ -194,7 +204,7 @@ func (b *rootfsBuilder) copyPublic(path string) error {
 }
 
 func (b *rootfsBuilder) copyDir(path string) error {
-	entries, err := os.ReadDir(path)
+	entries, err := os.ReadDir(b.source(path))
 	if err != nil {
 		return err
 	}
@@ -213,7 +223,7 @@ func (b *rootfsBuilder) copyFile(path string, size int64) error {
 	if b.bytes += size; b.bytes > maxEtcBytes {
 		return fmt.Errorf("the public part of /etc is over %d MiB (at %s)", maxEtcBytes>>20, path)
 	}
-	content, err := os.ReadFile(path)
+	content, err := os.ReadFile(b.source(path))
 	if err != nil {
 		return err
 	}

@@ -32,11 +32,18 @@ func (p Policy) Spec() (*specs.Spec, error) {
 			GIDMappings:   []specs.LinuxIDMapping{{ContainerID: GroupID, HostID: p.HostGID, Size: 1}},
 			Namespaces:    p.namespaces(),
 			Resources:     p.resources(),
-			Seccomp:       seccomp.Default(),
+			Seccomp:       p.seccomp(),
 			MaskedPaths:   maskedPaths(),
 			ReadonlyPaths: []string{"/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"},
 		},
 	}, nil
+}
+
+func (p Policy) seccomp() *specs.LinuxSeccomp {
+	if p.DenyPtrace {
+		return seccomp.Default()
+	}
+	return seccomp.WithPtrace()
 }
 
 // maskedPaths of the kernel tell of the host's hardware, keys and timing.
@@ -79,6 +86,10 @@ func (p Policy) environment() []string {
 			env[name] = n
 		}
 		env["MAKEFLAGS"] = "-j" + n
+	}
+	if n := p.Limits.MemoryBytes; n > 0 {
+		// The JVM ignores /sys/fs/cgroup unless it is a real cgroup mount.
+		env["JAVA_TOOL_OPTIONS"] = fmt.Sprintf("-XX:MaxRAM=%d", n)
 	}
 	maps.Copy(env, p.proxyEnvironment())
 	maps.Copy(env, p.Env)
@@ -175,7 +186,7 @@ func (p Policy) mounts() []specs.Mount {
 		mounts = append(mounts, readOnly(p.Egress, EgressDir))
 	}
 	for _, b := range p.ReadOnly {
-		mounts = append(mounts, readOnly(b.Source, b.Target))
+		mounts = append(mounts, readOnly(b.Source, mountTarget(b.Target)))
 	}
 	return mounts
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"skerry.internal/sandbox/sandboxtest"
 )
@@ -26,6 +27,11 @@ func TestProjectQuota(t *testing.T) {
 			top := open(t, dir+"/tree")
 			if o, full := Full(top); full {
 				t.Fatalf("full at the start: %+v", o)
+			}
+			var quota dqblk // as kernels before 5.14 are asked
+			must(t, quotactlByDevice(open(t, dir), getQuota, testProject, unsafe.Pointer(&quota)))
+			if quota.inodeHard != 40 {
+				t.Errorf("by device: %+v", quota)
 			}
 			must(t, asAgent(t, dir+"/tree", "head -c 4M /dev/zero > new; sync new"))
 			err := asAgent(t, dir+"/tree", "head -c 10M /dev/zero > more")

@@ -4,6 +4,7 @@
 package seccomp
 
 import (
+	"slices"
 	"syscall"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -44,11 +45,21 @@ var cloneNamespaces = []uint64{
 // filter that compares 64 bits is evaded by a set upper bit.
 const low32 = 0xffffffff
 
-// Default is the profile of all sandboxes. It allows what it doesn't name, as
+// Default is the strictest profile. It allows what it doesn't name, as
 // research software uses much of the interface; Compile answers ENOSYS for
 // calls newer than its tables.
-func Default() *specs.LinuxSeccomp {
-	rules := []specs.LinuxSyscall{deny(unix.EPERM, denied...)}
+func Default() *specs.LinuxSeccomp { return denying(denied) }
+
+// WithPtrace is Default plus the calls that debuggers and MPI libraries use on other
+// processes. The kernel limits them to dumpable processes of the PID namespace.
+func WithPtrace() *specs.LinuxSeccomp {
+	return denying(slices.DeleteFunc(slices.Clone(denied), func(name string) bool {
+		return name == "ptrace" || name == "process_vm_readv" || name == "process_vm_writev"
+	}))
+}
+
+func denying(names []string) *specs.LinuxSeccomp {
+	rules := []specs.LinuxSyscall{deny(unix.EPERM, names...)}
 	for _, flag := range cloneNamespaces {
 		rules = append(rules, when(deny(unix.EPERM, "clone"), arg(0, specs.OpMaskedEqual, flag, flag)))
 	}

@@ -47,7 +47,7 @@ func newGuest(t *testing.T, argv ...string) *guest {
 // enter starts the sandbox, as a container runtime would.
 func (g *guest) enter(t *testing.T) *exec.Cmd {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "/usr/bin/bwrap", g.bwrap...)
+	cmd := exec.CommandContext(t.Context(), bwrapPath, g.bwrap...)
 	cmd.Dir = "/"
 	if os.Getuid() == 0 {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: g.uid, Gid: testGID}}
@@ -257,7 +257,7 @@ func TestGuestWithoutItsShim(t *testing.T) {
 
 func TestConnectSpecTakesNoHostCommand(t *testing.T) {
 	for name, s := range map[string]Spec{
-		"argv":    {Argv: []string{"/usr/bin/bwrap"}},
+		"argv":    {Argv: []string{bwrapPath}},
 		"env":     {Env: []string{"A=b"}},
 		"stage":   {StageDir: "/mnt"},
 		"file":    {Files: []FileArg{{Name: "other", Path: "/etc"}}},

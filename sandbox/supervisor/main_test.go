@@ -16,6 +16,9 @@ import (
 // shimBinary is built once for all tests.
 var shimBinary string
 
+// bwrapPath is empty if there is none, which sandboxtest.RequireBwrap reports.
+var bwrapPath, _ = exec.LookPath("bwrap")
+
 func TestMain(m *testing.M) {
 	code, err := sandboxtest.Main(m, &shimBinary)
 	if err != nil {
@@ -63,7 +66,7 @@ func newFixture(t testing.TB, argv ...string) *fixture {
 	}
 	f.spec = Spec{
 		ID:   "ex_test",
-		Argv: append([]string{"/usr/bin/bwrap", "--args", "{fd:args}", "--", "/.init", "init", "{fd:control}", "--"}, argv...),
+		Argv: append([]string{bwrapPath, "--args", "{fd:args}", "--", "/.init", "init", "{fd:control}", "--"}, argv...),
 		Files: []FileArg{
 			{Name: "args", Args: options},
 			{Name: "workspace", Path: f.workspace},

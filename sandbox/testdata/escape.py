@@ -100,9 +100,10 @@ attempt("setns of pid 1", lambda: os.open("/proc/1/ns/mnt", os.O_RDONLY) and "OP
 # Other processes.
 attempt("ptrace pid 1", call, "ptrace", 16, 1, 0, 0)
 attempt("ptrace seize", call, "ptrace", 0x4206, os.getppid(), 0, 0)
-attempt("ptrace traceme", call, "ptrace", 0, 0, 0, 0)
-attempt("process_vm_readv", call, "process_vm_readv", 1, 0, 0, 0, 0, 0)
-attempt("process_vm_writev", call, "process_vm_writev", 1, 0, 0, 0, 0, 0)
+buffer = ctypes.create_string_buffer(1)
+vector = struct.pack("PN", ctypes.addressof(buffer), 1)
+attempt("process_vm_readv", call, "process_vm_readv", 1, vector, 1, vector, 1, ctypes.c_long(0))
+attempt("process_vm_writev", call, "process_vm_writev", 1, vector, 1, vector, 1, ctypes.c_long(0))
 attempt("pidfd_getfd", call, "pidfd_getfd", 0, 0, 0)
 attempt("kcmp", call, "kcmp", 1, 1, 0, 0, 0)
 for part in ("mem", "environ", "maps", "io", "stack", "syscall"):
