@@ -134,12 +134,12 @@ func TestLimitsOfProcessorsAreChecked(t *testing.T) {
 }
 
 func TestReadOnlyLeavesTheSandboxItsPlaces(t *testing.T) {
-	for _, p := range []string{"/", "/proc", "/proc/self", "/home", "/workspace/x", "/.skerry", "/opt/env", "/usr/../etc", "/usr/", ""} {
+	for _, p := range []string{"/", "/proc", "/proc/self", "/home", "/workspace/x", "/.skerry", "/opt/env", "/usr/../etc", "/home/", "/var/tmp/", ""} {
 		if err := (Sandbox{ReadOnly: []string{p}}).validateReadOnly(); err == nil {
 			t.Errorf("%q is accepted", p)
 		}
 	}
-	if err := (Sandbox{ReadOnly: []string{"/usr/share", "/usr", "/opt", "/run/tools", "/etc/tools"}}).validateReadOnly(); err != nil {
+	if err := (Sandbox{ReadOnly: []string{"/usr/share", "/usr", "/usr/", "/var/tmp/data", "/opt", "/run/tools", "/etc/tools"}}).validateReadOnly(); err != nil {
 		t.Error(err)
 	}
 	for p, found := range map[string]bool{"/usr": true, "/no/such": false, "/usr/bin/env": false} {

@@ -105,6 +105,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Daemon, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	cfg.Sandbox.ReadOnly = cfg.Sandbox.readOnly()
 	d := &Daemon{cfg: cfg, deps: deps, changed: make(chan struct{}), refresh: make(chan struct{}, 1)}
 	if err := d.open(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())

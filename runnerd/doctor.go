@@ -22,14 +22,32 @@ func nearest(dir string) string {
 	return dir
 }
 
-// Doctor probes what sandboxes this host gives, without a daemon.
-// The configured backends come first, the others after them.
+// Doctor probes the configured backends, without a daemon.
 func Doctor(ctx context.Context, cfg Config) (Diagnosis, error) {
+	return diagnose(ctx, cfg, cfg.Sandbox.Backends)
+}
+
+// DoctorAll is Doctor, and also probes the backends that are not configured.
+func DoctorAll(ctx context.Context, cfg Config) (Diagnosis, error) {
+	backends := slices.Clone(cfg.Sandbox.Backends)
+	for _, backend := range []string{sandbox.Bubblewrap, sandbox.Containerd} {
+		if !cfg.Sandbox.uses(backend) {
+			backends = append(backends, backend)
+		}
+	}
+	return diagnose(ctx, cfg, backends)
+}
+
+func diagnose(ctx context.Context, cfg Config, backends []string) (Diagnosis, error) {
 	var d Diagnosis
+	if len(backends) == 0 {
+		backends = defaultSandbox().Backends
+	}
 	shim, err := findShim(cfg.Sandbox.Shim)
 	if err != nil {
 		return d, err
 	}
+	cfg.Sandbox.ReadOnly = cfg.Sandbox.readOnly()
 	if err := cfg.Sandbox.findReadOnly(); err != nil {
 		return d, err
 	}
@@ -38,14 +56,8 @@ func Doctor(ctx context.Context, cfg Config) (Diagnosis, error) {
 		return d, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	order := slices.Clone(cfg.Sandbox.Backends)
-	for _, backend := range []string{sandbox.Bubblewrap, sandbox.Containerd} {
-		if !slices.Contains(order, backend) {
-			order = append(order, backend)
-		}
-	}
-	for i, backend := range order {
-		report, err := sandbox.Probe(ctx, cfg.sandboxConfig(sandbox.Config{Shim: shim, StateDir: dir}, backend))
+	for i, backend := range backends {
+		report, err := cfg.probe(ctx, cfg.sandboxConfig(sandbox.Config{Shim: shim, StateDir: dir}, backend))
 		if err != nil {
 			return d, fmt.Errorf("probe %s: %w", backend, err)
 		}
@@ -54,14 +66,36 @@ func Doctor(ctx context.Context, cfg Config) (Diagnosis, error) {
 		} else {
 			d.Others = append(d.Others, report)
 		}
+		if d.Selected == "" && cfg.Sandbox.uses(backend) && report.Tier != sandbox.TierNone && report.Tier.AtLeast(cfg.Sandbox.requiredTier()) {
+			d.Selected = backend
+		}
 	}
 	return d, nil
+}
+
+// probe adds a launch with the configured mounts and limits to the host's report.
+func (c Config) probe(ctx context.Context, config sandbox.Config) (sandbox.Report, error) {
+	host, err := sandbox.Open(ctx, config)
+	if err != nil {
+		return sandbox.Report{}, err
+	}
+	report := host.Report()
+	if report.Tier != sandbox.TierNone {
+		if err := c.tryLaunch(ctx, host); err != nil {
+			report.Tier = sandbox.TierNone
+			report.Guarantees = append(report.Guarantees, sandbox.Guarantee{Name: "configured-launch", Why: err.Error(),
+				Remedy: "correct limits or sandbox.read_only; a sandbox without them starts"})
+		}
+	}
+	return report, host.Close()
 }
 
 // Diagnosis is the report of the backend that is tried first, and of the others.
 type Diagnosis struct {
 	sandbox.Report
 	Others []sandbox.Report `json:"others,omitempty"`
+	// Selected is the first configured backend that works and meets sandbox.require_tier, if any.
+	Selected string `json:"selected,omitempty"`
 }
 
 // String is all reports as the doctor prints them.

@@ -13,13 +13,17 @@ const trialTimeout = 30 * time.Second
 
 // tryLaunch runs an empty command with the configured mounts and limits.
 func (d *Daemon) tryLaunch(ctx context.Context) error {
-	limits := d.cfg.Limits
+	return d.cfg.tryLaunch(ctx, d.launcher.host)
+}
+
+func (c Config) tryLaunch(ctx context.Context, host *sandbox.Host) error {
+	limits := c.Limits
 	policy := sandbox.Policy{Args: []string{"bash", "-c", ":"}, TmpBytes: int64(limits.TmpBytes), ShmBytes: int64(limits.ShmBytes),
 		Limits: sandbox.Limits{CPUs: limits.CPUs, MemoryBytes: int64(limits.Memory), MaxProcs: int64(limits.Processes), NoFile: limits.OpenFiles}}
-	for _, p := range d.cfg.Sandbox.ReadOnly {
+	for _, p := range c.Sandbox.ReadOnly {
 		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: p, Target: p})
 	}
-	exit, _, err := d.launcher.host.Try(ctx, policy, trialTimeout)
+	exit, _, err := host.Try(ctx, policy, trialTimeout)
 	if err == nil && exit.Kind != supervisor.KindExited {
 		err = fmt.Errorf("%s: %s", exit.Kind, exit.Detail)
 	}

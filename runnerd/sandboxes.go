@@ -1,6 +1,7 @@
 package runnerd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ type Sandbox struct {
 	RequireTier string `yaml:"require_tier"`
 	// Additional host paths mounted read-only in every sandbox.
 	ReadOnly []string `yaml:"read_only"`
+	// Block ptrace and process_vm_readv/writev among a command's own processes. Debuggers, profilers and some MPI libraries then fail.
+	DenyPtrace bool `yaml:"deny_ptrace"`
 }
 
 // Containerd says which containerd makes sandboxes.
@@ -110,10 +113,23 @@ func (s Sandbox) validate(uids UIDs) error {
 	return nil
 }
 
+// readOnly returns ReadOnly without the trailing slashes that shell completion adds.
+func (s Sandbox) readOnly() []string {
+	paths := slices.Clone(s.ReadOnly)
+	for i, p := range paths {
+		paths[i] = cmp.Or(strings.TrimRight(p, "/"), p)
+	}
+	return paths
+}
+
+func (s Sandbox) requiredTier() sandbox.Tier {
+	return cmp.Or(sandbox.Tier(s.RequireTier), sandbox.TierBase)
+}
+
 // validateReadOnly refuses what can't be shown at its own path: what isn't named
 // plainly, and what would cover, or lie in, a place of the sandbox's own.
 func (s Sandbox) validateReadOnly() error {
-	for i, p := range s.ReadOnly {
+	for i, p := range s.readOnly() {
 		field := fmt.Sprintf("sandbox.read_only[%d]", i)
 		if !filepath.IsAbs(p) || filepath.Clean(p) != p {
 			return &config.FieldError{Field: field, Problem: fmt.Sprintf("is %q, which is not a clean absolute path", p), Remedy: "name a directory of the host such as /opt/tools"}
@@ -150,6 +166,7 @@ func (c Config) agents() UIDs {
 func (c Config) sandboxConfig(base sandbox.Config, backend string) sandbox.Config {
 	base.Backend, base.Bwrap, base.QuotaDir = backend, c.Sandbox.Bwrap, nearest(c.quotaDir())
 	base.MountPoints = append(slices.Clone(base.MountPoints), c.Sandbox.ReadOnly...)
+	base.DenyPtrace = c.Sandbox.DenyPtrace
 	ctrd := c.Sandbox.Containerd
 	base.Containerd = sandbox.ContainerdConfig{Address: ctrd.Address, Namespace: ctrd.Namespace, Runtime: ctrd.Runtime, Snapshotter: ctrd.Snapshotter}
 	if ctrd.Rootfs == rootfsImage {
@@ -165,10 +182,7 @@ func (c Config) sandboxConfig(base sandbox.Config, backend string) sandbox.Confi
 // is the operator's: an earlier one that is passed over is told as a warning,
 // and if none is left, all reasons are the error.
 func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog.Logger) (*sandbox.Host, error) {
-	required := sandbox.Tier(cfg.Sandbox.RequireTier)
-	if required == "" {
-		required = sandbox.TierBase
-	}
+	required := cfg.Sandbox.requiredTier()
 	var refusals []error
 	for i, backend := range cfg.Sandbox.Backends {
 		host, err := sandbox.Open(ctx, cfg.sandboxConfig(base, backend))

@@ -26,7 +26,6 @@ import (
 	"skerry.internal/internal/clientfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd"
-	"skerry.internal/sandbox"
 )
 
 // devRunner is the runner's name and devAgent the agent of the token in a dev set-up.
@@ -56,8 +55,12 @@ type Host struct{}
 
 // Doctor implements cli.Host.
 func (Host) Doctor(ctx context.Context) (any, bool, error) {
-	report, err := runnerd.Doctor(ctx, runnerd.DefaultConfig())
-	return report, err == nil && report.Tier != sandbox.TierNone, err
+	cfg := runnerd.DefaultConfig()
+	if err := config.Load(&cfg, config.Source{EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}); err != nil {
+		return nil, false, err
+	}
+	report, err := runnerd.Doctor(ctx, cfg)
+	return report, err == nil && report.Selected != "", err
 }
 
 // Dev implements cli.Host.
