@@ -116,10 +116,13 @@ func conformStdin(t *testing.T, w *world) {
 // conformIdentity: agent inside, an unprivileged user of its own outside.
 func conformIdentity(t *testing.T, w *world) {
 	policy := w.policy
-	policy.Args = []string{"bash", "-c", "id -u; id -g; id -G; touch made; echo up; sleep 0.2; grep -h -e ^Seccomp: -e ^NoNewPrivs -e ^CapEff -e ^CapBnd -e ^CapAmb /proc/self/status | tr -d '\\n\\t'; cat /proc/self/oom_score_adj"}
+	policy.Args = []string{"bash", "-c", "id -u; id -g; id -G; touch made; echo up; until [ -e go ]; do sleep 0.02; done; grep -h -e ^Seccomp: -e ^NoNewPrivs -e ^CapEff -e ^CapBnd -e ^CapAmb /proc/self/status | tr -d '\\n\\t'; cat /proc/self/oom_score_adj"}
 	b := w.begin(t, policy, nil)
 	status := awaitLeader(t, b)
 	uid, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", status.LeaderPID))
+	if err := os.WriteFile(filepath.Join(w.workspace, "go"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
 	r := b.end(t)
 	want := "1000\n1000\n1000\nup\nCapEff:0000000000000000CapBnd:0000000000000000CapAmb:0000000000000000NoNewPrivs:1Seccomp:21000\n"
 	if r.stdout != want {
@@ -200,7 +203,7 @@ func conformCancel(t *testing.T, w *world) {
 // conformAttach: who comes later finds the execution, its output and its end.
 func conformAttach(t *testing.T, w *world) {
 	policy := w.policy
-	policy.Args = []string{"bash", "-c", "for i in 1 2 3 4 5; do echo $i; sleep 0.05; done; exit 9"}
+	policy.Args = []string{"bash", "-c", "for i in 1 2 3 4 5; do echo $i; until [ -e attached ]; do sleep 0.02; done; done; exit 9"}
 	b := w.begin(t, policy, nil)
 	awaitLeader(t, b)
 	again, state, err := supervisor.Attach(t.Context(), b.Dir())
@@ -211,6 +214,9 @@ func conformAttach(t *testing.T, w *world) {
 		t.Fatal(err)
 	}
 	b.Handle = again
+	if err := os.WriteFile(filepath.Join(w.workspace, "attached"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
 	if r := b.end(t); *r.Code != 9 || r.stdout != "1\n2\n3\n4\n5\n" {
 		t.Errorf("%+v %q", r.Exit, r.stdout)
 	}
