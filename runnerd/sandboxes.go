@@ -91,6 +91,9 @@ func (s Sandbox) validate(uids UIDs) error {
 	if err := s.validateReadOnly(); err != nil {
 		return err
 	}
+	if err := s.validateImages(); err != nil {
+		return err
+	}
 	c := s.Containerd
 	switch {
 	case !s.uses(sandbox.Containerd):

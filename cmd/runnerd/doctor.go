@@ -17,6 +17,7 @@ import (
 func doctor() *cobra.Command {
 	var asJSON, all bool
 	var path string
+	var npu npuDoctor
 	c := &cobra.Command{
 		Use: "doctor", Short: "Check this host's sandbox support and suggest fixes",
 		Example: "  runnerd doctor\n  runnerd doctor --all --json", Args: cobra.NoArgs,
@@ -24,6 +25,9 @@ func doctor() *cobra.Command {
 			cfg, err := doctorConfig(cmd, path)
 			if err != nil {
 				return err
+			}
+			if npu.requested() {
+				return npu.run(cmd, cfg, asJSON)
 			}
 			probe := runnerd.Doctor
 			if all {
@@ -39,6 +43,7 @@ func doctor() *cobra.Command {
 	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
 	c.Flags().BoolVar(&all, "all", false, "also probe the backends that are not in sandbox.backends")
 	c.Flags().StringVar(&path, "config", defaultConfig, "YAML configuration file; SKERRY_RUNNERD_<KEY> variables override it")
+	npu.register(c)
 	return c
 }
 
