@@ -257,7 +257,7 @@ func TestGuestWithoutItsShim(t *testing.T) {
 
 func TestConnectSpecTakesNoHostCommand(t *testing.T) {
 	for name, s := range map[string]Spec{
-		"argv":    {Argv: []string{bwrapPath}},
+		"argv":    {Argv: []string{"/usr/bin/bwrap"}},
 		"env":     {Env: []string{"A=b"}},
 		"stage":   {StageDir: "/mnt"},
 		"file":    {Files: []FileArg{{Name: "other", Path: "/etc"}}},

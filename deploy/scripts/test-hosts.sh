@@ -1,0 +1,74 @@
+#!/usr/bin/env bash
+# Runs the sandbox conformance tests as other hosts would: with bubblewrap from
+# Debian 11 and from conda-forge, and with only the system calls of Linux 4.19.
+# make test covers this host's bubblewrap. Needs root, Debian and micromamba.
+# Usage: test-hosts.sh [DIR...]   tests DIR/bwrap instead
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+scripts=$PWD/deploy/scripts
+debian=/opt/skerry-tools/bubblewrap-debian11
+conda=/opt/skerry-tools/bubblewrap-conda
+conformance='Conformance|I7(Sealed|EscapeSuite|HostMounts|GrantedDevices)|F21|GrantedPath|ProbeThisHost'
+
+die() { echo "test-hosts: $*" >&2; exit 1; }
+[ "$(id -u)" -eq 0 ] || die "run this as root"
+umask 022
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+chmod 755 "$work"
+
+# install_debian uses apt's mirror, but leaves apt's sources and lists unchanged.
+install_debian() {
+	local mirror apt=(apt-get -qq -o Dir::Etc::SourceList="$work/sources.list" -o Dir::Etc::SourceParts=-
+		-o Dir::State::Lists="$work/lists" -o Dir::Cache="$work" -o Acquire::Retries=3 -o APT::Sandbox::User=root)
+	# shellcheck disable=SC2016 # apt expands this
+	mirror=${DEBIAN_MIRROR:-$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | awk '/\/debian\/?$/ && !n++')}
+	[ -n "$mirror" ] || die "apt has no Debian source; set DEBIAN_MIRROR"
+	echo "test-hosts: installing Debian 11's bubblewrap in $debian"
+	echo "deb [target=Packages signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror bullseye main" >"$work/sources.list"
+	mkdir -p "$work/lists/partial" $debian
+	"${apt[@]}" update
+	(cd "$work" && "${apt[@]}" download bubblewrap/bullseye)
+	dpkg -x "$work"/bubblewrap_0.4.1*.deb $debian
+}
+
+install_conda() {
+	command -v micromamba >/dev/null || die "install micromamba, which fetches conda-forge's bubblewrap"
+	echo "test-hosts: installing conda-forge's bubblewrap in $conda"
+	micromamba create --quiet --yes --prefix $conda --channel conda-forge bubblewrap=0.11
+}
+
+# check NOTE DIR COMMAND... runs a test program with DIR/bwrap.
+check() {
+	local name began=$SECONDS
+	name="$("$2/bwrap" --version), $1"
+	if ! (cd "$work" && PATH=$2:$PATH "$scripts/isolate.sh" "${@:3}" -test.v -test.failfast -test.timeout 5m) >"$work/log" 2>&1; then
+		grep -avE '^(=== | *--- PASS)' "$work/log"
+		die "failed with $name"
+	fi
+	local passed
+	passed=$(grep -c -e '--- PASS' "$work/log") || die "no test ran with $name"
+	echo "ok  $name: $passed tests in $((SECONDS - began)) s"
+}
+
+check_bubblewrap() {
+	check "as root" "$1" ./sandbox.test -test.run "$conformance" -test.skip /containerd
+	check "as a user" "$1" setpriv --reuid 54377 --regid 54377 --clear-groups \
+		./sandbox.test -test.run 'Conformance|I7Sealed|F21' -test.skip /containerd
+}
+
+export CGO_ENABLED=0 SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$work
+flags=(-trimpath -buildvcs=false '-ldflags=-s -w' -o "$work/")
+go build "${flags[@]}" ./cmd/runnerd-shim ./sandbox/internal/oldkernel
+go test -c -vet=off "${flags[@]}" ./sandbox ./sandbox/supervisor
+
+if [ $# -gt 0 ]; then
+	for dir; do check_bubblewrap "$(realpath "$dir")"; done
+	exit
+fi
+[ -x $debian/usr/bin/bwrap ] || install_debian
+[ -x $conda/bin/bwrap ] || install_conda
+check_bubblewrap $debian/usr/bin
+check_bubblewrap $conda/bin
+check "containerd and Linux 4.19's calls" $debian/usr/bin ./oldkernel ./sandbox.test -test.run 'Conformance|I7Sealed'
+check "supervisor with Linux 4.19's calls" $conda/bin ./oldkernel ./supervisor.test -test.run 'Guest|ShimKilled|RecycledPid|F01|F08|F09'
