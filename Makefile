@@ -118,6 +118,10 @@ test-packages: ## Install, use and upgrade the .deb in a Debian 11 VM and an arm
 test-install: setup-demo ## Install into a temporary prefix and run the demo from there
 	@deploy/package/check.sh
 
+.PHONY: test-hosts
+test-hosts: setup ## Test the sandbox with other bubblewrap builds and Linux 4.19's system calls (as root)
+	@deploy/scripts/test-hosts.sh
+
 .PHONY: race
 RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/...
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
