@@ -34,6 +34,7 @@ type NPUDoctorOptions struct {
 // as it ends. It takes no leases, so the devices must be idle. An error means that
 // the checks could not run.
 func DoctorNPU(ctx context.Context, cfg Config, options NPUDoctorOptions, report func(NPUCheck)) (err error) {
+	cfg.Sandbox.ReadOnly = cfg.Sandbox.readOnly()
 	drivers := cfg.NPU.drivers(cfg.DataDir)
 	if len(drivers) == 0 {
 		return errors.New("npu.drivers: no accelerator driver was found; install the vendor's driver, or set its paths under npu in the configuration")
