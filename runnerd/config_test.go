@@ -18,7 +18,7 @@ func TestConfigRoundTrip(t *testing.T) {
 	want.Name, want.Coordinators, want.Labels = "node1", []string{"https://a:1", "https://b:2"}, map[string]string{"rack": "a"}
 	want.Limits.Memory, want.Sandbox.ReadOnly = 2<<30, []string{"/data"}
 	want.Sandbox.Backends, want.Sandbox.Containerd.Image = []string{"containerd", "bubblewrap"}, "a/b:1"
-	want.Sandbox.Containerd.Rootfs = rootfsImage
+	want.Sandbox.Containerd.Rootfs, want.Sandbox.Images = rootfsImage, []string{"a/c:2"}
 	var text bytes.Buffer
 	if err := config.Print(&text, want); err != nil {
 		t.Fatal(err)
