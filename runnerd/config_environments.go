@@ -127,5 +127,5 @@ func (e Environments) validateConda(sandbox Sandbox) error {
 
 // shows tells whether a path lies in what sandboxes see beside the system's.
 func (s Sandbox) shows(path string) bool {
-	return slices.ContainsFunc(s.ReadOnly, func(p string) bool { return path == p || strings.HasPrefix(path, p+"/") })
+	return slices.ContainsFunc(s.readOnly(), func(p string) bool { return path == p || strings.HasPrefix(path, p+"/") })
 }
