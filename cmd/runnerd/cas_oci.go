@@ -121,7 +121,7 @@ func casImport(f *casFlags) *cobra.Command {
 	}
 	c.Flags().StringVar(&o.Tag, "tag", "", "the image's tag or digest (default: the only image)")
 	c.Flags().StringVar(&o.Platform, "platform", "", "OS/ARCH or OS/ARCH/VARIANT to take from a multi-platform image (default: this host's)")
-	c.Flags().Int64Var(&o.MaxBytes, "max-bytes", 0, "maximum unpacked size in `bytes` (default 1 TiB)")
+	c.Flags().Int64Var(&o.MaxBytes, "max-bytes", 0, "maximum unpacked size in bytes (default 1 TiB)")
 	c.Flags().Int64Var(&o.MaxEntries, "max-entries", 0, "maximum number of files, directories and links (default 20 million)")
 	c.Flags().StringVar(&head, "head", "", `the head to commit to (default "oci:", the absolute path of LAYOUT, ":" and the tag)`)
 	return c

@@ -45,7 +45,7 @@ func casREAPI(f *casFlags) *cobra.Command {
 	c.Flags().StringVar(&o.TokenFile, "token-file", "", "file with the token that clients must send (required)")
 	c.Flags().StringVar(&o.CertFile, "tls-cert", "", "certificate chain in PEM")
 	c.Flags().StringVar(&o.KeyFile, "tls-key", "", "PEM private key for --tls-cert")
-	c.Flags().Int64Var(&o.MaxBytes, "max-bytes", 0, "maximum cache size in `bytes` (default 64 GiB)")
+	c.Flags().Int64Var(&o.MaxBytes, "max-bytes", 0, "maximum cache size in bytes (default 64 GiB)")
 	c.Flags().Int64Var(&o.MaxBlobs, "max-blobs", 0, "maximum number of cached blobs (default 1 million)")
 	_ = c.MarkFlagRequired("token-file")
 	return c

@@ -13,7 +13,7 @@ import (
 )
 
 // Adapt changes the duration and integer flags of c and its subcommands, and
-// returns c. An integer flag is a size if its usage names its value `bytes`.
+// returns c. An integer flag is a size if its usage mentions bytes.
 func Adapt(c *cobra.Command) *cobra.Command {
 	c.Flags().VisitAll(adapt)
 	c.PersistentFlags().VisitAll(adapt)
@@ -31,7 +31,7 @@ func adapt(f *pflag.Flag) {
 			f.DefValue = "0" // pflag omits only this from the help of a custom value
 		}
 	case "int", "int32", "int64", "uint", "uint32", "uint64":
-		if strings.Contains(f.Usage, "`bytes`") {
+		if strings.Contains(f.Usage, "bytes") {
 			f.Value = rewritten{f.Value, size}
 		} else {
 			f.Value = rewritten{f.Value, func(text string) (string, error) { return units.Decimal(text), nil }}

@@ -12,7 +12,7 @@ func TestAdapt(t *testing.T) {
 	root, sub := &cobra.Command{}, &cobra.Command{}
 	root.AddCommand(sub)
 	flags := sub.Flags()
-	wait, count, size := flags.Duration("wait", 0, ""), flags.Int("count", 0, ""), flags.Uint32("size", 0, "limit in `bytes`")
+	wait, count, size := flags.Duration("wait", 0, ""), flags.Int("count", 0, ""), flags.Uint32("size", 0, "limit in bytes")
 	help := flags.FlagUsages()
 	Adapt(root)
 	if got := flags.FlagUsages(); got != help {

@@ -113,7 +113,7 @@ func execLogs(a *app) *cobra.Command {
 	c.Flags().BoolVar(&follow, "follow", false, "stream output until the execution ends")
 	c.Flags().Uint64Var(&req.Cursor, "cursor", 0, "start at this byte of the output")
 	c.Flags().StringVar(&req.Stream, "stream", "", "print only this stream: stdout or stderr")
-	c.Flags().Uint32Var(&tail, "tail", 0, "start this many `bytes` before the end")
+	c.Flags().Uint32Var(&tail, "tail", 0, "start this many bytes before the end")
 	choices(c, "stream", "stdout", "stderr")
 	return c
 }
