@@ -115,6 +115,8 @@ func (d *document) checkMapping(n *yaml.Node, t reflect.Type, parent string) err
 			pair[1] = d.check(pair[1], reflect.SliceOf(t), parent)
 		case name.ShortTag() == "!!merge":
 			pair[1] = d.check(pair[1], t, parent)
+		case member == nil && strings.Contains(name.Value, "."):
+			d.problems = append(d.problems, fmt.Sprintf("line %d: unknown key %s; nest the parts, as in limits: {memory: 4G}", name.Line, name.Value))
 		case member == nil:
 			d.problems = append(d.problems, fmt.Sprintf("line %d: unknown key %s in %s (see the configuration reference)", name.Line, name.Value, cmp.Or(parent, "the file")))
 		default:

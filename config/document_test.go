@@ -24,7 +24,7 @@ func TestValuesAsTyped(t *testing.T) {
 func TestErrorsNameFileLineAndKey(t *testing.T) {
 	for text, want := range map[string]string{
 		"slots: 1.5":                       `line 2: slots: "1.5" is not a whole number`,
-		"slots: -1.0":                      `line 2: slots: "-1.0" is not a whole number from 0`,
+		"slots: -1.0":                      `line 2: slots: "-1.0" is not a whole number of 0 or more`,
 		"raft:\n\ta: b":                    "line 3: found character that cannot start any token; line 3 is indented with a tab",
 		"most: lots":                       `line 2: most: "lots" is not a size`,
 		"raft:\n  heartbeat_timeout: 30\n": `line 3: raft.heartbeat_timeout: "30" has no unit`,

@@ -114,7 +114,7 @@ func setText(v reflect.Value, text string) error {
 		return parsed(text, "a whole number", parse, v.SetInt)
 	case reflect.Uint, reflect.Uint32, reflect.Uint64:
 		parse := func(s string) (uint64, error) { return strconv.ParseUint(s, 10, v.Type().Bits()) }
-		return parsed(text, "a whole number from 0", parse, v.SetUint)
+		return parsed(text, "a whole number of 0 or more", parse, v.SetUint)
 	case reflect.Float64:
 		parse := func(s string) (float64, error) { return strconv.ParseFloat(s, 64) }
 		return parsed(text, "a number", parse, v.SetFloat)

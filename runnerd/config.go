@@ -210,7 +210,7 @@ func (c Config) Validate() error {
 	case c.Slots < 0:
 		return &config.FieldError{Field: "slots", Problem: "is negative", Remedy: "use 0 for the default"}
 	case c.MaxTimeout <= 0 || c.DefaultTimeout <= 0 || c.DefaultTimeout > c.MaxTimeout:
-		return &config.FieldError{Field: "default_timeout", Problem: "must be over 0 and at most max_timeout", Remedy: "correct the two"}
+		return &config.FieldError{Field: "default_timeout", Problem: fmt.Sprintf("is %v, but must be over 0 and at most max_timeout (%v)", c.DefaultTimeout, c.MaxTimeout), Remedy: "set both keys"}
 	case c.AgentUIDs.Count > 0 && (c.AgentUIDs.First == 0 || uint64(c.AgentUIDs.First)+uint64(c.AgentUIDs.Count) > 1<<32-2):
 		return &config.FieldError{Field: "agent_uids", Problem: "must start above 0 and end below 4294967294", Remedy: "choose a range that nothing else uses"}
 	case c.Limits.WorkspaceQueue <= 0:
@@ -220,7 +220,7 @@ func (c Config) Validate() error {
 	case c.Limits.ThreadsHint < 0 || c.Limits.ThreadsHint > mostCPUs:
 		return &config.FieldError{Field: "limits.threads_hint", Problem: fmt.Sprintf("is not from 0 to %d", mostCPUs), Remedy: "use 0 for no hint"}
 	case c.Limits.Memory > 0 && c.Limits.Memory < leastMemory:
-		return &config.FieldError{Field: "limits.memory", Problem: "is less than any program needs", Remedy: fmt.Sprintf("use 0 for no limit, or at least %v", leastMemory)}
+		return &config.FieldError{Field: "limits.memory", Problem: fmt.Sprintf("is %d bytes, less than %v", uint64(c.Limits.Memory), leastMemory), Remedy: fmt.Sprintf("write %dM for megabytes, or 0 for no limit", uint64(c.Limits.Memory))}
 	case c.Grace < 0:
 		return &config.FieldError{Field: "grace", Problem: "is negative", Remedy: "use the default, 5s"}
 	case c.Limits.ProjectQuota != projectAuto && c.Limits.ProjectQuota != projectOff:

@@ -118,6 +118,9 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if err := os.MkdirAll(cfg.DataDir, 0o711); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
 	}
+	for _, warning := range cfg.warnings() {
+		d.deps.Logger.Warn("doubtful configuration", "detail", warning)
+	}
 	launcher, err := newLauncher(ctx, cfg, d.deps.Logger, d.deps.Metrics)
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ func DoctorAll(ctx context.Context, cfg Config) (Diagnosis, error) {
 }
 
 func diagnose(ctx context.Context, cfg Config, backends []string) (Diagnosis, error) {
-	var d Diagnosis
+	d := Diagnosis{Warnings: cfg.warnings()}
 	if len(backends) == 0 {
 		backends = defaultSandbox().Backends
 	}
@@ -96,6 +96,8 @@ type Diagnosis struct {
 	Others []sandbox.Report `json:"others,omitempty"`
 	// Selected is the first configured backend that works and meets sandbox.require_tier, if any.
 	Selected string `json:"selected,omitempty"`
+	// Warnings describe doubtful settings.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // String is all reports as the doctor prints them.
@@ -104,6 +106,9 @@ func (d Diagnosis) String() string {
 	b.WriteString(d.Report.String())
 	for _, r := range d.Others {
 		b.WriteString("\n" + r.String())
+	}
+	for _, w := range d.Warnings {
+		b.WriteString("WARNING " + w + "\n")
 	}
 	return b.String()
 }

@@ -210,8 +210,7 @@ def modules(name, files):
 
 def this_platform(have):
     """The interpreter is the prefix's own, so that none of the host's is named."""
-    libc, version = platform.libc_ver()
-    of = {"os": platform.system().lower(), "arch": platform.machine(), "libc": f"{libc} {version}".strip()}
+    of = {"os": platform.system().lower(), "arch": platform.machine(), "libc": layers.libc()}
     program, package = (("python", "python") if PLAN["language"] == "python" else ("R", "r-base"))
     if package not in have:
         raise Refused("is not installed, and the environment is for " + PLAN["language"], package, "install it")

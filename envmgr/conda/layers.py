@@ -87,6 +87,14 @@ def distributions(prefix, have):
     return own, others
 
 
+def libc() -> str:
+    """The host's glibc version. platform.libc_ver guesses before Python 3.8."""
+    try:
+        return os.confstr("CS_GNU_LIBC_VERSION") or ""
+    except (ValueError, OSError):
+        return ""
+
+
 def normal(name):
     return re.sub(r"[-_.]+", "-", name).lower()
 

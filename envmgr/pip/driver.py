@@ -450,8 +450,7 @@ def package(name, d):
 
 
 def this_platform():
-    libc, version = platform.libc_ver()
-    of = {"os": platform.system().lower(), "arch": platform.machine(), "libc": f"{libc} {version}".strip()}
+    of = {"os": platform.system().lower(), "arch": platform.machine(), "libc": layers.libc()}
     of["version"] = inside("platform.python_version()")
     if inside("sys.prefix != sys.base_prefix"):
         of["interpreter"] = os.path.realpath(PYTHON)

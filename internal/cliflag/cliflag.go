@@ -2,6 +2,7 @@
 package cliflag
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -50,7 +51,10 @@ func (r rewritten) Set(text string) error {
 	if err != nil {
 		return err
 	}
-	return r.Value.Set(text)
+	if r.Value.Set(text) != nil {
+		return errors.New("must be a whole number within the flag's range")
+	}
+	return nil
 }
 
 // duration leaves negative values to the command, which knows the valid range.

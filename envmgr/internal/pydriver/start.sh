@@ -21,4 +21,5 @@ if [ -e /workspace/bootstrap ]; then
 	HOME=/workspace/home CONDA_PKGS_DIRS=/workspace/root/pkgs "$@" --prefix $spare >&2
 	try $spare/bin/python "$usable"
 fi
-echo '{"problems": [{"detail": "neither the host nor the environment has Python 3.6 or newer", "remedy": "install any package with conda first, which adds one"}]}' >/workspace/result.json
+echo '{"problems": [{"detail": "the sandbox has no Python 3.6 or newer",
+"remedy": "ask an admin to check that environments.python is below /usr or sandbox.read_only; in a conda environment, any conda install adds one"}]}' >/workspace/result.json

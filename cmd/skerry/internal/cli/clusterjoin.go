@@ -87,6 +87,8 @@ func joinTokenState(t *skerryv1.JoinToken) string {
 	switch {
 	case t.Revoked != nil:
 		return "revoked"
+	case t.Expires.AsTime().Before(time.Now()) && (t.MaxUses != 0 || t.Used == nil):
+		return "expired"
 	case t.MaxUses != 0:
 		return fmt.Sprintf("used %d of %d", t.Uses, t.MaxUses)
 	case t.Used != nil:

@@ -71,7 +71,7 @@ func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
 			continue
 		}
 		if !ok {
-			return nil, fmt.Errorf("env: %q is neither NAME=VALUE nor the id of one environment", pair)
+			return nil, fmt.Errorf("env: %q is neither NAME=VALUE nor the id of one environment; skerry env list shows the ids", pair)
 		}
 		if o.Env == nil {
 			o.Env = map[string]string{}

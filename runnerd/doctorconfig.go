@@ -1,0 +1,46 @@
+package runnerd
+
+import (
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/config"
+)
+
+// warnings describes settings that are valid but probably not what was meant.
+func (c Config) warnings() []string {
+	var out []string
+	warn := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	if err := unix.Access(nearest(c.DataDir), unix.W_OK); err != nil {
+		warn("data_dir: this user cannot write to %s (%v), so the daemon would not start; choose another directory", nearest(c.DataDir), err)
+	}
+	if c.Sandbox.shows(c.DataDir) {
+		warn("sandbox.read_only: contains data_dir, so only file permissions hide other agents' data; list narrower directories")
+	}
+	if c.Limits.CPUs > float64(runtime.NumCPU()) {
+		warn("limits.cpus: is %v, but the host has %d", c.Limits.CPUs, runtime.NumCPU())
+	}
+	for key, size := range map[string]config.Bytes{"tmp_bytes": c.Limits.TmpBytes, "shm_bytes": c.Limits.ShmBytes, "workspace_bytes": c.Limits.WorkspaceBytes, "file_bytes": c.Limits.FileBytes} {
+		if size > 0 && size < 1<<20 {
+			warn("limits.%s: is only %d bytes; for megabytes, write %[2]dM", key, uint64(size))
+		}
+	}
+	e, defaults := c.Environments, defaultEnvironments()
+	for key, path := range map[string]string{"python": e.Python, "uv": e.UV, "r": e.R, "conda": e.Conda} {
+		if path == "" || path == defaults.Python || path == defaults.R {
+			continue
+		}
+		if _, err := os.Stat(path); err != nil {
+			warn("environments.%s: %v", key, err)
+		} else if !strings.HasPrefix(path, "/usr/") && !strings.HasPrefix(path, "/bin/") && !c.Sandbox.shows(path) {
+			warn("environments.%s: sandboxes cannot see %s; add its installation to sandbox.read_only", key, path)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
