@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,8 +24,8 @@ func (e *Engine) Get(ctx context.Context, agent, id string) (*skerryv1.Execution
 		if r.Agent != agent {
 			return nil, missing(id)
 		}
-		if r.State == skerryv1.StateQueued && x.launch.acquires() {
-			r.WaitingFor = e.launcher.WaitingFor(id)
+		if r.State == skerryv1.StateQueued {
+			r.WaitingFor = cmp.Or(e.launcher.WaitingFor(id), e.slots.waitingFor(x))
 		}
 		if r.State == skerryv1.StateRunning {
 			r.Stdout, r.Stderr = e.output(id)

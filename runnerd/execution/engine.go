@@ -30,112 +30,6 @@ import (
 // warmShims is how many supervisors wait for work, some 3 MiB each.
 const warmShims = 2
 
-// Launch is what must be known to start an execution, also after a restart.
-type Launch struct {
-	Argv    []string          `json:"argv"`
-	Env     map[string]string `json:"env,omitempty"`
-	Stdin   []byte            `json:"stdin,omitempty"`
-	Cwd     string            `json:"cwd,omitempty"`
-	Timeout time.Duration     `json:"timeout"`
-	// Network is the policy's name; empty, as in records of old: none.
-	Network string `json:"network,omitempty"`
-	// Input, if set, makes it interactive.
-	Input *supervisor.Input `json:"input,omitempty"`
-	// Environment is the revision whose prefix it sees, read-only; "": none.
-	Environment string `json:"environment,omitempty"`
-	// Image is the container image that the request selected, if any.
-	Image string `json:"image,omitempty"`
-	// Devices, if set, are accelerators that it waits for and has for itself.
-	Devices *Devices `json:"devices,omitempty"`
-	// Job is set when the command is a workload of the operator's.
-	Job *Job `json:"job,omitempty"`
-	// Build is set for a step of a change of an environment: its workspace is the
-	// revision, whose tree is the prefix.
-	Build *Build `json:"build,omitempty"`
-}
-
-// Build is what a step of a change may.
-type Build struct {
-	// Writes: the prefix is writable.
-	Writes bool `json:"writes,omitempty"`
-	// Tools is the revision whose prefix is seen beside; "": none.
-	Tools string `json:"tools,omitempty"`
-	// Hosts are all that it may reach, as host:port; none: no network.
-	Hosts []string `json:"hosts,omitempty"`
-}
-
-// Devices are accelerators, all of one kind.
-type Devices struct {
-	Count int `json:"count"`
-	// Kind is a driver's word; "": any.
-	Kind string `json:"kind,omitempty"`
-	// MinMemory of each, in bytes; 0: any.
-	MinMemory int64 `json:"min_memory,omitempty"`
-	// Priority among the agent's own, as npu.Request has it.
-	Priority int `json:"priority,omitempty"`
-	// Workload of the operator's that it is for; "": the agent's own command.
-	Workload string `json:"workload,omitempty"`
-	// Family of the agent, as npu.Request has it.
-	Family string `json:"family,omitempty"`
-}
-
-// Job is what a workload has beside its command.
-type Job struct {
-	// Files that it sees read-only in manifest.FileDir, by name.
-	Files map[string][]byte `json:"files,omitempty"`
-	// Assets are files and directories of the host, by where it sees them, read-only.
-	Assets map[string]string `json:"assets,omitempty"`
-	// Hosts that it may reach, beside Launch.Network: rules as egress.ParseRule reads them.
-	Hosts []string `json:"hosts,omitempty"`
-	// Grace from SIGTERM to SIGKILL; 0: the runner's.
-	Grace time.Duration `json:"grace,omitempty"`
-}
-
-// acquires reports whether the launch needs Launcher.Acquire.
-func (l Launch) acquires() bool { return l.Devices != nil || l.Image != "" }
-
-// uses tells whether the execution needs the revision's directory.
-func (l Launch) uses(revision string) bool {
-	return l.Environment == revision || l.Build != nil && l.Build.Tools == revision
-}
-
-// Launcher makes the supervisor's orders for a launch in a workspace, and says
-// which sandbox tier that gives. What Spec sets up on the host for a launch
-// lives until Release, across a restart of the daemon.
-type Launcher interface {
-	Tier() string
-	// Backend names who makes the sandboxes.
-	Backend() string
-	// Acquire waits until the execution, whose turn in its workspace has come, has its
-	// image and devices. The devices are its own until Release, also over a restart of the daemon. It
-	// may give a *RefusedError.
-	Acquire(ctx context.Context, record *skerryv1.Execution, l Launch) error
-	// Held are the devices that an execution has.
-	Held(id string) []*skerryv1.DeviceUse
-	// WaitingFor says what an execution waits for in Acquire; "": nothing.
-	WaitingFor(id string) string
-	// Spec may give a *RefusedError.
-	Spec(ctx context.Context, id string, w *workspace.Workspace, l Launch) (supervisor.Spec, error)
-	// Resume takes up again what Spec of an earlier daemon set up for an execution
-	// that still runs.
-	Resume(id string, w *workspace.Workspace, l Launch) error
-	// Begin makes the sandbox of an execution whose supervisor runs, where that
-	// does not make it itself. found: an earlier daemon started the supervisor and
-	// may have done this. An error ends the execution as start_failed, unless ctx
-	// ended.
-	Begin(ctx context.Context, id string, w *workspace.Workspace, l Launch, h *supervisor.Handle, found bool) error
-	// Release undoes it when no process of the execution is alive, or none was
-	// started. It does nothing for an execution without any.
-	Release(id string)
-}
-
-// RefusedError is a launch that can't be made as it was accepted, for a reason
-// that the agent should know.
-type RefusedError struct{ Detail string }
-
-// Error implements error.
-func (e *RefusedError) Error() string { return e.Detail }
-
 // Config of an Engine.
 type Config struct {
 	// Dir has one directory an execution.
@@ -144,6 +38,8 @@ type Config struct {
 	ShimPath string
 	// Slots is how many executions run at once.
 	Slots int
+	// Capacity is what all executions together may reserve. Zero means unlimited.
+	Capacity Resources
 	// OutputBytes and OutputLines bound the text of each stream in a record.
 	OutputBytes, OutputLines int
 	// KeepLogs and KeepExecutions bound how long and of how many ended
@@ -174,8 +70,10 @@ type Engine struct {
 	launcher   Launcher
 	log        *slog.Logger
 	metrics    *metrics
-	slots      chan struct{}
-	shims      *supervisor.Launcher
+	slots      slots
+	// settling limits the recovery commits in flight.
+	settling chan struct{}
+	shims    *supervisor.Launcher
 
 	// ctx ends with Close; waiting stops then, executions go on.
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below
@@ -198,7 +96,7 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 		cfg.Now = time.Now
 	}
 	e := &Engine{cfg: cfg, journal: j, workspaces: workspaces, launcher: launcher, log: log,
-		slots: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warmShims), live: map[string]*live{}}
+		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warmShims), live: map[string]*live{}}
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	e.metrics = newMetrics(reg, e)
 	return e, nil

@@ -18,6 +18,8 @@ type live struct {
 	w      *workspace.Workspace
 	ticket *workspace.Ticket
 	launch Launch
+	// free returns its slot, once it has one.
+	free func()
 	// done is closed when the execution is terminal, committed and recorded.
 	done chan struct{}
 	// cancelled is closed by the first cancel.

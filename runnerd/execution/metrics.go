@@ -33,7 +33,7 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_queued", Help: "Queued executions."},
 			func() float64 { _, queued := e.Load(); return float64(queued) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_slots", Help: "Maximum number of concurrent executions."},
-			func() float64 { return float64(cap(e.slots)) }))
+			func() float64 { return float64(e.cfg.Slots) }))
 	for verdict, state := range troubles {
 		m.total.WithLabelValues(state, verdict) // a rate does not see the first event of a series that begins with it
 	}

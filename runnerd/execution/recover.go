@@ -90,11 +90,11 @@ func (e *Engine) settle(w *workspace.Workspace) error {
 			return
 		}
 		select {
-		case e.slots <- struct{}{}:
+		case e.settling <- struct{}{}:
 		case <-e.ctx.Done():
 			return
 		}
-		defer func() { <-e.slots }()
+		defer func() { <-e.settling }()
 		if err := w.Settle(e.ctx); err != nil && e.ctx.Err() == nil {
 			e.log.Error("workspace not settled", "workspace", w.ID, "err", err)
 		}
@@ -171,6 +171,7 @@ func (e *Engine) recoverOne(ctx context.Context, o journal.Unfinished, w *worksp
 	o.Record.State = skerryv1.StateRunning
 	return e.resume(w, o.Record, l, func(x *live) {
 		x.found(h)
+		x.free = e.slots.occupy(x)
 		e.run(x, h)
 	})
 }

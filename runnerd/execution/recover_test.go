@@ -237,7 +237,7 @@ func TestI1AFailedCommitWaitsForRepair(t *testing.T) {
 // Workspaces that wait for a repair hold no slot: other agents go on.
 func TestAFailedCommitHoldsNoSlot(t *testing.T) {
 	b := newBed(t)
-	for i := range cap(b.engine.slots) {
+	for i := range b.engine.cfg.Slots {
 		w := b.workspace(t, fmt.Sprintf("broken%d", i))
 		if err := os.Rename(w.Tree(), w.Tree()+".away"); err != nil {
 			t.Fatal(err)

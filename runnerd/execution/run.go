@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -28,8 +27,8 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 		}
 		e.finish(x, cancelledBeforeStart(x), workspace.Committed{Snapshot: x.w.HeadSnapshot(), Changes: &skerryv1.Changes{}})
 	case turnHeld:
-		free := sync.OnceFunc(func() { <-e.slots })
-		defer free()
+		defer x.free()
+		x.w.Running.Add(x.record.Id)
 		e.cfg.step("turn")
 		exit, ok := e.supervise(x, found)
 		if !ok {
@@ -41,7 +40,7 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 		e.cfg.step("ended")
 		e.launcher.Release(x.record.Id)
 		e.cfg.step("released")
-		if committed, ok := e.commit(x, exit, free); ok {
+		if committed, ok := e.commit(x, exit, x.free); ok {
 			e.cfg.step("committed")
 			e.finish(x, overQuota(exit, committed), committed)
 		}
@@ -77,18 +76,20 @@ func (e *Engine) turn(x *live, started bool) turn {
 	}
 	if x.launch.acquires() {
 		e.acquire(x, started)
-		if e.ctx.Err() != nil { // the select below could still take a free slot
+		if e.ctx.Err() != nil { // admit could still take a free slot
 			return turnClosed
 		}
 	}
-	select {
-	case e.slots <- struct{}{}:
+	if !started {
+		x.free = e.slots.admit(x, e.ctx.Done())
+	}
+	switch {
+	case x.free != nil:
 		return turnHeld
-	case <-cancelled:
-		return turnCancelled
-	case <-e.ctx.Done():
+	case e.ctx.Err() != nil:
 		return turnClosed
 	}
+	return turnCancelled
 }
 
 // acquire gets the execution its devices, unless it is cancelled or the engine
@@ -275,6 +276,7 @@ func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspa
 	for {
 		c, err := x.w.Commit(e.ctx, "execution:"+x.record.Id)
 		if err == nil {
+			x.w.Running.Remove(x.record.Id)
 			return c, true
 		}
 		if e.ctx.Err() != nil {

@@ -60,6 +60,9 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 	if err := s.useDevices(ctx, req.Header(), o, &l); err != nil {
 		return nil, err
 	}
+	if err := s.applyOptions(ctx, submission{req.Header(), w, o, o.GetJoin(), "options.", &l, command}); err != nil {
+		return nil, err
+	}
 	id, err := s.begin(ctx, req, w, record, l)
 	if err != nil {
 		return nil, err

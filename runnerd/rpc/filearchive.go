@@ -13,36 +13,6 @@ import (
 	"skerry.internal/runnerd/workspace"
 )
 
-// uploadArchive receives the whole archive before it takes the workspace's lease.
-func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.UploadHeader, data io.Reader) (*connect.Response[skerryv1.UploadFileResponse], error) {
-	if h.Path != "" || h.Mode != 0 || h.Digest != "" {
-		return nil, problem.Invalid("archive", "put paths and modes in the archive's entries", "excludes path, mode and digest")
-	}
-	if !slices.Contains([]string{"", workspace.IfExistsError, workspace.IfExistsOverwrite}, h.IfExists) {
-		return nil, problem.Invalid("ifExists", "use error or overwrite", "%.64q does not apply to a directory or to several files", h.IfExists)
-	}
-	archive, err := w.Import(ctx, data)
-	if err != nil {
-		return nil, err
-	}
-	defer archive.Close()
-	release, err := lease(ctx, w)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	ctx = context.WithoutCancel(ctx) // what is unpacked must be committed
-	summary, err := archive.Install(ctx, h.IfExists == workspace.IfExistsOverwrite)
-	if err != nil {
-		return nil, err
-	}
-	committed, err := w.Commit(ctx, "upload:archive")
-	if err != nil {
-		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "call RepairWorkspace to commit them", "the files were written but not committed").Because(err)
-	}
-	return connect.NewResponse(&skerryv1.UploadFileResponse{BytesWritten: summary.FileBytes, Snapshot: committed.Snapshot, Archive: summary}), nil
-}
-
 // uploadReader reads the data that follows an upload's header.
 type uploadReader struct {
 	stream *connect.ClientStream[skerryv1.UploadFileRequest]

@@ -95,24 +95,3 @@ func (s files) GlobFiles(ctx context.Context, req *connect.Request[skerryv1.Glob
 	}
 	return connect.NewResponse(&skerryv1.GlobFilesResponse{Files: found, Total: total, Snapshot: v.Digest()}), nil
 }
-
-// EditFile implements FileService.
-func (s files) EditFile(ctx context.Context, req *connect.Request[skerryv1.EditFileRequest]) (*connect.Response[skerryv1.EditFileResponse], error) {
-	w, err := s.workspaceOf(ctx, req.Header())
-	if err != nil {
-		return nil, err
-	}
-	edit := workspace.Edit{Path: req.Msg.Path, Old: req.Msg.OldString, New: req.Msg.NewString, All: req.Msg.ReplaceAll}
-	if err := w.CheckEdit(edit); err != nil {
-		return nil, err
-	}
-	var count int
-	file, snapshot, err := s.change(ctx, w, edit.Path, "edit:"+edit.Path, func() (err error) {
-		count, err = w.Edit(ctx, edit)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.EditFileResponse{Replacements: uint32(count), File: file, Snapshot: snapshot}), nil
-}

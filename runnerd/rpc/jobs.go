@@ -109,7 +109,8 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 		record.Command.Network = work.ID
 	}
 	record.Workload = &skerryv1.WorkloadUse{WorkloadId: work.ID, ConfigPath: m.ConfigPath, Outputs: work.Outputs, OutputList: work.OutputList}
-	return l, nil
+	err = s.applyOptions(ctx, submission{h, w, m, "", "", &l, record.Command})
+	return l, err
 }
 
 func (s npuCalls) workload(id string) (*manifest.Workload, error) {

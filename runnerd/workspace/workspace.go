@@ -29,6 +29,8 @@ type Workspace struct {
 	Agent string
 	UID   int
 	GID   int
+	// Running executions can change the directory at any time.
+	Running Running
 
 	dir     string // holds "tree" and "tmp"
 	manager *Manager

@@ -69,9 +69,28 @@ type RunOptions struct {
 	FirstUse bool `protobuf:"varint,21,opt,name=first_use,json=firstUse,proto3" json:"first_use,omitempty"`
 	// Container image to run in, one of those that the runner's operator allows. The
 	// execution stays queued while the runner pulls it. Empty: the runner's default.
-	Image         string `protobuf:"bytes,22,opt,name=image,proto3" json:"image,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Image string `protobuf:"bytes,22,opt,name=image,proto3" json:"image,omitempty"`
+	// Start immediately on the live files, beside whatever runs, and block no later
+	// call. Unset uses the agent's default.
+	Concurrent *bool `protobuf:"varint,23,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
+	// Id of a running execution of this workspace whose loopback interface to share.
+	// Implies concurrent.
+	Join string `protobuf:"bytes,24,opt,name=join,proto3" json:"join,omitempty"`
+	// Commit the workspace's stable files at this interval while the command runs,
+	// such as "10m". At least 1s; "0" turns the agent's default off.
+	CheckpointEvery string `protobuf:"bytes,25,opt,name=checkpoint_every,json=checkpointEvery,proto3" json:"checkpoint_every,omitempty"`
+	// CPUs to reserve, and the command's limit. 0 uses the default.
+	Cpus float64 `protobuf:"fixed64,26,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	// Memory to reserve, and the command's limit, such as "32G".
+	Memory string `protobuf:"bytes,27,opt,name=memory,proto3" json:"memory,omitempty"`
+	// Size of /dev/shm, such as "8G".
+	Shm string `protobuf:"bytes,28,opt,name=shm,proto3" json:"shm,omitempty"`
+	// Names of volumes to mount at /data/NAME.
+	Volumes []string `protobuf:"bytes,29,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// Keep HOME on the runner's disk between commands. Unset uses the agent's default.
+	PersistentHome *bool `protobuf:"varint,30,opt,name=persistent_home,json=persistentHome,proto3,oneof" json:"persistent_home,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RunOptions) Reset() {
@@ -221,6 +240,62 @@ func (x *RunOptions) GetImage() string {
 		return x.Image
 	}
 	return ""
+}
+
+func (x *RunOptions) GetConcurrent() bool {
+	if x != nil && x.Concurrent != nil {
+		return *x.Concurrent
+	}
+	return false
+}
+
+func (x *RunOptions) GetJoin() string {
+	if x != nil {
+		return x.Join
+	}
+	return ""
+}
+
+func (x *RunOptions) GetCheckpointEvery() string {
+	if x != nil {
+		return x.CheckpointEvery
+	}
+	return ""
+}
+
+func (x *RunOptions) GetCpus() float64 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *RunOptions) GetMemory() string {
+	if x != nil {
+		return x.Memory
+	}
+	return ""
+}
+
+func (x *RunOptions) GetShm() string {
+	if x != nil {
+		return x.Shm
+	}
+	return ""
+}
+
+func (x *RunOptions) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *RunOptions) GetPersistentHome() bool {
+	if x != nil && x.PersistentHome != nil {
+		return *x.PersistentHome
+	}
+	return false
 }
 
 // Interactive says how input reaches a running command: one of the two.
@@ -1696,10 +1771,15 @@ type Execution struct {
 	Environment *EnvironmentUse `protobuf:"bytes,25,opt,name=environment,proto3" json:"environment,omitempty"`
 	// Accelerator chips that it has, or had.
 	Devices []*DeviceUse `protobuf:"bytes,26,rep,name=devices,proto3" json:"devices,omitempty"`
-	// What it waits for while queued, beyond its place in the workspace's queue.
+	// What it waits for while queued: another execution, devices or resources.
 	WaitingFor string `protobuf:"bytes,27,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
 	// Set when it runs a workload of the operator's.
-	Workload      *WorkloadUse `protobuf:"bytes,28,opt,name=workload,proto3" json:"workload,omitempty"`
+	Workload *WorkloadUse `protobuf:"bytes,28,opt,name=workload,proto3" json:"workload,omitempty"`
+	// Up to 100 other executions that ran in the workspace at the same time. Their
+	// files, and concurrent file writes, may be among changes.
+	Overlapping []string `protobuf:"bytes,29,rep,name=overlapping,proto3" json:"overlapping,omitempty"`
+	// The latest snapshot that checkpoint_every committed.
+	Checkpoint    *Snapshot `protobuf:"bytes,30,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1916,6 +1996,20 @@ func (x *Execution) GetWorkload() *WorkloadUse {
 	return nil
 }
 
+func (x *Execution) GetOverlapping() []string {
+	if x != nil {
+		return x.Overlapping
+	}
+	return nil
+}
+
+func (x *Execution) GetCheckpoint() *Snapshot {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return nil
+}
+
 // DeviceUse is a chip that an execution was given, in the order in which the
 // sandbox numbers them, from 0.
 type DeviceUse struct {
@@ -2062,9 +2156,18 @@ type Command struct {
 	// Network policy that it ran under.
 	Network string `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
 	// Full name of the image that the request selected, if any.
-	Image         string `protobuf:"bytes,8,opt,name=image,proto3" json:"image,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Image string `protobuf:"bytes,8,opt,name=image,proto3" json:"image,omitempty"`
+	// The options of the same names, with the agent's defaults applied.
+	Concurrent       bool     `protobuf:"varint,9,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	Join             string   `protobuf:"bytes,10,opt,name=join,proto3" json:"join,omitempty"`
+	CheckpointEveryS uint32   `protobuf:"varint,11,opt,name=checkpoint_every_s,json=checkpointEveryS,proto3" json:"checkpoint_every_s,omitempty"`
+	Cpus             float64  `protobuf:"fixed64,12,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	MemoryBytes      uint64   `protobuf:"varint,13,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	ShmBytes         uint64   `protobuf:"varint,14,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
+	Volumes          []string `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	PersistentHome   bool     `protobuf:"varint,16,opt,name=persistent_home,json=persistentHome,proto3" json:"persistent_home,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Command) Reset() {
@@ -2153,6 +2256,62 @@ func (x *Command) GetImage() string {
 	return ""
 }
 
+func (x *Command) GetConcurrent() bool {
+	if x != nil {
+		return x.Concurrent
+	}
+	return false
+}
+
+func (x *Command) GetJoin() string {
+	if x != nil {
+		return x.Join
+	}
+	return ""
+}
+
+func (x *Command) GetCheckpointEveryS() uint32 {
+	if x != nil {
+		return x.CheckpointEveryS
+	}
+	return 0
+}
+
+func (x *Command) GetCpus() float64 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *Command) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *Command) GetShmBytes() uint64 {
+	if x != nil {
+		return x.ShmBytes
+	}
+	return 0
+}
+
+func (x *Command) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Command) GetPersistentHome() bool {
+	if x != nil {
+		return x.PersistentHome
+	}
+	return false
+}
+
 // Verdict says how an execution ended.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2165,9 +2324,11 @@ type Verdict struct {
 	Signal string `protobuf:"bytes,3,opt,name=signal,proto3" json:"signal,omitempty"`
 	Detail string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Which limit, when kind is "quota_exceeded".
-	Limit         string `protobuf:"bytes,5,opt,name=limit,proto3" json:"limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Limit string `protobuf:"bytes,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Background processes that outlived the command and were killed.
+	LeftoverProcesses uint32 `protobuf:"varint,6,opt,name=leftover_processes,json=leftoverProcesses,proto3" json:"leftover_processes,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Verdict) Reset() {
@@ -2233,6 +2394,13 @@ func (x *Verdict) GetLimit() string {
 		return x.Limit
 	}
 	return ""
+}
+
+func (x *Verdict) GetLeftoverProcesses() uint32 {
+	if x != nil {
+		return x.LeftoverProcesses
+	}
+	return 0
 }
 
 // Output is the bounded text view of one stream; the log holds the raw bytes.
@@ -2479,7 +2647,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xed\x04\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xfa\x06\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2501,12 +2669,24 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\bnpu_kind\x18\x0e \x01(\tR\anpuKind\x12'\n" +
 	"\x0frunner_selector\x18\x14 \x03(\tR\x0erunnerSelector\x12\x1b\n" +
 	"\tfirst_use\x18\x15 \x01(\bR\bfirstUse\x12\x14\n" +
-	"\x05image\x18\x16 \x01(\tR\x05image\x1a6\n" +
+	"\x05image\x18\x16 \x01(\tR\x05image\x12#\n" +
+	"\n" +
+	"concurrent\x18\x17 \x01(\bH\x01R\n" +
+	"concurrent\x88\x01\x01\x12\x12\n" +
+	"\x04join\x18\x18 \x01(\tR\x04join\x12)\n" +
+	"\x10checkpoint_every\x18\x19 \x01(\tR\x0fcheckpointEvery\x12\x12\n" +
+	"\x04cpus\x18\x1a \x01(\x01R\x04cpus\x12\x16\n" +
+	"\x06memory\x18\x1b \x01(\tR\x06memory\x12\x10\n" +
+	"\x03shm\x18\x1c \x01(\tR\x03shm\x12\x18\n" +
+	"\avolumes\x18\x1d \x03(\tR\avolumes\x12,\n" +
+	"\x0fpersistent_home\x18\x1e \x01(\bH\x02R\x0epersistentHome\x88\x01\x01\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
 	"\n" +
-	"\b_wait_ms\"[\n" +
+	"\b_wait_msB\r\n" +
+	"\v_concurrentB\x12\n" +
+	"\x10_persistent_home\"[\n" +
 	"\vInteractive\x12\x14\n" +
 	"\x05stdin\x18\x01 \x01(\bR\x05stdin\x126\n" +
 	"\bterminal\x18\x02 \x01(\v2\x1a.skerry.v1.TerminalOptionsR\bterminal\"M\n" +
@@ -2610,7 +2790,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\xb3\a\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\x8a\b\n" +
 	"\tExecution\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -2639,7 +2819,11 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\adevices\x18\x1a \x03(\v2\x14.skerry.v1.DeviceUseR\adevices\x12\x1f\n" +
 	"\vwaiting_for\x18\x1b \x01(\tR\n" +
 	"waitingFor\x122\n" +
-	"\bworkload\x18\x1c \x01(\v2\x16.skerry.v1.WorkloadUseR\bworkload\"E\n" +
+	"\bworkload\x18\x1c \x01(\v2\x16.skerry.v1.WorkloadUseR\bworkload\x12 \n" +
+	"\voverlapping\x18\x1d \x03(\tR\voverlapping\x123\n" +
+	"\n" +
+	"checkpoint\x18\x1e \x01(\v2\x13.skerry.v1.SnapshotR\n" +
+	"checkpoint\"E\n" +
 	"\tDeviceUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
@@ -2651,7 +2835,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\xd1\x01\n" +
+	"outputList\"\xca\x03\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -2661,13 +2845,25 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x03cwd\x18\x05 \x01(\tR\x03cwd\x12\x1b\n" +
 	"\ttimeout_s\x18\x06 \x01(\rR\btimeoutS\x12\x18\n" +
 	"\anetwork\x18\a \x01(\tR\anetwork\x12\x14\n" +
-	"\x05image\x18\b \x01(\tR\x05image\"\x93\x01\n" +
+	"\x05image\x18\b \x01(\tR\x05image\x12\x1e\n" +
+	"\n" +
+	"concurrent\x18\t \x01(\bR\n" +
+	"concurrent\x12\x12\n" +
+	"\x04join\x18\n" +
+	" \x01(\tR\x04join\x12,\n" +
+	"\x12checkpoint_every_s\x18\v \x01(\rR\x10checkpointEveryS\x12\x12\n" +
+	"\x04cpus\x18\f \x01(\x01R\x04cpus\x12!\n" +
+	"\fmemory_bytes\x18\r \x01(\x04R\vmemoryBytes\x12\x1b\n" +
+	"\tshm_bytes\x18\x0e \x01(\x04R\bshmBytes\x12\x18\n" +
+	"\avolumes\x18\x0f \x03(\tR\avolumes\x12'\n" +
+	"\x0fpersistent_home\x18\x10 \x01(\bR\x0epersistentHome\"\xc2\x01\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
 	"\x06signal\x18\x03 \x01(\tR\x06signal\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\tR\x05limitB\f\n" +
+	"\x05limit\x18\x05 \x01(\tR\x05limit\x12-\n" +
+	"\x12leftover_processes\x18\x06 \x01(\rR\x11leftoverProcessesB\f\n" +
 	"\n" +
 	"_exit_code\"\x9f\x01\n" +
 	"\x06Output\x12\x12\n" +
@@ -2784,35 +2980,36 @@ var file_skerry_v1_execution_proto_depIdxs = []int32{
 	36, // 22: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
 	25, // 23: skerry.v1.Execution.devices:type_name -> skerry.v1.DeviceUse
 	26, // 24: skerry.v1.Execution.workload:type_name -> skerry.v1.WorkloadUse
-	33, // 25: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
-	33, // 26: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
-	33, // 27: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
-	33, // 28: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
-	3,  // 29: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
-	5,  // 30: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
-	7,  // 31: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
-	9,  // 32: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
-	11, // 33: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
-	13, // 34: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
-	15, // 35: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
-	17, // 36: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
-	19, // 37: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
-	21, // 38: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
-	4,  // 39: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
-	6,  // 40: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
-	8,  // 41: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
-	10, // 42: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
-	12, // 43: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
-	14, // 44: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
-	16, // 45: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
-	18, // 46: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
-	20, // 47: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
-	22, // 48: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
-	39, // [39:49] is the sub-list for method output_type
-	29, // [29:39] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	35, // 25: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
+	33, // 26: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
+	33, // 27: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
+	33, // 28: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
+	33, // 29: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
+	3,  // 30: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
+	5,  // 31: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
+	7,  // 32: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
+	9,  // 33: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
+	11, // 34: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
+	13, // 35: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
+	15, // 36: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
+	17, // 37: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
+	19, // 38: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
+	21, // 39: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
+	4,  // 40: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
+	6,  // 41: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
+	8,  // 42: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
+	10, // 43: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
+	12, // 44: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
+	14, // 45: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
+	16, // 46: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
+	18, // 47: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
+	20, // 48: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
+	22, // 49: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
+	40, // [40:50] is the sub-list for method output_type
+	30, // [30:40] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_execution_proto_init() }

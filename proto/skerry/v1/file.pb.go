@@ -34,7 +34,9 @@ type ListFilesRequest struct {
 	Limit     uint32 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
 	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Snapshot digest; empty: the head.
-	Snapshot      string `protobuf:"bytes,7,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Snapshot string `protobuf:"bytes,7,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Read the files as they are now, not the last commit. Unset uses the agent's default.
+	Live          *bool `protobuf:"varint,8,opt,name=live,proto3,oneof" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -118,13 +120,22 @@ func (x *ListFilesRequest) GetSnapshot() string {
 	return ""
 }
 
+func (x *ListFilesRequest) GetLive() bool {
+	if x != nil && x.Live != nil {
+		return *x.Live
+	}
+	return false
+}
+
 type ListFilesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Files         []*FileInfo            `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	Snapshot      string                 `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Executions whose changes this committed read may lack. Set live to see them.
+	RunningExecutions []string `protobuf:"bytes,4,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ListFilesResponse) Reset() {
@@ -176,6 +187,13 @@ func (x *ListFilesResponse) GetSnapshot() string {
 		return x.Snapshot
 	}
 	return ""
+}
+
+func (x *ListFilesResponse) GetRunningExecutions() []string {
+	if x != nil {
+		return x.RunningExecutions
+	}
+	return nil
 }
 
 // FileInfo describes one entry of a committed snapshot.
@@ -291,8 +309,10 @@ type ReadFileRequest struct {
 	// First line, 1-based; 0: 1.
 	Offset uint64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Lines, 1..2000; 0: 2000.
-	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	Snapshot      string `protobuf:"bytes,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Limit    uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	Snapshot string `protobuf:"bytes,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Read the files as they are now, not the last commit. Unset uses the agent's default.
+	Live          *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +382,13 @@ func (x *ReadFileRequest) GetSnapshot() string {
 	return ""
 }
 
+func (x *ReadFileRequest) GetLive() bool {
+	if x != nil && x.Live != nil {
+		return *x.Live
+	}
+	return false
+}
+
 type ReadFileResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	File   *FileInfo              `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
@@ -373,10 +400,12 @@ type ReadFileResponse struct {
 	Binary     bool   `protobuf:"varint,6,opt,name=binary,proto3" json:"binary,omitempty"`
 	MediaType  string `protobuf:"bytes,7,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
 	// Bytes of an over-long line that were left out of text.
-	OmittedBytes  uint64 `protobuf:"varint,8,opt,name=omitted_bytes,json=omittedBytes,proto3" json:"omitted_bytes,omitempty"`
-	Snapshot      string `protobuf:"bytes,9,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OmittedBytes uint64 `protobuf:"varint,8,opt,name=omitted_bytes,json=omittedBytes,proto3" json:"omitted_bytes,omitempty"`
+	Snapshot     string `protobuf:"bytes,9,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Executions whose changes this committed read may lack. Set live to see them.
+	RunningExecutions []string `protobuf:"bytes,10,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReadFileResponse) Reset() {
@@ -472,6 +501,13 @@ func (x *ReadFileResponse) GetSnapshot() string {
 	return ""
 }
 
+func (x *ReadFileResponse) GetRunningExecutions() []string {
+	if x != nil {
+		return x.RunningExecutions
+	}
+	return nil
+}
+
 type WriteFileRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
@@ -484,7 +520,9 @@ type WriteFileRequest struct {
 	// "error" (default), "overwrite" or "append".
 	IfExists string `protobuf:"bytes,5,opt,name=if_exists,json=ifExists,proto3" json:"if_exists,omitempty"`
 	// Permission bits of a new file; 0: 0644.
-	Mode          uint32 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"`
+	Mode uint32 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"`
+	// Do not wait for running executions. Unset uses the agent's default.
+	Concurrent    *bool `protobuf:"varint,7,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,6 +608,13 @@ func (x *WriteFileRequest) GetMode() uint32 {
 		return x.Mode
 	}
 	return 0
+}
+
+func (x *WriteFileRequest) GetConcurrent() bool {
+	if x != nil && x.Concurrent != nil {
+		return *x.Concurrent
+	}
+	return false
 }
 
 type isWriteFileRequest_Content interface {
@@ -742,7 +787,9 @@ type UploadHeader struct {
 	// The data is a tar archive of files, directories and symlinks with
 	// workspace-relative names, unpacked in one commit. Leave path, mode and digest
 	// empty. if_exists is "error" or "overwrite"; equal content is no conflict.
-	Archive       bool `protobuf:"varint,6,opt,name=archive,proto3" json:"archive,omitempty"`
+	Archive bool `protobuf:"varint,6,opt,name=archive,proto3" json:"archive,omitempty"`
+	// Do not wait for running executions. Unset uses the agent's default.
+	Concurrent    *bool `protobuf:"varint,7,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -815,6 +862,13 @@ func (x *UploadHeader) GetDigest() string {
 func (x *UploadHeader) GetArchive() bool {
 	if x != nil {
 		return x.Archive
+	}
+	return false
+}
+
+func (x *UploadHeader) GetConcurrent() bool {
+	if x != nil && x.Concurrent != nil {
+		return *x.Concurrent
 	}
 	return false
 }
@@ -970,7 +1024,9 @@ type DownloadFileRequest struct {
 	Offset    uint64                 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	// If path is a directory, send it as a tar archive: "." first, then its
 	// contents, parents before children. A file is sent as usual.
-	Archive       bool `protobuf:"varint,5,opt,name=archive,proto3" json:"archive,omitempty"`
+	Archive bool `protobuf:"varint,5,opt,name=archive,proto3" json:"archive,omitempty"`
+	// Read the files as they are now, not the last commit. Unset uses the agent's default.
+	Live          *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1040,6 +1096,13 @@ func (x *DownloadFileRequest) GetArchive() bool {
 	return false
 }
 
+func (x *DownloadFileRequest) GetLive() bool {
+	if x != nil && x.Live != nil {
+		return *x.Live
+	}
+	return false
+}
+
 type DownloadFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Part:
@@ -1048,9 +1111,11 @@ type DownloadFileResponse struct {
 	//	*DownloadFileResponse_Data
 	Part isDownloadFileResponse_Part `protobuf_oneof:"part"`
 	// Set with the header when the data is an archive.
-	Archive       *ArchiveSummary `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Archive *ArchiveSummary `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"`
+	// Executions whose changes this committed read may lack. Set live to see them.
+	RunningExecutions []string `protobuf:"bytes,4,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *DownloadFileResponse) Reset() {
@@ -1115,6 +1180,13 @@ func (x *DownloadFileResponse) GetArchive() *ArchiveSummary {
 	return nil
 }
 
+func (x *DownloadFileResponse) GetRunningExecutions() []string {
+	if x != nil {
+		return x.RunningExecutions
+	}
+	return nil
+}
+
 type isDownloadFileResponse_Part interface {
 	isDownloadFileResponse_Part()
 }
@@ -1136,7 +1208,9 @@ type DeleteFileRequest struct {
 	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	// Needed for a directory.
-	Recursive     bool `protobuf:"varint,3,opt,name=recursive,proto3" json:"recursive,omitempty"`
+	Recursive bool `protobuf:"varint,3,opt,name=recursive,proto3" json:"recursive,omitempty"`
+	// Do not wait for running executions. Unset uses the agent's default.
+	Concurrent    *bool `protobuf:"varint,4,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1188,6 +1262,13 @@ func (x *DeleteFileRequest) GetPath() string {
 func (x *DeleteFileRequest) GetRecursive() bool {
 	if x != nil {
 		return x.Recursive
+	}
+	return false
+}
+
+func (x *DeleteFileRequest) GetConcurrent() bool {
+	if x != nil && x.Concurrent != nil {
+		return *x.Concurrent
 	}
 	return false
 }
@@ -1446,9 +1527,11 @@ type EditFileRequest struct {
 	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	// Text to replace, byte for byte. It must be there, and once unless replace_all is set.
-	OldString     string `protobuf:"bytes,3,opt,name=old_string,json=oldString,proto3" json:"old_string,omitempty"`
-	NewString     string `protobuf:"bytes,4,opt,name=new_string,json=newString,proto3" json:"new_string,omitempty"`
-	ReplaceAll    bool   `protobuf:"varint,5,opt,name=replace_all,json=replaceAll,proto3" json:"replace_all,omitempty"`
+	OldString  string `protobuf:"bytes,3,opt,name=old_string,json=oldString,proto3" json:"old_string,omitempty"`
+	NewString  string `protobuf:"bytes,4,opt,name=new_string,json=newString,proto3" json:"new_string,omitempty"`
+	ReplaceAll bool   `protobuf:"varint,5,opt,name=replace_all,json=replaceAll,proto3" json:"replace_all,omitempty"`
+	// Do not wait for running executions. Unset uses the agent's default.
+	Concurrent    *bool `protobuf:"varint,6,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1514,6 +1597,13 @@ func (x *EditFileRequest) GetNewString() string {
 func (x *EditFileRequest) GetReplaceAll() bool {
 	if x != nil {
 		return x.ReplaceAll
+	}
+	return false
+}
+
+func (x *EditFileRequest) GetConcurrent() bool {
+	if x != nil && x.Concurrent != nil {
+		return *x.Concurrent
 	}
 	return false
 }
@@ -1595,7 +1685,9 @@ type GrepFilesRequest struct {
 	Limit     uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	PageToken string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Snapshot digest; empty: the head.
-	Snapshot      string `protobuf:"bytes,9,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Snapshot string `protobuf:"bytes,9,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Read the files as they are now, not the last commit. Unset uses the agent's default.
+	Live          *bool `protobuf:"varint,10,opt,name=live,proto3,oneof" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1693,6 +1785,13 @@ func (x *GrepFilesRequest) GetSnapshot() string {
 	return ""
 }
 
+func (x *GrepFilesRequest) GetLive() bool {
+	if x != nil && x.Live != nil {
+		return *x.Live
+	}
+	return false
+}
+
 type GrepFilesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In order of path and line.
@@ -1703,8 +1802,10 @@ type GrepFilesResponse struct {
 	// Files of this page that were searched, and that were left out as binary.
 	SearchedFiles uint64 `protobuf:"varint,4,opt,name=searched_files,json=searchedFiles,proto3" json:"searched_files,omitempty"`
 	BinaryFiles   uint64 `protobuf:"varint,5,opt,name=binary_files,json=binaryFiles,proto3" json:"binary_files,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Executions whose changes this committed read may lack. Set live to see them.
+	RunningExecutions []string `protobuf:"bytes,6,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GrepFilesResponse) Reset() {
@@ -1770,6 +1871,13 @@ func (x *GrepFilesResponse) GetBinaryFiles() uint64 {
 		return x.BinaryFiles
 	}
 	return 0
+}
+
+func (x *GrepFilesResponse) GetRunningExecutions() []string {
+	if x != nil {
+		return x.RunningExecutions
+	}
+	return nil
 }
 
 // GrepMatch is a line that matches.
@@ -1863,7 +1971,9 @@ type GlobFilesRequest struct {
 	// 1..1000; 0: 200.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Snapshot digest; empty: the head.
-	Snapshot      string `protobuf:"bytes,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Snapshot string `protobuf:"bytes,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Read the files as they are now, not the last commit. Unset uses the agent's default.
+	Live          *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1933,15 +2043,24 @@ func (x *GlobFilesRequest) GetSnapshot() string {
 	return ""
 }
 
+func (x *GlobFilesRequest) GetLive() bool {
+	if x != nil && x.Live != nil {
+		return *x.Live
+	}
+	return false
+}
+
 type GlobFilesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Files and symlinks, newest first; of the same time in order of path.
 	Files []*FileInfo `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
 	// How many match in all; more than there are files when the limit left some out.
-	Total         uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
-	Snapshot      string `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Total    uint64 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	Snapshot string `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Executions whose changes this committed read may lack. Set live to see them.
+	RunningExecutions []string `protobuf:"bytes,4,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GlobFilesResponse) Reset() {
@@ -1993,6 +2112,13 @@ func (x *GlobFilesResponse) GetSnapshot() string {
 		return x.Snapshot
 	}
 	return ""
+}
+
+func (x *GlobFilesResponse) GetRunningExecutions() []string {
+	if x != nil {
+		return x.RunningExecutions
+	}
+	return nil
 }
 
 type GetFileProvenanceRequest struct {
@@ -2149,8 +2275,11 @@ type FileOrigin struct {
 	Artifact *ArtifactReference `protobuf:"bytes,4,opt,name=artifact,proto3" json:"artifact,omitempty"`
 	// Versions of artifacts that have these bytes, at most 10.
 	ArtifactVersions []*ArtifactReference `protobuf:"bytes,5,rep,name=artifact_versions,json=artifactVersions,proto3" json:"artifact_versions,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Executions that may have made the change, when its author is not certain.
+	// execution is then unset.
+	Overlapping   []*ExecutionOrigin `protobuf:"bytes,6,rep,name=overlapping,proto3" json:"overlapping,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FileOrigin) Reset() {
@@ -2214,6 +2343,13 @@ func (x *FileOrigin) GetArtifact() *ArtifactReference {
 func (x *FileOrigin) GetArtifactVersions() []*ArtifactReference {
 	if x != nil {
 		return x.ArtifactVersions
+	}
+	return nil
+}
+
+func (x *FileOrigin) GetOverlapping() []*ExecutionOrigin {
+	if x != nil {
+		return x.Overlapping
 	}
 	return nil
 }
@@ -2376,7 +2512,7 @@ var File_skerry_v1_file_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xe5\x01\n" +
+	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x87\x02\n" +
 	"\x10ListFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -2385,11 +2521,14 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x05limit\x18\x05 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x1a\n" +
-	"\bsnapshot\x18\a \x01(\tR\bsnapshot\"\x82\x01\n" +
+	"\bsnapshot\x18\a \x01(\tR\bsnapshot\x12\x17\n" +
+	"\x04live\x18\b \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
+	"\x05_live\"\xb1\x01\n" +
 	"\x11ListFilesResponse\x12)\n" +
 	"\x05files\x18\x01 \x03(\v2\x13.skerry.v1.FileInfoR\x05files\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1a\n" +
-	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\"\xe6\x01\n" +
+	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12-\n" +
+	"\x12running_executions\x18\x04 \x03(\tR\x11runningExecutions\"\xe6\x01\n" +
 	"\bFileInfo\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x12\n" +
@@ -2398,13 +2537,15 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04mode\x18\x05 \x01(\rR\x04mode\x12%\n" +
 	"\x0esymlink_target\x18\x06 \x01(\tR\rsymlinkTarget\x12\x16\n" +
 	"\x06digest\x18\a \x01(\tR\x06digest\x12\x19\n" +
-	"\braw_path\x18\b \x01(\fR\arawPath\"\xab\x01\n" +
+	"\braw_path\x18\b \x01(\fR\arawPath\"\xcd\x01\n" +
 	"\x0fReadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1a\n" +
-	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\"\x96\x02\n" +
+	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x17\n" +
+	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
+	"\x05_live\"\xc5\x02\n" +
 	"\x10ReadFileResponse\x12'\n" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
@@ -2416,15 +2557,21 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"media_type\x18\a \x01(\tR\tmediaType\x12#\n" +
 	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\x12\x1a\n" +
-	"\bsnapshot\x18\t \x01(\tR\bsnapshot\"\xca\x01\n" +
+	"\bsnapshot\x18\t \x01(\tR\bsnapshot\x12-\n" +
+	"\x12running_executions\x18\n" +
+	" \x03(\tR\x11runningExecutions\"\xfe\x01\n" +
 	"\x10WriteFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x04text\x18\x03 \x01(\tH\x00R\x04text\x12\x14\n" +
 	"\x04data\x18\x04 \x01(\fH\x00R\x04data\x12\x1b\n" +
 	"\tif_exists\x18\x05 \x01(\tR\bifExists\x12\x12\n" +
-	"\x04mode\x18\x06 \x01(\rR\x04modeB\t\n" +
-	"\acontent\"\x92\x01\n" +
+	"\x04mode\x18\x06 \x01(\rR\x04mode\x12#\n" +
+	"\n" +
+	"concurrent\x18\a \x01(\bH\x01R\n" +
+	"concurrent\x88\x01\x01B\t\n" +
+	"\acontentB\r\n" +
+	"\v_concurrent\"\x92\x01\n" +
 	"\x11WriteFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
@@ -2432,14 +2579,18 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x11UploadFileRequest\x121\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.skerry.v1.UploadHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xc1\x01\n" +
+	"\x04part\"\xf5\x01\n" +
 	"\fUploadHeader\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1b\n" +
 	"\tif_exists\x18\x03 \x01(\tR\bifExists\x12\x12\n" +
 	"\x04mode\x18\x04 \x01(\rR\x04mode\x12\x16\n" +
 	"\x06digest\x18\x05 \x01(\tR\x06digest\x12\x18\n" +
-	"\aarchive\x18\x06 \x01(\bR\aarchive\"\xc8\x01\n" +
+	"\aarchive\x18\x06 \x01(\bR\aarchive\x12#\n" +
+	"\n" +
+	"concurrent\x18\a \x01(\bH\x00R\n" +
+	"concurrent\x88\x01\x01B\r\n" +
+	"\v_concurrent\"\xc8\x01\n" +
 	"\x12UploadFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
@@ -2450,22 +2601,29 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"file_bytes\x18\x02 \x01(\x04R\tfileBytes\x12,\n" +
 	"\askipped\x18\x03 \x03(\v2\x12.skerry.v1.SkippedR\askipped\x12#\n" +
-	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\xb3\x01\n" +
+	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\xd5\x01\n" +
 	"\x13DownloadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x18\n" +
-	"\aarchive\x18\x05 \x01(\bR\aarchive\"\x98\x01\n" +
+	"\aarchive\x18\x05 \x01(\bR\aarchive\x12\x17\n" +
+	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
+	"\x05_live\"\xc7\x01\n" +
 	"\x14DownloadFileResponse\x12-\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x123\n" +
-	"\aarchive\x18\x03 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchiveB\x06\n" +
-	"\x04part\"\x81\x01\n" +
+	"\aarchive\x18\x03 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchive\x12-\n" +
+	"\x12running_executions\x18\x04 \x03(\tR\x11runningExecutionsB\x06\n" +
+	"\x04part\"\xb5\x01\n" +
 	"\x11DeleteFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1c\n" +
-	"\trecursive\x18\x03 \x01(\bR\trecursive\"s\n" +
+	"\trecursive\x18\x03 \x01(\bR\trecursive\x12#\n" +
+	"\n" +
+	"concurrent\x18\x04 \x01(\bH\x00R\n" +
+	"concurrent\x88\x01\x01B\r\n" +
+	"\v_concurrent\"s\n" +
 	"\x12DeleteFileResponse\x12/\n" +
 	"\bsnapshot\x18\x01 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\x12,\n" +
 	"\achanges\x18\x02 \x01(\v2\x12.skerry.v1.ChangesR\achanges\"\x99\x01\n" +
@@ -2482,7 +2640,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x06change\x18\x01 \x01(\tR\x06change\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12'\n" +
 	"\x0fprevious_digest\x18\x03 \x01(\tR\x0epreviousDigest\x12/\n" +
-	"\brevision\x18\x04 \x01(\v2\x13.skerry.v1.RevisionR\brevision\"\xc0\x01\n" +
+	"\brevision\x18\x04 \x01(\v2\x13.skerry.v1.RevisionR\brevision\"\xf4\x01\n" +
 	"\x0fEditFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1d\n" +
@@ -2491,11 +2649,15 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"new_string\x18\x04 \x01(\tR\tnewString\x12\x1f\n" +
 	"\vreplace_all\x18\x05 \x01(\bR\n" +
-	"replaceAll\"\x90\x01\n" +
+	"replaceAll\x12#\n" +
+	"\n" +
+	"concurrent\x18\x06 \x01(\bH\x00R\n" +
+	"concurrent\x88\x01\x01B\r\n" +
+	"\v_concurrent\"\x90\x01\n" +
 	"\x10EditFileResponse\x12\"\n" +
 	"\freplacements\x18\x01 \x01(\rR\freplacements\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
-	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\"\x9e\x02\n" +
+	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\"\xc0\x02\n" +
 	"\x10GrepFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x14\n" +
@@ -2506,29 +2668,36 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x05limit\x18\a \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\b \x01(\tR\tpageToken\x12\x1a\n" +
-	"\bsnapshot\x18\t \x01(\tR\bsnapshot\"\xd1\x01\n" +
+	"\bsnapshot\x18\t \x01(\tR\bsnapshot\x12\x17\n" +
+	"\x04live\x18\n" +
+	" \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
+	"\x05_live\"\x80\x02\n" +
 	"\x11GrepFilesResponse\x12.\n" +
 	"\amatches\x18\x01 \x03(\v2\x14.skerry.v1.GrepMatchR\amatches\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12%\n" +
 	"\x0esearched_files\x18\x04 \x01(\x04R\rsearchedFiles\x12!\n" +
-	"\fbinary_files\x18\x05 \x01(\x04R\vbinaryFiles\"\x87\x01\n" +
+	"\fbinary_files\x18\x05 \x01(\x04R\vbinaryFiles\x12-\n" +
+	"\x12running_executions\x18\x06 \x03(\tR\x11runningExecutions\"\x87\x01\n" +
 	"\tGrepMatch\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04line\x18\x02 \x01(\x04R\x04line\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12#\n" +
 	"\romitted_bytes\x18\x04 \x01(\x04R\fomittedBytes\x12\x19\n" +
-	"\braw_path\x18\x05 \x01(\fR\arawPath\"\xae\x01\n" +
+	"\braw_path\x18\x05 \x01(\fR\arawPath\"\xd0\x01\n" +
 	"\x10GlobFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1a\n" +
-	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\"p\n" +
+	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x17\n" +
+	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
+	"\x05_live\"\x9f\x01\n" +
 	"\x11GlobFilesResponse\x12)\n" +
 	"\x05files\x18\x01 \x03(\v2\x13.skerry.v1.FileInfoR\x05files\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x1a\n" +
-	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\"\x9f\x01\n" +
+	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12-\n" +
+	"\x12running_executions\x18\x04 \x03(\tR\x11runningExecutions\"\x9f\x01\n" +
 	"\x18GetFileProvenanceRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -2539,14 +2708,15 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x123\n" +
 	"\trevisions\x18\x03 \x03(\v2\x15.skerry.v1.FileOriginR\trevisions\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xb7\x02\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xf5\x02\n" +
 	"\n" +
 	"FileOrigin\x123\n" +
 	"\brevision\x18\x01 \x01(\v2\x17.skerry.v1.FileRevisionR\brevision\x128\n" +
 	"\texecution\x18\x02 \x01(\v2\x1a.skerry.v1.ExecutionOriginR\texecution\x125\n" +
 	"\btransfer\x18\x03 \x01(\v2\x19.skerry.v1.TransferOriginR\btransfer\x128\n" +
 	"\bartifact\x18\x04 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12I\n" +
-	"\x11artifact_versions\x18\x05 \x03(\v2\x1c.skerry.v1.ArtifactReferenceR\x10artifactVersions\"\xcd\x01\n" +
+	"\x11artifact_versions\x18\x05 \x03(\v2\x1c.skerry.v1.ArtifactReferenceR\x10artifactVersions\x12<\n" +
+	"\voverlapping\x18\x06 \x03(\v2\x1a.skerry.v1.ExecutionOriginR\voverlapping\"\xcd\x01\n" +
 	"\x0fExecutionOrigin\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12,\n" +
 	"\acommand\x18\x02 \x01(\v2\x12.skerry.v1.CommandR\acommand\x12;\n" +
@@ -2681,35 +2851,36 @@ var file_skerry_v1_file_proto_depIdxs = []int32{
 	29, // 36: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
 	36, // 37: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
 	36, // 38: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
-	37, // 39: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
-	38, // 40: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
-	0,  // 41: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
-	3,  // 42: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
-	5,  // 43: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
-	7,  // 44: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
-	11, // 45: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
-	13, // 46: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
-	15, // 47: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
-	18, // 48: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
-	20, // 49: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
-	23, // 50: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
-	25, // 51: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
-	1,  // 52: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
-	4,  // 53: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
-	6,  // 54: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
-	9,  // 55: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
-	12, // 56: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
-	14, // 57: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
-	16, // 58: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
-	19, // 59: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
-	21, // 60: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
-	24, // 61: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
-	26, // 62: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
-	52, // [52:63] is the sub-list for method output_type
-	41, // [41:52] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	28, // 39: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
+	37, // 40: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
+	38, // 41: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
+	0,  // 42: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
+	3,  // 43: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
+	5,  // 44: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
+	7,  // 45: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
+	11, // 46: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
+	13, // 47: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
+	15, // 48: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
+	18, // 49: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
+	20, // 50: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
+	23, // 51: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
+	25, // 52: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
+	1,  // 53: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
+	4,  // 54: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
+	6,  // 55: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
+	9,  // 56: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
+	12, // 57: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
+	14, // 58: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
+	16, // 59: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
+	19, // 60: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
+	21, // 61: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
+	24, // 62: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
+	26, // 63: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
+	53, // [53:64] is the sub-list for method output_type
+	42, // [42:53] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_file_proto_init() }
@@ -2722,6 +2893,8 @@ func file_skerry_v1_file_proto_init() {
 	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
+	file_skerry_v1_file_proto_msgTypes[0].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[3].OneofWrappers = []any{}
 	file_skerry_v1_file_proto_msgTypes[5].OneofWrappers = []any{
 		(*WriteFileRequest_Text)(nil),
 		(*WriteFileRequest_Data)(nil),
@@ -2730,10 +2903,16 @@ func file_skerry_v1_file_proto_init() {
 		(*UploadFileRequest_Header)(nil),
 		(*UploadFileRequest_Data)(nil),
 	}
+	file_skerry_v1_file_proto_msgTypes[8].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[11].OneofWrappers = []any{}
 	file_skerry_v1_file_proto_msgTypes[12].OneofWrappers = []any{
 		(*DownloadFileResponse_Header)(nil),
 		(*DownloadFileResponse_Data)(nil),
 	}
+	file_skerry_v1_file_proto_msgTypes[13].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[18].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[20].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

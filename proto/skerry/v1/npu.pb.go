@@ -932,10 +932,17 @@ type SubmitJobRequest struct {
 	// -10..10 among the agent's own jobs.
 	Priority int32 `protobuf:"varint,6,opt,name=priority,proto3" json:"priority,omitempty"`
 	// As in RunOptions.
-	IdempotencyKey string  `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	WaitMs         *uint32 `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	IdempotencyKey  string   `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	WaitMs          *uint32  `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
+	Concurrent      *bool    `protobuf:"varint,9,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
+	CheckpointEvery string   `protobuf:"bytes,10,opt,name=checkpoint_every,json=checkpointEvery,proto3" json:"checkpoint_every,omitempty"`
+	Cpus            float64  `protobuf:"fixed64,11,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	Memory          string   `protobuf:"bytes,12,opt,name=memory,proto3" json:"memory,omitempty"`
+	Shm             string   `protobuf:"bytes,13,opt,name=shm,proto3" json:"shm,omitempty"`
+	Volumes         []string `protobuf:"bytes,14,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	PersistentHome  *bool    `protobuf:"varint,15,opt,name=persistent_home,json=persistentHome,proto3,oneof" json:"persistent_home,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SubmitJobRequest) Reset() {
@@ -1022,6 +1029,55 @@ func (x *SubmitJobRequest) GetWaitMs() uint32 {
 		return *x.WaitMs
 	}
 	return 0
+}
+
+func (x *SubmitJobRequest) GetConcurrent() bool {
+	if x != nil && x.Concurrent != nil {
+		return *x.Concurrent
+	}
+	return false
+}
+
+func (x *SubmitJobRequest) GetCheckpointEvery() string {
+	if x != nil {
+		return x.CheckpointEvery
+	}
+	return ""
+}
+
+func (x *SubmitJobRequest) GetCpus() float64 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *SubmitJobRequest) GetMemory() string {
+	if x != nil {
+		return x.Memory
+	}
+	return ""
+}
+
+func (x *SubmitJobRequest) GetShm() string {
+	if x != nil {
+		return x.Shm
+	}
+	return ""
+}
+
+func (x *SubmitJobRequest) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *SubmitJobRequest) GetPersistentHome() bool {
+	if x != nil && x.PersistentHome != nil {
+		return *x.PersistentHome
+	}
+	return false
 }
 
 type SubmitJobResponse struct {
@@ -1740,7 +1796,7 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\x0fdefault_devices\x18\t \x01(\rR\x0edefaultDevices\x12\x1b\n" +
 	"\ttimeout_s\x18\n" +
 	" \x01(\rR\btimeoutS\x12 \n" +
-	"\vunavailable\x18\v \x01(\tR\vunavailable\"\x9c\x02\n" +
+	"\vunavailable\x18\v \x01(\tR\vunavailable\"\x95\x04\n" +
 	"\x10SubmitJobRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1f\n" +
 	"\vworkload_id\x18\x02 \x01(\tR\n" +
@@ -1751,9 +1807,21 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\adevices\x18\x05 \x01(\rR\adevices\x12\x1a\n" +
 	"\bpriority\x18\x06 \x01(\x05R\bpriority\x12'\n" +
 	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12\x1c\n" +
-	"\await_ms\x18\b \x01(\rH\x00R\x06waitMs\x88\x01\x01B\n" +
+	"\await_ms\x18\b \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12#\n" +
 	"\n" +
-	"\b_wait_ms\"5\n" +
+	"concurrent\x18\t \x01(\bH\x01R\n" +
+	"concurrent\x88\x01\x01\x12)\n" +
+	"\x10checkpoint_every\x18\n" +
+	" \x01(\tR\x0fcheckpointEvery\x12\x12\n" +
+	"\x04cpus\x18\v \x01(\x01R\x04cpus\x12\x16\n" +
+	"\x06memory\x18\f \x01(\tR\x06memory\x12\x10\n" +
+	"\x03shm\x18\r \x01(\tR\x03shm\x12\x18\n" +
+	"\avolumes\x18\x0e \x03(\tR\avolumes\x12,\n" +
+	"\x0fpersistent_home\x18\x0f \x01(\bH\x02R\x0epersistentHome\x88\x01\x01B\n" +
+	"\n" +
+	"\b_wait_msB\r\n" +
+	"\v_concurrentB\x12\n" +
+	"\x10_persistent_home\"5\n" +
 	"\x11SubmitJobResponse\x12 \n" +
 	"\x03job\x18\x01 \x01(\v2\x0e.skerry.v1.JobR\x03job\"P\n" +
 	"\rGetJobRequest\x12\x15\n" +

@@ -1420,8 +1420,12 @@ type Snapshot struct {
 	Skipped      []*Skipped `protobuf:"bytes,7,rep,name=skipped,proto3" json:"skipped,omitempty"`
 	SkippedCount uint32     `protobuf:"varint,8,opt,name=skipped_count,json=skippedCount,proto3" json:"skipped_count,omitempty"`
 	// What of stored files and directories is not kept, at most 50 of each kind.
-	Dropped       []*Dropped `protobuf:"bytes,9,rep,name=dropped,proto3" json:"dropped,omitempty"`
-	DroppedCount  uint32     `protobuf:"varint,10,opt,name=dropped_count,json=droppedCount,proto3" json:"dropped_count,omitempty"`
+	Dropped      []*Dropped `protobuf:"bytes,9,rep,name=dropped,proto3" json:"dropped,omitempty"`
+	DroppedCount uint32     `protobuf:"varint,10,opt,name=dropped_count,json=droppedCount,proto3" json:"dropped_count,omitempty"`
+	// Up to 50 files that a running execution was writing. Each keeps its last
+	// committed version, or is absent if it has none.
+	Unstable      []string `protobuf:"bytes,11,rep,name=unstable,proto3" json:"unstable,omitempty"`
+	UnstableCount uint32   `protobuf:"varint,12,opt,name=unstable_count,json=unstableCount,proto3" json:"unstable_count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1522,6 +1526,20 @@ func (x *Snapshot) GetDropped() []*Dropped {
 func (x *Snapshot) GetDroppedCount() uint32 {
 	if x != nil {
 		return x.DroppedCount
+	}
+	return 0
+}
+
+func (x *Snapshot) GetUnstable() []string {
+	if x != nil {
+		return x.Unstable
+	}
+	return nil
+}
+
+func (x *Snapshot) GetUnstableCount() uint32 {
+	if x != nil {
+		return x.UnstableCount
 	}
 	return 0
 }
@@ -1648,10 +1666,12 @@ type Revision struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Snapshot *Snapshot              `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Time     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
-	// "execution", "write", "edit", "upload", "restore", "delete", "repair", "transfer", "artifact" (a copy of one), "adoption" (by another runner) or "recovery" (what a crash left uncommitted).
+	// "execution", "checkpoint", "write", "edit", "upload", "restore", "delete", "repair", "transfer", "artifact" (a copy of one), "adoption" (by another runner) or "recovery" (what a crash left uncommitted).
 	SourceKind string `protobuf:"bytes,3,opt,name=source_kind,json=sourceKind,proto3" json:"source_kind,omitempty"`
 	// Id of the execution, the transfer or the artifact's version, the path written, or the snapshot restored and the path.
-	Source        string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	// Other executions that were running, whose files the commit may include.
+	Overlapping   []string `protobuf:"bytes,5,rep,name=overlapping,proto3" json:"overlapping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1712,6 +1732,13 @@ func (x *Revision) GetSource() string {
 		return x.Source
 	}
 	return ""
+}
+
+func (x *Revision) GetOverlapping() []string {
+	if x != nil {
+		return x.Overlapping
+	}
+	return nil
 }
 
 // Changes are sorted paths. Lists are bounded, counts are not.
@@ -1913,7 +1940,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x06detail\x18\a \x01(\tR\x06detail\x12/\n" +
 	"\x05usage\x18\b \x01(\v2\x19.skerry.v1.WorkspaceUsageR\x05usage\x128\n" +
 	"\vreplication\x18( \x01(\v2\x16.skerry.v1.ReplicationR\vreplication\x12/\n" +
-	"\x13environments_digest\x18) \x01(\tR\x12environmentsDigest\"\xb6\x02\n" +
+	"\x13environments_digest\x18) \x01(\tR\x12environmentsDigest\"\xf9\x02\n" +
 	"\bSnapshot\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\tR\x06parent\x12\x16\n" +
@@ -1925,20 +1952,23 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\rskipped_count\x18\b \x01(\rR\fskippedCount\x12,\n" +
 	"\adropped\x18\t \x03(\v2\x12.skerry.v1.DroppedR\adropped\x12#\n" +
 	"\rdropped_count\x18\n" +
-	" \x01(\rR\fdroppedCount\"1\n" +
+	" \x01(\rR\fdroppedCount\x12\x1a\n" +
+	"\bunstable\x18\v \x03(\tR\bunstable\x12%\n" +
+	"\x0eunstable_count\x18\f \x01(\rR\runstableCount\"1\n" +
 	"\aDropped\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\"I\n" +
 	"\aSkipped\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa4\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xc6\x01\n" +
 	"\bRevision\x12/\n" +
 	"\bsnapshot\x18\x01 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1f\n" +
 	"\vsource_kind\x18\x03 \x01(\tR\n" +
 	"sourceKind\x12\x16\n" +
-	"\x06source\x18\x04 \x01(\tR\x06source\"\xe8\x01\n" +
+	"\x06source\x18\x04 \x01(\tR\x06source\x12 \n" +
+	"\voverlapping\x18\x05 \x03(\tR\voverlapping\"\xe8\x01\n" +
 	"\aChanges\x12\x18\n" +
 	"\acreated\x18\x01 \x03(\tR\acreated\x12\x1a\n" +
 	"\bmodified\x18\x02 \x03(\tR\bmodified\x12\x18\n" +

@@ -587,6 +587,9 @@ class Verdict(Message):
     limit: str = ""
     """Which limit, when kind is "quota_exceeded"."""
 
+    leftover_processes: int = 0
+    """Background processes that outlived the command and were killed."""
+
 
 class Output(Message):
     """Output is the bounded text view of one stream; the log holds the raw bytes."""
@@ -674,6 +677,12 @@ class Snapshot(Message):
 
     dropped_count: int = 0
 
+    unstable: Sequence[str] = ()
+    """Up to 50 files that a running execution was writing. Each keeps its last
+    committed version, or is absent if it has none."""
+
+    unstable_count: int = 0
+
 
 class Usage(Message):
     """Usage is what the command and all that it started consumed, until the last of
@@ -732,6 +741,23 @@ class Command(Message):
 
     image: str = ""
     """Full name of the image that the request selected, if any."""
+
+    concurrent: bool = False
+    """The options of the same names, with the agent's defaults applied."""
+
+    join: str = ""
+
+    checkpoint_every_s: int = 0
+
+    cpus: float = 0.0
+
+    memory_bytes: int = 0
+
+    shm_bytes: int = 0
+
+    volumes: Sequence[str] = ()
+
+    persistent_home: bool = False
 
 
 class EnvironmentUse(Message):
@@ -837,10 +863,17 @@ class Execution(Message):
     """Accelerator chips that it has, or had."""
 
     waiting_for: str = ""
-    """What it waits for while queued, beyond its place in the workspace's queue."""
+    """What it waits for while queued: another execution, devices or resources."""
 
     workload: WorkloadUse = unset(WorkloadUse)
     """Set when it runs a workload of the operator's."""
+
+    overlapping: Sequence[str] = ()
+    """Up to 100 other executions that ran in the workspace at the same time. Their
+    files, and concurrent file writes, may be among changes."""
+
+    checkpoint: Snapshot = unset(Snapshot)
+    """The latest snapshot that checkpoint_every committed."""
 
 
 class RunShellResponse(Message):
@@ -937,6 +970,33 @@ class RunOptions(Message):
     image: str = ""
     """Container image to run in, one of those that the runner's operator allows. The
     execution stays queued while the runner pulls it. Empty: the runner's default."""
+
+    concurrent: bool | None = None
+    """Start immediately on the live files, beside whatever runs, and block no later
+    call. Unset uses the agent's default."""
+
+    join: str = ""
+    """Id of a running execution of this workspace whose loopback interface to share.
+    Implies concurrent."""
+
+    checkpoint_every: str = ""
+    """Commit the workspace's stable files at this interval while the command runs,
+    such as "10m". At least 1s; "0" turns the agent's default off."""
+
+    cpus: float = 0.0
+    """CPUs to reserve, and the command's limit. 0 uses the default."""
+
+    memory: str = ""
+    """Memory to reserve, and the command's limit, such as "32G"."""
+
+    shm: str = ""
+    """Size of /dev/shm, such as "8G"."""
+
+    volumes: Sequence[str] = ()
+    """Names of volumes to mount at /data/NAME."""
+
+    persistent_home: bool | None = None
+    """Keep HOME on the runner's disk between commands. Unset uses the agent's default."""
 
 
 class RunCommandResponse(Message):
@@ -1065,6 +1125,9 @@ class ListFilesResponse(Message):
 
     snapshot: str = ""
 
+    running_executions: Sequence[str] = ()
+    """Executions whose changes this committed read may lack. Set live to see them."""
+
 
 class ReadFileResponse(Message):
     """ReadFileResponse."""
@@ -1088,6 +1151,9 @@ class ReadFileResponse(Message):
     """Bytes of an over-long line that were left out of text."""
 
     snapshot: str = ""
+
+    running_executions: Sequence[str] = ()
+    """Executions whose changes this committed read may lack. Set live to see them."""
 
 
 class WriteFileResponse(Message):
@@ -1140,6 +1206,9 @@ class DownloadFileResponse(Message):
     archive: ArchiveSummary = unset(ArchiveSummary)
     """Set with the header when the data is an archive."""
 
+    running_executions: Sequence[str] = ()
+    """Executions whose changes this committed read may lack. Set live to see them."""
+
 
 class DeleteFileResponse(Message):
     """DeleteFileResponse."""
@@ -1158,10 +1227,13 @@ class Revision(Message):
     time: datetime.datetime | None = None
 
     source_kind: str = ""
-    """"execution", "write", "edit", "upload", "restore", "delete", "repair", "transfer", "artifact" (a copy of one), "adoption" (by another runner) or "recovery" (what a crash left uncommitted)."""
+    """"execution", "checkpoint", "write", "edit", "upload", "restore", "delete", "repair", "transfer", "artifact" (a copy of one), "adoption" (by another runner) or "recovery" (what a crash left uncommitted)."""
 
     source: str = ""
     """Id of the execution, the transfer or the artifact's version, the path written, or the snapshot restored and the path."""
+
+    overlapping: Sequence[str] = ()
+    """Other executions that were running, whose files the commit may include."""
 
 
 class FileRevision(Message):
@@ -1234,6 +1306,9 @@ class GrepFilesResponse(Message):
 
     binary_files: int = 0
 
+    running_executions: Sequence[str] = ()
+    """Executions whose changes this committed read may lack. Set live to see them."""
+
 
 class GlobFilesResponse(Message):
     """GlobFilesResponse."""
@@ -1245,6 +1320,9 @@ class GlobFilesResponse(Message):
     """How many match in all; more than there are files when the limit left some out."""
 
     snapshot: str = ""
+
+    running_executions: Sequence[str] = ()
+    """Executions whose changes this committed read may lack. Set live to see them."""
 
 
 class ExecutionOrigin(Message):
@@ -1292,6 +1370,10 @@ class FileOrigin(Message):
 
     artifact_versions: Sequence[ArtifactReference] = ()
     """Versions of artifacts that have these bytes, at most 10."""
+
+    overlapping: Sequence[ExecutionOrigin] = ()
+    """Executions that may have made the change, when its author is not certain.
+    execution is then unset."""
 
 
 class GetFileProvenanceResponse(Message):

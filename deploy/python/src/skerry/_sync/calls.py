@@ -796,6 +796,7 @@ class FileService:
         limit: int = 0,
         page_token: str = "",
         snapshot: str = "",
+        live: bool | None = None,
     ) -> m.ListFilesResponse:
         """ListFiles lists the entries of a directory.
 
@@ -803,6 +804,7 @@ class FileService:
             with a slash looks into directories without `recursive` too.
         limit: 1..500; 0: 500.
         snapshot: Snapshot digest; empty: the head.
+        live: Read the files as they are now, not the last commit. Unset uses the agent's default.
         """
         return self._link.call(
             "skerry.v1.FileService/ListFiles",
@@ -814,6 +816,7 @@ class FileService:
                 "limit": limit or None,
                 "pageToken": page_token or None,
                 "snapshot": snapshot or None,
+                "live": live,
             },
             m.ListFilesResponse,
         )
@@ -826,12 +829,14 @@ class FileService:
         offset: int = 0,
         limit: int = 0,
         snapshot: str = "",
+        live: bool | None = None,
     ) -> m.ReadFileResponse:
         """ReadFile returns at most 2000 lines or 40 KiB of text. For a binary file it
         returns only the media type, size and SHA-256.
 
         offset: First line, 1-based; 0: 1.
         limit: Lines, 1..2000; 0: 2000.
+        live: Read the files as they are now, not the last commit. Unset uses the agent's default.
         """
         return self._link.call(
             "skerry.v1.FileService/ReadFile",
@@ -841,6 +846,7 @@ class FileService:
                 "offset": offset or None,
                 "limit": limit or None,
                 "snapshot": snapshot or None,
+                "live": live,
             },
             m.ReadFileResponse,
         )
@@ -854,11 +860,13 @@ class FileService:
         data: bytes | None = None,
         if_exists: str = "",
         mode: int = 0,
+        concurrent: bool | None = None,
     ) -> m.WriteFileResponse:
         """WriteFile writes at most 8 MiB atomically, creates parents and commits.
 
         if_exists: "error" (default), "overwrite" or "append".
         mode: Permission bits of a new file; 0: 0644.
+        concurrent: Do not wait for running executions. Unset uses the agent's default.
         """
         return self._link.call(
             "skerry.v1.FileService/WriteFile",
@@ -869,6 +877,7 @@ class FileService:
                 "data": data,
                 "ifExists": if_exists or None,
                 "mode": mode or None,
+                "concurrent": concurrent,
             },
             m.WriteFileResponse,
         )
@@ -881,11 +890,13 @@ class FileService:
         snapshot: str = "",
         offset: int = 0,
         archive: bool = False,
+        live: bool | None = None,
     ) -> Iterator[m.DownloadFileResponse]:
         """DownloadFile streams raw bytes: one header, then data.
 
         archive: If path is a directory, send it as a tar archive: "." first, then its
             contents, parents before children. A file is sent as usual.
+        live: Read the files as they are now, not the last commit. Unset uses the agent's default.
         """
         return self._link.stream(
             "skerry.v1.FileService/DownloadFile",
@@ -895,6 +906,7 @@ class FileService:
                 "snapshot": snapshot or None,
                 "offset": offset or None,
                 "archive": archive or None,
+                "live": live,
             },
             m.DownloadFileResponse,
         )
@@ -905,12 +917,14 @@ class FileService:
         workspace: m.WorkspaceSelector | None = None,
         path: str = "",
         recursive: bool = False,
+        concurrent: bool | None = None,
     ) -> m.DeleteFileResponse:
         """DeleteFile deletes a file, symlink or directory and commits. It also works in a
         workspace that needs repair, so an agent can free a full disk; the repair then
         commits.
 
         recursive: Needed for a directory.
+        concurrent: Do not wait for running executions. Unset uses the agent's default.
         """
         return self._link.call(
             "skerry.v1.FileService/DeleteFile",
@@ -918,6 +932,7 @@ class FileService:
                 "workspace": workspace,
                 "path": path or None,
                 "recursive": recursive or None,
+                "concurrent": concurrent,
             },
             m.DeleteFileResponse,
         )
@@ -953,10 +968,12 @@ class FileService:
         old_string: str = "",
         new_string: str = "",
         replace_all: bool = False,
+        concurrent: bool | None = None,
     ) -> m.EditFileResponse:
         """EditFile replaces an exact text in a file of at most 8 MiB and commits.
 
         old_string: Text to replace, byte for byte. It must be there, and once unless replace_all is set.
+        concurrent: Do not wait for running executions. Unset uses the agent's default.
         """
         return self._link.call(
             "skerry.v1.FileService/EditFile",
@@ -966,6 +983,7 @@ class FileService:
                 "oldString": old_string or None,
                 "newString": new_string or None,
                 "replaceAll": replace_all or None,
+                "concurrent": concurrent,
             },
             m.EditFileResponse,
         )
@@ -982,6 +1000,7 @@ class FileService:
         limit: int = 0,
         page_token: str = "",
         snapshot: str = "",
+        live: bool | None = None,
     ) -> m.GrepFilesResponse:
         """GrepFiles finds lines of text files; binary files and symlinks are skipped.
 
@@ -992,6 +1011,7 @@ class FileService:
         case_sensitive: Without it upper and lower case are the same.
         limit: 1..1000; 0: 100.
         snapshot: Snapshot digest; empty: the head.
+        live: Read the files as they are now, not the last commit. Unset uses the agent's default.
         """
         return self._link.call(
             "skerry.v1.FileService/GrepFiles",
@@ -1005,6 +1025,7 @@ class FileService:
                 "limit": limit or None,
                 "pageToken": page_token or None,
                 "snapshot": snapshot or None,
+                "live": live,
             },
             m.GrepFilesResponse,
         )
@@ -1017,6 +1038,7 @@ class FileService:
         path: str = "",
         limit: int = 0,
         snapshot: str = "",
+        live: bool | None = None,
     ) -> m.GlobFilesResponse:
         """GlobFiles finds files by name, newest first.
 
@@ -1024,6 +1046,7 @@ class FileService:
         path: Directory to look in; empty: the workspace.
         limit: 1..1000; 0: 200.
         snapshot: Snapshot digest; empty: the head.
+        live: Read the files as they are now, not the last commit. Unset uses the agent's default.
         """
         return self._link.call(
             "skerry.v1.FileService/GlobFiles",
@@ -1033,6 +1056,7 @@ class FileService:
                 "path": path or None,
                 "limit": limit or None,
                 "snapshot": snapshot or None,
+                "live": live,
             },
             m.GlobFilesResponse,
         )
@@ -1207,6 +1231,13 @@ class NPUService:
         priority: int = 0,
         idempotency_key: str = "",
         wait_ms: int | None = None,
+        concurrent: bool | None = None,
+        checkpoint_every: str = "",
+        cpus: float = 0.0,
+        memory: str = "",
+        shm: str = "",
+        volumes: Sequence[str] = (),
+        persistent_home: bool | None = None,
     ) -> m.SubmitJobResponse:
         """SubmitJob validates a job and queues it.
 
@@ -1228,6 +1259,13 @@ class NPUService:
                 "priority": priority or None,
                 "idempotencyKey": idempotency_key or None,
                 "waitMs": wait_ms,
+                "concurrent": concurrent,
+                "checkpointEvery": checkpoint_every or None,
+                "cpus": cpus or None,
+                "memory": memory or None,
+                "shm": shm or None,
+                "volumes": volumes or None,
+                "persistentHome": persistent_home,
             },
             m.SubmitJobResponse,
         )

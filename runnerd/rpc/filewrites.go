@@ -1,0 +1,235 @@
+package rpc
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/cas"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/workspace"
+)
+
+// WriteFile implements FileService.
+func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.WriteFileRequest]) (*connect.Response[skerryv1.WriteFileResponse], error) {
+	content := req.Msg.GetData()
+	if text := req.Msg.GetText(); text != "" {
+		content = []byte(text)
+	}
+	if len(content) > maxWrite {
+		return nil, problem.Limit("content", "8388608 bytes", "use UploadFile")
+	}
+	w, err := s.workspaceOf(ctx, req.Header())
+	if err != nil {
+		return nil, err
+	}
+	write := workspace.Write{Path: req.Msg.Path, IfExists: req.Msg.IfExists, Mode: req.Msg.Mode}
+	if _, err := w.Check(write); err != nil {
+		return nil, err
+	}
+	staged, err := w.Stage()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = staged.Close() }()
+	if _, err := staged.Write(content); err != nil {
+		return nil, err
+	}
+	file, snapshot, err := s.change(ctx, w, write.Path, "write:"+write.Path, func() error { return staged.Install(ctx, write) })
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.WriteFileResponse{BytesWritten: uint64(len(content)), File: file, Snapshot: snapshot}), nil
+}
+
+// change takes the workspace's lease, has the file at asked put in and commits,
+// with source as what made it.
+func (s files) change(ctx context.Context, w *workspace.Workspace, asked, source string, put func() error) (*skerryv1.FileInfo, *skerryv1.Snapshot, error) {
+	release, err := lease(ctx, w)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer release()
+	if err := put(); err != nil {
+		return nil, nil, err
+	}
+	// The file is in its place: the commit goes on though the caller leaves.
+	committed, err := w.Commit(context.WithoutCancel(ctx), source)
+	if err != nil {
+		return nil, nil, problem.New(connect.CodeInternal, problem.StoreFailed, "the file is in the workspace; call RepairWorkspace to commit it",
+			"the file was written but not committed").Because(err)
+	}
+	v, err := w.View(ctx, "")
+	if err != nil {
+		return nil, nil, err
+	}
+	entry, path, err := v.Lookup(ctx, asked, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	return workspace.FileInfo(path, entry), committed.Snapshot, nil
+}
+
+// lease waits a bounded time for the workspace to have no other writer.
+func lease(ctx context.Context, w *workspace.Workspace) (release func(), err error) {
+	if err := w.Admit(ctx); err != nil {
+		return nil, err
+	}
+	return leaseAnyway(ctx, w)
+}
+
+// leaseAnyway is lease where the host need not have room.
+func leaseAnyway(ctx context.Context, w *workspace.Workspace) (release func(), err error) {
+	ticket, err := w.Queue()
+	if err != nil {
+		return nil, err
+	}
+	waiting, cancel := context.WithTimeout(ctx, leaseWait)
+	defer cancel()
+	if err := ticket.Wait(waiting); err != nil {
+		ticket.Release()
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		return nil, problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait for the running execution or cancel it, then try again",
+			"an execution holds the workspace; waited %s", leaseWait).Retry()
+	}
+	if err := w.Writable(); err != nil {
+		ticket.Release()
+		return nil, err
+	}
+	return ticket.Release, nil
+}
+
+// UploadFile implements FileService. The content is received beside the
+// workspace, which is held only to put it in.
+func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[skerryv1.UploadFileRequest]) (*connect.Response[skerryv1.UploadFileResponse], error) {
+	if !stream.Receive() {
+		return nil, streamEnd(stream.Err())
+	}
+	header := stream.Msg().GetHeader()
+	if header == nil {
+		return nil, problem.Invalid("header", "send the header in the first message", "is missing")
+	}
+	w, err := s.workspaceOf(ctx, stream.RequestHeader())
+	if err != nil {
+		return nil, err
+	}
+	data := &uploadReader{stream: stream}
+	if header.Archive {
+		return uploadArchive(ctx, w, header, data)
+	}
+	write := workspace.Write{Path: header.Path, IfExists: header.IfExists, Mode: header.Mode}
+	if header.Digest != "" {
+		if write.Digest, err = cas.ParseDigest(header.Digest); err != nil {
+			return nil, problem.Invalid("digest", "use sha256: and 64 hex digits", "is not a digest")
+		}
+	}
+	if _, err := w.Check(write); err != nil {
+		return nil, err
+	}
+	staged, err := w.Stage()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = staged.Close() }()
+	if _, err := io.CopyBuffer(staged, data, make([]byte, downloadChunk)); err != nil {
+		return nil, err
+	}
+	received := staged.Bytes
+	file, snapshot, err := s.change(ctx, w, write.Path, "upload:"+write.Path, func() error { return staged.Install(ctx, write) })
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.UploadFileResponse{BytesWritten: uint64(received), File: file, Snapshot: snapshot}), nil
+}
+
+func streamEnd(err error) error {
+	if err == nil {
+		return problem.Invalid("header", "send the header in the first message", "the stream is empty")
+	}
+	return err
+}
+
+// DeleteFile implements FileService.
+func (s files) DeleteFile(ctx context.Context, req *connect.Request[skerryv1.DeleteFileRequest]) (*connect.Response[skerryv1.DeleteFileResponse], error) {
+	w, err := s.workspaceOf(ctx, req.Header())
+	if err != nil {
+		return nil, err
+	}
+	if err := w.Writable(); err != nil && w.Fenced() {
+		return nil, err
+	} else if err != nil {
+		if err := w.Delete(req.Msg.Path, req.Msg.Recursive); err != nil {
+			return nil, err
+		}
+		return connect.NewResponse(&skerryv1.DeleteFileResponse{}), nil
+	}
+	release, err := leaseAnyway(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if err := w.Delete(req.Msg.Path, req.Msg.Recursive); err != nil {
+		return nil, err
+	}
+	committed, err := w.Commit(context.WithoutCancel(ctx), "delete:"+req.Msg.Path)
+	if err != nil {
+		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "call RepairWorkspace to commit it", "the path was deleted but that is not committed").Because(err)
+	}
+	return connect.NewResponse(&skerryv1.DeleteFileResponse{Snapshot: committed.Snapshot, Changes: committed.Changes}), nil
+}
+
+// EditFile implements FileService.
+func (s files) EditFile(ctx context.Context, req *connect.Request[skerryv1.EditFileRequest]) (*connect.Response[skerryv1.EditFileResponse], error) {
+	w, err := s.workspaceOf(ctx, req.Header())
+	if err != nil {
+		return nil, err
+	}
+	edit := workspace.Edit{Path: req.Msg.Path, Old: req.Msg.OldString, New: req.Msg.NewString, All: req.Msg.ReplaceAll}
+	if err := w.CheckEdit(edit); err != nil {
+		return nil, err
+	}
+	var count int
+	file, snapshot, err := s.change(ctx, w, edit.Path, "edit:"+edit.Path, func() (err error) {
+		count, err = w.Edit(ctx, edit)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.EditFileResponse{Replacements: uint32(count), File: file, Snapshot: snapshot}), nil
+}
+
+// uploadArchive receives the whole archive before it takes the workspace's lease.
+func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.UploadHeader, data io.Reader) (*connect.Response[skerryv1.UploadFileResponse], error) {
+	if h.Path != "" || h.Mode != 0 || h.Digest != "" {
+		return nil, problem.Invalid("archive", "put paths and modes in the archive's entries", "excludes path, mode and digest")
+	}
+	if !slices.Contains([]string{"", workspace.IfExistsError, workspace.IfExistsOverwrite}, h.IfExists) {
+		return nil, problem.Invalid("ifExists", "use error or overwrite", "%.64q does not apply to a directory or to several files", h.IfExists)
+	}
+	archive, err := w.Import(ctx, data)
+	if err != nil {
+		return nil, err
+	}
+	defer archive.Close()
+	release, err := lease(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	ctx = context.WithoutCancel(ctx) // what is unpacked must be committed
+	summary, err := archive.Install(ctx, h.IfExists == workspace.IfExistsOverwrite)
+	if err != nil {
+		return nil, err
+	}
+	committed, err := w.Commit(ctx, "upload:archive")
+	if err != nil {
+		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "call RepairWorkspace to commit them", "the files were written but not committed").Because(err)
+	}
+	return connect.NewResponse(&skerryv1.UploadFileResponse{BytesWritten: summary.FileBytes, Snapshot: committed.Snapshot, Archive: summary}), nil
+}

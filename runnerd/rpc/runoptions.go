@@ -1,0 +1,56 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"skerry.internal/internal/units"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/workspace"
+)
+
+// sharedOptions are the options that commands and jobs have in common.
+type sharedOptions interface {
+	GetConcurrent() bool
+	GetCheckpointEvery() string
+	GetCpus() float64
+	GetMemory() string
+	GetShm() string
+	GetVolumes() []string
+	GetPersistentHome() bool
+}
+
+// submission is an execution whose options are being checked.
+type submission struct {
+	header    http.Header
+	workspace *workspace.Workspace
+	options   sharedOptions
+	join      string
+	// prefix precedes an option's name in errors.
+	prefix  string
+	launch  *execution.Launch
+	command *skerryv1.Command
+}
+
+// applyOptions copies valid options into the launch and the record.
+func (s *Services) applyOptions(_ context.Context, sub submission) error {
+	return s.applyConcurrency(sub)
+}
+
+func (s *Services) applyConcurrency(sub submission) error {
+	every, err := units.ParseDuration(cmp.Or(sub.options.GetCheckpointEvery(), "0"))
+	if err != nil {
+		return problem.Invalid(sub.prefix+"checkpointEvery", "use a duration such as 10m", "%v", err)
+	}
+	if every != 0 && (every < time.Second || every > s.cfg.MaxTimeout) {
+		return problem.Invalid(sub.prefix+"checkpointEvery", fmt.Sprintf("use 1s to %v", s.cfg.MaxTimeout), "%v is out of range", every)
+	}
+	sub.launch.Concurrent, sub.launch.CheckpointEvery = sub.options.GetConcurrent() || sub.join != "", every
+	sub.command.Concurrent, sub.command.CheckpointEveryS = sub.launch.Concurrent, uint32(every/time.Second)
+	return nil
+}
