@@ -26,6 +26,7 @@ type Target struct {
 	Link      *links.Link
 	Workspace *raftlogv1.Workspace
 	family    string // of the workspace's agent
+	project   string
 	// onlyKnown, when set, is the schedule that lets the runner start nothing new.
 	onlyKnown string
 }
@@ -40,6 +41,7 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	h.Set(skerryv1.HeaderRole, auth.Caller(ctx).Role)
 	h.Set(skerryv1.HeaderAgent, t.Workspace.GetAgent())
 	h.Set(skerryv1.HeaderFamily, t.family)
+	h.Set(skerryv1.HeaderProject, t.project)
 	h.Set(skerryv1.HeaderWorkspace, t.Workspace.GetId())
 	h.Set(skerryv1.HeaderEpoch, strconv.FormatUint(t.Workspace.GetEpoch(), 10))
 }
@@ -287,7 +289,8 @@ func (c *Router) Reach(ws *raftlogv1.Workspace) (Target, error) {
 	if live == nil {
 		return Target{}, rpcerr.Unreachable(ws.GetRunner())
 	}
-	return Target{Link: live, Workspace: ws, family: c.Store.Read().Root(ws.GetAgent())}, nil
+	view := c.Store.Read()
+	return Target{Link: live, Workspace: ws, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject()}, nil
 }
 
 // UnknownRunner rejects a name and lists the runners that the caller may use.

@@ -24,12 +24,12 @@ var expected = map[access]string{
 	{"admin", "", true}: `GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput
-		SetReplication UploadFile WriteFile`,
+		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile`,
 	{"agent admin", "", true}: `Diff DownloadArtifact DownloadFile ExplainPlacement FileHistory FollowExecutionLogs
 		GetArtifact GetExecution GetFileProvenance GetOwnToken GlobFiles GrepFiles History
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
-		WatchInbox`,
+		GetAgentDefaults ListVolumes WatchInbox`,
 	{"agent admin", "environments", false}: `CancelChange CreateEnvironment DeleteEnvironment InstallPackages PinRevision
 		RebuildEnvironment RollbackEnvironment ShipEnvironment UninstallPackages`,
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,

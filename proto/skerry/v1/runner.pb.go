@@ -33,7 +33,11 @@ type ExplainPlacementRequest struct {
 	// Free NPUs needed.
 	Npu uint32 `protobuf:"varint,4,opt,name=npu,proto3" json:"npu,omitempty"`
 	// "spread" or "pack"; empty: the cluster's.
-	Policy        string `protobuf:"bytes,5,opt,name=policy,proto3" json:"policy,omitempty"`
+	Policy string `protobuf:"bytes,5,opt,name=policy,proto3" json:"policy,omitempty"`
+	// As in RunOptions.
+	Cpus          float64  `protobuf:"fixed64,6,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	Memory        string   `protobuf:"bytes,7,opt,name=memory,proto3" json:"memory,omitempty"`
+	Volumes       []string `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -101,6 +105,27 @@ func (x *ExplainPlacementRequest) GetPolicy() string {
 		return x.Policy
 	}
 	return ""
+}
+
+func (x *ExplainPlacementRequest) GetCpus() float64 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *ExplainPlacementRequest) GetMemory() string {
+	if x != nil {
+		return x.Memory
+	}
+	return ""
+}
+
+func (x *ExplainPlacementRequest) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
 }
 
 type ExplainPlacementResponse struct {
@@ -229,7 +254,7 @@ func (x *PlacementCandidate) GetReasons() []string {
 type PlacementRejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Runner string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
-	// "down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "environment" or "workspace".
+	// "down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "resources", "environment" or "workspace".
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -813,6 +838,8 @@ type Runner struct {
 	Room *HostRoom `protobuf:"bytes,26,opt,name=room,proto3" json:"room,omitempty"`
 	// Why the runner cannot start commands. It gets no new agents while this is set.
 	LaunchProblem string `protobuf:"bytes,27,opt,name=launch_problem,json=launchProblem,proto3" json:"launch_problem,omitempty"`
+	// Unset while the runner is down.
+	Capacity      *Capacity `protobuf:"bytes,28,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -973,6 +1000,108 @@ func (x *Runner) GetLaunchProblem() string {
 	return ""
 }
 
+func (x *Runner) GetCapacity() *Capacity {
+	if x != nil {
+		return x.Capacity
+	}
+	return nil
+}
+
+// Capacity is what commands can reserve on a runner. Memory is in bytes.
+type Capacity struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Cpus  float64                `protobuf:"fixed64,1,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	// Not requested by a running or waiting command.
+	CpusFree   float64 `protobuf:"fixed64,2,opt,name=cpus_free,json=cpusFree,proto3" json:"cpus_free,omitempty"`
+	Memory     uint64  `protobuf:"varint,3,opt,name=memory,proto3" json:"memory,omitempty"`
+	MemoryFree uint64  `protobuf:"varint,4,opt,name=memory_free,json=memoryFree,proto3" json:"memory_free,omitempty"`
+	// The most that one command may request.
+	MaxCpus       float64 `protobuf:"fixed64,5,opt,name=max_cpus,json=maxCpus,proto3" json:"max_cpus,omitempty"`
+	MaxMemory     uint64  `protobuf:"varint,6,opt,name=max_memory,json=maxMemory,proto3" json:"max_memory,omitempty"`
+	MaxShm        uint64  `protobuf:"varint,7,opt,name=max_shm,json=maxShm,proto3" json:"max_shm,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Capacity) Reset() {
+	*x = Capacity{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Capacity) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Capacity) ProtoMessage() {}
+
+func (x *Capacity) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
+func (*Capacity) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Capacity) GetCpus() float64 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *Capacity) GetCpusFree() float64 {
+	if x != nil {
+		return x.CpusFree
+	}
+	return 0
+}
+
+func (x *Capacity) GetMemory() uint64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *Capacity) GetMemoryFree() uint64 {
+	if x != nil {
+		return x.MemoryFree
+	}
+	return 0
+}
+
+func (x *Capacity) GetMaxCpus() float64 {
+	if x != nil {
+		return x.MaxCpus
+	}
+	return 0
+}
+
+func (x *Capacity) GetMaxMemory() uint64 {
+	if x != nil {
+		return x.MaxMemory
+	}
+	return 0
+}
+
+func (x *Capacity) GetMaxShm() uint64 {
+	if x != nil {
+		return x.MaxShm
+	}
+	return 0
+}
+
 // HostRoom is what a host has of memory, and of the disk that the runner's data lies
 // on, in bytes; what is free is told some seconds late and to a hundredth.
 type HostRoom struct {
@@ -987,7 +1116,7 @@ type HostRoom struct {
 
 func (x *HostRoom) Reset() {
 	*x = HostRoom{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	mi := &file_skerry_v1_runner_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -999,7 +1128,7 @@ func (x *HostRoom) String() string {
 func (*HostRoom) ProtoMessage() {}
 
 func (x *HostRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	mi := &file_skerry_v1_runner_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1012,7 +1141,7 @@ func (x *HostRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostRoom.ProtoReflect.Descriptor instead.
 func (*HostRoom) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HostRoom) GetMemory() uint64 {
@@ -1056,7 +1185,7 @@ type DeviceCount struct {
 
 func (x *DeviceCount) Reset() {
 	*x = DeviceCount{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[16]
+	mi := &file_skerry_v1_runner_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1068,7 +1197,7 @@ func (x *DeviceCount) String() string {
 func (*DeviceCount) ProtoMessage() {}
 
 func (x *DeviceCount) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[16]
+	mi := &file_skerry_v1_runner_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1081,7 +1210,7 @@ func (x *DeviceCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCount.ProtoReflect.Descriptor instead.
 func (*DeviceCount) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeviceCount) GetKind() string {
@@ -1126,7 +1255,7 @@ type RunnerDrain struct {
 
 func (x *RunnerDrain) Reset() {
 	*x = RunnerDrain{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[17]
+	mi := &file_skerry_v1_runner_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1267,7 @@ func (x *RunnerDrain) String() string {
 func (*RunnerDrain) ProtoMessage() {}
 
 func (x *RunnerDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[17]
+	mi := &file_skerry_v1_runner_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1280,7 @@ func (x *RunnerDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDrain.ProtoReflect.Descriptor instead.
 func (*RunnerDrain) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RunnerDrain) GetStarted() *timestamppb.Timestamp {
@@ -1221,7 +1350,7 @@ type WatchEndsRequest struct {
 
 func (x *WatchEndsRequest) Reset() {
 	*x = WatchEndsRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[18]
+	mi := &file_skerry_v1_runner_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1362,7 @@ func (x *WatchEndsRequest) String() string {
 func (*WatchEndsRequest) ProtoMessage() {}
 
 func (x *WatchEndsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[18]
+	mi := &file_skerry_v1_runner_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1375,7 @@ func (x *WatchEndsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEndsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEndsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchEndsRequest) GetLog() string {
@@ -1275,7 +1404,7 @@ type WatchEndsResponse struct {
 
 func (x *WatchEndsResponse) Reset() {
 	*x = WatchEndsResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[19]
+	mi := &file_skerry_v1_runner_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1416,7 @@ func (x *WatchEndsResponse) String() string {
 func (*WatchEndsResponse) ProtoMessage() {}
 
 func (x *WatchEndsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[19]
+	mi := &file_skerry_v1_runner_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1429,7 @@ func (x *WatchEndsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEndsResponse.ProtoReflect.Descriptor instead.
 func (*WatchEndsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchEndsResponse) GetLog() string {
@@ -1337,7 +1466,7 @@ type ExecutionEnd struct {
 
 func (x *ExecutionEnd) Reset() {
 	*x = ExecutionEnd{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[20]
+	mi := &file_skerry_v1_runner_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1478,7 @@ func (x *ExecutionEnd) String() string {
 func (*ExecutionEnd) ProtoMessage() {}
 
 func (x *ExecutionEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[20]
+	mi := &file_skerry_v1_runner_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1491,7 @@ func (x *ExecutionEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionEnd.ProtoReflect.Descriptor instead.
 func (*ExecutionEnd) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ExecutionEnd) GetSeq() uint64 {
@@ -1430,7 +1559,7 @@ type FindExecutionRequest struct {
 
 func (x *FindExecutionRequest) Reset() {
 	*x = FindExecutionRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[21]
+	mi := &file_skerry_v1_runner_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1571,7 @@ func (x *FindExecutionRequest) String() string {
 func (*FindExecutionRequest) ProtoMessage() {}
 
 func (x *FindExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[21]
+	mi := &file_skerry_v1_runner_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1584,7 @@ func (x *FindExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindExecutionRequest.ProtoReflect.Descriptor instead.
 func (*FindExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FindExecutionRequest) GetExecutionId() string {
@@ -1475,7 +1604,7 @@ type FindExecutionResponse struct {
 
 func (x *FindExecutionResponse) Reset() {
 	*x = FindExecutionResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[22]
+	mi := &file_skerry_v1_runner_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1616,7 @@ func (x *FindExecutionResponse) String() string {
 func (*FindExecutionResponse) ProtoMessage() {}
 
 func (x *FindExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[22]
+	mi := &file_skerry_v1_runner_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1629,7 @@ func (x *FindExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindExecutionResponse.ProtoReflect.Descriptor instead.
 func (*FindExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FindExecutionResponse) GetAgent() string {
@@ -1527,7 +1656,7 @@ type CountLiveRequest struct {
 
 func (x *CountLiveRequest) Reset() {
 	*x = CountLiveRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[23]
+	mi := &file_skerry_v1_runner_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1668,7 @@ func (x *CountLiveRequest) String() string {
 func (*CountLiveRequest) ProtoMessage() {}
 
 func (x *CountLiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[23]
+	mi := &file_skerry_v1_runner_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1681,7 @@ func (x *CountLiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLiveRequest.ProtoReflect.Descriptor instead.
 func (*CountLiveRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CountLiveRequest) GetCancel() bool {
@@ -1581,7 +1710,7 @@ type CountLiveResponse struct {
 
 func (x *CountLiveResponse) Reset() {
 	*x = CountLiveResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[24]
+	mi := &file_skerry_v1_runner_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1722,7 @@ func (x *CountLiveResponse) String() string {
 func (*CountLiveResponse) ProtoMessage() {}
 
 func (x *CountLiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[24]
+	mi := &file_skerry_v1_runner_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1735,7 @@ func (x *CountLiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLiveResponse.ProtoReflect.Descriptor instead.
 func (*CountLiveResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CountLiveResponse) GetLive() uint32 {
@@ -1631,7 +1760,7 @@ type RefreshCertificateRequest struct {
 
 func (x *RefreshCertificateRequest) Reset() {
 	*x = RefreshCertificateRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[25]
+	mi := &file_skerry_v1_runner_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1772,7 @@ func (x *RefreshCertificateRequest) String() string {
 func (*RefreshCertificateRequest) ProtoMessage() {}
 
 func (x *RefreshCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[25]
+	mi := &file_skerry_v1_runner_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1785,7 @@ func (x *RefreshCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefreshCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RefreshCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{26}
 }
 
 type RefreshCertificateResponse struct {
@@ -1667,7 +1796,7 @@ type RefreshCertificateResponse struct {
 
 func (x *RefreshCertificateResponse) Reset() {
 	*x = RefreshCertificateResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[26]
+	mi := &file_skerry_v1_runner_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1808,7 @@ func (x *RefreshCertificateResponse) String() string {
 func (*RefreshCertificateResponse) ProtoMessage() {}
 
 func (x *RefreshCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[26]
+	mi := &file_skerry_v1_runner_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1821,7 @@ func (x *RefreshCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefreshCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RefreshCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{27}
 }
 
 type TellCoordinatorsRequest struct {
@@ -1705,7 +1834,7 @@ type TellCoordinatorsRequest struct {
 
 func (x *TellCoordinatorsRequest) Reset() {
 	*x = TellCoordinatorsRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[27]
+	mi := &file_skerry_v1_runner_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1846,7 @@ func (x *TellCoordinatorsRequest) String() string {
 func (*TellCoordinatorsRequest) ProtoMessage() {}
 
 func (x *TellCoordinatorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[27]
+	mi := &file_skerry_v1_runner_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1859,7 @@ func (x *TellCoordinatorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellCoordinatorsRequest.ProtoReflect.Descriptor instead.
 func (*TellCoordinatorsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TellCoordinatorsRequest) GetEndpoints() []string {
@@ -1748,7 +1877,7 @@ type TellCoordinatorsResponse struct {
 
 func (x *TellCoordinatorsResponse) Reset() {
 	*x = TellCoordinatorsResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[28]
+	mi := &file_skerry_v1_runner_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1889,7 @@ func (x *TellCoordinatorsResponse) String() string {
 func (*TellCoordinatorsResponse) ProtoMessage() {}
 
 func (x *TellCoordinatorsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[28]
+	mi := &file_skerry_v1_runner_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1902,7 @@ func (x *TellCoordinatorsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellCoordinatorsResponse.ProtoReflect.Descriptor instead.
 func (*TellCoordinatorsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{29}
 }
 
 type AttachRequest struct {
@@ -1786,7 +1915,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[29]
+	mi := &file_skerry_v1_runner_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1927,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[29]
+	mi := &file_skerry_v1_runner_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1940,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AttachRequest) GetClusterId() string {
@@ -1832,14 +1961,16 @@ type AttachResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Runner *Runner                `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
 	// Process id, host and data directory of the daemon, for error messages.
-	Instance      string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	Instance string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
+	// The generation of request fields that the runner understands. See APILevel.
+	ApiLevel      uint32 `protobuf:"varint,3,opt,name=api_level,json=apiLevel,proto3" json:"api_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[30]
+	mi := &file_skerry_v1_runner_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1982,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[30]
+	mi := &file_skerry_v1_runner_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1995,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AttachResponse) GetRunner() *Runner {
@@ -1881,6 +2012,13 @@ func (x *AttachResponse) GetInstance() string {
 	return ""
 }
 
+func (x *AttachResponse) GetApiLevel() uint32 {
+	if x != nil {
+		return x.ApiLevel
+	}
+	return 0
+}
+
 type WatchWorkspacesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1889,7 +2027,7 @@ type WatchWorkspacesRequest struct {
 
 func (x *WatchWorkspacesRequest) Reset() {
 	*x = WatchWorkspacesRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[31]
+	mi := &file_skerry_v1_runner_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +2039,7 @@ func (x *WatchWorkspacesRequest) String() string {
 func (*WatchWorkspacesRequest) ProtoMessage() {}
 
 func (x *WatchWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[31]
+	mi := &file_skerry_v1_runner_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +2052,7 @@ func (x *WatchWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*WatchWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{32}
 }
 
 type WatchWorkspacesResponse struct {
@@ -1934,13 +2072,16 @@ type WatchWorkspacesResponse struct {
 	Room   *HostRoom `protobuf:"bytes,24,opt,name=room,proto3" json:"room,omitempty"`
 	// As in Runner. Part of the inventory.
 	LaunchProblem string `protobuf:"bytes,25,opt,name=launch_problem,json=launchProblem,proto3" json:"launch_problem,omitempty"`
+	// Part of the inventory.
+	Volumes       []*Volume `protobuf:"bytes,26,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Capacity      *Capacity `protobuf:"bytes,27,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchWorkspacesResponse) Reset() {
 	*x = WatchWorkspacesResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[32]
+	mi := &file_skerry_v1_runner_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2093,7 @@ func (x *WatchWorkspacesResponse) String() string {
 func (*WatchWorkspacesResponse) ProtoMessage() {}
 
 func (x *WatchWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[32]
+	mi := &file_skerry_v1_runner_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2106,7 @@ func (x *WatchWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*WatchWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WatchWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2031,17 +2172,34 @@ func (x *WatchWorkspacesResponse) GetLaunchProblem() string {
 	return ""
 }
 
+func (x *WatchWorkspacesResponse) GetVolumes() []*Volume {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *WatchWorkspacesResponse) GetCapacity() *Capacity {
+	if x != nil {
+		return x.Capacity
+	}
+	return nil
+}
+
 var File_skerry_v1_runner_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\n" +
-	"\x16skerry/v1/runner.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x89\x01\n" +
+	"\x16skerry/v1/runner.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\x1a\x16skerry/v1/volume.proto\x1a\x19skerry/v1/workspace.proto\"\xcf\x01\n" +
 	"\x17ExplainPlacementRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1a\n" +
 	"\bselector\x18\x02 \x03(\tR\bselector\x12\x12\n" +
 	"\x04tier\x18\x03 \x01(\tR\x04tier\x12\x10\n" +
 	"\x03npu\x18\x04 \x01(\rR\x03npu\x12\x16\n" +
-	"\x06policy\x18\x05 \x01(\tR\x06policy\"\xc6\x01\n" +
+	"\x06policy\x18\x05 \x01(\tR\x06policy\x12\x12\n" +
+	"\x04cpus\x18\x06 \x01(\x01R\x04cpus\x12\x16\n" +
+	"\x06memory\x18\a \x01(\tR\x06memory\x12\x18\n" +
+	"\avolumes\x18\b \x03(\tR\avolumes\"\xc6\x01\n" +
 	"\x18ExplainPlacementResponse\x12\x18\n" +
 	"\acurrent\x18\x01 \x01(\tR\acurrent\x12=\n" +
 	"\n" +
@@ -2083,7 +2241,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\"\x14\n" +
 	"\x12ListRunnersRequest\"B\n" +
 	"\x13ListRunnersResponse\x12+\n" +
-	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\xa7\x05\n" +
+	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\xd8\x05\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -2103,10 +2261,21 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\fenvironments\x18\x18 \x03(\tR\fenvironments\x12!\n" +
 	"\fversion_skew\x18\x19 \x01(\tR\vversionSkew\x12'\n" +
 	"\x04room\x18\x1a \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x12%\n" +
-	"\x0elaunch_problem\x18\x1b \x01(\tR\rlaunchProblem\x1a9\n" +
+	"\x0elaunch_problem\x18\x1b \x01(\tR\rlaunchProblem\x12/\n" +
+	"\bcapacity\x18\x1c \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"t\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc7\x01\n" +
+	"\bCapacity\x12\x12\n" +
+	"\x04cpus\x18\x01 \x01(\x01R\x04cpus\x12\x1b\n" +
+	"\tcpus_free\x18\x02 \x01(\x01R\bcpusFree\x12\x16\n" +
+	"\x06memory\x18\x03 \x01(\x04R\x06memory\x12\x1f\n" +
+	"\vmemory_free\x18\x04 \x01(\x04R\n" +
+	"memoryFree\x12\x19\n" +
+	"\bmax_cpus\x18\x05 \x01(\x01R\amaxCpus\x12\x1d\n" +
+	"\n" +
+	"max_memory\x18\x06 \x01(\x04R\tmaxMemory\x12\x17\n" +
+	"\amax_shm\x18\a \x01(\x04R\x06maxShm\"t\n" +
 	"\bHostRoom\x12\x16\n" +
 	"\x06memory\x18\x01 \x01(\x04R\x06memory\x12\x1f\n" +
 	"\vmemory_free\x18\x02 \x01(\x04R\n" +
@@ -2162,11 +2331,12 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\rAttachRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
-	"\rrunner_number\x18\x02 \x01(\rR\frunnerNumber\"W\n" +
+	"\rrunner_number\x18\x02 \x01(\rR\frunnerNumber\"t\n" +
 	"\x0eAttachResponse\x12)\n" +
 	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\x12\x1a\n" +
-	"\binstance\x18\x02 \x01(\tR\binstance\"\x18\n" +
-	"\x16WatchWorkspacesRequest\"\xdd\x02\n" +
+	"\binstance\x18\x02 \x01(\tR\binstance\x12\x1b\n" +
+	"\tapi_level\x18\x03 \x01(\rR\bapiLevel\"\x18\n" +
+	"\x16WatchWorkspacesRequest\"\xbb\x03\n" +
 	"\x17WatchWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
@@ -2178,7 +2348,9 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\tinventory\x18\x16 \x01(\bR\tinventory\x12\x16\n" +
 	"\x06serves\x18\x17 \x03(\tR\x06serves\x12'\n" +
 	"\x04room\x18\x18 \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x12%\n" +
-	"\x0elaunch_problem\x18\x19 \x01(\tR\rlaunchProblem2\xc9\x04\n" +
+	"\x0elaunch_problem\x18\x19 \x01(\tR\rlaunchProblem\x12+\n" +
+	"\avolumes\x18\x1a \x03(\v2\x11.skerry.v1.VolumeR\avolumes\x12/\n" +
+	"\bcapacity\x18\x1b \x01(\v2\x13.skerry.v1.CapacityR\bcapacity2\xc9\x04\n" +
 	"\rRunnerService\x12X\n" +
 	"\vListRunners\x12\x1d.skerry.v1.ListRunnersRequest\x1a\x1e.skerry.v1.ListRunnersResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12g\n" +
@@ -2213,7 +2385,7 @@ func file_skerry_v1_runner_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runner_proto_rawDescData
 }
 
-var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_skerry_v1_runner_proto_goTypes = []any{
 	(*ExplainPlacementRequest)(nil),    // 0: skerry.v1.ExplainPlacementRequest
 	(*ExplainPlacementResponse)(nil),   // 1: skerry.v1.ExplainPlacementResponse
@@ -2230,27 +2402,29 @@ var file_skerry_v1_runner_proto_goTypes = []any{
 	(*ListRunnersRequest)(nil),         // 12: skerry.v1.ListRunnersRequest
 	(*ListRunnersResponse)(nil),        // 13: skerry.v1.ListRunnersResponse
 	(*Runner)(nil),                     // 14: skerry.v1.Runner
-	(*HostRoom)(nil),                   // 15: skerry.v1.HostRoom
-	(*DeviceCount)(nil),                // 16: skerry.v1.DeviceCount
-	(*RunnerDrain)(nil),                // 17: skerry.v1.RunnerDrain
-	(*WatchEndsRequest)(nil),           // 18: skerry.v1.WatchEndsRequest
-	(*WatchEndsResponse)(nil),          // 19: skerry.v1.WatchEndsResponse
-	(*ExecutionEnd)(nil),               // 20: skerry.v1.ExecutionEnd
-	(*FindExecutionRequest)(nil),       // 21: skerry.v1.FindExecutionRequest
-	(*FindExecutionResponse)(nil),      // 22: skerry.v1.FindExecutionResponse
-	(*CountLiveRequest)(nil),           // 23: skerry.v1.CountLiveRequest
-	(*CountLiveResponse)(nil),          // 24: skerry.v1.CountLiveResponse
-	(*RefreshCertificateRequest)(nil),  // 25: skerry.v1.RefreshCertificateRequest
-	(*RefreshCertificateResponse)(nil), // 26: skerry.v1.RefreshCertificateResponse
-	(*TellCoordinatorsRequest)(nil),    // 27: skerry.v1.TellCoordinatorsRequest
-	(*TellCoordinatorsResponse)(nil),   // 28: skerry.v1.TellCoordinatorsResponse
-	(*AttachRequest)(nil),              // 29: skerry.v1.AttachRequest
-	(*AttachResponse)(nil),             // 30: skerry.v1.AttachResponse
-	(*WatchWorkspacesRequest)(nil),     // 31: skerry.v1.WatchWorkspacesRequest
-	(*WatchWorkspacesResponse)(nil),    // 32: skerry.v1.WatchWorkspacesResponse
-	nil,                                // 33: skerry.v1.Runner.LabelsEntry
-	(*timestamppb.Timestamp)(nil),      // 34: google.protobuf.Timestamp
-	(*Workspace)(nil),                  // 35: skerry.v1.Workspace
+	(*Capacity)(nil),                   // 15: skerry.v1.Capacity
+	(*HostRoom)(nil),                   // 16: skerry.v1.HostRoom
+	(*DeviceCount)(nil),                // 17: skerry.v1.DeviceCount
+	(*RunnerDrain)(nil),                // 18: skerry.v1.RunnerDrain
+	(*WatchEndsRequest)(nil),           // 19: skerry.v1.WatchEndsRequest
+	(*WatchEndsResponse)(nil),          // 20: skerry.v1.WatchEndsResponse
+	(*ExecutionEnd)(nil),               // 21: skerry.v1.ExecutionEnd
+	(*FindExecutionRequest)(nil),       // 22: skerry.v1.FindExecutionRequest
+	(*FindExecutionResponse)(nil),      // 23: skerry.v1.FindExecutionResponse
+	(*CountLiveRequest)(nil),           // 24: skerry.v1.CountLiveRequest
+	(*CountLiveResponse)(nil),          // 25: skerry.v1.CountLiveResponse
+	(*RefreshCertificateRequest)(nil),  // 26: skerry.v1.RefreshCertificateRequest
+	(*RefreshCertificateResponse)(nil), // 27: skerry.v1.RefreshCertificateResponse
+	(*TellCoordinatorsRequest)(nil),    // 28: skerry.v1.TellCoordinatorsRequest
+	(*TellCoordinatorsResponse)(nil),   // 29: skerry.v1.TellCoordinatorsResponse
+	(*AttachRequest)(nil),              // 30: skerry.v1.AttachRequest
+	(*AttachResponse)(nil),             // 31: skerry.v1.AttachResponse
+	(*WatchWorkspacesRequest)(nil),     // 32: skerry.v1.WatchWorkspacesRequest
+	(*WatchWorkspacesResponse)(nil),    // 33: skerry.v1.WatchWorkspacesResponse
+	nil,                                // 34: skerry.v1.Runner.LabelsEntry
+	(*timestamppb.Timestamp)(nil),      // 35: google.protobuf.Timestamp
+	(*Workspace)(nil),                  // 36: skerry.v1.Workspace
+	(*Volume)(nil),                     // 37: skerry.v1.Volume
 }
 var file_skerry_v1_runner_proto_depIdxs = []int32{
 	2,  // 0: skerry.v1.ExplainPlacementResponse.candidates:type_name -> skerry.v1.PlacementCandidate
@@ -2260,51 +2434,54 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	14, // 4: skerry.v1.DrainRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 5: skerry.v1.RemoveRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 6: skerry.v1.ListRunnersResponse.runners:type_name -> skerry.v1.Runner
-	33, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
-	34, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
-	17, // 9: skerry.v1.Runner.drain:type_name -> skerry.v1.RunnerDrain
-	16, // 10: skerry.v1.Runner.devices:type_name -> skerry.v1.DeviceCount
-	15, // 11: skerry.v1.Runner.room:type_name -> skerry.v1.HostRoom
-	34, // 12: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
-	34, // 13: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
-	34, // 14: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
-	20, // 15: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
-	34, // 16: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
-	14, // 17: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
-	35, // 18: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
-	16, // 19: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
-	15, // 20: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
-	12, // 21: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
-	0,  // 22: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
-	4,  // 23: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
-	6,  // 24: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
-	8,  // 25: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
-	10, // 26: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
-	29, // 27: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
-	31, // 28: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
-	25, // 29: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
-	27, // 30: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
-	18, // 31: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
-	21, // 32: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
-	23, // 33: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
-	13, // 34: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
-	1,  // 35: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
-	5,  // 36: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
-	7,  // 37: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
-	9,  // 38: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
-	11, // 39: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
-	30, // 40: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
-	32, // 41: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
-	26, // 42: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
-	28, // 43: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
-	19, // 44: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
-	22, // 45: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
-	24, // 46: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
-	34, // [34:47] is the sub-list for method output_type
-	21, // [21:34] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	34, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
+	35, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
+	18, // 9: skerry.v1.Runner.drain:type_name -> skerry.v1.RunnerDrain
+	17, // 10: skerry.v1.Runner.devices:type_name -> skerry.v1.DeviceCount
+	16, // 11: skerry.v1.Runner.room:type_name -> skerry.v1.HostRoom
+	15, // 12: skerry.v1.Runner.capacity:type_name -> skerry.v1.Capacity
+	35, // 13: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
+	35, // 14: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
+	35, // 15: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
+	21, // 16: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
+	35, // 17: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
+	14, // 18: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
+	36, // 19: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	17, // 20: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
+	16, // 21: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
+	37, // 22: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
+	15, // 23: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
+	12, // 24: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
+	0,  // 25: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
+	4,  // 26: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
+	6,  // 27: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
+	8,  // 28: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
+	10, // 29: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
+	30, // 30: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
+	32, // 31: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
+	26, // 32: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
+	28, // 33: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
+	19, // 34: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
+	22, // 35: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
+	24, // 36: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
+	13, // 37: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
+	1,  // 38: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
+	5,  // 39: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
+	7,  // 40: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
+	9,  // 41: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
+	11, // 42: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
+	31, // 43: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
+	33, // 44: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
+	27, // 45: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
+	29, // 46: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
+	20, // 47: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
+	23, // 48: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
+	25, // 49: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
+	37, // [37:50] is the sub-list for method output_type
+	24, // [24:37] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runner_proto_init() }
@@ -2313,16 +2490,17 @@ func file_skerry_v1_runner_proto_init() {
 		return
 	}
 	file_skerry_v1_rule_proto_init()
+	file_skerry_v1_volume_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runner_proto_msgTypes[8].OneofWrappers = []any{}
-	file_skerry_v1_runner_proto_msgTypes[20].OneofWrappers = []any{}
+	file_skerry_v1_runner_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runner_proto_rawDesc), len(file_skerry_v1_runner_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -134,6 +134,8 @@ const (
 	// HeaderFamily is the agent at the top of the agent's parents, or the agent itself:
 	// what is shared out among agents is shared out among families.
 	HeaderFamily = "Skerry-Family"
+	// HeaderProject is the agent's project. It is empty if the agent has none.
+	HeaderProject = "Skerry-Project"
 	// HeaderOnlyKnown, when set, is why nothing new may be started: the schedule of
 	// the runner. A repeat of an idempotency key is answered all the same.
 	HeaderOnlyKnown = "Skerry-Only-Known"
@@ -181,3 +183,10 @@ const (
 	CopyBranch    = "branch"
 	CopyReplica   = "replica"
 )
+
+// AllProjects in Volume.Projects admits every agent.
+const AllProjects = "*"
+
+// APILevel is the generation of request fields that this runner understands.
+// Level 1 adds images, concurrency, live reads, resources, volumes and forks.
+const APILevel = 1

@@ -282,6 +282,43 @@ class DeleteArtifactResponse(Message):
     """What is left of it; unset: nothing."""
 
 
+class AgentDefaults(Message):
+    """AgentDefaults has the options of the same names in RunOptions and file requests."""
+
+    concurrent: bool | None = None
+
+    live: bool | None = None
+    """Does not apply to a read that names a snapshot or a branch."""
+
+    persistent_home: bool | None = None
+
+    checkpoint_every: str = ""
+
+    cpus: float = 0.0
+
+    memory: str = ""
+
+    shm: str = ""
+
+    volumes: Sequence[str] = ()
+
+
+class GetAgentDefaultsResponse(Message):
+    """GetAgentDefaultsResponse."""
+
+    agent: str = ""
+
+    defaults: AgentDefaults = unset(AgentDefaults)
+
+
+class SetAgentDefaultsResponse(Message):
+    """SetAgentDefaultsResponse."""
+
+    agent: str = ""
+
+    defaults: AgentDefaults = unset(AgentDefaults)
+
+
 class EnvironmentMove(Message):
     """EnvironmentMove."""
 
@@ -1393,6 +1430,121 @@ class GetFileProvenanceResponse(Message):
     """As of FileHistory."""
 
 
+class WorkspaceUsage(Message):
+    """WorkspaceUsage is what the head holds and may hold. Sizes are those of the
+    files, before deduplication and compression. A limit of 0 is none."""
+
+    bytes: int = 0
+
+    entries: int = 0
+    """Files, directories and symlinks."""
+
+    max_bytes: int = 0
+
+    max_entries: int = 0
+
+    over: str = ""
+    """"workspace_bytes" or "workspace_entries" when the head is over it."""
+
+
+class Replication(Message):
+    """Replication is how a workspace's head is copied, and how far."""
+
+    policy: str = ""
+    """In force: "none", "on_commit" or "interval"."""
+
+    interval_s: int = 0
+
+    target: str = ""
+    """Asked for; empty: any."""
+
+    runner: str = ""
+    """Runner that has the replica; empty: none."""
+
+    digest: str = ""
+
+    seq: int = 0
+
+    time: datetime.datetime | None = None
+
+    environments_digest: str = ""
+    """As in Workspace, for the environments that the replica has."""
+
+
+class Workspace(Message):
+    """Workspace is the persistent directory of one agent on one runner."""
+
+    id: str = ""
+
+    agent: str = ""
+
+    runner: str = ""
+
+    epoch: int = 0
+
+    head: Snapshot = unset(Snapshot)
+    """Latest committed snapshot; unset before the first."""
+
+    state: str = ""
+    """"ready", "needs_repair", "restoring" (after it was assigned anew) or "fenced" (a branch);
+    in lists also "unreachable" (its runner is not connected) and "lost" (its runner was removed or lost the data)."""
+
+    detail: str = ""
+    """Why it is not ready."""
+
+    usage: WorkspaceUsage = unset(WorkspaceUsage)
+    """Unset where the runner was not asked."""
+
+    replication: Replication = unset(Replication)
+
+    environments_digest: str = ""
+    """Changes whenever the workspace's environments change. Empty if it has none."""
+
+
+class Token(Message):
+    """Token."""
+
+    id: str = ""
+
+    role: str = ""
+
+    subject: str = ""
+
+    project: str = ""
+
+    description: str = ""
+
+    created: datetime.datetime | None = None
+
+    expires: datetime.datetime | None = None
+
+    revoked: datetime.datetime | None = None
+
+    network_policies: Sequence[str] = ()
+
+    permissions: Sequence[str] = ()
+    """Empty: all."""
+
+    runners: Sequence[str] = ()
+    """Empty: all."""
+
+    parent: str = ""
+    """The token that made it."""
+
+
+class ForkAgentResponse(Message):
+    """ForkAgentResponse."""
+
+    agent: Agent = unset(Agent)
+
+    workspace: Workspace = unset(Workspace)
+
+    token: Token = unset(Token)
+
+    secret: str = ""
+    """The child's bearer secret. It is returned only once."""
+
+
 class InboxEntry(Message):
     """InboxEntry."""
 
@@ -1747,6 +1899,26 @@ class HostRoom(Message):
     disk_free: int = 0
 
 
+class Capacity(Message):
+    """Capacity is what commands can reserve on a runner. Memory is in bytes."""
+
+    cpus: float = 0.0
+
+    cpus_free: float = 0.0
+    """Not requested by a running or waiting command."""
+
+    memory: int = 0
+
+    memory_free: int = 0
+
+    max_cpus: float = 0.0
+    """The most that one command may request."""
+
+    max_memory: int = 0
+
+    max_shm: int = 0
+
+
 class Runner(Message):
     """Runner is one runnerd."""
 
@@ -1795,6 +1967,9 @@ class Runner(Message):
     launch_problem: str = ""
     """Why the runner cannot start commands. It gets no new agents while this is set."""
 
+    capacity: Capacity = unset(Capacity)
+    """Unset while the runner is down."""
+
 
 class ListRunnersResponse(Message):
     """ListRunnersResponse."""
@@ -1817,7 +1992,7 @@ class PlacementRejection(Message):
     runner: str = ""
 
     reason: str = ""
-    """"down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "environment" or "workspace"."""
+    """"down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "resources", "environment" or "workspace"."""
 
     message: str = ""
 
@@ -1895,37 +2070,6 @@ class CancelTimerResponse(Message):
     """CancelTimerResponse."""
 
     timer: Timer = unset(Timer)
-
-
-class Token(Message):
-    """Token."""
-
-    id: str = ""
-
-    role: str = ""
-
-    subject: str = ""
-
-    project: str = ""
-
-    description: str = ""
-
-    created: datetime.datetime | None = None
-
-    expires: datetime.datetime | None = None
-
-    revoked: datetime.datetime | None = None
-
-    network_policies: Sequence[str] = ()
-
-    permissions: Sequence[str] = ()
-    """Empty: all."""
-
-    runners: Sequence[str] = ()
-    """Empty: all."""
-
-    parent: str = ""
-    """The token that made it."""
 
 
 class CreateTokenResponse(Message):
@@ -2128,75 +2272,30 @@ class ListTransferWorkspacesResponse(Message):
     workspaces: Sequence[TransferWorkspace] = ()
 
 
-class WorkspaceUsage(Message):
-    """WorkspaceUsage is what the head holds and may hold. Sizes are those of the
-    files, before deduplication and compression. A limit of 0 is none."""
+class Volume(Message):
+    """Volume is a directory of one runner. A command sees it at /data/NAME."""
 
-    bytes: int = 0
+    name: str = ""
 
-    entries: int = 0
-    """Files, directories and symlinks."""
+    writable: bool = False
 
-    max_bytes: int = 0
-
-    max_entries: int = 0
-
-    over: str = ""
-    """"workspace_bytes" or "workspace_entries" when the head is over it."""
-
-
-class Replication(Message):
-    """Replication is how a workspace's head is copied, and how far."""
-
-    policy: str = ""
-    """In force: "none", "on_commit" or "interval"."""
-
-    interval_s: int = 0
-
-    target: str = ""
-    """Asked for; empty: any."""
+    projects: Sequence[str] = ()
+    """Projects that may mount it; "*" means every agent. Only admins see this field."""
 
     runner: str = ""
-    """Runner that has the replica; empty: none."""
+    """Set by the coordinator."""
 
-    digest: str = ""
-
-    seq: int = 0
-
-    time: datetime.datetime | None = None
-
-    environments_digest: str = ""
-    """As in Workspace, for the environments that the replica has."""
+    description: str = ""
 
 
-class Workspace(Message):
-    """Workspace is the persistent directory of one agent on one runner."""
+class ListVolumesResponse(Message):
+    """ListVolumesResponse."""
 
-    id: str = ""
+    volumes: Sequence[Volume] = ()
+    """Sorted by name, then by runner."""
 
-    agent: str = ""
-
-    runner: str = ""
-
-    epoch: int = 0
-
-    head: Snapshot = unset(Snapshot)
-    """Latest committed snapshot; unset before the first."""
-
-    state: str = ""
-    """"ready", "needs_repair", "restoring" (after it was assigned anew) or "fenced" (a branch);
-    in lists also "unreachable" (its runner is not connected) and "lost" (its runner was removed or lost the data)."""
-
-    detail: str = ""
-    """Why it is not ready."""
-
-    usage: WorkspaceUsage = unset(WorkspaceUsage)
-    """Unset where the runner was not asked."""
-
-    replication: Replication = unset(Replication)
-
-    environments_digest: str = ""
-    """Changes whenever the workspace's environments change. Empty if it has none."""
+    unreachable_runners: Sequence[str] = ()
+    """Runners whose volumes are unknown because they are down."""
 
 
 class ListWorkspacesResponse(Message):

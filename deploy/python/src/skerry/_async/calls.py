@@ -215,6 +215,53 @@ class ArtifactService:
         )
 
 
+class DefaultsService:
+    """DefaultsService manages the options that apply when an agent's call omits them."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def get_agent_defaults(
+        self,
+        *,
+        agent: str = "",
+    ) -> m.GetAgentDefaultsResponse:
+        """GetAgentDefaults returns an agent's defaults.
+
+        agent: The caller if empty. An agent may name a descendant, and an admin any agent.
+        """
+        return await self._link.call(
+            "skerry.v1.DefaultsService/GetAgentDefaults",
+            {
+                "agent": agent or None,
+            },
+            m.GetAgentDefaultsResponse,
+        )
+
+    async def set_agent_defaults(
+        self,
+        *,
+        agent: str = "",
+        defaults: m.AgentDefaults | None = None,
+        unset: Sequence[str] = (),
+    ) -> m.SetAgentDefaultsResponse:
+        """SetAgentDefaults changes the given defaults and keeps the others.
+
+        agent: As in GetAgentDefaultsRequest.
+        defaults: Fields that are set replace the stored ones.
+        unset: Defaults to remove first, by field name, or "all".
+        """
+        return await self._link.call(
+            "skerry.v1.DefaultsService/SetAgentDefaults",
+            {
+                "agent": agent or None,
+                "defaults": defaults,
+                "unset": unset or None,
+            },
+            m.SetAgentDefaultsResponse,
+        )
+
+
 class EnvironmentService:
     """EnvironmentService manages Python and R environments on runners. A change creates a
     revision from the head, and the head moves only after that revision is built and
@@ -1086,6 +1133,41 @@ class FileService:
         )
 
 
+class ForkService:
+    """ForkService creates agents from snapshots."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def fork_agent(
+        self,
+        *,
+        name: str = "",
+        workspace: m.WorkspaceSelector | None = None,
+        snapshot: str = "",
+        runner: str = "",
+    ) -> m.ForkAgentResponse:
+        """ForkAgent creates a child of the caller whose workspace starts from a snapshot.
+        It returns when the files are in place. The child has the caller's permissions,
+        network policies and defaults, and may use the caller's environments.
+
+        name: Name of the new agent.
+        workspace: The workspace to copy. Default: the caller's.
+        snapshot: Snapshot digest. Default: the head.
+        runner: Runner of the new workspace. Default: that of the source.
+        """
+        return await self._link.call(
+            "skerry.v1.ForkService/ForkAgent",
+            {
+                "name": name or None,
+                "workspace": workspace,
+                "snapshot": snapshot or None,
+                "runner": runner or None,
+            },
+            m.ForkAgentResponse,
+        )
+
+
 class InboxService:
     """InboxService notifies an agent, once each, of finished executions that it has not
     seen, fired timers and finished transfers."""
@@ -1440,6 +1522,9 @@ class RunnerService:
         tier: str = "",
         npu: int = 0,
         policy: str = "",
+        cpus: float = 0.0,
+        memory: str = "",
+        volumes: Sequence[str] = (),
     ) -> m.ExplainPlacementResponse:
         """ExplainPlacement reports which runner a new workspace would get, and why others
         were rejected.
@@ -1449,6 +1534,7 @@ class RunnerService:
         tier: Least sandbox tier.
         npu: Free NPUs needed.
         policy: "spread" or "pack"; empty: the cluster's.
+        cpus: As in RunOptions.
         """
         return await self._link.call(
             "skerry.v1.RunnerService/ExplainPlacement",
@@ -1458,6 +1544,9 @@ class RunnerService:
                 "tier": tier or None,
                 "npu": npu or None,
                 "policy": policy or None,
+                "cpus": cpus or None,
+                "memory": memory or None,
+                "volumes": volumes or None,
             },
             m.ExplainPlacementResponse,
         )
@@ -1817,6 +1906,31 @@ class TransferService:
         )
 
 
+class VolumeService:
+    """VolumeService lists the host directories that commands can mount."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def list_volumes(
+        self,
+        *,
+        runner: str = "",
+    ) -> m.ListVolumesResponse:
+        """ListVolumes lists the volumes of the caller's project on the connected runners
+        that the token may use. Admins see all volumes.
+
+        runner: List only this runner's volumes.
+        """
+        return await self._link.call(
+            "skerry.v1.VolumeService/ListVolumes",
+            {
+                "runner": runner or None,
+            },
+            m.ListVolumesResponse,
+        )
+
+
 class WorkspaceService:
     """WorkspaceService manages workspaces and their committed history."""
 
@@ -2012,9 +2126,11 @@ class AsyncCalls:
     def __init__(self, link: AsyncLink) -> None:
         self.agents = AgentService(link)
         self.artifacts = ArtifactService(link)
+        self.defaults = DefaultsService(link)
         self.environments = EnvironmentService(link)
         self.executions = ExecutionService(link)
         self.files = FileService(link)
+        self.forks = ForkService(link)
         self.inbox = InboxService(link)
         self.npu = NPUService(link)
         self.outputs = OutputService(link)
@@ -2022,4 +2138,5 @@ class AsyncCalls:
         self.timers = TimerService(link)
         self.tokens = TokenService(link)
         self.transfers = TransferService(link)
+        self.volumes = VolumeService(link)
         self.workspaces = WorkspaceService(link)
