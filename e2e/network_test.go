@@ -128,7 +128,7 @@ func TestI2NetworkSurvivesKill9(t *testing.T) {
 	address := page(t)
 	d := newNetworkDev(t, address)
 	c := d.admin()
-	e := c.start(t, fetch(address)+`; echo ready; while [ ! -e /workspace/go ]; do f > got 2>&1; [ "$(cat got)" = "the page" ] && echo again || echo without; sleep 0.2; done`,
+	e := c.start(t, fetch(address)+`; echo ready; while [ ! -e /workspace/go ]; do (f) > got 2>&1 || true; [ "$(cat got)" = "the page" ] && echo again || echo without; sleep 0.2; done`,
 		&skerryv1.RunOptions{Network: "web"})
 	d.eventually("its first page", func() bool { return strings.Contains(c.log(t, e.Id, ""), "the page\nready\nagain\n") })
 	for range 2 {
