@@ -12,7 +12,8 @@ import (
 type dirWork struct {
 	ref    *dirRef
 	parent *dirWork
-	old    *dirNode // as it was the last time; nil if new
+	old    *dirNode   // as it was the last time; nil if new
+	base   *Directory // see baseEntries
 	id     statID
 	racy   bool
 	attrs  *attrs

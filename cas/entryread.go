@@ -79,7 +79,7 @@ func (w *walker) read(d *dirWork, fd, i int) {
 			n.racy = n.id.racy(now)
 			return
 		}
-		if try < readTries {
+		if try < readTries && !errors.Is(err, errBeingWritten) {
 			id, statErr := lstatAt(fd, n.name)
 			if statErr != nil {
 				d.lostRead(w, n, statErr)
@@ -98,12 +98,17 @@ func (w *walker) read(d *dirWork, fd, i int) {
 // there is a last reading is kept, marked as unstable.
 func (d *dirWork) lostRead(w *walker, n *node, err error) {
 	n.racy = true
+	reason, gone, fatal := classify(err)
+	if errors.Is(err, errBeingWritten) || (err == nil || reason == SkipChanged) && w.opt.Writers.active() {
+		w.giveBack(n.attrs.bytes())
+		*n = node{name: n.name, inFlux: true}
+		return
+	}
 	if err == nil {
 		n.file = firstNonNil(n.file)
 		n.file.unstable = true
 		return
 	}
-	reason, gone, fatal := classify(err)
 	switch {
 	case fatal != nil:
 		w.fail(fatal)
@@ -164,6 +169,9 @@ func (w *walker) readFileOnce(n *node, dirfd int) (bool, error) {
 	}
 	if n.id = statIDOf(&before); !n.id.isRegular() {
 		return false, unix.EINVAL
+	}
+	if w.opt.Writers.hasOpen(fd, before.Ino) {
+		return false, errBeingWritten
 	}
 	w.newFiles.Add(1)
 	was, h := n.chunks(), chunking.Holes{}

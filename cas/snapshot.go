@@ -22,6 +22,8 @@ type SnapshotOptions struct {
 	// TrustCache keeps the snapshot from reading a few of the files that the
 	// stat cache vouches for, chosen by chance, to make sure of it.
 	TrustCache bool
+	// Writers, if set, keeps half-written files out of the snapshot.
+	Writers *Writers
 
 	MaxFiles int64 // most entries of all kinds; 0: no limit
 	MaxBytes int64 // most bytes of all files' sizes, holes included; 0: no limit
@@ -74,6 +76,7 @@ func (s *Store) snapshot(ctx context.Context, dir *os.File, o SnapshotOptions) (
 	res.NewBytes, res.NewFiles = w.newBytes.Load(), w.newFiles.Load()
 	w.recheck.report(&res)
 	res.dropXattrs("", tree.attrs)
+	res.Unstable, res.UnstableTotal = w.unstable, w.unstableTotal
 	res.report(nil, tree)
 	return res, nil
 }

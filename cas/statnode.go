@@ -72,6 +72,8 @@ type node struct {
 	name string
 	id   statID
 	racy bool // must be read again
+	// inFlux marks it for keepStable, which replaces it before it is published.
+	inFlux bool
 
 	skip   SkipReason // not 0: recorded by name only
 	digest Digest     // of a file

@@ -76,6 +76,9 @@ func (w *walker) finish(d *dirWork) (*dirNode, error) {
 		return d.old, nil
 	}
 	d.own()
+	if err := w.keepStable(d); err != nil {
+		return nil, err
+	}
 	d.entries = slices.DeleteFunc(d.entries, func(n node) bool { return n.name == "" })
 	return w.build(d)
 }

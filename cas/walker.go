@@ -31,6 +31,9 @@ type walker struct {
 	links    atomic.Int64 // names with a link count over 1
 	recheck  recheck
 
+	unstable      []string // see keepStable
+	unstableTotal int64
+
 	noXattrs  atomic.Bool  // the file system has none
 	xattrRoom atomic.Int64 // bytes of them that may still be kept
 }

@@ -45,6 +45,9 @@ func TestMain(m *testing.M) {
 		if os.Getenv(faultBuildEnv) != "" {
 			ask, managers = (*faultReport).askEnvironment, []envmgr.Manager{shell{}}
 		}
+		if os.Getenv(faultOverlapEnv) != "" {
+			ask = (*faultReport).askOverlapping
+		}
 		if err := crashingDaemon(dir, managers, ask); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)

@@ -20,12 +20,9 @@ import (
 // Get gives the agent's execution as it is now. Another agent's is not found.
 func (e *Engine) Get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
 	if x := e.find(id); x != nil {
-		r := x.snapshot()
+		r := e.current(x)
 		if r.Agent != agent {
 			return nil, missing(id)
-		}
-		if r.State == skerryv1.StateQueued {
-			r.WaitingFor = cmp.Or(e.launcher.WaitingFor(id), e.slots.waitingFor(x))
 		}
 		if r.State == skerryv1.StateRunning {
 			r.Stdout, r.Stderr = e.output(id)
@@ -38,6 +35,15 @@ func (e *Engine) Get(ctx context.Context, agent, id string) (*skerryv1.Execution
 		return nil, missing(id)
 	}
 	return r, err
+}
+
+// current returns x's record with what it waits for.
+func (e *Engine) current(x *live) *skerryv1.Execution {
+	r := x.snapshot()
+	if r.State == skerryv1.StateQueued && r.WaitingFor == "" {
+		r.WaitingFor = cmp.Or(e.launcher.WaitingFor(r.Id), e.slots.waitingFor(x))
+	}
+	return r
 }
 
 // inputBytes asks the supervisor of an interactive execution how much input it
@@ -111,7 +117,7 @@ func (e *Engine) List(ctx context.Context, agent, state, before string, limit in
 		for _, r := range page {
 			before = r.Id
 			if x := e.find(r.Id); x != nil {
-				r = x.snapshot()
+				r = e.current(x)
 			}
 			if (state == "" || r.State == state) && len(all) < limit {
 				all = append(all, withoutText(r))
@@ -132,7 +138,7 @@ func (e *Engine) Everybody(state, before string, limit int) []*skerryv1.Executio
 	e.mu.Unlock()
 	var out []*skerryv1.Execution
 	for _, x := range all {
-		r := x.snapshot()
+		r := e.current(x)
 		if (state == "" || r.State == state) && (before == "" || r.Id < before) {
 			out = append(out, skerryv1.Outline(r))
 		}
@@ -146,7 +152,7 @@ func (e *Engine) Jobs(ctx context.Context, agent, before string, limit int) ([]*
 	all, err := e.journal.Jobs(ctx, agent, before, limit)
 	for i, r := range all {
 		if x := e.find(r.Id); x != nil {
-			r = x.snapshot()
+			r = e.current(x)
 		}
 		all[i] = withoutText(r)
 	}

@@ -1,5 +1,5 @@
-// Package execution runs commands: it accepts them durably, lets one at a time
-// into each workspace, starts a supervisor for each, and at the end commits the
+// Package execution runs commands: it accepts them durably, queues them
+// in each workspace, starts a supervisor for each, and at the end commits the
 // workspace and then the record. A restart of the daemon finds every one again.
 package execution
 
@@ -205,11 +205,11 @@ func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l L
 	if e.closed {
 		return nil, shuttingDown()
 	}
-	ticket, err := w.Queue()
+	record.Id = e.newID(ids.Execution)
+	ticket, err := w.Enqueue(l.claim(record.Id, false))
 	if err != nil {
 		return nil, err
 	}
-	record.Id = e.newID(ids.Execution)
 	record.State = skerryv1.StateQueued
 	record.Tier, record.Backend = e.launcher.Tier(), e.launcher.Backend()
 	record.Workspace, record.Epoch = w.ID, w.Epoch()

@@ -81,6 +81,10 @@ type Job struct {
 // acquires reports whether the launch needs Launcher.Acquire.
 func (l Launch) acquires() bool { return l.Devices != nil || l.Image != "" }
 
+func (l Launch) claim(id string, force bool) workspace.Claim {
+	return workspace.Claim{Access: workspace.AccessOf(l.Concurrent), Owner: "execution " + id, Force: force}
+}
+
 // uses tells whether the execution needs the revision's directory.
 func (l Launch) uses(revision string) bool {
 	return l.Environment == revision || l.Build != nil && l.Build.Tools == revision

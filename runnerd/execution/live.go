@@ -56,6 +56,11 @@ func (x *live) snapshot() *skerryv1.Execution {
 	r := proto.CloneOf(x.record)
 	if r.State == skerryv1.StateQueued {
 		r.QueuePosition = uint32(max(x.ticket.Position(), 0))
+		if blocker, avoidable := x.ticket.Blocker(); avoidable {
+			r.WaitingFor = blocker + ", which holds the workspace; set concurrent to run beside it"
+		} else if blocker != "" {
+			r.WaitingFor = blocker + " of the workspace"
+		}
 	}
 	return r
 }

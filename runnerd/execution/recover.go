@@ -11,7 +11,6 @@ import (
 
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -21,44 +20,71 @@ import (
 // started are queued in their old order, and those whose supervisor is gone
 // without a verdict become unknown. Nothing is run twice (I2, I3).
 func (e *Engine) Recover(ctx context.Context, workspaces map[string]*workspace.Workspace) error {
-	open, err := e.journal.Unfinished(ctx)
+	open, err := e.unfinished(ctx, workspaces)
 	if err != nil {
 		return fmt.Errorf("recover executions: %w", err)
 	}
-	if err := e.resumeIDs(ctx); err != nil {
+	if err := errors.Join(e.resumeIDs(ctx), e.markLost(ctx, open)); err != nil {
 		return err
 	}
-	rebooted, err := e.noteBoot(ctx)
-	if err != nil {
-		return err
-	}
-	disowned, err := e.journal.Meta(ctx, metaDisowned)
-	if err != nil {
-		return err
-	}
-	seen := map[string]bool{}
-	for _, o := range open {
-		ws := o.Record.Workspace
-		first := !seen[ws]
-		seen[ws] = true
-		lost := first && rebooted || o.Record.Id <= disowned
-		if first && !lost {
-			if lost, err = e.abandoned(o.Record.Id); err != nil {
-				return fmt.Errorf("recover execution %s: %w", o.Record.Id, err)
-			}
-		}
-		if err := e.recoverOne(ctx, o, workspaces[ws], first, lost); err != nil {
-			return fmt.Errorf("recover execution %s: %w", o.Record.Id, err)
+	for _, r := range open {
+		if err := e.inspect(ctx, r); err != nil {
+			return fmt.Errorf("recover execution %s: %w", r.record.Id, err)
 		}
 	}
 	for id, w := range workspaces {
-		if !seen[id] {
+		if len(w.Running.IDs()) == 0 {
 			if err := e.settle(w); err != nil {
 				return fmt.Errorf("recover workspace %s: %w", id, err)
 			}
 		}
 	}
+	// Nothing starts or commits until everything that is running has been counted.
+	var resumed []func()
+	for _, r := range open {
+		run, err := e.resume(r)
+		if err != nil {
+			return fmt.Errorf("recover execution %s: %w", r.record.Id, err)
+		}
+		resumed = append(resumed, run)
+	}
+	for _, run := range resumed {
+		e.wg.Go(run)
+	}
 	return nil
+}
+
+// recovered is an execution that an earlier daemon left open.
+type recovered struct {
+	record *skerryv1.Execution
+	launch Launch
+	w      *workspace.Workspace
+	// mayHaveStarted: it is concurrent, or the first ordered one of its workspace.
+	mayHaveStarted bool
+	lost           bool
+	handle         *supervisor.Handle // nil if it is lost or never started
+}
+
+func (e *Engine) unfinished(ctx context.Context, workspaces map[string]*workspace.Workspace) ([]*recovered, error) {
+	open, err := e.journal.Unfinished(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []*recovered
+	blocked := map[*workspace.Workspace]bool{}
+	for _, o := range open {
+		r := &recovered{record: o.Record, w: workspaces[o.Record.Workspace]}
+		if r.w == nil {
+			return nil, fmt.Errorf("%s: its workspace %s has no record", o.Record.Id, o.Record.Workspace)
+		}
+		if err := json.Unmarshal(o.Launch, &r.launch); err != nil {
+			return nil, fmt.Errorf("%s: read launch: %w", o.Record.Id, err)
+		}
+		r.mayHaveStarted = r.launch.Concurrent || !blocked[r.w]
+		blocked[r.w] = blocked[r.w] || !r.launch.Concurrent
+		all = append(all, r)
+	}
+	return all, nil
 }
 
 // metaDisowned holds the id of the last execution that a copied journal came with.
@@ -102,25 +128,34 @@ func (e *Engine) settle(w *workspace.Workspace) error {
 	return nil
 }
 
-// noteBoot tells whether the host was restarted since the last Recover. What
-// was not committed may then be lost in part, whatever files say: the first
-// open execution of each workspace may have run, and its outcome is unknown.
-// Those behind it cannot have started.
-func (e *Engine) noteBoot(ctx context.Context) (rebooted bool, err error) {
-	const key = "boot_id"
+// markLost finds the executions that may have run before a reboot or in another
+// copy of the data directory. Their files prove nothing, because they were not
+// synced. The list is saved with the boot id, in case this daemon crashes too.
+func (e *Engine) markLost(ctx context.Context, open []*recovered) error {
+	const bootKey, lostKey = "boot_id", "lost_in_reboot"
 	now, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return false, fmt.Errorf("recover executions: %w", err)
+		return fmt.Errorf("recover executions: %w", err)
 	}
-	before, err := e.journal.Meta(ctx, key)
-	if err != nil {
-		return false, err
+	meta := map[string]string{}
+	for _, key := range []string{bootKey, lostKey, metaDisowned} {
+		if meta[key], err = e.journal.Meta(ctx, key); err != nil {
+			return err
+		}
 	}
-	current := strings.TrimSpace(string(now))
-	if before == current {
-		return false, nil
+	boot := strings.TrimSpace(string(now))
+	rebooted := meta[bootKey] != "" && meta[bootKey] != boot
+	var lost []string
+	for _, r := range open {
+		id := r.record.Id
+		if r.lost = rebooted && r.mayHaveStarted || strings.Contains(meta[lostKey], id) || id <= meta[metaDisowned]; r.lost {
+			lost = append(lost, id)
+		}
 	}
-	return before != "", e.journal.SetMeta(ctx, map[string]string{key: current})
+	if meta[bootKey] == boot {
+		return nil
+	}
+	return e.journal.SetMeta(ctx, map[string]string{bootKey: boot, lostKey: strings.Join(lost, " ")})
 }
 
 // resumeIDs keeps new ids behind old ones though the clock went back.
@@ -139,55 +174,54 @@ func (e *Engine) resumeIDs(ctx context.Context) error {
 	return nil
 }
 
-func (e *Engine) recoverOne(ctx context.Context, o journal.Unfinished, w *workspace.Workspace, first, lost bool) error {
-	if w == nil {
-		return fmt.Errorf("its workspace %s has no record", o.Record.Workspace)
-	}
-	var l Launch
-	if err := json.Unmarshal(o.Launch, &l); err != nil {
-		return fmt.Errorf("read launch: %w", err)
-	}
-	if lost {
-		e.log.Warn("execution lost: the host was restarted or its directory removed", "execution", o.Record.Id)
-		return e.resume(w, o.Record, l, e.runLost)
-	}
-	h, state, err := e.attach(ctx, o.Record.Id)
-	if err != nil {
-		return err
-	}
-	if first && state == supervisor.StateNeverStarted {
-		if err := e.settle(w); err != nil {
+// inspect finds out whether an execution has started.
+func (e *Engine) inspect(ctx context.Context, r *recovered) (err error) {
+	id := r.record.Id
+	if r.mayHaveStarted && !r.lost {
+		if r.lost, err = e.abandoned(id); err != nil {
 			return err
 		}
 	}
-	if state == supervisor.StateNeverStarted {
-		e.log.Info("execution queued again", "execution", o.Record.Id)
-		return e.resume(w, o.Record, l, func(x *live) { e.run(x, nil) })
+	if r.lost {
+		e.log.Warn("execution lost: the host was restarted or its directory removed", "execution", id)
+		r.w.Running.Add(id)
+		return nil
 	}
-	e.log.Info("execution found again", "execution", o.Record.Id, "state", state)
-	if err := e.launcher.Resume(o.Record.Id, w, l); err != nil {
-		e.log.Error("execution continues without its network", "execution", o.Record.Id, "err", err)
-	}
-	o.Record.State = skerryv1.StateRunning
-	return e.resume(w, o.Record, l, func(x *live) {
-		x.found(h)
-		x.free = e.slots.occupy(x)
-		e.run(x, h)
-	})
-}
-
-// resume puts an execution back into its queue and goes on with it.
-func (e *Engine) resume(w *workspace.Workspace, record *skerryv1.Execution, l Launch, run func(*live)) error {
-	ticket, err := w.Requeue()
+	h, state, err := e.attach(ctx, id)
 	if err != nil {
 		return err
 	}
-	x := newLive(w, ticket, record, l)
-	e.mu.Lock()
-	e.live[record.Id] = x
-	e.mu.Unlock()
-	e.wg.Go(func() { run(x) })
+	if state == supervisor.StateNeverStarted {
+		e.log.Info("execution queued again", "execution", id)
+		return nil
+	}
+	e.log.Info("execution found again", "execution", id, "state", state)
+	if err := e.launcher.Resume(id, r.w, r.launch); err != nil {
+		e.log.Error("execution continues without its network", "execution", id, "err", err)
+	}
+	r.handle = h
+	r.w.Running.Add(id)
 	return nil
+}
+
+// resume puts an execution back into its queue and returns what continues it.
+func (e *Engine) resume(r *recovered) (run func(), err error) {
+	ticket, err := r.w.Enqueue(r.launch.claim(r.record.Id, true))
+	if err != nil {
+		return nil, err
+	}
+	x := newLive(r.w, ticket, r.record, r.launch)
+	if r.handle != nil {
+		x.found(r.handle)
+		x.free = e.slots.occupy(x)
+	}
+	e.mu.Lock()
+	e.live[r.record.Id] = x
+	e.mu.Unlock()
+	if r.lost {
+		return func() { e.runLost(x) }, nil
+	}
+	return func() { e.run(x, r.handle) }, nil
 }
 
 // runLost ends an execution of before a restart of the host.

@@ -30,7 +30,9 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 		defer x.free()
 		x.w.Running.Add(x.record.Id)
 		e.cfg.step("turn")
+		stop := e.checkpoints(x)
 		exit, ok := e.supervise(x, found)
+		stop()
 		if !ok {
 			return
 		}
@@ -266,31 +268,6 @@ func (e *Engine) forgetInputs(x *live) {
 	if len(x.launch.Stdin) > 0 {
 		// The supervisor made this file read-only, so only root could truncate it.
 		check(stdinFile, os.Remove(dir+"/"+stdinFile))
-	}
-}
-
-// commit retries until it succeeds or the engine closes. Between tries the
-// workspace waits for a repair; that may take long, so that it gives the slot
-// back first: a few such workspaces must not keep all others waiting.
-func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspace.Committed, bool) {
-	for {
-		c, err := x.w.Commit(e.ctx, "execution:"+x.record.Id)
-		if err == nil {
-			x.w.Running.Remove(x.record.Id)
-			return c, true
-		}
-		if e.ctx.Err() != nil {
-			return c, false
-		}
-		e.metrics.commitFailures.Inc()
-		x.update(func(r *skerryv1.Execution) {
-			r.Problem = "the command ended (" + string(exit.Kind) + ") but its workspace could not be committed: " + workspace.CommitCause(err) +
-				"; fix the cause, then run: skerry workspace repair"
-		})
-		freeSlot()
-		if !x.w.AwaitRepair(e.ctx) {
-			return c, false
-		}
 	}
 }
 

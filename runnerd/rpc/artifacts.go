@@ -153,7 +153,7 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 	if err != nil {
 		return nil, err
 	}
-	file, snapshot, err := files{s.Services}.change(ctx, w, path, "artifact:"+req.Msg.GetVersionId(), func() error {
+	file, snapshot, err := files{s.Services}.change(ctx, w, false, path, "artifact:"+req.Msg.GetVersionId(), func() error {
 		errs, err := w.Place(ctx, []workspace.Placement{{Path: path, Entry: entry}}, req.Msg.GetIfExists() == workspace.IfExistsOverwrite)
 		if err != nil {
 			return err

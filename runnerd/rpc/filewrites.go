@@ -38,7 +38,7 @@ func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.Writ
 	if _, err := staged.Write(content); err != nil {
 		return nil, err
 	}
-	file, snapshot, err := s.change(ctx, w, write.Path, "write:"+write.Path, func() error { return staged.Install(ctx, write) })
+	file, snapshot, err := s.change(ctx, w, req.Msg.GetConcurrent(), write.Path, "write:"+write.Path, func() error { return staged.Install(ctx, write) })
 	if err != nil {
 		return nil, err
 	}
@@ -47,8 +47,8 @@ func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.Writ
 
 // change takes the workspace's lease, has the file at asked put in and commits,
 // with source as what made it.
-func (s files) change(ctx context.Context, w *workspace.Workspace, asked, source string, put func() error) (*skerryv1.FileInfo, *skerryv1.Snapshot, error) {
-	release, err := lease(ctx, w)
+func (s files) change(ctx context.Context, w *workspace.Workspace, concurrent bool, asked, source string, put func() error) (*skerryv1.FileInfo, *skerryv1.Snapshot, error) {
+	release, err := lease(ctx, w, fileWrite(concurrent))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -67,41 +67,13 @@ func (s files) change(ctx context.Context, w *workspace.Workspace, asked, source
 		return nil, nil, err
 	}
 	entry, path, err := v.Lookup(ctx, asked, false)
+	if err != nil && len(w.Running.IDs()) > 0 { // one of them has already moved or removed it
+		return &skerryv1.FileInfo{Path: workspace.Display(asked), Type: "file"}, committed.Snapshot, nil //nolint:nilerr // the write succeeded
+	}
 	if err != nil {
 		return nil, nil, err
 	}
 	return workspace.FileInfo(path, entry), committed.Snapshot, nil
-}
-
-// lease waits a bounded time for the workspace to have no other writer.
-func lease(ctx context.Context, w *workspace.Workspace) (release func(), err error) {
-	if err := w.Admit(ctx); err != nil {
-		return nil, err
-	}
-	return leaseAnyway(ctx, w)
-}
-
-// leaseAnyway is lease where the host need not have room.
-func leaseAnyway(ctx context.Context, w *workspace.Workspace) (release func(), err error) {
-	ticket, err := w.Queue()
-	if err != nil {
-		return nil, err
-	}
-	waiting, cancel := context.WithTimeout(ctx, leaseWait)
-	defer cancel()
-	if err := ticket.Wait(waiting); err != nil {
-		ticket.Release()
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-		return nil, problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait for the running execution or cancel it, then try again",
-			"an execution holds the workspace; waited %s", leaseWait).Retry()
-	}
-	if err := w.Writable(); err != nil {
-		ticket.Release()
-		return nil, err
-	}
-	return ticket.Release, nil
 }
 
 // UploadFile implements FileService. The content is received beside the
@@ -140,7 +112,7 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 		return nil, err
 	}
 	received := staged.Bytes
-	file, snapshot, err := s.change(ctx, w, write.Path, "upload:"+write.Path, func() error { return staged.Install(ctx, write) })
+	file, snapshot, err := s.change(ctx, w, header.GetConcurrent(), write.Path, "upload:"+write.Path, func() error { return staged.Install(ctx, write) })
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +140,7 @@ func (s files) DeleteFile(ctx context.Context, req *connect.Request[skerryv1.Del
 		}
 		return connect.NewResponse(&skerryv1.DeleteFileResponse{}), nil
 	}
-	release, err := leaseAnyway(ctx, w)
+	release, err := leaseAnyway(ctx, w, fileWrite(req.Msg.GetConcurrent()))
 	if err != nil {
 		return nil, err
 	}
@@ -194,7 +166,7 @@ func (s files) EditFile(ctx context.Context, req *connect.Request[skerryv1.EditF
 		return nil, err
 	}
 	var count int
-	file, snapshot, err := s.change(ctx, w, edit.Path, "edit:"+edit.Path, func() (err error) {
+	file, snapshot, err := s.change(ctx, w, req.Msg.GetConcurrent(), edit.Path, "edit:"+edit.Path, func() (err error) {
 		count, err = w.Edit(ctx, edit)
 		return err
 	})
@@ -217,7 +189,7 @@ func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.Uplo
 		return nil, err
 	}
 	defer archive.Close()
-	release, err := lease(ctx, w)
+	release, err := lease(ctx, w, fileWrite(h.GetConcurrent()))
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"path"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -38,10 +40,13 @@ func (s files) GetFileProvenance(ctx context.Context, req *connect.Request[skerr
 		out.Source = unknownSource
 		if len(found) > 0 && found[0].Change != workspace.FileKept {
 			out.Source = found[0].GetRevision().GetSourceKind()
+			if ambiguous(found[0].GetRevision(), req.Msg.Path) {
+				out.Source = "overlapping"
+			}
 		}
 	}
 	for _, r := range found {
-		origin, err := s.origin(ctx, w.Agent, r)
+		origin, err := s.origin(ctx, w.Agent, req.Msg.Path, r)
 		if err != nil {
 			return nil, err
 		}
@@ -69,23 +74,34 @@ func headFile(ctx context.Context, w *workspace.Workspace, path string) (*skerry
 
 // origin adds what the runner knows of who made a revision. What made the oldest
 // one that is kept is not known.
-func (s files) origin(ctx context.Context, agent string, r *skerryv1.FileRevision) (*skerryv1.FileOrigin, error) {
+func (s files) origin(ctx context.Context, agent, path string, r *skerryv1.FileRevision) (*skerryv1.FileOrigin, error) {
 	out := &skerryv1.FileOrigin{Revision: r}
 	if r.Change == workspace.FileKept {
 		return out, nil
 	}
-	switch id := r.GetRevision().GetSource(); r.GetRevision().GetSourceKind() {
-	case "execution":
+	revision := r.GetRevision()
+	uncertain := ambiguous(revision, path)
+	if revision.GetSourceKind() == "transfer" {
+		out.Transfer = &skerryv1.TransferOrigin{TransferId: revision.GetSource()}
+	}
+	for _, id := range workspace.Authors(revision) {
 		e, err := s.engine.Get(ctx, agent, id)
-		if problem.Of(err).GetReason() == problem.NotFound {
-			return out, nil // its record is not kept any more
-		}
-		if err != nil {
+		if err != nil && problem.Of(err).GetReason() != problem.NotFound { // records expire
 			return nil, err
 		}
-		out.Execution = &skerryv1.ExecutionOrigin{ExecutionId: e.Id, Command: e.Command, Environment: e.Environment, Runner: e.Runner, State: e.State}
-	case "transfer":
-		out.Transfer = &skerryv1.TransferOrigin{TransferId: id}
+		author := &skerryv1.ExecutionOrigin{ExecutionId: id, Command: e.GetCommand(), Environment: e.GetEnvironment(), Runner: e.GetRunner(), State: e.GetState()}
+		if uncertain {
+			out.Overlapping = append(out.Overlapping, author)
+		} else if e != nil && id == revision.GetSource() {
+			out.Execution = author
+		}
 	}
 	return out, nil
+}
+
+// ambiguous reports whether something other than a revision's source may have
+// changed the path.
+func ambiguous(r *skerryv1.Revision, name string) bool {
+	named := slices.Contains([]string{"write", "edit", "upload", "delete"}, r.GetSourceKind()) && path.Clean(r.GetSource()) == path.Clean(name)
+	return len(r.GetOverlapping()) > 0 && !named
 }

@@ -119,7 +119,7 @@ func (s workspaces) RestoreWorkspace(ctx context.Context, req *connect.Request[s
 	if err != nil {
 		return nil, err
 	}
-	release, err := lease(ctx, w)
+	release, err := lease(ctx, w, workspace.Claim{Access: workspace.Exclusive, Owner: "a restore"})
 	if err != nil {
 		return nil, err
 	}

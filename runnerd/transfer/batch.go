@@ -111,32 +111,41 @@ func (j *job) whenStopped(admit bool) <-chan struct{} {
 }
 
 func (j *job) lane(w *workspace.Workspace, admit bool) (release func(), err error) {
-	queue := w.Queue
-	if !admit {
-		queue = w.Requeue
-	}
-	ticket, err := queue()
+	ticket, err := w.Enqueue(workspace.Claim{Access: workspace.Ordered, Owner: "transfer " + j.id, Force: !admit})
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-ticket.Admitted():
-	case <-j.m.ctx.Done():
+	if ok, err := j.awaitTicket(ticket, admit); !ok {
 		ticket.Release()
-		return nil, errStopping
-	case <-j.whenStopped(admit):
-		ticket.Release()
-		return nil, nil
+		return nil, err
+	}
+	lock := w.LockCommits()
+	release = func() { lock.Release(); ticket.Release() }
+	if ok, err := j.awaitTicket(lock, admit); !ok {
+		release()
+		return nil, err
 	}
 	check := func() error { return w.Admit(j.m.ctx) }
 	if !admit {
 		check = func() error { return settledDown(w) }
 	}
 	if err := check(); err != nil {
-		ticket.Release()
+		release()
 		return nil, err
 	}
-	return ticket.Release, nil
+	return release, nil
+}
+
+// awaitTicket returns false without an error if the transfer is cancelled.
+func (j *job) awaitTicket(ticket *workspace.Ticket, admit bool) (bool, error) {
+	select {
+	case <-ticket.Admitted():
+		return true, nil
+	case <-j.m.ctx.Done():
+		return false, errStopping
+	case <-j.whenStopped(admit):
+		return false, nil
+	}
 }
 
 // settledDown: what lies in the directory is committed. A branch may be looked
@@ -165,6 +174,9 @@ func (j *job) write(tree *treeReader, files []journal.TransferFile) error {
 	}
 	defer release()
 	ctx := context.WithoutCancel(j.m.ctx)
+	if err := w.CatchUp(ctx); err != nil {
+		return err
+	}
 	b := journal.Batch{Base: w.Head().Commit.String(), From: files[0].Seq, To: files[len(files)-1].Seq}
 	if err := j.m.journal.BeginBatch(ctx, j.id, b); err != nil {
 		return err
@@ -177,7 +189,7 @@ func (j *job) write(tree *treeReader, files []journal.TransferFile) error {
 	if err := j.commit(w, errs); err != nil {
 		return err // the next start finds out
 	}
-	return j.outcomes(w.Head().Tree, tree, files, errs)
+	return j.outcomes(w, tree, files, errs)
 }
 
 func all(n int, err error) []error {
@@ -237,8 +249,8 @@ func (j *job) commit(w *workspace.Workspace, errs []error) error {
 
 // outcomes records what became of a batch: completed is what the committed tree
 // contains.
-func (j *job) outcomes(committed cas.Digest, tree *treeReader, files []journal.TransferFile, errs []error) error {
-	head := newTreeReader(j.m.store, committed)
+func (j *job) outcomes(w *workspace.Workspace, tree *treeReader, files []journal.TransferFile, errs []error) error {
+	head := newTreeReader(j.m.store, w.Head().Tree)
 	ctx := context.WithoutCancel(j.m.ctx)
 	done := make([]journal.TransferFile, 0, len(files))
 	for i, f := range files {
@@ -248,9 +260,12 @@ func (j *job) outcomes(committed cas.Digest, tree *treeReader, files []journal.T
 			if err != nil {
 				return err
 			}
-			if ok {
+			switch {
+			case ok:
 				f.State = skerryv1.StateCompleted
-			} else {
+			case len(w.Running.IDs()) > 0:
+				errs[i] = problem.New(0, problem.FileConflict, "start another transfer", "a running command changed it")
+			default:
 				errs[i] = problem.New(0, problem.Internal, "start another transfer", "the commit does not contain it")
 			}
 		}

@@ -12,9 +12,8 @@ import (
 )
 
 // settleLeft finds out what became of the batch that was under way when the
-// daemon stopped. It was written with the lane held, and what a crash leaves in
-// a directory is committed before anybody else gets the lane: so the commit
-// that follows the batch's base tells, and if there is none nothing was written.
+// daemon stopped. No other commit could be made while it was written, so the
+// commit that follows its base tells, and if there is none nothing was written.
 func (j *job) settleLeft() error {
 	w, release, err := j.enter(false)
 	if err != nil {
@@ -22,6 +21,9 @@ func (j *job) settleLeft() error {
 	}
 	defer release()
 	ctx := context.WithoutCancel(j.m.ctx)
+	if err := w.CatchUp(ctx); err != nil { // recovery commits only idle workspaces
+		return err
+	}
 	files, err := j.leftFiles(ctx)
 	if err != nil {
 		return err

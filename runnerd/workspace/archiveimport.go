@@ -149,6 +149,9 @@ func (im *Import) refuse(item Placement, why error) {
 // Install unpacks every entry that it can and reports the others. The caller
 // holds the workspace's write lease, and commits.
 func (im *Import) Install(ctx context.Context, overwrite bool) (*skerryv1.ArchiveSummary, error) {
+	if err := im.w.CatchUp(ctx); err != nil {
+		return nil, err
+	}
 	errs, err := im.w.Place(ctx, im.items, overwrite)
 	if err != nil {
 		return nil, err

@@ -14,8 +14,8 @@ import (
 )
 
 // Delete takes the path asked out of the directory, with everything below it if
-// recursive. The caller holds the lane, or the workspace needs repair, so that no
-// process writes: this is how an agent makes room when a command of its own has
+// recursive. The caller holds the lane, or the workspace needs repair:
+// this is how an agent makes room when a command of its own has
 // filled the disk and no other may start. It commits nothing.
 func (w *Workspace) Delete(asked string, recursive bool) error {
 	p, err := CleanPath("path", asked)

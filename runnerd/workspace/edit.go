@@ -39,8 +39,7 @@ func (w *Workspace) CheckEdit(e Edit) error {
 	return nil
 }
 
-// Edit replaces the text and says how many times. The caller holds the lane, so
-// that nobody else writes meanwhile.
+// Edit replaces the text and says how many times. The caller holds the lane.
 func (w *Workspace) Edit(ctx context.Context, e Edit) (int, error) {
 	if err := w.CheckEdit(e); err != nil {
 		return 0, err
@@ -49,7 +48,8 @@ func (w *Workspace) Edit(ctx context.Context, e Edit) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	content, err := w.readToEdit(p)
+	var read unix.Stat_t
+	content, err := w.readToEdit(p, &read)
 	if err != nil {
 		return 0, err
 	}
@@ -65,6 +65,7 @@ func (w *Workspace) Edit(ctx context.Context, e Edit) (int, error) {
 	if _, err := staged.Write(content); err != nil {
 		return 0, err
 	}
+	staged.edited = &read
 	return count, staged.Install(ctx, Write{Path: p, IfExists: IfExistsOverwrite})
 }
 
@@ -91,7 +92,7 @@ func (e Edit) apply(content []byte) ([]byte, int, error) {
 
 // readToEdit reads a regular file beneath the workspace. Its last component is
 // not followed, as no write does.
-func (w *Workspace) readToEdit(p string) ([]byte, error) {
+func (w *Workspace) readToEdit(p string, is *unix.Stat_t) ([]byte, error) {
 	root, err := os.OpenRoot(w.Tree())
 	if err != nil {
 		return nil, fmt.Errorf("open workspace: %w", err)
@@ -105,8 +106,7 @@ func (w *Workspace) readToEdit(p string) ([]byte, error) {
 	if err := w.checkResolved(root, parent, path.Base(p)); err != nil {
 		return nil, err
 	}
-	var is unix.Stat_t
-	if err := unix.Fstatat(int(parent.Fd()), path.Base(p), &is, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+	if err := unix.Fstatat(int(parent.Fd()), path.Base(p), is, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return nil, pathError(err)
 	}
 	switch {
@@ -117,7 +117,7 @@ func (w *Workspace) readToEdit(p string) ([]byte, error) {
 	case is.Size > MaxEdited:
 		return nil, problem.Limit("path", fmt.Sprintf("%d bytes a file", MaxEdited), "change the file by a command, for example sed")
 	}
-	file, err := openSame(int(parent.Fd()), path.Base(p), &is)
+	file, err := openSame(int(parent.Fd()), path.Base(p), unix.O_RDONLY, is)
 	if err != nil {
 		return nil, err
 	}

@@ -236,6 +236,6 @@ func changeOf(before, now *cas.Entry) string {
 
 // RevisionOf shows a commit.
 func RevisionOf(c cas.Commit) *skerryv1.Revision {
-	kind, source, _ := strings.Cut(c.Source, ":")
-	return &skerryv1.Revision{Time: timestamppb.New(c.Time), SourceKind: kind, Source: Display(source), Snapshot: headProto(c)}
+	kind, source, overlapping := parseSource(c.Source)
+	return &skerryv1.Revision{Time: timestamppb.New(c.Time), SourceKind: kind, Source: Display(source), Snapshot: headProto(c), Overlapping: overlapping}
 }

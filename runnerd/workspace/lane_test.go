@@ -14,7 +14,7 @@ func TestLaneAdmitsInOrder(t *testing.T) {
 		var order []int
 		done := make(chan struct{})
 		for i := range 20 {
-			ticket, err := l.take(false)
+			ticket, err := l.take(Claim{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -41,10 +41,10 @@ func TestLaneAdmitsInOrder(t *testing.T) {
 
 func TestLaneGivingUpAPlaceAdmitsTheNext(t *testing.T) {
 	l := &lane{most: 3}
-	a, _ := l.take(false)
-	b, _ := l.take(false)
-	c, _ := l.take(false)
-	if _, err := l.take(false); !errors.Is(err, ErrQueueFull) {
+	a, _ := l.take(Claim{})
+	b, _ := l.take(Claim{})
+	c, _ := l.take(Claim{})
+	if _, err := l.take(Claim{}); !errors.Is(err, ErrQueueFull) {
 		t.Fatalf("fourth ticket: %v, want ErrQueueFull", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

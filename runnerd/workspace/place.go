@@ -247,6 +247,7 @@ func (p *placer) putOne(item Placement, made string) error {
 		return p.mkdir(parent, name, item.Entry.Mode)
 	}
 	dir := int(parent.Fd())
+	p.w.markComplete(unix.AT_FDCWD, made)
 	err = atomicfile.RenameNoReplace(unix.AT_FDCWD, made, dir, name)
 	if !errors.Is(err, fs.ErrExist) {
 		return err

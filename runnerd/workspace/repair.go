@@ -21,7 +21,7 @@ func (w *Workspace) Repair(ctx context.Context) error {
 	if w.Writable() == nil {
 		return nil
 	}
-	ticket, err := w.Requeue()
+	ticket, err := w.Enqueue(Claim{Access: Concurrent, Owner: "a repair", Force: true})
 	if err != nil {
 		return err
 	}
@@ -31,6 +31,15 @@ func (w *Workspace) Repair(ctx context.Context) error {
 	case <-w.repair:
 		return w.afterRetry(ctx, tried)
 	case <-ticket.admitted:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	lock := w.LockCommits()
+	defer lock.Release()
+	select {
+	case <-w.repair:
+		return w.afterRetry(ctx, tried)
+	case <-lock.admitted:
 		_, err := w.Commit(ctx, "repair:")
 		return err
 	case <-ctx.Done():
@@ -53,4 +62,22 @@ func (w *Workspace) commitTried() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.tried
+}
+
+// AwaitLock waits for a ticket of LockCommits, unless the workspace stops being
+// Writable: the lock's holder may then keep it until a repair.
+func (w *Workspace) AwaitLock(ctx context.Context, lock *Ticket) error {
+	for {
+		tried := w.commitTried()
+		if err := w.Writable(); err != nil {
+			return err
+		}
+		select {
+		case <-lock.admitted:
+			return w.Writable()
+		case <-tried:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
 }

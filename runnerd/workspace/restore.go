@@ -147,7 +147,7 @@ func (w *Workspace) movable(dir *os.File, name string) (uint32, error) {
 		return 0, nil
 	}
 	mode := st.Mode & 0o777
-	if err := unix.Fchmodat(int(dir.Fd()), name, mode|owner, 0); err != nil {
+	if err := chmodDir(dir, name, mode|owner); err != nil {
 		return 0, pathError(err)
 	}
 	return mode, nil

@@ -1,17 +1,14 @@
-// Package workspace keeps the directories of agents on a runner: one writer at
-// a time in the order of asking, every change committed to the content store,
+// Package workspace keeps the directories of agents on a runner: writers
+// admitted in the order of asking, every change committed to the content store,
 // writes by the daemon held beneath the directory by the kernel.
 package workspace
 
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
 	"os"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -35,6 +32,8 @@ type Workspace struct {
 	dir     string // holds "tree" and "tmp"
 	manager *Manager
 	lane    lane
+	// committing is the queue of LockCommits.
+	committing lane
 	// repair hands a Repair over to a writer whose commit failed.
 	repair chan struct{}
 	// tally of what the directory takes of the disk.
@@ -42,23 +41,29 @@ type Workspace struct {
 	// aside: the directory, head and record now belong to a later epoch.
 	aside atomic.Bool
 
-	mu     sync.Mutex
-	tried  chan struct{} // closed and renewed at the end of each Commit
-	epoch  uint64
-	head   cas.Head
-	last   cas.Commit // that head names
-	over   *Over      // by what the directory took of the disk at the last measure
-	state  string
-	detail string
-	from   cas.Commit // what an adopted workspace's first commit goes on from
+	mu       sync.Mutex
+	tried    chan struct{} // closed and renewed at the end of each Commit
+	epoch    uint64
+	head     cas.Head
+	last     cas.Commit // that head names
+	over     *Over      // by what the directory took of the disk at the last measure
+	state    string
+	detail   string
+	from     cas.Commit      // what an adopted workspace's first commit goes on from
+	complete map[uint64]bool // see markComplete
 }
 
 // Tree is the host path of the directory that sandboxes see as /workspace.
 func (w *Workspace) Tree() string { return w.dir + "/tree" }
 
-// Queue takes a place among the writers without waiting.
-func (w *Workspace) Queue() (*Ticket, error) {
-	t, err := w.lane.take(false)
+const exclusiveOwner = "a restore, move or recovery"
+
+// Queue takes a place as the only writer without waiting.
+func (w *Workspace) Queue() (*Ticket, error) { return w.Enqueue(Claim{Owner: exclusiveOwner}) }
+
+// Enqueue takes a place among the writers without waiting.
+func (w *Workspace) Enqueue(c Claim) (*Ticket, error) {
+	t, err := w.lane.take(c)
 	if errors.Is(err, ErrQueueFull) {
 		return nil, problem.New(connect.CodeResourceExhausted, problem.WorkspaceQueueFull, "wait for some to end, or cancel them",
 			"%d executions and writes wait for this workspace already (limit workspace_queue)", w.lane.most).Retry()
@@ -68,7 +73,9 @@ func (w *Workspace) Queue() (*Ticket, error) {
 
 // Requeue takes a place for what was accepted before a restart, also when the
 // bound has been lowered since.
-func (w *Workspace) Requeue() (*Ticket, error) { return w.lane.take(true) }
+func (w *Workspace) Requeue() (*Ticket, error) {
+	return w.Enqueue(Claim{Owner: exclusiveOwner, Force: true})
+}
 
 // Head gives the latest committed snapshot; zero before the first.
 func (w *Workspace) Head() cas.Head {
@@ -138,124 +145,6 @@ func headProto(c cas.Commit) *skerryv1.Snapshot {
 		Files: uint64(c.Stats.Files), Bytes: uint64(c.Stats.Bytes), SkippedCount: uint32(c.Stats.Skipped)}
 }
 
-// Committed is what a commit did.
-type Committed struct {
-	Snapshot *skerryv1.Snapshot
-	Changes  *skerryv1.Changes
-	// Over is the quota that the snapshot passes; nil when it passes none.
-	Over *Over
-}
-
-// Commit snapshots the directory, makes the snapshot durable as the head and
-// tells what changed. The caller holds the lane and no process writes any more.
-// Committing the same source again, after a crash, gives the first result's
-// snapshot. A failure leaves the files as they are and the workspace refusing
-// writers until Repair.
-func (w *Workspace) Commit(ctx context.Context, source string) (Committed, error) {
-	defer w.noteTried()
-	if w.aside.Load() {
-		return Committed{}, fencedError(w.ID)
-	}
-	c, err := w.commit(ctx, source)
-	if err != nil {
-		w.manager.log.Error("commit failed", "workspace", w.ID, "source", source, "err", err)
-		w.setState(ctx, skerryv1.WorkspaceNeedsRepair, CommitCause(err))
-		return Committed{}, fmt.Errorf("commit workspace %s: %w", w.ID, err)
-	}
-	if w.Writable() != nil && !w.Fenced() {
-		w.setState(ctx, skerryv1.WorkspaceReady, "")
-	}
-	w.manager.publish(w)
-	return c, nil
-}
-
-func (w *Workspace) commit(ctx context.Context, source string) (Committed, error) {
-	began := time.Now()
-	before, epoch := w.Head(), w.Epoch()
-	dir, err := w.openTree()
-	if err != nil {
-		return Committed{}, err
-	}
-	defer func() { _ = dir.Close() }()
-	store := w.manager.store
-	shot, head, err := w.record(ctx, dir, cas.CommitRequest{Head: w.ID, Expect: before.Commit, Epoch: epoch, Source: source, Time: began, From: w.origin()})
-	if err != nil {
-		return Committed{}, err
-	}
-	w.manager.cfg.step("head moved")
-	last, err := store.ReadCommit(ctx, head.Commit)
-	if err != nil {
-		return Committed{}, err
-	}
-	// What this commit recorded as its parent, also when it was made already
-	// before a crash.
-	var paths touched
-	changes, err := changes(ctx, store, last.ParentTree, head.Tree, w.manager.cfg.MaxChangedPaths, paths.add)
-	if err != nil {
-		return Committed{}, err
-	}
-	w.notePaths(last.Digest, last.Parent, paths)
-	w.mu.Lock()
-	w.head, w.last = head, last
-	w.mu.Unlock()
-	w.manager.metrics.commits.Observe(time.Since(began).Seconds())
-	over := w.manager.cfg.Quota.over(last.Stats)
-	_, taken, err := w.measure(dir)
-	if err != nil { // no reason to refuse writers
-		w.manager.log.Warn("workspace not measured", "workspace", w.ID, "err", err)
-	}
-	if over == nil {
-		over = taken
-	}
-	return Committed{Snapshot: snapshotProto(last, shot), Changes: changes, Over: over}, nil
-}
-
-// record snapshots the directory and commits the snapshot. One that is not
-// committed while two collections go by may be collected: it is then taken anew.
-func (w *Workspace) record(ctx context.Context, dir *os.File, req cas.CommitRequest) (cas.SnapshotResult, cas.Head, error) {
-	const most = 3
-	for try := 1; ; try++ {
-		shot, err := w.manager.store.Snapshot(ctx, dir, cas.SnapshotOptions{CacheKey: w.ID})
-		if err != nil {
-			return shot, cas.Head{}, err
-		}
-		w.manager.metrics.mismatches.Add(float64(shot.CacheMismatches))
-		if shot.UnstableTotal > 0 {
-			return shot, cas.Head{}, &unstableError{shot.UnstableTotal, shot.Unstable}
-		}
-		w.manager.cfg.step("snapshot taken")
-		req.Tree, req.Stats = shot.Tree, shot.TreeStats
-		head, err := w.manager.store.Commit(ctx, req)
-		if !errors.Is(err, cas.ErrNotFound) || try == most {
-			return shot, head, err
-		}
-		w.manager.log.Warn("snapshot was collected before it was committed, taken again", "workspace", w.ID)
-	}
-}
-
-// Settle commits what a crash left between a write and its commit, as a
-// revision of its own; it does nothing when the directory is as the head has it.
-// The caller holds the lane. A workspace that waits for a repair is left to it.
-func (w *Workspace) Settle(ctx context.Context) error {
-	if w.Writable() != nil {
-		return nil //nolint:nilerr // left to Repair
-	}
-	dir, err := w.openTree()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = dir.Close() }()
-	shot, err := w.manager.store.Snapshot(ctx, dir, cas.SnapshotOptions{CacheKey: w.ID})
-	if err != nil {
-		return err
-	}
-	if head := w.Head(); shot.Tree == head.Tree || (head.Seq == 0 && shot.TreeStats == cas.TreeStats{}) {
-		return nil
-	}
-	_, err = w.Commit(ctx, "recovery:")
-	return err
-}
-
 // openTree opens the directory, which belongs to the agent: where the daemon is
 // an ordinary user, a chmod by the agent could lock it out.
 func (w *Workspace) openTree() (*os.File, error) {
@@ -295,21 +184,3 @@ func (w *Workspace) setState(ctx context.Context, state, detail string) {
 	}
 	w.manager.publish(w)
 }
-
-func snapshotProto(c cas.Commit, shot cas.SnapshotResult) *skerryv1.Snapshot {
-	s := headProto(c)
-	for _, skipped := range shot.Skipped[:min(len(shot.Skipped), mostReported)] {
-		s.Skipped = append(s.Skipped, &skerryv1.Skipped{Path: Display(skipped.Path), Kind: skipped.Kind.String(), Reason: skipped.Reason.String()})
-	}
-	for _, d := range shot.Dropped[:min(len(shot.Dropped), mostReported)] {
-		s.Dropped = append(s.Dropped, &skerryv1.Dropped{Path: Display(d.Path), What: "set-id or sticky bits"})
-	}
-	for _, d := range shot.DroppedXattrs[:min(len(shot.DroppedXattrs), mostReported)] {
-		s.Dropped = append(s.Dropped, &skerryv1.Dropped{Path: Display(d.Path), What: d.Reason.String()})
-	}
-	s.DroppedCount = uint32(min(shot.DroppedTotal+shot.DroppedXattrsTotal, math.MaxUint32))
-	return s
-}
-
-// mostReported bounds each list of what a snapshot could not keep.
-const mostReported = 50

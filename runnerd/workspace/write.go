@@ -47,6 +47,8 @@ type Staged struct {
 	name  string
 	sum   hash.Hash
 	Bytes int64
+	// edited is the file from which the content was derived, if any.
+	edited *unix.Stat_t
 }
 
 // Check validates the request's fields and gives the cleaned path.
@@ -85,7 +87,7 @@ func (w *Workspace) Stage() (*Staged, error) {
 // Write adds content.
 func (s *Staged) Write(p []byte) (int, error) {
 	if most := s.w.manager.cfg.MaxFileBytes; s.Bytes+int64(len(p)) > most {
-		return 0, problem.Limit("content", fmt.Sprintf("%d bytes a file (max_file_bytes)", most), "split the file")
+		return 0, tooLarge(most)
 	}
 	n, err := s.file.Write(p)
 	s.Bytes += int64(n)
@@ -94,6 +96,10 @@ func (s *Staged) Write(p []byte) (int, error) {
 		err = problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "free space on the runner", "the runner's disk is full").Because(err)
 	}
 	return n, err
+}
+
+func tooLarge(most int64) error {
+	return problem.Limit("content", fmt.Sprintf("%d bytes a file (max_file_bytes)", most), "split the file")
 }
 
 // Close removes what was not installed.
@@ -174,10 +180,19 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 	dir, rename := int(parent.Fd()), atomicfile.RenameNoReplace
 	var old unix.Stat_t
 	err := unix.Fstatat(dir, name, &old, unix.AT_SYMLINK_NOFOLLOW)
+	growth := s.Bytes
+	if req.IfExists != IfExistsAppend {
+		growth -= old.Size
+	}
+	if err := s.w.roomBeside(growth); err != nil {
+		return err
+	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return pathError(err)
+	case req.IfExists == IfExistsAppend && old.Mode&unix.S_IFMT == unix.S_IFREG && len(s.w.Running.IDs()) > 0:
+		return s.appendInPlace(dir, name, &old)
 	default:
 		rename = unix.Renameat
 		if err := s.replace(ctx, dir, name, &old, req.IfExists); err != nil {
@@ -186,6 +201,10 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 		mode = fs.FileMode(old.Mode & 0o777)
 	}
 	if err := s.finish(mode); err != nil {
+		return err
+	}
+	s.w.markComplete(unix.AT_FDCWD, s.name)
+	if err := s.w.checkUnchanged(dir, name, s.edited); err != nil {
 		return err
 	}
 	if err := rename(unix.AT_FDCWD, s.name, dir, name); err != nil {
@@ -217,7 +236,7 @@ func (s *Staged) replace(ctx context.Context, dir int, name string, old *unix.St
 
 // prepend rebuilds the staged file as the old content followed by the new.
 func (s *Staged) prepend(ctx context.Context, dir int, name string, old *unix.Stat_t) error {
-	in, err := openSame(dir, name, old)
+	in, err := openSame(dir, name, unix.O_RDONLY, old)
 	if err != nil {
 		return err
 	}
@@ -241,14 +260,14 @@ func (s *Staged) prepend(ctx context.Context, dir int, name string, old *unix.St
 
 // openSame opens a regular file without following or waiting for anything, and
 // only if it is still the one that was looked at.
-func openSame(dir int, name string, want *unix.Stat_t) (*os.File, error) {
-	fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+func openSame(dir int, name string, flags int, want *unix.Stat_t) (*os.File, error) {
+	fd, err := unix.Openat(dir, name, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, pathError(err)
 	}
 	file := os.NewFile(uintptr(fd), name)
 	var now unix.Stat_t
-	if err := unix.Fstat(fd, &now); err != nil || now.Dev != want.Dev || now.Ino != want.Ino {
+	if err := unix.Fstat(fd, &now); err != nil || now.Dev != want.Dev || now.Ino != want.Ino || now.Mode&unix.S_IFMT != unix.S_IFREG {
 		_ = file.Close()
 		return nil, problem.New(connect.CodeAborted, problem.WorkspaceBusy, "try again", "%s changed meanwhile", Display(name)).Retry()
 	}

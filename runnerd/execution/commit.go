@@ -1,0 +1,91 @@
+package execution
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// commit retries until it succeeds or the engine closes. Between tries the
+// workspace waits for a repair; that may take long, so that it gives the slot
+// back first: a few such workspaces must not keep all others waiting.
+func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspace.Committed, bool) {
+	id, lock := x.record.Id, x.w.LockCommits()
+	defer lock.Release()
+	if lock.Position() > 0 { // its holder may be waiting for a repair
+		freeSlot()
+	}
+	if lock.Wait(e.ctx) != nil {
+		return workspace.Committed{}, false
+	}
+	for {
+		c, err := x.w.Commit(e.ctx, "execution:"+id)
+		if err == nil {
+			x.w.Running.Remove(id)
+			span, err := x.w.SpanOf(context.WithoutCancel(e.ctx), id)
+			if err != nil {
+				e.log.Warn("changes before the last commit not listed", "execution", id, "err", err)
+				c.Changes.Truncated = true
+			}
+			x.update(func(r *skerryv1.Execution) {
+				r.Overlapping, r.Checkpoint = span.Overlapping, cmp.Or(r.Checkpoint, span.Checkpoint)
+			})
+			c.Changes = cmp.Or(span.Changes, c.Changes)
+			return c, true
+		}
+		if e.ctx.Err() != nil {
+			return c, false
+		}
+		e.metrics.commitFailures.Inc()
+		x.update(func(r *skerryv1.Execution) {
+			r.Problem = "the command ended (" + string(exit.Kind) + ") but its workspace could not be committed: " + workspace.CommitCause(err) +
+				"; fix the cause, then run: skerry workspace repair"
+		})
+		freeSlot()
+		if !x.w.AwaitRepair(e.ctx) {
+			return c, false
+		}
+	}
+}
+
+// checkpoints commits at x's interval until stop is called. The interval runs
+// from the end of one checkpoint, so a slow one cannot monopolize the workspace.
+func (e *Engine) checkpoints(x *live) (stop func()) {
+	if x.launch.CheckpointEvery <= 0 {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(e.ctx)
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		for {
+			select {
+			case <-time.After(x.launch.CheckpointEvery):
+				e.checkpoint(ctx, x)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return func() { cancel(); loop.Wait() }
+}
+
+func (e *Engine) checkpoint(ctx context.Context, x *live) {
+	lock := x.w.LockCommits()
+	defer lock.Release()
+	if lock.Wait(ctx) != nil {
+		return
+	}
+	snapshot, err := x.w.Checkpoint(ctx, x.record.Id)
+	if err == nil {
+		x.update(func(r *skerryv1.Execution) { r.Checkpoint, r.Problem = snapshot, "" })
+	} else if ctx.Err() == nil {
+		e.log.Error("checkpoint failed", "execution", x.record.Id, "err", err)
+		e.metrics.commitFailures.Inc()
+		x.update(func(r *skerryv1.Execution) { r.Problem = "the last checkpoint failed: " + workspace.CommitCause(err) })
+	}
+}

@@ -1,0 +1,91 @@
+package workspace
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/cas"
+	"skerry.internal/internal/openfile"
+	"skerry.internal/proto/problem"
+	"skerry.internal/sandbox/diskquota"
+)
+
+// markComplete has the next commit store a file that the daemon wrote, even if it
+// is open. A child process holds the daemon's descriptors until it calls exec.
+func (w *Workspace) markComplete(dir int, name string) {
+	var st unix.Stat_t
+	if unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+		return // the write fails too
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.complete == nil {
+		w.complete = map[uint64]bool{}
+	}
+	w.complete[st.Ino] = true
+}
+
+// appendInPlace keeps the inode, to which a running command may also be appending.
+func (s *Staged) appendInPlace(dir int, name string, old *unix.Stat_t) error {
+	if most := s.w.manager.cfg.MaxFileBytes; old.Size+s.Bytes > most {
+		return tooLarge(most)
+	}
+	out, err := openSame(dir, name, unix.O_WRONLY|unix.O_APPEND, old)
+	if err != nil {
+		return err
+	}
+	s.w.markComplete(dir, name)
+	_, err = io.Copy(out, io.NewSectionReader(s.file, 0, s.Bytes))
+	return pathError(errors.Join(err, out.Sync(), out.Close()))
+}
+
+// checkUnchanged refuses to replace an edited file if that would discard what a
+// running command wrote to it, or is going to.
+func (w *Workspace) checkUnchanged(dir int, name string, read *unix.Stat_t) error {
+	if read == nil || len(w.Running.IDs()) == 0 {
+		return nil
+	}
+	file, err := openSame(dir, name, unix.O_RDONLY, read)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = file.Close() }()
+	var now unix.Stat_t
+	if openfile.Written(int(file.Fd())) || unix.Fstat(int(file.Fd()), &now) != nil || now.Ctim != read.Ctim || now.Size != read.Size {
+		return problem.New(connect.CodeAborted, problem.WorkspaceBusy, "edit it when the command has finished with it", "a running command is writing %s", Display(name)).Retry()
+	}
+	return nil
+}
+
+// chmodDir does not follow a symlink that a running command puts in name's place.
+func chmodDir(parent *os.File, name string, mode uint32) error {
+	fd, err := unix.Openat(int(parent.Fd()), name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Chmod(fmt.Sprintf("/proc/self/fd/%d", fd), mode), unix.Close(fd))
+}
+
+// roomBeside refuses a write that would exceed the quota together with uncommitted
+// files, because every running command would be stopped for it.
+func (w *Workspace) roomBeside(growth int64) error {
+	most := w.manager.cfg.Quota.Bytes
+	if most <= 0 || growth <= 0 || len(w.Running.IDs()) == 0 {
+		return nil
+	}
+	dir, err := w.openTree()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	now, err := w.tally.Count(dir, diskquota.Limits{Bytes: max(1, most-growth)})
+	if err != nil {
+		return err
+	}
+	return w.grow("content", cas.TreeStats{Bytes: now.Bytes}, cas.TreeStats{Bytes: now.Bytes + growth})
+}
