@@ -46,7 +46,7 @@ const (
 	DigestMismatch = "DIGEST_MISMATCH"
 	// IdempotencyMismatch (already_exists): The idempotency key was used for a different request. Remedy: Use a new key.
 	IdempotencyMismatch = "IDEMPOTENCY_KEY_REUSED"
-	// WorkspaceBusy (unavailable): An execution holds the workspace. Remedy: Retry after it ends, or cancel it.
+	// WorkspaceBusy (unavailable): An execution holds the workspace. Remedy: Set concurrent, retry after it ends, or cancel it.
 	WorkspaceBusy = "WORKSPACE_BUSY"
 	// WorkspaceNeedsRepair (failed_precondition): A commit failed because of a full disk or a damaged store. The files are intact,
 	// but writes and commands are refused. Remedy: Fix the cause (`skerry file rm` still works), then run `skerry workspace repair`

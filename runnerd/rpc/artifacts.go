@@ -154,6 +154,9 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 		return nil, err
 	}
 	file, snapshot, err := files{s.Services}.change(ctx, w, false, path, "artifact:"+req.Msg.GetVersionId(), func() error {
+		if err := w.CatchUp(ctx); err != nil {
+			return err
+		}
 		errs, err := w.Place(ctx, []workspace.Placement{{Path: path, Entry: entry}}, req.Msg.GetIfExists() == workspace.IfExistsOverwrite)
 		if err != nil {
 			return err
