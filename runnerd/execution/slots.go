@@ -1,45 +1,107 @@
 package execution
 
-import "sync"
+import (
+	"cmp"
+	"math"
+	"sync"
 
-// Resources are what an execution requested. Zero means the runner's default.
+	"skerry.internal/runnerd/internal/admission"
+)
+
+// Resources are what an execution requested. Zero means the runner's default,
+// which reserves nothing.
 type Resources struct {
 	CPUs   float64 `json:"cpus,omitempty"`
 	Memory int64   `json:"memory,omitempty"`
 	Shm    int64   `json:"shm,omitempty"`
+	// Family is the top-level agent that they count against. Executions without one,
+	// such as environment builds, share one allowance.
+	Family string `json:"family,omitempty"`
 }
 
-// slots limits the executions that run at the same time.
-type slots chan struct{}
+// amount counts /dev/shm only without a memory limit, which includes it.
+func (r Resources) amount() admission.Amount {
+	return admission.Amount{MilliCPUs: int64(math.Round(r.CPUs * 1000)), Memory: cmp.Or(r.Memory, r.Shm)}
+}
 
-func newSlots(cfg Config) slots { return make(slots, cfg.Slots) }
+// slots makes executions wait for an admission.Queue.
+type slots struct {
+	mu       *sync.Mutex
+	queue    *admission.Queue
+	admitted map[string]chan struct{}
+}
+
+func newSlots(cfg Config) slots {
+	return slots{new(sync.Mutex), admission.New(cfg.Slots, cfg.Capacity.amount()), map[string]chan struct{}{}}
+}
+
+func requestOf(x *live) admission.Request {
+	return admission.Request{ID: x.record.Id, Family: x.launch.Resources.Family, Amount: x.launch.Resources.amount()}
+}
+
+// update changes the queue and wakes the executions that may then start.
+func (s slots) update(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+	for _, id := range s.queue.Schedule() {
+		close(s.admitted[id])
+	}
+}
+
+func (s slots) release(x *live) {
+	s.update(func() {
+		s.queue.Remove(x.record.Id)
+		delete(s.admitted, x.record.Id)
+	})
+}
 
 // admit waits until x may start. It returns nil if x is cancelled or closed is
 // closed first. free may be called more than once.
 func (s slots) admit(x *live, closed <-chan struct{}) (free func()) {
+	admitted := make(chan struct{})
+	s.update(func() {
+		s.admitted[x.record.Id] = admitted
+		s.queue.Add(requestOf(x))
+	})
 	select {
-	case s <- struct{}{}:
-		return sync.OnceFunc(func() { <-s })
+	case <-admitted:
 	case <-x.cancelled:
 	case <-closed:
 	}
+	// These win a tie: a closing engine frees the slots of executions that still run.
+	select {
+	case <-x.cancelled:
+	case <-closed:
+	default:
+		return func() { s.release(x) }
+	}
+	s.release(x)
 	return nil
 }
 
 // occupy counts an execution that is already running. It never waits.
-func (s slots) occupy(*live) (free func()) {
-	select {
-	case s <- struct{}{}:
-		return sync.OnceFunc(func() { <-s })
-	default:
-		return func() {}
-	}
+func (s slots) occupy(x *live) (free func()) {
+	s.update(func() { s.queue.Occupy(requestOf(x)) })
+	return func() { s.release(x) }
 }
 
 // waitingFor describes what x waits for in admit.
-func (s slots) waitingFor(*live) string {
-	if len(s) < cap(s) {
-		return ""
-	}
-	return "a free slot"
+func (s slots) waitingFor(x *live) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.queue.WaitingFor(x.record.Id)
+}
+
+// SetStrictSlots makes Config.Slots a hard limit, even if one family holds them all.
+func (e *Engine) SetStrictSlots(strict bool) {
+	e.slots.update(func() { e.slots.queue.Strict = strict })
+}
+
+// Capacity returns what executions can reserve, and the part that none has requested.
+func (e *Engine) Capacity() (total, free Resources) {
+	e.slots.mu.Lock()
+	defer e.slots.mu.Unlock()
+	left := e.slots.queue.Unclaimed()
+	return e.cfg.Capacity, Resources{CPUs: float64(left.MilliCPUs) / 1000, Memory: left.Memory}
 }

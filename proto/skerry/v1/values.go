@@ -190,3 +190,7 @@ const AllProjects = "*"
 // APILevel is the generation of request fields that this runner understands.
 // Level 1 adds images, concurrency, live reads, resources, volumes and forks.
 const APILevel = 1
+
+// HeaderDefaulted lists, separated by commas, the options that the coordinator took
+// from the agent's defaults. They are not part of a request's identity.
+const HeaderDefaulted = "Skerry-Defaulted"
