@@ -100,7 +100,7 @@ func checkOffset(info *skerryv1.FileInfo, offset uint64) error {
 
 // sendFrom sends a file's bytes from an offset on, in pieces that are good until
 // send returns.
-func sendFrom(file *cas.File, offset uint64, send func([]byte) error) error {
+func sendFrom(file io.ReadSeeker, offset uint64, send func([]byte) error) error {
 	if _, err := file.Seek(int64(offset), io.SeekStart); err != nil {
 		return err
 	}

@@ -37,12 +37,12 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func downloadArchive(ctx context.Context, dir *workspace.Export, info *skerryv1.FileInfo, stream *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
+func downloadArchive(ctx context.Context, dir *workspace.Export, info *skerryv1.FileInfo, running []string, stream *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
 	summary, err := dir.Summary(ctx)
 	if err != nil {
 		return err
 	}
-	if err := stream.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: info}, Archive: summary}); err != nil {
+	if err := stream.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: info}, Archive: summary, RunningExecutions: running}); err != nil {
 		return err
 	}
 	out := bufio.NewWriterSize(downloadWriter{stream}, downloadChunk)

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"net/http"
@@ -47,20 +48,16 @@ func (s files) ListFiles(ctx context.Context, req *connect.Request[skerryv1.List
 		// A pattern with directories is about what lies below.
 		list.Recursive = list.Recursive || strings.Contains(req.Msg.Glob, "/")
 	}
-	after, snapshot, err := parsePage(req.Msg.PageToken, req.Msg.Snapshot)
+	v, err := s.readView(ctx, req.Header(), req.Msg, req.Msg.PageToken)
 	if err != nil {
 		return nil, err
 	}
-	list.After = after
-	v, err := s.view(ctx, req.Header(), snapshot)
-	if err != nil {
-		return nil, err
-	}
+	list.After = v.after
 	found, more, err := v.List(ctx, list)
 	if err != nil {
-		return nil, err
+		return nil, v.explain(err)
 	}
-	out := &skerryv1.ListFilesResponse{Files: found, Snapshot: v.Digest()}
+	out := &skerryv1.ListFilesResponse{Files: found, Snapshot: v.Digest(), RunningExecutions: v.running}
 	if more {
 		out.NextPageToken = pageToken(v.Digest(), found[len(found)-1])
 	}
@@ -77,7 +74,7 @@ func pageToken(snapshot string, last *skerryv1.FileInfo) string {
 }
 
 func pageTokenAt(snapshot, place string) string {
-	return snapshot + "/" + base64.RawURLEncoding.EncodeToString([]byte(place))
+	return cmp.Or(snapshot, livePage) + "/" + base64.RawURLEncoding.EncodeToString([]byte(place))
 }
 
 func parsePage(token, snapshot string) (after, fixed string, err error) {
@@ -86,14 +83,15 @@ func parsePage(token, snapshot string) (after, fixed string, err error) {
 	}
 	bad := problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 	const digestLen = len("sha256:") + 64
-	if len(token) < digestLen+1 || token[digestLen] != '/' {
+	source, place, ok := strings.Cut(token, "/")
+	if !ok || (len(source) != digestLen && source != livePage) {
 		return "", "", bad
 	}
-	p, err := base64.RawURLEncoding.DecodeString(token[digestLen+1:])
+	p, err := base64.RawURLEncoding.DecodeString(place)
 	if err != nil || len(p) > workspace.MaxPath*2 {
 		return "", "", bad
 	}
-	return string(p), token[:digestLen], nil
+	return string(p), source, nil
 }
 
 // ReadFile implements FileService.
@@ -102,20 +100,21 @@ func (s files) ReadFile(ctx context.Context, req *connect.Request[skerryv1.ReadF
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.view(ctx, req.Header(), req.Msg.Snapshot)
+	v, err := s.readView(ctx, req.Header(), req.Msg, "")
 	if err != nil {
 		return nil, err
 	}
 	page, err := v.ReadText(ctx, req.Msg.Path, req.Msg.Offset, limit)
 	if err != nil {
-		return nil, err
+		return nil, v.explain(err)
 	}
+	page.RunningExecutions = v.running
 	return connect.NewResponse(page), nil
 }
 
 // DownloadFile implements FileService.
 func (s files) DownloadFile(ctx context.Context, req *connect.Request[skerryv1.DownloadFileRequest], stream *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
-	v, err := s.view(ctx, req.Header(), req.Msg.Snapshot)
+	v, err := s.readView(ctx, req.Header(), req.Msg, "")
 	if err != nil {
 		return err
 	}
@@ -124,18 +123,18 @@ func (s files) DownloadFile(ctx context.Context, req *connect.Request[skerryv1.D
 			return problem.Invalid("offset", "leave it out", "does not apply to an archive")
 		}
 		if dir, at, err := v.Lookup(ctx, req.Msg.Path, true); err == nil && dir.Type == cas.TypeDir {
-			return downloadArchive(ctx, v.Export(dir, at), workspace.FileInfo(at, dir), stream)
+			return downloadArchive(ctx, v.Export(dir, at), workspace.FileInfo(at, dir), v.running, stream)
 		}
 	}
-	file, info, err := v.Open(ctx, req.Msg.Path)
+	file, info, err := v.OpenContent(ctx, req.Msg.Path)
 	if err != nil {
-		return err
+		return v.explain(err)
 	}
 	defer func() { _ = file.Close() }()
 	if err := checkOffset(info, req.Msg.Offset); err != nil {
 		return err
 	}
-	if err := stream.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: info}}); err != nil {
+	if err := stream.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: info}, RunningExecutions: v.running}); err != nil {
 		return err
 	}
 	return sendFrom(file, req.Msg.Offset, func(data []byte) error {

@@ -37,22 +37,18 @@ func (s files) GrepFiles(ctx context.Context, req *connect.Request[skerryv1.Grep
 			return nil, err
 		}
 	}
-	after, snapshot, err := parsePage(m.PageToken, m.Snapshot)
+	v, err := s.readView(ctx, req.Header(), m, m.PageToken)
 	if err != nil {
 		return nil, err
 	}
-	if grep.After, err = parseGrepPlace(after); err != nil {
-		return nil, err
-	}
-	v, err := s.view(ctx, req.Header(), snapshot)
-	if err != nil {
+	if grep.After, err = parseGrepPlace(v.after); err != nil {
 		return nil, err
 	}
 	page, err := v.Grep(ctx, grep)
 	if err != nil {
-		return nil, err
+		return nil, v.explain(err)
 	}
-	out := &skerryv1.GrepFilesResponse{Matches: page.Matches, Snapshot: v.Digest(), SearchedFiles: page.Searched, BinaryFiles: page.Binary}
+	out := &skerryv1.GrepFilesResponse{Matches: page.Matches, Snapshot: v.Digest(), RunningExecutions: v.running, SearchedFiles: page.Searched, BinaryFiles: page.Binary}
 	if next := page.Next; next != nil {
 		out.NextPageToken = pageTokenAt(v.Digest(), next.Path+"\x00"+strconv.FormatUint(next.Line, 10))
 	}
@@ -85,13 +81,13 @@ func (s files) GlobFiles(ctx context.Context, req *connect.Request[skerryv1.Glob
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.view(ctx, req.Header(), req.Msg.Snapshot)
+	v, err := s.readView(ctx, req.Header(), req.Msg, "")
 	if err != nil {
 		return nil, err
 	}
 	found, total, err := v.GlobFiles(ctx, req.Msg.Path, glob, limit)
 	if err != nil {
-		return nil, err
+		return nil, v.explain(err)
 	}
-	return connect.NewResponse(&skerryv1.GlobFilesResponse{Files: found, Total: total, Snapshot: v.Digest()}), nil
+	return connect.NewResponse(&skerryv1.GlobFilesResponse{Files: found, Total: total, Snapshot: v.Digest(), RunningExecutions: v.running}), nil
 }

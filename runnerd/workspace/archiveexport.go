@@ -4,14 +4,13 @@ import (
 	"archive/tar"
 	"context"
 	"io"
-	"io/fs"
 	"path"
 
 	"skerry.internal/cas"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Export is a directory of a snapshot, to be written as a tar archive.
+// Export is a directory of a view, to be written as a tar archive.
 type Export struct {
 	view *View
 	dir  cas.Entry
@@ -26,7 +25,7 @@ func (v *View) Export(dir cas.Entry, resolved string) *Export {
 // Summary says what Write copies and leaves out.
 func (ex *Export) Summary(ctx context.Context) (*skerryv1.ArchiveSummary, error) {
 	s := &skerryv1.ArchiveSummary{}
-	return s, ex.walk(ctx, s, func(_ string, x cas.Entry) error {
+	return s, ex.walk(ctx, s, ".", ex.dir, func(_ string, x cas.Entry) error {
 		s.Entries++
 		if x.Type == cas.TypeFile {
 			s.FileBytes += uint64(x.Size)
@@ -38,25 +37,21 @@ func (ex *Export) Summary(ctx context.Context) (*skerryv1.ArchiveSummary, error)
 // Write writes the archive: "." first, and parents before their children.
 func (ex *Export) Write(ctx context.Context, w io.Writer) error {
 	archive := tar.NewWriter(w)
-	err := ex.walk(ctx, &skerryv1.ArchiveSummary{}, func(name string, x cas.Entry) error {
-		h := &tar.Header{Name: name, Mode: int64(x.Mode), ModTime: x.MTime, Format: tar.FormatGNU}
-		switch x.Type {
-		case cas.TypeDir:
-			h.Typeflag = tar.TypeDir
-		case cas.TypeSymlink:
-			h.Typeflag, h.Linkname = tar.TypeSymlink, x.Target
-		case cas.TypeFile:
-			h.Typeflag, h.Size = tar.TypeReg, x.Size
+	err := ex.walk(ctx, &skerryv1.ArchiveSummary{}, ".", ex.dir, func(name string, x cas.Entry) error {
+		if x.Type != cas.TypeFile {
+			return archive.WriteHeader(exportHeader(name, x))
 		}
-		if err := archive.WriteHeader(h); err != nil || h.Size == 0 {
-			return err
-		}
-		file, err := ex.view.w.manager.store.OpenFile(ctx, x)
-		if err != nil {
+		file, x, err := ex.view.source().open(ctx, located{path.Join(ex.path, name), x})
+		if ex.view.live && unreadable(err) {
+			return nil
+		} else if err != nil {
 			return err
 		}
 		defer func() { _ = file.Close() }()
-		_, err = file.WriteTo(archive)
+		if err := archive.WriteHeader(exportHeader(name, x)); err != nil {
+			return err
+		}
+		_, err = io.Copy(archive, file)
 		return err
 	})
 	if err != nil {
@@ -65,26 +60,36 @@ func (ex *Export) Write(ctx context.Context, w io.Writer) error {
 	return archive.Close()
 }
 
-// walk visits what read calls may return, and records the rest in s.
-func (ex *Export) walk(ctx context.Context, s *skerryv1.ArchiveSummary, visit func(name string, x cas.Entry) error) error {
-	top := ex.dir
-	if ex.view.Tree.IsZero() {
-		top.Mode = 0o700
+func exportHeader(name string, x cas.Entry) *tar.Header {
+	h := &tar.Header{Name: name, Mode: int64(x.Mode), ModTime: x.MTime, Format: tar.FormatGNU}
+	switch x.Type {
+	case cas.TypeDir:
+		h.Typeflag = tar.TypeDir
+	case cas.TypeSymlink:
+		h.Typeflag, h.Linkname = tar.TypeSymlink, x.Target
+	case cas.TypeFile:
+		h.Typeflag, h.Size = tar.TypeReg, x.Size
 	}
-	if err := visit(".", top); err != nil || ex.view.Tree.IsZero() {
+	return h
+}
+
+// walk visits x and what read calls may return below it, and records the rest in s.
+func (ex *Export) walk(ctx context.Context, s *skerryv1.ArchiveSummary, name string, x cas.Entry, visit func(name string, x cas.Entry) error) error {
+	if err := visit(name, x); err != nil || x.Type != cas.TypeDir {
 		return err
 	}
-	m := ex.view.w.manager
-	return m.store.Walk(ctx, ex.dir.Digest, "", func(name string, x cas.Entry) error {
-		p := path.Join(ex.path, name)
-		refusal := m.cfg.Floor.CheckRead("", p)
-		if refusal == nil {
-			return visit(name, x)
+	dir := path.Join(ex.path, name)
+	entries, err := ex.view.source().readDir(ctx, located{dir, x})
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		p := path.Join(dir, e.Name)
+		if refusal := ex.view.w.manager.cfg.Floor.CheckRead("", p); refusal != nil {
+			skip(s, p, e.Type.String(), refusal.Error())
+		} else if err := ex.walk(ctx, s, path.Join(name, e.Name), e, visit); err != nil {
+			return err
 		}
-		skip(s, p, x.Type.String(), refusal.Error())
-		if x.Type == cas.TypeDir {
-			return fs.SkipDir
-		}
-		return nil
-	})
+	}
+	return nil
 }

@@ -44,7 +44,7 @@ type GrepPage struct {
 	Searched, Binary uint64
 }
 
-// Grep searches the snapshot's files side by side, with all searches of the
+// Grep searches the view's files side by side, with all searches of the
 // runner together on as many processors as there are, and gives what it finds
 // in order of path and line.
 func (v *View) Grep(ctx context.Context, req Grep) (*GrepPage, error) {
@@ -107,9 +107,7 @@ func (g *grep) start(ctx context.Context) error {
 	g.running.Go(func() {
 		defer func() { <-room }()
 		defer close(b.done)
-		skimmer := g.view.w.manager.skimmers.Get().(*cas.Skimmer)
-		defer g.view.w.manager.skimmers.Put(skimmer)
-		b.err = b.search(ctx, &g.req, skimmer)
+		b.err = b.search(ctx, &g.req, g.view.source())
 	})
 	select {
 	case g.batches <- b:

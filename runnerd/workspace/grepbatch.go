@@ -19,17 +19,22 @@ type grepBatch struct {
 	kept, end int
 }
 
-// search reads small files in the order in which they lie in the store, which
-// is fast, and large ones by themselves.
-func (b *grepBatch) search(ctx context.Context, req *Grep, store *cas.Skimmer) error {
+func (b *grepBatch) search(ctx context.Context, req *Grep, source fileSource) error {
 	b.searched, b.end = make([]fileSearch, len(b.files)), len(b.files)
-	small := make(map[cas.Digest][]int, len(b.files))
-	var digests []cas.Digest
 	for i, f := range b.files {
 		b.searched[i] = fileSearch{ctx: ctx, pattern: req.Pattern, most: req.Limit + 1}
 		if f.path == req.After.Path {
 			b.searched[i].after = req.After.Line
 		}
+	}
+	return source.scan(ctx, b)
+}
+
+// skim reads small files in store order, which is fast, and large ones separately.
+func (b *grepBatch) skim(ctx context.Context, store *cas.Skimmer) error {
+	small := make(map[cas.Digest][]int, len(b.files))
+	var digests []cas.Digest
+	for i, f := range b.files {
 		if !f.entry.Chunks.IsZero() || f.entry.Size == 0 {
 			continue
 		}

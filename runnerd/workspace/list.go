@@ -33,14 +33,8 @@ func (v *View) List(ctx context.Context, req List) (files []*skerryv1.FileInfo, 
 		e.Field = "path"
 		return nil, false, e
 	}
-	if v.Tree.IsZero() {
-		return nil, false, nil
-	}
 	l := &lister{view: v, req: req, base: resolved}
-	err = l.dir(ctx, dir.Digest, resolved)
-	if resolved == "" && dir.Digest.IsZero() {
-		err = l.dir(ctx, v.Tree, "")
-	}
+	err = l.dir(ctx, dir, resolved)
 	return l.files, l.more, storeError("path", err)
 }
 
@@ -52,12 +46,12 @@ type lister struct {
 	more  bool
 }
 
-func (l *lister) dir(ctx context.Context, digest cas.Digest, at string) error {
-	d, err := l.view.w.manager.store.ReadDir(ctx, digest)
+func (l *lister) dir(ctx context.Context, dir cas.Entry, at string) error {
+	entries, err := l.view.source().readDir(ctx, located{at, dir})
 	if err != nil {
 		return err
 	}
-	for _, e := range d.Entries {
+	for _, e := range entries {
 		p := path.Join(at, e.Name)
 		if err := l.entry(p, e); err != nil || l.more {
 			return err
@@ -66,7 +60,7 @@ func (l *lister) dir(ctx context.Context, digest cas.Digest, at string) error {
 		if !descend {
 			continue
 		}
-		if err := l.dir(ctx, e.Digest, p); err != nil || l.more {
+		if err := l.dir(ctx, e, p); err != nil || l.more {
 			return err
 		}
 	}
@@ -85,7 +79,7 @@ func (l *lister) entry(p string, e cas.Entry) error {
 	if l.view.w.manager.cfg.Floor.CheckRead("path", p) != nil {
 		return nil //nolint:nilerr // hidden, as CheckRead would refuse it
 	}
-	rel := strings.TrimPrefix(strings.TrimPrefix(p, l.base), "/")
+	rel := strings.TrimPrefix(p, l.base+"/")
 	if l.req.Glob != nil && !l.req.Glob.Match(rel) {
 		return nil
 	}

@@ -2,8 +2,7 @@ package workspace
 
 import (
 	"context"
-	"path"
-	"strings"
+	"errors"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -14,10 +13,18 @@ import (
 )
 
 // View reads one committed snapshot of a workspace (I4): what runs in the
-// workspace meanwhile does not show.
+// workspace meanwhile does not show. LiveView returns one of the directory itself.
 type View struct {
 	w    *Workspace
 	Tree cas.Digest
+	live bool
+}
+
+func (v *View) source() fileSource {
+	if v.live {
+		return liveSource(v.w.Tree())
+	}
+	return snapshotSource{v.w.manager, v.Tree}
 }
 
 // View opens the snapshot with this digest, or the head when it is empty. Only
@@ -48,7 +55,7 @@ func (w *Workspace) View(ctx context.Context, snapshot string) (*View, error) {
 	return &View{w: w, Tree: tree}, nil
 }
 
-// Digest is the snapshot's digest; "" when nothing was committed yet.
+// Digest is the snapshot's digest; "" for a live view and before the first commit.
 func (v *View) Digest() string { return v.Tree.String() }
 
 // Lookup finds a path. follow resolves symlinks inside the tree; without it a
@@ -63,35 +70,25 @@ func (v *View) Lookup(ctx context.Context, asked string, follow bool) (cas.Entry
 	if err := floor.CheckRead("path", p); err != nil {
 		return cas.Entry{}, "", err
 	}
-	if v.Tree.IsZero() {
-		if p == "" {
-			return cas.Entry{Type: cas.TypeDir}, "", nil
-		}
-		return cas.Entry{}, "", problem.Missing("path", "no such file in the committed snapshot")
-	}
-	entry, resolved, err := v.resolve(ctx, p, follow)
+	entry, resolved, err := v.source().resolve(ctx, p, follow)
 	if err != nil {
 		return cas.Entry{}, "", storeError("path", err)
 	}
 	return entry, resolved, floor.CheckRead("path", resolved)
 }
 
-func (v *View) resolve(ctx context.Context, p string, follow bool) (cas.Entry, string, error) {
-	store := v.w.manager.store
-	if follow || p == "" {
-		return store.Resolve(ctx, v.Tree, p)
+// Open is OpenContent for a committed view.
+func (v *View) Open(ctx context.Context, asked string) (*cas.File, *skerryv1.FileInfo, error) {
+	if v.live {
+		return nil, nil, errors.ErrUnsupported
 	}
-	_, parent, err := store.Resolve(ctx, v.Tree, path.Dir(p))
-	if err != nil {
-		return cas.Entry{}, "", err
-	}
-	resolved := strings.TrimPrefix(path.Join(parent, path.Base(p)), "./")
-	entry, err := store.Lookup(ctx, v.Tree, resolved)
-	return entry, resolved, err
+	content, info, err := v.OpenContent(ctx, asked)
+	file, _ := content.(*cas.File)
+	return file, info, err
 }
 
-// Open opens a regular file; symlinks inside the tree are followed.
-func (v *View) Open(ctx context.Context, asked string) (*cas.File, *skerryv1.FileInfo, error) {
+// OpenContent opens a regular file; symlinks inside the tree are followed.
+func (v *View) OpenContent(ctx context.Context, asked string) (Content, *skerryv1.FileInfo, error) {
 	entry, resolved, err := v.Lookup(ctx, asked, true)
 	if err != nil {
 		return nil, nil, err
@@ -101,7 +98,7 @@ func (v *View) Open(ctx context.Context, asked string) (*cas.File, *skerryv1.Fil
 		e.Field = "path"
 		return nil, nil, e
 	}
-	file, err := v.w.manager.store.OpenFile(ctx, entry)
+	file, entry, err := v.source().open(ctx, located{resolved, entry})
 	if err != nil {
 		return nil, nil, err
 	}

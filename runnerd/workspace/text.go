@@ -24,12 +24,12 @@ const sniffBytes = 8 << 10
 
 // ReadText gives one page of a text file as ReadPage does.
 func (v *View) ReadText(ctx context.Context, path string, offset uint64, limit int) (*skerryv1.ReadFileResponse, error) {
-	file, info, err := v.Open(ctx, path)
+	file, info, err := v.OpenContent(ctx, path)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }()
-	out, err := ReadPage(ctx, file, offset, limit)
+	out, err := readPage(ctx, file, offset, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -41,8 +41,12 @@ func (v *View) ReadText(ctx context.Context, path string, offset uint64, limit i
 // limit lines and MaxPageBytes. A line longer than the page is cut and what was
 // left out counted. A binary file gives its media type alone.
 func ReadPage(ctx context.Context, file *cas.File, offset uint64, limit int) (*skerryv1.ReadFileResponse, error) {
+	return readPage(ctx, file, offset, limit)
+}
+
+func readPage(ctx context.Context, file Content, offset uint64, limit int) (*skerryv1.ReadFileResponse, error) {
 	out := &skerryv1.ReadFileResponse{Offset: max(offset, 1)}
-	media, text, err := Sniff(file)
+	media, text, err := sniff(file)
 	if err != nil {
 		return nil, err
 	}
@@ -55,6 +59,10 @@ func ReadPage(ctx context.Context, file *cas.File, offset uint64, limit int) (*s
 
 // Sniff tells a file's media type by its first bytes, and whether it is text.
 func Sniff(file *cas.File) (mediaType string, text bool, err error) {
+	return sniff(file)
+}
+
+func sniff(file io.ReaderAt) (mediaType string, text bool, err error) {
 	head := make([]byte, sniffBytes)
 	n, err := file.ReadAt(head, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -72,7 +80,7 @@ func Sniff(file *cas.File) (mediaType string, text bool, err error) {
 
 // page fills text, lines and what follows. Lines are counted from the start of
 // the file, since a committed file has no line index.
-func page(ctx context.Context, file *cas.File, out *skerryv1.ReadFileResponse, limit int) error {
+func page(ctx context.Context, file io.Reader, out *skerryv1.ReadFileResponse, limit int) error {
 	in := bufio.NewReaderSize(contextReader{ctx, file}, 64<<10)
 	var text bytes.Buffer
 	line := uint64(1)

@@ -17,18 +17,18 @@ type treeWalk struct {
 	visit func(p string, e cas.Entry) error
 }
 
-// below walks the directory whose object is digest and whose path is at.
-func (t *treeWalk) below(ctx context.Context, digest cas.Digest, at string) error {
+// below walks the directory whose path is at.
+func (t *treeWalk) below(ctx context.Context, dir cas.Entry, at string) error {
 	var reached reach
 	if t.glob != nil {
 		reached = t.glob.start()
 	}
 	above := strings.ToLower(at[strings.LastIndexByte(at, '/')+1:])
-	return t.dir(ctx, digest, at, above, reached)
+	return t.dir(ctx, dir, at, above, reached)
 }
 
-func (t *treeWalk) dir(ctx context.Context, digest cas.Digest, at, above string, reached reach) error {
-	d, err := t.view.w.manager.store.ReadDir(ctx, digest)
+func (t *treeWalk) dir(ctx context.Context, dir cas.Entry, at, above string, reached reach) error {
+	entries, err := t.view.source().readDir(ctx, located{at, dir})
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (t *treeWalk) dir(ctx context.Context, digest cas.Digest, at, above string,
 		at += "/"
 	}
 	secrets := t.view.w.manager.cfg.Floor.AllowSecrets
-	for _, e := range d.Entries {
+	for _, e := range entries {
 		lower := strings.ToLower(e.Name)
 		if !secrets && (secretDir(above, lower) || (e.Type != cas.TypeDir && secretFile(lower))) {
 			continue
@@ -62,7 +62,7 @@ func (t *treeWalk) entry(ctx context.Context, e cas.Entry, at, lower string, rea
 		return nil
 	}
 	if isDir {
-		return t.dir(ctx, e.Digest, p, lower, reached)
+		return t.dir(ctx, e, p, lower, reached)
 	}
 	return t.visit(p, e)
 }
@@ -71,14 +71,14 @@ func (t *treeWalk) entry(ctx context.Context, e cas.Entry, at, lower string, rea
 // one and is matched by its name.
 func (t *treeWalk) files(ctx context.Context, asked string) error {
 	start, resolved, err := t.view.Lookup(ctx, asked, true)
-	if err != nil || t.view.Tree.IsZero() {
+	if err != nil {
 		return err
 	}
 	if resolved == "." {
 		resolved = ""
 	}
 	if start.Type == cas.TypeDir {
-		return storeError("path", t.below(ctx, start.Digest, resolved))
+		return storeError("path", t.below(ctx, start, resolved))
 	}
 	name := resolved[strings.LastIndexByte(resolved, '/')+1:]
 	if t.glob != nil && !t.glob.Match(name) {

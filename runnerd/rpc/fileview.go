@@ -1,0 +1,64 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/workspace"
+)
+
+// livePage replaces the snapshot's digest in the page tokens of a live read.
+const livePage = "live"
+
+type readRequest interface {
+	GetSnapshot() string
+	GetLive() bool
+}
+
+// fileView is the view that a read request selects.
+type fileView struct {
+	*workspace.View
+	after   string   // where the previous page ended
+	running []string // executions whose changes the view may lack
+}
+
+// readView opens the view for a request. Later pages use the first page's source.
+func (s files) readView(ctx context.Context, h http.Header, req readRequest, token string) (v fileView, err error) {
+	live, snapshot := req.GetLive(), req.GetSnapshot()
+	if live && snapshot != "" {
+		return v, problem.Invalid("live", "remove one of them", "cannot be combined with snapshot")
+	}
+	if v.after, snapshot, err = parsePage(token, snapshot); err != nil {
+		return v, err
+	}
+	if token != "" {
+		live = snapshot == livePage
+	}
+	w, err := s.workspaceOf(ctx, h)
+	if err != nil {
+		return v, err
+	}
+	if live {
+		v.View, err = w.LiveView()
+		return v, err
+	}
+	v.running = w.Running.IDs() // before the head, so that no commit falls between the two
+	v.View, err = w.View(ctx, snapshot)
+	return v, err
+}
+
+// explain adds to a "not found" error that running executions may have the file.
+func (v fileView) explain(err error) error {
+	var missing *problem.Error
+	if len(v.running) == 0 || !errors.As(err, &missing) || missing.Reason != problem.NotFound {
+		return err
+	}
+	const named = 8
+	e := *missing
+	e.Remedy = fmt.Sprintf("set live to see the uncommitted files of running executions (%s)", strings.Join(v.running[:min(len(v.running), named)], ", "))
+	return &e
+}
