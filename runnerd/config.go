@@ -63,6 +63,10 @@ type Config struct {
 	Sandbox          Sandbox      `yaml:"sandbox"`
 	Environments     Environments `yaml:"environments"`
 	NPU              NPU          `yaml:"npu"`
+	// Host directories that commands can mount at /data/NAME, by name.
+	Volumes map[string]Volume `yaml:"volumes"`
+	// Host users and groups of projects, by project name. Needs a root daemon.
+	Projects map[string]Project `yaml:"projects"`
 	// How long to keep the output of a finished execution.
 	KeepLogs config.Duration `yaml:"keep_logs"`
 	// Maximum number of finished executions whose output is kept.
@@ -193,6 +197,7 @@ func DefaultConfig() Config {
 		Network: Network{Default: "none", Policies: map[string]NetworkPolicy{}, UpstreamProxy: UpstreamProxy{NoProxy: []string{}}, DenyAddresses: []netip.Prefix{}, NAT64Prefixes: []netip.Prefix{}},
 		REAPI:   REAPI{MaxBytes: 64 << 30, MaxBlobs: 1_000_000},
 		Sandbox: defaultSandbox(), Environments: defaultEnvironments(), NPU: defaultNPU(),
+		Volumes: map[string]Volume{}, Projects: map[string]Project{},
 		KeepLogs: config.Duration(30 * 24 * time.Hour), KeepExecutions: 20_000,
 		ForwardIdle: config.Duration(time.Hour), Transfers: Transfers{MaxRunning: 4},
 	}
@@ -247,7 +252,7 @@ func (c Config) Validate() error {
 			return &config.FieldError{Field: field, Problem: "is over 9223372036854775807", Remedy: "use 0 for no limit"}
 		}
 	}
-	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate()); err != nil {
+	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate(), c.validateVolumes()); err != nil {
 		return err
 	}
 	if _, err := c.proxy(); err != nil {

@@ -30,6 +30,11 @@ func (c Config) warnings() []string {
 			warn("limits.%s: is only %d bytes; for megabytes, write %[2]dM", key, uint64(size))
 		}
 	}
+	for name, v := range c.Volumes {
+		if _, err := v.source(); err != nil {
+			warn("volumes.%s.path: %v; commands that request it will fail", name, err)
+		}
+	}
 	e, defaults := c.Environments, defaultEnvironments()
 	for key, path := range map[string]string{"python": e.Python, "uv": e.UV, "r": e.R, "conda": e.Conda} {
 		if path == "" || path == defaults.Python || path == defaults.R {

@@ -30,7 +30,8 @@ import (
 
 // launcher turns what an agent asked for into a sandbox of this host.
 type launcher struct {
-	cfg Config
+	cfg      Config
+	accounts accounts
 	// prefixes of environments; set before anything is launched.
 	prefixes *environments.Prefixes
 	// drivers find the host's accelerators, which devices lends; nil: it has none. Set
@@ -57,6 +58,10 @@ func newLauncher(ctx context.Context, cfg Config, log *slog.Logger, reg promethe
 	if err := cfg.Sandbox.findReadOnly(); err != nil {
 		return nil, err
 	}
+	users, err := cfg.accounts(ctx)
+	if err != nil {
+		return nil, err
+	}
 	state := filepath.Join(cfg.DataDir, "sandbox")
 	if err := os.MkdirAll(state, 0o755); err != nil {
 		return nil, err
@@ -66,7 +71,7 @@ func newLauncher(ctx context.Context, cfg Config, log *slog.Logger, reg promethe
 	if err != nil {
 		return nil, err
 	}
-	l := &launcher{cfg: cfg, drivers: drivers, jobs: devices.JobFiles{Dir: filepath.Join(cfg.DataDir, "jobs"), Log: log}, host: host, shim: shim, ends: newEnds(host.End, log)}
+	l := &launcher{cfg: cfg, accounts: users, drivers: drivers, jobs: devices.JobFiles{Dir: filepath.Join(cfg.DataDir, "jobs"), Log: log}, host: host, shim: shim, ends: newEnds(host.End, log)}
 	l.images, l.log = cfg.Sandbox.allowedImages(host), log
 	l.net, err = openGateway(cfg, log, reg)
 	if err == nil {
@@ -168,8 +173,11 @@ func (l *launcher) policy(id string, w *workspace.Workspace, launch execution.La
 	if launch.Job != nil {
 		l.jobs.Give(id, launch.Job, &policy)
 	}
-	if w.UID >= 0 {
-		policy.HostUID, policy.HostGID = uint32(w.UID), uint32(w.GID)
+	if err := l.identify(w, launch.Attachments.Project, &policy); err != nil {
+		return policy, err
+	}
+	if err := l.attach(w, launch.Attachments, &policy); err != nil {
+		return policy, err
 	}
 	return policy, l.openNetwork(id, w, launch, &policy)
 }
@@ -221,18 +229,22 @@ func (l *launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 	}
 	grace := l.cfg.Grace.D()
 	if j := launch.Job; j != nil {
-		if err := l.jobs.Write(id, j, w.UID, w.GID); err != nil {
+		uid, gid := w.Owner()
+		if err := l.jobs.Write(id, j, uid, gid); err != nil {
 			return supervisor.Spec{}, err
 		}
 		grace = cmp.Or(j.Grace, grace)
 	}
 	policy, err := l.policy(id, w, launch)
+	if err == nil && policy.Join != "" {
+		err = supervisor.AwaitSandbox(ctx, policy.Join)
+	}
 	if err != nil {
-		return supervisor.Spec{}, err
+		return supervisor.Spec{}, attachmentRefusal(err)
 	}
 	spec, err := l.host.Command(id, policy)
 	if err != nil {
-		return spec, err
+		return spec, attachmentRefusal(err)
 	}
 	spec.Timeout, spec.Grace = launch.Timeout, grace
 	spec.Quota = w.WatchedQuota()
@@ -305,7 +317,7 @@ func (l *launcher) Resume(id string, w *workspace.Workspace, launch execution.La
 
 // Begin implements execution.Launcher.
 func (l *launcher) Begin(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch, h *supervisor.Handle, found bool) error {
-	if !h.Connects() {
+	if !h.Connects() || found && h.Begun() {
 		return nil
 	}
 	policy, err := l.policy(id, w, launch)

@@ -169,6 +169,9 @@ func (c Config) agents() UIDs {
 func (c Config) sandboxConfig(base sandbox.Config, backend string) sandbox.Config {
 	base.Backend, base.Bwrap, base.QuotaDir = backend, c.Sandbox.Bwrap, nearest(c.quotaDir())
 	base.MountPoints = append(slices.Clone(base.MountPoints), c.Sandbox.ReadOnly...)
+	if len(c.Volumes) > 0 {
+		base.MountPoints = append(base.MountPoints, sandbox.DataDir)
+	}
 	base.DenyPtrace = c.Sandbox.DenyPtrace
 	ctrd := c.Sandbox.Containerd
 	base.Containerd = sandbox.ContainerdConfig{Address: ctrd.Address, Namespace: ctrd.Namespace, Runtime: ctrd.Runtime, Snapshotter: ctrd.Snapshotter}

@@ -149,7 +149,11 @@ func (h *Host) document(p Policy) (*specs.Spec, error) {
 	}
 	p.ReadOnly = slices.Concat(sys, p.ReadOnly)
 	h.followLinks(p.ReadOnly)
-	return h.backendSpec(p)
+	doc, err := h.backendSpec(p)
+	if err == nil && p.Join != "" {
+		err = h.joinDocument(doc, p.Join)
+	}
+	return doc, err
 }
 
 // followLinks resolves the sources that the operator configured, such as a /data that
@@ -178,8 +182,11 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	triggerAutomounts(p.ReadOnly)
 	spec.Forward, spec.Secrets = p.forward(), p.secrets()
 	spec.CPUs = p.CPUSet
+	if p.Join != "" {
+		h.joinSpec(&spec, p.Join)
+	}
 	if spec.Credential != nil {
-		for _, g := range p.DeviceGroups {
+		for _, g := range slices.Concat(p.DeviceGroups, p.Groups) {
 			spec.Credential.Groups = append(spec.Credential.Groups, uint32(g))
 		}
 	}

@@ -47,7 +47,7 @@ func (h *Host) backendSpec(p Policy) (*specs.Spec, error) {
 		return nil, err
 	}
 	var groups []string
-	for _, gid := range p.DeviceGroups {
+	for _, gid := range slices.Concat(p.DeviceGroups, p.Groups) {
 		groups = append(groups, strconv.Itoa(gid))
 	}
 	doc.Annotations = map[string]string{containerd.ImageAnnotation: p.Image, containerd.GroupsAnnotation: strings.Join(groups, " ")}

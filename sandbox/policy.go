@@ -96,6 +96,13 @@ type Policy struct {
 	// ReadOnly are further host paths; their targets must be mount points of
 	// the rootfs or lie in a writable place of the sandbox.
 	ReadOnly []Bind
+	// Volumes are mounted below DataDir.
+	Volumes []Volume
+	// Home, if set, is the host directory mounted at HomeDir. It must belong to HostUID.
+	Home string
+	// Join is the supervisor directory of a running execution whose loopback interface
+	// and proxy the sandbox shares. The caller must check that their networks are equal.
+	Join string
 
 	// Devices are the host's character devices that the command may use, seen at
 	// their targets below /dev. DeviceGroups are further groups of the host that the
@@ -129,6 +136,8 @@ type Policy struct {
 	// daemon's own, which root may not choose.
 	HostUID uint32
 	HostGID uint32
+	// Groups are supplementary host groups. Only a root daemon can set them.
+	Groups []int
 
 	// Secrets that the command gets; their values are nowhere in the spec.
 	Secrets []Secret
@@ -228,7 +237,7 @@ func (p Policy) validate() error {
 	if !(p.Limits.CPUs >= 0) || p.Limits.MemoryBytes < 0 || p.Limits.MaxProcs < 0 || p.TmpBytes < 0 || p.ShmBytes < 0 || p.HomeBytes < 0 {
 		return &PolicyError{"Limits", "sizes and limits must not be negative", nil}
 	}
-	return errors.Join(p.validatePaths(), p.validateText(), p.validateSecrets(), p.validateDevices())
+	return errors.Join(p.validatePaths(), p.validateText(), p.validateSecrets(), p.validateDevices(), p.validateAttachments())
 }
 
 func (p Policy) validateSecrets() error {

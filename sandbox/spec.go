@@ -76,6 +76,7 @@ func (p Policy) environment() []string {
 	env := map[string]string{
 		"HOME": HomeDir, "USER": UserName, "LOGNAME": UserName, "SHELL": "/bin/bash",
 		"LANG": "C.UTF-8", "TMPDIR": "/tmp", "PATH": "/usr/local/bin:/usr/bin:/bin",
+		"PYTHONUNBUFFERED": "1", // otherwise a running job's log stays empty
 	}
 	if p.EnvPrefix != "" {
 		env["PATH"] = EnvDir + "/bin:" + env["PATH"]
@@ -169,9 +170,10 @@ func (p Policy) mounts() []specs.Mount {
 		tmpfs("/dev/shm", p.ShmBytes, "1777"),
 		tmpfs("/tmp", p.TmpBytes, "1777"),
 		tmpfs("/run", runBytes, "755"),
-		tmpfs(HomeDir, p.HomeBytes, "700"),
+		p.homeMount(),
 		writable(p.Workspace, WorkspaceDir),
 	)
+	mounts = append(mounts, p.volumeMounts()...)
 	for _, d := range p.Devices {
 		mounts = append(mounts, specs.Mount{Destination: d.Target, Type: "bind", Source: d.Source, Options: []string{"bind", "rw", "nosuid", "dev"}})
 	}

@@ -2,6 +2,8 @@ package execution
 
 // Attachments are what a sandbox shares with the host or with other sandboxes.
 type Attachments struct {
+	// Project decides access to volumes and the host groups.
+	Project string `json:"project,omitempty"`
 	// Join is the execution whose loopback interface it shares.
 	Join string `json:"join,omitempty"`
 	// Volumes are mounted at /data/NAME.

@@ -16,7 +16,7 @@ import (
 
 // outcome maps the supervisor's exit to the state and verdict of the record.
 func outcome(exit supervisor.Exit) (string, *skerryv1.Verdict) {
-	v := &skerryv1.Verdict{Kind: string(exit.Kind), Signal: exit.Signal, Detail: withoutHostPaths(exit), Limit: exit.Limit}
+	v := &skerryv1.Verdict{Kind: string(exit.Kind), Signal: exit.Signal, Detail: withoutHostPaths(exit), Limit: exit.Limit, LeftoverProcesses: exit.LeftoverProcesses}
 	if exit.Code != nil {
 		code := int32(*exit.Code)
 		v.ExitCode = &code

@@ -61,6 +61,10 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 		return nil, err
 	}
 	if err := s.applyOptions(ctx, submission{req.Header(), w, o, o.GetJoin(), "options.", &l, command}); err != nil {
+		// A repeat finds its execution even if the one that it joined has ended.
+		if id, _ := s.engine.Known(ctx, record, identity(req.Any())); id != "" {
+			return s.engine.Await(ctx, w.Agent, id, d)
+		}
 		return nil, err
 	}
 	id, err := s.begin(ctx, req, w, record, l)

@@ -38,8 +38,11 @@ type submission struct {
 }
 
 // applyOptions copies valid options into the launch and the record.
-func (s *Services) applyOptions(_ context.Context, sub submission) error {
-	return s.applyConcurrency(sub)
+func (s *Services) applyOptions(ctx context.Context, sub submission) error {
+	if err := s.applyConcurrency(sub); err != nil {
+		return err
+	}
+	return s.applyAttachments(ctx, sub)
 }
 
 func (s *Services) applyConcurrency(sub submission) error {

@@ -40,6 +40,10 @@ type Config struct {
 	// TierAtLeast says whether the runner's tier is at least the named one.
 	TierAtLeast func(string) bool
 	Networks    Networks
+	// Volumes are the host directories that commands can request.
+	Volumes []*skerryv1.Volume
+	// Owner returns the host user and group for a workspace of a project. It may be nil.
+	Owner func(project string, w *workspace.Workspace) (uid, gid int)
 	// ResolveImage returns the full name of an allowed image. Nil allows none.
 	ResolveImage func(name string) (string, error)
 	// DefaultTimeout and MaxTimeout bound an execution's wall-clock time.

@@ -62,6 +62,7 @@ type Manager struct {
 	// searching has room for as many searches of files as there are processors.
 	searching chan struct{}
 	skimmers  sync.Pool
+	owners    owners
 
 	mu       sync.Mutex
 	open     map[string]*Workspace
@@ -155,6 +156,9 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 			return nil, err
 		}
 		w.UID, w.GID = int(uid), int(uid)
+		if err := w.loadOwner(ctx); err != nil {
+			return nil, err
+		}
 	}
 	err := w.readHead(ctx, r.ID)
 	if err == nil && w.head.Seq == 0 && w.Fenced() { // SetAside may have been interrupted
@@ -218,15 +222,7 @@ func (w *Workspace) makeDirs(ctx context.Context) error {
 }
 
 // MakeTree makes the directory, the agent's and empty, if it is not there.
-func (w *Workspace) MakeTree() error {
-	if err := os.Mkdir(w.Tree(), 0o700); err != nil && !errors.Is(err, os.ErrExist) {
-		return err
-	}
-	if w.UID < 0 {
-		return nil
-	}
-	return os.Lchown(w.Tree(), w.UID, w.GID)
-}
+func (w *Workspace) MakeTree() error { return w.makePrivate(w.Tree()) }
 
 // StopWatching ends every Watch without an error.
 func (m *Manager) StopWatching() { m.stop.Do(func() { close(m.stopped) }) }

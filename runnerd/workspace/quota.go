@@ -83,6 +83,9 @@ func (w *Workspace) WatchedQuota() *supervisor.Quota {
 		watched.Dir = w.dir
 		return watched
 	}
+	if w.hasHome() {
+		watched.Dir = w.dir
+	}
 	dir, err := w.openTree()
 	if err != nil {
 		return watched // the launch, or the watch, will say so
@@ -107,6 +110,14 @@ func (w *Workspace) measure(dir *os.File) (diskquota.Count, *Over, error) {
 	limits := diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries}
 	if limits == (diskquota.Limits{}) {
 		return diskquota.Count{}, nil, nil
+	}
+	if w.hasHome() {
+		both, err := os.Open(w.dir)
+		if err != nil {
+			return diskquota.Count{}, nil, err
+		}
+		defer both.Close()
+		dir = both
 	}
 	c, err := w.tally.Count(dir, limits)
 	if err != nil {
@@ -242,5 +253,9 @@ func (w *Workspace) grow(field string, now, next cas.TreeStats) error {
 	if o == nil || (next.Bytes <= now.Bytes && entries(next) <= entries(now)) {
 		return nil
 	}
-	return problem.Limit(field, fmt.Sprintf("%d (limits.%s): the workspace would hold %d", o.Most, o.Limit, o.Have), "remove files first, or ask the operator for a larger quota")
+	remedy := "remove files first, or ask the operator for a larger quota"
+	if w.hasHome() {
+		remedy += "; the persistent home counts too"
+	}
+	return problem.Limit(field, fmt.Sprintf("%d (limits.%s): the workspace would hold %d", o.Most, o.Limit, o.Have), remedy)
 }

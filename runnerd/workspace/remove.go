@@ -43,7 +43,7 @@ func (w *Workspace) Shown() bool {
 // Clear removes the directory's content from the disk; the store keeps what was
 // committed. The caller sees to it that nothing uses it.
 func (w *Workspace) Clear() error {
-	return errors.Join(cas.RemoveTree(w.Tree()), w.DropScratch())
+	return errors.Join(cas.RemoveTree(w.Tree()), cas.RemoveTree(w.home()), w.DropScratch())
 }
 
 // Remove forgets a workspace: its directory, its head and its record, the record

@@ -25,8 +25,10 @@ const groupDir = "/skerry-containerd"
 const (
 	// ImageAnnotation names an image to use instead of Config.Image.
 	ImageAnnotation = "skerry/image"
-	// GroupsAnnotation lists the host gids that may open the devices, separated by spaces.
+	// GroupsAnnotation lists the supplementary host gids, separated by spaces.
 	GroupsAnnotation = "skerry/device-groups"
+	// NetworkAnnotation is the path of another sandbox's network namespace to share.
+	NetworkAnnotation = "skerry/network"
 )
 
 func (b *Backend) imageOf(doc *specs.Spec) string {
@@ -39,6 +41,7 @@ func check(doc *specs.Spec) error {
 	rest.Annotations = maps.Clone(doc.Annotations)
 	delete(rest.Annotations, ImageAnnotation)
 	delete(rest.Annotations, GroupsAnnotation)
+	delete(rest.Annotations, NetworkAnnotation)
 	if len(rest.Annotations) == 0 {
 		rest.Annotations = nil
 	}
@@ -82,6 +85,7 @@ func check(doc *specs.Spec) error {
 //     for controllers whose usable roots differ.
 //   - With an image, the host's system directories are not shown.
 //   - The device cgroup allows the mounted devices, and the process is in their groups.
+//   - The network namespace is that of NetworkAnnotation, if set.
 func (b *Backend) adapt(id, dir string, doc *specs.Spec) (*specs.Spec, error) {
 	if err := check(doc); err != nil {
 		return nil, err
@@ -106,6 +110,7 @@ func (b *Backend) adapt(id, dir string, doc *specs.Spec) (*specs.Spec, error) {
 			return nil, fmt.Errorf("%w the agent's uid %d as the container's root too", ErrUnsupported, m.HostID)
 		}
 	}
+	linux.Namespaces = joinedNamespaces(doc)
 	linux.CgroupsPath = filepath.Join(groupDir, id)
 	devices, err := deviceRules(doc)
 	if err != nil {
@@ -114,6 +119,16 @@ func (b *Backend) adapt(id, dir string, doc *specs.Spec) (*specs.Spec, error) {
 	linux.Resources = &specs.LinuxResources{Devices: devices}
 	linux.Seccomp = forLibseccomp(doc.Linux.Seccomp)
 	return &out, joinDeviceGroups(&out)
+}
+
+func joinedNamespaces(doc *specs.Spec) []specs.LinuxNamespace {
+	all := slices.Clone(doc.Linux.Namespaces)
+	for i := range all {
+		if all[i].Type == specs.NetworkNamespace {
+			all[i].Path = doc.Annotations[NetworkAnnotation]
+		}
+	}
+	return all
 }
 
 func (b *Backend) mounts(dir string, doc *specs.Spec) []specs.Mount {
@@ -129,7 +144,7 @@ func (b *Backend) mounts(dir string, doc *specs.Spec) []specs.Mount {
 			m.Options = []string{"bind"}
 		case m.Type == "tmpfs" && m.Destination == "/dev":
 			m.Options = append(slices.Clone(m.Options), "ro")
-		case m.Type == "tmpfs":
+		case m.Type == "tmpfs" && !slices.Contains(m.Options, "mode=555"): // runc may reset the mode to 755
 			m.Options = append(slices.Clone(m.Options), owner...)
 		}
 		out = append(out, m)

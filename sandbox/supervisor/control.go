@@ -35,6 +35,7 @@ const (
 	msgHangUp    = 'P' // shim -> init
 	msgConnect   = 'C'
 	msgConnected = 'D'
+	msgLeftovers = 'L' // init -> shim, see reportLeftovers
 )
 
 const (
@@ -59,7 +60,11 @@ type rlimit struct {
 
 // initConfig is the same however init and shim meet.
 func (s *Spec) initConfig() initConfig {
-	return initConfig{drain: s.Drain, limits: s.rlimits(), forward: s.Forward, secrets: len(s.Secrets), input: s.Input}
+	c := initConfig{drain: s.Drain, limits: s.rlimits(), forward: s.Forward, secrets: len(s.Secrets), input: s.Input}
+	if s.Join != "" {
+		c.forward = nil
+	}
+	return c
 }
 
 // encode gives "drain=NANOS", "rlimit=RESOURCE:VALUE", "forward=PORT:SOCKET",

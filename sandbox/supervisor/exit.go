@@ -43,6 +43,8 @@ type Exit struct {
 	Log     LogStats  `json:"log"`
 	// InputBytes is how much input an interactive execution was given.
 	InputBytes uint64 `json:"inputBytes,omitempty"`
+	// LeftoverProcesses outlived the command and its drain time, and were killed.
+	LeftoverProcesses uint32 `json:"leftoverProcesses,omitempty"`
 }
 
 // LogStats count payload bytes; Dropped ones were produced but are not kept.

@@ -31,7 +31,7 @@ func (r *run) finish(broken string) error {
 	}
 	exit := r.out.verdict()
 	exit.Started, exit.Ended = r.started, r.ended
-	exit.Usage = usage
+	exit.Usage, exit.LeftoverProcesses = usage, r.out.leftover
 	if r.input != nil {
 		r.input.shut()
 		exit.InputBytes = r.input.total

@@ -176,7 +176,10 @@ func reap(control, leader int, drain time.Duration) error {
 		if err := send(control, leaderEnd{status, usage.Maxrss << 10}.encode()); err != nil {
 			return err
 		}
-		time.AfterFunc(drain, endRest)
+		time.AfterFunc(drain, func() {
+			reportLeftovers(control)
+			endRest()
+		})
 	}
 }
 

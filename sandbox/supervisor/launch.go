@@ -43,7 +43,11 @@ func launch(dir string, spec *Spec) (l launched, err error) {
 	if err != nil {
 		return l, err
 	}
-	argv := table.resolve(spec.Argv)
+	argv, err := joinNetwork(table, spec)
+	if err != nil {
+		return l, err
+	}
+	argv = table.resolve(argv)
 	restore := firstToGo()
 	l.pid, err = syscall.ForkExec(argv[0], argv, procAttr(dir, spec, table))
 	restore()

@@ -29,6 +29,9 @@ func meetShim(args []string) (meeting, error) {
 	if len(args) > 1 && args[0] == connectFlag {
 		return meetByConnection(args[1:])
 	}
+	if len(args) > 1 && args[0] == JoinedFlag {
+		args = args[1:]
+	}
 	if len(args) > 1 && args[0] == checkBindsFlag {
 		if err := checkBinds(args[1]); err != nil {
 			return meeting{}, err

@@ -21,6 +21,8 @@ var errMountClosed = errors.New("the mount point is not accessible")
 type mountChange struct {
 	namespaces []uintptr // descriptors, joined in order
 	calls      []mountCall
+	sysctl     []byte // if set, a NUL-terminated path to write value to instead
+	value      []byte
 	report     uintptr // pipe for result
 	result     [2]byte // errno, and 1 if the path lookup caused it
 }
@@ -118,6 +120,13 @@ func (c *mountChange) apply() syscall.Errno {
 		if _, _, errno := syscall.RawSyscall(unix.SYS_SETNS, fd, 0, 0); errno != 0 {
 			return errno
 		}
+	}
+	if len(c.sysctl) > 0 && len(c.value) > 0 {
+		fd, _, errno := syscall.RawSyscall(unix.SYS_OPENAT, 0, uintptr(unsafe.Pointer(&c.sysctl[0])), unix.O_WRONLY)
+		if errno == 0 {
+			_, _, errno = syscall.RawSyscall(unix.SYS_WRITE, fd, uintptr(unsafe.Pointer(&c.value[0])), uintptr(len(c.value)))
+		}
+		return errno
 	}
 	for i := range c.calls {
 		call := &c.calls[i]

@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -51,6 +52,10 @@ func (r *run) handle(msg []byte, pid, file int) {
 	case msgUsage:
 		if u, ok := parseUsage(msg); ok && pid == r.identity.Init.PID {
 			r.out.usage = &u
+		}
+	case msgLeftovers:
+		if len(msg) == 5 && pid == r.identity.Init.PID {
+			r.out.leftover = binary.LittleEndian.Uint32(msg[1:])
 		}
 	case msgEnd:
 		if end, ok := parseLeaderEnd(msg); ok && pid == r.identity.Init.PID {
@@ -154,6 +159,9 @@ func (r *run) ready(pid int) {
 	err := r.cgroups.enter(pid)
 	if err := setAffinity(pid, r.spec.CPUs); err != nil {
 		r.notes = append(r.notes, err.Error())
+	}
+	if err == nil && r.spec.Join != "" {
+		err = checkJoined(pid, r.spec.Join)
 	}
 	if err == nil {
 		err = limitTmpfs(pid, r.spec.Tmpfs, r.deadline)

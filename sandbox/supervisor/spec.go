@@ -74,6 +74,11 @@ type Spec struct {
 	Quota *Quota `json:"quota,omitempty"`
 	// Forward, if set, is what init listens to inside.
 	Forward *Forward `json:"forward,omitempty"`
+	// Join is the directory of a running execution whose network namespace the
+	// sandbox shares. That execution's init serves Forward.
+	Join string `json:"join,omitempty"`
+	// Nsenter is the path of nsenter(1), which an ordinary user needs for Join.
+	Nsenter string `json:"nsenter,omitempty"`
 	// Input, if set, makes the execution interactive; Stdin is empty then.
 	Input *Input `json:"input,omitempty"`
 	// Secrets that init gives to the command.

@@ -18,6 +18,7 @@ type outcome struct {
 	failure  *startFailure // exec failed inside
 	broken   string        // the sandbox itself could not be set up
 	oomKills int64
+	leftover uint32
 	usage    *Usage          // as init counted it
 	limit    string          // that the cause quota_exceeded names
 	full     *diskquota.Over // the file system's own quota is used up

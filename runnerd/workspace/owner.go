@@ -1,0 +1,122 @@
+package workspace
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// ErrOwnerInUse means that the owner cannot change because the workspace is busy.
+var ErrOwnerInUse = errors.New("the workspace is in use under its previous owner")
+
+// ownerWait limits how long SetOwner waits for other writers.
+const ownerWait = 10 * time.Second
+
+// owners records the workspaces that belong, or once belonged, to a project's user.
+type owners struct {
+	records sync.Map // workspace id to ownerRecord
+	locks   sync.Map // workspace id to *sync.Mutex, held during a change
+}
+
+type ownerRecord struct {
+	UID int `json:"uid"`
+	GID int `json:"gid"`
+	// Partial is set until all files have this owner.
+	Partial bool `json:"partial,omitempty"`
+}
+
+func (w *Workspace) ownerKey() string { return "owner:" + w.ID }
+
+func (w *Workspace) owner() ownerRecord {
+	if r, ok := w.manager.owners.records.Load(w.ID); ok {
+		return r.(ownerRecord)
+	}
+	return ownerRecord{UID: w.UID, GID: w.GID}
+}
+
+// Owner returns the host user and group of the workspace's files and commands.
+// They are UID and GID unless SetOwner chose others.
+func (w *Workspace) Owner() (uid, gid int) {
+	r := w.owner()
+	return r.UID, r.GID
+}
+
+func (w *Workspace) loadOwner(ctx context.Context) error {
+	text, err := w.manager.journal.Meta(ctx, w.ownerKey())
+	if err != nil || text == "" {
+		return err
+	}
+	var r ownerRecord
+	if err := json.Unmarshal([]byte(text), &r); err != nil {
+		return fmt.Errorf("read the workspace's owner: %w", err)
+	}
+	w.manager.owners.records.Store(w.ID, r)
+	return nil
+}
+
+func (w *Workspace) saveOwner(ctx context.Context, r ownerRecord) error {
+	text, err := json.Marshal(r)
+	if err == nil {
+		err = w.manager.journal.SetMeta(context.WithoutCancel(ctx), map[string]string{w.ownerKey(): string(text)})
+	}
+	if err == nil {
+		w.manager.owners.records.Store(w.ID, r)
+	}
+	return err
+}
+
+// SetOwner gives the files and the persistent home to another host user. The next
+// call completes an interrupted change. The project quota stays that of UID.
+func (w *Workspace) SetOwner(ctx context.Context, uid, gid int) error {
+	want := ownerRecord{UID: uid, GID: gid}
+	if w.owner() == want {
+		return nil
+	}
+	lock, _ := w.manager.owners.locks.LoadOrStore(w.ID, new(sync.Mutex))
+	lock.(*sync.Mutex).Lock()
+	defer lock.(*sync.Mutex).Unlock()
+	if w.owner() == want {
+		return nil
+	}
+	if len(w.Running.IDs()) > 0 {
+		return ErrOwnerInUse
+	}
+	wait, cancel := context.WithTimeoutCause(ctx, ownerWait, ErrOwnerInUse)
+	defer cancel()
+	return w.exclusively(wait, func() error {
+		if err := w.saveOwner(ctx, ownerRecord{UID: uid, GID: gid, Partial: true}); err != nil {
+			return err
+		}
+		if err := errors.Join(chownAll(unix.AT_FDCWD, w.Tree(), uid, gid), chownAll(unix.AT_FDCWD, w.home(), uid, gid)); err != nil {
+			return fmt.Errorf("change the workspace's owner: %w", err)
+		}
+		return w.saveOwner(ctx, want)
+	})
+}
+
+// chownAll follows no symlink. It uses descriptors, because paths can be too long.
+func chownAll(parent int, name string, uid, gid int) error {
+	fd, err := -1, unix.Fchownat(parent, name, uid, gid, unix.AT_SYMLINK_NOFOLLOW)
+	if err == nil {
+		fd, err = unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	}
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	dir := os.NewFile(uintptr(fd), name)
+	defer dir.Close()
+	names, err := dir.Readdirnames(-1)
+	for i := 0; err == nil && i < len(names); i++ {
+		err = chownAll(fd, names[i], uid, gid)
+	}
+	return err
+}
