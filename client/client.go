@@ -22,9 +22,11 @@ type Client struct {
 	Agents       skerryv1connect.AgentServiceClient
 	Artifacts    skerryv1connect.ArtifactServiceClient
 	Cluster      skerryv1connect.ClusterServiceClient
+	Defaults     skerryv1connect.DefaultsServiceClient
 	Environments skerryv1connect.EnvironmentServiceClient
 	Executions   skerryv1connect.ExecutionServiceClient
 	Files        skerryv1connect.FileServiceClient
+	Forks        skerryv1connect.ForkServiceClient
 	Inbox        skerryv1connect.InboxServiceClient
 	Joins        skerryv1connect.JoinServiceClient
 	NPU          skerryv1connect.NPUServiceClient
@@ -33,6 +35,7 @@ type Client struct {
 	Timers       skerryv1connect.TimerServiceClient
 	Tokens       skerryv1connect.TokenServiceClient
 	Transfers    skerryv1connect.TransferServiceClient
+	Volumes      skerryv1connect.VolumeServiceClient
 	Workspaces   skerryv1connect.WorkspaceServiceClient
 
 	transport *transport
@@ -62,9 +65,11 @@ func New(cfg Config) (*Client, error) {
 		Agents:       skerryv1connect.NewAgentServiceClient(doer, endpoints[0], retry),
 		Artifacts:    skerryv1connect.NewArtifactServiceClient(doer, endpoints[0], retry),
 		Cluster:      skerryv1connect.NewClusterServiceClient(doer, endpoints[0], retry),
+		Defaults:     skerryv1connect.NewDefaultsServiceClient(doer, endpoints[0], retry),
 		Environments: skerryv1connect.NewEnvironmentServiceClient(doer, endpoints[0], retry),
 		Executions:   skerryv1connect.NewExecutionServiceClient(doer, endpoints[0], retry),
 		Files:        skerryv1connect.NewFileServiceClient(doer, endpoints[0], retry),
+		Forks:        skerryv1connect.NewForkServiceClient(doer, endpoints[0], retry),
 		Inbox:        skerryv1connect.NewInboxServiceClient(doer, endpoints[0], retry),
 		Joins:        skerryv1connect.NewJoinServiceClient(doer, endpoints[0], retry),
 		NPU:          skerryv1connect.NewNPUServiceClient(doer, endpoints[0], retry),
@@ -73,6 +78,7 @@ func New(cfg Config) (*Client, error) {
 		Timers:       skerryv1connect.NewTimerServiceClient(doer, endpoints[0], retry),
 		Tokens:       skerryv1connect.NewTokenServiceClient(doer, endpoints[0], retry),
 		Transfers:    skerryv1connect.NewTransferServiceClient(doer, endpoints[0], retry),
+		Volumes:      skerryv1connect.NewVolumeServiceClient(doer, endpoints[0], retry),
 		Workspaces:   skerryv1connect.NewWorkspaceServiceClient(doer, endpoints[0], retry),
 		transport:    t, doer: doer, baseURL: endpoints[0], retry: retry,
 	}, nil

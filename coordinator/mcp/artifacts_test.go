@@ -94,7 +94,7 @@ func TestArtifactTools(t *testing.T) {
 		}
 		cursor = strings.Trim(cursor, "\"\n")
 	}
-	if got := s.good("read_artifact", `{"name":"report","version":3}`); got.text[0] != "report, version 3, 3 bytes, , lines 1 to 1; end of file" || got.text[1] != "one\n" {
+	if got := s.good("read_artifact", `{"name":"report","version":3}`); got.text[0] != "report, version 3, 3 bytes, lines 1 to 1; end of file" || got.text[1] != "one\n" {
 		t.Errorf("read %q", got.text)
 	}
 	if p := s.call("read_artifact", `{"version":3}`).problem(t); p.Reason != problem.InvalidArgument {

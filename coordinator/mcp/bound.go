@@ -44,6 +44,7 @@ func boundExecution(e *skerryv1.Execution) (bounded, error) {
 		boundCommand(b.Command, commandText)
 		boundChanges(b.Changes, changedPaths, changedText)
 		boundSkipped(b.Snapshot, skippedPaths)
+		boundSkipped(b.Checkpoint, skippedPaths)
 		boundOutputs(b, room)
 		encoded, err := wire.MarshalJSON(b)
 		if err != nil {
@@ -197,6 +198,10 @@ func boundChanges(c *skerryv1.Changes, most, room int) {
 func boundSkipped(s *skerryv1.Snapshot, most int) {
 	if s == nil {
 		return
+	}
+	s.Unstable = s.Unstable[:min(len(s.Unstable), most)]
+	for i, p := range s.Unstable {
+		s.Unstable[i] = clipText(p, 200)
 	}
 	s.Skipped = s.Skipped[:min(len(s.Skipped), most)]
 	for _, k := range s.Skipped {

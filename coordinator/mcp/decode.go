@@ -58,6 +58,10 @@ func (p param) set(v reflect.Value, raw json.RawMessage) error {
 		return p.set(v.Elem(), raw)
 	case v.CanUint():
 		return p.setInteger(v, raw)
+	case v.CanFloat():
+		if json.Unmarshal(bytes.Trim(raw, `"`), v.Addr().Interface()) != nil {
+			return p.wrongType(raw, "a number")
+		}
 	case v.Kind() == reflect.Slice:
 		return p.setList(v, raw)
 	case json.Unmarshal(raw, v.Addr().Interface()) != nil:

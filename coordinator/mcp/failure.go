@@ -104,7 +104,7 @@ func transport(err error) failed {
 // parameterName is the tool's name of a field of the API; what is no parameter
 // of the tool keeps its name in snake case.
 func parameterName(field string, params []param) string {
-	field = strings.TrimPrefix(field, "options.")
+	field = strings.TrimPrefix(strings.TrimPrefix(field, "options."), "defaults.")
 	base, index, _ := strings.Cut(field, "[")
 	if index != "" {
 		index = "[" + index

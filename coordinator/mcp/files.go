@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,16 +29,17 @@ type lineArgs struct {
 
 var fileTools = []tool{{
 	name: "list_files", title: "List files", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "List files, directories and symlinks in the workspace's last committed snapshot, with type, size and modification time. " +
-		"Symlinks are not followed. Returns a cursor if there are more entries. All pages come from the same snapshot.",
+	description: "List files, directories and symlinks in the workspace's last committed snapshot (or live), with type, size and modification time. " +
+		"Symlinks are not followed. Returns a cursor if there are more entries. Without live, all pages come from the same snapshot.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path      string `json:"path,omitempty" jsonschema:"Directory, relative to the workspace root (the default)."`
 		Glob      string `json:"glob,omitempty" jsonschema:"List only entries that match this pattern, relative to path. ** matches across directories, as in **/*.csv."`
 		Recursive bool   `json:"recursive,omitempty" jsonschema:"Include the contents of subdirectories."`
 		Limit     uint32 `json:"limit,omitempty" min:"1" max:"500" jsonschema:"Maximum number of entries. Default: 200."`
 		Cursor    string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
+		liveArgs
 	}) (*result, error) {
-		req := &skerryv1.ListFilesRequest{Path: a.Path, Glob: a.Glob, Recursive: a.Recursive, Limit: cmp.Or(a.Limit, listedFiles), PageToken: a.Cursor}
+		req := &skerryv1.ListFilesRequest{Path: a.Path, Glob: a.Glob, Recursive: a.Recursive, Limit: cmp.Or(a.Limit, listedFiles), PageToken: a.Cursor, Live: a.Live}
 		page, err := fitPage(ctx, c.Files.ListFiles, req, &req.Limit, fileText, maxListJSON, func(r *skerryv1.ListFilesResponse) []*skerryv1.FileInfo {
 			if a.Cursor == "" {
 				req.Snapshot = r.Snapshot
@@ -47,22 +49,23 @@ var fileTools = []tool{{
 		if err != nil {
 			return nil, err
 		}
-		head := fmt.Sprintf("%d entries in %s, snapshot %s\n", len(page.Files), pathText(cmp.Or(a.Path, "the workspace")), cmp.Or(page.Snapshot, "none (nothing was committed yet)"))
-		return message(page, head+rows(page.Files, fileText)+nextPage(page.NextPageToken))
+		head := fmt.Sprintf("%d entries in %s, snapshot %s\n", len(page.Files), pathText(cmp.Or(a.Path, "the workspace")), cmp.Or(page.Snapshot, "none (live, or nothing was committed yet)"))
+		return message(page, staleText(page.RunningExecutions)+head+rows(page.Files, fileText)+nextPage(page.NextPageToken))
 	}),
 }, {
 	name: "read_file", title: "Read a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "Read up to 2000 lines or 40 KiB of a text file in the last committed snapshot. The first text block has the next offset; " +
+	description: "Read up to 2000 lines or 40 KiB of a text file in the last committed snapshot (or live). The first text block has the next offset; " +
 		"the second is the content. For a binary file, returns only the media type, size and SHA-256.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path string `json:"path" jsonschema:"File path, relative to the workspace."`
 		lineArgs
+		liveArgs
 	}) (*result, error) {
-		res, err := invoke(ctx, c.Files.ReadFile, &skerryv1.ReadFileRequest{Path: a.Path, Offset: a.Offset, Limit: a.Limit})
+		res, err := invoke(ctx, c.Files.ReadFile, &skerryv1.ReadFileRequest{Path: a.Path, Offset: a.Offset, Limit: a.Limit, Live: a.Live})
 		if err != nil {
 			return nil, err
 		}
-		return message(res, withContent(readText(res), res.Text)...)
+		return message(res, withContent(staleText(res.RunningExecutions)+readText(res), res.Text)...)
 	}),
 }, {
 	name: "write_file", title: "Write a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: destructive,
@@ -71,8 +74,9 @@ var fileTools = []tool{{
 		Path     string `json:"path" jsonschema:"File path, relative to the workspace."`
 		Content  string `json:"content" bytes:"8388608" jsonschema:"Text to write or append, at most 8 MiB."`
 		IfExists string `json:"if_exists,omitempty" enum:"error,overwrite,append" jsonschema:"What to do if the file exists. Default: error."`
+		concurrentArgs
 	}) (*result, error) {
-		req := &skerryv1.WriteFileRequest{Path: a.Path, IfExists: a.IfExists, Content: &skerryv1.WriteFileRequest_Text{Text: a.Content}}
+		req := &skerryv1.WriteFileRequest{Path: a.Path, IfExists: a.IfExists, Content: &skerryv1.WriteFileRequest_Text{Text: a.Content}, Concurrent: a.Concurrent}
 		return forward(ctx, c.Files.WriteFile, req, func(r *skerryv1.WriteFileResponse) string {
 			return fmt.Sprintf("wrote %d bytes; %s", r.BytesWritten, committedText(r.File, r.Snapshot))
 		})
@@ -86,8 +90,9 @@ var fileTools = []tool{{
 		Old  string `json:"old_string" bytes:"8388608" jsonschema:"Text to replace, including whitespace and line endings."`
 		New  string `json:"new_string" bytes:"8388608" jsonschema:"Replacement text. May be empty."`
 		All  bool   `json:"replace_all,omitempty" jsonschema:"Replace every occurrence."`
+		concurrentArgs
 	}) (*result, error) {
-		req := &skerryv1.EditFileRequest{Path: a.Path, OldString: a.Old, NewString: a.New, ReplaceAll: a.All}
+		req := &skerryv1.EditFileRequest{Path: a.Path, OldString: a.Old, NewString: a.New, ReplaceAll: a.All, Concurrent: a.Concurrent}
 		return forward(ctx, c.Files.EditFile, req, func(r *skerryv1.EditFileResponse) string {
 			return fmt.Sprintf("replaced %d times; %s", r.Replacements, committedText(r.File, r.Snapshot))
 		})
@@ -97,7 +102,7 @@ var fileTools = []tool{{
 // committedText describes a written file and shortens the snapshot's list of skipped paths.
 func committedText(f *skerryv1.FileInfo, s *skerryv1.Snapshot) string {
 	boundSkipped(s, skippedPaths)
-	return fmt.Sprintf("%s has %d bytes, %s; snapshot %s", pathText(f.GetPath()), f.GetSize(), f.GetDigest(), s.GetDigest())
+	return fmt.Sprintf("%s has %d bytes, %s; snapshot %s", pathText(f.GetPath()), f.GetSize(), f.GetDigest(), snapshotText(s))
 }
 
 // fitPage fetches a page that fits a result. If the items are too long, it lowers
@@ -147,6 +152,7 @@ func fileText(f *skerryv1.FileInfo) string {
 func readText(r *skerryv1.ReadFileResponse) string {
 	f := r.File
 	out := fmt.Sprintf("%s, %d bytes, %s", pathText(f.GetPath()), f.GetSize(), f.GetDigest())
+	out = strings.TrimSuffix(out, ", ") // a live file has no digest
 	switch {
 	case r.Binary:
 		return out + fmt.Sprintf(", binary, %s: not shown; process it with run_shell", r.MediaType)

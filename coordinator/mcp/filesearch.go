@@ -10,7 +10,7 @@ import (
 
 var searchTools = []tool{{
 	name: "grep_files", title: "Search in files", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "Search the workspace's last committed snapshot for literal text or a regular expression. Returns the path, line number and text of each matching line, " +
+	description: "Search the workspace's last committed snapshot (or live files) for literal text or a regular expression. Returns the path, line number and text of each matching line, " +
 		"and a cursor if there may be more. Skips binary files. Lines over 500 bytes are cut around the match.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Pattern       string `json:"pattern" jsonschema:"Text to find within a line, at most 1000 bytes."`
@@ -20,8 +20,9 @@ var searchTools = []tool{{
 		CaseSensitive bool   `json:"case_sensitive,omitempty" jsonschema:"Match case. Default: false."`
 		Limit         uint32 `json:"limit,omitempty" min:"1" max:"1000" jsonschema:"Maximum number of lines. Default: 100."`
 		Cursor        string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
+		liveArgs
 	}) (*result, error) {
-		req := &skerryv1.GrepFilesRequest{Pattern: a.Pattern, Regex: a.Regex, Path: a.Path, Glob: a.Glob, CaseSensitive: a.CaseSensitive, Limit: a.Limit, PageToken: a.Cursor}
+		req := &skerryv1.GrepFilesRequest{Pattern: a.Pattern, Regex: a.Regex, Path: a.Path, Glob: a.Glob, CaseSensitive: a.CaseSensitive, Limit: a.Limit, PageToken: a.Cursor, Live: a.Live}
 		page, err := fitPage(ctx, c.Files.GrepFiles, req, &req.Limit, matchText, maxJSON, func(r *skerryv1.GrepFilesResponse) []*skerryv1.GrepMatch {
 			if a.Cursor == "" {
 				req.Snapshot = r.Snapshot
@@ -35,17 +36,18 @@ var searchTools = []tool{{
 		if page.BinaryFiles > 0 {
 			head += fmt.Sprintf(", skipped %d binary files", page.BinaryFiles)
 		}
-		return message(page, head+"\n"+rows(page.Matches, matchText)+nextPage(page.NextPageToken))
+		return message(page, staleText(page.RunningExecutions)+head+"\n"+rows(page.Matches, matchText)+nextPage(page.NextPageToken))
 	}),
 }, {
 	name: "glob_files", title: "Find files by name", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "Find files by path pattern in the workspace's last committed snapshot, newest first.",
+	description: "Find files by path pattern in the workspace's last committed snapshot (or live files), newest first.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Pattern string `json:"pattern" jsonschema:"Glob pattern, such as *.csv (at any depth), src/*.go or results/**/*.json."`
 		Path    string `json:"path,omitempty" jsonschema:"Directory to search. Default: the workspace root."`
 		Limit   uint32 `json:"limit,omitempty" min:"1" max:"1000" jsonschema:"Maximum number of files. Default: 200."`
+		liveArgs
 	}) (*result, error) {
-		page, err := invoke(ctx, c.Files.GlobFiles, &skerryv1.GlobFilesRequest{Pattern: a.Pattern, Path: a.Path, Limit: a.Limit})
+		page, err := invoke(ctx, c.Files.GlobFiles, &skerryv1.GlobFilesRequest{Pattern: a.Pattern, Path: a.Path, Limit: a.Limit, Live: a.Live})
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +60,7 @@ var searchTools = []tool{{
 		if uint64(n) < page.Total {
 			head += fmt.Sprintf(", these are the newest %d; narrow the pattern or path to see others", n)
 		}
-		return message(page, head+"\n"+rows(page.Files, fileText))
+		return message(page, staleText(page.RunningExecutions)+head+"\n"+rows(page.Files, fileText))
 	}),
 }}
 

@@ -27,7 +27,7 @@ const shownResults = 200
 var npuTools = []tool{{
 	name: "run_npu_job", title: "Run a workload on accelerators", toolset: "npu", permission: skerryv1.PermissionNPU, effect: destructive,
 	description: "Run an admin-approved workload on NPUs or GPUs. Operations: list_workloads (with configuration schemas), submit, status, logs, result (output files), cancel. " +
-		"A job is queued until its devices are free, then uses them exclusively. Its completion is reported in your inbox.",
+		"A job is queued until its devices are free, then uses them exclusively. Its completion is reported in your inbox. " + homeNote,
 	handler: typed(runNPUJob),
 }}
 
@@ -40,6 +40,7 @@ type jobArgs struct {
 	Cursor      uint64 `json:"cursor,omitempty" jsonschema:"For logs: next_cursor of the previous page. Default: 0."`
 	Wait        uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"For submit and status: milliseconds to wait for completion. Default: 0."`
 	Key         string `json:"idempotency_key,omitempty" bytes:"128" jsonschema:"For submit: repeating a call with the same key does not start another job."`
+	launchArgs
 }
 
 func runNPUJob(ctx context.Context, c Clients, a jobArgs) (*result, error) {
@@ -84,7 +85,8 @@ func workloadText(w *skerryv1.Workload) string {
 func submitJob(ctx context.Context, c NPU, a jobArgs) (*result, error) {
 	key := keyOrNew(a.Key)
 	r, err := followJob(ctx, c, waiting[*skerryv1.Job]{given: &a.Wait, begin: func(ms *uint32) (*skerryv1.Job, error) {
-		res, err := invoke(ctx, c.SubmitJob, &skerryv1.SubmitJobRequest{WorkloadId: a.Workload, EnvironmentId: a.Environment, ConfigPath: a.Config, IdempotencyKey: key, WaitMs: ms})
+		res, err := invoke(ctx, c.SubmitJob, &skerryv1.SubmitJobRequest{WorkloadId: a.Workload, EnvironmentId: a.Environment, ConfigPath: a.Config, IdempotencyKey: key, WaitMs: ms,
+			Concurrent: a.Concurrent, CheckpointEvery: a.CheckpointEvery, Cpus: a.CPUs, Memory: a.Memory, Shm: a.Shm, Volumes: a.Volumes, PersistentHome: a.PersistentHome})
 		return res.GetJob(), err
 	}})
 	if err != nil {
@@ -114,9 +116,6 @@ func jobResult(job *skerryv1.Job) (*result, error) {
 	}
 	job.Execution = e.execution
 	head := fmt.Sprintf("job %s (%s) is %s\n", job.Id, job.WorkloadId, job.State)
-	if e.execution.WaitingFor != "" {
-		head += "waiting for " + e.execution.WaitingFor + "\n"
-	}
 	return message(job, head+e.text)
 }
 

@@ -16,17 +16,17 @@ const runOptionNames = "background cwd environment_id idempotency_key image netw
 
 // knownTools are the first release's tools and parameters. TestReferenceTools pins later ones.
 var knownTools = map[string]string{
-	"run_shell":             "arguments background command cwd environment_id idempotency_key image network npu runner_id scriptPath timeout_s wait_ms",
-	"run_command":           "args " + strings.Replace(runOptionNames, "runner_id", "program runner_id", 1),
+	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home runner_id scriptPath shm timeout_s volumes wait_ms",
+	"run_command":           "args checkpoint_every concurrent cpus join memory persistent_home shm volumes" + strings.Replace(runOptionNames, "runner_id", "program runner_id", 1),
 	"execution_status":      "execution_id state wait_ms",
 	"execution_logs":        "cursor execution_id stream tail",
 	"execution_cancel":      "execution_id",
-	"list_files":            "cursor glob limit path recursive",
-	"read_file":             "limit offset path",
-	"write_file":            "content if_exists path",
-	"edit_file":             "new_string old_string path replace_all",
-	"grep_files":            "case_sensitive cursor glob limit path pattern regex",
-	"glob_files":            "limit path pattern",
+	"list_files":            "cursor glob limit live path recursive",
+	"read_file":             "limit live offset path",
+	"write_file":            "concurrent content if_exists path",
+	"edit_file":             "concurrent new_string old_string path replace_all",
+	"grep_files":            "case_sensitive cursor glob limit live path pattern regex",
+	"glob_files":            "limit live path pattern",
 	"read_tool_output":      "caseSensitive charLimit charOffset contextChars limit maxMatches offset query ref",
 	"get_file_provenance":   "cursor path",
 	"declare_artifact":      "base_version_id description name path paths",
@@ -45,7 +45,7 @@ var knownTools = map[string]string{
 	"environment_rollback":  "environmentId revision_id",
 	"environment_export":    "environmentId format revision_id",
 	"environment_delete":    "environmentId",
-	"run_npu_job":           "config_path cursor environment_id idempotency_key job_id operation wait_ms workload_id",
+	"run_npu_job":           "checkpoint_every concurrent config_path cpus cursor environment_id idempotency_key job_id memory operation persistent_home shm volumes wait_ms workload_id",
 	"environment_ship":      "environmentId idempotency_key runner_id wait_ms",
 }
 

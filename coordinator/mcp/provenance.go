@@ -18,6 +18,9 @@ var provenanceTools = []tool{{
 		return forward(ctx, c.Files.GetFileProvenance, &skerryv1.GetFileProvenanceRequest{Path: a.Path, PageToken: a.Cursor}, func(p *skerryv1.GetFileProvenanceResponse) string {
 			for _, r := range p.Revisions {
 				boundCommand(r.GetExecution().GetCommand(), 500)
+				for _, e := range r.Overlapping {
+					boundCommand(e.Command, 500/len(r.Overlapping))
+				}
 				boundSkipped(r.GetRevision().GetRevision().GetSnapshot(), 0)
 			}
 			head := pathText(a.Path)
@@ -40,6 +43,12 @@ func originText(o *skerryv1.FileOrigin) string {
 	switch e, t := o.GetExecution(), o.GetTransfer(); {
 	case r.GetChange() == "kept":
 		out += ", the oldest retained commit: source unknown"
+	case len(o.GetOverlapping()) > 0:
+		var candidates []string
+		for _, e := range o.Overlapping {
+			candidates = append(candidates, e.ExecutionId+" ("+asked(e.Command)+")")
+		}
+		out += fmt.Sprintf(", author uncertain: committed by %s; overlapping executions: %s", r.GetRevision().GetSourceKind(), firstOf(candidates, len(candidates)))
 	case e != nil:
 		out += fmt.Sprintf(", by execution %s on %s: %s", e.ExecutionId, e.Runner, asked(e.Command))
 		if use := e.Environment; use != nil {

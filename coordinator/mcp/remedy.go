@@ -29,6 +29,8 @@ var toolTerms = [][2]string{
 	{"run_npu_job with operation list_workloads", `(run_npu_job with list_workloads,? or )?skerry npu workloads`},
 	{"workspace_transfer with operation workspaces", `ListTransferWorkspaces`},
 	{"workspace_transfer with operation cancel", `skerry transfer cancel`},
+	{"list_volumes", `ListVolumes|skerry (volume list|(agent|runner) volumes)`},
+	{"agent_defaults", `[GS]etAgentDefaults|skerry agent defaults`},
 	{"timer_cancel", `skerry timer cancel`},
 	{"the resource " + inboxURI, `skerry inbox`},
 	{askAdmin + "repair the workspace", `RepairWorkspace( \(skerry workspace repair\))?|skerry workspace repair`},
@@ -45,7 +47,7 @@ var toolTerms = [][2]string{
 }
 
 // apiField matches request fields whose parameters are in snake case.
-const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId)|options\.(runner|cwd|network|npu|background|environmentId)`
+const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|checkpointEvery|persistentHome)|options\.(runner|cwd|network|npu|background|environmentId)`
 
 // termPatterns has one pattern per row of toolTerms, then one for apiField. A term
 // must stand alone, so that paths such as src/ReadFile.go do not match.

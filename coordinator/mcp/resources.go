@@ -81,7 +81,7 @@ func wholeFile(ctx context.Context, c Files, path string) (string, error) {
 	var out strings.Builder
 	snapshot := ""
 	for offset := uint64(1); ; {
-		res, err := c.ReadFile(ctx, connect.NewRequest(&skerryv1.ReadFileRequest{Path: path, Offset: offset, Snapshot: snapshot}))
+		res, err := c.ReadFile(ctx, connect.NewRequest(&skerryv1.ReadFileRequest{Path: path, Offset: offset, Snapshot: snapshot, Live: new(false)}))
 		switch {
 		case err != nil:
 			return "", err

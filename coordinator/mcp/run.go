@@ -20,13 +20,15 @@ type runArgs struct {
 	Image       string  `json:"image,omitempty" jsonschema:"Container image to run in. The operator must allow it."`
 	Network     string  `json:"network,omitempty" jsonschema:"Name of a network policy. Default: none (no network access)."`
 	Key         string  `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first execution instead of starting another. 1 to 128 characters of A-Z a-z 0-9 . _ : -"`
+	Join        string  `json:"join,omitempty" jsonschema:"ID of a running execution whose localhost to share, to call its server. Implies concurrent."`
+	launchArgs
 }
 
 var runTools = []tool{{
 	name: "run_shell", title: "Run a shell command", toolset: "executions", permission: skerryv1.PermissionShell, effect: destructive,
 	description: "Run a bash command (-euo pipefail) or a workspace script in a new sandboxed process. Set exactly one of command and scriptPath. " +
 		"Returns on completion or after wait_ms with the execution ID, state, verdict, output (head and tail if long) and changed files. " +
-		"Standard input is empty. Background processes are killed when the command exits.",
+		"Standard input is empty. Background processes are killed when the command exits. " + homeNote,
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Command   string   `json:"command,omitempty" max:"20000" jsonschema:"Bash command, at most 20000 characters."`
 		Script    string   `json:"scriptPath,omitempty" jsonschema:"Path of a bash script, relative to the workspace."`
@@ -40,7 +42,7 @@ var runTools = []tool{{
 	}),
 }, {
 	name: "run_command", title: "Run a program", toolset: "executions", permission: skerryv1.PermissionShell, effect: destructive,
-	description: "Run a program in a new sandboxed process without a shell, so its arguments are passed unchanged. Otherwise works like run_shell.",
+	description: "Run a program in a new sandboxed process without a shell, so its arguments are passed unchanged. Otherwise works like run_shell. " + homeNote,
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Program string   `json:"program" jsonschema:"Program name on the PATH, or a path."`
 		Args    []string `json:"args,omitempty" max:"256" jsonschema:"Arguments, at most 16 KiB each and 64 KiB in total."`
@@ -65,7 +67,8 @@ func (a runArgs) start(ctx context.Context, c Executions, begin func(*skerryv1.R
 	}
 	w.begin = func(ms *uint32) (*skerryv1.Execution, error) {
 		return begin(&skerryv1.RunOptions{Runner: a.Runner, Cwd: a.Cwd, WaitMs: ms, Background: a.Background, TimeoutS: a.Timeout,
-			Network: a.Network, IdempotencyKey: key, FirstUse: a.Key == "", EnvironmentId: a.Environment, Npu: a.NPU, Image: a.Image})
+			Network: a.Network, IdempotencyKey: key, FirstUse: a.Key == "", EnvironmentId: a.Environment, Npu: a.NPU, Image: a.Image, Join: a.Join,
+			Concurrent: a.Concurrent, CheckpointEvery: a.CheckpointEvery, Cpus: a.CPUs, Memory: a.Memory, Shm: a.Shm, Volumes: a.Volumes, PersistentHome: a.PersistentHome})
 	}
 	e, err := w.run(ctx)
 	if err != nil {

@@ -48,6 +48,7 @@ func executionText(e *skerryv1.Execution) string {
 		fmt.Fprintf(&out, ", ran %s", d)
 	}
 	out.WriteByte('\n')
+	writeOverlap(&out, e)
 	writeChanges(&out, e)
 	writeOutput(&out, "stdout", e.Stdout)
 	writeOutput(&out, "stderr", e.Stderr)
@@ -55,13 +56,17 @@ func executionText(e *skerryv1.Execution) string {
 }
 
 func stateText(e *skerryv1.Execution) string {
-	switch {
-	case e.State == skerryv1.StateQueued && e.QueuePosition > 0:
-		return fmt.Sprintf("is queued, position %d", e.QueuePosition)
-	case e.Verdict == nil:
-		return "is " + e.State
+	if e.Verdict != nil {
+		return e.State + ": " + verdictText(e.Verdict)
 	}
-	return e.State + ": " + verdictText(e.Verdict)
+	out := "is " + e.State
+	if e.State == skerryv1.StateQueued && e.QueuePosition > 0 {
+		out += fmt.Sprintf(", position %d", e.QueuePosition)
+	}
+	if e.WaitingFor != "" {
+		out += ", waiting for " + clipText(e.WaitingFor, 500)
+	}
+	return out
 }
 
 func verdictText(v *skerryv1.Verdict) string {
@@ -88,9 +93,28 @@ func ran(t *skerryv1.Times) time.Duration {
 	return t.Ended.AsTime().Sub(t.Started.AsTime()).Round(time.Millisecond)
 }
 
+func writeOverlap(out *strings.Builder, e *skerryv1.Execution) {
+	if n := e.GetVerdict().GetLeftoverProcesses(); n > 0 {
+		fmt.Fprintf(out, "leftover background processes killed: %d; to keep one running, start it with background and concurrent\n", n)
+	}
+	if n := len(e.Overlapping); n > 0 {
+		fmt.Fprintf(out, "changes may include those of overlapping executions: %s\n", firstOf(e.Overlapping, n))
+	}
+	if e.Checkpoint != nil {
+		fmt.Fprintf(out, "last checkpoint %s\n", snapshotText(e.Checkpoint))
+	}
+}
+
+func snapshotText(s *skerryv1.Snapshot) string {
+	if s.GetUnstableCount() == 0 {
+		return s.GetDigest()
+	}
+	return s.Digest + "; still being written, so not updated: " + firstOf(s.Unstable, int(s.UnstableCount))
+}
+
 func writeChanges(out *strings.Builder, e *skerryv1.Execution) {
 	if s := e.Snapshot; s != nil {
-		fmt.Fprintf(out, "snapshot %s\n", s.Digest)
+		fmt.Fprintf(out, "snapshot %s\n", snapshotText(s))
 		if s.SkippedCount > 0 {
 			fmt.Fprintf(out, "not stored: %d, such as %s\n", s.SkippedCount, firstSkipped(s))
 		}
@@ -171,7 +195,7 @@ func executionList(page *skerryv1.ListExecutionsResponse, state string) (*result
 func summary(e *skerryv1.Execution) *skerryv1.Execution {
 	b := &skerryv1.Execution{Id: e.Id, Agent: e.Agent, Runner: e.Runner, Workspace: e.Workspace, State: e.State, Tier: e.Tier, Backend: e.Backend,
 		Verdict: e.Verdict, Times: e.Times, Command: e.Command, IdempotencyKey: e.IdempotencyKey, QueuePosition: e.QueuePosition,
-		Epoch: e.Epoch, Problem: clipText(inToolTerms(e.Problem), 200)}
+		Epoch: e.Epoch, WaitingFor: clipText(e.WaitingFor, 300), Problem: clipText(inToolTerms(e.Problem), 200)}
 	boundCommand(b.Command, 100)
 	if b.Verdict != nil {
 		b.Verdict.Detail = clipText(b.Verdict.Detail, 200)

@@ -41,6 +41,17 @@ class Calls(unittest.TestCase):
         self.client.executions.cancel_execution(execution_id=started.id, reason="tried")
         self.assertEqual(self.client.wait(started).verdict.kind, "cancelled")
 
+    def test_work_beside_a_job(self) -> None:
+        options = RunOptions(background=True, runner="one")
+        job = self.client.executions.run_shell(command="echo step > beside.log; echo ready; sleep 300", options=options).execution
+        self.addCleanup(self.client.executions.cancel_execution, execution_id=job.id)
+        next(page for page in self.client.follow(job.id) if page.records)
+        self.assertIn(job.id, self.client.files.list_files(workspace=ONE).running_executions)
+        self.client.download("beside.log", self.folder / "log", workspace=ONE, live=True)
+        self.client.upload(self.folder / "log", "beside.copy", workspace=ONE, concurrent=True)
+        done = self.client.run("cat beside.copy; rm beside.*", options=RunOptions(concurrent=True, runner="one"))
+        self.assertEqual((done.stdout.text, done.overlapping), ("step\n", (job.id,)))
+
     def test_files(self) -> None:
         files = self.client.files
         files.write_file(workspace=ONE, path="f/a.txt", text="one\ntwo\n")

@@ -77,6 +77,8 @@ type app struct {
 
 	json   bool
 	config client.Config
+
+	warnedStale bool
 }
 
 func (a *app) command() *cobra.Command {

@@ -44,7 +44,7 @@ var argumentSources = map[string][]source{
 
 // flagSources has what the values of flags are, wherever these stand.
 var flagSources = map[string]source{"runner": runnerNames, "to": runnerNames, "runner-scope": runnerNames, "workspace": workspaceIDs, "snapshot": snapshotIDs, "env": environmentIDs, "base": environmentIDs,
-	"execution": executionIDs(skerryv1.StateRunning)}
+	"join": executionIDs(skerryv1.StateRunning), "execution": executionIDs(skerryv1.StateRunning)}
 
 // completeFrom lets shells complete names, ids and paths of the cluster.
 func completeFrom(a *app, c *cobra.Command) {

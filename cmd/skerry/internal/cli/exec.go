@@ -27,7 +27,7 @@ func execList(a *app) *cobra.Command {
 				defer a.warnUnreachable(res.UnreachableRunners)
 				rows := [][]string{{"ID", "STATE", "VERDICT", "AGENT", "RUNNER", "ACCEPTED", "COMMAND"}}
 				for _, e := range res.Executions {
-					rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), commandText(e.Command)})
+					rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), commandText(e.Command) + waitingSuffix(e)})
 				}
 				return a.page(rows, res.NextPageToken)
 			})
@@ -82,9 +82,7 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 	if len(e.Devices) > 0 {
 		rows = append(rows, []string{"chips", devicesText(e)})
 	}
-	if e.WaitingFor != "" {
-		rows = append(rows, []string{"waits for", e.WaitingFor})
-	}
+	rows = append(rows, overlapRows(e)...)
 	if e.Problem != "" {
 		rows = append(rows, []string{"problem", e.Problem})
 	}

@@ -20,6 +20,9 @@ func ended(a *app, e *skerryv1.Execution) error {
 	if lost := notStored(e.GetSnapshot()); lost != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: the workspace's snapshot lacks %s\n", lost)
 	}
+	if !a.json {
+		a.warnUnfinished(e)
+	}
 	if code == 0 {
 		return nil
 	}
@@ -45,7 +48,7 @@ func notStored(s *skerryv1.Snapshot) string {
 // exitCode is the command's own where it has one, else as shells have it.
 func exitCode(e *skerryv1.Execution) (int, string) {
 	if !skerryv1.Terminal(e.State) {
-		return exitStillRunning, "is still " + e.State + "; follow it with: skerry exec logs --follow " + e.Id
+		return exitStillRunning, "is still " + e.State + waitingSuffix(e) + "; follow it with: skerry exec logs --follow " + e.Id
 	}
 	v := e.Verdict
 	detail := ""

@@ -41,6 +41,7 @@ func fileList(a *app, workspace selector) *cobra.Command {
 				req.Path = args[0]
 			}
 			return call(cmd, a, c.Files.ListFiles, req, func(res *skerryv1.ListFilesResponse) error {
+				a.warnStale(res.RunningExecutions)
 				var rows [][]string
 				for _, f := range res.Files {
 					name := f.Path
@@ -57,6 +58,7 @@ func fileList(a *app, workspace selector) *cobra.Command {
 	c.Flags().StringVar(&req.Glob, "glob", "", "filter paths by pattern; ** matches across directories")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (at most 500)")
 	pageFlag(c, &req.PageToken)
+	liveFlag(c, &req.Live)
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
@@ -70,14 +72,16 @@ func fileCat(a *app, workspace selector) *cobra.Command {
 			if a.json || req.Offset > 0 || req.Limit > 0 {
 				return catLines(cmd.Context(), a, c, req)
 			}
-			d, err := openDownload(cmd.Context(), c, &skerryv1.DownloadFileRequest{Workspace: req.Workspace, Path: req.Path, Snapshot: req.Snapshot})
+			d, err := openDownload(cmd.Context(), c, &skerryv1.DownloadFileRequest{Workspace: req.Workspace, Path: req.Path, Snapshot: req.Snapshot, Live: req.Live})
 			if err != nil {
 				return err
 			}
 			defer d.close()
+			a.warnStale(d.running)
 			return d.copyTo(a.stdout, nil)
 		}),
 	}
+	liveFlag(c, &req.Live)
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	c.Flags().Uint64Var(&req.Offset, "offset", 0, "first line to print, counting from 1")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of lines (at most 2000)")
@@ -98,6 +102,7 @@ func catLines(ctx context.Context, a *app, c *client.Client, req *skerryv1.ReadF
 	if _, err := fmt.Fprint(a.stdout, res.Msg.Text); err != nil {
 		return err
 	}
+	a.warnStale(res.Msg.RunningExecutions)
 	if n := res.Msg.OmittedBytes; n > 0 {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: %d bytes of a long line were left out\n", n)
 	}
@@ -117,7 +122,7 @@ func fileHistory(a *app, workspace selector) *cobra.Command {
 				rows := [][]string{{"SEQ", "TIME", "CHANGE", "SIZE", "DIGEST", "SNAPSHOT", "MADE BY"}}
 				for _, r := range res.Revisions {
 					rows = append(rows, []string{fmt.Sprint(r.GetRevision().GetSnapshot().GetSeq()), display.Stamp(r.GetRevision().GetTime()), r.Change, fmt.Sprint(r.GetFile().GetSize()),
-						short(r.GetFile().GetDigest()), short(r.GetRevision().GetSnapshot().GetDigest()), r.GetRevision().GetSourceKind() + " " + r.GetRevision().GetSource()})
+						short(r.GetFile().GetDigest()), short(r.GetRevision().GetSnapshot().GetDigest()), madeBy(r.GetRevision())})
 				}
 				return a.page(rows, res.NextPageToken)
 			})
@@ -146,5 +151,6 @@ func fileRemove(a *app, workspace selector) *cobra.Command {
 		}),
 	}
 	c.Flags().BoolVarP(&req.Recursive, "recursive", "r", false, "delete a directory and its contents")
+	concurrentFlag(c, &req.Concurrent)
 	return c
 }

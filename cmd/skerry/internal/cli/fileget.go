@@ -29,6 +29,7 @@ type getter struct {
 	workspace selector
 	snapshot  string
 	recursive bool
+	live      *bool
 	failures  []error
 }
 
@@ -41,6 +42,7 @@ func fileGet(a *app, workspace selector) *cobra.Command {
 	}
 	c.Flags().BoolVarP(&g.recursive, "recursive", "r", false, "copy directories with their contents")
 	c.Flags().StringVar(&g.snapshot, "snapshot", "", "read this snapshot instead of the latest")
+	liveFlag(c, &g.live)
 	return c
 }
 
@@ -80,11 +82,12 @@ func isLocalDir(name string) bool {
 // get copies one source. Its local name comes from the command line, never from
 // the response.
 func (g *getter) get(ctx context.Context, source, dest string, several bool) error {
-	d, err := openDownload(ctx, g.api, &skerryv1.DownloadFileRequest{Workspace: g.workspace(), Path: source, Snapshot: g.snapshot, Archive: g.recursive})
+	d, err := openDownload(ctx, g.api, &skerryv1.DownloadFileRequest{Workspace: g.workspace(), Path: source, Snapshot: g.snapshot, Archive: g.recursive, Live: g.live})
 	if err != nil {
 		return err
 	}
 	defer d.close()
+	g.app.warnStale(d.running)
 	isTree := g.recursive && d.archive != nil
 	if strings.HasSuffix(dest, "/") && (several || !isTree) {
 		if err := os.MkdirAll(dest, 0o777); err != nil {
@@ -113,6 +116,7 @@ func (g *getter) get(ctx context.Context, source, dest string, several bool) err
 type download struct {
 	info    *skerryv1.FileInfo
 	archive *skerryv1.ArchiveSummary // nil for a file
+	running []string
 	stream  *connect.ServerStreamForClient[skerryv1.DownloadFileResponse]
 	rest    []byte
 }
@@ -126,7 +130,7 @@ func openDownload(ctx context.Context, c *client.Client, req *skerryv1.DownloadF
 		_ = stream.Close()
 		return nil, cmp.Or(stream.Err(), fmt.Errorf("%s: the download has no header", req.Path))
 	}
-	return &download{info: stream.Msg().GetHeader(), archive: stream.Msg().Archive, stream: stream}, nil
+	return &download{info: stream.Msg().GetHeader(), archive: stream.Msg().Archive, running: stream.Msg().RunningExecutions, stream: stream}, nil
 }
 
 func (d *download) close() { _ = d.stream.Close() }
@@ -143,13 +147,16 @@ func (d *download) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// copyTo writes the file to w and checks its digest.
+// copyTo writes the file to w and checks its digest, or the size of a live file.
 func (d *download) copyTo(w io.Writer, shown *progress) error {
 	sum := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(w, sum, shown), d); err != nil {
+	switch n, err := io.Copy(io.MultiWriter(w, sum, shown), d); {
+	case err != nil:
 		return err
+	case uint64(n) != d.info.Size:
+		return fmt.Errorf("%s: received %d of %d bytes; the download is damaged or incomplete", d.info.Path, n, d.info.Size)
 	}
-	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); got != d.info.Digest {
+	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); d.info.Digest != "" && got != d.info.Digest {
 		return fmt.Errorf("%s: received %s, not %s; the download is damaged or incomplete", d.info.Path, got, d.info.Digest)
 	}
 	return nil

@@ -23,6 +23,7 @@ func fileGrep(a *app, workspace selector) *cobra.Command {
 				req.Path = args[1]
 			}
 			return call(cmd, a, c.Files.GrepFiles, req, func(res *skerryv1.GrepFilesResponse) (err error) {
+				a.warnStale(res.RunningExecutions)
 				for _, m := range res.Matches {
 					cut := ""
 					if m.OmittedBytes > 0 {
@@ -44,6 +45,7 @@ func fileGrep(a *app, workspace selector) *cobra.Command {
 	c.Flags().StringVar(&req.Glob, "glob", "", "filter files by pattern; ** matches across directories")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of lines (default 100, at most 1000)")
 	pageFlag(c, &req.PageToken)
+	liveFlag(c, &req.Live)
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
@@ -58,6 +60,7 @@ func fileGlob(a *app, workspace selector) *cobra.Command {
 				req.Path = args[1]
 			}
 			return call(cmd, a, c.Files.GlobFiles, req, func(res *skerryv1.GlobFilesResponse) (err error) {
+				a.warnStale(res.RunningExecutions)
 				for _, f := range res.Files {
 					if _, err := fmt.Fprintln(a.stdout, display.OneLine(f.Path)); err != nil {
 						return err
@@ -71,6 +74,7 @@ func fileGlob(a *app, workspace selector) *cobra.Command {
 		}),
 	}
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 200, at most 1000)")
+	liveFlag(c, &req.Live)
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
@@ -91,5 +95,6 @@ func fileEdit(a *app, workspace selector) *cobra.Command {
 	c.Flags().StringVar(&req.OldString, "old", "", "exact text to replace")
 	c.Flags().StringVar(&req.NewString, "new", "", "replacement text")
 	c.Flags().BoolVar(&req.ReplaceAll, "all", false, "replace every occurrence")
+	concurrentFlag(c, &req.Concurrent)
 	return c
 }

@@ -62,15 +62,27 @@ func (p *logPrinter) complete() error {
 
 // logs prints the log to its current end, or with follow until the execution ends.
 func (p *logPrinter) logs(ctx context.Context, follow bool, tail *uint32) (err error) {
-	if follow {
-		_, err = p.follow(ctx)
-	} else {
+	if !follow {
 		err = p.read(ctx, tail)
+	} else if err = p.seekTail(ctx, tail); err == nil {
+		_, err = p.follow(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	return p.complete()
+}
+
+// seekTail moves the cursor to tail bytes before the end, if tail is set.
+func (p *logPrinter) seekTail(ctx context.Context, tail *uint32) error {
+	if tail == nil {
+		return nil
+	}
+	end, err := p.api.Executions.ReadExecutionLogs(ctx, connect.NewRequest(&skerryv1.ReadExecutionLogsRequest{ExecutionId: p.id, TailBytes: new(uint32(0))}))
+	if err == nil {
+		p.cursor = end.Msg.NextCursor - min(uint64(*tail), end.Msg.NextCursor)
+	}
+	return err
 }
 
 func (p *logPrinter) read(ctx context.Context, tail *uint32) error {

@@ -16,6 +16,7 @@ import (
 
 func npuSubmit(a *app) *cobra.Command {
 	req := &skerryv1.SubmitJobRequest{}
+	var launch skerryv1.AgentDefaults
 	var wait time.Duration
 	c := &cobra.Command{
 		Use: "submit WORKLOAD", Short: "Queue a job", Args: cobra.ExactArgs(1),
@@ -24,10 +25,13 @@ func npuSubmit(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ms, deadline := waitMS(wait), time.Now().Add(wait)
 			req.WorkloadId, req.WaitMs = args[0], &ms
+			req.Concurrent, req.CheckpointEvery, req.PersistentHome = launch.Concurrent, launch.CheckpointEvery, launch.PersistentHome
+			req.Cpus, req.Memory, req.Shm, req.Volumes = launch.Cpus, launch.Memory, launch.Shm, launch.Volumes
 			res, err := c.NPU.SubmitJob(cmd.Context(), connect.NewRequest(req))
 			if err != nil {
 				return err
 			}
+			defer tellQueued(cmd.Context(), a, c, res.Msg.Job.Execution)()
 			job, err := awaitJob(cmd.Context(), c, res.Msg.Job, deadline)
 			if err != nil {
 				return err
@@ -42,6 +46,7 @@ func npuSubmit(a *app) *cobra.Command {
 		}),
 	}
 	flags := c.Flags()
+	launchFlags(c, &launch)
 	runnerFlag(c, &req.Runner)
 	flags.StringVar(&req.EnvironmentId, "env", "", "ID of the environment to use (see skerry env list)")
 	flags.StringVar(&req.ConfigPath, "config", "", "path of the job's configuration file in the workspace")
@@ -77,10 +82,7 @@ func printJob(a *app, job *skerryv1.Job) error {
 	rows := [][]string{{"id", job.Id}, {"workload", job.WorkloadId}, {"state", job.State}, {"verdict", display.VerdictText(e)}, {"detail", display.OrDash(e.GetVerdict().GetDetail())},
 		{"configuration", display.OrDash(job.ConfigPath)}, {"runner", e.GetRunner()}, {"chips", devicesText(e)},
 		{"accepted", display.Stamp(e.GetTimes().GetAccepted())}, {"started", display.Stamp(e.GetTimes().GetStarted())}, {"ended", display.Stamp(e.GetTimes().GetEnded())}}
-	if e.GetWaitingFor() != "" {
-		rows = append(rows, []string{"waits for", e.GetWaitingFor()})
-	}
-	return a.table(rows)
+	return a.table(append(rows, overlapRows(e)...))
 }
 
 func devicesText(e *skerryv1.Execution) string {
@@ -100,7 +102,7 @@ func npuList(a *app) *cobra.Command {
 				defer a.warnUnreachable(res.UnreachableRunners)
 				rows := [][]string{{"ID", "WORKLOAD", "STATE", "VERDICT", "CHIPS", "ACCEPTED"}}
 				for _, j := range res.Jobs {
-					rows = append(rows, []string{j.Id, j.WorkloadId, j.State, display.VerdictText(j.Execution), devicesText(j.Execution), display.Stamp(j.Execution.GetTimes().GetAccepted())})
+					rows = append(rows, []string{j.Id, j.WorkloadId, j.State, display.VerdictText(j.Execution), devicesText(j.Execution), display.Stamp(j.Execution.GetTimes().GetAccepted()) + waitingSuffix(j.Execution)})
 				}
 				return a.page(rows, res.NextPageToken)
 			})

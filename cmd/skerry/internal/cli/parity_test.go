@@ -57,7 +57,7 @@ var flagNames = map[string][]string{
 	"cursor": {"page", "cursor"}, "runner_id": {"runner", "to"}, "environment_id": {"env"}, "execution_id": {"execution"}, "revision_id": {"revision"}, "idempotency_key": {"idempotency-key", "key"},
 	"baseEnvironmentId": {"base"}, "channels": {"channel"}, "config_path": {"config"}, "old_string": {"old"}, "new_string": {"new"}, "replace_all": {"all", "replace-all"},
 	"after_ms": {"after"}, "timeout_s": {"timeout"}, "wait_ms": {"wait", "background"}, "source_snapshot": {"snapshot"}, "conflict": {"overwrite"},
-	"contextChars": {"context"}, "maxMatches": {"matches"},
+	"volumes": {"volume"}, "contextChars": {"context"}, "maxMatches": {"matches"},
 }
 
 var humps = regexp.MustCompile(`_|([A-Z])`)

@@ -47,6 +47,12 @@ func originColumns(o *skerryv1.FileOrigin) (by, with string) {
 	switch e, t := o.GetExecution(), o.GetTransfer(); {
 	case r.GetChange() == "kept":
 		return "unknown", "-"
+	case len(o.GetOverlapping()) > 0:
+		var ids, commands []string
+		for _, e := range o.Overlapping {
+			ids, commands = append(ids, e.ExecutionId), append(commands, commandText(e.Command))
+		}
+		return "uncertain; overlapping: " + strings.Join(ids, ", "), strings.Join(commands, ", ")
 	case e != nil:
 		with = commandText(e.Command)
 		if use := e.Environment; use != nil {

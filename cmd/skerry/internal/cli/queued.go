@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -15,8 +13,8 @@ import (
 // tellAfter keeps what starts soon from a word about its waiting.
 const tellAfter = time.Second
 
-// tellQueued says once to somebody at a terminal what an execution waits for,
-// who would see nothing else. stop must be called; then nothing more is said.
+// tellQueued shows on a terminal what an execution waits for, whenever that changes.
+// The caller must call stop.
 func tellQueued(ctx context.Context, a *app, c *client.Client, e *skerryv1.Execution) (stop func()) {
 	if a.json || !isTerminal(a.stderr) || skerryv1.Terminal(e.State) {
 		return func() {}
@@ -25,14 +23,16 @@ func tellQueued(ctx context.Context, a *app, c *client.Client, e *skerryv1.Execu
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if rest(ctx, tellAfter) != nil {
-			return
+		for shown := ""; rest(ctx, tellAfter) == nil; {
+			now, err := refresh(ctx, c, e, 0)
+			if err != nil || now.GetState() != skerryv1.StateQueued {
+				return // the caller reports failures
+			}
+			if reason := awaited(now); reason != shown {
+				shown = reason
+				_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s waits for %s\r\n", e.Id, reason)
+			}
 		}
-		res, err := c.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: e.Id}))
-		if err != nil || res.Msg.Execution.GetState() != skerryv1.StateQueued {
-			return // whoever follows it tells what is wrong
-		}
-		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s waits for %s\r\n", e.Id, awaited(res.Msg.Execution))
 	}()
 	return func() { cancel(); <-done }
 }

@@ -33,12 +33,16 @@ type runFlags struct {
 	npuKind     string
 	image       string
 	labels      []string
+	join        string
+	launch      skerryv1.AgentDefaults
 	interactiveFlags
 }
 
 func (f *runFlags) register(c *cobra.Command) {
 	flags := c.Flags()
 	f.interactiveFlags.register(flags)
+	launchFlags(c, &f.launch)
+	flags.StringVar(&f.join, "join", "", "share the loopback interface of this running execution; implies --concurrent")
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "maximum time to wait, unlimited by default with -i or -t; then skerry exits with 124 and the command continues")
 	flags.BoolVar(&f.background, "background", false, "do not wait; print the execution's ID")
 	flags.DurationVar(&f.timeout, "timeout", 0, "wall-clock limit of the command (default: the runner's)")
@@ -56,7 +60,9 @@ func (f *runFlags) register(c *cobra.Command) {
 }
 
 func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
-	o := &skerryv1.RunOptions{Runner: f.runner, Cwd: f.cwd, IdempotencyKey: f.key, RequireTier: f.requireTier, Network: f.network, RunnerSelector: f.labels, Npu: f.npu, NpuKind: f.npuKind, Image: f.image}
+	o := &skerryv1.RunOptions{Runner: f.runner, Cwd: f.cwd, IdempotencyKey: f.key, RequireTier: f.requireTier, Network: f.network, RunnerSelector: f.labels, Npu: f.npu, NpuKind: f.npuKind, Image: f.image, Join: f.join}
+	o.Concurrent, o.CheckpointEvery, o.PersistentHome = f.launch.Concurrent, f.launch.CheckpointEvery, f.launch.PersistentHome
+	o.Cpus, o.Memory, o.Shm, o.Volumes = f.launch.Cpus, f.launch.Memory, f.launch.Shm, f.launch.Volumes
 	if f.wait < 0 {
 		return nil, errors.New("wait: must not be negative")
 	}

@@ -77,7 +77,7 @@ func workspaceHistory(a *app, of selector) *cobra.Command {
 				rows := [][]string{{"SEQ", "TIME", "SNAPSHOT", "FILES", "BYTES", "MADE BY"}}
 				for _, r := range res.Revisions {
 					rows = append(rows, []string{fmt.Sprint(r.Snapshot.Seq), display.Stamp(r.Time), short(r.Snapshot.Digest), fmt.Sprint(r.Snapshot.Files),
-						fmt.Sprint(r.Snapshot.Bytes), r.SourceKind + " " + r.Source})
+						fmt.Sprint(r.Snapshot.Bytes), madeBy(r)})
 				}
 				return a.page(rows, res.NextPageToken)
 			})

@@ -126,17 +126,19 @@ class AsyncClient(AsyncCalls):
         *,
         workspace: m.WorkspaceSelector | None = None,
         if_exists: str = "error",
+        concurrent: bool | None = None,
     ) -> m.UploadFileResponse:
         """Writes a local file of any size into a workspace and commits.
 
         if_exists: "error", "overwrite" or "append".
+        concurrent: do not wait for running executions. None uses the agent's default.
         """
         digest = hashlib.sha256()
 
         async def parts() -> AsyncIterator[Mapping[str, Any]]:
             with open(source, "rb") as f:
                 mode = os.fstat(f.fileno()).st_mode & 0o777
-                yield {"header": {"workspace": workspace, "path": path, "ifExists": if_exists, "mode": mode}}
+                yield {"header": {"workspace": workspace, "path": path, "ifExists": if_exists, "mode": mode, "concurrent": concurrent}}
                 while data := f.read(_CHUNK):
                     digest.update(data)
                     yield {"data": data}
@@ -153,18 +155,24 @@ class AsyncClient(AsyncCalls):
         *,
         workspace: m.WorkspaceSelector | None = None,
         snapshot: str = "",
+        live: bool | None = None,
     ) -> m.FileInfo:
         """Reads a file of a workspace into a local one, which is replaced when all of it
-        has come and its digest is right."""
+        has come and its digest is right.
+
+        live: read the file as it is now. It has no digest, so only its size is checked.
+        None uses the agent's default.
+        """
         digest, info = hashlib.sha256(), m.FileInfo()
         folder = os.path.dirname(os.path.abspath(target))
         with tempfile.NamedTemporaryFile(dir=folder, prefix=".skerry-", delete=False) as f:
             try:
-                async for part in self.files.download_file(workspace=workspace, path=path, snapshot=snapshot):
+                async for part in self.files.download_file(workspace=workspace, path=path, snapshot=snapshot, live=live):
                     info = part.header or info
                     digest.update(part.data or b"")
                     f.write(part.data or b"")
-                _same(digest.hexdigest(), info)
+                if info.digest or not info.path or f.tell() != info.size:
+                    _same(digest.hexdigest(), info)
                 os.chmod(f.name, info.mode or 0o644)
                 f.close()
                 os.replace(f.name, target)
