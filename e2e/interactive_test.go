@@ -366,7 +366,7 @@ func TestTerminalTellsWhatIsWaitedFor(t *testing.T) {
 	admin := d.admin()
 	first := admin.start(t, "sleep 1000", nil)
 	c := d.newConsole("sh", "echo do''ne")
-	c.await("waits for the workspace")
+	c.await("waits for execution " + first.Id)
 	d.cancel(admin, first.Id)
 	c.await("done")
 	if code := c.end(); code != 0 {
