@@ -40,6 +40,9 @@ func DoctorAll(ctx context.Context, cfg Config) (Diagnosis, error) {
 
 func diagnose(ctx context.Context, cfg Config, backends []string) (Diagnosis, error) {
 	d := Diagnosis{Warnings: cfg.warnings()}
+	if _, err := cfg.accounts(ctx); err != nil {
+		d.Warnings = append(d.Warnings, "the daemon would not start: "+err.Error())
+	}
 	if len(backends) == 0 {
 		backends = defaultSandbox().Backends
 	}

@@ -51,10 +51,13 @@ func conformJoin(t *testing.T, w *world) {
 	}
 	const shared = `until [ -s ns ]; do sleep 0.02; done; readlink /proc/self/ns/{net,pid,mnt,user,ipc} | grep -Ff ns | cut -d: -f1`
 	const confinement = `id; grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status; ls /proc/self/fd; stat -fc %b /tmp; env | sort`
-	first, joined := serve(w.policy, "readlink /proc/self/ns/* > ns")
+	first, joined := serve(w.policy, "readlink /proc/self/ns/* > ns; until [ -e ask ]; do sleep 0.02; done; cat /proc/sys/user/max_user_namespaces > limit")
 	w.expect(t, w.policy, shared+"; echo end", "end\n")
 	w.expect(t, joined, shared, "net\n")
 	w.expect(t, joined, confinement, w.shell(t, confinement).stdout)
+	if os.Getuid() != 0 { // joining lifts the limit of the parent user namespace
+		w.expect(t, w.policy, "touch ask; until [ -s limit ]; do sleep 0.02; done; cat limit", "0\n")
+	}
 	second, indirect := serve(joined, "true")
 	w.expect(t, indirect, shared, "net\n")
 	stop(first)
