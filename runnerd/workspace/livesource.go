@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"sync"
 
 	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
@@ -123,33 +124,18 @@ func (u unshrunk) ReadAt(p []byte, offset int64) (int, error) {
 	return n, err
 }
 
+var scanBuffers = sync.Pool{New: func() any { return new([liveBuffer]byte) }}
+
 func (s liveSource) scan(_ context.Context, b *grepBatch) error {
-	buf := make([]byte, liveBuffer)
+	buf := scanBuffers.Get().(*[liveBuffer]byte)
+	defer scanBuffers.Put(buf)
 	return s.with(func(c *livetree.Cursor) error {
 		for i, f := range b.files {
-			err := b.file(i, func(add func([]byte) error) error { return scanLiveFile(c, f.path, buf, add) })
+			err := b.file(i, func(add func([]byte) error) error { return c.Scan(f.path, buf[:], add) })
 			if err != nil && !unreadable(err) {
 				return err
 			}
 		}
 		return nil
 	})
-}
-
-func scanLiveFile(c *livetree.Cursor, p string, buf []byte, add func([]byte) error) error {
-	f, e, err := c.OpenFile(p)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.Close() }()
-	for in := io.LimitReader(f, e.Size); err == nil; {
-		var n int
-		if n, err = in.Read(buf); n > 0 {
-			err = add(buf[:n])
-		}
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return err
 }

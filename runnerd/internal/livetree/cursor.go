@@ -125,18 +125,47 @@ func (c *Cursor) ReadDir(ctx context.Context, dir string) ([]cas.Entry, error) {
 // OpenFile opens a regular file without blocking and returns its current entry.
 // Any other type, and a symlink in the path, is fs.ErrNotExist.
 func (c *Cursor) OpenFile(p string) (*os.File, cas.Entry, error) {
+	fd, e, err := c.openRegular(p)
+	if err != nil {
+		return nil, e, err
+	}
+	return os.NewFile(uintptr(fd), e.Name), e, nil
+}
+
+// Scan passes a file to add in pieces of buf, up to its size when opened. It
+// needs fewer system calls than OpenFile.
+func (c *Cursor) Scan(p string, buf []byte, add func([]byte) error) error {
+	fd, e, err := c.openRegular(p)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = unix.Close(fd) }()
+	for left, n := e.Size, 0; left > 0 && err == nil; left -= int64(n) {
+		err = call(func() (err error) {
+			n, err = unix.Read(fd, buf[:min(left, int64(len(buf)))])
+			return err
+		})
+		if n <= 0 {
+			break
+		}
+		err = add(buf[:n])
+	}
+	return err
+}
+
+func (c *Cursor) openRegular(p string) (int, cas.Entry, error) {
 	dir, name := path.Split(p)
 	if err := c.moveTo(dir); err != nil {
-		return nil, cas.Entry{}, err
+		return -1, cas.Entry{}, err
 	}
 	fd, st, err := openAt(c.current(), name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY)
 	if err != nil {
-		return nil, cas.Entry{}, err
+		return -1, cas.Entry{}, err
 	}
 	e, err := c.entry(name, &st)
 	if err != nil || e.Type != cas.TypeFile {
 		_ = unix.Close(fd)
-		return nil, cas.Entry{}, fs.ErrNotExist
+		return -1, cas.Entry{}, fs.ErrNotExist
 	}
-	return os.NewFile(uintptr(fd), name), e, nil
+	return fd, e, nil
 }
