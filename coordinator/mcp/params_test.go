@@ -17,7 +17,7 @@ const runOptionNames = "background cwd environment_id idempotency_key image netw
 // knownTools are the first release's tools and parameters. TestReferenceTools pins later ones.
 var knownTools = map[string]string{
 	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home runner_id scriptPath shm timeout_s volumes wait_ms",
-	"run_command":           "args checkpoint_every concurrent cpus join memory persistent_home shm volumes" + strings.Replace(runOptionNames, "runner_id", "program runner_id", 1),
+	"run_command":           "args background checkpoint_every concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home program runner_id shm timeout_s volumes wait_ms",
 	"execution_status":      "execution_id state wait_ms",
 	"execution_logs":        "cursor execution_id stream tail",
 	"execution_cancel":      "execution_id",

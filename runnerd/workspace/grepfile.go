@@ -29,6 +29,8 @@ type fileSearch struct {
 	// after leaves out matches up to this line; most bounds those that are kept.
 	after uint64
 	most  int
+	// growing is set for a live file, which may end inside a character.
+	growing bool
 
 	line    uint64 // number of the lines before the next text
 	found   []*skerryv1.GrepMatch
@@ -50,7 +52,7 @@ func (s *fileSearch) add(p []byte) error {
 	size := len(p)
 	if !s.sniffed {
 		s.sniffed = true
-		if s.binary = !isText(p[:min(size, sniffBytes)], size < sniffBytes); s.binary {
+		if s.binary = !isText(p[:min(size, sniffBytes)], size < sniffBytes && (!s.growing || !endsInsideRune(p))); s.binary {
 			return errEnough
 		}
 	}

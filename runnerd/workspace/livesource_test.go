@@ -176,6 +176,13 @@ func TestLiveFileChangesSizeWhileOpen(t *testing.T) {
 	}
 }
 
+func TestLiveLogEndingInsideACharacterIsText(t *testing.T) {
+	_, live := bothViews(t, `printf 'text one\n\xe4\xb8' > log`)
+	if got := readEveryWay(t, live, "log"); strings.Count(got, "text one") != 2 {
+		t.Errorf("read and grep must both return the line: %s", got)
+	}
+}
+
 func TestLiveArchiveOfChangingFiles(t *testing.T) {
 	_, live := bothViews(t, "echo old | tee a grown removed shrunk")
 	r, w := io.Pipe()

@@ -69,7 +69,8 @@ func sniff(file io.ReaderAt) (mediaType string, text bool, err error) {
 		return "", false, err
 	}
 	mediaType = http.DetectContentType(head[:min(n, 512)])
-	if !isText(head[:n], n < sniffBytes) {
+	_, growing := file.(liveFile)
+	if !isText(head[:n], n < sniffBytes && (!growing || !endsInsideRune(head[:n]))) {
 		return mediaType, false, nil
 	}
 	if !strings.HasPrefix(mediaType, "text/") {
@@ -174,4 +175,9 @@ func isText(head []byte, whole bool) bool {
 		}
 	}
 	return utf8.Valid(head)
+}
+
+// endsInsideRune reports whether p ends with the first bytes of a character.
+func endsInsideRune(p []byte) bool {
+	return len(p) > 0 && !utf8.FullRune(p[cutRune(p, len(p)-1):])
 }
