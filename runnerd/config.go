@@ -43,7 +43,8 @@ type Config struct {
 	// Address (host:port) of /metrics, /healthz and /readyz. Empty disables it.
 	MetricsListen string     `yaml:"metrics_listen"`
 	Log           config.Log `yaml:"log"`
-	// Maximum number of concurrent executions. 0 means four per CPU, but at least 8.
+	// Number of concurrent executions. 0 means four per CPU, but at least 8. A family of agents below its fair share can exceed it,
+	// unless resources.strict_slots is set.
 	Slots int `yaml:"slots"`
 	// Wall-clock limit of an execution that sets none.
 	DefaultTimeout config.Duration `yaml:"default_timeout"`
@@ -53,6 +54,7 @@ type Config struct {
 	Grace     config.Duration `yaml:"grace"`
 	AgentUIDs UIDs            `yaml:"agent_uids"`
 	Limits    Limits          `yaml:"limits"`
+	Resources Resources       `yaml:"resources"`
 	Store     Store           `yaml:"store"`
 	REAPI     REAPI           `yaml:"reapi"`
 	Network   Network         `yaml:"network"`
@@ -93,12 +95,12 @@ type UIDs struct {
 // for queues, uploads and what each execution has a limit of at any rate: there
 // 0 of processes, open_files, tmp_bytes and shm_bytes is the default.
 type Limits struct {
-	// Memory limit per execution, enforced by cgroups (v1, v2 or both; "runnerd doctor" shows which limits work). With v1 it adds a
-	// few milliseconds to each launch. 0 means unlimited; the host's OOM killer then picks sandboxes first.
+	// Default memory limit per execution, enforced by cgroups (v1, v2 or both; "runnerd doctor" shows which limits work). With 0,
+	// only resources.memory applies.
 	Memory config.Bytes `yaml:"memory"`
 	// Maximum number of processes per execution, enforced by cgroups. 0 means the default.
 	Processes uint64 `yaml:"processes"`
-	// CPU quota per execution, enforced by cgroups. Programs see this many CPUs, rounded up. 0 means unlimited.
+	// Default CPU quota per execution, enforced by cgroups. Programs see this many CPUs, rounded up. 0 means unlimited.
 	CPUs float64 `yaml:"cpus"`
 	// Value of OMP_NUM_THREADS and similar variables when cpus is 0, unless the agent sets them. With 0 they are unset, and
 	// libraries start one thread per CPU.
@@ -199,7 +201,7 @@ func DefaultConfig() Config {
 		Sandbox: defaultSandbox(), Environments: defaultEnvironments(), NPU: defaultNPU(),
 		Volumes: map[string]Volume{}, Projects: map[string]Project{},
 		KeepLogs: config.Duration(30 * 24 * time.Hour), KeepExecutions: 20_000,
-		ForwardIdle: config.Duration(time.Hour), Transfers: Transfers{MaxRunning: 4},
+		ForwardIdle: config.Duration(time.Hour), Transfers: Transfers{MaxRunning: 4}, Resources: Resources{EnforceMemory: true},
 	}
 }
 
@@ -253,6 +255,9 @@ func (c Config) Validate() error {
 		}
 	}
 	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate(), c.validateVolumes()); err != nil {
+		return err
+	}
+	if err := c.Resources.validate(); err != nil {
 		return err
 	}
 	if _, err := c.proxy(); err != nil {

@@ -41,6 +41,8 @@ func TestConfigIsChecked(t *testing.T) {
 		"data_dir":               func(c *Config) { c.DataDir = "relative" },
 		"name":                   func(c *Config) { c.Name = "Node 1" },
 		"slots":                  func(c *Config) { c.Slots = -1 },
+		"resources.max_cpus":     func(c *Config) { c.Resources.MaxCPUs = -1 },
+		"resources.memory":       func(c *Config) { c.Resources.Memory = 64 },
 		"default_timeout":        func(c *Config) { c.DefaultTimeout = c.MaxTimeout + 1 },
 		"agent_uids":             func(c *Config) { c.AgentUIDs.First = 0 },
 		"limits.workspace_queue": func(c *Config) { c.Limits.WorkspaceQueue = 0 },

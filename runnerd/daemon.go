@@ -140,13 +140,18 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if err := d.openDevices(ctx); err != nil {
 		return err
 	}
+	capacity, err := launcher.reserveMemory()
+	if err != nil {
+		return err
+	}
 	d.health = health.New(d.tryLaunch, d.deps.Logger)
-	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: launcher.shim, Slots: cfg.slots(),
+	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: launcher.shim, Slots: cfg.slots(), Capacity: capacity,
 		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step},
 		d.journal, d.workspaces, launcher, d.deps.Logger, d.deps.Metrics)
 	if err != nil {
 		return err
 	}
+	d.engine.SetStrictSlots(cfg.Resources.StrictSlots)
 	if err := d.openPrefixes(); err != nil {
 		return err
 	}
@@ -193,7 +198,7 @@ func (d *Daemon) openCalls() error {
 	if err != nil {
 		return err
 	}
-	d.handler = rpc.New(rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: launcher.Tier(),
+	d.handler = rpc.New(rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), MaxResources: d.maxResources(), Tier: launcher.Tier(),
 		TierAtLeast: launcher.atLeast, Networks: launcher.networks(), ResolveImage: launcher.images.Resolve, DefaultTimeout: cfg.DefaultTimeout.D(), MaxTimeout: cfg.MaxTimeout.D(), ForwardIdle: cfg.ForwardIdle.D(),
 		Volumes: cfg.volumeList(), Owner: launcher.accounts.owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,

@@ -159,7 +159,8 @@ func (l *launcher) policy(id string, w *workspace.Workspace, launch execution.La
 	policy := l.cfg.basePolicy()
 	policy.Workspace, policy.Cwd = w.Tree(), path.Join(sandbox.WorkspaceDir, launch.Cwd)
 	policy.Args, policy.Env, policy.Image = launch.Argv, launch.Env, launch.Image
-	policy.CPUSet = l.cpus.Take(id, l.cfg.Limits.CPUs)
+	giveResources(&policy, launch.Resources)
+	policy.CPUSet = l.cpus.Take(id, policy.Limits.CPUs)
 	l.environment(w, launch, &policy)
 	if launch.Devices != nil {
 		needs, err := l.devices.Needs(id)
@@ -305,7 +306,7 @@ func (l *launcher) openHosts(id string, w *workspace.Workspace, hosts []string, 
 
 // Resume implements execution.Launcher.
 func (l *launcher) Resume(id string, w *workspace.Workspace, launch execution.Launch) error {
-	l.cpus.Resume(id, supervisor.CPUSet(l.cfg.executionDir(id)), l.cfg.Limits.CPUs)
+	l.cpus.Resume(id, supervisor.CPUSet(l.cfg.executionDir(id)), cmp.Or(launch.Resources.CPUs, l.cfg.Limits.CPUs))
 	if hosts, some := ownHosts(launch); some {
 		return l.openHosts(id, w, hosts, nil)
 	}

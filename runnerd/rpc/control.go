@@ -76,6 +76,7 @@ func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) er
 	if check := t.services.cfg.LaunchProblem; check != nil {
 		now.LaunchProblem = check()
 	}
+	now.Capacity = t.services.capacity()
 	news := !proto.Equal(now, t.inventory)
 	if !always && !news && out.GetRunning() == t.running && out.GetQueued() == t.queued {
 		return nil

@@ -79,9 +79,9 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 func (s executions) begin(ctx context.Context, req connect.AnyRequest, w *workspace.Workspace, record *skerryv1.Execution, l execution.Launch) (string, error) {
 	why := req.Header().Get(skerryv1.HeaderOnlyKnown)
 	if why == "" {
-		return s.engine.Submit(ctx, w, record, l, identity(req.Any()))
+		return s.engine.Submit(ctx, w, record, l, callIdentity(req))
 	}
-	id, err := s.engine.Known(ctx, record, identity(req.Any()))
+	id, err := s.engine.Known(ctx, record, callIdentity(req))
 	if err == nil && id == "" {
 		err = problem.Draining(s.cfg.Name, why)
 	}

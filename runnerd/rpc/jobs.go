@@ -49,7 +49,7 @@ func (s npuCalls) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	}
 	record := &skerryv1.Execution{Agent: w.Agent, Runner: s.cfg.Name, IdempotencyKey: m.IdempotencyKey}
 	// A repeat finds its job, whatever has become of the workload and the files.
-	id, err := s.engine.Known(ctx, record, identity(m))
+	id, err := s.engine.Known(ctx, record, callIdentity(req))
 	if err == nil && id == "" {
 		var l execution.Launch
 		if l, err = s.jobLaunch(ctx, w, req.Header(), m, record); err == nil {

@@ -39,6 +39,9 @@ type submission struct {
 
 // applyOptions copies valid options into the launch and the record.
 func (s *Services) applyOptions(ctx context.Context, sub submission) error {
+	if err := s.applyResources(sub); err != nil {
+		return err
+	}
 	if err := s.applyConcurrency(sub); err != nil {
 		return err
 	}

@@ -34,6 +34,8 @@ type Layout struct {
 	V2Controllers []string
 	// Why says, for each controller that can't be used, the reason.
 	Why map[string]string
+	// pooled: every execution needs a memory cgroup, below the shared limit.
+	pooled bool
 }
 
 // Has reports whether limits of the controller can be enforced.
@@ -151,6 +153,8 @@ func (l Layout) Dirs(id string, limits Limits) []supervisor.CgroupDir {
 	settings := map[string][2][]supervisor.CgroupSetting{} // v1, v2
 	if n := limits.MemoryBytes; n > 0 {
 		settings[Memory] = memorySettings(n)
+	} else if l.pooled {
+		settings[Memory] = [2][]supervisor.CgroupSetting{}
 	}
 	if n := limits.MaxProcs; n > 0 {
 		s := []supervisor.CgroupSetting{{File: "pids.max", Value: strconv.FormatInt(n, 10)}}

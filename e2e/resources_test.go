@@ -1,0 +1,57 @@
+package e2e
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func TestResourcesAreLimitedAndShared(t *testing.T) {
+	t.Parallel()
+	d := newDev(t, "SKERRY_RUNNERD_SLOTS=2", "SKERRY_RUNNERD_RESOURCES_MEMORY=128M")
+	ann, annToken := d.agent("ann")
+	bob, bobToken := d.agent("bob")
+	bob.wantOutput(t, "nproc; df -m --output=size /dev/shm | tr -dc 0-9 | tail -c2", &skerryv1.RunOptions{Cpus: 1, Shm: "17M"}, "1\n17")
+	_, err := bob.ex.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Memory: "1G"}}))
+	if p := problem.Of(err); p.GetField() != "options.memory" || p.GetLimit() != "128MiB" {
+		t.Errorf("too much memory: %v", err)
+	}
+
+	var sleepers []string
+	for range 2 {
+		id := ann.start(t, "sleep 600", &skerryv1.RunOptions{Background: true, Concurrent: proto.Bool(true), Memory: "50M"}).Id
+		d.eventually("ann holds a slot", func() bool { return ann.get(t, id).State == skerryv1.StateRunning })
+		sleepers = append(sleepers, id)
+	}
+	wantState(t, bob.sh(t, "true"), "completed", "exited")
+	large := bob.start(t, "true", &skerryv1.RunOptions{Background: true, Memory: "100M"}).Id
+	d.kill()
+	d.start()
+	ann, bob = d.client(annToken), d.client(bobToken)
+	d.eventually("bob waits for memory", func() bool { return strings.HasPrefix(bob.get(t, large).WaitingFor, "100MiB of memory (28MiB of") })
+	for _, id := range sleepers {
+		if _, err := ann.ex.CancelExecution(t.Context(), connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: id})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantState(t, bob.wait(t, large), "completed", "exited")
+
+	t.Run("enforcement", func(t *testing.T) {
+		if os.Geteuid() != 0 {
+			t.Skip("memory cgroups need root")
+		}
+		const fill = "dd if=/dev/zero of=/dev/null count=1 bs="
+		wantState(t, bob.sh(t, fill+"64M"), "completed", "exited")
+		wantState(t, bob.wait(t, bob.start(t, fill+"64M", &skerryv1.RunOptions{Memory: "32M"}).Id), "failed", "oom_killed")
+		// A host with swap pages the excess out instead of killing the command.
+		if peak := bob.sh(t, fill+"256M").Usage.PeakMemoryBytes; peak < 64<<20 || peak > 140<<20 {
+			t.Errorf("a command without a limit used %d bytes of a total of 128 MiB", peak)
+		}
+	})
+}
