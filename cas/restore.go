@@ -32,6 +32,9 @@ type RestoreOptions struct {
 	// Replace lets dest hold something. It is exchanged for the tree in one
 	// step where the file system can (RENAME_EXCHANGE), and then removed.
 	Replace bool
+	// CloneFrom is a directory with similar content, whose large files are reflinked
+	// where possible and then verified. The default is the directory being replaced.
+	CloneFrom string
 }
 
 // RestoreResult counts what was made.

@@ -11,7 +11,7 @@ import (
 	"skerry.internal/cas/internal/chunking"
 )
 
-// cloneSource is the directory that a restore replaces. A large file that
+// cloneSource is the directory that a restore replaces, or CloneFrom. A large file that
 // lies in it under the same path most likely has much of the content that is
 // to be restored: where the file system shares blocks between files
 // (FICLONE: XFS, Btrfs), it is cloned, and only what differs is written. The
@@ -25,7 +25,9 @@ type cloneSource struct {
 
 func newCloneSource(o *RestoreOptions, dest string, clone func(to, from int) error) *cloneSource {
 	c := &cloneSource{clone: clone}
-	if !o.Replace {
+	if o.CloneFrom != "" {
+		dest = o.CloneFrom
+	} else if !o.Replace {
 		return c
 	}
 	fd, err := unix.Open(dest, openDirFlags, 0)

@@ -121,4 +121,9 @@ func TestRestoreClonesOnXFS(t *testing.T) {
 	if full := snapshot(t, s, dest, ""); full.Tree != tree {
 		t.Error("the restored tree is another")
 	}
+	fork := filepath.Join(mount, "fork")
+	writeFile(t, filepath.Join(work, "f"), string(content))
+	if res := restore(t, s, tree, fork, RestoreOptions{CloneFrom: work}); res.ClonedBytes < 5<<20 || snapshot(t, s, fork, "").Tree != tree {
+		t.Errorf("restored from a changed directory: %+v", res)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"skerry.internal/coordinator/internal/artifact"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/mcphttp"
@@ -122,7 +123,11 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, TraceArtifacts: artifact.TraceArtifacts}, opts...))
 	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router}, opts...))
 	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Seen: c.seen}, opts...))
-	calls.Handle(rpc.NewWorkspaceServiceHandler(&replication.WorkspaceService{Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}, opts...))
+	workspaces := &replication.WorkspaceService{Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
+	calls.Handle(rpc.NewForkServiceHandler(&replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}, opts...))
+	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
+	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
+	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))
 	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Placer: c.placer, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
 	calls.Handle(rpc.NewTokenServiceHandler(&auth.TokenService{Store: c.node, CutLinks: c.links.CutToken, Issuer: c.issuer, Placer: c.placer}, opts...))
 	calls.Handle(rpc.NewAgentServiceHandler(&auth.AgentService{Store: c.node, Issuer: c.issuer}, opts...))

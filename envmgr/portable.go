@@ -102,12 +102,17 @@ func (s *Service) buildsIn(ctx context.Context, branch string) ([]*build, error)
 // The store must already keep the trees of its revisions. It replaces an older
 // copy and can be repeated.
 func (s *Service) Import(ctx context.Context, p Portable) error {
+	return s.importShowing(ctx, p, p.Environment.Head)
+}
+
+// importShowing unpacks only the revision shown.
+func (s *Service) importShowing(ctx context.Context, p Portable, shown string) error {
 	if err := s.saveImported(ctx, p); err != nil {
 		return fmt.Errorf("import environment %s: %w", p.Environment.ID, err)
 	}
 	for _, rev := range p.Revisions {
 		place := s.prefixes.Hide
-		if rev.ID == p.Environment.Head {
+		if rev.ID == shown {
 			place = s.prefixes.Show
 		}
 		if rev.State != Ready {

@@ -22,6 +22,8 @@ import (
 type Runner struct {
 	// Info is what Attach answers.
 	Info *skerryv1.Runner
+	// APILevel is the level that Attach reports.
+	APILevel uint32
 	// OnShell, when set, replaces the answer of RunShell.
 	OnShell func(context.Context, *skerryv1.RunShellRequest) (*skerryv1.Execution, error)
 	// OnFollow, when set, replaces FollowExecutionLogs.
@@ -58,6 +60,7 @@ type Runner struct {
 func NewRunner(name string) *Runner {
 	return &Runner{
 		Info:       &skerryv1.Runner{Name: name, Version: "test", Tier: "none", Slots: 2},
+		APILevel:   skerryv1.APILevel,
 		executions: make(map[string]*skerryv1.Execution),
 		files:      make(map[string][]byte),
 		watchers:   make(map[chan *skerryv1.WatchWorkspacesResponse]bool),
@@ -171,7 +174,7 @@ func (c control) Attach(_ context.Context, req *connect.Request[skerryv1.AttachR
 	defer c.mu.Unlock()
 	c.number = req.Msg.GetRunnerNumber()
 	c.attached++
-	return connect.NewResponse(&skerryv1.AttachResponse{Runner: c.Info}), nil
+	return connect.NewResponse(&skerryv1.AttachResponse{Runner: c.Info, ApiLevel: c.APILevel}), nil
 }
 
 // WatchWorkspaces implements RunnerControlServiceHandler.

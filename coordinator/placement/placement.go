@@ -45,6 +45,11 @@ type Runner struct {
 	Workspaces uint32
 	// LaunchProblem is why it cannot start commands; "": it can.
 	LaunchProblem string
+	// Capacity is nil if it is unknown.
+	Capacity *skerryv1.Capacity
+	// Volumes are those that the agent may mount there.
+	Volumes  []string
+	APILevel uint32
 }
 
 // Devices are counted alike: each is as good as another.
@@ -60,6 +65,7 @@ type Request struct {
 	Environment string
 	// Policy is Spread unless it is Pack.
 	Policy string
+	Needs  Needs
 }
 
 // Reason says in one word why a runner is not taken.
@@ -77,6 +83,7 @@ const (
 	Tier        Reason = "tier"
 	NPU         Reason = "npu"
 	Environment Reason = "environment"
+	Resources   Reason = "resources"
 )
 
 // Candidate is a runner that can be taken, and what weighs for and against it.
@@ -161,6 +168,9 @@ func why(r Runner, req Request) (Reason, string) {
 	case req.Environment != "" && !slices.Contains(r.Environments, req.Environment):
 		return Environment, fmt.Sprintf("it does not have environment %q", req.Environment)
 	}
+	if err := req.Needs.Check("", r); err != nil {
+		return Resources, err.Error()
+	}
 	return "", ""
 }
 
@@ -173,7 +183,7 @@ func label(labels map[string]string, key string) string {
 
 func orNone(tier string) string { return cmp.Or(tier, "none") }
 
-// prefer orders runners that fit: devices that are free now, data that lies there,
+// prefer orders runners that fit: volumes, devices and resources that are free now, data that lies there,
 // a free slot, the policy's load, the name.
 func prefer(a, b Runner, req Request) int {
 	load := compareLoad(a, b)
@@ -182,7 +192,8 @@ func prefer(a, b Runner, req Request) int {
 	} else if load == 0 {
 		load = cmp.Compare(uint64(a.Workspaces)*uint64(slots(b)), uint64(b.Workspaces)*uint64(slots(a)))
 	}
-	return cmp.Or(falseFirst(waits(a, req), waits(b, req)), cmp.Compare(b.Replicas, a.Replicas), falseFirst(full(a), full(b)), load, cmp.Compare(a.Name, b.Name))
+	return cmp.Or(req.Needs.prefer(a, b), falseFirst(waits(a, req), waits(b, req)), falseFirst(req.Needs.waits(a), req.Needs.waits(b)),
+		cmp.Compare(b.Replicas, a.Replicas), falseFirst(full(a), full(b)), load, cmp.Compare(a.Name, b.Name))
 }
 
 func falseFirst(a, b bool) int {
@@ -209,7 +220,7 @@ func compareLoad(a, b Runner) int {
 func slots(r Runner) uint32 { return max(r.Slots, 1) }
 
 func weights(r Runner, req Request) []string {
-	var out []string
+	out := req.Needs.weights(r)
 	if r.Replicas > 0 {
 		out = append(out, fmt.Sprintf("has the latest state of %d of the agent's workspaces", r.Replicas))
 	}

@@ -103,6 +103,8 @@ func (p processor) dispatch(cmd *raftlogv1.Command) *raftlogv1.Answer {
 		return p.pruneTokens(op.PruneTokens)
 	case *raftlogv1.Command_ArchiveAgent:
 		return p.archiveAgent(cmd, op.ArchiveAgent)
+	case *raftlogv1.Command_SetAgentDefaults:
+		return p.setAgentDefaults(op.SetAgentDefaults)
 	case *raftlogv1.Command_ScheduleRunner:
 		return p.scheduleRunner(op.ScheduleRunner)
 	case *raftlogv1.Command_RemoveRunner:
@@ -142,6 +144,8 @@ func (p processor) dispatchTransfer(cmd *raftlogv1.Command) *raftlogv1.Answer {
 		return p.reassignWorkspace(cmd, op.ReassignWorkspace)
 	case *raftlogv1.Command_EndRestore:
 		return p.endRestore(cmd, op.EndRestore)
+	case *raftlogv1.Command_ForkAgent:
+		return p.forkAgent(cmd, op.ForkAgent)
 	case *raftlogv1.Command_RecordStore:
 		return p.recordStore(cmd, op.RecordStore)
 	case *raftlogv1.Command_RemoveWorkspace:

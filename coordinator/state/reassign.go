@@ -175,7 +175,7 @@ func (p processor) endRestore(cmd *raftlogv1.Command, op *raftlogv1.EndRestore) 
 		p.notifyLoss(cmd, w)
 	} else {
 		w.Head, w.EnvironmentIds = proto.CloneOf(op.GetHead()), slices.Clone(op.GetEnvironmentIds())
-		if p.Recovers() && !op.GetHandedOver() {
+		if p.Recovers() && !op.GetHandedOver() && from.GetForkOf() == "" {
 			p.notifyRestore(cmd, w, from)
 		}
 	}

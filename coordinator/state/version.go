@@ -20,6 +20,8 @@ const (
 	recoveryVersion = 5
 	// multiUseVersion has join tokens with a use count or a name pattern.
 	multiUseVersion = 5
+	// forkVersion has forks and agents' defaults.
+	forkVersion = 5
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -47,6 +49,8 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 		return artifactVersion
 	case *raftlogv1.Command_RecordStore, *raftlogv1.Command_RemoveWorkspace:
 		return recoveryVersion
+	case *raftlogv1.Command_ForkAgent, *raftlogv1.Command_SetAgentDefaults:
+		return forkVersion
 	default:
 		return HighestCommand
 	}

@@ -34,6 +34,8 @@ type Identity struct {
 	Role    string
 	// Subject is the agent's name, or the runner's for role "runner".
 	Subject string
+	// Agent is its record at the start of the call. It is nil for a runner.
+	Agent   *raftlogv1.Agent
 	Expires time.Time
 	// Certificate: the caller showed one, and no token.
 	Certificate bool
@@ -137,6 +139,9 @@ func (a *Authorizer) Authenticate(r *http.Request, now time.Time) (Identity, *pr
 	}
 	out := Identity{TokenID: id, Role: token.GetRole(), Subject: token.GetSubject(), policies: token.GetNetworkPolicies(),
 		permissions: token.GetPermissions(), Runners: token.GetRunners()}
+	if out.Role != skerryv1.RoleRunner {
+		out.Agent = a.Store.Read().Agent(out.Subject)
+	}
 	if token.GetExpires() != nil {
 		out.Expires = token.GetExpires().AsTime()
 	}

@@ -42,6 +42,8 @@ type Link struct {
 	Conn *link.ClientConn
 	// Remote and instance describe the daemon to a duplicate of it.
 	Remote, Instance string
+	// APILevel is the runner's skerryv1.APILevel.
+	APILevel uint32
 	// Checked: the runner supports store checks and bundles.
 	Checked atomic.Bool
 	// Assigned counts the runner's workspaces, including those being created.
@@ -81,6 +83,8 @@ type inventory struct {
 	Room   *skerryv1.HostRoom
 	// LaunchProblem is why it cannot start commands.
 	LaunchProblem string
+	Capacity      *skerryv1.Capacity
+	Volumes       []*skerryv1.Volume
 }
 
 // Inventory returns what the runner last reported.
@@ -95,6 +99,7 @@ func (l *Link) Inventory() inventory {
 const (
 	maxDevices      = 16
 	maxEnvironments = 256
+	maxVolumes      = 1024
 	maxServes       = 16
 )
 
@@ -112,6 +117,7 @@ func (l *Link) Take(msg *skerryv1.WatchWorkspacesResponse) {
 			told.Environments = append(told.Environments, e)
 		}
 	}
+	told.Capacity, told.Volumes = msg.GetCapacity(), msg.GetVolumes()[:min(len(msg.GetVolumes()), maxVolumes)]
 	l.told.Store(told)
 }
 

@@ -37,6 +37,7 @@ type Restorer struct {
 	Replicator *Replicator
 	Router     router
 	Logger     *slog.Logger
+	restoring  task.KeyLock // by workspace
 }
 
 // RestoreWorkspaces is a leader's task.
@@ -93,6 +94,11 @@ func (r *Restorer) restoreNext(ctx context.Context, pool *task.Pool, after strin
 func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
+	unlock, err := r.restoring.Lock(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	view := r.Store.Read()
 	ws := view.Workspace(id)
 	if ws.GetRestore() == nil {
@@ -122,6 +128,9 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 		}
 	}
 	_, err = r.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: end}})
+	if from := ws.GetRestore(); err == nil && from.GetForkOf() != "" && r.Store.Read().Workspace(id).GetRestore() == nil {
+		r.releaseFork(ctx, id, from.GetRunner())
+	}
 	return err
 }
 
@@ -157,6 +166,8 @@ func (r *Restorer) fromReplica(ctx context.Context, ws *raftlogv1.Workspace, to 
 		return nil, errSourceMissing
 	case holder == nil:
 		return nil, rpcerr.Unreachable(from.GetRunner())
+	case from.GetForkOf() != "":
+		return r.fromFork(ctx, ws, holder, to)
 	case !whole && (holder == to || from.GetSeq() == 0):
 		return adoption(from, nil, nil), nil
 	}

@@ -59,6 +59,7 @@ func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.
 // CreateEnvironment implements EnvironmentServiceHandler.
 func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect.Request[skerryv1.CreateEnvironmentRequest]) (*connect.Response[skerryv1.CreateEnvironmentResponse], error) {
 	w := Request{runner: req.Msg.GetRunner(), field: "runner"}
+	req.Msg.Base = ownEnvironment(ctx, req.Msg.GetBase())
 	if base := req.Msg.GetBase(); base != "" && w.runner == "" {
 		to, err := s.Router.routeByID(ctx, ids.Environment, "base", base)
 		if err != nil {

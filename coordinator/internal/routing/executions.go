@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -73,11 +74,20 @@ func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions)
 	if opts.GetNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU) {
 		return Target{}, nil, auth.NoPermission(skerryv1.PermissionNPU)
 	}
-	w := Request{runner: opts.GetRunner(), field: "options.runner", npu: opts.GetNpu()}
+	w := Request{runner: opts.GetRunner(), field: "options.runner", npu: opts.GetNpu(), prefix: "options."}
 	if w.selector, err = Conditions(opts.GetRunnerSelector(), "options.runnerSelector"); err != nil {
 		return Target{}, nil, err
 	}
-	if id := opts.GetEnvironmentId(); id != "" {
+	if w.needs, err = needsOf(ctx, w.prefix, cmp.Or(opts, &skerryv1.RunOptions{})); err != nil {
+		return Target{}, nil, err
+	}
+	if w.runner == "" && opts.GetJoin() != "" { // the runner reports an id that is not the agent's
+		if joined, err := s.Router.RouteOwnExecution(ctx, opts.GetJoin()); err == nil && s.Store.Read().WorkspaceOf(joined.Workspace.GetAgent(), joined.Link.Name) != nil {
+			w.runner = joined.Link.Name
+		}
+	}
+	if id := ownEnvironment(ctx, opts.GetEnvironmentId()); id != "" {
+		opts.EnvironmentId = id
 		if w.runner, err = s.Router.environmentRunner(ctx, id, w.runner); err != nil {
 			return Target{}, nil, err
 		}

@@ -62,7 +62,9 @@ func upload(ctx context.Context, to Target, in *connect.ClientStream[skerryv1.Up
 	ctx, reset := context.WithCancel(ctx)
 	defer reset()
 	out := to.Link.Files.UploadFile(ctx)
-	to.address(ctx, out.RequestHeader())
+	if err := to.prepare(ctx, out.RequestHeader(), in.Msg()); err != nil {
+		return nil, err
+	}
 	for more := true; more; more = in.Receive() {
 		err := out.Send(in.Msg())
 		if errors.Is(err, io.EOF) {

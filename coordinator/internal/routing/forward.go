@@ -37,10 +37,13 @@ func byKey(idempotencyKey string) effect {
 
 type unary[Req, Res any] func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error)
 
-// Forward makes the same call to the runner of to and gives its answer.
+// Forward makes the same call to the runner of to and gives its answer. It
+// applies the caller's defaults to msg.
 func Forward[Req, Res any](ctx context.Context, to Target, msg *Req, call unary[Req, Res], e effect) (*connect.Response[Res], error) {
 	req := connect.NewRequest(msg)
-	to.address(ctx, req.Header())
+	if err := to.prepare(ctx, req.Header(), msg); err != nil {
+		return nil, err
+	}
 	res, err := call(ctx, req)
 	if err != nil {
 		return nil, to.Failure(ctx, err, e)

@@ -86,7 +86,9 @@ func (f forwarder) route(ctx context.Context, req *message) (Target, error) {
 	case skerryv1.Route_ROUTE_JOB:
 		return f.router.routeJob(ctx, key.String())
 	case skerryv1.Route_ROUTE_ENVIRONMENT:
-		return f.router.routeByID(ctx, ids.Environment, field, key.String())
+		id := ownEnvironment(ctx, key.String())
+		req.ProtoReflect().Set(f.rule.Key, protoreflect.ValueOfString(id))
+		return f.router.routeByID(ctx, ids.Environment, field, id)
 	case skerryv1.Route_ROUTE_REVISION:
 		return f.router.routeByID(ctx, ids.Revision, field, key.String())
 	case skerryv1.Route_ROUTE_OUTPUT:
@@ -141,7 +143,9 @@ func (f forwarder) stream(ctx context.Context, req *connect.Request[message], ou
 	ctx, cancel := context.WithCancel(context.WithValue(ctx, contextLink{}, to.Link.Conn))
 	defer cancel()
 	req = connect.NewRequest(req.Msg) // without the caller's headers
-	to.address(ctx, req.Header())
+	if err := to.prepare(ctx, req.Header(), req.Msg); err != nil {
+		return err
+	}
 	in, err := f.client.CallServerStream(ctx, req)
 	if err != nil {
 		return to.Failure(ctx, err, f.effect(req.Msg))

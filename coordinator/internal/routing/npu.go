@@ -138,7 +138,12 @@ func (s *NPUService) DrainDevice(ctx context.Context, req *connect.Request[skerr
 
 // SubmitJob implements NPUServiceHandler.
 func (s *NPUService) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.SubmitJobRequest]) (*connect.Response[skerryv1.SubmitJobResponse], error) {
-	w := Request{runner: req.Msg.GetRunner(), field: "runner", npu: max(req.Msg.GetDevices(), 1)}
+	needs, err := needsOf(ctx, "", req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	req.Msg.EnvironmentId = ownEnvironment(ctx, req.Msg.GetEnvironmentId())
+	w := Request{runner: req.Msg.GetRunner(), needs: needs, field: "runner", npu: max(req.Msg.GetDevices(), 1)}
 	if id := req.Msg.GetEnvironmentId(); id != "" {
 		at, err := s.Router.environmentRunner(ctx, id, w.runner)
 		if err != nil {

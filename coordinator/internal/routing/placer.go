@@ -26,7 +26,7 @@ type Placer struct {
 
 // RunnersFor is what placement has to know for a new workspace of an agent.
 func (s *Placer) RunnersFor(view state.Reader, agent string) []placement.Runner {
-	known := view.Runners()
+	known, project := view.Runners(), view.Agent(agent).GetProject()
 	out := make([]placement.Runner, 0, len(known))
 	occupied := make(map[string]bool)
 	for _, ws := range view.WorkspacesOfAgent(agent) {
@@ -39,6 +39,12 @@ func (s *Placer) RunnersFor(view state.Reader, agent string) []placement.Runner 
 			p.Up, p.Busy = true, busyOf(l)
 			told := l.Inventory()
 			p.Environments, p.LaunchProblem, p.Workspaces = told.Environments, told.LaunchProblem, uint32(max(l.Assigned.Load(), 0))
+			p.Capacity, p.APILevel = told.Capacity, l.APILevel
+			for _, v := range told.Volumes {
+				if mayMount(project, v) {
+					p.Volumes = append(p.Volumes, v.GetName())
+				}
+			}
 			if len(told.Devices) > 0 {
 				p.Devices = make(map[string]placement.Devices, len(told.Devices))
 			}
@@ -74,7 +80,7 @@ func Conditions(selector []string, field string) ([]placement.Condition, error) 
 
 // placeAgent chooses a runner for an agent that has none.
 func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (string, error) {
-	runners, req := s.RunnersFor(view, id.Subject), placement.Request{Scope: id.Runners, Selector: w.selector, NPU: w.npu, Policy: s.Policy}
+	runners, req := s.RunnersFor(view, id.Subject), placement.Request{Scope: id.Runners, Selector: w.selector, NPU: w.npu, Policy: s.Policy, Needs: w.needs}
 	if name := placement.Best(runners, req); name != "" {
 		return name, nil
 	}
@@ -84,6 +90,11 @@ func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (str
 	}
 	if name := placement.Best(runners, req); name != "" {
 		return name, nil
+	}
+	relaxed := req
+	relaxed.Needs = placement.Needs{}
+	if name := placement.Best(runners, relaxed); name != "" {
+		return "", w.needs.Check(w.prefix, runners[slices.IndexFunc(runners, func(r placement.Runner) bool { return r.Name == name })])
 	}
 	d := placement.Place(runners, req)
 	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd, or wait until one is up (skerry runner list)", "no runner is up").Retry()

@@ -178,6 +178,9 @@ type Request struct {
 	selector []placement.Condition
 	// npu is how many free devices the runner must have then.
 	npu uint32
+	// needs come from the options, whose names start with prefix in errors.
+	needs  placement.Needs
+	prefix string
 }
 
 // routeRunner finds, or makes, the caller's workspace on the named runner;

@@ -201,6 +201,7 @@ func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
 	}
 	l.Running.Store(told.GetRunning())
 	l.Queued.Store(told.GetQueued())
+	l.APILevel = res.Msg.GetApiLevel()
 	l.Instance = input.Clip(res.Msg.GetInstance(), input.MaxDetail)
 	l.Take(&skerryv1.WatchWorkspacesResponse{Devices: told.GetDevices(), Environments: told.GetEnvironments()})
 	if known := a.Store.Read().Runner(l.Name); sameRunner(known, told) {

@@ -12,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/placement"
+	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -46,6 +47,7 @@ func (s *Service) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {
 	if live != nil {
 		told := live.Inventory()
 		out.Devices, out.Environments, out.Room, out.LaunchProblem = told.Devices, told.Environments, told.Room, told.LaunchProblem
+		out.Capacity = told.Capacity
 		out.State, out.LastSeen = skerryv1.RunnerUp, timestamppb.New(live.Conn.LastSeen())
 		out.Running, out.Queued = live.Running.Load(), live.Queued.Load()
 	}
@@ -87,8 +89,13 @@ func (s *Service) ExplainPlacement(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
+	r, err := resources.Parse("", &skerryv1.RunOptions{Cpus: req.Msg.GetCpus(), Memory: req.Msg.GetMemory()})
+	if err != nil {
+		return nil, err
+	}
 	d := placement.Place(s.Placer.RunnersFor(view, agent), placement.Request{Scope: id.Runners, Selector: selector,
-		Tier: input.Clip(req.Msg.GetTier(), input.MaxLabelText), NPU: req.Msg.GetNpu(), Policy: policy})
+		Tier: input.Clip(req.Msg.GetTier(), input.MaxLabelText), NPU: req.Msg.GetNpu(), Policy: policy,
+		Needs: placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Volumes: req.Msg.GetVolumes()}})
 	out := &skerryv1.ExplainPlacementResponse{Policy: policy}
 	if current := view.Agent(agent).GetDefaultRunner(); id.Allows(current) {
 		out.Current = current

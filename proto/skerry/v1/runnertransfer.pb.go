@@ -1017,7 +1017,9 @@ type OfferReplicaRequest struct {
 	// The commit of tree, for a bundle.
 	Commit string `protobuf:"bytes,7,opt,name=commit,proto3" json:"commit,omitempty"`
 	// The workspace is fenced. Wait for its writers and offer a bundle of its final head.
-	Final         bool `protobuf:"varint,8,opt,name=final,proto3" json:"final,omitempty"`
+	Final bool `protobuf:"varint,8,opt,name=final,proto3" json:"final,omitempty"`
+	// Offer the bundle of a fork instead.
+	Fork          *ForkOffer `protobuf:"bytes,9,opt,name=fork,proto3" json:"fork,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1108,6 +1110,94 @@ func (x *OfferReplicaRequest) GetFinal() bool {
 	return false
 }
 
+func (x *OfferReplicaRequest) GetFork() *ForkOffer {
+	if x != nil {
+		return x.Fork
+	}
+	return nil
+}
+
+// ForkOffer asks for a bundle with one snapshot and copies of the environments.
+type ForkOffer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new workspace and its agent.
+	Workspace string `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Agent     string `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Digest; empty: the head.
+	Snapshot string `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// Offer this bundle, which an earlier call returned.
+	Bundle string `protobuf:"bytes,4,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	// Stop keeping the bundle.
+	Release       bool `protobuf:"varint,5,opt,name=release,proto3" json:"release,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForkOffer) Reset() {
+	*x = ForkOffer{}
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForkOffer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForkOffer) ProtoMessage() {}
+
+func (x *ForkOffer) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForkOffer.ProtoReflect.Descriptor instead.
+func (*ForkOffer) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ForkOffer) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *ForkOffer) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *ForkOffer) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+func (x *ForkOffer) GetBundle() string {
+	if x != nil {
+		return x.Bundle
+	}
+	return ""
+}
+
+func (x *ForkOffer) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
 type OfferReplicaResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Peer  *PeerAddress           `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
@@ -1116,14 +1206,16 @@ type OfferReplicaResponse struct {
 	// Identifies the environments in a bundle of a workspace.
 	EnvironmentsDigest string `protobuf:"bytes,3,opt,name=environments_digest,json=environmentsDigest,proto3" json:"environments_digest,omitempty"`
 	// The final head, if requested.
-	Head          *Snapshot `protobuf:"bytes,4,opt,name=head,proto3" json:"head,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Head *Snapshot `protobuf:"bytes,4,opt,name=head,proto3" json:"head,omitempty"`
+	// For a fork: the ids of its environments, by the ids of the originals.
+	EnvironmentCopies map[string]string `protobuf:"bytes,5,rep,name=environment_copies,json=environmentCopies,proto3" json:"environment_copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *OfferReplicaResponse) Reset() {
 	*x = OfferReplicaResponse{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[17]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1135,7 +1227,7 @@ func (x *OfferReplicaResponse) String() string {
 func (*OfferReplicaResponse) ProtoMessage() {}
 
 func (x *OfferReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[17]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1148,7 +1240,7 @@ func (x *OfferReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferReplicaResponse.ProtoReflect.Descriptor instead.
 func (*OfferReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OfferReplicaResponse) GetPeer() *PeerAddress {
@@ -1179,6 +1271,13 @@ func (x *OfferReplicaResponse) GetHead() *Snapshot {
 	return nil
 }
 
+func (x *OfferReplicaResponse) GetEnvironmentCopies() map[string]string {
+	if x != nil {
+		return x.EnvironmentCopies
+	}
+	return nil
+}
+
 type PullReplicaRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace string                 `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
@@ -1196,7 +1295,7 @@ type PullReplicaRequest struct {
 
 func (x *PullReplicaRequest) Reset() {
 	*x = PullReplicaRequest{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[18]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1208,7 +1307,7 @@ func (x *PullReplicaRequest) String() string {
 func (*PullReplicaRequest) ProtoMessage() {}
 
 func (x *PullReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[18]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1221,7 +1320,7 @@ func (x *PullReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PullReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PullReplicaRequest) GetWorkspace() string {
@@ -1276,7 +1375,7 @@ type PullReplicaResponse struct {
 
 func (x *PullReplicaResponse) Reset() {
 	*x = PullReplicaResponse{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[19]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1387,7 @@ func (x *PullReplicaResponse) String() string {
 func (*PullReplicaResponse) ProtoMessage() {}
 
 func (x *PullReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[19]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1400,7 @@ func (x *PullReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PullReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PullReplicaResponse) GetBytes() uint64 {
@@ -1327,7 +1426,7 @@ type DropReplicaRequest struct {
 
 func (x *DropReplicaRequest) Reset() {
 	*x = DropReplicaRequest{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[20]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1438,7 @@ func (x *DropReplicaRequest) String() string {
 func (*DropReplicaRequest) ProtoMessage() {}
 
 func (x *DropReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[20]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1451,7 @@ func (x *DropReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplicaRequest.ProtoReflect.Descriptor instead.
 func (*DropReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DropReplicaRequest) GetWorkspace() string {
@@ -1370,7 +1469,7 @@ type DropReplicaResponse struct {
 
 func (x *DropReplicaResponse) Reset() {
 	*x = DropReplicaResponse{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[21]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1382,7 +1481,7 @@ func (x *DropReplicaResponse) String() string {
 func (*DropReplicaResponse) ProtoMessage() {}
 
 func (x *DropReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[21]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1395,7 +1494,7 @@ func (x *DropReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropReplicaResponse.ProtoReflect.Descriptor instead.
 func (*DropReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{22}
 }
 
 type AdoptWorkspaceRequest struct {
@@ -1409,14 +1508,16 @@ type AdoptWorkspaceRequest struct {
 	Seq    uint64      `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
 	Source *PullSource `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"`
 	// As in PullReplicaRequest.
-	Bundle        string `protobuf:"bytes,8,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	Bundle string `protobuf:"bytes,8,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	// The parent workspace, if this is a fork. It starts a new history.
+	ForkOf        string `protobuf:"bytes,9,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AdoptWorkspaceRequest) Reset() {
 	*x = AdoptWorkspaceRequest{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[22]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1529,7 @@ func (x *AdoptWorkspaceRequest) String() string {
 func (*AdoptWorkspaceRequest) ProtoMessage() {}
 
 func (x *AdoptWorkspaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[22]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1542,7 @@ func (x *AdoptWorkspaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptWorkspaceRequest.ProtoReflect.Descriptor instead.
 func (*AdoptWorkspaceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AdoptWorkspaceRequest) GetWorkspace() string {
@@ -1500,6 +1601,13 @@ func (x *AdoptWorkspaceRequest) GetBundle() string {
 	return ""
 }
 
+func (x *AdoptWorkspaceRequest) GetForkOf() string {
+	if x != nil {
+		return x.ForkOf
+	}
+	return ""
+}
+
 type AdoptWorkspaceResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *Workspace             `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
@@ -1511,7 +1619,7 @@ type AdoptWorkspaceResponse struct {
 
 func (x *AdoptWorkspaceResponse) Reset() {
 	*x = AdoptWorkspaceResponse{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[23]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1631,7 @@ func (x *AdoptWorkspaceResponse) String() string {
 func (*AdoptWorkspaceResponse) ProtoMessage() {}
 
 func (x *AdoptWorkspaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[23]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +1644,7 @@ func (x *AdoptWorkspaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptWorkspaceResponse.ProtoReflect.Descriptor instead.
 func (*AdoptWorkspaceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AdoptWorkspaceResponse) GetWorkspace() *Workspace {
@@ -1562,7 +1670,7 @@ type FenceWorkspacesRequest struct {
 
 func (x *FenceWorkspacesRequest) Reset() {
 	*x = FenceWorkspacesRequest{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[24]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1682,7 @@ func (x *FenceWorkspacesRequest) String() string {
 func (*FenceWorkspacesRequest) ProtoMessage() {}
 
 func (x *FenceWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[24]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1695,7 @@ func (x *FenceWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*FenceWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FenceWorkspacesRequest) GetFences() []*Fence {
@@ -1612,7 +1720,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[25]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1732,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[25]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1745,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Fence) GetWorkspace() string {
@@ -1671,7 +1779,7 @@ type FenceWorkspacesResponse struct {
 
 func (x *FenceWorkspacesResponse) Reset() {
 	*x = FenceWorkspacesResponse{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[26]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1683,7 +1791,7 @@ func (x *FenceWorkspacesResponse) String() string {
 func (*FenceWorkspacesResponse) ProtoMessage() {}
 
 func (x *FenceWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[26]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1696,7 +1804,7 @@ func (x *FenceWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*FenceWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FenceWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -1717,7 +1825,7 @@ type OfferEnvironmentRequest struct {
 
 func (x *OfferEnvironmentRequest) Reset() {
 	*x = OfferEnvironmentRequest{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[27]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1729,7 +1837,7 @@ func (x *OfferEnvironmentRequest) String() string {
 func (*OfferEnvironmentRequest) ProtoMessage() {}
 
 func (x *OfferEnvironmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[27]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1742,7 +1850,7 @@ func (x *OfferEnvironmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferEnvironmentRequest.ProtoReflect.Descriptor instead.
 func (*OfferEnvironmentRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *OfferEnvironmentRequest) GetEnvironmentId() string {
@@ -1771,7 +1879,7 @@ type OfferEnvironmentResponse struct {
 
 func (x *OfferEnvironmentResponse) Reset() {
 	*x = OfferEnvironmentResponse{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[28]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1891,7 @@ func (x *OfferEnvironmentResponse) String() string {
 func (*OfferEnvironmentResponse) ProtoMessage() {}
 
 func (x *OfferEnvironmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[28]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1904,7 @@ func (x *OfferEnvironmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferEnvironmentResponse.ProtoReflect.Descriptor instead.
 func (*OfferEnvironmentResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *OfferEnvironmentResponse) GetRecord() []byte {
@@ -1833,7 +1941,7 @@ type AdoptEnvironmentRequest struct {
 
 func (x *AdoptEnvironmentRequest) Reset() {
 	*x = AdoptEnvironmentRequest{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[29]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1845,7 +1953,7 @@ func (x *AdoptEnvironmentRequest) String() string {
 func (*AdoptEnvironmentRequest) ProtoMessage() {}
 
 func (x *AdoptEnvironmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[29]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1858,7 +1966,7 @@ func (x *AdoptEnvironmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptEnvironmentRequest.ProtoReflect.Descriptor instead.
 func (*AdoptEnvironmentRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AdoptEnvironmentRequest) GetRecord() []byte {
@@ -1906,7 +2014,7 @@ type AdoptEnvironmentResponse struct {
 
 func (x *AdoptEnvironmentResponse) Reset() {
 	*x = AdoptEnvironmentResponse{}
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[30]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +2026,7 @@ func (x *AdoptEnvironmentResponse) String() string {
 func (*AdoptEnvironmentResponse) ProtoMessage() {}
 
 func (x *AdoptEnvironmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[30]
+	mi := &file_skerry_v1_runnertransfer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2039,7 @@ func (x *AdoptEnvironmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptEnvironmentResponse.ProtoReflect.Descriptor instead.
 func (*AdoptEnvironmentResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_runnertransfer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AdoptEnvironmentResponse) GetEnvironment() *Environment {
@@ -2024,7 +2132,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x19ListTransferFilesResponse\x121\n" +
 	"\x06status\x18\x01 \x01(\v2\x19.skerry.v1.TransferStatusR\x06status\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.skerry.v1.TransferFileR\x05files\x12\x12\n" +
-	"\x04next\x18\x03 \x01(\x04R\x04next\"\xd3\x01\n" +
+	"\x04next\x18\x03 \x01(\x04R\x04next\"\xfd\x01\n" +
 	"\x13OfferReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
@@ -2033,12 +2141,23 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\areplica\x18\x05 \x01(\bR\areplica\x12\x16\n" +
 	"\x06bundle\x18\x06 \x01(\bR\x06bundle\x12\x16\n" +
 	"\x06commit\x18\a \x01(\tR\x06commit\x12\x14\n" +
-	"\x05final\x18\b \x01(\bR\x05final\"\xb4\x01\n" +
+	"\x05final\x18\b \x01(\bR\x05final\x12(\n" +
+	"\x04fork\x18\t \x01(\v2\x14.skerry.v1.ForkOfferR\x04fork\"\x8d\x01\n" +
+	"\tForkOffer\x12\x1c\n" +
+	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
+	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1a\n" +
+	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
+	"\x06bundle\x18\x04 \x01(\tR\x06bundle\x12\x18\n" +
+	"\arelease\x18\x05 \x01(\bR\arelease\"\xe1\x02\n" +
 	"\x14OfferReplicaResponse\x12*\n" +
 	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x16\n" +
 	"\x06bundle\x18\x02 \x01(\tR\x06bundle\x12/\n" +
 	"\x13environments_digest\x18\x03 \x01(\tR\x12environmentsDigest\x12'\n" +
-	"\x04head\x18\x04 \x01(\v2\x13.skerry.v1.SnapshotR\x04head\"\xb5\x01\n" +
+	"\x04head\x18\x04 \x01(\v2\x13.skerry.v1.SnapshotR\x04head\x12e\n" +
+	"\x12environment_copies\x18\x05 \x03(\v26.skerry.v1.OfferReplicaResponse.EnvironmentCopiesEntryR\x11environmentCopies\x1aD\n" +
+	"\x16EnvironmentCopiesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +
 	"\x12PullReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x12-\n" +
@@ -2051,7 +2170,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x05route\x18\x02 \x01(\tR\x05route\"2\n" +
 	"\x12DropReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"\x15\n" +
-	"\x13DropReplicaResponse\"\xe6\x01\n" +
+	"\x13DropReplicaResponse\"\xff\x01\n" +
 	"\x15AdoptWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
@@ -2060,7 +2179,8 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x06commit\x18\x05 \x01(\tR\x06commit\x12\x10\n" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12-\n" +
 	"\x06source\x18\a \x01(\v2\x15.skerry.v1.PullSourceR\x06source\x12\x16\n" +
-	"\x06bundle\x18\b \x01(\tR\x06bundle\"u\n" +
+	"\x06bundle\x18\b \x01(\tR\x06bundle\x12\x17\n" +
+	"\afork_of\x18\t \x01(\tR\x06forkOf\"u\n" +
 	"\x16AdoptWorkspaceResponse\x122\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12'\n" +
 	"\x0fenvironment_ids\x18\x02 \x03(\tR\x0eenvironmentIds\"B\n" +
@@ -2120,7 +2240,7 @@ func file_skerry_v1_runnertransfer_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnertransfer_proto_rawDescData
 }
 
-var file_skerry_v1_runnertransfer_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_skerry_v1_runnertransfer_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_skerry_v1_runnertransfer_proto_goTypes = []any{
 	(*SetGrantKeysRequest)(nil),       // 0: skerry.v1.SetGrantKeysRequest
 	(*SetGrantKeysResponse)(nil),      // 1: skerry.v1.SetGrantKeysResponse
@@ -2139,86 +2259,90 @@ var file_skerry_v1_runnertransfer_proto_goTypes = []any{
 	(*ListTransferFilesRequest)(nil),  // 14: skerry.v1.ListTransferFilesRequest
 	(*ListTransferFilesResponse)(nil), // 15: skerry.v1.ListTransferFilesResponse
 	(*OfferReplicaRequest)(nil),       // 16: skerry.v1.OfferReplicaRequest
-	(*OfferReplicaResponse)(nil),      // 17: skerry.v1.OfferReplicaResponse
-	(*PullReplicaRequest)(nil),        // 18: skerry.v1.PullReplicaRequest
-	(*PullReplicaResponse)(nil),       // 19: skerry.v1.PullReplicaResponse
-	(*DropReplicaRequest)(nil),        // 20: skerry.v1.DropReplicaRequest
-	(*DropReplicaResponse)(nil),       // 21: skerry.v1.DropReplicaResponse
-	(*AdoptWorkspaceRequest)(nil),     // 22: skerry.v1.AdoptWorkspaceRequest
-	(*AdoptWorkspaceResponse)(nil),    // 23: skerry.v1.AdoptWorkspaceResponse
-	(*FenceWorkspacesRequest)(nil),    // 24: skerry.v1.FenceWorkspacesRequest
-	(*Fence)(nil),                     // 25: skerry.v1.Fence
-	(*FenceWorkspacesResponse)(nil),   // 26: skerry.v1.FenceWorkspacesResponse
-	(*OfferEnvironmentRequest)(nil),   // 27: skerry.v1.OfferEnvironmentRequest
-	(*OfferEnvironmentResponse)(nil),  // 28: skerry.v1.OfferEnvironmentResponse
-	(*AdoptEnvironmentRequest)(nil),   // 29: skerry.v1.AdoptEnvironmentRequest
-	(*AdoptEnvironmentResponse)(nil),  // 30: skerry.v1.AdoptEnvironmentResponse
-	(*TransferMapping)(nil),           // 31: skerry.v1.TransferMapping
-	(*TransferProblem)(nil),           // 32: skerry.v1.TransferProblem
-	(*TransferCounts)(nil),            // 33: skerry.v1.TransferCounts
-	(*TransferFile)(nil),              // 34: skerry.v1.TransferFile
-	(*Snapshot)(nil),                  // 35: skerry.v1.Snapshot
-	(*Workspace)(nil),                 // 36: skerry.v1.Workspace
-	(*Environment)(nil),               // 37: skerry.v1.Environment
-	(*EnvironmentRevision)(nil),       // 38: skerry.v1.EnvironmentRevision
+	(*ForkOffer)(nil),                 // 17: skerry.v1.ForkOffer
+	(*OfferReplicaResponse)(nil),      // 18: skerry.v1.OfferReplicaResponse
+	(*PullReplicaRequest)(nil),        // 19: skerry.v1.PullReplicaRequest
+	(*PullReplicaResponse)(nil),       // 20: skerry.v1.PullReplicaResponse
+	(*DropReplicaRequest)(nil),        // 21: skerry.v1.DropReplicaRequest
+	(*DropReplicaResponse)(nil),       // 22: skerry.v1.DropReplicaResponse
+	(*AdoptWorkspaceRequest)(nil),     // 23: skerry.v1.AdoptWorkspaceRequest
+	(*AdoptWorkspaceResponse)(nil),    // 24: skerry.v1.AdoptWorkspaceResponse
+	(*FenceWorkspacesRequest)(nil),    // 25: skerry.v1.FenceWorkspacesRequest
+	(*Fence)(nil),                     // 26: skerry.v1.Fence
+	(*FenceWorkspacesResponse)(nil),   // 27: skerry.v1.FenceWorkspacesResponse
+	(*OfferEnvironmentRequest)(nil),   // 28: skerry.v1.OfferEnvironmentRequest
+	(*OfferEnvironmentResponse)(nil),  // 29: skerry.v1.OfferEnvironmentResponse
+	(*AdoptEnvironmentRequest)(nil),   // 30: skerry.v1.AdoptEnvironmentRequest
+	(*AdoptEnvironmentResponse)(nil),  // 31: skerry.v1.AdoptEnvironmentResponse
+	nil,                               // 32: skerry.v1.OfferReplicaResponse.EnvironmentCopiesEntry
+	(*TransferMapping)(nil),           // 33: skerry.v1.TransferMapping
+	(*TransferProblem)(nil),           // 34: skerry.v1.TransferProblem
+	(*TransferCounts)(nil),            // 35: skerry.v1.TransferCounts
+	(*TransferFile)(nil),              // 36: skerry.v1.TransferFile
+	(*Snapshot)(nil),                  // 37: skerry.v1.Snapshot
+	(*Workspace)(nil),                 // 38: skerry.v1.Workspace
+	(*Environment)(nil),               // 39: skerry.v1.Environment
+	(*EnvironmentRevision)(nil),       // 40: skerry.v1.EnvironmentRevision
 }
 var file_skerry_v1_runnertransfer_proto_depIdxs = []int32{
-	31, // 0: skerry.v1.PrepareTransferRequest.mappings:type_name -> skerry.v1.TransferMapping
+	33, // 0: skerry.v1.PrepareTransferRequest.mappings:type_name -> skerry.v1.TransferMapping
 	5,  // 1: skerry.v1.PrepareTransferResponse.problems:type_name -> skerry.v1.MappingProblem
 	2,  // 2: skerry.v1.PrepareTransferResponse.peer:type_name -> skerry.v1.PeerAddress
-	32, // 3: skerry.v1.MappingProblem.problem:type_name -> skerry.v1.TransferProblem
+	34, // 3: skerry.v1.MappingProblem.problem:type_name -> skerry.v1.TransferProblem
 	2,  // 4: skerry.v1.PullSource.peer:type_name -> skerry.v1.PeerAddress
 	8,  // 5: skerry.v1.RunTransferRequest.source:type_name -> skerry.v1.PullSource
-	31, // 6: skerry.v1.RunTransferRequest.mappings:type_name -> skerry.v1.TransferMapping
+	33, // 6: skerry.v1.RunTransferRequest.mappings:type_name -> skerry.v1.TransferMapping
 	5,  // 7: skerry.v1.RunTransferRequest.problems:type_name -> skerry.v1.MappingProblem
 	11, // 8: skerry.v1.RunTransferResponse.status:type_name -> skerry.v1.TransferStatus
-	33, // 9: skerry.v1.TransferStatus.counts:type_name -> skerry.v1.TransferCounts
-	32, // 10: skerry.v1.TransferStatus.problem:type_name -> skerry.v1.TransferProblem
+	35, // 9: skerry.v1.TransferStatus.counts:type_name -> skerry.v1.TransferCounts
+	34, // 10: skerry.v1.TransferStatus.problem:type_name -> skerry.v1.TransferProblem
 	11, // 11: skerry.v1.StopTransferResponse.status:type_name -> skerry.v1.TransferStatus
 	11, // 12: skerry.v1.ListTransferFilesResponse.status:type_name -> skerry.v1.TransferStatus
-	34, // 13: skerry.v1.ListTransferFilesResponse.files:type_name -> skerry.v1.TransferFile
-	2,  // 14: skerry.v1.OfferReplicaResponse.peer:type_name -> skerry.v1.PeerAddress
-	35, // 15: skerry.v1.OfferReplicaResponse.head:type_name -> skerry.v1.Snapshot
-	8,  // 16: skerry.v1.PullReplicaRequest.source:type_name -> skerry.v1.PullSource
-	8,  // 17: skerry.v1.AdoptWorkspaceRequest.source:type_name -> skerry.v1.PullSource
-	36, // 18: skerry.v1.AdoptWorkspaceResponse.workspace:type_name -> skerry.v1.Workspace
-	25, // 19: skerry.v1.FenceWorkspacesRequest.fences:type_name -> skerry.v1.Fence
-	36, // 20: skerry.v1.FenceWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
-	2,  // 21: skerry.v1.OfferEnvironmentResponse.peer:type_name -> skerry.v1.PeerAddress
-	8,  // 22: skerry.v1.AdoptEnvironmentRequest.source:type_name -> skerry.v1.PullSource
-	37, // 23: skerry.v1.AdoptEnvironmentResponse.environment:type_name -> skerry.v1.Environment
-	38, // 24: skerry.v1.AdoptEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	0,  // 25: skerry.v1.TransferControlService.SetGrantKeys:input_type -> skerry.v1.SetGrantKeysRequest
-	3,  // 26: skerry.v1.TransferControlService.PrepareTransfer:input_type -> skerry.v1.PrepareTransferRequest
-	6,  // 27: skerry.v1.TransferControlService.ReleaseTransfer:input_type -> skerry.v1.ReleaseTransferRequest
-	9,  // 28: skerry.v1.TransferControlService.RunTransfer:input_type -> skerry.v1.RunTransferRequest
-	12, // 29: skerry.v1.TransferControlService.StopTransfer:input_type -> skerry.v1.StopTransferRequest
-	14, // 30: skerry.v1.TransferControlService.ListTransferFiles:input_type -> skerry.v1.ListTransferFilesRequest
-	16, // 31: skerry.v1.TransferControlService.OfferReplica:input_type -> skerry.v1.OfferReplicaRequest
-	18, // 32: skerry.v1.TransferControlService.PullReplica:input_type -> skerry.v1.PullReplicaRequest
-	20, // 33: skerry.v1.TransferControlService.DropReplica:input_type -> skerry.v1.DropReplicaRequest
-	22, // 34: skerry.v1.TransferControlService.AdoptWorkspace:input_type -> skerry.v1.AdoptWorkspaceRequest
-	27, // 35: skerry.v1.TransferControlService.OfferEnvironment:input_type -> skerry.v1.OfferEnvironmentRequest
-	29, // 36: skerry.v1.TransferControlService.AdoptEnvironment:input_type -> skerry.v1.AdoptEnvironmentRequest
-	24, // 37: skerry.v1.TransferControlService.FenceWorkspaces:input_type -> skerry.v1.FenceWorkspacesRequest
-	1,  // 38: skerry.v1.TransferControlService.SetGrantKeys:output_type -> skerry.v1.SetGrantKeysResponse
-	4,  // 39: skerry.v1.TransferControlService.PrepareTransfer:output_type -> skerry.v1.PrepareTransferResponse
-	7,  // 40: skerry.v1.TransferControlService.ReleaseTransfer:output_type -> skerry.v1.ReleaseTransferResponse
-	10, // 41: skerry.v1.TransferControlService.RunTransfer:output_type -> skerry.v1.RunTransferResponse
-	13, // 42: skerry.v1.TransferControlService.StopTransfer:output_type -> skerry.v1.StopTransferResponse
-	15, // 43: skerry.v1.TransferControlService.ListTransferFiles:output_type -> skerry.v1.ListTransferFilesResponse
-	17, // 44: skerry.v1.TransferControlService.OfferReplica:output_type -> skerry.v1.OfferReplicaResponse
-	19, // 45: skerry.v1.TransferControlService.PullReplica:output_type -> skerry.v1.PullReplicaResponse
-	21, // 46: skerry.v1.TransferControlService.DropReplica:output_type -> skerry.v1.DropReplicaResponse
-	23, // 47: skerry.v1.TransferControlService.AdoptWorkspace:output_type -> skerry.v1.AdoptWorkspaceResponse
-	28, // 48: skerry.v1.TransferControlService.OfferEnvironment:output_type -> skerry.v1.OfferEnvironmentResponse
-	30, // 49: skerry.v1.TransferControlService.AdoptEnvironment:output_type -> skerry.v1.AdoptEnvironmentResponse
-	26, // 50: skerry.v1.TransferControlService.FenceWorkspaces:output_type -> skerry.v1.FenceWorkspacesResponse
-	38, // [38:51] is the sub-list for method output_type
-	25, // [25:38] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	36, // 13: skerry.v1.ListTransferFilesResponse.files:type_name -> skerry.v1.TransferFile
+	17, // 14: skerry.v1.OfferReplicaRequest.fork:type_name -> skerry.v1.ForkOffer
+	2,  // 15: skerry.v1.OfferReplicaResponse.peer:type_name -> skerry.v1.PeerAddress
+	37, // 16: skerry.v1.OfferReplicaResponse.head:type_name -> skerry.v1.Snapshot
+	32, // 17: skerry.v1.OfferReplicaResponse.environment_copies:type_name -> skerry.v1.OfferReplicaResponse.EnvironmentCopiesEntry
+	8,  // 18: skerry.v1.PullReplicaRequest.source:type_name -> skerry.v1.PullSource
+	8,  // 19: skerry.v1.AdoptWorkspaceRequest.source:type_name -> skerry.v1.PullSource
+	38, // 20: skerry.v1.AdoptWorkspaceResponse.workspace:type_name -> skerry.v1.Workspace
+	26, // 21: skerry.v1.FenceWorkspacesRequest.fences:type_name -> skerry.v1.Fence
+	38, // 22: skerry.v1.FenceWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	2,  // 23: skerry.v1.OfferEnvironmentResponse.peer:type_name -> skerry.v1.PeerAddress
+	8,  // 24: skerry.v1.AdoptEnvironmentRequest.source:type_name -> skerry.v1.PullSource
+	39, // 25: skerry.v1.AdoptEnvironmentResponse.environment:type_name -> skerry.v1.Environment
+	40, // 26: skerry.v1.AdoptEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	0,  // 27: skerry.v1.TransferControlService.SetGrantKeys:input_type -> skerry.v1.SetGrantKeysRequest
+	3,  // 28: skerry.v1.TransferControlService.PrepareTransfer:input_type -> skerry.v1.PrepareTransferRequest
+	6,  // 29: skerry.v1.TransferControlService.ReleaseTransfer:input_type -> skerry.v1.ReleaseTransferRequest
+	9,  // 30: skerry.v1.TransferControlService.RunTransfer:input_type -> skerry.v1.RunTransferRequest
+	12, // 31: skerry.v1.TransferControlService.StopTransfer:input_type -> skerry.v1.StopTransferRequest
+	14, // 32: skerry.v1.TransferControlService.ListTransferFiles:input_type -> skerry.v1.ListTransferFilesRequest
+	16, // 33: skerry.v1.TransferControlService.OfferReplica:input_type -> skerry.v1.OfferReplicaRequest
+	19, // 34: skerry.v1.TransferControlService.PullReplica:input_type -> skerry.v1.PullReplicaRequest
+	21, // 35: skerry.v1.TransferControlService.DropReplica:input_type -> skerry.v1.DropReplicaRequest
+	23, // 36: skerry.v1.TransferControlService.AdoptWorkspace:input_type -> skerry.v1.AdoptWorkspaceRequest
+	28, // 37: skerry.v1.TransferControlService.OfferEnvironment:input_type -> skerry.v1.OfferEnvironmentRequest
+	30, // 38: skerry.v1.TransferControlService.AdoptEnvironment:input_type -> skerry.v1.AdoptEnvironmentRequest
+	25, // 39: skerry.v1.TransferControlService.FenceWorkspaces:input_type -> skerry.v1.FenceWorkspacesRequest
+	1,  // 40: skerry.v1.TransferControlService.SetGrantKeys:output_type -> skerry.v1.SetGrantKeysResponse
+	4,  // 41: skerry.v1.TransferControlService.PrepareTransfer:output_type -> skerry.v1.PrepareTransferResponse
+	7,  // 42: skerry.v1.TransferControlService.ReleaseTransfer:output_type -> skerry.v1.ReleaseTransferResponse
+	10, // 43: skerry.v1.TransferControlService.RunTransfer:output_type -> skerry.v1.RunTransferResponse
+	13, // 44: skerry.v1.TransferControlService.StopTransfer:output_type -> skerry.v1.StopTransferResponse
+	15, // 45: skerry.v1.TransferControlService.ListTransferFiles:output_type -> skerry.v1.ListTransferFilesResponse
+	18, // 46: skerry.v1.TransferControlService.OfferReplica:output_type -> skerry.v1.OfferReplicaResponse
+	20, // 47: skerry.v1.TransferControlService.PullReplica:output_type -> skerry.v1.PullReplicaResponse
+	22, // 48: skerry.v1.TransferControlService.DropReplica:output_type -> skerry.v1.DropReplicaResponse
+	24, // 49: skerry.v1.TransferControlService.AdoptWorkspace:output_type -> skerry.v1.AdoptWorkspaceResponse
+	29, // 50: skerry.v1.TransferControlService.OfferEnvironment:output_type -> skerry.v1.OfferEnvironmentResponse
+	31, // 51: skerry.v1.TransferControlService.AdoptEnvironment:output_type -> skerry.v1.AdoptEnvironmentResponse
+	27, // 52: skerry.v1.TransferControlService.FenceWorkspaces:output_type -> skerry.v1.FenceWorkspacesResponse
+	40, // [40:53] is the sub-list for method output_type
+	27, // [27:40] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnertransfer_proto_init() }
@@ -2229,14 +2353,14 @@ func file_skerry_v1_runnertransfer_proto_init() {
 	file_skerry_v1_environment_proto_init()
 	file_skerry_v1_transfer_proto_init()
 	file_skerry_v1_workspace_proto_init()
-	file_skerry_v1_runnertransfer_proto_msgTypes[29].OneofWrappers = []any{}
+	file_skerry_v1_runnertransfer_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnertransfer_proto_rawDesc), len(file_skerry_v1_runnertransfer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -45,7 +45,8 @@ type Bundle struct {
 	Root  cas.Digest
 }
 
-// Write stores a bundle. head is zero for a workspace without commits.
+// Write stores a bundle. head is zero for a workspace without commits, and has
+// only a tree for a fork.
 func Write(ctx context.Context, store *cas.Store, head cas.Commit, envs []envmgr.Portable) (cas.Digest, error) {
 	text, err := json.Marshal(envs)
 	if err != nil {
@@ -66,7 +67,10 @@ func Write(ctx context.Context, store *cas.Store, head cas.Commit, envs []envmgr
 		if err != nil {
 			return cas.Digest{}, err
 		}
-		entries = append(entries, dir(headName, head.Tree), dir(historyName, history))
+		entries = append(entries, dir(historyName, history))
+	}
+	if !head.Tree.IsZero() {
+		entries = append(entries, dir(headName, head.Tree))
 	}
 	return put(ctx, store, entries)
 }

@@ -38,8 +38,13 @@ func (m Mover) Adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) (
 			return nil, err
 		}
 	}
-	if w, err = m.Transfers.Adopt(ctx, &skerryv1.AdoptWorkspaceRequest{Workspace: w.ID, Agent: w.Agent, Epoch: req.GetEpoch(),
-		Tree: req.GetTree(), Commit: req.GetCommit(), Seq: req.GetSeq()}); err != nil {
+	if req.GetForkOf() != "" {
+		err = m.adoptFork(ctx, w, req)
+	} else {
+		w, err = m.Transfers.Adopt(ctx, &skerryv1.AdoptWorkspaceRequest{Workspace: w.ID, Agent: w.Agent, Epoch: req.GetEpoch(),
+			Tree: req.GetTree(), Commit: req.GetCommit(), Seq: req.GetSeq()})
+	}
+	if err != nil {
 		return nil, err
 	}
 	envs, err := m.environments(ctx, w)
@@ -53,7 +58,7 @@ func (m Mover) unpack(ctx context.Context, w *workspace.Workspace, req *skerryv1
 		return err
 	}
 	b := bundle.Bundle{Store: m.Store, Root: root}
-	if err := m.importEnvironments(ctx, b, w.Agent); err != nil {
+	if err := m.importEnvironments(ctx, b, w.Agent, req.GetForkOf() != ""); err != nil {
 		return err
 	}
 	commit, err := digest("commit", req.GetCommit())
@@ -67,7 +72,7 @@ func (m Mover) unpack(ctx context.Context, w *workspace.Workspace, req *skerryv1
 	return w.Inherit(ctx, history, commit)
 }
 
-func (m Mover) importEnvironments(ctx context.Context, b bundle.Bundle, agent string) error {
+func (m Mover) importEnvironments(ctx context.Context, b bundle.Bundle, agent string, fork bool) error {
 	if m.Environments == nil {
 		return nil // the coordinator requires acceptLoss for this
 	}
@@ -75,13 +80,17 @@ func (m Mover) importEnvironments(ctx context.Context, b bundle.Bundle, agent st
 	if err != nil {
 		return err
 	}
+	add := m.Environments.Import
+	if fork {
+		add = m.Environments.ImportFork
+	}
 	for _, p := range envs {
 		for _, rev := range p.Revisions {
 			if err := m.keepRevision(ctx, rev); err != nil {
 				return err
 			}
 		}
-		if err := m.Environments.Import(ctx, p); err != nil {
+		if err := add(ctx, p); err != nil {
 			return err
 		}
 	}

@@ -24,6 +24,8 @@ func (m Mover) Offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*s
 	switch {
 	case err != nil:
 		return nil, err
+	case req.GetFork() != nil:
+		return m.offerFork(ctx, req)
 	case !req.GetBundle():
 		return m.Transfers.Offer(ctx, req)
 	case req.GetReplica():

@@ -9,8 +9,8 @@ import (
 )
 
 func agentCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "agent", Short: "List and archive agents", Example: "  skerry agent list"}
-	c.AddCommand(agentList(a), agentArchive(a))
+	c := &cobra.Command{Use: "agent", Short: "List, fork, configure and archive agents", Example: "  skerry agent list"}
+	c.AddCommand(agentList(a), agentFork(a), agentDefaults(a), agentArchive(a))
 	return group(c)
 }
 

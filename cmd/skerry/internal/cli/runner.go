@@ -73,6 +73,9 @@ func runnerExplain(a *app) *cobra.Command {
 	c.Flags().StringArrayVar(&req.Selector, "label", nil, "label selector: k=v, k!=v or \"k in (v, w)\" (repeatable)")
 	c.Flags().StringVar(&req.Tier, "tier", "", "minimum sandbox tier")
 	c.Flags().Uint32Var(&req.Npu, "npu", 0, "number of free devices required")
+	c.Flags().Float64Var(&req.Cpus, "cpus", 0, "CPUs required")
+	c.Flags().StringVar(&req.Memory, "memory", "", "memory required, such as 32G")
+	c.Flags().StringSliceVar(&req.Volumes, "volume", nil, "volume required (repeatable)")
 	c.Flags().StringVar(&req.Policy, "policy", "", "placement policy: spread or pack (default: the cluster's)")
 	choices(c, "policy", "spread", "pack")
 	return c

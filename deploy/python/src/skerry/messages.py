@@ -1264,7 +1264,7 @@ class Revision(Message):
     time: datetime.datetime | None = None
 
     source_kind: str = ""
-    """"execution", "checkpoint", "write", "edit", "upload", "restore", "delete", "repair", "transfer", "artifact" (a copy of one), "adoption" (by another runner) or "recovery" (what a crash left uncommitted)."""
+    """"execution", "checkpoint", "write", "edit", "upload", "restore", "delete", "repair", "transfer", "artifact" (a copy of one), "fork", "adoption" (by another runner) or "recovery" (what a crash left uncommitted)."""
 
     source: str = ""
     """Id of the execution, the transfer or the artifact's version, the path written, or the snapshot restored and the path."""

@@ -72,6 +72,8 @@ type Command struct {
 	//	*Command_UpdateBranches
 	//	*Command_RecordStore
 	//	*Command_RemoveWorkspace
+	//	*Command_SetAgentDefaults
+	//	*Command_ForkAgent
 	//	*Command_DeclareArtifact
 	//	*Command_DeleteArtifact
 	//	*Command_UpdateArtifactCopies
@@ -471,6 +473,24 @@ func (x *Command) GetRemoveWorkspace() *RemoveWorkspace {
 	return nil
 }
 
+func (x *Command) GetSetAgentDefaults() *SetAgentDefaults {
+	if x != nil {
+		if x, ok := x.Op.(*Command_SetAgentDefaults); ok {
+			return x.SetAgentDefaults
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetForkAgent() *ForkAgent {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ForkAgent); ok {
+			return x.ForkAgent
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetDeclareArtifact() *DeclareArtifact {
 	if x != nil {
 		if x, ok := x.Op.(*Command_DeclareArtifact); ok {
@@ -650,6 +670,14 @@ type Command_RemoveWorkspace struct {
 	RemoveWorkspace *RemoveWorkspace `protobuf:"bytes,50,opt,name=remove_workspace,json=removeWorkspace,proto3,oneof"`
 }
 
+type Command_SetAgentDefaults struct {
+	SetAgentDefaults *SetAgentDefaults `protobuf:"bytes,51,opt,name=set_agent_defaults,json=setAgentDefaults,proto3,oneof"`
+}
+
+type Command_ForkAgent struct {
+	ForkAgent *ForkAgent `protobuf:"bytes,52,opt,name=fork_agent,json=forkAgent,proto3,oneof"`
+}
+
 type Command_DeclareArtifact struct {
 	DeclareArtifact *DeclareArtifact `protobuf:"bytes,60,opt,name=declare_artifact,json=declareArtifact,proto3,oneof"`
 }
@@ -735,6 +763,10 @@ func (*Command_UpdateBranches) isCommand_Op() {}
 func (*Command_RecordStore) isCommand_Op() {}
 
 func (*Command_RemoveWorkspace) isCommand_Op() {}
+
+func (*Command_SetAgentDefaults) isCommand_Op() {}
+
+func (*Command_ForkAgent) isCommand_Op() {}
 
 func (*Command_DeclareArtifact) isCommand_Op() {}
 
@@ -1933,6 +1965,121 @@ func (x *ArchiveAgent) GetName() string {
 	return ""
 }
 
+// SetAgentDefaults replaces Agent.defaults.
+type SetAgentDefaults struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Agent         string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	Defaults      []byte                 `protobuf:"bytes,2,opt,name=defaults,proto3" json:"defaults,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAgentDefaults) Reset() {
+	*x = SetAgentDefaults{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAgentDefaults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAgentDefaults) ProtoMessage() {}
+
+func (x *SetAgentDefaults) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAgentDefaults.ProtoReflect.Descriptor instead.
+func (*SetAgentDefaults) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *SetAgentDefaults) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *SetAgentDefaults) GetDefaults() []byte {
+	if x != nil {
+		return x.Defaults
+	}
+	return nil
+}
+
+// ForkAgent creates an agent with a token and a workspace to restore.
+type ForkAgent struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Mint      *MintToken             `protobuf:"bytes,1,opt,name=mint,proto3" json:"mint,omitempty"`
+	Workspace *Workspace             `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	// As in Agent.
+	EnvironmentCopies map[string]string `protobuf:"bytes,3,rep,name=environment_copies,json=environmentCopies,proto3" json:"environment_copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *ForkAgent) Reset() {
+	*x = ForkAgent{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForkAgent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForkAgent) ProtoMessage() {}
+
+func (x *ForkAgent) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForkAgent.ProtoReflect.Descriptor instead.
+func (*ForkAgent) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ForkAgent) GetMint() *MintToken {
+	if x != nil {
+		return x.Mint
+	}
+	return nil
+}
+
+func (x *ForkAgent) GetWorkspace() *Workspace {
+	if x != nil {
+		return x.Workspace
+	}
+	return nil
+}
+
+func (x *ForkAgent) GetEnvironmentCopies() map[string]string {
+	if x != nil {
+		return x.EnvironmentCopies
+	}
+	return nil
+}
+
 // ScheduleRunner sets what a runner may get.
 type ScheduleRunner struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1949,7 +2096,7 @@ type ScheduleRunner struct {
 
 func (x *ScheduleRunner) Reset() {
 	*x = ScheduleRunner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1961,7 +2108,7 @@ func (x *ScheduleRunner) String() string {
 func (*ScheduleRunner) ProtoMessage() {}
 
 func (x *ScheduleRunner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[22]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1974,7 +2121,7 @@ func (x *ScheduleRunner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleRunner.ProtoReflect.Descriptor instead.
 func (*ScheduleRunner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{22}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ScheduleRunner) GetName() string {
@@ -2022,7 +2169,7 @@ type RemoveRunner struct {
 
 func (x *RemoveRunner) Reset() {
 	*x = RemoveRunner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2181,7 @@ func (x *RemoveRunner) String() string {
 func (*RemoveRunner) ProtoMessage() {}
 
 func (x *RemoveRunner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[23]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2194,7 @@ func (x *RemoveRunner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRunner.ProtoReflect.Descriptor instead.
 func (*RemoveRunner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{23}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveRunner) GetName() string {
@@ -2073,7 +2220,7 @@ type CreateTimer struct {
 
 func (x *CreateTimer) Reset() {
 	*x = CreateTimer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2232,7 @@ func (x *CreateTimer) String() string {
 func (*CreateTimer) ProtoMessage() {}
 
 func (x *CreateTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[24]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2245,7 @@ func (x *CreateTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTimer.ProtoReflect.Descriptor instead.
 func (*CreateTimer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{24}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateTimer) GetTimer() *Timer {
@@ -2118,7 +2265,7 @@ type CancelTimer struct {
 
 func (x *CancelTimer) Reset() {
 	*x = CancelTimer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2277,7 @@ func (x *CancelTimer) String() string {
 func (*CancelTimer) ProtoMessage() {}
 
 func (x *CancelTimer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[25]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2290,7 @@ func (x *CancelTimer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTimer.ProtoReflect.Descriptor instead.
 func (*CancelTimer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{25}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CancelTimer) GetAgent() string {
@@ -2169,7 +2316,7 @@ type FireTimers struct {
 
 func (x *FireTimers) Reset() {
 	*x = FireTimers{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2328,7 @@ func (x *FireTimers) String() string {
 func (*FireTimers) ProtoMessage() {}
 
 func (x *FireTimers) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[26]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2341,7 @@ func (x *FireTimers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimers.ProtoReflect.Descriptor instead.
 func (*FireTimers) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{26}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FireTimers) GetIds() []string {
@@ -2219,7 +2366,7 @@ type RecordEnds struct {
 
 func (x *RecordEnds) Reset() {
 	*x = RecordEnds{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +2378,7 @@ func (x *RecordEnds) String() string {
 func (*RecordEnds) ProtoMessage() {}
 
 func (x *RecordEnds) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[27]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +2391,7 @@ func (x *RecordEnds) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordEnds.ProtoReflect.Descriptor instead.
 func (*RecordEnds) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{27}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RecordEnds) GetRunner() string {
@@ -2291,7 +2438,7 @@ type End struct {
 
 func (x *End) Reset() {
 	*x = End{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2450,7 @@ func (x *End) String() string {
 func (*End) ProtoMessage() {}
 
 func (x *End) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[28]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2463,7 @@ func (x *End) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use End.ProtoReflect.Descriptor instead.
 func (*End) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{28}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *End) GetSeq() uint64 {
@@ -2372,7 +2519,7 @@ type AckInbox struct {
 
 func (x *AckInbox) Reset() {
 	*x = AckInbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2531,7 @@ func (x *AckInbox) String() string {
 func (*AckInbox) ProtoMessage() {}
 
 func (x *AckInbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[29]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2544,7 @@ func (x *AckInbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckInbox.ProtoReflect.Descriptor instead.
 func (*AckInbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{29}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AckInbox) GetAgent() string {
@@ -2423,7 +2570,7 @@ type CreateTransfer struct {
 
 func (x *CreateTransfer) Reset() {
 	*x = CreateTransfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2435,7 +2582,7 @@ func (x *CreateTransfer) String() string {
 func (*CreateTransfer) ProtoMessage() {}
 
 func (x *CreateTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[30]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2448,7 +2595,7 @@ func (x *CreateTransfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTransfer.ProtoReflect.Descriptor instead.
 func (*CreateTransfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{30}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateTransfer) GetTransfer() *Transfer {
@@ -2476,7 +2623,7 @@ type UpdateTransfer struct {
 
 func (x *UpdateTransfer) Reset() {
 	*x = UpdateTransfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2635,7 @@ func (x *UpdateTransfer) String() string {
 func (*UpdateTransfer) ProtoMessage() {}
 
 func (x *UpdateTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[31]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2648,7 @@ func (x *UpdateTransfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTransfer.ProtoReflect.Descriptor instead.
 func (*UpdateTransfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{31}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpdateTransfer) GetId() string {
@@ -2576,7 +2723,7 @@ type CancelTransfer struct {
 
 func (x *CancelTransfer) Reset() {
 	*x = CancelTransfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2735,7 @@ func (x *CancelTransfer) String() string {
 func (*CancelTransfer) ProtoMessage() {}
 
 func (x *CancelTransfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[32]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2748,7 @@ func (x *CancelTransfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelTransfer.ProtoReflect.Descriptor instead.
 func (*CancelTransfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{32}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CancelTransfer) GetId() string {
@@ -2623,7 +2770,7 @@ type AddGrantKey struct {
 
 func (x *AddGrantKey) Reset() {
 	*x = AddGrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2635,7 +2782,7 @@ func (x *AddGrantKey) String() string {
 func (*AddGrantKey) ProtoMessage() {}
 
 func (x *AddGrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[33]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2648,7 +2795,7 @@ func (x *AddGrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGrantKey.ProtoReflect.Descriptor instead.
 func (*AddGrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{33}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddGrantKey) GetKey() *GrantKey {
@@ -2677,7 +2824,7 @@ type SetReplication struct {
 
 func (x *SetReplication) Reset() {
 	*x = SetReplication{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2689,7 +2836,7 @@ func (x *SetReplication) String() string {
 func (*SetReplication) ProtoMessage() {}
 
 func (x *SetReplication) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[34]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2702,7 +2849,7 @@ func (x *SetReplication) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplication.ProtoReflect.Descriptor instead.
 func (*SetReplication) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{34}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetReplication) GetWorkspace() string {
@@ -2743,7 +2890,7 @@ type SetReplica struct {
 
 func (x *SetReplica) Reset() {
 	*x = SetReplica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +2902,7 @@ func (x *SetReplica) String() string {
 func (*SetReplica) ProtoMessage() {}
 
 func (x *SetReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[35]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +2915,7 @@ func (x *SetReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplica.ProtoReflect.Descriptor instead.
 func (*SetReplica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{35}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetReplica) GetWorkspace() string {
@@ -2801,7 +2948,7 @@ type ReassignWorkspace struct {
 
 func (x *ReassignWorkspace) Reset() {
 	*x = ReassignWorkspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2960,7 @@ func (x *ReassignWorkspace) String() string {
 func (*ReassignWorkspace) ProtoMessage() {}
 
 func (x *ReassignWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[36]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +2973,7 @@ func (x *ReassignWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReassignWorkspace.ProtoReflect.Descriptor instead.
 func (*ReassignWorkspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{36}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReassignWorkspace) GetWorkspace() string {
@@ -2888,7 +3035,7 @@ type EndRestore struct {
 
 func (x *EndRestore) Reset() {
 	*x = EndRestore{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +3047,7 @@ func (x *EndRestore) String() string {
 func (*EndRestore) ProtoMessage() {}
 
 func (x *EndRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[37]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +3060,7 @@ func (x *EndRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndRestore.ProtoReflect.Descriptor instead.
 func (*EndRestore) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{37}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *EndRestore) GetWorkspace() string {
@@ -2968,7 +3115,7 @@ type UpdateBranches struct {
 
 func (x *UpdateBranches) Reset() {
 	*x = UpdateBranches{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2980,7 +3127,7 @@ func (x *UpdateBranches) String() string {
 func (*UpdateBranches) ProtoMessage() {}
 
 func (x *UpdateBranches) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[38]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2993,7 +3140,7 @@ func (x *UpdateBranches) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBranches.ProtoReflect.Descriptor instead.
 func (*UpdateBranches) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{38}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UpdateBranches) GetRunner() string {
@@ -3023,7 +3170,7 @@ type RecordStore struct {
 
 func (x *RecordStore) Reset() {
 	*x = RecordStore{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3182,7 @@ func (x *RecordStore) String() string {
 func (*RecordStore) ProtoMessage() {}
 
 func (x *RecordStore) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[39]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3195,7 @@ func (x *RecordStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordStore.ProtoReflect.Descriptor instead.
 func (*RecordStore) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{39}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RecordStore) GetRunner() string {
@@ -3090,7 +3237,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3102,7 +3249,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[40]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3115,7 +3262,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{40}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Finding) GetKind() string {
@@ -3172,7 +3319,7 @@ type RemoveWorkspace struct {
 
 func (x *RemoveWorkspace) Reset() {
 	*x = RemoveWorkspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3184,7 +3331,7 @@ func (x *RemoveWorkspace) String() string {
 func (*RemoveWorkspace) ProtoMessage() {}
 
 func (x *RemoveWorkspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[41]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3197,7 +3344,7 @@ func (x *RemoveWorkspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveWorkspace.ProtoReflect.Descriptor instead.
 func (*RemoveWorkspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{41}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemoveWorkspace) GetWorkspace() string {
@@ -3234,7 +3381,7 @@ type DeclareArtifact struct {
 
 func (x *DeclareArtifact) Reset() {
 	*x = DeclareArtifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3393,7 @@ func (x *DeclareArtifact) String() string {
 func (*DeclareArtifact) ProtoMessage() {}
 
 func (x *DeclareArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[42]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3406,7 @@ func (x *DeclareArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareArtifact.ProtoReflect.Descriptor instead.
 func (*DeclareArtifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{42}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeclareArtifact) GetVersion() *ArtifactVersion {
@@ -3315,7 +3462,7 @@ type DeleteArtifact struct {
 
 func (x *DeleteArtifact) Reset() {
 	*x = DeleteArtifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3474,7 @@ func (x *DeleteArtifact) String() string {
 func (*DeleteArtifact) ProtoMessage() {}
 
 func (x *DeleteArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[43]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3487,7 @@ func (x *DeleteArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteArtifact.ProtoReflect.Descriptor instead.
 func (*DeleteArtifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{43}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteArtifact) GetId() string {
@@ -3369,7 +3516,7 @@ type UpdateArtifactCopies struct {
 
 func (x *UpdateArtifactCopies) Reset() {
 	*x = UpdateArtifactCopies{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3381,7 +3528,7 @@ func (x *UpdateArtifactCopies) String() string {
 func (*UpdateArtifactCopies) ProtoMessage() {}
 
 func (x *UpdateArtifactCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[44]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3394,7 +3541,7 @@ func (x *UpdateArtifactCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateArtifactCopies.ProtoReflect.Descriptor instead.
 func (*UpdateArtifactCopies) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{44}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UpdateArtifactCopies) GetRunner() string {
@@ -3438,7 +3585,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3450,7 +3597,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[45]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3463,7 +3610,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{45}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Artifact) GetId() string {
@@ -3565,7 +3712,7 @@ type ArtifactVersion struct {
 
 func (x *ArtifactVersion) Reset() {
 	*x = ArtifactVersion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3724,7 @@ func (x *ArtifactVersion) String() string {
 func (*ArtifactVersion) ProtoMessage() {}
 
 func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[46]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3737,7 @@ func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactVersion.ProtoReflect.Descriptor instead.
 func (*ArtifactVersion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{46}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ArtifactVersion) GetId() string {
@@ -3725,7 +3872,7 @@ type ArtifactUsage struct {
 
 func (x *ArtifactUsage) Reset() {
 	*x = ArtifactUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +3884,7 @@ func (x *ArtifactUsage) String() string {
 func (*ArtifactUsage) ProtoMessage() {}
 
 func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +3897,7 @@ func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactUsage.ProtoReflect.Descriptor instead.
 func (*ArtifactUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ArtifactUsage) GetProject() string {
@@ -3796,7 +3943,7 @@ type AuthorityKey struct {
 
 func (x *AuthorityKey) Reset() {
 	*x = AuthorityKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +3955,7 @@ func (x *AuthorityKey) String() string {
 func (*AuthorityKey) ProtoMessage() {}
 
 func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +3968,7 @@ func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityKey.ProtoReflect.Descriptor instead.
 func (*AuthorityKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AuthorityKey) GetCertificate() []byte {
@@ -3859,7 +4006,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3871,7 +4018,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3884,7 +4031,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Authority) GetGeneration() uint64 {
@@ -3939,7 +4086,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3951,7 +4098,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3964,7 +4111,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *JoinToken) GetId() string {
@@ -4076,7 +4223,7 @@ type CertificateHolder struct {
 
 func (x *CertificateHolder) Reset() {
 	*x = CertificateHolder{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4088,7 +4235,7 @@ func (x *CertificateHolder) String() string {
 func (*CertificateHolder) ProtoMessage() {}
 
 func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4101,7 +4248,7 @@ func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateHolder.ProtoReflect.Descriptor instead.
 func (*CertificateHolder) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CertificateHolder) GetRole() string {
@@ -4186,7 +4333,7 @@ type Runner struct {
 
 func (x *Runner) Reset() {
 	*x = Runner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4198,7 +4345,7 @@ func (x *Runner) String() string {
 func (*Runner) ProtoMessage() {}
 
 func (x *Runner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4211,7 +4358,7 @@ func (x *Runner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runner.ProtoReflect.Descriptor instead.
 func (*Runner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Runner) GetName() string {
@@ -4331,7 +4478,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4343,7 +4490,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4356,7 +4503,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Drain) GetId() string {
@@ -4423,15 +4570,19 @@ type Agent struct {
 	// Runner that calls without a runner go to.
 	DefaultRunner string `protobuf:"bytes,4,opt,name=default_runner,json=defaultRunner,proto3" json:"default_runner,omitempty"`
 	// The agent that this one is a child of.
-	Parent        string                 `protobuf:"bytes,20,opt,name=parent,proto3" json:"parent,omitempty"`
-	Archived      *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=archived,proto3" json:"archived,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Parent   string                 `protobuf:"bytes,20,opt,name=parent,proto3" json:"parent,omitempty"`
+	Archived *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=archived,proto3" json:"archived,omitempty"`
+	// An encoded skerry.v1.AgentDefaults. Since version 5.
+	Defaults []byte `protobuf:"bytes,22,opt,name=defaults,proto3" json:"defaults,omitempty"`
+	// For a fork: the ids of its environments, by the ids of the originals.
+	EnvironmentCopies map[string]string `protobuf:"bytes,23,rep,name=environment_copies,json=environmentCopies,proto3" json:"environment_copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4443,7 +4594,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4456,7 +4607,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Agent) GetName() string {
@@ -4501,6 +4652,20 @@ func (x *Agent) GetArchived() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Agent) GetDefaults() []byte {
+	if x != nil {
+		return x.Defaults
+	}
+	return nil
+}
+
+func (x *Agent) GetEnvironmentCopies() map[string]string {
+	if x != nil {
+		return x.EnvironmentCopies
+	}
+	return nil
+}
+
 // Timer is one pending reminder.
 type Timer struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -4517,7 +4682,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4529,7 +4694,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4542,7 +4707,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Timer) GetId() string {
@@ -4604,7 +4769,7 @@ type Inbox struct {
 
 func (x *Inbox) Reset() {
 	*x = Inbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4616,7 +4781,7 @@ func (x *Inbox) String() string {
 func (*Inbox) ProtoMessage() {}
 
 func (x *Inbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4629,7 +4794,7 @@ func (x *Inbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbox.ProtoReflect.Descriptor instead.
 func (*Inbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Inbox) GetAgent() string {
@@ -4683,7 +4848,7 @@ type InboxEntry struct {
 
 func (x *InboxEntry) Reset() {
 	*x = InboxEntry{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4695,7 +4860,7 @@ func (x *InboxEntry) String() string {
 func (*InboxEntry) ProtoMessage() {}
 
 func (x *InboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4708,7 +4873,7 @@ func (x *InboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InboxEntry.ProtoReflect.Descriptor instead.
 func (*InboxEntry) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *InboxEntry) GetAgent() string {
@@ -4781,7 +4946,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4793,7 +4958,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4806,7 +4971,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Token) GetId() string {
@@ -4937,7 +5102,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4949,7 +5114,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4962,7 +5127,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Workspace) GetId() string {
@@ -5088,7 +5253,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5100,7 +5265,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5113,7 +5278,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Loss) GetFound() *Replica {
@@ -5134,14 +5299,17 @@ type Replica struct {
 	Commit string                 `protobuf:"bytes,5,opt,name=commit,proto3" json:"commit,omitempty"`
 	Time   *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
 	// As in Head.
-	Environments  string `protobuf:"bytes,7,opt,name=environments,proto3" json:"environments,omitempty"`
+	Environments string `protobuf:"bytes,7,opt,name=environments,proto3" json:"environments,omitempty"`
+	// For the restore of a fork: the parent workspace, and the bundle that runner keeps.
+	ForkOf        string `protobuf:"bytes,8,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`
+	ForkBundle    string `protobuf:"bytes,9,opt,name=fork_bundle,json=forkBundle,proto3" json:"fork_bundle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5153,7 +5321,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5166,7 +5334,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Replica) GetRunner() string {
@@ -5218,6 +5386,20 @@ func (x *Replica) GetEnvironments() string {
 	return ""
 }
 
+func (x *Replica) GetForkOf() string {
+	if x != nil {
+		return x.ForkOf
+	}
+	return ""
+}
+
+func (x *Replica) GetForkBundle() string {
+	if x != nil {
+		return x.ForkBundle
+	}
+	return ""
+}
+
 // Branch is what a runner has of a workspace that was assigned to another.
 type Branch struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5240,7 +5422,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5252,7 +5434,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5265,7 +5447,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Branch) GetId() string {
@@ -5358,7 +5540,7 @@ type GrantKey struct {
 
 func (x *GrantKey) Reset() {
 	*x = GrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5370,7 +5552,7 @@ func (x *GrantKey) String() string {
 func (*GrantKey) ProtoMessage() {}
 
 func (x *GrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5383,7 +5565,7 @@ func (x *GrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantKey.ProtoReflect.Descriptor instead.
 func (*GrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GrantKey) GetSeed() []byte {
@@ -5441,7 +5623,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5453,7 +5635,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5466,7 +5648,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Transfer) GetId() string {
@@ -5654,7 +5836,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5666,7 +5848,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5679,7 +5861,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Mapping) GetSource() string {
@@ -5710,7 +5892,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5722,7 +5904,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5735,7 +5917,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Counts) GetPending() uint64 {
@@ -5793,7 +5975,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5805,7 +5987,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5818,7 +6000,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Applied) GetId() string {
@@ -5878,7 +6060,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5890,7 +6072,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5903,7 +6085,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Answer) GetResult() isAnswer_Result {
@@ -6184,7 +6366,7 @@ type ArtifactDeclared struct {
 
 func (x *ArtifactDeclared) Reset() {
 	*x = ArtifactDeclared{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6196,7 +6378,7 @@ func (x *ArtifactDeclared) String() string {
 func (*ArtifactDeclared) ProtoMessage() {}
 
 func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6209,7 +6391,7 @@ func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactDeclared.ProtoReflect.Descriptor instead.
 func (*ArtifactDeclared) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ArtifactDeclared) GetArtifact() *Artifact {
@@ -6236,7 +6418,7 @@ type Counted struct {
 
 func (x *Counted) Reset() {
 	*x = Counted{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6248,7 +6430,7 @@ func (x *Counted) String() string {
 func (*Counted) ProtoMessage() {}
 
 func (x *Counted) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6261,7 +6443,7 @@ func (x *Counted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counted.ProtoReflect.Descriptor instead.
 func (*Counted) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Counted) GetChanged() uint32 {
@@ -6286,7 +6468,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6298,7 +6480,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6311,7 +6493,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Failure) GetReason() string {
@@ -6353,7 +6535,7 @@ type HeadsUpdated struct {
 
 func (x *HeadsUpdated) Reset() {
 	*x = HeadsUpdated{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6365,7 +6547,7 @@ func (x *HeadsUpdated) String() string {
 func (*HeadsUpdated) ProtoMessage() {}
 
 func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6378,7 +6560,7 @@ func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadsUpdated.ProtoReflect.Descriptor instead.
 func (*HeadsUpdated) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *HeadsUpdated) GetChanged() uint32 {
@@ -6425,7 +6607,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6437,7 +6619,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6450,7 +6632,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -6751,7 +6933,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6763,7 +6945,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6776,7 +6958,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -6825,7 +7007,7 @@ var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\x18\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x19\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -6874,7 +7056,10 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"endRestore\x12L\n" +
 	"\x0fupdate_branches\x180 \x01(\v2!.skerry.raftlog.v1.UpdateBranchesH\x00R\x0eupdateBranches\x12C\n" +
 	"\frecord_store\x181 \x01(\v2\x1e.skerry.raftlog.v1.RecordStoreH\x00R\vrecordStore\x12O\n" +
-	"\x10remove_workspace\x182 \x01(\v2\".skerry.raftlog.v1.RemoveWorkspaceH\x00R\x0fremoveWorkspace\x12O\n" +
+	"\x10remove_workspace\x182 \x01(\v2\".skerry.raftlog.v1.RemoveWorkspaceH\x00R\x0fremoveWorkspace\x12S\n" +
+	"\x12set_agent_defaults\x183 \x01(\v2#.skerry.raftlog.v1.SetAgentDefaultsH\x00R\x10setAgentDefaults\x12=\n" +
+	"\n" +
+	"fork_agent\x184 \x01(\v2\x1c.skerry.raftlog.v1.ForkAgentH\x00R\tforkAgent\x12O\n" +
 	"\x10declare_artifact\x18< \x01(\v2\".skerry.raftlog.v1.DeclareArtifactH\x00R\x0fdeclareArtifact\x12L\n" +
 	"\x0fdelete_artifact\x18= \x01(\v2!.skerry.raftlog.v1.DeleteArtifactH\x00R\x0edeleteArtifact\x12_\n" +
 	"\x16update_artifact_copies\x18> \x01(\v2'.skerry.raftlog.v1.UpdateArtifactCopiesH\x00R\x14updateArtifactCopiesB\x04\n" +
@@ -6958,7 +7143,17 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06before\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x06before\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\"\n" +
 	"\fArchiveAgent\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xa3\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"D\n" +
+	"\x10SetAgentDefaults\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1a\n" +
+	"\bdefaults\x18\x02 \x01(\fR\bdefaults\"\xa3\x02\n" +
+	"\tForkAgent\x120\n" +
+	"\x04mint\x18\x01 \x01(\v2\x1c.skerry.raftlog.v1.MintTokenR\x04mint\x12:\n" +
+	"\tworkspace\x18\x02 \x01(\v2\x1c.skerry.raftlog.v1.WorkspaceR\tworkspace\x12b\n" +
+	"\x12environment_copies\x18\x03 \x03(\v23.skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntryR\x11environmentCopies\x1aD\n" +
+	"\x16EnvironmentCopiesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x01\n" +
 	"\x0eScheduleRunner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bschedule\x18\x02 \x01(\tR\bschedule\x12\x16\n" +
@@ -7170,14 +7365,19 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05ended\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12\x1c\n" +
 	"\tcancelled\x18\x06 \x01(\rR\tcancelled\x12\x12\n" +
 	"\x04left\x18\a \x01(\rR\x04left\x12\x16\n" +
-	"\x06detail\x18\b \x01(\tR\x06detail\"\xe2\x01\n" +
+	"\x06detail\x18\b \x01(\tR\x06detail\"\xa4\x03\n" +
 	"\x05Agent\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x124\n" +
 	"\acreated\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12%\n" +
 	"\x0edefault_runner\x18\x04 \x01(\tR\rdefaultRunner\x12\x16\n" +
 	"\x06parent\x18\x14 \x01(\tR\x06parent\x126\n" +
-	"\barchived\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\barchived\"\xce\x01\n" +
+	"\barchived\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\barchived\x12\x1a\n" +
+	"\bdefaults\x18\x16 \x01(\fR\bdefaults\x12^\n" +
+	"\x12environment_copies\x18\x17 \x03(\v2/.skerry.raftlog.v1.Agent.EnvironmentCopiesEntryR\x11environmentCopies\x1aD\n" +
+	"\x16EnvironmentCopiesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\x01\n" +
 	"\x05Timer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12,\n" +
@@ -7233,7 +7433,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bhandover\x18/ \x01(\tR\bhandover\x12'\n" +
 	"\x0fenvironment_ids\x180 \x03(\tR\x0eenvironmentIds\"8\n" +
 	"\x04Loss\x120\n" +
-	"\x05found\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x05found\"\xcd\x01\n" +
+	"\x05found\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x05found\"\x87\x02\n" +
 	"\aReplica\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
@@ -7241,7 +7441,10 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06digest\x18\x04 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06commit\x18\x05 \x01(\tR\x06commit\x12.\n" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\"\n" +
-	"\fenvironments\x18\a \x01(\tR\fenvironments\"\x9e\x02\n" +
+	"\fenvironments\x18\a \x01(\tR\fenvironments\x12\x17\n" +
+	"\afork_of\x18\b \x01(\tR\x06forkOf\x12\x1f\n" +
+	"\vfork_bundle\x18\t \x01(\tR\n" +
+	"forkBundle\"\x9e\x02\n" +
 	"\x06Branch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
@@ -7381,7 +7584,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -7405,65 +7608,69 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*MintToken)(nil),             // 19: skerry.raftlog.v1.MintToken
 	(*PruneTokens)(nil),           // 20: skerry.raftlog.v1.PruneTokens
 	(*ArchiveAgent)(nil),          // 21: skerry.raftlog.v1.ArchiveAgent
-	(*ScheduleRunner)(nil),        // 22: skerry.raftlog.v1.ScheduleRunner
-	(*RemoveRunner)(nil),          // 23: skerry.raftlog.v1.RemoveRunner
-	(*CreateTimer)(nil),           // 24: skerry.raftlog.v1.CreateTimer
-	(*CancelTimer)(nil),           // 25: skerry.raftlog.v1.CancelTimer
-	(*FireTimers)(nil),            // 26: skerry.raftlog.v1.FireTimers
-	(*RecordEnds)(nil),            // 27: skerry.raftlog.v1.RecordEnds
-	(*End)(nil),                   // 28: skerry.raftlog.v1.End
-	(*AckInbox)(nil),              // 29: skerry.raftlog.v1.AckInbox
-	(*CreateTransfer)(nil),        // 30: skerry.raftlog.v1.CreateTransfer
-	(*UpdateTransfer)(nil),        // 31: skerry.raftlog.v1.UpdateTransfer
-	(*CancelTransfer)(nil),        // 32: skerry.raftlog.v1.CancelTransfer
-	(*AddGrantKey)(nil),           // 33: skerry.raftlog.v1.AddGrantKey
-	(*SetReplication)(nil),        // 34: skerry.raftlog.v1.SetReplication
-	(*SetReplica)(nil),            // 35: skerry.raftlog.v1.SetReplica
-	(*ReassignWorkspace)(nil),     // 36: skerry.raftlog.v1.ReassignWorkspace
-	(*EndRestore)(nil),            // 37: skerry.raftlog.v1.EndRestore
-	(*UpdateBranches)(nil),        // 38: skerry.raftlog.v1.UpdateBranches
-	(*RecordStore)(nil),           // 39: skerry.raftlog.v1.RecordStore
-	(*Finding)(nil),               // 40: skerry.raftlog.v1.Finding
-	(*RemoveWorkspace)(nil),       // 41: skerry.raftlog.v1.RemoveWorkspace
-	(*DeclareArtifact)(nil),       // 42: skerry.raftlog.v1.DeclareArtifact
-	(*DeleteArtifact)(nil),        // 43: skerry.raftlog.v1.DeleteArtifact
-	(*UpdateArtifactCopies)(nil),  // 44: skerry.raftlog.v1.UpdateArtifactCopies
-	(*Artifact)(nil),              // 45: skerry.raftlog.v1.Artifact
-	(*ArtifactVersion)(nil),       // 46: skerry.raftlog.v1.ArtifactVersion
-	(*ArtifactUsage)(nil),         // 47: skerry.raftlog.v1.ArtifactUsage
-	(*AuthorityKey)(nil),          // 48: skerry.raftlog.v1.AuthorityKey
-	(*Authority)(nil),             // 49: skerry.raftlog.v1.Authority
-	(*JoinToken)(nil),             // 50: skerry.raftlog.v1.JoinToken
-	(*CertificateHolder)(nil),     // 51: skerry.raftlog.v1.CertificateHolder
-	(*Runner)(nil),                // 52: skerry.raftlog.v1.Runner
-	(*Drain)(nil),                 // 53: skerry.raftlog.v1.Drain
-	(*Agent)(nil),                 // 54: skerry.raftlog.v1.Agent
-	(*Timer)(nil),                 // 55: skerry.raftlog.v1.Timer
-	(*Inbox)(nil),                 // 56: skerry.raftlog.v1.Inbox
-	(*InboxEntry)(nil),            // 57: skerry.raftlog.v1.InboxEntry
-	(*Token)(nil),                 // 58: skerry.raftlog.v1.Token
-	(*Workspace)(nil),             // 59: skerry.raftlog.v1.Workspace
-	(*Loss)(nil),                  // 60: skerry.raftlog.v1.Loss
-	(*Replica)(nil),               // 61: skerry.raftlog.v1.Replica
-	(*Branch)(nil),                // 62: skerry.raftlog.v1.Branch
-	(*GrantKey)(nil),              // 63: skerry.raftlog.v1.GrantKey
-	(*Transfer)(nil),              // 64: skerry.raftlog.v1.Transfer
-	(*Mapping)(nil),               // 65: skerry.raftlog.v1.Mapping
-	(*Counts)(nil),                // 66: skerry.raftlog.v1.Counts
-	(*Applied)(nil),               // 67: skerry.raftlog.v1.Applied
-	(*Answer)(nil),                // 68: skerry.raftlog.v1.Answer
-	(*ArtifactDeclared)(nil),      // 69: skerry.raftlog.v1.ArtifactDeclared
-	(*Counted)(nil),               // 70: skerry.raftlog.v1.Counted
-	(*Failure)(nil),               // 71: skerry.raftlog.v1.Failure
-	(*HeadsUpdated)(nil),          // 72: skerry.raftlog.v1.HeadsUpdated
-	(*SnapshotRecord)(nil),        // 73: skerry.raftlog.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),        // 74: skerry.raftlog.v1.SnapshotHeader
-	nil,                           // 75: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 76: skerry.raftlog.v1.Runner.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 77: google.protobuf.Timestamp
+	(*SetAgentDefaults)(nil),      // 22: skerry.raftlog.v1.SetAgentDefaults
+	(*ForkAgent)(nil),             // 23: skerry.raftlog.v1.ForkAgent
+	(*ScheduleRunner)(nil),        // 24: skerry.raftlog.v1.ScheduleRunner
+	(*RemoveRunner)(nil),          // 25: skerry.raftlog.v1.RemoveRunner
+	(*CreateTimer)(nil),           // 26: skerry.raftlog.v1.CreateTimer
+	(*CancelTimer)(nil),           // 27: skerry.raftlog.v1.CancelTimer
+	(*FireTimers)(nil),            // 28: skerry.raftlog.v1.FireTimers
+	(*RecordEnds)(nil),            // 29: skerry.raftlog.v1.RecordEnds
+	(*End)(nil),                   // 30: skerry.raftlog.v1.End
+	(*AckInbox)(nil),              // 31: skerry.raftlog.v1.AckInbox
+	(*CreateTransfer)(nil),        // 32: skerry.raftlog.v1.CreateTransfer
+	(*UpdateTransfer)(nil),        // 33: skerry.raftlog.v1.UpdateTransfer
+	(*CancelTransfer)(nil),        // 34: skerry.raftlog.v1.CancelTransfer
+	(*AddGrantKey)(nil),           // 35: skerry.raftlog.v1.AddGrantKey
+	(*SetReplication)(nil),        // 36: skerry.raftlog.v1.SetReplication
+	(*SetReplica)(nil),            // 37: skerry.raftlog.v1.SetReplica
+	(*ReassignWorkspace)(nil),     // 38: skerry.raftlog.v1.ReassignWorkspace
+	(*EndRestore)(nil),            // 39: skerry.raftlog.v1.EndRestore
+	(*UpdateBranches)(nil),        // 40: skerry.raftlog.v1.UpdateBranches
+	(*RecordStore)(nil),           // 41: skerry.raftlog.v1.RecordStore
+	(*Finding)(nil),               // 42: skerry.raftlog.v1.Finding
+	(*RemoveWorkspace)(nil),       // 43: skerry.raftlog.v1.RemoveWorkspace
+	(*DeclareArtifact)(nil),       // 44: skerry.raftlog.v1.DeclareArtifact
+	(*DeleteArtifact)(nil),        // 45: skerry.raftlog.v1.DeleteArtifact
+	(*UpdateArtifactCopies)(nil),  // 46: skerry.raftlog.v1.UpdateArtifactCopies
+	(*Artifact)(nil),              // 47: skerry.raftlog.v1.Artifact
+	(*ArtifactVersion)(nil),       // 48: skerry.raftlog.v1.ArtifactVersion
+	(*ArtifactUsage)(nil),         // 49: skerry.raftlog.v1.ArtifactUsage
+	(*AuthorityKey)(nil),          // 50: skerry.raftlog.v1.AuthorityKey
+	(*Authority)(nil),             // 51: skerry.raftlog.v1.Authority
+	(*JoinToken)(nil),             // 52: skerry.raftlog.v1.JoinToken
+	(*CertificateHolder)(nil),     // 53: skerry.raftlog.v1.CertificateHolder
+	(*Runner)(nil),                // 54: skerry.raftlog.v1.Runner
+	(*Drain)(nil),                 // 55: skerry.raftlog.v1.Drain
+	(*Agent)(nil),                 // 56: skerry.raftlog.v1.Agent
+	(*Timer)(nil),                 // 57: skerry.raftlog.v1.Timer
+	(*Inbox)(nil),                 // 58: skerry.raftlog.v1.Inbox
+	(*InboxEntry)(nil),            // 59: skerry.raftlog.v1.InboxEntry
+	(*Token)(nil),                 // 60: skerry.raftlog.v1.Token
+	(*Workspace)(nil),             // 61: skerry.raftlog.v1.Workspace
+	(*Loss)(nil),                  // 62: skerry.raftlog.v1.Loss
+	(*Replica)(nil),               // 63: skerry.raftlog.v1.Replica
+	(*Branch)(nil),                // 64: skerry.raftlog.v1.Branch
+	(*GrantKey)(nil),              // 65: skerry.raftlog.v1.GrantKey
+	(*Transfer)(nil),              // 66: skerry.raftlog.v1.Transfer
+	(*Mapping)(nil),               // 67: skerry.raftlog.v1.Mapping
+	(*Counts)(nil),                // 68: skerry.raftlog.v1.Counts
+	(*Applied)(nil),               // 69: skerry.raftlog.v1.Applied
+	(*Answer)(nil),                // 70: skerry.raftlog.v1.Answer
+	(*ArtifactDeclared)(nil),      // 71: skerry.raftlog.v1.ArtifactDeclared
+	(*Counted)(nil),               // 72: skerry.raftlog.v1.Counted
+	(*Failure)(nil),               // 73: skerry.raftlog.v1.Failure
+	(*HeadsUpdated)(nil),          // 74: skerry.raftlog.v1.HeadsUpdated
+	(*SnapshotRecord)(nil),        // 75: skerry.raftlog.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),        // 76: skerry.raftlog.v1.SnapshotHeader
+	nil,                           // 77: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 78: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 79: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 80: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 81: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	77,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	81,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -7483,135 +7690,141 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	19,  // 17: skerry.raftlog.v1.Command.mint_token:type_name -> skerry.raftlog.v1.MintToken
 	20,  // 18: skerry.raftlog.v1.Command.prune_tokens:type_name -> skerry.raftlog.v1.PruneTokens
 	21,  // 19: skerry.raftlog.v1.Command.archive_agent:type_name -> skerry.raftlog.v1.ArchiveAgent
-	22,  // 20: skerry.raftlog.v1.Command.schedule_runner:type_name -> skerry.raftlog.v1.ScheduleRunner
-	23,  // 21: skerry.raftlog.v1.Command.remove_runner:type_name -> skerry.raftlog.v1.RemoveRunner
-	24,  // 22: skerry.raftlog.v1.Command.create_timer:type_name -> skerry.raftlog.v1.CreateTimer
-	25,  // 23: skerry.raftlog.v1.Command.cancel_timer:type_name -> skerry.raftlog.v1.CancelTimer
-	26,  // 24: skerry.raftlog.v1.Command.fire_timers:type_name -> skerry.raftlog.v1.FireTimers
-	27,  // 25: skerry.raftlog.v1.Command.record_ends:type_name -> skerry.raftlog.v1.RecordEnds
-	29,  // 26: skerry.raftlog.v1.Command.ack_inbox:type_name -> skerry.raftlog.v1.AckInbox
-	30,  // 27: skerry.raftlog.v1.Command.create_transfer:type_name -> skerry.raftlog.v1.CreateTransfer
-	31,  // 28: skerry.raftlog.v1.Command.update_transfer:type_name -> skerry.raftlog.v1.UpdateTransfer
-	32,  // 29: skerry.raftlog.v1.Command.cancel_transfer:type_name -> skerry.raftlog.v1.CancelTransfer
-	33,  // 30: skerry.raftlog.v1.Command.add_grant_key:type_name -> skerry.raftlog.v1.AddGrantKey
-	34,  // 31: skerry.raftlog.v1.Command.set_replication:type_name -> skerry.raftlog.v1.SetReplication
-	35,  // 32: skerry.raftlog.v1.Command.set_replica:type_name -> skerry.raftlog.v1.SetReplica
-	36,  // 33: skerry.raftlog.v1.Command.reassign_workspace:type_name -> skerry.raftlog.v1.ReassignWorkspace
-	37,  // 34: skerry.raftlog.v1.Command.end_restore:type_name -> skerry.raftlog.v1.EndRestore
-	38,  // 35: skerry.raftlog.v1.Command.update_branches:type_name -> skerry.raftlog.v1.UpdateBranches
-	39,  // 36: skerry.raftlog.v1.Command.record_store:type_name -> skerry.raftlog.v1.RecordStore
-	41,  // 37: skerry.raftlog.v1.Command.remove_workspace:type_name -> skerry.raftlog.v1.RemoveWorkspace
-	42,  // 38: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
-	43,  // 39: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
-	44,  // 40: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
-	4,   // 41: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	77,  // 42: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	77,  // 43: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	75,  // 44: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	58,  // 45: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 46: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	48,  // 47: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	48,  // 48: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	50,  // 49: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	51,  // 50: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	58,  // 51: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	77,  // 52: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	53,  // 53: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	55,  // 54: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	28,  // 55: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	64,  // 56: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	66,  // 57: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	63,  // 58: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	61,  // 59: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 60: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 61: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	40,  // 62: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	61,  // 63: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	46,  // 64: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	77,  // 65: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	77,  // 66: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	48,  // 67: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	77,  // 68: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	77,  // 69: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	77,  // 70: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	77,  // 71: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	77,  // 72: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	77,  // 73: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	77,  // 74: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	77,  // 75: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	76,  // 76: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	77,  // 77: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	53,  // 78: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	77,  // 79: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	77,  // 80: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	77,  // 81: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	77,  // 82: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	77,  // 83: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	77,  // 84: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	77,  // 85: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	77,  // 86: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	77,  // 87: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	77,  // 88: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	77,  // 89: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 90: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	77,  // 91: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	61,  // 92: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	61,  // 93: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	60,  // 94: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	61,  // 95: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	61,  // 96: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	77,  // 97: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	77,  // 98: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	77,  // 99: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	65,  // 100: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	66,  // 101: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	77,  // 102: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	77,  // 103: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	77,  // 104: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	77,  // 105: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	71,  // 106: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	52,  // 107: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	58,  // 108: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	59,  // 109: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	74,  // 110: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	72,  // 111: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 112: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	51,  // 113: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	49,  // 114: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	50,  // 115: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	54,  // 116: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	55,  // 117: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	70,  // 118: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	64,  // 119: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	62,  // 120: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	69,  // 121: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	45,  // 122: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	45,  // 123: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	46,  // 124: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	74,  // 125: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	52,  // 126: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	54,  // 127: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	58,  // 128: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	59,  // 129: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	67,  // 130: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 131: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	51,  // 132: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	49,  // 133: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	50,  // 134: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	55,  // 135: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	56,  // 136: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	57,  // 137: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	64,  // 138: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	62,  // 139: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	45,  // 140: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	46,  // 141: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	47,  // 142: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	63,  // 143: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	144, // [144:144] is the sub-list for method output_type
-	144, // [144:144] is the sub-list for method input_type
-	144, // [144:144] is the sub-list for extension type_name
-	144, // [144:144] is the sub-list for extension extendee
-	0,   // [0:144] is the sub-list for field type_name
+	24,  // 20: skerry.raftlog.v1.Command.schedule_runner:type_name -> skerry.raftlog.v1.ScheduleRunner
+	25,  // 21: skerry.raftlog.v1.Command.remove_runner:type_name -> skerry.raftlog.v1.RemoveRunner
+	26,  // 22: skerry.raftlog.v1.Command.create_timer:type_name -> skerry.raftlog.v1.CreateTimer
+	27,  // 23: skerry.raftlog.v1.Command.cancel_timer:type_name -> skerry.raftlog.v1.CancelTimer
+	28,  // 24: skerry.raftlog.v1.Command.fire_timers:type_name -> skerry.raftlog.v1.FireTimers
+	29,  // 25: skerry.raftlog.v1.Command.record_ends:type_name -> skerry.raftlog.v1.RecordEnds
+	31,  // 26: skerry.raftlog.v1.Command.ack_inbox:type_name -> skerry.raftlog.v1.AckInbox
+	32,  // 27: skerry.raftlog.v1.Command.create_transfer:type_name -> skerry.raftlog.v1.CreateTransfer
+	33,  // 28: skerry.raftlog.v1.Command.update_transfer:type_name -> skerry.raftlog.v1.UpdateTransfer
+	34,  // 29: skerry.raftlog.v1.Command.cancel_transfer:type_name -> skerry.raftlog.v1.CancelTransfer
+	35,  // 30: skerry.raftlog.v1.Command.add_grant_key:type_name -> skerry.raftlog.v1.AddGrantKey
+	36,  // 31: skerry.raftlog.v1.Command.set_replication:type_name -> skerry.raftlog.v1.SetReplication
+	37,  // 32: skerry.raftlog.v1.Command.set_replica:type_name -> skerry.raftlog.v1.SetReplica
+	38,  // 33: skerry.raftlog.v1.Command.reassign_workspace:type_name -> skerry.raftlog.v1.ReassignWorkspace
+	39,  // 34: skerry.raftlog.v1.Command.end_restore:type_name -> skerry.raftlog.v1.EndRestore
+	40,  // 35: skerry.raftlog.v1.Command.update_branches:type_name -> skerry.raftlog.v1.UpdateBranches
+	41,  // 36: skerry.raftlog.v1.Command.record_store:type_name -> skerry.raftlog.v1.RecordStore
+	43,  // 37: skerry.raftlog.v1.Command.remove_workspace:type_name -> skerry.raftlog.v1.RemoveWorkspace
+	22,  // 38: skerry.raftlog.v1.Command.set_agent_defaults:type_name -> skerry.raftlog.v1.SetAgentDefaults
+	23,  // 39: skerry.raftlog.v1.Command.fork_agent:type_name -> skerry.raftlog.v1.ForkAgent
+	44,  // 40: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
+	45,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
+	46,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
+	4,   // 43: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	81,  // 44: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	81,  // 45: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	77,  // 46: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	60,  // 47: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 48: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	50,  // 49: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	50,  // 50: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	52,  // 51: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	53,  // 52: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	60,  // 53: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	81,  // 54: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 55: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	61,  // 56: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	78,  // 57: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	55,  // 58: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	57,  // 59: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 60: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	66,  // 61: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	68,  // 62: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	65,  // 63: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	63,  // 64: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 65: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 66: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 67: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	63,  // 68: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	48,  // 69: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	81,  // 70: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	81,  // 71: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	50,  // 72: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	81,  // 73: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	81,  // 74: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	81,  // 75: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	81,  // 76: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	81,  // 77: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	81,  // 78: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	81,  // 79: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	81,  // 80: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	79,  // 81: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	81,  // 82: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	55,  // 83: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	81,  // 84: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	81,  // 85: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	81,  // 86: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	81,  // 87: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	81,  // 88: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	80,  // 89: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	81,  // 90: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	81,  // 91: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	81,  // 92: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	81,  // 93: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	81,  // 94: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	81,  // 95: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 96: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	81,  // 97: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	63,  // 98: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	63,  // 99: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	62,  // 100: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	63,  // 101: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	63,  // 102: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	81,  // 103: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	81,  // 104: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	81,  // 105: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	67,  // 106: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	68,  // 107: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	81,  // 108: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	81,  // 109: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	81,  // 110: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	81,  // 111: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	73,  // 112: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	54,  // 113: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	60,  // 114: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	61,  // 115: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	76,  // 116: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	74,  // 117: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 118: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 119: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 120: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 121: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	56,  // 122: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	57,  // 123: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	72,  // 124: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	66,  // 125: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	64,  // 126: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	71,  // 127: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	47,  // 128: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	47,  // 129: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 130: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	76,  // 131: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	54,  // 132: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	56,  // 133: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	60,  // 134: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	61,  // 135: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	69,  // 136: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 137: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 138: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 139: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 140: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	57,  // 141: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	58,  // 142: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	59,  // 143: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	66,  // 144: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	64,  // 145: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	47,  // 146: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 147: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 148: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	65,  // 149: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	150, // [150:150] is the sub-list for method output_type
+	150, // [150:150] is the sub-list for method input_type
+	150, // [150:150] is the sub-list for extension type_name
+	150, // [150:150] is the sub-list for extension extendee
+	0,   // [0:150] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -7657,11 +7870,13 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_UpdateBranches)(nil),
 		(*Command_RecordStore)(nil),
 		(*Command_RemoveWorkspace)(nil),
+		(*Command_SetAgentDefaults)(nil),
+		(*Command_ForkAgent)(nil),
 		(*Command_DeclareArtifact)(nil),
 		(*Command_DeleteArtifact)(nil),
 		(*Command_UpdateArtifactCopies)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[68].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[70].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
 		(*Answer_Token)(nil),
@@ -7680,7 +7895,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_ArtifactDeclared)(nil),
 		(*Answer_Artifact)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[73].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[75].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Runner)(nil),
 		(*SnapshotRecord_Agent)(nil),
@@ -7706,7 +7921,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   77,
+			NumMessages:   81,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

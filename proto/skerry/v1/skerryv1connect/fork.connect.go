@@ -40,8 +40,9 @@ const (
 // ForkServiceClient is a client for the skerry.v1.ForkService service.
 type ForkServiceClient interface {
 	// ForkAgent creates a child of the caller whose workspace starts from a snapshot.
-	// It returns when the files are in place. The child has the caller's permissions,
-	// network policies and defaults, and may use the caller's environments.
+	// The child has the caller's permissions, network policies and defaults, and copies
+	// of its environments. If the copy takes over 20 seconds, the call returns the
+	// workspace in state "restoring", and the copy continues.
 	ForkAgent(context.Context, *connect.Request[v1.ForkAgentRequest]) (*connect.Response[v1.ForkAgentResponse], error)
 }
 
@@ -78,8 +79,9 @@ func (c *forkServiceClient) ForkAgent(ctx context.Context, req *connect.Request[
 // ForkServiceHandler is an implementation of the skerry.v1.ForkService service.
 type ForkServiceHandler interface {
 	// ForkAgent creates a child of the caller whose workspace starts from a snapshot.
-	// It returns when the files are in place. The child has the caller's permissions,
-	// network policies and defaults, and may use the caller's environments.
+	// The child has the caller's permissions, network policies and defaults, and copies
+	// of its environments. If the copy takes over 20 seconds, the call returns the
+	// workspace in state "restoring", and the copy continues.
 	ForkAgent(context.Context, *connect.Request[v1.ForkAgentRequest]) (*connect.Response[v1.ForkAgentResponse], error)
 }
 

@@ -1148,8 +1148,9 @@ class ForkService:
         runner: str = "",
     ) -> m.ForkAgentResponse:
         """ForkAgent creates a child of the caller whose workspace starts from a snapshot.
-        It returns when the files are in place. The child has the caller's permissions,
-        network policies and defaults, and may use the caller's environments.
+        The child has the caller's permissions, network policies and defaults, and copies
+        of its environments. If the copy takes over 20 seconds, the call returns the
+        workspace in state "restoring", and the copy continues.
 
         name: Name of the new agent.
         workspace: The workspace to copy. Default: the caller's.

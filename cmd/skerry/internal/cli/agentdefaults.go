@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func agentDefaults(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use: "defaults [NAME]", Short: "Show or change the options that apply when a call omits them", Args: cobra.MaximumNArgs(1),
+		Example: "  skerry agent defaults --concurrent --live\n  skerry agent defaults alice --memory 32G --volume imagenet\n  skerry agent defaults --unset all",
+	}
+	change := defaultsFlags(c)
+	c.RunE = a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+		service, req := c.Defaults, change()
+		if len(args) > 0 {
+			req.Agent = args[0]
+		}
+		if len(req.Unset) == 0 && proto.Size(req.Defaults) == 0 {
+			return call(cmd, a, service.GetAgentDefaults, &skerryv1.GetAgentDefaultsRequest{Agent: req.Agent}, func(res *skerryv1.GetAgentDefaultsResponse) error {
+				return a.table(defaultsRows(res.Defaults))
+			})
+		}
+		return call(cmd, a, service.SetAgentDefaults, req, func(res *skerryv1.SetAgentDefaultsResponse) error { return a.table(defaultsRows(res.Defaults)) })
+	})
+	return c
+}
+
+// defaultsFlags adds the flags. Its result returns the change that they describe.
+func defaultsFlags(c *cobra.Command) func() *skerryv1.SetAgentDefaultsRequest {
+	d, flags := &skerryv1.AgentDefaults{}, c.Flags()
+	launchFlags(c, d)
+	liveFlag(c, &d.Live)
+	unset := flags.StringSlice("unset", nil, "default to remove, or all (repeatable)")
+	return func() *skerryv1.SetAgentDefaultsRequest {
+		for _, name := range []string{"checkpoint-every", "cpus", "memory", "shm", "volumes"} {
+			if flags.Changed(strings.Replace(name, "volumes", "volume", 1)) { // an empty value removes the default
+				*unset = append(*unset, name)
+			}
+		}
+		return &skerryv1.SetAgentDefaultsRequest{Defaults: d, Unset: *unset}
+	}
+}
+
+func defaultsRows(d *skerryv1.AgentDefaults) [][]string {
+	cpus := "-"
+	if d.GetCpus() > 0 {
+		cpus = fmt.Sprint(d.GetCpus())
+	}
+	return [][]string{
+		{"OPTION", "DEFAULT"},
+		{"concurrent", fmt.Sprint(d.GetConcurrent())},
+		{"live", fmt.Sprint(d.GetLive())},
+		{"persistent-home", fmt.Sprint(d.GetPersistentHome())},
+		{"checkpoint-every", display.OrDash(d.GetCheckpointEvery())},
+		{"cpus", cpus},
+		{"memory", display.OrDash(d.GetMemory())},
+		{"shm", display.OrDash(d.GetShm())},
+		{"volumes", display.OrDash(strings.Join(d.GetVolumes(), ","))},
+	}
+}

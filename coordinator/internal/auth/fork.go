@@ -1,0 +1,36 @@
+package auth
+
+import (
+	"context"
+
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// CreateFork commits op with a token for a new child of the caller. The response
+// lacks the workspace.
+func (i *Issuer) CreateFork(ctx context.Context, name string, op *raftlogv1.ForkAgent) (*skerryv1.ForkAgentResponse, error) {
+	id := Caller(ctx)
+	token, secret, err := NewToken(&skerryv1.CreateTokenRequest{Subject: name, Description: "fork",
+		NetworkPolicies: i.Store.Read().Token(id.TokenID).GetNetworkPolicies()}, i.Store.Now())
+	if err != nil {
+		return nil, err
+	}
+	if id.Role == skerryv1.RoleAgent {
+		token.Parent = id.TokenID
+	}
+	op.Mint = &raftlogv1.MintToken{Token: token, AgentParent: id.Subject}
+	if err := i.Quota.MakeRoom(id, op); err != nil {
+		return nil, err
+	}
+	unlock, err := i.names.Lock(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	answer, err := i.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ForkAgent{ForkAgent: op}})
+	if err != nil {
+		return nil, err
+	}
+	return &skerryv1.ForkAgentResponse{Agent: apiAgent(i.Store.Read().Agent(name)), Token: apiToken(answer.GetToken()), Secret: secret}, nil
+}

@@ -1,0 +1,112 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/defaults"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/placement"
+	"skerry.internal/internal/resources"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// levelOneOptions are the fields that a runner of API level 0 would silently ignore.
+var levelOneOptions = []string{"image", "concurrent", "live", "join", "checkpoint_every", "cpus", "memory", "shm", "volumes", "persistent_home"}
+
+// optionsOf returns the part of a request that has its options, and its path.
+func optionsOf(req any) (options proto.Message, prefix string) {
+	switch req := req.(type) {
+	case *message:
+		return optionsOf(req.Message)
+	case *skerryv1.RunShellRequest:
+		req.Options = cmp.Or(req.Options, &skerryv1.RunOptions{})
+		return req.Options, "options."
+	case *skerryv1.RunCommandRequest:
+		req.Options = cmp.Or(req.Options, &skerryv1.RunOptions{})
+		return req.Options, "options."
+	case *skerryv1.UploadFileRequest:
+		return req.GetHeader(), "header."
+	}
+	return req.(proto.Message), ""
+}
+
+// prepare sets the headers of a call and applies the caller's defaults to req.
+func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
+	t.address(ctx, h)
+	if t.onlyKnown != "" { // the runner only looks up a key, which ignores defaults
+		return nil
+	}
+	options, prefix := optionsOf(req)
+	filled := defaults.Apply(auth.Caller(ctx).Agent, options)
+	if len(filled) > 0 {
+		h.Set(skerryv1.HeaderDefaulted, strings.Join(filled, ","))
+	}
+	if t.Link.APILevel > 0 {
+		return nil
+	}
+	field := levelOneOption(options.ProtoReflect())
+	if field == nil {
+		return nil
+	}
+	e := TooOld(t.Link, prefix+field.JSONName(), "this option")
+	if slices.Contains(filled, field.TextName()) {
+		e.Message += ", which the agent's defaults set"
+	}
+	return e
+}
+
+// levelOneOption returns the first of levelOneOptions that is in effect, or nil.
+func levelOneOption(m protoreflect.Message) protoreflect.FieldDescriptor {
+	for _, name := range levelOneOptions {
+		if field := m.Descriptor().Fields().ByTextName(name); field != nil && m.Has(field) {
+			if value := m.Get(field); !value.Equal(protoreflect.ValueOfBool(false)) && !value.Equal(protoreflect.ValueOfString("0")) {
+				return field
+			}
+		}
+	}
+	return nil
+}
+
+// TooOld refuses a feature that a runner's version lacks.
+func TooOld(l *links.Link, field, feature string) *problem.Error {
+	e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or ask an admin to upgrade this one", "runner %q is too old for %s", l.Name, feature)
+	e.Field = field
+	return e
+}
+
+// startOptions are the options of a command or a job.
+type startOptions interface {
+	proto.Message
+	resources.Options
+	GetVolumes() []string
+}
+
+// needsOf returns what placement must know of options and the caller's defaults.
+func needsOf(ctx context.Context, prefix string, options startOptions) (placement.Needs, error) {
+	if agent := auth.Caller(ctx).Agent; len(agent.GetDefaults()) > 0 {
+		options = proto.CloneOf(options)
+		defaults.Apply(agent, options)
+	}
+	r, err := resources.Parse(prefix, options)
+	needs := placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: options.GetVolumes()}
+	if levelOneOption(options.ProtoReflect()) != nil {
+		needs.APILevel = 1
+	}
+	return needs, err
+}
+
+// ownEnvironment maps the id of an environment that the caller was forked with to
+// that of its copy. It returns other ids unchanged.
+func ownEnvironment(ctx context.Context, id string) string {
+	return cmp.Or(auth.Caller(ctx).Agent.GetEnvironmentCopies()[id], id)
+}

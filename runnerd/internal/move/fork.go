@@ -1,0 +1,86 @@
+package move
+
+import (
+	"context"
+	"errors"
+
+	"skerry.internal/cas"
+	"skerry.internal/envmgr"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/bundle"
+	"skerry.internal/runnerd/workspace"
+)
+
+// forkCollections is how many garbage collections an unreleased fork bundle survives.
+const forkCollections = 1000
+
+// offerFork prepares a fork's bundle, offers it again or releases it.
+func (m Mover) offerFork(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*skerryv1.OfferReplicaResponse, error) {
+	fork := req.GetFork()
+	lease, out := "fork-out:"+fork.GetWorkspace(), &skerryv1.OfferReplicaResponse{Peer: m.Transfers.Address()}
+	if fork.GetRelease() {
+		return out, m.endLease(ctx, lease)
+	}
+	session, err := m.Store.NewSession(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer session.End()
+	root, err := digest("fork.bundle", fork.GetBundle())
+	if err == nil && root.IsZero() {
+		root, err = m.writeFork(ctx, req, out)
+	}
+	if err == nil {
+		err = m.Store.Lease(ctx, lease, root, forkCollections)
+	}
+	if errors.Is(err, cas.ErrNotFound) {
+		return nil, problem.Missing("snapshot", "the runner no longer has the snapshot").Because(err)
+	}
+	out.Bundle = root.String()
+	return out, err
+}
+
+func (m Mover) endLease(ctx context.Context, lease string) error {
+	if err := m.Store.EndLease(ctx, lease); !errors.Is(err, cas.ErrNotFound) {
+		return err
+	}
+	return nil
+}
+
+// writeFork bundles one snapshot with the child's copies of the environments, and
+// describes both in out. The parent's history stays private.
+func (m Mover) writeFork(ctx context.Context, req *skerryv1.OfferReplicaRequest, out *skerryv1.OfferReplicaResponse) (cas.Digest, error) {
+	w, err := m.Workspaces.Get(ctx, req.GetWorkspace(), req.GetAgent(), req.GetEpoch())
+	if err != nil {
+		return cas.Digest{}, err
+	}
+	v, err := w.View(ctx, req.GetFork().GetSnapshot())
+	if err != nil {
+		return cas.Digest{}, err
+	}
+	envs, err := m.environments(ctx, w)
+	if err != nil {
+		return cas.Digest{}, err
+	}
+	out.Head, out.EnvironmentCopies = &skerryv1.Snapshot{Digest: v.Digest()}, map[string]string{}
+	var copies []envmgr.Portable
+	for _, p := range envs {
+		if c, ok := m.Environments.Fork(p, req.GetFork().GetAgent()); ok {
+			copies, out.EnvironmentCopies[p.Environment.ID] = append(copies, c), c.Environment.ID
+		}
+	}
+	return bundle.Write(ctx, m.Store, cas.Commit{Tree: v.Tree}, copies)
+}
+
+// adoptFork fills a new workspace from a fork's bundle, which is in the store.
+func (m Mover) adoptFork(ctx context.Context, w *workspace.Workspace, req *skerryv1.AdoptWorkspaceRequest) error {
+	tree, err := digest("tree", req.GetTree())
+	if err != nil {
+		return err
+	}
+	if err := w.Fork(ctx, tree, req.GetForkOf()); err != nil {
+		return err
+	}
+	return m.Transfers.DropReplica(ctx, w.ID)
+}
