@@ -153,6 +153,7 @@ volumes:
 			}
 		}
 		const foreign = "find . ~ ! -user agent -o ! -group agent"
+		c.write(t, "new/file", "x")
 		c.prints(t, o, foreign, "")
 		restart("")
 		c.prints(t, o, foreign+"; cat /data/lab/set || echo closed", "closed\n")

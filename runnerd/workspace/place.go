@@ -202,7 +202,8 @@ func (p *placer) restore(items []Placement, some []int, name string) error {
 		return err
 	}
 	made := p.stage + "/" + name
-	if _, err := store.Restore(p.ctx, tree, made, cas.RestoreOptions{UID: p.w.UID, GID: p.w.GID}); err != nil {
+	uid, gid := p.w.Owner()
+	if _, err := store.Restore(p.ctx, tree, made, cas.RestoreOptions{UID: uid, GID: gid}); err != nil {
 		return err
 	}
 	for _, at := range some {
@@ -337,7 +338,8 @@ func (p *placer) mkdir(parent *os.File, name string, mode uint32) error {
 	}
 	defer func() { _ = unix.Close(fd) }()
 	if p.w.UID >= 0 {
-		if err := unix.Fchown(fd, p.w.UID, p.w.GID); err != nil {
+		uid, gid := p.w.Owner()
+		if err := unix.Fchown(fd, uid, gid); err != nil {
 			return err
 		}
 	}

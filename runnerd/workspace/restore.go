@@ -44,7 +44,8 @@ func (w *Workspace) Restore(ctx context.Context, snapshot, p string) (Committed,
 }
 
 func (w *Workspace) restoreAll(ctx context.Context, tree cas.Digest) error {
-	res, err := w.manager.store.Restore(ctx, tree, w.Tree(), cas.RestoreOptions{UID: w.UID, GID: w.GID, CacheKey: w.ID, Replace: true})
+	uid, gid := w.Owner()
+	res, err := w.manager.store.Restore(ctx, tree, w.Tree(), cas.RestoreOptions{UID: uid, GID: gid, CacheKey: w.ID, Replace: true})
 	if res.NotRemoved != nil { // the next start does
 		w.manager.log.Warn("files before a restore not removed", "workspace", w.ID, "err", res.NotRemoved)
 	}
@@ -80,7 +81,8 @@ func (w *Workspace) restorePath(ctx context.Context, v *View, asked string) erro
 		dir = ""
 	}
 	made := stage + "/made"
-	_, err = w.manager.store.Restore(ctx, v.Tree, made, cas.RestoreOptions{UID: w.UID, GID: w.GID, Path: dir, Only: name})
+	uid, gid := w.Owner()
+	_, err = w.manager.store.Restore(ctx, v.Tree, made, cas.RestoreOptions{UID: uid, GID: gid, Path: dir, Only: name})
 	if err != nil {
 		return storeError("path", err)
 	}

@@ -21,7 +21,7 @@ import (
 // Workspace is one persistent directory, with its queue of writers.
 type Workspace struct {
 	// ID, Agent, UID and GID never change. UID is -1 where the daemon is an
-	// ordinary user: files then belong to that user.
+	// ordinary user: files then belong to that user. Create files as Owner, not as UID.
 	ID    string
 	Agent string
 	UID   int

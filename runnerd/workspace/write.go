@@ -277,7 +277,7 @@ func openSame(dir int, name string, flags int, want *unix.Stat_t) (*os.File, err
 // finish sets owner and mode and flushes the content.
 func (s *Staged) finish(mode fs.FileMode) error {
 	if s.w.UID >= 0 {
-		if err := s.file.Chown(s.w.UID, s.w.GID); err != nil {
+		if err := s.file.Chown(s.w.Owner()); err != nil {
 			return fmt.Errorf("stage write: %w", err)
 		}
 	}
@@ -313,7 +313,8 @@ func (w *Workspace) openParent(root *os.Root, dir string) (*os.File, error) {
 		return nil, pathError(err)
 	}
 	if w.UID >= 0 {
-		if err := unix.Fchownat(at, name, w.UID, w.GID, unix.AT_SYMLINK_NOFOLLOW); err != nil {
+		uid, gid := w.Owner()
+		if err := unix.Fchownat(at, name, uid, gid, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 			return nil, pathError(err)
 		}
 	}
