@@ -12,9 +12,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const runOptionNames = "background cwd environment_id idempotency_key image network npu runner_id timeout_s wait_ms"
-
-// knownTools are the first release's tools and parameters. TestReferenceTools pins later ones.
+// knownTools are the first release's tools with their current parameters. TestReferenceTools pins later ones.
 var knownTools = map[string]string{
 	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home runner_id scriptPath shm timeout_s volumes wait_ms",
 	"run_command":           "args background checkpoint_every concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home program runner_id shm timeout_s volumes wait_ms",
