@@ -62,7 +62,7 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 	}
 	if err := s.applyOptions(ctx, submission{req.Header(), w, o, o.GetJoin(), "options.", &l, command}); err != nil {
 		// A repeat finds its execution even if the one that it joined has ended.
-		if id, _ := s.engine.Known(ctx, record, identity(req.Any())); id != "" {
+		if id, _ := s.engine.Known(ctx, record, callIdentity(req)); id != "" {
 			return s.engine.Await(ctx, w.Agent, id, d)
 		}
 		return nil, err
