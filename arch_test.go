@@ -52,6 +52,9 @@ func area(path string) string {
 	if !ok {
 		return ""
 	}
+	if rest == "internal/resources" { // validates API fields, so the rules of proto apply
+		return "proto"
+	}
 	first, _, _ := strings.Cut(rest, "/")
 	return first
 }
@@ -103,7 +106,8 @@ var coordinatorParts = map[string][]string{
 	"consensus":   {"raft", "diskhealth"},
 	"gateway":     {"auth", "consensus"},
 	"membership":  {"raft", "auth", "consensus", "links"},
-	"routing":     {"auth", "links"},
+	"defaults":    {"auth"},
+	"routing":     {"auth", "defaults", "links"},
 	"runners":     {"auth", "links", "routing"},
 	"transfer":    {"auth", "links", "routing"},
 	"replication": {"auth", "links", "routing"},

@@ -22,7 +22,7 @@ func BenchmarkFork(b *testing.B) {
 		b.Run(tree[0], func(b *testing.B) {
 			d := newDev(b)
 			parent, token := d.agent("parent")
-			source, err := filepath.Glob(filepath.Join(d.dir, "*", "workspaces", parent.sh(b, tree[1]).Workspace, "tree"))
+			source, err := filepath.Glob(filepath.Join(d.dir, "data", "*", "workspaces", parent.sh(b, tree[1]).Workspace, "tree"))
 			if err != nil || len(source) != 1 {
 				b.Fatal(source, err)
 			}
