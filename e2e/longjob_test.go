@@ -85,6 +85,7 @@ func TestLongJobResumesOnAnotherRunner(t *testing.T) {
 			"volumes": []string{"points"}, "checkpoint_every": "1s", "shm": "32M"})["id"].(string)
 	}
 	liveLog := toolArgs{"path": "train.log", "live": true}
+	a.awaitText(s, "list_volumes", nil, "2 volumes")
 	s.says("run_shell", toolArgs{"command": "echo previous run > train.log", "runner_id": "node1", "wait_ms": 30000}, "completed")
 	s.says("write_file", toolArgs{"path": "train.py", "content": trainer})
 	s.says("write_file", toolArgs{"path": "step.py", "content": "import urllib.request as r\nprint(r.urlopen('http://127.0.0.1:PORT').read())\n"})
