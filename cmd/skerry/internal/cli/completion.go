@@ -39,7 +39,7 @@ var argumentSources = map[string][]source{
 	"npu drain": {chipIDs}, "npu undrain": {chipIDs}, "npu submit": {workloadIDs}, "npu status": {jobIDs}, "npu logs": {jobIDs}, "npu result": {jobIDs}, "npu cancel": {jobIDs},
 	"artifact declare": {workspacePaths}, "artifact show": {artifactNames}, "artifact read": {artifactNames}, "artifact get": {artifactNames}, "artifact copy": {artifactNames}, "artifact delete": {artifactNames},
 	"timer cancel":  {timerIDs},
-	"agent archive": {agentNames},
+	"agent archive": {agentNames}, "agent defaults": {agentNames}, "agent fork": {nothing},
 }
 
 // flagSources has what the values of flags are, wherever these stand.
