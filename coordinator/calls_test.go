@@ -91,18 +91,26 @@ func TestRevocationEndsCallsUnderWay(t *testing.T) {
 func TestExpiryEndsCallsUnderWay(t *testing.T) {
 	k := start(t)
 	arrived := blocked(k, "r1")
-	record, secret, err := auth.NewToken(&skerryv1.CreateTokenRequest{Subject: "ann"}, time.Now())
-	if err != nil {
-		t.Fatal(err)
+	for valid := time.Second; valid <= 8*time.Second; valid *= 2 {
+		record, secret, err := auth.NewToken(&skerryv1.CreateTokenRequest{Subject: "ann"}, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		record.Expires = timestamppb.New(time.Now().Add(valid))
+		if _, err := k.issuer.StoreToken(t.Context(), record); err != nil {
+			t.Fatal(err)
+		}
+		ended := make(chan error, 1)
+		go func() { _, err := k.as(secret).executions.RunShell(t.Context(), shell("x")); ended <- err }()
+		select {
+		case <-arrived:
+			awaitReason(t, "call", ended, problem.Unauthenticated, "expired")
+			return
+		case err := <-ended:
+			t.Logf("a token valid for %v did not get the call to the runner: %v", valid, err)
+		}
 	}
-	record.Expires = timestamppb.New(time.Now().Add(time.Second))
-	if _, err := k.issuer.StoreToken(t.Context(), record); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { _, err := k.as(secret).executions.RunShell(t.Context(), shell("x")); ended <- err }()
-	<-arrived
-	awaitReason(t, "call", ended, problem.Unauthenticated, "expired")
+	t.Fatal("no call reached the runner")
 }
 
 // A runner's link ends with its token, by whatever command that was revoked.

@@ -237,7 +237,7 @@ func (e *estate) clean(answer string) (leak string) {
 // refusal and all that was answered.
 func (e *estate) call(procedure, token, body string, limit time.Duration) (reason, answer string) {
 	e.t.Helper()
-	ctx, cancel := context.WithTimeout(e.t.Context(), limit)
+	ctx, cancel := context.WithTimeout(e.t.Context(), time.Minute)
 	defer cancel()
 	method := methods()[procedure]
 	streams := method.IsStreamingClient() || method.IsStreamingServer()
@@ -256,8 +256,9 @@ func (e *estate) call(procedure, token, body string, limit time.Duration) (reaso
 		e.t.Fatalf("%s: %v", procedure, err)
 	}
 	defer func() { _ = res.Body.Close() }()
+	defer time.AfterFunc(limit, cancel).Stop() // counted from the response headers
 	data, err := io.ReadAll(res.Body)
-	if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+	if err != nil && !errors.Is(err, context.Canceled) {
 		e.t.Fatalf("%s: %v", procedure, err)
 	}
 	if !streams || len(data) < 5 || res.StatusCode != http.StatusOK {

@@ -41,6 +41,7 @@ func newOthers(t *testing.T) *others {
 	a.node("two")
 	a.up("one")
 	a.up("two")
+	a.awaitOffered(t, 4)
 	o := &others{apart: a, t: t, dir: t.TempDir()}
 	name, content := pureWheel("alpha", "1.0")
 	o.wheel = filepath.Join(o.dir, name)

@@ -77,7 +77,7 @@ func TestDrainOfARealRunner(t *testing.T) {
 	long := c.start(t, "sleep 300", nil)
 	d.eventually("it runs", func() bool { return c.get(t, long.Id).State == skerryv1.StateRunning })
 	queued := c.start(t, "true", &skerryv1.RunOptions{IdempotencyKey: "before"})
-	res, err := d.admin().run.DrainRunner(t.Context(), connect.NewRequest(&skerryv1.DrainRunnerRequest{Runner: "local", DeadlineS: proto.Uint32(1), Reason: "test"}))
+	res, err := d.admin().run.DrainRunner(t.Context(), connect.NewRequest(&skerryv1.DrainRunnerRequest{Runner: "local", DeadlineS: proto.Uint32(300), Reason: "test"}))
 	if err != nil || res.Msg.Runner.Schedule != skerryv1.RunnerDraining {
 		t.Fatal(res, err)
 	}

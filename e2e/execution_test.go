@@ -269,7 +269,7 @@ func TestF14FollowMissesAndRepeatsNothing(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
-	e := c.start(t, `for i in $(seq 300); do echo line $i; sleep 0.01; done`, nil)
+	e := c.start(t, `for i in $(seq 300); do echo line $i; sleep 0.01; done; until [ -e go ]; do sleep 0.05; done`, nil)
 	var got strings.Builder
 	cursor, cuts := uint64(0), uint64(0)
 	for end := false; !end; {
@@ -289,6 +289,7 @@ func TestF14FollowMissesAndRepeatsNothing(t *testing.T) {
 			}
 			if cursor >= (cuts+1)*400 && cuts < 5 { // reconnect in the middle
 				cuts++
+				d.signal("go")
 				break
 			}
 		}

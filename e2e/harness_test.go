@@ -94,19 +94,20 @@ func newDevWith(t testing.TB, args []string, env ...string) *dev {
 	}
 	t.Cleanup(func() {
 		d.kill()
-		d.eventually("the last probe of the sandbox ends, which writes until then", func() bool {
-			left, err := filepath.Glob(filepath.Join(d.dir, "data/runner/sandbox/.probe-*"))
-			for _, probe := range left {
-				err = errors.Join(err, os.RemoveAll(probe))
-			}
-			return err == nil
-		})
+		d.removeData(d.dir)
 		if t.Failed() {
 			t.Logf("skerry dev said:\n%s", d.log.String())
 		}
 	})
 	d.start()
 	return d
+}
+
+// removeData removes the directory of killed daemons, in which probes and supervisors
+// may still create files. The cleanup of t.TempDir reports any other error.
+func (d *dev) removeData(dir string) {
+	d.t.Helper()
+	d.eventually("nothing writes to "+dir, func() bool { return !errors.Is(os.RemoveAll(dir), syscall.ENOTEMPTY) })
 }
 
 func (d *dev) env() []string {

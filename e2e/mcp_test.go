@@ -174,12 +174,14 @@ func TestMCPOverHTTP(t *testing.T) {
 	}
 	s.wantReason("NOT_FOUND", "ref", "read_tool_output", map[string]any{"ref": long["id"]})
 	text, e := s.good("run_shell", map[string]any{"command": "cat src/a.py; sleep 300", "wait_ms": 500})
-	if e["state"] != "running" {
+	if e["state"] != "running" && e["state"] != "queued" {
 		t.Errorf("run_shell past its wait: %s", text)
 	}
-	if _, log := s.good("execution_logs", map[string]any{"execution_id": e["id"]}); !strings.Contains(log["text"].(string), "print('two')") {
-		t.Errorf("logs: %v", log)
-	}
+	d.eventually("the command runs and has printed the file", func() bool {
+		_, now := s.good("execution_status", map[string]any{"execution_id": e["id"], "wait_ms": 1})
+		_, log := s.good("execution_logs", map[string]any{"execution_id": e["id"]})
+		return now["state"] == "running" && strings.Contains(log["text"].(string), "print('two')")
+	})
 	if text, e := s.good("execution_cancel", map[string]any{"execution_id": e["id"]}); e["state"] != "cancelled" {
 		t.Errorf("cancel: %s", text)
 	}

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -67,9 +69,9 @@ func TestI6PartitionedRunnerCannotCommitAfterTheMove(t *testing.T) {
 		t.Fatalf("replica is on %q", w.Replication.Runner)
 	}
 	// Two executions: one ends while nobody sees the runner, one begins then.
-	first := m.start(t, "echo partitioned > both; echo new > only-there; sleep 6; echo end >> only-there", &skerryv1.RunOptions{Runner: "node1"})
+	first := m.start(t, "echo partitioned > both; echo new > only-there; echo up; until [ -e go ]; do sleep 0.05; done; echo end >> only-there", &skerryv1.RunOptions{Runner: "node1"})
 	second := m.start(t, "echo started > second; sleep 300", &skerryv1.RunOptions{Runner: "node1"})
-	a.eventually("the first runs", func() bool { return m.get(t, first.Id).State == "running" })
+	a.eventually("the first runs", func() bool { return m.log(t, first.Id, "") == "up\n" })
 	node1 := a.nodes["node1"].cmd.Process
 	if err := node1.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -78,6 +80,11 @@ func TestI6PartitionedRunnerCannotCommitAfterTheMove(t *testing.T) {
 	a.eventually("node1 is down", func() bool {
 		list, err := a.ca.run.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{}))
 		return err == nil && list.Msg.Runners[0].Name == "node1" && list.Msg.Runners[0].State == "down"
+	})
+	a.onHost("touch node1/workspaces/" + id + "/tree/go")
+	a.eventually("the first has ended", func() bool {
+		_, err := os.Stat(filepath.Join(a.dir, "node1", "executions", first.Id, "exit.json"))
+		return err == nil
 	})
 	moved, err := a.reassign(id, "", false)
 	if err != nil {

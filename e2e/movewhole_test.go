@@ -30,6 +30,7 @@ func TestHistoryAndEnvironmentsFollowTheWorkspace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	k.ended(made.Msg.Revision)
 	env := made.Msg.Environment.Id
 	older := k.wheel(env, "one", "alpha", "1.0")
 	shipped, err := k.env.ShipEnvironment(t.Context(), connect.NewRequest(&skerryv1.ShipEnvironmentRequest{EnvironmentId: env, Runner: "two"}))

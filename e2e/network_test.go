@@ -166,7 +166,7 @@ func TestNetworkPolicyRemoved(t *testing.T) {
 	address := page(t)
 	d := newNetworkDev(t, address)
 	c := d.admin()
-	running := c.start(t, fetch(address)+`; while :; do exec 3<>/dev/tcp/127.0.0.1/3128; printf 'GET http://`+address+`/ HTTP/1.1\r\nHost: `+address+`\r\n\r\n' >&3; head -1 <&3; sleep 0.2; done`, &skerryv1.RunOptions{Network: "web"})
+	running := c.start(t, fetch(address)+`; while :; do (exec 3<>/dev/tcp/127.0.0.1/3128; printf 'GET http://`+address+`/ HTTP/1.1\r\nHost: `+address+`\r\n\r\n' >&3; head -1 <&3) || true; sleep 0.2; done`, &skerryv1.RunOptions{Network: "web"})
 	waiting := c.start(t, fetch(address), &skerryv1.RunOptions{Network: "web"})
 	d.eventually("it runs", func() bool { return strings.Contains(c.log(t, running.Id, ""), "the page") })
 	d.kill()

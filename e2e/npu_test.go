@@ -53,7 +53,7 @@ func (d *dev) awaitChips(t *testing.T, want string) {
 		}
 	}()
 	d.eventually("chips are "+want, func() bool { got = d.chips(t); return got == want })
-	d.awaitOffered(t, strings.Count(want, "f"))
+	d.awaitOffered(t, strings.Count(want, "f")+strings.Count(want, "h"))
 }
 
 // awaitOffered waits until placement counts at least n chips. The coordinator

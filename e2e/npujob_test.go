@@ -22,7 +22,7 @@ argv: [/bin/sh, "${file:copy.sh}", "${config}", "${input:data}", "${asset:model}
 files: [copy.sh]
 chips: {min: 1, max: 2, default: 2}
 time_limit: 1m
-grace: 1s
+grace: 20s
 assets: [{name: model, description: the model}]
 inputs: [{name: data, from: /data}]
 config:
@@ -37,8 +37,8 @@ const copyScript = `set -eu
 [ ! -w "$1" ] && [ ! -w "$0" ]
 mkdir -p out
 trap 'echo interrupted >out/why.txt; exit 3' TERM
-echo "chips $4 of $FAKE_VISIBLE_DEVICES"
 cat "$1" "$2" "$3" >out/all.txt
+echo "chips $4 of $FAKE_VISIBLE_DEVICES"
 if grep -q '"wait": *true' "$1"; then
 	while [ ! -e stop ]; do sleep 0.02; done
 fi

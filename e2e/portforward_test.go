@@ -69,7 +69,9 @@ func TestPortForward(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
-	e := c.start(t, `head -c 30000000 /dev/urandom > big; echo small > small; sha256sum < big; python3 -m http.server --bind 127.0.0.1 8000 2>/dev/null & wait $! || true; echo server gone; sleep 300`, nil)
+	// A burst would overflow the default backlog of 5.
+	e := c.start(t, `head -c 30000000 /dev/urandom > big; echo small > small; sha256sum < big; python3 -c 'import runpy, socketserver; socketserver.TCPServer.request_queue_size = 128; runpy.run_module("http.server", run_name="__main__")' --bind 127.0.0.1 8000 2>/dev/null & wait $! || true; echo server gone; sleep 300`, nil)
+	d.eventually("the checksum", func() bool { return c.log(t, e.Id, "stdout") != "" })
 	address, cmd, _ := d.forwardTo(e.Id, "0:8000")
 	fetch := func(path string) (string, error) {
 		res, err := http.Get("http://" + address + "/" + path)

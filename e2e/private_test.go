@@ -19,10 +19,10 @@ func TestI7OthersOnTheHostReadNothing(t *testing.T) {
 	data := filepath.Join(d.dir, "data")
 	files := 0
 	err := filepath.WalkDir(data, func(path string, e fs.DirEntry, err error) error {
-		if err != nil {
-			return err
+		var info fs.FileInfo
+		if err == nil {
+			info, err = e.Info()
 		}
-		info, err := e.Info()
 		if os.IsNotExist(err) {
 			return nil // of a daemon at work
 		}

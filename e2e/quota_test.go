@@ -86,7 +86,10 @@ func TestAFullDiskIsMendedByItsAgent(t *testing.T) {
 	c := d.admin()
 	c.sh(t, "echo kept > kept")
 	ex := c.start(t, "head -c 1G /dev/urandom > huge || true", nil)
-	d.eventually("a commit that fails", func() bool { return strings.Contains(c.get(t, ex.Id).Problem, "the runner's disk is full") })
+	d.eventually("a commit that fails", func() bool {
+		res, err := c.ex.GetExecution(t.Context(), connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: ex.Id}))
+		return err == nil && strings.Contains(res.Msg.Execution.Problem, "the runner's disk is full")
+	})
 	// The coordinator's log is on the same disk: it may not lead for a moment, and
 	// the runner then has nobody to be connected to.
 	again := func(call func() error) (err error) {

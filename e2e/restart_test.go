@@ -181,7 +181,8 @@ func TestStopIsPrompt(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
-	e := c.start(t, "sleep 300", nil)
+	e := c.start(t, "echo up; sleep 300", nil)
+	d.eventually("it runs", func() bool { return c.log(t, e.Id, "") == "up\n" })
 	stream, err := c.ex.FollowExecutionLogs(t.Context(), connect.NewRequest(&skerryv1.FollowExecutionLogsRequest{ExecutionId: e.Id}))
 	if err != nil {
 		t.Fatal(err)

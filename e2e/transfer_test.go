@@ -71,6 +71,7 @@ func (a *apart) end() {
 			a.t.Logf("%s said:\n%.20000s", strings.Join(p.args, " "), p.log.String())
 		}
 	}
+	a.removeData(a.dir)
 }
 
 // node starts a runner.

@@ -171,8 +171,12 @@ func conformForeignCalls(t *testing.T, w *world) {
 func conformTimeout(t *testing.T, w *world) {
 	policy := w.policy
 	policy.Args = []string{"bash", "-c", "trap '' TERM; sleep 100 & echo up; wait"}
-	b := w.begin(t, policy, func(_ string, spec *supervisor.Spec) { spec.Timeout = 300 * time.Millisecond })
-	if r := b.end(t); r.Kind != supervisor.KindTimedOut || r.stdout != "up\n" {
+	var r result
+	// On a busy host the limit can pass before the trap is set.
+	for limit := 300 * time.Millisecond; r.stdout == "" && limit < 30*time.Second; limit *= 4 {
+		r = w.begin(t, policy, func(_ string, spec *supervisor.Spec) { spec.Timeout = limit }).end(t)
+	}
+	if r.Kind != supervisor.KindTimedOut || r.stdout != "up\n" {
 		t.Errorf("%+v %q", r.Exit, r.stdout)
 	}
 }

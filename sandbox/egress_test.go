@@ -101,11 +101,13 @@ func TestAllowlistGatewayComesBack(t *testing.T) {
 				}
 				time.Sleep(time.Millisecond)
 			}
-			l, err := net.Listen("unix", filepath.Join(dir, EgressSocket))
+			staged := filepath.Join(dir, "new") // hidden until the sandbox's user may connect
+			l, err := net.Listen("unix", staged)
 			if err != nil {
 				return
 			}
-			_ = os.Chmod(filepath.Join(dir, EgressSocket), 0o666)
+			_ = os.Chmod(staged, 0o666)
+			_ = os.Rename(staged, filepath.Join(dir, EgressSocket))
 			c, err := l.Accept()
 			if err == nil {
 				_, _ = c.Write([]byte("back\n"))

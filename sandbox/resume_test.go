@@ -204,6 +204,7 @@ func TestSweepRemovesWhatIsNotLive(t *testing.T) {
 	if kept.id == foreign.id {
 		t.Fatal("the ids must differ")
 	}
+	awaitLeader(t, swept)
 	if err := w.host.Sweep(t.Context(), func(id string) bool { return id == kept.id }); err != nil {
 		t.Fatal(err)
 	}

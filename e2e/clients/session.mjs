@@ -32,7 +32,10 @@ async function tools() {
 }
 
 async function logsAndCancel() {
-  const run = await call('run_shell', { command: 'echo begun; sleep 300', wait_ms: 100, runner_id: 'one' });
+  let run = await call('run_shell', { command: 'echo begun; sleep 300', wait_ms: 100, runner_id: 'one' });
+  while (run.state === 'queued') {
+    run = await call('execution_status', { execution_id: run.id, wait_ms: 100 });
+  }
   assert.equal(run.state, 'running');
   let [text, cursor] = ['', 0];
   while (text !== 'begun\n') {

@@ -51,6 +51,8 @@ async def tools(s: Session) -> None:
 
 async def logs_and_cancel(s: Session) -> None:
     run = await s.call("run_shell", command="echo begun; sleep 300", wait_ms=100, runner_id="one")
+    while run["state"] == "queued":
+        run = await s.call("execution_status", execution_id=run["id"], wait_ms=100)
     assert run["state"] == "running", run
     text, cursor = "", 0
     while text != "begun\n":

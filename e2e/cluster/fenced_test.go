@@ -70,7 +70,7 @@ func TestI6CutOffRunnerIsFenced(t *testing.T) {
 		ws = b.workspaceOn(agent, "r1")
 		return ws.Replication.Seq == ws.Head.Seq && ws.Replication.Digest == ws.Head.Digest && ws.Head.Seq > 0
 	})
-	const command = `echo run >> runs; echo old > f; for i in $(seq 80); do echo $i >> lines; sleep 0.1; done; echo end >> lines`
+	const command = `echo run >> runs; echo old > f; for i in $(seq 80); do echo $i >> lines; sleep 0.1; done; until [ -e go ]; do sleep 0.05; done; echo end >> lines`
 	again := &repeater{b: b, token: agent, random: random, request: map[string]any{"command": command, "options": map[string]any{"background": true, "idempotencyKey": "once"}}}
 	var first struct{ Execution execution }
 	b.as(agent, "ExecutionService/RunShell", again.request, &first)
@@ -92,7 +92,14 @@ func TestI6CutOffRunnerIsFenced(t *testing.T) {
 	if e.Runner != moved.Workspace.Runner || e.Stdout.Text != "base\nkept\n" || e.Snapshot.Seq != ws.Head.Seq+2 { // the other runner has adopted it by a commit
 		t.Fatalf("after the move: on %s, %q, %+v after %+v", e.Runner, e.Stdout.Text, e.Snapshot, ws.Head)
 	}
-	b.until("its end on the old side", func() bool { return strings.HasSuffix(b.onDisk("r1", "lines"), "end\n") })
+	data := filepath.Join(b.nodeDir("r1"), "data")
+	if err := os.WriteFile(filepath.Join(data, "workspaces", ws.ID, "tree", "go"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	b.until("its end on the old side", func() bool {
+		_, err := os.Stat(filepath.Join(data, "executions", first.Execution.ID, "exit.json"))
+		return err == nil
+	})
 	b.run("heal")
 	b.awaitRunner("r1", "up")
 

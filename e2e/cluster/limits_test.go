@@ -32,12 +32,10 @@ func TestLostRunnersWorkspacesAreReassigned(t *testing.T) {
 	})
 	b.run("kill", "r1")
 	b.until("it is on another runner", func() bool { ws := find().Workspaces[0]; return ws.Runner != "r1" && ws.State == "ready" })
-	var out struct {
-		Execution struct{ Stdout struct{ Text string } }
-	}
+	var out struct{ Execution execution }
 	b.as(secret, "ExecutionService/RunShell", map[string]any{"command": "cat f", "options": map[string]any{"idempotencyKey": "read", "firstUse": true}}, &out)
-	if out.Execution.Stdout.Text != "kept\n" {
-		t.Errorf("its file has %q", out.Execution.Stdout.Text)
+	if text := b.ended(secret, out.Execution.ID).Stdout.Text; text != "kept\n" {
+		t.Errorf("its file has %q", text)
 	}
 	b.run("start", "r1")
 }
@@ -50,7 +48,7 @@ func TestTransfersKeepToTheBandwidth(t *testing.T) {
 	secret := b.newAgent("copier")
 	ids := map[string]string{}
 	for _, runner := range []string{"r1", "r2"} {
-		b.as(secret, "ExecutionService/RunShell", map[string]any{"command": "head -c 16M /dev/urandom > f", "options": map[string]any{"runner": runner, "idempotencyKey": "make-" + runner}}, nil)
+		b.sh(secret, runner, "head -c 16M /dev/urandom > f")
 	}
 	var all struct{ Workspaces []struct{ ID, Runner string } }
 	b.as(secret, "WorkspaceService/ListWorkspaces", map[string]any{}, &all)

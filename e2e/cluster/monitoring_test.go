@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -57,9 +58,10 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 	for expr, want := range map[string]float64{"sum(skerry_raft_leader)": 1, "sum(skerry_raft_members_healthy)": 3, `max(skerry_raft_members{state="voter"})`: 3,
 		`sum(skerry_coordinator_runners{state="up"})`: 2, "sum(skerry_runner_attached)": 2, `sum(up{job=~"skerry-.*"})`: 5, "count(skerry_build_info)": 5,
 		"count(skerry_certificate_expires_timestamp_seconds - time() > 3600)": 8} {
-		if got, err := p.values(expr); err != nil || len(got) != 1 || got[0] != want {
-			t.Errorf("%s is %v (%v), want %v", expr, got, err, want)
-		}
+		b.until(fmt.Sprint(expr, " = ", want), func() bool { // any one scrape can time out
+			got, err := p.values(expr)
+			return err == nil && len(got) == 1 && got[0] == want
+		})
 	}
 	t.Run("rules", func(t *testing.T) { b.checkRules(t, p) })
 	exposed := b.exposed()
@@ -119,7 +121,11 @@ func (w *work) round() {
 
 // checkRules wants all rules to be evaluated, and no alarm where all is well.
 func (b *testbed) checkRules(t *testing.T, p *prom) {
-	rules := p.rules()
+	var rules []promRule
+	b.until("evaluation of all rules", func() bool {
+		rules = p.rules()
+		return !slices.ContainsFunc(rules, func(r promRule) bool { return r.Health == "unknown" })
+	})
 	if len(rules) < 20 {
 		t.Errorf("only %d rules are loaded", len(rules))
 	}

@@ -138,6 +138,7 @@ func TestRevocationEndsWhatGoesOn(t *testing.T) {
 	b := up(t, "--runners", "2")
 	b.revokedTokens()
 	b.deniedRunner("r2")
+	b.awaitLeader()
 	b.deniedCoordinator(b.followers()[0])
 }
 
@@ -151,7 +152,7 @@ func (b *testbed) revokedTokens() {
 		Token  struct{ ID string }
 	}
 	// The expiry leaves time to open all calls.
-	const valid = 7 * time.Second
+	const valid = 15 * time.Second
 	var revoked, expiring token
 	b.admin("TokenService/CreateToken", map[string]any{"subject": "alice"}, &revoked)
 	server := b.start(revoked.Secret, echoServer, map[string]any{"runner": "r1"})

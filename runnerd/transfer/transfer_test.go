@@ -281,6 +281,9 @@ func TestGrantsAreChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := b.Run(t.Context(), spec, 500*time.Millisecond)
+	for end := time.Now().Add(time.Minute); err == nil && s.State == "queued" && time.Now().Before(end); {
+		s, err = b.Run(t.Context(), spec, 500*time.Millisecond)
+	}
 	if err != nil || s.State != "running" {
 		t.Fatalf("%v %v", s, err)
 	}

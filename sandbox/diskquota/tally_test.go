@@ -14,6 +14,10 @@ import (
 // when it is gone.
 func TestTallyKnowsWhatSizesHide(t *testing.T) {
 	dir := t.TempDir()
+	// On a shared file system, other processes' removals can hide the growth.
+	if unix.Mount("none", dir, "tmpfs", 0, "size=16m") == nil {
+		t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	}
 	top, limits := open(t, dir), Limits{Bytes: 1 << 20, Entries: 50}
 	var tally Tally
 	over := func() string {

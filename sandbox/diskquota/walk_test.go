@@ -222,8 +222,7 @@ func TestWatcher(t *testing.T) {
 	must(t, err)
 	due := func(grown usage, after time.Duration) bool {
 		t.Helper()
-		w.seen, err = statfs(w.top) // what others do meanwhile is not the test's affair
-		must(t, err)
+		w.seen = usage{1 << 62, 1 << 62} // so that other processes' writes add no growth
 		w.grown, w.moved = grown, grown != usage{}
 		is, err := w.Due(w.ended.Add(after))
 		must(t, err)

@@ -171,13 +171,16 @@ func TestGuestAbort(t *testing.T) {
 	if err := h.AwaitDoor(t.Context()); !errors.Is(err, ErrNotAwaited) {
 		t.Errorf("the door after the end: %v", err)
 	}
-	g = newGuest(t, "bash", "-c", "echo up; read -t 1 < <(sleep 9); exit 3")
+	g = newGuest(t, "bash", "-c", "echo up; until [ -e /control/go ]; do sleep 0.02; done; exit 3")
 	h = g.start(t)
 	g.await(t, h)
 	g.enter(t)
 	g.untilOutput(t, "up\n")
 	if begun, err := h.Abort(t.Context(), "too late"); err != nil || !begun {
 		t.Fatal(begun, err)
+	}
+	if err := os.WriteFile(filepath.Join(g.dir, ControlDir, "go"), nil, 0o644); err != nil {
+		t.Fatal(err)
 	}
 	if exit := wait(t, h); exit.Kind != KindExited || *exit.Code != 3 {
 		t.Errorf("verdict %+v", exit)

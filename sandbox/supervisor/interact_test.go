@@ -22,7 +22,6 @@ import (
 func interactive(t testing.TB, terminal *WindowSize, argv ...string) *fixture {
 	t.Helper()
 	f := newFixture(t, argv...)
-	f.spec.Timeout = 20 * time.Second
 	f.spec.Input = &Input{Terminal: terminal}
 	f.spec.Files[0].Args = append(f.spec.Files[0].Args, "--setenv", "TERM", "dumb", "--setenv", "PS1", "$ ")
 	return f

@@ -122,12 +122,14 @@ func TestF08Timeout(t *testing.T) {
 	for name, tc := range map[string]struct{ script, detail string }{
 		"obeys":   {"trap 'exit 0' TERM; touch /workspace/up; while :; do sleep 0.05; done", "exited with 0"},
 		"ignores": {hydra + "while :; do sleep 1; done", "time limit"},
-		"stopped": {"kill -STOP $$", "SIGTERM"},
+		"stopped": {": > up; kill -STOP $$", "SIGTERM"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, "bash", "-c", tc.script)
-			f.spec.Timeout = 400 * time.Millisecond
-			e := f.run(t)
+			if name != "ignores" {
+				f.spec.Grace = 30 * time.Second
+			}
+			e := f.runToLimit(t, 400*time.Millisecond, "up")
 			if e.Kind != KindTimedOut || !strings.Contains(e.Detail, tc.detail) || e.Code != nil {
 				t.Errorf("got %+v, want timed_out with %q", e, tc.detail)
 			}

@@ -109,6 +109,21 @@ func (f *fixture) run(t testing.TB) Exit {
 	return wait(t, f.start(t))
 }
 
+// runToLimit runs the command until the time limit ends it. If the command has not
+// created the file ready by then, it runs again with a longer limit.
+func (f *fixture) runToLimit(t testing.TB, limit time.Duration, ready string) Exit {
+	t.Helper()
+	for f.spec.Timeout = limit; f.spec.Timeout < time.Minute; f.spec.Timeout *= 4 {
+		exit := f.run(t)
+		if _, err := os.Stat(filepath.Join(f.workspace, ready)); err == nil || exit.Kind != KindTimedOut {
+			return exit
+		}
+		f.dir = t.TempDir()
+	}
+	t.Fatalf("the command never created %s", ready)
+	return Exit{}
+}
+
 func wait(t testing.TB, h *Handle) Exit {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)

@@ -26,10 +26,12 @@ func TestQuotaStopsBombs(t *testing.T) {
 		"reserved space": {"for i in 1 2 3 4 5; do : > f$i; fallocate -n -l 10485760 f$i || exit 3; done; sleep 120", Quota{Bytes: 20 * mib}, "workspace_bytes"},
 		"files without a name": {`exec python3 -c 'import os, time
 f = open("x", "wb"); os.unlink("x")
-for i in range(800): f.write(b"x" * (1 << 20)); f.flush(); time.sleep(.02)'`, Quota{Bytes: 20 * mib}, "workspace_bytes"},
+for i in range(800): f.write(b"x" * (1 << 20)); f.flush(); time.sleep(.02)
+time.sleep(120)'`, Quota{Bytes: 20 * mib}, "workspace_bytes"},
 		"mapped without a name": {`exec python3 -c 'import os, time, mmap
 for i in range(100):
-    f = open("x", "w+b"); os.unlink("x"); f.truncate(1 << 21); m = mmap.mmap(f.fileno(), 0); m[:] = b"x" * (1 << 21); globals()["m%d" % i] = m; f.close(); time.sleep(.1)'`, Quota{Bytes: 20 * mib}, "workspace_bytes"},
+    f = open("x", "w+b"); os.unlink("x"); f.truncate(1 << 21); m = mmap.mmap(f.fileno(), 0); m[:] = b"x" * (1 << 21); globals()["m%d" % i] = m; f.close(); time.sleep(.1)
+time.sleep(120)'`, Quota{Bytes: 20 * mib}, "workspace_bytes"},
 		"inherited, counted once": {`rm old; sleep 1.2; exec 9>x; rm x; head -c 5M /dev/zero >&9; for i in 1 2 3 4 5 6 7 8; do sleep 2.5 & done; wait`, Quota{Bytes: 20 * mib, UsedBytes: 16 * mib}, ""},
 		"deaf to SIGTERM":         {"trap '' TERM; while :; do head -c 1M /dev/zero >> big; sleep 0.01; done", Quota{Bytes: 20 * mib}, "workspace_bytes"},
 		"sparse":                  {"truncate -s 1T big; head -c 1M /dev/zero > x; sleep 2.5", Quota{Bytes: 20 * mib}, ""},

@@ -128,6 +128,7 @@ func TestF05AttachToARunningExecution(t *testing.T) {
 
 func TestCancelThroughAttach(t *testing.T) {
 	f := newFixture(t, "sleep", "1000")
+	f.spec.Grace = 30 * time.Second
 	f.start(t)
 	h := attachRunning(t, f.dir)
 	if err := h.Cancel(t.Context(), ""); err != nil {

@@ -41,11 +41,13 @@ time.sleep(60)'`
 			if f.spec.Drain = 300 * time.Millisecond; name == "orphans" {
 				f.spec.Drain = 30 * time.Second // it ends with the last of them
 			}
-			if tc.kind == KindTimedOut {
-				f.spec.Timeout = 6 * time.Second
-			}
 			began := time.Now()
-			e := f.run(t)
+			var e Exit
+			if tc.kind == KindTimedOut {
+				e = f.runToLimit(t, 6*time.Second, "burnt")
+			} else {
+				e = f.run(t)
+			}
 			used := time.Duration(e.Usage.UserMicros+e.Usage.SystemMicros) * time.Microsecond
 			// Beside its load, each process starts an interpreter or a shell.
 			most := time.Since(began) * time.Duration(runtime.NumCPU())

@@ -3,10 +3,13 @@ package supervisor
 import (
 	"context"
 	"errors"
+	"os"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/sandboxtest"
 )
 
 // exhaustInotify takes every inotify instance that the user may have, as many
@@ -29,6 +32,10 @@ func exhaustInotify(t *testing.T) {
 // Without inotify a follower still gets each byte and its end, and a waiter the
 // verdict, not an error that would be taken for a lost execution.
 func TestF14FollowAndWaitWithoutInotify(t *testing.T) {
+	if os.Getuid() == 0 { // the limit is per user, and root's other processes need inotify
+		sandboxtest.AsOrdinaryUser(t, shimBinary, "^"+t.Name()+"$")
+		return
+	}
 	f := newFixture(t, "/bin/sh", "-c", "echo one; sleep 0.5; echo two")
 	started := f.start(t)
 	exhaustInotify(t)
@@ -55,8 +62,9 @@ func TestF14FollowAndWaitWithoutInotify(t *testing.T) {
 
 // A daemon without a free descriptor must not take a running execution for lost.
 func TestWaitOutlastsALackOfDescriptors(t *testing.T) {
-	f := newFixture(t, "/bin/sh", "-c", "sleep 0.6; exit 3")
+	f := newFixture(t, "/bin/sh", "-c", "touch up; sleep 0.6; exit 3")
 	attached := &Handle{dir: f.start(t).Dir()} // as found after a restart
+	f.waitForFile(t, "up")
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
