@@ -14,7 +14,7 @@ import (
 
 func TestResourcesAreLimitedAndShared(t *testing.T) {
 	t.Parallel()
-	d := newDev(t, "SKERRY_RUNNERD_SLOTS=2", "SKERRY_RUNNERD_RESOURCES_MEMORY=128M")
+	d := newDev(t, "SKERRY_RUNNERD_SLOTS=2", "SKERRY_RUNNERD_RESOURCES_LEND_SLOTS=true", "SKERRY_RUNNERD_RESOURCES_MEMORY=128M")
 	ann, annToken := d.agent("ann")
 	bob, bobToken := d.agent("bob")
 	bob.wantOutput(t, "nproc; df -m --output=size /dev/shm | tr -dc 0-9 | tail -c2", &skerryv1.RunOptions{Cpus: 1, Shm: "17M"}, "1\n17")
@@ -54,4 +54,17 @@ func TestResourcesAreLimitedAndShared(t *testing.T) {
 			t.Errorf("a command without a limit used %d bytes of a total of 128 MiB", peak)
 		}
 	})
+}
+
+func TestConfiguredSlotsAreAHardLimit(t *testing.T) {
+	t.Parallel()
+	d := newDev(t, "SKERRY_RUNNERD_SLOTS=1")
+	ann, _ := d.agent("ann")
+	bob, _ := d.agent("bob")
+	first := ann.start(t, "sleep 300", nil)
+	d.eventually("the first runs", func() bool { return ann.get(t, first.Id).State == "running" })
+	second := bob.start(t, "true", nil)
+	d.eventually("the second waits", func() bool { return strings.Contains(bob.get(t, second.Id).WaitingFor, "slot") })
+	d.cancel(ann, first.Id)
+	wantState(t, bob.wait(t, second.Id), "completed", "exited")
 }

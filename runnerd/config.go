@@ -43,8 +43,7 @@ type Config struct {
 	// Address (host:port) of /metrics, /healthz and /readyz. Empty disables it.
 	MetricsListen string     `yaml:"metrics_listen"`
 	Log           config.Log `yaml:"log"`
-	// Number of concurrent executions. 0 means four per CPU, but at least 8. A family of agents below its fair share can exceed it,
-	// unless resources.strict_slots is set.
+	// Maximum number of concurrent executions. 0 means four per CPU, but at least 8, with resources.lend_slots.
 	Slots int `yaml:"slots"`
 	// Wall-clock limit of an execution that sets none.
 	DefaultTimeout config.Duration `yaml:"default_timeout"`

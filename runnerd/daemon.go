@@ -151,7 +151,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	d.engine.SetStrictSlots(cfg.Resources.StrictSlots)
+	d.engine.SetStrictSlots(cfg.Slots > 0 && !cfg.Resources.LendSlots)
 	if err := d.openPrefixes(); err != nil {
 		return err
 	}

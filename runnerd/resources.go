@@ -27,8 +27,8 @@ type Resources struct {
 	MaxMemory config.Bytes `yaml:"max_memory"`
 	// Largest /dev/shm that one command may request. 0 means the same as max_memory.
 	MaxShm config.Bytes `yaml:"max_shm"`
-	// Never exceed slots. One family of agents can then keep others waiting until one of its executions ends.
-	StrictSlots bool `yaml:"strict_slots"`
+	// Let a family of agents below its fair share exceed a configured number of slots. The default number can always be exceeded.
+	LendSlots bool `yaml:"lend_slots"`
 }
 
 func (r Resources) validate() error {

@@ -111,12 +111,13 @@ var artifactTools = []tool{{
 		versionArgs
 		Path     string `json:"path" jsonschema:"Destination file, relative to the workspace."`
 		IfExists string `json:"if_exists,omitempty" enum:"error,overwrite" jsonschema:"What to do if a different file exists at path. Default: error."`
+		concurrentArgs
 	}) (*result, error) {
 		sel, err := a.selector()
 		if err != nil {
 			return nil, err
 		}
-		return forward(ctx, c.Artifacts.CopyArtifact, &skerryv1.CopyArtifactRequest{Artifact: sel, Path: a.Path, IfExists: a.IfExists}, func(r *skerryv1.CopyArtifactResponse) string {
+		return forward(ctx, c.Artifacts.CopyArtifact, &skerryv1.CopyArtifactRequest{Artifact: sel, Path: a.Path, IfExists: a.IfExists, Concurrent: a.Concurrent}, func(r *skerryv1.CopyArtifactResponse) string {
 			return fmt.Sprintf("copied %s, version %d, to %s: %d bytes, %s; snapshot %s", pathText(r.Artifact.GetName()), r.Artifact.GetVersion(), pathText(r.Path), r.Size, r.Digest, r.Snapshot)
 		})
 	}),

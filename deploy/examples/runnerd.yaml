@@ -5,5 +5,6 @@ coordinators: ["https://head.example:7420"]
 data_dir: /var/lib/skerry/runnerd # on a local file system
 labels: {rack: r4}
 slots: 16
+resources: {lend_slots: true}
 limits:
   memory: 32GiB # for each execution

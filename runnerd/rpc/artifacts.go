@@ -153,7 +153,7 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 	if err != nil {
 		return nil, err
 	}
-	file, snapshot, err := files{s.Services}.change(ctx, w, false, path, "artifact:"+req.Msg.GetVersionId(), func() error {
+	file, snapshot, err := files{s.Services}.change(ctx, w, req.Msg.GetConcurrent(), path, "artifact:"+req.Msg.GetVersionId(), func() error {
 		if err := w.CatchUp(ctx); err != nil {
 			return err
 		}

@@ -126,6 +126,22 @@ func TestWritesLoseNothingOfARunningCommand(t *testing.T) {
 	wantCommitted(t, w, map[string]string{"log": "123"})
 }
 
+func TestWritesCountThePersistentHome(t *testing.T) {
+	b := newBed(t)
+	b.cfg.Quota.Bytes = 1 << 20
+	w := b.workspace(t)
+	home, err := w.MakeHome()
+	if err := errors.Join(err, os.WriteFile(home+"/cache", make([]byte, 600<<10), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if err := put(t, w, Write{Path: "f"}, strings.Repeat("x", 600<<10)); reason(err) != problem.LimitExceeded {
+		t.Errorf("past the quota: %v", err)
+	}
+	if err := put(t, w, Write{Path: "f"}, strings.Repeat("x", 300<<10)); err != nil {
+		t.Errorf("within the quota: %v", err)
+	}
+}
+
 func FuzzSource(f *testing.F) {
 	f.Add("a+b:c", uint8(2))
 	f.Add(strings.Repeat("p", 4000), uint8(200))

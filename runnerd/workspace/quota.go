@@ -103,8 +103,8 @@ func (w *Workspace) WatchedQuota() *supervisor.Quota {
 }
 
 // measure tells what the directory takes of the disk, and the quota that it
-// passes thereby, which the sizes in a snapshot may not show. The caller holds
-// the lane, and no process writes.
+// passes thereby, which the sizes in a snapshot may not show. It is approximate
+// while executions run.
 func (w *Workspace) measure(dir *os.File) (diskquota.Count, *Over, error) {
 	q := w.manager.cfg.Quota
 	limits := diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries}
@@ -134,8 +134,8 @@ func (w *Workspace) measure(dir *os.File) (diskquota.Count, *Over, error) {
 }
 
 // room refuses a write of size bytes at p, which is cleaned, that would leave
-// the workspace over a quota and larger than it is. The caller holds the lane,
-// so that the directory is as the head has it.
+// the workspace over a quota and larger than it is. It goes by the head; see also
+// Staged.checkRoom.
 func (w *Workspace) room(ctx context.Context, p string, size int64, appends bool) error {
 	now, tree := w.usage()
 	next := now

@@ -184,7 +184,7 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 	if req.IfExists != IfExistsAppend {
 		growth -= old.Size
 	}
-	if err := s.w.roomBeside(growth); err != nil {
+	if err := s.checkRoom(growth); err != nil {
 		return err
 	}
 	switch {

@@ -71,21 +71,27 @@ func chmodDir(parent *os.File, name string, mode uint32) error {
 	return errors.Join(unix.Chmod(fmt.Sprintf("/proc/self/fd/%d", fd), mode), unix.Close(fd))
 }
 
-// roomBeside refuses a write that would exceed the quota together with uncommitted
-// files, because every running command would be stopped for it.
-func (w *Workspace) roomBeside(growth int64) error {
-	most := w.manager.cfg.Quota.Bytes
-	if most <= 0 || growth <= 0 || len(w.Running.IDs()) == 0 {
+// checkRoom refuses a write that would exceed the quota together with what the head
+// lacks: the persistent home, and the files of commands that would be stopped for it.
+func (s *Staged) checkRoom(growth int64) error {
+	w := s.w
+	most, home := w.manager.cfg.Quota.Bytes, w.hasHome()
+	if most <= 0 || growth <= 0 || len(w.Running.IDs()) == 0 && !home {
 		return nil
 	}
-	dir, err := w.openTree()
+	counted, uncounted := w.Tree(), growth
+	if home { // as in measure; this includes the staged file
+		counted, uncounted = w.dir, growth-s.Bytes
+	}
+	dir, err := os.Open(counted)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = dir.Close() }()
-	now, err := w.tally.Count(dir, diskquota.Limits{Bytes: max(1, most-growth)})
+	now, err := w.tally.Count(dir, diskquota.Limits{Bytes: max(1, most-uncounted)})
 	if err != nil {
 		return err
 	}
-	return w.grow("content", cas.TreeStats{Bytes: now.Bytes}, cas.TreeStats{Bytes: now.Bytes + growth})
+	after := now.Bytes + uncounted
+	return w.grow("content", cas.TreeStats{Bytes: after - growth}, cas.TreeStats{Bytes: after})
 }

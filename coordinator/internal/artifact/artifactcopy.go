@@ -39,7 +39,7 @@ func (s *Service) CopyArtifact(ctx context.Context, req *connect.Request[skerryv
 	if err != nil {
 		return nil, err
 	}
-	res, err := routing.Forward(ctx, to, &skerryv1.PlaceArtifactRequest{VersionId: v.GetId(), Tree: v.GetTree(), Source: source, Path: place, IfExists: req.Msg.GetIfExists()},
+	res, err := routing.Forward(ctx, to, &skerryv1.PlaceArtifactRequest{VersionId: v.GetId(), Tree: v.GetTree(), Source: source, Path: place, IfExists: req.Msg.GetIfExists(), Concurrent: req.Msg.Concurrent},
 		to.Link.Artifacts.PlaceArtifact, routing.Repeatable)
 	if err != nil {
 		return nil, withoutArtifacts(err, to.Link.Name)

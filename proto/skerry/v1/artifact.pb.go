@@ -1227,7 +1227,9 @@ type CopyArtifactRequest struct {
 	Path      string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	// "error" (default) or "overwrite". A file that has the same content already is
 	// no error.
-	IfExists      string `protobuf:"bytes,4,opt,name=if_exists,json=ifExists,proto3" json:"if_exists,omitempty"`
+	IfExists string `protobuf:"bytes,4,opt,name=if_exists,json=ifExists,proto3" json:"if_exists,omitempty"`
+	// Do not wait for running executions. Unset uses the agent's default.
+	Concurrent    *bool `protobuf:"varint,5,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1288,6 +1290,13 @@ func (x *CopyArtifactRequest) GetIfExists() string {
 		return x.IfExists
 	}
 	return ""
+}
+
+func (x *CopyArtifactRequest) GetConcurrent() bool {
+	if x != nil && x.Concurrent != nil {
+		return *x.Concurrent
+	}
+	return false
 }
 
 type CopyArtifactResponse struct {
@@ -1571,12 +1580,16 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x18DownloadArtifactResponse\x124\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.skerry.v1.ArtifactVersionH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xbb\x01\n" +
+	"\x04part\"\xef\x01\n" +
 	"\x13CopyArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\x12:\n" +
 	"\tworkspace\x18\x02 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x1b\n" +
-	"\tif_exists\x18\x04 \x01(\tR\bifExists\"\xe2\x01\n" +
+	"\tif_exists\x18\x04 \x01(\tR\bifExists\x12#\n" +
+	"\n" +
+	"concurrent\x18\x05 \x01(\bH\x00R\n" +
+	"concurrent\x88\x01\x01B\r\n" +
+	"\v_concurrent\"\xe2\x01\n" +
 	"\x14CopyArtifactResponse\x128\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
@@ -1699,6 +1712,7 @@ func file_skerry_v1_artifact_proto_init() {
 		(*DownloadArtifactResponse_Header)(nil),
 		(*DownloadArtifactResponse_Data)(nil),
 	}
+	file_skerry_v1_artifact_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -2194,7 +2194,7 @@ type GetFileProvenanceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The file as it is in the head; unset when it is not there.
 	File *FileInfo `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
-	// What made it so: Revision.source_kind, or "unknown" where the history that is
+	// What made it so: Revision.source_kind, or "overlapping" if several executions ran, or "unknown" where the history that is
 	// kept does not tell. Of the first page alone.
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
 	// Newest first.

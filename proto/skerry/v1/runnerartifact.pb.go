@@ -866,6 +866,7 @@ type PlaceArtifactRequest struct {
 	Source        *PullSource            `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
 	Path          string                 `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
 	IfExists      string                 `protobuf:"bytes,5,opt,name=if_exists,json=ifExists,proto3" json:"if_exists,omitempty"`
+	Concurrent    *bool                  `protobuf:"varint,6,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -933,6 +934,13 @@ func (x *PlaceArtifactRequest) GetIfExists() string {
 		return x.IfExists
 	}
 	return ""
+}
+
+func (x *PlaceArtifactRequest) GetConcurrent() bool {
+	if x != nil && x.Concurrent != nil {
+		return *x.Concurrent
+	}
+	return false
 }
 
 type PlaceArtifactResponse struct {
@@ -1047,14 +1055,18 @@ const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\"2\n" +
 	"\x1cDownloadKeptArtifactResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xa9\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xdd\x01\n" +
 	"\x14PlaceArtifactRequest\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x12-\n" +
 	"\x06source\x18\x03 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\tR\x04path\x12\x1b\n" +
-	"\tif_exists\x18\x05 \x01(\tR\bifExists\"q\n" +
+	"\tif_exists\x18\x05 \x01(\tR\bifExists\x12#\n" +
+	"\n" +
+	"concurrent\x18\x06 \x01(\bH\x00R\n" +
+	"concurrent\x88\x01\x01B\r\n" +
+	"\v_concurrent\"q\n" +
 	"\x15PlaceArtifactResponse\x12'\n" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
 	"\bsnapshot\x18\x02 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot2\xe1\x05\n" +
@@ -1150,6 +1162,7 @@ func file_skerry_v1_runnerartifact_proto_init() {
 	file_skerry_v1_problem_proto_init()
 	file_skerry_v1_runnertransfer_proto_init()
 	file_skerry_v1_workspace_proto_init()
+	file_skerry_v1_runnerartifact_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -226,6 +226,7 @@ func artifactCopy(a *app) *cobra.Command {
 	}
 	versionFlag(c, &version, "version number (default: the latest)")
 	c.Flags().StringVar(&req.Path, "to", "", "destination path in the workspace")
+	concurrentFlag(c, &req.Concurrent)
 	c.Flags().StringVar(&req.IfExists, "if-exists", "error", "action if the destination exists: error or overwrite")
 	c.Flags().StringVar(&runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
 	c.Flags().StringVar(&workspace, "workspace", "", "use the workspace with this ID")

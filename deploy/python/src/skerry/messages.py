@@ -1420,7 +1420,7 @@ class GetFileProvenanceResponse(Message):
     """The file as it is in the head; unset when it is not there."""
 
     source: str = ""
-    """What made it so: Revision.source_kind, or "unknown" where the history that is
+    """What made it so: Revision.source_kind, or "overlapping" if several executions ran, or "unknown" where the history that is
     kept does not tell. Of the first page alone."""
 
     revisions: Sequence[FileOrigin] = ()

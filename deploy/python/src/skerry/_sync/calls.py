@@ -178,12 +178,14 @@ class ArtifactService:
         workspace: m.WorkspaceSelector | None = None,
         path: str = "",
         if_exists: str = "",
+        concurrent: bool | None = None,
     ) -> m.CopyArtifactResponse:
         """CopyArtifact copies a version into one of the caller's workspaces, and returns
         after the commit.
 
         if_exists: "error" (default) or "overwrite". A file that has the same content already is
             no error.
+        concurrent: Do not wait for running executions. Unset uses the agent's default.
         """
         return self._link.call(
             "skerry.v1.ArtifactService/CopyArtifact",
@@ -192,6 +194,7 @@ class ArtifactService:
                 "workspace": workspace,
                 "path": path or None,
                 "ifExists": if_exists or None,
+                "concurrent": concurrent,
             },
             m.CopyArtifactResponse,
         )
