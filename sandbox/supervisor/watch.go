@@ -57,8 +57,12 @@ func scarce(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM)
 }
 
-// wait returns after at least one event since the last call, or with ctx's
-// error.
+// recheckInterval limits a wait. Linux reports a close before it releases the
+// file's lock, so a waiter can still find the lock held after the last event.
+const recheckInterval = 2 * time.Second
+
+// wait returns after at least one event since the last call, after
+// recheckInterval, or with ctx's error.
 func (w *watch) wait(ctx context.Context) error {
 	if w.f == nil {
 		return waitBlind(ctx)
@@ -67,11 +71,12 @@ func (w *watch) wait(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { w.f.Close() })
 	defer stop()
 	buf := make([]byte, 4096)
+	_ = w.f.SetReadDeadline(time.Now().Add(recheckInterval)) // fails only if Read does
 	_, err := w.f.Read(buf)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return fmt.Errorf("watch: %w", err)
 	}
 	return nil

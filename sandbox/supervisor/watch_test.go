@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -86,5 +87,25 @@ func TestWaitOutlastsALackOfDescriptors(t *testing.T) {
 	restore()
 	if err != nil || exit.Kind != KindExited || *exit.Code != 3 {
 		t.Fatalf("%+v %v", exit, err)
+	}
+}
+
+func TestWaitNoticesAnUnlockWithoutAnEvent(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	lock, err := os.Create(filepath.Join(dir, lockFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	fd := int(lock.Fd())
+	if err := unix.Flock(fd, unix.LOCK_EX); err != nil || !errors.Is(probeLock(dir), errLocked) {
+		t.Fatal("not locked: ", err)
+	}
+	time.AfterFunc(200*time.Millisecond, func() { _ = unix.Flock(fd, unix.LOCK_UN) })
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := awaitUnlock(ctx, dir); err != nil {
+		t.Error(err)
 	}
 }
