@@ -40,6 +40,7 @@ type jobArgs struct {
 	Cursor      uint64 `json:"cursor,omitempty" jsonschema:"For logs: next_cursor of the previous page. Default: 0."`
 	Wait        uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"For submit and status: milliseconds to wait for completion. Default: 0."`
 	Key         string `json:"idempotency_key,omitempty" bytes:"128" jsonschema:"For submit: repeating a call with the same key does not start another job."`
+	Devices     uint32 `json:"devices,omitempty" jsonschema:"For submit: number of devices. Default: set by the workload."`
 	launchArgs
 }
 
@@ -85,7 +86,7 @@ func workloadText(w *skerryv1.Workload) string {
 func submitJob(ctx context.Context, c NPU, a jobArgs) (*result, error) {
 	key := keyOrNew(a.Key)
 	r, err := followJob(ctx, c, waiting[*skerryv1.Job]{given: &a.Wait, begin: func(ms *uint32) (*skerryv1.Job, error) {
-		res, err := invoke(ctx, c.SubmitJob, &skerryv1.SubmitJobRequest{WorkloadId: a.Workload, EnvironmentId: a.Environment, ConfigPath: a.Config, IdempotencyKey: key, WaitMs: ms,
+		res, err := invoke(ctx, c.SubmitJob, &skerryv1.SubmitJobRequest{WorkloadId: a.Workload, EnvironmentId: a.Environment, ConfigPath: a.Config, IdempotencyKey: key, WaitMs: ms, Devices: a.Devices,
 			Concurrent: a.Concurrent, CheckpointEvery: a.CheckpointEvery, Cpus: a.CPUs, Memory: a.Memory, Shm: a.Shm, Volumes: a.Volumes, PersistentHome: a.PersistentHome})
 		return res.GetJob(), err
 	}})
@@ -127,11 +128,15 @@ func jobFiles(ctx context.Context, c NPU, id string) (*result, error) {
 	all := res.Msg.Files
 	res.Msg.Files = all[:min(len(all), shownResults)]
 	res.Msg.Truncated = res.Msg.Truncated || len(all) > shownResults
+	overlapped := len(res.Msg.Job.GetExecution().GetOverlapping()) > 0
 	res.Msg.Job.Execution = nil // its output is for status and logs
 	var rows strings.Builder
 	fmt.Fprintf(&rows, "job %s is %s; %d files, read them with read_file\n", res.Msg.Job.Id, res.Msg.Job.State, len(all))
 	for _, f := range res.Msg.Files {
 		fmt.Fprintf(&rows, "%d %s\n", f.Size, clipText(f.Path, shownPath))
+	}
+	if overlapped {
+		rows.WriteString("other executions ran at the same time and may have written some of these\n")
 	}
 	return message(res.Msg, rows.String())
 }

@@ -3,8 +3,10 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"skerry.internal/internal/units"
@@ -39,13 +41,18 @@ type submission struct {
 
 // applyOptions copies valid options into the launch and the record.
 func (s *Services) applyOptions(ctx context.Context, sub submission) error {
-	if err := s.applyResources(sub); err != nil {
-		return err
+	err := cmp.Or(s.applyResources(sub), s.applyConcurrency(sub))
+	if err == nil {
+		err = s.applyAttachments(ctx, sub)
 	}
-	if err := s.applyConcurrency(sub); err != nil {
-		return err
+	if p, ok := errors.AsType[*problem.Error](err); ok {
+		for name := range strings.SplitSeq(sub.header.Get(skerryv1.HeaderDefaulted), ",") {
+			if name != "" && strings.EqualFold(p.Field, sub.prefix+strings.ReplaceAll(name, "_", "")) {
+				p.Message += " (the value comes from the agent's defaults)"
+			}
+		}
 	}
-	return s.applyAttachments(ctx, sub)
+	return err
 }
 
 func (s *Services) applyConcurrency(sub submission) error {

@@ -27,6 +27,9 @@ func CleanPath(field, p string) (string, error) {
 		if rest, ok := strings.CutPrefix(p, "/workspace"); ok && (rest == "" || rest[0] == '/') {
 			return "", outside(field, "path is absolute; name it relative to the workspace: "+strings.TrimLeft(rest, "/"))
 		}
+		if strings.HasPrefix(p, "/data/") {
+			return "", outside(field, "path is absolute, and only commands can reach volumes")
+		}
 		return "", outside(field, "path is absolute")
 	}
 	for name := range strings.SplitSeq(p, "/") {

@@ -79,6 +79,8 @@ func edit(d *skerryv1.AgentDefaults, req *skerryv1.SetAgentDefaultsRequest) erro
 		switch field := cmp.Or(fields.ByTextName(strings.ReplaceAll(name, "-", "_")), fields.ByJSONName(name)); {
 		case name == "all":
 			d.Reset()
+		case name == "volume": // the CLI's flag
+			d.Volumes = nil
 		case field == nil:
 			return problem.Invalid(fmt.Sprintf("unset[%d]", i), "use concurrent, live, persistent_home, checkpoint_every, cpus, memory, shm, volumes or all", "%.64q is not a default", name)
 		default:

@@ -26,7 +26,7 @@ func From(err error) *problem.Error {
 // Unreachable reports that a runner is not connected.
 func Unreachable(runner string) *problem.Error {
 	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable,
-		"repeat the call when the runner is up again (skerry runner list)", "runner %q is not connected", runner).Retry()
+		"repeat the call when the runner is up again (skerry runner list); if it is lost, an admin can reassign a replicated workspace", "runner %q is not connected", runner).Retry()
 }
 
 // RunnerGone reports whether err says that a runner cannot be asked.

@@ -205,7 +205,11 @@ func (q *Queue) WaitingFor(id string) string {
 		lacks = append(lacks, fmt.Sprintf("%s of memory (%s of %s available)", resources.Size(e.Memory), resources.Size(have.Memory), resources.Size(q.capacity.Memory)))
 	}
 	if !e.within(have) && e.within(q.free()) {
-		lacks = append(lacks, "an older request that goes first")
+		older := "an older request that goes first"
+		if oldest := q.waiting[0]; oldest.family == e.family { // other families' ids stay private
+			older += " unless you cancel it: " + oldest.ID
+		}
+		lacks = append(lacks, older)
 	}
 	return strings.Join(lacks, " and ")
 }

@@ -85,7 +85,7 @@ func callTool(ctx context.Context, a *app, name string, arguments json.RawMessag
 	}
 	switch text := strings.Join(blocks, "\n"); {
 	case res.IsError:
-		return errors.New(text)
+		return errors.New(strings.ReplaceAll(text, "\n", "; "))
 	case a.json:
 		return json.NewEncoder(a.stdout).Encode(res.StructuredContent)
 	default:

@@ -164,6 +164,9 @@ func npuResult(a *app) *cobra.Command {
 					rows = append(rows, []string{fmt.Sprint(f.Size), f.Path})
 				}
 				err = a.table(rows)
+				if len(res.Job.GetExecution().GetOverlapping()) > 0 {
+					_, _ = fmt.Fprintln(a.stderr, "other executions ran at the same time and may have written some of these")
+				}
 				if res.Truncated {
 					_, _ = fmt.Fprintf(a.stderr, "the first %d files; there are more\n", len(res.Files))
 				}

@@ -21,7 +21,7 @@ func (a *app) warnStale(running []string) {
 // warnUnfinished reports files and processes that were active when a command ended.
 func (a *app) warnUnfinished(e *skerryv1.Execution) {
 	if files := unstableText(e.Snapshot); files != "" {
-		_, _ = fmt.Fprintf(a.stderr, "skerry: still being written, so not updated in the snapshot: %s\n", files)
+		_, _ = fmt.Fprintf(a.stderr, "skerry: note: still being written by another execution, so not updated in the snapshot: %s\n", files)
 	}
 	if n := e.GetVerdict().GetLeftoverProcesses(); n > 0 {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: leftover background processes killed: %d; to keep one running, start it with --background --concurrent\n", n)

@@ -50,9 +50,14 @@ func originColumns(o *skerryv1.FileOrigin) (by, with string) {
 	case len(o.GetOverlapping()) > 0:
 		var ids, commands []string
 		for _, e := range o.Overlapping {
-			ids, commands = append(ids, e.ExecutionId), append(commands, commandText(e.Command))
+			if ids = append(ids, e.ExecutionId); e.Command != nil {
+				commands = append(commands, commandText(e.Command))
+			}
 		}
-		return "uncertain; overlapping: " + strings.Join(ids, ", "), strings.Join(commands, ", ")
+		if kind := r.GetRevision().GetSourceKind(); kind != "execution" && kind != "checkpoint" {
+			ids = append(ids, kind+" "+r.GetRevision().GetSource())
+		}
+		return "uncertain; overlapping: " + strings.Join(ids, ", "), display.OrDash(strings.Join(commands, ", "))
 	case e != nil:
 		with = commandText(e.Command)
 		if use := e.Environment; use != nil {
