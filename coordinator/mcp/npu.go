@@ -40,7 +40,7 @@ type jobArgs struct {
 	Cursor      uint64 `json:"cursor,omitempty" jsonschema:"For logs: next_cursor of the previous page. Default: 0."`
 	Wait        uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"For submit and status: milliseconds to wait for completion. Default: 0."`
 	Key         string `json:"idempotency_key,omitempty" bytes:"128" jsonschema:"For submit: repeating a call with the same key does not start another job."`
-	Devices     uint32 `json:"devices,omitempty" jsonschema:"For submit: number of devices. Default: set by the workload."`
+	Devices     uint32 `json:"chips,omitempty" jsonschema:"For submit: number of devices. Default: set by the workload."`
 	launchArgs
 }
 

@@ -30,7 +30,7 @@ var knownTools = map[string]string{
 	"declare_artifact":      "base_version_id description name path paths",
 	"list_artifacts":        "cursor",
 	"read_artifact":         "artifact_id limit name offset version",
-	"copy_artifact":         "artifact_id if_exists name path version",
+	"copy_artifact":         "artifact_id concurrent if_exists name path version",
 	"timer_create":          "after_ms at execution_id message",
 	"timer_list":            "",
 	"timer_cancel":          "timer_id",
@@ -43,7 +43,7 @@ var knownTools = map[string]string{
 	"environment_rollback":  "environmentId revision_id",
 	"environment_export":    "environmentId format revision_id",
 	"environment_delete":    "environmentId",
-	"run_npu_job":           "checkpoint_every concurrent config_path cpus cursor environment_id idempotency_key job_id memory operation persistent_home shm volumes wait_ms workload_id",
+	"run_npu_job":           "checkpoint_every chips concurrent config_path cpus cursor environment_id idempotency_key job_id memory operation persistent_home shm volumes wait_ms workload_id",
 	"environment_ship":      "environmentId idempotency_key runner_id wait_ms",
 }
 

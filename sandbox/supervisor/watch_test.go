@@ -93,7 +93,7 @@ func TestWaitOutlastsALackOfDescriptors(t *testing.T) {
 func TestWaitNoticesAnUnlockWithoutAnEvent(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	lock, err := os.Create(filepath.Join(dir, lockFile))
+	lock, err := os.Create(filepath.Join(dir, specFile))
 	if err != nil {
 		t.Fatal(err)
 	}
