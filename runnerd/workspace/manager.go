@@ -149,7 +149,7 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 		return w, nil
 	}
 	w := &Workspace{ID: r.ID, Agent: r.Agent, UID: -1, GID: -1, dir: filepath.Join(m.dir, r.ID), manager: m,
-		lane: lane{most: m.cfg.MaxQueue}, repair: make(chan struct{}), tried: make(chan struct{}), epoch: r.Epoch, state: r.State, detail: r.Detail}
+		lane: lane{most: m.cfg.MaxQueue}, repair: make(chan (<-chan struct{})), tried: make(chan struct{}), epoch: r.Epoch, state: r.State, detail: r.Detail}
 	if m.cfg.UIDs > 0 {
 		uid, err := m.journal.AgentUID(ctx, r.Agent, m.cfg.FirstUID, m.cfg.UIDs)
 		if err != nil {

@@ -7,7 +7,7 @@ import "context"
 // The writer's next Commit answers the Repair.
 func (w *Workspace) AwaitRepair(ctx context.Context) bool {
 	select {
-	case w.repair <- struct{}{}:
+	case w.repair <- w.commitTried():
 		return true
 	case <-ctx.Done():
 		return false
@@ -26,9 +26,8 @@ func (w *Workspace) Repair(ctx context.Context) error {
 		return err
 	}
 	defer ticket.Release()
-	tried := w.commitTried()
 	select {
-	case <-w.repair:
+	case tried := <-w.repair:
 		return w.afterRetry(ctx, tried)
 	case <-ticket.admitted:
 	case <-ctx.Done():
@@ -37,7 +36,7 @@ func (w *Workspace) Repair(ctx context.Context) error {
 	lock := w.LockCommits()
 	defer lock.Release()
 	select {
-	case <-w.repair:
+	case tried := <-w.repair:
 		return w.afterRetry(ctx, tried)
 	case <-lock.admitted:
 		_, err := w.Commit(ctx, "repair:")

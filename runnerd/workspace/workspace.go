@@ -34,8 +34,9 @@ type Workspace struct {
 	lane    lane
 	// committing is the queue of LockCommits.
 	committing lane
-	// repair hands a Repair over to a writer whose commit failed.
-	repair chan struct{}
+	// repair hands a Repair over to a writer whose commit failed. The writer sends
+	// the channel that its next try closes.
+	repair chan (<-chan struct{})
 	// tally of what the directory takes of the disk.
 	tally diskquota.Tally
 	// aside: the directory, head and record now belong to a later epoch.
