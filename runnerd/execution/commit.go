@@ -11,18 +11,28 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-// commit retries until it succeeds or the engine closes. Between tries the
-// workspace waits for a repair; that may take long, so that it gives the slot
-// back first: a few such workspaces must not keep all others waiting.
-func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspace.Committed, bool) {
-	id, lock := x.record.Id, x.w.LockCommits()
+// complete commits and records an execution's end. No other commit comes between
+// the two, so that after a crash the latest commits still name the execution.
+func (e *Engine) complete(x *live, exit supervisor.Exit, freeSlot func()) {
+	lock := x.w.LockCommits()
 	defer lock.Release()
 	if lock.Position() > 0 { // its holder may be waiting for a repair
 		freeSlot()
 	}
 	if lock.Wait(e.ctx) != nil {
-		return workspace.Committed{}, false
+		return
 	}
+	if committed, ok := e.commit(x, exit, freeSlot); ok {
+		e.cfg.step("committed")
+		e.finish(x, overQuota(exit, committed), committed)
+	}
+}
+
+// commit retries until it succeeds or the engine closes. Between tries the
+// workspace waits for a repair; that may take long, so that it gives the slot
+// back first: a few such workspaces must not keep all others waiting.
+func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspace.Committed, bool) {
+	id := x.record.Id
 	for {
 		c, err := x.w.Commit(e.ctx, "execution:"+id)
 		if err == nil {

@@ -72,3 +72,21 @@ func TestI1OneRepairCompletesAllOverlappingExecutions(t *testing.T) {
 		}
 	}
 }
+
+func TestNoCommitComesBetweenAnEndAndItsRecord(t *testing.T) {
+	b := newBed(t)
+	locked := false
+	b.engine.cfg.Step = func(step string) {
+		if step == "recorded" {
+			other := b.w.LockCommits()
+			locked = other.Position() > 0
+			other.Release()
+		}
+	}
+	id := b.acceptAll(t, true)[0]
+	b.recover(t)
+	_, err := b.engine.AwaitEnd(t.Context(), "a", id)
+	if b.engine.Close(); err != nil || !locked {
+		t.Errorf("locked: %v, %v", locked, err)
+	}
+}

@@ -234,9 +234,7 @@ func (e *Engine) runLost(x *live) {
 	}
 	exit := supervisor.Exit{Kind: supervisor.KindLost, Ended: e.cfg.Now(),
 		Detail: "the host was restarted, or the execution's records removed or copied, before the end was committed; its outcome is unknown"}
-	if committed, ok := e.commit(x, exit, func() {}); ok {
-		e.finish(x, exit, committed)
-	}
+	e.complete(x, exit, func() {})
 }
 
 // abandoned ends the sandbox of an execution whose directory somebody removed.

@@ -42,10 +42,7 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 		e.cfg.step("ended")
 		e.launcher.Release(x.record.Id)
 		e.cfg.step("released")
-		if committed, ok := e.commit(x, exit, x.free); ok {
-			e.cfg.step("committed")
-			e.finish(x, overQuota(exit, committed), committed)
-		}
+		e.complete(x, exit, x.free)
 	case turnClosed:
 	}
 }
