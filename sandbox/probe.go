@@ -113,9 +113,16 @@ func (p *prober) leavesBoundingSet(ctx context.Context) bool {
 	return p.try(ctx, append(args[:len(args)-1], "grep", "-q", "^CapBnd:.*[1-9a-f]", "/proc/self/status")) == nil
 }
 
-// base is the least sandbox that can run something.
+// base is the least sandbox that can run something. It does not bind /, which
+// fails if any of the host's mounts disappears meanwhile.
 func (p *prober) base(extra ...string) []string {
-	args := []string{"--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--as-pid-1", "--die-with-parent", "--cap-drop", "ALL", "--ro-bind", "/", "/"}
+	args := []string{"--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--as-pid-1", "--die-with-parent", "--cap-drop", "ALL", "--setenv", "PATH", "/usr/bin:/bin"}
+	for _, dir := range p.host.system.Dirs {
+		args = append(args, "--ro-bind", dir, dir)
+	}
+	for name, target := range p.host.system.Links {
+		args = append(args, "--symlink", target, "/"+name)
+	}
 	return append(append(args, extra...), "--", "true")
 }
 

@@ -26,6 +26,13 @@ func TestProbeThisHost(t *testing.T) {
 	}
 }
 
+func TestProbeIgnoresUnrelatedHostMounts(t *testing.T) {
+	bwrap := brokenBwrap(t, "bind / / ", "Unable to apply mount flags")
+	if r := openHost(t, func(c *Config) { c.Bwrap = bwrap }).Report(); !r.Tier.AtLeast(TierBase) {
+		t.Error(r)
+	}
+}
+
 // brokenBwrap is bubblewrap with a defect: it fails where its options match.
 func brokenBwrap(t *testing.T, pattern, message string) string {
 	t.Helper()

@@ -117,7 +117,9 @@ func (c *cluster) startAsIs(ctx context.Context, n *node) error {
 	}
 	return await(ctx, n.Name+" to answer", func() error {
 		if !n.Process.alive() {
-			return fmt.Errorf("%w; see %s", errHopeless, n.log())
+			text, _ := os.ReadFile(n.log())
+			text = bytes.TrimSpace(text)
+			return fmt.Errorf("%w: %s; see %s", errHopeless, text[bytes.LastIndexByte(text, '\n')+1:], n.log())
 		}
 		return healthy(ctx, n.Metrics)
 	})

@@ -73,7 +73,8 @@ func Require(t testing.TB, missing error) {
 }
 
 var probeBwrap = sync.OnceValue(func() error {
-	out, err := exec.Command("bwrap", "--ro-bind", "/", "/", "--unshare-pid", "--unshare-user", "--as-pid-1", "--proc", "/proc", "true").CombinedOutput()
+	out, err := exec.Command("bwrap", "--ro-bind", "/usr", "/usr", "--ro-bind", "/bin", "/bin", "--ro-bind", "/lib", "/lib", "--ro-bind-try", "/lib64", "/lib64",
+		"--unshare-pid", "--unshare-user", "--as-pid-1", "--proc", "/proc", "true").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("bubblewrap can't make a sandbox here: %w: %s", err, out)
 	}
