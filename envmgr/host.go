@@ -16,6 +16,18 @@ const (
 	ResultFile = "result.json"
 )
 
+// Caches of a step that writes the prefix.
+const (
+	// ArchivesDir has package archives, each named by its SHA-256 in hex. It is
+	// read-only, cannot be listed, and may be missing.
+	ArchivesDir = "/run/skerry-archives"
+	// DownloadsDir, below ScratchDir, is where a step may leave archives under any
+	// name. The runner hashes them and adds them to ArchivesDir.
+	DownloadsDir = "downloads"
+	// IndexDir, below ScratchDir, is for channel indexes; see Step.KeepsIndex.
+	IndexDir = "index"
+)
+
 // MaxResult bounds a step's ResultFile.
 const MaxResult = 16 << 20
 
@@ -31,6 +43,8 @@ type Step struct {
 	Wheels []Wheel
 	// WritesPrefix: the prefix is writable; else it is read-only.
 	WritesPrefix bool
+	// KeepsIndex passes IndexDir on to the environment's next change. It may be lost.
+	KeepsIndex bool
 	// Tools is a revision whose prefix is seen at ToolsDir; "" for none.
 	Tools string
 	// Hosts that may be reached, each "name:port" or "address:port". None: there

@@ -42,6 +42,9 @@ type Sources struct {
 	Offline      bool              `json:"offline,omitempty"`
 	// Hosts that the tool must reach for this.
 	Hosts []string `json:"hosts,omitempty"`
+	// SiteHosts are those of Hosts that the operator or the host's tool configuration
+	// chose. They may have private addresses.
+	SiteHosts []string `json:"site_hosts,omitempty"`
 }
 
 // StepResult is the ResultFile of every step that a Manager plans.
@@ -53,6 +56,8 @@ type StepResult struct {
 	// Packages, of a checking step: all that the prefix has.
 	Packages []Package `json:"packages,omitempty"`
 	Platform *Platform `json:"platform,omitempty"`
+	// Variables, of a checking step: what the activation scripts set.
+	Variables map[string]string `json:"variables,omitempty"`
 	// Fetched, of a making step: where packages came from.
 	Fetched []Package `json:"fetched,omitempty"`
 }

@@ -85,6 +85,9 @@ type Revision struct {
 	Manager   string    `json:"manager"`
 	// Change is what was asked for, checked and with every default filled in.
 	Change Change `json:"change"`
+	// Specs are all packages requested so far, including this change. They are set
+	// before Manager.Plan is called, and are the input to every solve.
+	Specs []Spec `json:"specs,omitempty"`
 	// Key is the request's idempotency key, KeyHash of what was asked with it.
 	Key     string `json:"key,omitempty"`
 	KeyHash string `json:"key_hash,omitempty"`
@@ -105,8 +108,20 @@ type Revision struct {
 	Files    int64             `json:"files,omitempty"`
 	Bytes    int64             `json:"bytes,omitempty"`
 	Pinned   bool              `json:"pinned,omitempty"`
+	// Variables are what the prefix's activation scripts set.
+	Variables map[string]string `json:"variables,omitempty"`
 	// Imported revisions came with a workspace and may not suit this host.
 	Imported bool `json:"imported,omitempty"`
+}
+
+// Spec is a package as it was requested.
+type Spec struct {
+	// Manager is the layer: pip (also for uv), conda or cran.
+	Manager string `json:"manager"`
+	// Name is normalized like Package.Name.
+	Name string `json:"name"`
+	// Text is in the manager's syntax, such as "numpy>=2".
+	Text string `json:"text"`
 }
 
 // Change is a request in its checked form.
@@ -122,6 +137,10 @@ type Change struct {
 	SkipImport bool `json:"skip_import,omitempty"`
 	// OnlyBinary refuses to build packages from source.
 	OnlyBinary bool `json:"only_binary,omitempty"`
+	// Constraints limit the versions that pip chooses, without requesting packages.
+	Constraints []string `json:"constraints,omitempty"`
+	// Pip is installed on top of this conda change, in the same revision.
+	Pip *Change `json:"pip,omitempty"`
 	// Lock to rebuild from.
 	Lock *Lock `json:"lock,omitempty"`
 	// Ship is the revision of another runner that it brings.
@@ -135,6 +154,12 @@ type Wheel struct {
 	Name   string `json:"name"` // its file name, which says what it is
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
+	// Project is set if the file is an archive of this workspace directory.
+	Project string `json:"project,omitempty"`
+	// Editable projects are imported from the workspace when a command runs.
+	Editable bool `json:"editable,omitempty"`
+	// Extras to install, separated by commas.
+	Extras string `json:"extras,omitempty"`
 }
 
 // StepRecord is one step of building a revision.
