@@ -93,6 +93,7 @@ func (s *Service) sources(ctx context.Context, m Manager, rev Revision) (Sources
 		}
 		all.Index, all.ExtraIndexes, all.FindLinks = more.Index, more.ExtraIndexes, more.FindLinks
 		all.Hosts = append(all.Hosts, more.Hosts...)
+		all.SiteHosts = append(all.SiteHosts, more.SiteHosts...)
 	}
 	slices.Sort(all.Hosts)
 	all.Hosts = slices.Compact(all.Hosts)

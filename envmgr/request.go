@@ -25,6 +25,12 @@ type CreateRequest struct {
 	Channels []string
 	IndexURL string
 	Key      string
+
+	// Later fields are omitted when empty, so stored idempotency hashes stay valid.
+
+	// Packages and Wheels are installed in the first revision.
+	Packages []string `json:",omitempty"`
+	Wheels   []Wheel  `json:",omitempty"`
 }
 
 // ChangeRequest asks for another revision of an environment.
@@ -90,7 +96,7 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 		return none(Refuse(Invalid, "python", "leave it out", "the base or the lock says which Python it is"))
 	}
 	env := Environment{Agent: c.Agent, Name: req.Name, Language: req.Language, Shared: req.Shared}
-	rev := Revision{Operation: OpCreate, Change: Change{Python: req.Python, Channels: req.Channels, IndexURL: req.IndexURL}}
+	rev := Revision{Operation: OpCreate, Change: Change{Python: req.Python, Packages: req.Packages, Wheels: req.Wheels, Channels: req.Channels, IndexURL: req.IndexURL}}
 	switch {
 	case req.Base != "" && req.Lock != nil:
 		return none(Refuse(Invalid, "base", "leave one out", "a base and a lock are both given"))
@@ -218,7 +224,7 @@ func (s *Service) checkChange(ctx context.Context, m Manager, rev *Revision) err
 		return err
 	}
 	var err error
-	if needs {
+	if n > 0 {
 		if c.Packages, err = checkPackages(m, rev.Operation, c.Packages); err != nil {
 			return err
 		}
