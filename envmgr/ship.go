@@ -24,6 +24,10 @@ type Shipment struct {
 	Tools    map[string]string `json:"tools,omitempty"`
 	Platform Platform          `json:"platform"`
 	Name     string            `json:"name"`
+	// Specs, Channels and Variables are the revision's.
+	Specs     []Spec            `json:"specs,omitempty"`
+	Channels  []string          `json:"channels,omitempty"`
+	Variables map[string]string `json:"variables,omitempty"`
 	// Source says how to read it, as the Fetcher understands it; forgotten at the end.
 	Source []byte `json:"source,omitempty"`
 	// Moved are the bytes that came for it, by Route.
@@ -47,18 +51,19 @@ func (s *Service) Offer(ctx context.Context, c Caller, environment, revision str
 	if rev.State != Ready {
 		return Shipment{}, Refuse(NotReady, "revisionId", "choose one that is ready, see skerry env history", "the revision is %s", rev.State)
 	}
+	specs, err := s.recordedSpecs(ctx, env.Language, rev)
 	return Shipment{From: rev.ID, Origin: env.ID, Tree: rev.Digest, Manager: env.Manager, Language: env.Language, Packages: rev.Packages, Tools: rev.Tools,
-		Platform: rev.Platform, Name: env.Name}, nil
+		Platform: rev.Platform, Name: env.Name, Specs: specs, Channels: rev.Channels, Variables: rev.Variables}, err
 }
 
 // hasAlready tells whether an environment's head has this very content, and nothing
 // is under way that would change that.
-func (s *Service) hasAlready(ctx context.Context, env Environment, tree string) (Revision, bool) {
+func (s *Service) hasAlready(ctx context.Context, env Environment, ship Shipment) (Revision, bool) {
 	if env.Head == "" || s.changing(env.ID) {
 		return Revision{}, false
 	}
 	head, err := s.records.Revision(ctx, env.Head)
-	return head, err == nil && head.Digest == tree
+	return head, err == nil && head.Digest == ship.Tree && (len(head.Specs) == 0 || len(ship.Specs) == 0 || slices.Equal(head.Specs, ship.Specs))
 }
 
 // Adopt begins a change that makes a shipped revision the head of the environment
@@ -66,7 +71,8 @@ func (s *Service) hasAlready(ctx context.Context, env Environment, tree string) 
 // the name that it has there.
 func (s *Service) Adopt(ctx context.Context, c Caller, ship Shipment, name, key string) (Environment, Revision, error) {
 	asked := ship
-	asked.Source = nil // it differs each time
+	asked.Source = nil                                           // it differs each time
+	asked.Specs, asked.Channels, asked.Variables = nil, nil, nil // From implies them
 	hash, err := hashOf([]any{asked, name})
 	if err != nil {
 		return Environment{}, Revision{}, err
@@ -87,7 +93,7 @@ func (s *Service) Adopt(ctx context.Context, c Caller, ship Shipment, name, key 
 	}
 	if env.ID == "" {
 		env.Manager = m.Name()
-	} else if head, there := s.hasAlready(ctx, env, ship.Tree); there {
+	} else if head, there := s.hasAlready(ctx, env, ship); there {
 		return env, head, nil
 	}
 	return s.begin(ctx, env, Revision{Operation: OpShip, Manager: m.Name(), Key: key, KeyHash: hash, Change: Change{SkipImport: true, Ship: &ship}})
@@ -97,7 +103,7 @@ func (s *Service) Adopt(ctx context.Context, c Caller, ship Shipment, name, key 
 // that looks at it: the same, or another for the language, as nothing is installed.
 // What has its own interpreter needs none of the manager's tools.
 func (s *Service) adopter(ctx context.Context, ship Shipment) (Manager, error) {
-	if !(StepResult{Packages: ship.Packages, Tools: ship.Tools, Platform: &ship.Platform}).sane() || ship.Tree == "" || ship.Origin == "" {
+	if !(StepResult{Packages: ship.Packages, Tools: ship.Tools, Platform: &ship.Platform}).sane() || !saneSpecs(ship.Specs) || ship.Tree == "" || ship.Origin == "" {
 		return nil, Refuse(Invalid, "record", "ship it again", "the record of the revision is not as it should be")
 	}
 	if err := ship.Platform.check(); err != nil {

@@ -11,6 +11,9 @@ import (
 
 // steps runs all steps of a change and takes over what they tell.
 func (s *Service) steps(ctx context.Context, env Environment, rev *Revision, parent *Revision) error {
+	if err := s.setSpecs(ctx, env, rev, parent); err != nil {
+		return err
+	}
 	steps, err := s.plan(ctx, env, *rev, parent)
 	if err != nil {
 		return err
@@ -37,25 +40,8 @@ func (s *Service) steps(ctx context.Context, env Environment, rev *Revision, par
 		}
 	}
 	rev.Packages = traced(rev.Packages, fetched, parent)
-	if rev.Change.Lock != nil {
-		askedAs(rev.Packages, *rev.Change.Lock)
-	}
+	rev.settleSpecs(fetched)
 	return nil
-}
-
-// askedAs takes over from a lock what was asked for by name: to a tool, all of it is.
-func askedAs(packages []Package, l Lock) {
-	asked := map[[2]string]bool{}
-	for _, layer := range l.Layers {
-		for _, p := range layer.Packages {
-			asked[[2]string{layer.Manager, p.Name}] = p.Requested
-		}
-	}
-	for i, p := range packages {
-		if was, ok := asked[[2]string{p.Manager, p.Name}]; ok {
-			packages[i].Requested = was
-		}
-	}
 }
 
 // step runs one step and reads what it left.

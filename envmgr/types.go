@@ -88,6 +88,8 @@ type Revision struct {
 	// Specs are all packages requested so far, including this change. They are set
 	// before Manager.Plan is called, and are the input to every solve.
 	Specs []Spec `json:"specs,omitempty"`
+	// Channels are the URLs of the conda channels used so far, by priority.
+	Channels []string `json:"channels,omitempty"`
 	// Key is the request's idempotency key, KeyHash of what was asked with it.
 	Key     string `json:"key,omitempty"`
 	KeyHash string `json:"key_hash,omitempty"`
@@ -190,6 +192,8 @@ type Package struct {
 	Source string `json:"source,omitempty"`
 	URL    string `json:"url,omitempty"`
 	SHA256 string `json:"sha256,omitempty"`
+	// MD5 is set only in conda locks that have no SHA-256.
+	MD5 string `json:"md5,omitempty"`
 	// Requested by name, not only needed by another.
 	Requested bool `json:"requested,omitempty"`
 }
