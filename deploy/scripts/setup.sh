@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | race | lint | vmtest | vmtest-arm64]   (default: test)
+# Usage: setup.sh [demo | test | race | long | lint | vmtest | vmtest-arm64]   (default: test)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -60,11 +60,11 @@ for_vmtest_arm64() {
 
 case $goal in
 demo) for_demo ;;
-test | race) for_test ;;
+test | race | long) for_test ;;
 lint) for_lint ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | race | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | race | long | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -153,6 +153,22 @@ conda_tool() { # directory, what it has when it is there, packages
 }
 conda_tool python3.6 bin/pip python=3.6 pip=21.3
 conda_tool micromamba bin/micromamba 'micromamba>=2'
+
+# Real conda packages and wheels. The copy of the script marks a complete download.
+packages() {
+	local script=deploy/scripts/testpackages.py to=$tools/packages
+	! cmp -s $script $to/testpackages.py || return 0
+	need_root the test packages
+	echo "setup: downloading test packages to $to"
+	"${sudo[@]}" rm -rf $to &&
+		"${sudo[@]}" /usr/bin/python3 $script $tools/micromamba/bin/micromamba $to &&
+		"${sudo[@]}" cp $script $to
+}
+if ! packages; then
+	echo "setup: the test packages could not be downloaded; their tests are left out" >&2
+	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+fi
+[ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
 
 # What the tests of clients run: wheels and packages of Node, at locked versions.
 clients() {
