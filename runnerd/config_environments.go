@@ -1,6 +1,7 @@
 package runnerd
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -39,6 +40,8 @@ type Environments struct {
 	Offline bool `yaml:"offline"`
 	// Python package indexes allowed besides those of the presets.
 	AllowIndexes []string `yaml:"allow_indexes"`
+	// Hosts that pip and uv may install git URLs from, as host or host:port. Write http://host for one without TLS.
+	AllowGitHosts []string `yaml:"allow_git_hosts"`
 	// Additional host:port pairs that installs may reach, for indexes that serve their files from another host.
 	ExtraHosts []string `yaml:"extra_hosts"`
 	// Directories of wheels, below sandbox.read_only.
@@ -67,7 +70,7 @@ type EnvironmentLimits struct {
 }
 
 func defaultEnvironments() Environments {
-	return Environments{Enabled: true, Python: "/usr/bin/python3", R: "/usr/bin/R", Preset: pip.Official, AllowChannels: []string{}, AllowIndexes: []string{}, ExtraHosts: []string{}, FindLinks: []string{},
+	return Environments{Enabled: true, Python: "/usr/bin/python3", R: "/usr/bin/R", Preset: pip.Official, AllowChannels: []string{}, AllowIndexes: []string{}, AllowGitHosts: []string{}, ExtraHosts: []string{}, FindLinks: []string{},
 		Timeout: config.Duration(2 * 60 * 60 * 1e9), PerAgent: 64, Queue: 8, KeepRevisions: 20, Limits: EnvironmentLimits{Bytes: 100 << 30, Entries: 5_000_000}}
 }
 
@@ -80,7 +83,7 @@ func (e Environments) validate(sandbox Sandbox) error {
 			return &config.FieldError{Field: "environments." + field, Problem: "is not an absolute path", Remedy: "give the program's path, such as /usr/bin/python3"}
 		}
 	}
-	if err := e.validateConda(sandbox); err != nil {
+	if err := cmp.Or(e.validateConda(sandbox), e.validateGitHosts()); err != nil {
 		return err
 	}
 	for field, repository := range map[string]string{"cran": e.CRAN, "bioconductor": e.Bioconductor} {
@@ -103,6 +106,20 @@ func (e Environments) validate(sandbox Sandbox) error {
 	}
 	if c := e.Limits.CPUs; c != 0 && !(c >= leastCPUs && c <= mostCPUs) || e.Limits.Memory != 0 && e.Limits.Memory < leastMemory {
 		return &config.FieldError{Field: "environments.limits", Problem: "cpus or memory is out of range", Remedy: "use 0 for no limit"}
+	}
+	return nil
+}
+
+func (e Environments) validateGitHosts() error {
+	for i, entry := range e.AllowGitHosts {
+		origin, err := pip.GitOrigin(entry)
+		if err == nil {
+			_, host, _ := strings.Cut(origin, "://")
+			_, err = egress.ParseRule(host)
+		}
+		if err != nil {
+			return &config.FieldError{Field: fmt.Sprintf("environments.allow_git_hosts[%d]", i), Problem: err.Error(), Remedy: "use a form such as git.example or git.example:8443"}
+		}
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func (d *Daemon) openEnvironments(ctx context.Context) (err error) {
 // managers are those that this host is configured for, in the order in which
 // they are tried for a language. shown are directories that sandboxes see.
 func (e Environments) managers(shown []string) []envmgr.Manager {
-	base := pip.Config{Interpreter: e.Python, Preset: e.Preset, AllowIndexes: e.AllowIndexes, ExtraHosts: e.ExtraHosts, FindLinks: e.FindLinks,
+	base := pip.Config{Interpreter: e.Python, Preset: e.Preset, AllowIndexes: e.AllowIndexes, GitHosts: e.AllowGitHosts, ExtraHosts: e.ExtraHosts, FindLinks: e.FindLinks,
 		Offline: e.Offline, Timeout: e.Timeout.D()}
 	all := []envmgr.Manager{pip.New(base)}
 	if e.UV != "" {

@@ -33,6 +33,8 @@ type Config struct {
 	Preset string
 	// AllowIndexes are further indexes that agents may name; "*": any by https.
 	AllowIndexes []string
+	// GitHosts may be named in git URLs; see GitOrigin.
+	GitHosts []string
 	// ExtraHosts may be reached beside those of the index, each "host:port".
 	ExtraHosts []string
 	// FindLinks are directories with wheels that sandboxes see. Offline: nothing else
@@ -81,7 +83,7 @@ func (m *Manager) Available(ctx context.Context) error {
 
 // Check implements envmgr.Manager.
 func (m *Manager) Check(field string, packages []string, op envmgr.Operation) ([]string, error) {
-	check := Requirement
+	check := m.checkEntry
 	if op == envmgr.OpUninstall {
 		check = Name
 	}
@@ -102,6 +104,11 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 		at := fmt.Sprintf("%s.packages[%d]", field, i)
 		if !plainName.MatchString(p.Name) || !versionPattern.MatchString(p.Version) || p.SHA256 != "" && !digestPattern.MatchString(p.SHA256) {
 			return envmgr.Refuse(envmgr.Invalid, at, "give a file that skerry env export wrote", "%.80q %.80q is not a package with its version", p.Name, p.Version)
+		}
+		if p.Source == gitSource {
+			if err := m.checkLockedGit(at, p); err != nil {
+				return err
+			}
 		}
 		if p.Source == "workspace" {
 			return envmgr.Refuse(envmgr.Invalid, at, "install the wheel again, or ship the environment", "%.80q came from a workspace, which a lock does not have", p.Name)

@@ -68,10 +68,25 @@ func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources,
 		}
 		s.Hosts = append(s.Hosts, host)
 	}
-	s.Hosts = append(s.Hosts, m.cfg.ExtraHosts...)
-	slices.Sort(s.Hosts)
-	s.Hosts = slices.Compact(s.Hosts)
+	if c.IndexURL == "" || m.operatorChose(c.IndexURL) {
+		s.SiteHosts = slices.Clone(s.Hosts)
+	}
+	for _, origin := range m.gitOrigins() {
+		_, host, _ := strings.Cut(origin, "://")
+		s.SiteHosts = append(s.SiteHosts, host)
+	}
+	s.SiteHosts = sortedSet(s.SiteHosts)
+	s.Hosts = sortedSet(s.Hosts, s.SiteHosts, m.cfg.ExtraHosts)
 	return s, nil
+}
+
+// operatorChose reports whether the configuration names this index.
+func (m *Manager) operatorChose(index string) bool {
+	return sameURL(Presets[m.cfg.Preset], index) || slices.ContainsFunc(m.cfg.AllowIndexes, func(allowed string) bool { return sameURL(allowed, index) })
+}
+
+func sortedSet(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
 }
 
 // checkVersion refuses a version of Python that the host's interpreter is not.

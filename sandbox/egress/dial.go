@@ -85,7 +85,7 @@ func (g *Gateway) resolve(ctx context.Context, p *Policy, t target) ([]netip.Add
 		if kind == "" && own[addr] {
 			kind = ownKind
 		}
-		if kind == "" || p.lists(addr, t.port) {
+		if kind == "" || g.cfg.Site.permits(p, t, addr, kind) {
 			out = append(out, addr)
 			continue
 		}

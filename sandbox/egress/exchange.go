@@ -39,6 +39,9 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 	p := x.s.policy
 	r := judge(p, q.target)
 	if r == nil {
+		r = x.s.g.cfg.Site.checkSiteAddress(p, q.target)
+	}
+	if r == nil {
 		r = x.s.overBytes()
 	}
 	if r != nil {

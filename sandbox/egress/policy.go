@@ -11,6 +11,9 @@ import (
 type Policy struct {
 	Name  string
 	Allow []Rule
+	// Site names those hosts of Allow that may have non-public addresses. Link-local
+	// and metadata addresses, and those in Site.Deny, are still refused.
+	Site []Rule
 	// Headers that the gateway adds, each for the targets that its rule names.
 	Headers []Header
 	// MaxConnections at once of one execution.
