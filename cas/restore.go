@@ -35,6 +35,8 @@ type RestoreOptions struct {
 	// CloneFrom is a directory with similar content, whose large files are reflinked
 	// where possible and then verified. The default is the directory being replaced.
 	CloneFrom string
+	// Pool, if set, shares files with other read-only trees. It excludes CacheKey.
+	Pool *FilePool
 }
 
 // RestoreResult counts what was made.
@@ -81,6 +83,9 @@ func (s *Store) restore(ctx context.Context, tree Digest, dest string, o Restore
 		if int64(id) < -1 || int64(id) >= math.MaxUint32 {
 			return RestoreResult{}, fmt.Errorf("%s %d: give one from 0 to %d, or -1 to leave it to the system: %w", field, id, uint32(math.MaxUint32-1), ErrInvalid)
 		}
+	}
+	if o.Pool != nil && o.CacheKey != "" {
+		return RestoreResult{}, fmt.Errorf("restore of shared files with a stat cache: %w", ErrInvalid)
 	}
 	if err := s.apart(dest); err != nil {
 		return RestoreResult{}, err

@@ -94,7 +94,7 @@ func (r *restorer) fill(d *restoreDir, fd int) error {
 				return fmt.Errorf("%.200q: %w", x.Name, err)
 			}
 			kids = append(kids, i)
-		case x.Type == TypeFile && x.LinkGroup != 0:
+		case x.Type == TypeFile && x.LinkGroup != 0 && !r.pools(x):
 			r.postpone(d, i)
 		default:
 			leaves = append(leaves, i)

@@ -15,6 +15,9 @@ func (r *restorer) leaf(d *restoreDir, fd int, x *Entry, made *RestoreResult) (n
 		id, err := r.symlink(fd, x, made)
 		return nodeOf(x, id), err
 	}
+	if r.pools(x) {
+		return node{}, r.pooledFile(d, fd, *x, made)
+	}
 	id, whole, err := r.file(d, fd, x, made)
 	n := nodeOf(x, id)
 	n.racy = n.racy || !whole
@@ -103,8 +106,10 @@ func (r *restorer) writeFile(fd int, x *Entry) (int64, error) {
 // was made with its mode, so that chmod is needed only where the umask or the
 // change of owner took bits.
 func (r *restorer) setFile(fd int, x *Entry) (statID, error) {
-	if err := r.chown(fd); err != nil {
-		return statID{}, err
+	if !r.pools(x) {
+		if err := r.chown(fd); err != nil {
+			return statID{}, err
+		}
 	}
 	if err := setTimeAt(fd, "", x); err != nil {
 		return statID{}, err

@@ -29,6 +29,8 @@ type restorer struct {
 	res  RestoreResult
 	late []*restoreDir // children before parents
 	hard []hardLink
+
+	unpooled []poolFile
 }
 
 func newRestorer(ctx context.Context, s *Store, o RestoreOptions, root Entry) *restorer {
@@ -70,6 +72,7 @@ func (r *restorer) run(temp, dest string) error {
 	if err := unix.Syncfs(fd); err != nil {
 		return fmt.Errorf("sync: %w", err)
 	}
+	r.opt.Pool.add(fd, r.unpooled)
 	now := r.settledClock(fd)
 	replaced, err := r.opt.swap(temp, dest)
 	if err != nil {

@@ -164,6 +164,19 @@ func (c *statCaches) drop(key string) error {
 	return nil
 }
 
+// MoveStatCache changes the key of a stat cache, for a directory that was renamed.
+func (s *Store) MoveStatCache(ctx context.Context, from, to string) {
+	release, err := s.enter(ctx)
+	if err != nil {
+		return
+	}
+	defer release()
+	era := s.caches.now()
+	if root := s.caches.load(ctx, from); root != nil && s.caches.drop(from) == nil {
+		s.caches.keep(to, root, true, era)
+	}
+}
+
 // dropLost drops the trees whose root the store no longer has, and returns
 // how many; and what is remembered of large files that are gone.
 func (c *statCaches) dropLost() (n int) {

@@ -107,6 +107,16 @@ type Prefixes interface {
 	List(ctx context.Context) ([]string, error)
 }
 
+// SharingPrefixes can avoid copying a prefix. A Service uses it if its Prefixes
+// implement it.
+type SharingPrefixes interface {
+	Prefixes
+	// Share is Prepare for a revision that no step writes to.
+	Share(ctx context.Context, rev Revision, tree string) error
+	// Abandon is called instead of Commit when a change fails.
+	Abandon(ctx context.Context, rev Revision)
+}
+
 // Records are durable. Methods give *Error with NotFound for what is missing.
 type Records interface {
 	Environment(ctx context.Context, id string) (Environment, error)

@@ -64,13 +64,20 @@ func (s *Service) Collect(ctx context.Context) error {
 		case !known:
 			errs = append(errs, s.prefixes.Remove(ctx, id))
 		case rev != nil:
-			if env, err := s.records.Environment(ctx, rev.Environment); err == nil && env.Head == id {
-				continue // it was gone back to meanwhile
-			}
-			errs = append(errs, s.prefixes.Hide(ctx, *rev))
+			errs = append(errs, s.hideUnlessHead(ctx, *rev))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// hideUnlessHead excludes Rollback, which may make rev the head at any time.
+func (s *Service) hideUnlessHead(ctx context.Context, rev Revision) error {
+	s.edit.Lock()
+	defer s.edit.Unlock()
+	if env, err := s.records.Environment(ctx, rev.Environment); err != nil || env.Head == rev.ID {
+		return nil //nolint:nilerr // Delete removes the revisions of a missing environment
+	}
+	return s.prefixes.Hide(ctx, rev)
 }
 
 // trim forgets the records of revisions beyond those to keep, and gives all

@@ -195,6 +195,9 @@ func (l *launcher) environment(w *workspace.Workspace, launch execution.Launch, 
 	policy.Workspace, policy.EnvPrefix, policy.EnvWritable = w.Scratch(), w.Tree(), b.Writes
 	limits := l.cfg.Environments.Limits
 	policy.Limits.CPUs, policy.Limits.MemoryBytes = limits.CPUs, int64(limits.Memory)
+	if b.Writes {
+		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: l.prefixes.Archives(), Target: envmgr.ArchivesDir})
+	}
 	if b.Tools != "" {
 		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: l.prefixes.Path(b.Tools), Target: envmgr.ToolsDir})
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"skerry.internal/cas"
@@ -17,7 +18,7 @@ import (
 	"skerry.internal/runnerd/workspace"
 )
 
-// Prefixes implements envmgr.Prefixes: a revision is a workspace whose id is the
+// Prefixes implements envmgr.SharingPrefixes: a revision is a workspace whose id is the
 // revision's, written to while it is built and never again.
 type Prefixes struct {
 	workspaces *workspace.Manager
@@ -26,6 +27,10 @@ type Prefixes struct {
 	store      *cas.Store
 	dir        string
 	trash      *trash
+	pool       *cas.FilePool
+	builds     *buildTrees
+	archives   *archives
+	log        *slog.Logger
 
 	mu    sync.Mutex
 	locks map[string]*sync.Mutex
@@ -36,8 +41,28 @@ const epoch = 1
 
 // NewPrefixes keeps them in dir, which is the workspaces' too.
 func NewPrefixes(dir string, workspaces *workspace.Manager, engine *execution.Engine, store *cas.Store, j *journal.Journal, log *slog.Logger) *Prefixes {
-	return &Prefixes{workspaces: workspaces, engine: engine, journal: j, store: store, dir: dir, trash: newTrash(filepath.Join(dir, ".gone"), log), locks: map[string]*sync.Mutex{}}
+	p := &Prefixes{workspaces: workspaces, engine: engine, journal: j, store: store, dir: dir, trash: newTrash(filepath.Join(dir, ".gone"), log), log: log, locks: map[string]*sync.Mutex{}}
+	p.pool = &cas.FilePool{Dir: filepath.Join(dir, ".files"), NeedsTime: hasTimedBytecode}
+	p.builds = &buildTrees{dir: dir, store: store, trash: p.trash}
+	p.archives = &archives{dir: filepath.Join(dir, ".archives")}
+	p.trash.afterwards(p.pool.Prune)
+	return p
 }
+
+// hasTimedBytecode selects the Python sources whose .pyc may record their modification
+// time. The drivers remove that dependency in site-packages.
+func hasTimedBytecode(path string) bool {
+	return strings.HasSuffix(path, ".py") && !strings.Contains(path, "/site-packages/")
+}
+
+// OpenCaches sets the sizes of the caches in bytes. Call it before the first change.
+func (p *Prefixes) OpenCaches(buildTrees, archives int64) error {
+	p.builds.limit, p.archives.limit = buildTrees, archives
+	return p.archives.open()
+}
+
+// Archives is the host directory to mount at envmgr.ArchivesDir.
+func (p *Prefixes) Archives() string { return p.archives.dir }
 
 // Close waits for what is being removed. No change runs any more.
 func (p *Prefixes) Close() { p.trash.close() }
@@ -59,83 +84,47 @@ func (p *Prefixes) workspace(ctx context.Context, rev envmgr.Revision) (*workspa
 	return p.workspaces.Get(ctx, rev.ID, rev.Agent, epoch)
 }
 
-// Prepare implements envmgr.Prefixes.
-func (p *Prefixes) Prepare(ctx context.Context, rev envmgr.Revision, tree string) error {
-	defer p.lock(rev.ID)()
-	w, err := p.workspace(ctx, rev)
-	if err != nil {
-		return err
-	}
-	begun, err := p.journal.RanIn(ctx, rev.Agent, rev.ID)
-	if err != nil || begun {
-		return err
-	}
-	if tree == "" {
-		err = w.MakeTree()
-	} else {
-		err = fill(ctx, w, tree)
-	}
-	if err == nil && rev.Shared {
-		err = os.Chmod(w.Tree(), 0o755)
-	}
-	return err
-}
-
-func fill(ctx context.Context, w *workspace.Workspace, tree string) error {
-	digest, err := cas.ParseDigest(tree)
-	if err != nil {
-		return fmt.Errorf("prefix of revision %s: %w", w.ID, err)
-	}
-	return w.Fill(ctx, digest)
-}
-
-// Commit implements envmgr.Prefixes.
-func (p *Prefixes) Commit(ctx context.Context, rev envmgr.Revision) (envmgr.Tree, error) {
-	w, err := p.workspace(ctx, rev)
-	if err != nil {
-		return envmgr.Tree{}, err
-	}
-	ticket, err := w.Requeue()
-	if err != nil {
-		return envmgr.Tree{}, err
-	}
-	defer ticket.Release()
-	if err := ticket.Wait(ctx); err != nil {
-		return envmgr.Tree{}, err
-	}
-	if err := p.trash.take(w.Scratch()); err != nil {
-		return envmgr.Tree{}, err
-	}
-	c, err := w.Commit(ctx, "revision:"+rev.ID)
-	if err != nil {
-		return envmgr.Tree{}, err
-	}
-	if err := letGo(ctx, p.store, rev.ID); err != nil { // the head keeps it now
-		return envmgr.Tree{}, err
-	}
-	if c.Over != nil {
-		return envmgr.Tree{}, envmgr.Refuse(envmgr.OverLimit, "", "leave packages out, or ask the runner's admin", "the environment holds %d, over the limit of %d (%s)", c.Over.Have, c.Over.Most, setting(c.Over.Limit))
-	}
-	return envmgr.Tree{Digest: w.Head().Tree.String(), Files: int64(c.Snapshot.GetFiles()), Bytes: int64(c.Snapshot.GetBytes())}, nil
-}
-
 // Show implements envmgr.Prefixes.
 func (p *Prefixes) Show(ctx context.Context, rev envmgr.Revision) error {
 	defer p.lock(rev.ID)()
 	w, err := p.workspace(ctx, rev)
-	if err != nil || w.Shown() {
+	if err != nil {
 		return err
 	}
-	if err := fill(ctx, w, rev.Digest); err != nil || !rev.Shared {
+	tree, err := cas.ParseDigest(rev.Digest)
+	if err != nil {
+		return fmt.Errorf("prefix of revision %s: %w", rev.ID, err)
+	}
+	return p.publish(ctx, w, rev, tree)
+}
+
+// publish creates the read-only directory that commands see, if it is missing.
+func (p *Prefixes) publish(ctx context.Context, w *workspace.Workspace, rev envmgr.Revision, tree cas.Digest) error {
+	if w.Shown() {
+		return nil
+	}
+	options := cas.RestoreOptions{UID: w.UID, GID: w.GID, Pool: p.pool, CloneFrom: p.builds.entry(rev.ID) + "/tree"}
+	if _, err := p.store.Restore(ctx, tree, w.Tree(), options); err != nil {
 		return err
 	}
-	return os.Chmod(w.Tree(), 0o755)
+	return p.setAccess(rev)
+}
+
+// setAccess opens a prefix to its agent, or to all if it is a base.
+func (p *Prefixes) setAccess(rev envmgr.Revision) error {
+	if rev.Shared {
+		return os.Chmod(p.Path(rev.ID), 0o755)
+	}
+	return os.Chmod(p.Path(rev.ID), 0o700)
 }
 
 // ShowByID is Show for a revision of which only the id is known; an *envmgr.Error
 // says that it is no more.
 func (p *Prefixes) ShowByID(ctx context.Context, id string) error {
-	if _, err := os.Lstat(p.Path(id)); err == nil {
+	unlock := p.lock(id) // waits for a Hide that has not seen this launch
+	_, err := os.Lstat(p.Path(id))
+	unlock()
+	if err == nil {
 		return nil // the usual case; what a launch uses is not taken away
 	}
 	rev, err := Records{p.journal}.Revision(ctx, id)
@@ -151,20 +140,22 @@ func (p *Prefixes) Hide(ctx context.Context, rev envmgr.Revision) error {
 	if p.engine.Uses(rev.ID) {
 		return nil
 	}
-	w, err := p.workspace(ctx, rev)
-	if err != nil || !w.Shown() {
+	if _, err := p.workspace(ctx, rev); err != nil { // records an imported revision for List
 		return err
 	}
-	return w.Clear()
+	return errors.Join(p.trash.take(p.Path(rev.ID)), p.builds.drop(rev.ID))
 }
 
 // Remove implements envmgr.Prefixes.
 func (p *Prefixes) Remove(ctx context.Context, id string) error {
+	if _, err := ids.Parse(ids.Revision, id); err != nil {
+		return fmt.Errorf("remove revision: %w", err)
+	}
 	defer p.lock(id)()
 	if p.engine.Uses(id) {
 		return nil
 	}
-	if err := errors.Join(p.workspaces.Remove(ctx, id), letGo(ctx, p.store, id)); err != nil {
+	if err := errors.Join(p.trash.take(p.Path(id)), p.builds.drop(id), p.workspaces.Remove(ctx, id), letGo(ctx, p.store, id)); err != nil {
 		return err
 	}
 	p.mu.Lock()

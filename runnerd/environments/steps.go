@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,7 +51,7 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 		if err := s.prepare(w, step); err != nil {
 			return envmgr.Outcome{}, fmt.Errorf("prepare step %s: %w", step.Name, err)
 		}
-		l := execution.Launch{Argv: step.Argv, Env: step.Env, Timeout: step.Timeout, Build: &execution.Build{Writes: step.WritesPrefix, Tools: step.Tools, Hosts: step.Hosts}}
+		l := execution.Launch{Argv: step.Argv, Env: step.Env, Timeout: step.Timeout, Build: &execution.Build{Writes: step.WritesPrefix, Tools: step.Tools, Hosts: step.Hosts, SiteHosts: siteHosts(rev.Change)}}
 		if id, err = s.Engine.Submit(ctx, w, record, l, same); err != nil {
 			return envmgr.Outcome{}, err
 		}
@@ -62,12 +63,35 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 	}
 	out := envmgr.Outcome{Execution: id, Completed: e.State == skerryv1.StateCompleted, Cancelled: e.State == skerryv1.StateCancelled,
 		Lost: e.State == skerryv1.StateUnknown, Detail: ending(e), Tail: e.GetStderr().GetText()}
-	out.Result, err = s.result(w, step.Name)
+	out.Result, err = s.result(w, step)
 	return out, err
+}
+
+func siteHosts(c envmgr.Change) []string {
+	if c.Pip != nil {
+		return slices.Concat(c.Sources.SiteHosts, c.Pip.Sources.SiteHosts)
+	}
+	return c.Sources.SiteHosts
+}
+
+// keepCaches takes the index and the downloads from the step that just ended.
+func (s *Steps) keepCaches(w *workspace.Workspace, step envmgr.Step) {
+	if step.KeepsIndex {
+		_ = os.Rename(filepath.Join(w.Scratch(), envmgr.IndexDir), s.Prefixes.index(w.ID)) // there may be none
+	}
+	if !step.WritesPrefix {
+		return
+	}
+	if err := s.Prefixes.archives.collect(w.Scratch()); err != nil {
+		s.Prefixes.log.Warn("package archives not cached", "revision", w.ID, "err", err)
+	}
 }
 
 // prepare makes the scratch directory with the step's files.
 func (s *Steps) prepare(w *workspace.Workspace, step envmgr.Step) error {
+	if step.WritesPrefix && w.Sealed() {
+		return errors.New("the prefix shares its files and cannot be written")
+	}
 	if err := s.Prefixes.trash.take(w.Scratch()); err != nil {
 		return err
 	}
@@ -78,6 +102,9 @@ func (s *Steps) prepare(w *workspace.Workspace, step envmgr.Step) error {
 		if err := s.give(w, filepath.Join(w.Scratch(), name), func(f *os.File) error { _, err := f.Write(content); return err }); err != nil {
 			return err
 		}
+	}
+	if step.KeepsIndex {
+		_ = os.Rename(s.Prefixes.index(w.ID), filepath.Join(w.Scratch(), envmgr.IndexDir)) // there may be none
 	}
 	if len(step.Wheels) == 0 {
 		return nil
@@ -180,8 +207,8 @@ func setting(limit string) string {
 
 // result reads what the step left, and keeps a copy, since the next step gets a
 // new directory: a change that is taken up after a restart reads it again.
-func (s *Steps) result(w *workspace.Workspace, step string) ([]byte, error) {
-	kept := filepath.Join(filepath.Dir(w.Scratch()), "result-"+step)
+func (s *Steps) result(w *workspace.Workspace, step envmgr.Step) ([]byte, error) {
+	kept := filepath.Join(filepath.Dir(w.Scratch()), "result-"+step.Name)
 	b, err := os.ReadFile(kept)
 	if !errors.Is(err, os.ErrNotExist) {
 		return b, err
@@ -189,6 +216,7 @@ func (s *Steps) result(w *workspace.Workspace, step string) ([]byte, error) {
 	if b, err = readResult(w.Scratch()); err != nil || b == nil {
 		return nil, err
 	}
+	s.keepCaches(w, step)
 	return b, atomicfile.Write(kept, b, 0o600)
 }
 

@@ -1,12 +1,15 @@
 package environments
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"skerry.internal/cas"
 )
@@ -17,11 +20,14 @@ type trash struct {
 	dir string
 	log *slog.Logger
 	wg  sync.WaitGroup
+
+	removed atomic.Bool
+	stop    context.CancelFunc
 }
 
 // newTrash goes on with what an earlier daemon left in dir.
 func newTrash(dir string, log *slog.Logger) *trash {
-	t := &trash{dir: dir, log: log}
+	t := &trash{dir: dir, log: log, stop: func() {}}
 	left, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("what changes of environments left is not removed", "err", err)
@@ -34,6 +40,9 @@ func newTrash(dir string, log *slog.Logger) *trash {
 
 // take takes a directory from its place at once. It is no error when there is none.
 func (t *trash) take(path string) error {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err := os.MkdirAll(t.dir, 0o700); err != nil {
 		return err
 	}
@@ -54,11 +63,38 @@ func (t *trash) take(path string) error {
 
 func (t *trash) remove(path string) {
 	t.wg.Go(func() {
+		defer t.removed.Store(true)
 		if err := cas.RemoveTree(path); err != nil {
 			t.log.Warn("what a change of an environment left is not removed; the next start tries again", "err", err)
 		}
 	})
 }
 
+// afterwards calls prune in each minute in which something was removed, and in the
+// first one.
+func (t *trash) afterwards(prune func(context.Context) error) {
+	ctx, stop := context.WithCancel(context.Background())
+	t.stop = stop
+	t.removed.Store(true)
+	t.wg.Go(func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(time.Minute):
+			}
+			if !t.removed.Swap(false) {
+				continue
+			}
+			if err := prune(ctx); err != nil && ctx.Err() == nil {
+				t.log.Warn("unused environment files not removed", "err", err)
+			}
+		}
+	})
+}
+
 // close waits for what is being removed.
-func (t *trash) close() { t.wg.Wait() }
+func (t *trash) close() {
+	t.stop()
+	t.wg.Wait()
+}

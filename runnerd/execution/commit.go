@@ -33,6 +33,10 @@ func (e *Engine) complete(x *live, exit supervisor.Exit, freeSlot func()) {
 // back first: a few such workspaces must not keep all others waiting.
 func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspace.Committed, bool) {
 	id := x.record.Id
+	if b := x.launch.Build; b != nil && !b.Writes {
+		x.w.Running.Remove(id)
+		return x.w.Unchanged(), true
+	}
 	for {
 		c, err := x.w.Commit(e.ctx, "execution:"+id)
 		if err == nil {

@@ -49,6 +49,8 @@ type Build struct {
 	Tools string `json:"tools,omitempty"`
 	// Hosts are all that it may reach, as host:port; none: no network.
 	Hosts []string `json:"hosts,omitempty"`
+	// SiteHosts may have private addresses.
+	SiteHosts []string `json:"site_hosts,omitempty"`
 }
 
 // Devices are accelerators, all of one kind.
