@@ -30,6 +30,9 @@ type poolFile struct{ path, name string }
 // name returns the pool's path for a file.
 func (p *FilePool) name(path string, x *Entry) string {
 	sum := x.Digest.Hex()
+	if !x.Chunks.IsZero() { // a restore verifies this digest
+		sum = x.Chunks.Hex() + "c"
+	}
 	name := p.Dir + "/" + sum[:2] + "/" + sum[2:]
 	if x.Mode&0o100 != 0 {
 		name += "x"

@@ -1,9 +1,11 @@
 package envmgr
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -147,18 +149,10 @@ func (s *Service) build(ctx context.Context, rev *Revision) error {
 	if err != nil {
 		return err
 	}
-	tree, err := s.fetch(ctx, rev, parent)
-	if err != nil {
-		return err
-	}
-	if err := s.prefixes.Prepare(ctx, *rev, tree); err != nil {
-		return err
-	}
-	s.cfg.Step("prefix prepared")
-	if err := s.steps(ctx, env, rev, parent); err != nil {
-		return err
-	}
-	if err := asShipped(*rev); err != nil {
+	if err := s.fill(ctx, env, rev, parent); err != nil {
+		if sharing, ok := s.prefixes.(SharingPrefixes); ok && s.ctx.Err() == nil {
+			sharing.Abandon(s.ctx, *rev)
+		}
 		return err
 	}
 	made, err := s.prefixes.Commit(ctx, *rev)
@@ -168,6 +162,44 @@ func (s *Service) build(ctx context.Context, rev *Revision) error {
 	s.cfg.Step("prefix committed")
 	rev.Digest, rev.Files, rev.Bytes = made.Digest, made.Files, made.Bytes
 	return nil
+}
+
+// fill gives the prefix its content, and rev the facts about that.
+func (s *Service) fill(ctx context.Context, env Environment, rev *Revision, parent *Revision) error {
+	switch same, err := s.builtBefore(ctx, *rev); {
+	case err != nil:
+		return err
+	case same != nil:
+		rev.Specs, rev.Packages, rev.Tools, rev.Platform, rev.Variables = rev.Change.Lock.specs(), same.Packages, same.Tools, same.Platform, same.Variables
+		return s.prepare(ctx, *rev, same.Digest, nil)
+	}
+	tree, err := s.fetch(ctx, rev, parent)
+	if err == nil {
+		err = s.setSpecs(ctx, env, rev, parent)
+	}
+	if err != nil {
+		return err
+	}
+	steps, err := s.plan(ctx, env, *rev, parent)
+	if err != nil {
+		return err
+	}
+	if err := s.prepare(ctx, *rev, tree, steps); err != nil {
+		return err
+	}
+	s.cfg.Step("prefix prepared")
+	if err := s.steps(ctx, env, rev, parent); err != nil {
+		return err
+	}
+	return asShipped(*rev)
+}
+
+// prepare copies the tree only if one of the steps writes to it.
+func (s *Service) prepare(ctx context.Context, rev Revision, tree string, steps []Step) error {
+	if sharing, ok := s.prefixes.(SharingPrefixes); ok && tree != "" && !slices.ContainsFunc(steps, func(step Step) bool { return step.WritesPrefix }) {
+		return sharing.Share(ctx, rev, tree)
+	}
+	return s.prefixes.Prepare(ctx, rev, tree)
 }
 
 // place decides what the change goes on from, once: the head at its turn.
@@ -187,7 +219,11 @@ func (s *Service) place(ctx context.Context, env Environment, rev *Revision) (*R
 		}
 		return nil, nil //nolint:nilnil // from nothing
 	}
-	parent, err := s.records.Revision(ctx, rev.Parent)
+	_, parent, err := s.Await(ctx, Caller{Admin: true}, rev.Parent, math.MaxInt64) // a base may still be building
+	if err == nil && parent.State != Ready {
+		why := cmp.Or(parent.Failure, &Failure{Detail: "its build was interrupted", Remedy: "repeat the call"})
+		err = fail("", NotReady, why.Remedy, "the base was not built: %s", why.Detail)
+	}
 	return &parent, err
 }
 

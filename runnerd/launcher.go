@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -21,7 +19,6 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/images"
-	"skerry.internal/runnerd/rpc"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
@@ -90,20 +87,6 @@ func (l *launcher) close() error {
 	}
 	l.ends.close()
 	return l.host.Close()
-}
-
-func openGateway(cfg Config, log *slog.Logger, reg prometheus.Registerer) (*egress.Gateway, error) {
-	network, err := cfg.Network.gateway(filepath.Join(cfg.DataDir, "egress"), sandbox.EgressSocket, cfg.Name)
-	if err != nil {
-		return nil, err
-	}
-	return egress.New(network, log, reg)
-}
-
-// networks is what calls may choose from.
-func (l *launcher) networks() rpc.Networks {
-	n := l.cfg.Network
-	return rpc.Networks{Default: n.Default, All: slices.Sorted(maps.Keys(n.Policies)), Public: n.public(), Missing: l.host.Report().Require(sandbox.NetworkAllowed)}
 }
 
 // findShim gives the supervisor's program: as configured, or beside this one.
@@ -195,7 +178,7 @@ func (l *launcher) environment(w *workspace.Workspace, launch execution.Launch, 
 	policy.Workspace, policy.EnvPrefix, policy.EnvWritable = w.Scratch(), w.Tree(), b.Writes
 	limits := l.cfg.Environments.Limits
 	policy.Limits.CPUs, policy.Limits.MemoryBytes = limits.CPUs, int64(limits.Memory)
-	if b.Writes {
+	if b.Writes && l.prefixes.Archives() != "" {
 		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: l.prefixes.Archives(), Target: envmgr.ArchivesDir})
 	}
 	if b.Tools != "" {
@@ -256,62 +239,11 @@ func (l *launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 	return spec, nil
 }
 
-// openNetwork makes the execution's way to the gateway, if its policy has one.
-func (l *launcher) openNetwork(id string, w *workspace.Workspace, launch execution.Launch, policy *sandbox.Policy) error {
-	if hosts, some := ownHosts(launch); some {
-		return l.openHosts(id, w, hosts, policy)
-	}
-	if !networked(launch) {
-		return nil
-	}
-	dir, err := l.net.Open(id, launch.Network, gateGroup(w))
-	if errors.Is(err, egress.ErrNoPolicy) {
-		return &execution.RefusedError{Detail: fmt.Sprintf("the network policy %q is no longer in the runner's configuration", launch.Network)}
-	}
-	policy.Network, policy.Egress = sandbox.NetworkAllowlist, dir
-	for _, s := range l.cfg.Network.Policies[launch.Network].Secrets {
-		policy.Secrets = append(policy.Secrets, sandbox.Secret{Path: s.ValueFile, Env: s.Env, File: s.File})
-	}
-	return err
-}
-
-// ownHosts are those that an execution may reach which is not under a network
-// policy of the configuration: a step of a change, or a workload that names them.
-func ownHosts(launch execution.Launch) (hosts []string, some bool) {
-	if b := launch.Build; b != nil {
-		return b.Hosts, true
-	}
-	if j := launch.Job; j != nil && len(j.Hosts) > 0 {
-		return j.Hosts, true
-	}
-	return nil, false
-}
-
-// openHosts makes the way to these hosts and to no other.
-func (l *launcher) openHosts(id string, w *workspace.Workspace, hosts []string, policy *sandbox.Policy) error {
-	if len(hosts) == 0 {
-		return nil
-	}
-	p := &egress.Policy{Name: "named hosts", MaxBytesDown: defaultBytesDown, MaxBytesUp: defaultBytesUp}
-	for _, host := range hosts {
-		rule, err := egress.ParseRule(host)
-		if err != nil {
-			return &execution.RefusedError{Detail: fmt.Sprintf("the host %.200q can't be reached: %v", host, err)}
-		}
-		p.Allow = append(p.Allow, rule)
-	}
-	dir, err := l.net.OpenFor(id, p, gateGroup(w))
-	if policy != nil {
-		policy.Network, policy.Egress = sandbox.NetworkAllowlist, dir
-	}
-	return err
-}
-
 // Resume implements execution.Launcher.
 func (l *launcher) Resume(id string, w *workspace.Workspace, launch execution.Launch) error {
 	l.cpus.Resume(id, supervisor.CPUSet(l.cfg.executionDir(id)), cmp.Or(launch.Resources.CPUs, l.cfg.Limits.CPUs))
 	if hosts, some := ownHosts(launch); some {
-		return l.openHosts(id, w, hosts, nil)
+		return l.openHosts(id, w, launch, hosts, nil)
 	}
 	if !networked(launch) {
 		return nil
@@ -387,16 +319,4 @@ func (l *launcher) sweep(live func(id string) bool) error {
 	l.ends.until("sandboxes of ended executions not removed", func() error { return l.host.Sweep(l.ends.ctx, live) })
 	l.jobs.Sweep(live)
 	return l.net.Sweep()
-}
-
-func networked(launch execution.Launch) bool {
-	return launch.Network != "" && launch.Network != skerryv1.NetworkNone
-}
-
-// gateGroup is the host's group that may pass the directory of the gateway's socket.
-func gateGroup(w *workspace.Workspace) int {
-	if w.UID < 0 {
-		return os.Getgid()
-	}
-	return w.GID
 }

@@ -16,9 +16,10 @@ const MaxEntries = 1000
 
 // Kinds of entries.
 const (
-	EntryExecutionEnd = "execution_end"
-	EntryTimer        = "timer"
-	EntryTransferEnd  = "transfer_end"
+	EntryExecutionEnd   = "execution_end"
+	EntryEnvironmentEnd = "environment_end"
+	EntryTimer          = "timer"
+	EntryTransferEnd    = "transfer_end"
 
 	EntryWorkspaceLost     = "workspace_lost"
 	EntryWorkspaceRestored = "workspace_restored"

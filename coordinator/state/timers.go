@@ -166,7 +166,11 @@ func (p processor) takeEnd(cmd *raftlogv1.Command, end *raftlogv1.End) {
 			p.remove(tableTimers, timer)
 		}
 	}
+	kind := EntryExecutionEnd
+	if end.GetEnvironment() {
+		kind = EntryEnvironmentEnd
+	}
 	if !end.GetSeen() {
-		p.deliver(end.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: EntryExecutionEnd, Text: end.GetText(), Id: end.GetExecutionId()})
+		p.deliver(end.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: kind, Text: end.GetText(), Id: end.GetExecutionId()})
 	}
 }

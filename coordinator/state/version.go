@@ -22,6 +22,8 @@ const (
 	multiUseVersion = 5
 	// forkVersion has forks and agents' defaults.
 	forkVersion = 5
+	// EnvironmentEndVersion has inbox entries for environment changes.
+	EnvironmentEndVersion = 5
 )
 
 // CommandVersion is the version of the cluster from which on a command may be

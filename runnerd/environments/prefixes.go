@@ -61,8 +61,14 @@ func (p *Prefixes) OpenCaches(buildTrees, archives int64) error {
 	return p.archives.open()
 }
 
-// Archives is the host directory to mount at envmgr.ArchivesDir.
-func (p *Prefixes) Archives() string { return p.archives.dir }
+// Archives returns the host directory to mount at envmgr.ArchivesDir, or "" if there
+// is none.
+func (p *Prefixes) Archives() string {
+	if _, err := os.Stat(p.archives.dir); err != nil {
+		return ""
+	}
+	return p.archives.dir
+}
 
 // Close waits for what is being removed. No change runs any more.
 func (p *Prefixes) Close() { p.trash.close() }

@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"skerry.internal/envmgr"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"
 )
 
@@ -98,7 +100,7 @@ func (r Records) Save(ctx context.Context, env *envmgr.Environment, revisions ..
 		if err != nil {
 			return fmt.Errorf("save revision: %w", err)
 		}
-		list = append(list, journal.Revision{ID: rev.ID, Environment: rev.Environment, Agent: rev.Agent, Building: rev.State == envmgr.Building, Key: rev.Key, Body: body})
+		list = append(list, journal.Revision{ID: rev.ID, Environment: rev.Environment, Agent: rev.Agent, Building: rev.State == envmgr.Building, Key: rev.Key, Body: body, End: r.end(ctx, rev)})
 	}
 	err := r.Journal.SaveEnvironment(ctx, stored, list...)
 	if errors.Is(err, journal.ErrNameTaken) {
@@ -115,4 +117,18 @@ func (r Records) Delete(ctx context.Context, environment string) error {
 // DeleteRevisions implements envmgr.Records.
 func (r Records) DeleteRevisions(ctx context.Context, ids []string) error {
 	return r.Journal.DeleteRevisions(ctx, ids)
+}
+
+// end describes the outcome of a change for its agent's inbox; nil while it runs.
+func (r Records) end(ctx context.Context, rev *envmgr.Revision) *skerryv1.Execution {
+	if rev.State == envmgr.Building {
+		return nil
+	}
+	env, _ := r.Environment(ctx, rev.Environment) // an import saves it later, and reports nothing
+	change := strings.Join(append([]string{string(rev.Operation)}, rev.Change.Packages...), " ")
+	text := fmt.Sprintf("environment %q, revision %d (%.100s): %s", env.Name, rev.Number, change, rev.State)
+	if rev.State == envmgr.Failed && rev.Failure != nil {
+		text += fmt.Sprintf(": %.400s", strings.Join(strings.Fields(rev.Failure.Detail), " "))
+	}
+	return &skerryv1.Execution{Id: rev.ID, Agent: rev.Agent, State: string(rev.State), Verdict: &skerryv1.Verdict{Detail: strings.ToValidUTF8(text, "")}}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"
 )
@@ -56,7 +57,12 @@ func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {
 	var out []*skerryv1.ExecutionEnd
 	for _, end := range page {
 		r := end.Record
-		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State,
+		if _, err := ids.Parse(ids.Revision, r.Id); err == nil {
+			out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, RevisionId: r.Id, Agent: r.Agent, State: r.State, Outcome: r.GetVerdict().GetDetail()})
+			continue
+		}
+		_, notStep := ids.Parse(ids.Revision, r.Workspace)
+		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State, Step: notStep == nil,
 			Verdict: r.GetVerdict().GetKind(), ExitCode: r.GetVerdict().ExitCode, Command: commandText(r.GetCommand()), Ended: r.GetTimes().GetEnded()})
 	}
 	return out

@@ -30,7 +30,26 @@ func migrateEnds(ctx context.Context, db *sql.DB) error {
 	if _, err := db.ExecContext(ctx, "CREATE UNIQUE INDEX IF NOT EXISTS executions_ended ON executions (end_seq) WHERE end_seq IS NOT NULL"); err != nil {
 		return err
 	}
+	if _, err := db.ExecContext(ctx, "CREATE TABLE IF NOT EXISTS change_ends (end_seq INTEGER PRIMARY KEY, record BLOB NOT NULL)"); err != nil {
+		return err
+	}
 	_, err = db.ExecContext(ctx, "INSERT INTO meta (key, value) VALUES (?, ?) ON CONFLICT (key) DO NOTHING", metaEndLog, rand.Text())
+	return err
+}
+
+// nextEnd is the SQL for the next number. Executions and environment changes share
+// one sequence.
+const nextEnd = `(1 + max((SELECT coalesce(max(end_seq), 0) FROM executions WHERE end_seq IS NOT NULL), (SELECT coalesce(max(end_seq), 0) FROM change_ends)))`
+
+// recordChangeEnd numbers the end of a revision that is stored as building.
+func recordChangeEnd(tx *sql.Tx, r Revision) error {
+	if r.End == nil {
+		return nil
+	}
+	record, err := proto.Marshal(r.End)
+	if err == nil {
+		_, err = tx.Exec("INSERT INTO change_ends SELECT "+nextEnd+", ? FROM revisions WHERE id = ? AND building", record, r.ID)
+	}
 	return err
 }
 
@@ -46,7 +65,8 @@ type End struct {
 // EndsAfter lists ends by number, at most limit. An execution whose end was
 // recorded twice has its last number alone.
 func (j *Journal) EndsAfter(ctx context.Context, after uint64, limit int) ([]End, error) {
-	rows, err := j.read.QueryContext(ctx, "SELECT end_seq, record FROM executions WHERE end_seq > ? ORDER BY end_seq LIMIT ?", after, limit)
+	rows, err := j.read.QueryContext(ctx, `SELECT end_seq, record FROM executions WHERE end_seq > ?1
+		UNION ALL SELECT end_seq, record FROM change_ends WHERE end_seq > ?1 ORDER BY end_seq LIMIT ?2`, after, limit)
 	if err != nil {
 		return nil, err
 	}

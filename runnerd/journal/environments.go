@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Records of environments and revisions are kept as envmgr encodes them, beside
@@ -43,6 +45,8 @@ type Revision struct {
 	Building               bool
 	Key                    string // "": none
 	Body                   []byte
+	// End is what EndsAfter lists once the revision stops building. It may be nil.
+	End *skerryv1.Execution
 }
 
 // ErrNameTaken is returned for an environment with another one's name.
@@ -51,6 +55,7 @@ var ErrNameTaken = errors.New("journal: another environment has this name")
 // SaveEnvironment writes an environment, unless it is nil, and revisions, all or
 // nothing.
 func (j *Journal) SaveEnvironment(ctx context.Context, e *Environment, revisions ...Revision) error {
+	defer j.notifyEnded()
 	return j.update(ctx, func(tx *sql.Tx) error {
 		if e != nil {
 			var other string
@@ -67,6 +72,9 @@ func (j *Journal) SaveEnvironment(ctx context.Context, e *Environment, revisions
 			}
 		}
 		for _, r := range revisions {
+			if err := recordChangeEnd(tx, r); err != nil {
+				return err
+			}
 			var key any
 			if r.Key != "" {
 				key = r.Key

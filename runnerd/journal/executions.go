@@ -80,7 +80,7 @@ func (j *Journal) Save(ctx context.Context, e *skerryv1.Execution) error {
 // to launch it.
 func (j *Journal) Finish(ctx context.Context, e *skerryv1.Execution) error {
 	err := j.put(ctx, e, `UPDATE executions SET state = ?, record = ?, launch = NULL,
-		end_seq = (SELECT coalesce(max(end_seq), 0) + 1 FROM executions WHERE end_seq IS NOT NULL) WHERE id = ?`)
+		end_seq = `+nextEnd+` WHERE id = ?`)
 	if err == nil {
 		j.notifyEnded()
 	}

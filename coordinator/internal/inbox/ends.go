@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -136,11 +137,16 @@ func (s *Completions) gatherEnds(l *links.Link, first toldEnds, told <-chan told
 // addEnds keeps what this runner may tell of: executions that carry its number.
 // That the agent works there is for the state to check.
 func (s *Completions) addEnds(op *raftlogv1.RecordEnds, l *links.Link, msg *skerryv1.WatchEndsResponse) {
+	changes := s.Store.Read().ActiveVersion() >= state.EnvironmentEndVersion
 	for _, end := range msg.GetEnds() {
 		out := &raftlogv1.End{Seq: end.GetSeq()}
 		if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && id.Runner() == l.Number && input.NamePattern.MatchString(end.GetAgent()) {
 			out.ExecutionId, out.Agent, out.State = end.GetExecutionId(), end.GetAgent(), input.Clip(end.GetState(), 32)
-			out.Text, out.Seen = endText(end), s.Seen.has(end.GetExecutionId())
+			out.Text, out.Seen = endText(end), s.Seen.has(end.GetExecutionId()) || changes && end.GetStep()
+		}
+		if id, err := ids.Parse(ids.Revision, end.GetRevisionId()); changes && err == nil && id.Runner() == l.Number && input.NamePattern.MatchString(end.GetAgent()) {
+			out.ExecutionId, out.Agent, out.State = end.GetRevisionId(), end.GetAgent(), input.Clip(end.GetState(), 32)
+			out.Text, out.Environment = input.Clip(end.GetOutcome(), 512), true
 		}
 		op.Ends = append(op.Ends, out)
 		op.Through = max(op.GetThrough(), end.GetSeq())

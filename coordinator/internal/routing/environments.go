@@ -46,21 +46,28 @@ func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.
 	if view.Runner(name) == nil {
 		return nil, UnknownRunner(view, id, name, "runner")
 	}
-	if err := Usable(s.Router.AwaitRestore(ctx, view.WorkspaceOf(id.Subject, name), restoreWait)); err != nil {
+	return s.Router.listEnvironments(ctx, name)
+}
+
+func (c *Router) listEnvironments(ctx context.Context, runner string) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
+	if err := Usable(c.AwaitRestore(ctx, c.Store.Read().WorkspaceOf(auth.Caller(ctx).Subject, runner), restoreWait)); err != nil {
 		return nil, err
 	}
-	to, err := s.Router.reachRunner(ctx, name)
+	to, err := c.reachRunner(ctx, runner)
 	if err != nil {
 		return nil, err
 	}
-	return Forward(ctx, to, req.Msg, to.Link.Environments.ListEnvironments, Reads)
+	return Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{Runner: runner}, to.Link.Environments.ListEnvironments, Reads)
 }
 
 // CreateEnvironment implements EnvironmentServiceHandler.
 func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect.Request[skerryv1.CreateEnvironmentRequest]) (*connect.Response[skerryv1.CreateEnvironmentResponse], error) {
 	w := Request{runner: req.Msg.GetRunner(), field: "runner"}
-	req.Msg.Base = ownEnvironment(ctx, req.Msg.GetBase())
-	if base := req.Msg.GetBase(); base != "" && w.runner == "" {
+	base, err := s.Router.usedEnvironmentID(ctx, "base", req.Msg.GetBase(), w)
+	if err != nil {
+		return nil, err
+	}
+	if req.Msg.Base = base; base != "" && w.runner == "" {
 		to, err := s.Router.routeByID(ctx, ids.Environment, "base", base)
 		if err != nil {
 			return nil, err

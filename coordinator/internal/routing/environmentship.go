@@ -14,7 +14,10 @@ import (
 // caller may have of it, and the target gets the right to read that and no more.
 func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.Request[skerryv1.ShipEnvironmentRequest]) (*connect.Response[skerryv1.ShipEnvironmentResponse], error) {
 	m := req.Msg
-	m.EnvironmentId = ownEnvironment(ctx, m.GetEnvironmentId())
+	var err error
+	if m.EnvironmentId, err = s.Router.environmentID(ctx, "environmentId", m.GetEnvironmentId()); err != nil {
+		return nil, err
+	}
 	source, err := s.Router.routeByID(ctx, ids.Environment, "environmentId", m.GetEnvironmentId())
 	if err != nil {
 		return nil, err

@@ -86,9 +86,11 @@ func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions)
 			w.runner = joined.Link.Name
 		}
 	}
-	if id := ownEnvironment(ctx, opts.GetEnvironmentId()); id != "" {
-		opts.EnvironmentId = id
-		if w.runner, err = s.Router.environmentRunner(ctx, id, w.runner); err != nil {
+	if text := opts.GetEnvironmentId(); text != "" {
+		if opts.EnvironmentId, err = s.Router.usedEnvironmentID(ctx, "options.environmentId", text, w); err != nil {
+			return Target{}, nil, err
+		}
+		if w.runner, err = s.Router.environmentRunner(ctx, opts.GetEnvironmentId(), w.runner); err != nil {
 			return Target{}, nil, err
 		}
 	}

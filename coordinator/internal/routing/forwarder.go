@@ -86,7 +86,10 @@ func (f forwarder) route(ctx context.Context, req *message) (Target, error) {
 	case skerryv1.Route_ROUTE_JOB:
 		return f.router.routeJob(ctx, key.String())
 	case skerryv1.Route_ROUTE_ENVIRONMENT:
-		id := ownEnvironment(ctx, key.String())
+		id, err := f.router.environmentID(ctx, field, key.String())
+		if err != nil {
+			return Target{}, err
+		}
 		req.ProtoReflect().Set(f.rule.Key, protoreflect.ValueOfString(id))
 		return f.router.routeByID(ctx, ids.Environment, field, id)
 	case skerryv1.Route_ROUTE_REVISION:

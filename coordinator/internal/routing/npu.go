@@ -142,8 +142,10 @@ func (s *NPUService) SubmitJob(ctx context.Context, req *connect.Request[skerryv
 	if err != nil {
 		return nil, err
 	}
-	req.Msg.EnvironmentId = ownEnvironment(ctx, req.Msg.GetEnvironmentId())
 	w := Request{runner: req.Msg.GetRunner(), needs: needs, field: "runner", npu: max(req.Msg.GetDevices(), 1)}
+	if req.Msg.EnvironmentId, err = s.Router.usedEnvironmentID(ctx, "environmentId", req.Msg.GetEnvironmentId(), w); err != nil {
+		return nil, err
+	}
 	if id := req.Msg.GetEnvironmentId(); id != "" {
 		at, err := s.Router.environmentRunner(ctx, id, w.runner)
 		if err != nil {

@@ -1459,7 +1459,13 @@ type ExecutionEnd struct {
 	Command string                 `protobuf:"bytes,6,opt,name=command,proto3" json:"command,omitempty"`
 	Ended   *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=ended,proto3" json:"ended,omitempty"`
 	// Set when the verdict is "exited".
-	ExitCode      *int32 `protobuf:"varint,8,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`
+	ExitCode *int32 `protobuf:"varint,8,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`
+	// The execution is a step of an environment change, which has its own entry.
+	Step bool `protobuf:"varint,9,opt,name=step,proto3" json:"step,omitempty"`
+	// Set instead of execution_id for an environment change.
+	RevisionId string `protobuf:"bytes,10,opt,name=revision_id,json=revisionId,proto3" json:"revision_id,omitempty"`
+	// The result of that change, for the inbox.
+	Outcome       string `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1548,6 +1554,27 @@ func (x *ExecutionEnd) GetExitCode() int32 {
 		return *x.ExitCode
 	}
 	return 0
+}
+
+func (x *ExecutionEnd) GetStep() bool {
+	if x != nil {
+		return x.Step
+	}
+	return false
+}
+
+func (x *ExecutionEnd) GetRevisionId() string {
+	if x != nil {
+		return x.RevisionId
+	}
+	return ""
+}
+
+func (x *ExecutionEnd) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
 }
 
 type FindExecutionRequest struct {
@@ -2300,7 +2327,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"R\n" +
 	"\x11WatchEndsResponse\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12+\n" +
-	"\x04ends\x18\x02 \x03(\v2\x17.skerry.v1.ExecutionEndR\x04ends\"\x85\x02\n" +
+	"\x04ends\x18\x02 \x03(\v2\x17.skerry.v1.ExecutionEndR\x04ends\"\xd4\x02\n" +
 	"\fExecutionEnd\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12!\n" +
 	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x14\n" +
@@ -2309,7 +2336,12 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\averdict\x18\x05 \x01(\tR\averdict\x12\x18\n" +
 	"\acommand\x18\x06 \x01(\tR\acommand\x120\n" +
 	"\x05ended\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12 \n" +
-	"\texit_code\x18\b \x01(\x05H\x00R\bexitCode\x88\x01\x01B\f\n" +
+	"\texit_code\x18\b \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x12\n" +
+	"\x04step\x18\t \x01(\bR\x04step\x12\x1f\n" +
+	"\vrevision_id\x18\n" +
+	" \x01(\tR\n" +
+	"revisionId\x12\x18\n" +
+	"\aoutcome\x18\v \x01(\tR\aoutcomeB\f\n" +
 	"\n" +
 	"_exit_code\"9\n" +
 	"\x14FindExecutionRequest\x12!\n" +

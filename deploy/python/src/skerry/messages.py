@@ -1554,12 +1554,12 @@ class InboxEntry(Message):
     time: datetime.datetime | None = None
 
     kind: str = ""
-    """"execution_end", "timer", "transfer_end", "workspace_lost" or "workspace_restored"."""
+    """"execution_end", "environment_end", "timer", "transfer_end", "workspace_lost" or "workspace_restored"."""
 
     text: str = ""
 
     id: str = ""
-    """The execution, timer or transfer."""
+    """The execution, revision, timer or transfer."""
 
 
 class ReadInboxResponse(Message):

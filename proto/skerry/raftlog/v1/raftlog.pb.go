@@ -2431,7 +2431,9 @@ type End struct {
 	// For the inbox.
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
 	// The agent knows already.
-	Seen          bool `protobuf:"varint,6,opt,name=seen,proto3" json:"seen,omitempty"`
+	Seen bool `protobuf:"varint,6,opt,name=seen,proto3" json:"seen,omitempty"`
+	// execution_id is the revision of an environment change. Needs command version 5.
+	Environment   bool `protobuf:"varint,7,opt,name=environment,proto3" json:"environment,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2504,6 +2506,13 @@ func (x *End) GetText() string {
 func (x *End) GetSeen() bool {
 	if x != nil {
 		return x.Seen
+	}
+	return false
+}
+
+func (x *End) GetEnvironment() bool {
+	if x != nil {
+		return x.Environment
 	}
 	return false
 }
@@ -4837,10 +4846,10 @@ type InboxEntry struct {
 	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
 	Seq   uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	Time  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
-	// "execution_end", "timer", "transfer_end", "workspace_lost" or "workspace_restored".
+	// "execution_end", "environment_end", "timer", "transfer_end", "workspace_lost" or "workspace_restored".
 	Kind string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
 	Text string `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`
-	// What it is about: the execution, timer or transfer.
+	// What it is about: the execution, revision, timer or transfer.
 	Id            string `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7176,14 +7185,15 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
 	"\x03log\x18\x02 \x01(\tR\x03log\x12\x18\n" +
 	"\athrough\x18\x03 \x01(\x04R\athrough\x12*\n" +
-	"\x04ends\x18\x04 \x03(\v2\x16.skerry.raftlog.v1.EndR\x04ends\"\x8e\x01\n" +
+	"\x04ends\x18\x04 \x03(\v2\x16.skerry.raftlog.v1.EndR\x04ends\"\xb0\x01\n" +
 	"\x03End\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12!\n" +
 	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x14\n" +
 	"\x05agent\x18\x03 \x01(\tR\x05agent\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x12\n" +
 	"\x04text\x18\x05 \x01(\tR\x04text\x12\x12\n" +
-	"\x04seen\x18\x06 \x01(\bR\x04seen\":\n" +
+	"\x04seen\x18\x06 \x01(\bR\x04seen\x12 \n" +
+	"\venvironment\x18\a \x01(\bR\venvironment\":\n" +
 	"\bAckInbox\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\athrough\x18\x02 \x01(\x04R\athrough\"I\n" +
