@@ -4,8 +4,6 @@ package pip
 
 import (
 	"context"
-	_ "embed" // driver.py
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,12 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/envmgr/conda"
-	"skerry.internal/envmgr/internal/pydriver"
 )
-
-//go:embed driver.py
-var driver []byte
 
 // Config is what an operator chooses.
 type Config struct {
@@ -117,83 +110,6 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 	return nil
 }
 
-// plan is what driver.py reads.
-type plan struct {
-	Step         string   `json:"step"`
-	Operation    string   `json:"operation"`
-	Prefix       string   `json:"prefix"`
-	Interpreter  string   `json:"interpreter"`
-	UV           string   `json:"uv,omitempty"`
-	Packages     []string `json:"packages,omitempty"`
-	Wheels       []string `json:"wheels,omitempty"`
-	Index        string   `json:"index,omitempty"`
-	ExtraIndexes []string `json:"extra_indexes,omitempty"`
-	FindLinks    []string `json:"find_links,omitempty"`
-	Offline      bool     `json:"offline,omitempty"`
-	OnlyBinary   bool     `json:"only_binary,omitempty"`
-	SkipImport   bool     `json:"skip_import,omitempty"`
-	// Fresh: the environment is made first. Locked: dependencies are listed too.
-	Fresh  bool `json:"fresh,omitempty"`
-	Locked bool `json:"locked,omitempty"`
-	// Unasked are packages of a lock that only others needed, in normal form.
-	Unasked []string `json:"unasked,omitempty"`
-}
-
-// Plan implements envmgr.Manager.
-func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.Revision, parent *envmgr.Revision) ([]envmgr.Step, error) {
-	c := rev.Change
-	p := plan{Operation: string(rev.Operation), Prefix: envmgr.PrefixDir, Interpreter: m.cfg.Interpreter, UV: m.cfg.UV, Packages: c.Packages,
-		Index: c.Sources.Index, ExtraIndexes: c.Sources.ExtraIndexes, FindLinks: c.Sources.FindLinks, Offline: c.Sources.Offline,
-		OnlyBinary: c.OnlyBinary, SkipImport: c.SkipImport}
-	for _, w := range c.Wheels {
-		p.Wheels = append(p.Wheels, w.Name)
-	}
-	making, hosts := true, c.Sources.Hosts
-	switch rev.Operation {
-	case envmgr.OpCreate:
-		making, hosts = parent == nil, nil
-	case envmgr.OpUninstall:
-		hosts = nil
-	case envmgr.OpRebuild:
-		p.Operation, p.Fresh, p.Locked, p.SkipImport = string(envmgr.OpInstall), env.Manager != "conda", true, true
-		p.Packages, p.Unasked = locked(*c.Lock)
-	case envmgr.OpInstall:
-	default:
-		making = false
-	}
-	ca, err := m.certificates(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var steps []envmgr.Step
-	if making {
-		p.Step = "make"
-		s, err := m.step(p, "install", hosts, ca)
-		if err != nil {
-			return nil, err
-		}
-		s.WritesPrefix, s.Wheels = true, c.Wheels
-		steps = append(steps, s)
-	}
-	p.Step = "check"
-	s, err := m.step(p, "check", nil, nil)
-	return append(steps, s), err
-}
-
-func (m *Manager) step(p plan, name string, hosts []string, ca []byte) (envmgr.Step, error) {
-	b, err := json.Marshal(p)
-	if err != nil {
-		return envmgr.Step{}, fmt.Errorf("plan of step %s: %w", name, err)
-	}
-	files := map[string][]byte{"driver.py": driver, "layers.py": conda.Layers, "plan.json": b}
-	if ca != nil {
-		files["ca.pem"] = ca
-	}
-	s := pydriver.Step(name, m.cfg.Interpreter, files)
-	s.Hosts, s.Timeout = hosts, m.cfg.Timeout
-	return s, nil
-}
-
 const maxCertificates = 4 << 20
 
 // certificates are those that the site's pip trusts; nil: its own.
@@ -214,28 +130,6 @@ func (m *Manager) certificates(ctx context.Context) ([]byte, error) {
 		return nil, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin: the host's configuration of pip names it as cert", "the file of certificates can't be read")
 	}
 	return b, nil
-}
-
-// locked gives the requirements of a lock: each package with its version, and with
-// its digest if it has one; a package without one weakens no other. unasked are those
-// that nobody asked for by name.
-func locked(l envmgr.Lock) (out, unasked []string) {
-	for _, layer := range l.Layers {
-		if layer.Manager != "pip" {
-			continue
-		}
-		for _, p := range layer.Packages {
-			line := p.Name + "==" + p.Version
-			if p.SHA256 != "" {
-				line += " --hash=sha256:" + p.SHA256
-			}
-			out = append(out, line)
-			if !p.Requested {
-				unasked = append(unasked, Normal(p.Name))
-			}
-		}
-	}
-	return out, unasked
 }
 
 // wheelName is PEP 427's form of a file name.

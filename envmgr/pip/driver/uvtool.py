@@ -1,0 +1,104 @@
+"""Installs with uv."""
+
+import importlib
+import os
+import sys
+from typing import Any, Dict, List
+
+import archives
+import command
+import ownpip
+from archives import Archive
+from specs import Spec
+from step import CERTIFICATES, PLAN, PYTHON, SCRATCH, Refused, listed
+
+
+class UV:
+    """Has the same methods as piptool.Pip."""
+
+    def __init__(self) -> None:
+        self.sources = ["--only-binary", ":all:"] if PLAN.get("only_binary") else []
+        if PLAN.get("offline"):
+            self.sources += ["--no-index"]
+            os.environ["UV_OFFLINE"] = "1"
+        elif PLAN.get("index"):
+            self.sources += ["--default-index", PLAN["index"], *(f"--index={url}" for url in PLAN.get("extra_indexes", ()))]
+        self.sources += [f"--find-links={directory}" for directory in PLAN.get("find_links", ())]
+        os.environ["UV_NO_WRAP"] = "1"
+        if CERTIFICATES.exists():
+            os.environ["SSL_CERT_FILE"] = str(CERTIFICATES)
+
+    def run(self, *argv: str) -> List[str]:
+        common = ["--python", PYTHON, "--no-config", "--no-progress", "--no-python-downloads", "--cache-dir", str(SCRATCH / "cache")]
+        return command.run([PLAN["uv"], "pip", *argv, *common])
+
+    def install(self, lines: List[str], *options: str) -> List[str]:
+        return self.run("install", *self.sources, *options, "--requirement", listed("requirements.txt", lines))
+
+    def uninstall(self, names: List[str]) -> None:
+        self.run("uninstall", "--requirement", listed("requirements.txt", names))
+
+    def add(self, lines: List[str]) -> None:
+        self.install(lines, "--no-deps", "--reinstall", "--no-sources", "--link-mode", "copy")
+
+    def solve(self, lines: List[str], constraints: List[str]) -> List[Archive]:
+        options = ["--constraint", listed("constraints.txt", constraints)] if constraints else []
+        new = [Spec(line[3:].replace(" (from ", " @ ").rstrip(")")) for line in self.install(lines, "--dry-run", *options) if line.startswith(" + ")]
+        urls = [f"{s.name} @ {s.text.partition(' @ ')[2]}" for s in new if " @ " in s.text]
+        if urls:
+            self.add(urls)
+        return self.add_pinned([s for s in new if " @ " not in s.text], resolved=True)
+
+    def add_pinned(self, pins: List[Spec], resolved: bool = False) -> List[Archive]:
+        if not pins:
+            return []
+        try:
+            files = self.locate(pins, resolved)
+        except Refused:
+            print("uv cannot list the files, so they are not cached and a lock will have no digests for them", file=sys.stderr)
+            self.add([s.line() for s in pins])
+            return []
+        chosen = {s: choose(s, files.get(s.name, [])) for s in pins}
+        remote = [a for a in chosen.values() if not a.cached() and not a.url.startswith("file:")]
+        if remote:
+            importlib.import_module("download").fetch_all(remote)
+        out = [verified(a, s) for s, a in chosen.items()]
+        self.add([a.path().as_uri() for a in out])
+        return out
+
+    def locate(self, pins: List[Spec], resolved: bool) -> Dict[str, List[Archive]]:
+        """Lists the files of exact versions. After a solve, uv usually has the index pages cached."""
+        lock = SCRATCH / "pylock.toml"
+        if lock.exists():
+            lock.unlink()
+        argv = ["compile", *self.sources, "--no-deps", "--quiet", "--format", "pylock.toml", "--output-file", str(lock)]
+        try:
+            self.run(*argv, *(["--offline"] if resolved else []), listed("pins.txt", [s.text for s in pins]))
+        except Refused:
+            if resolved:
+                return self.locate(pins, False)
+            raise
+        toml = ownpip.module("tomllib" if sys.version_info >= (3, 11) else "pip._vendor.tomli")
+        return {p["name"]: files_of(p) for p in toml.loads(lock.read_text(encoding="utf-8"))["packages"]}
+
+
+def files_of(package: Dict[str, Any]) -> List[Archive]:
+    files = filter(None, [*package.get("wheels", ()), package.get("sdist")])
+    return [archives.at(package["name"], f.get("url") or (SCRATCH / f["path"]).as_uri(), f.get("hashes", {}).get("sha256", "")) for f in files]
+
+
+def choose(spec: Spec, files: List[Archive]) -> Archive:
+    found = archives.best([a for a in files if not spec.hashes or a.sha256 in ("", *spec.hashes)])
+    if not found:
+        detail = f"no file of {spec.text} suits this Python" + (" and has one of the given hashes" if spec.hashes else "")
+        raise Refused(detail, spec.name, "check the version and hashes, or lock it again for this platform")
+    return found
+
+
+def verified(archive: Archive, spec: Spec) -> Archive:
+    if archive.cached():
+        return archive
+    actual = archives.digest(archive.path())
+    if archive.sha256 not in ("", actual) or (spec.hashes and actual not in spec.hashes):
+        raise Refused(f"hash mismatch: {archive.file_name} has sha256:{actual}", archive.name)
+    return archive._replace(sha256=actual)
