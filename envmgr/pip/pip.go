@@ -22,6 +22,8 @@ type Config struct {
 	Interpreter string
 	// UV is the program uv; "": pip itself does it.
 	UV string
+	// SandboxUV is the path of UV in a step, if that differs.
+	SandboxUV string
 	// Preset of Presets, or Official.
 	Preset string
 	// AllowIndexes are further indexes that agents may name; "*": any by https.

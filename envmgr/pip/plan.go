@@ -1,6 +1,7 @@
 package pip
 
 import (
+	"cmp"
 	"context"
 	"embed"
 	"encoding/json"
@@ -48,7 +49,7 @@ type plan struct {
 func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.Revision, parent *envmgr.Revision) ([]envmgr.Step, error) {
 	c := rev.Change
 	p := plan{Operation: rev.Operation, Prefix: envmgr.PrefixDir, Archives: envmgr.ArchivesDir, Downloads: envmgr.DownloadsDir,
-		Interpreter: m.cfg.Interpreter, UV: m.cfg.UV, Packages: c.Packages, Wheels: c.Wheels, Constraints: c.Constraints,
+		Interpreter: m.cfg.Interpreter, UV: cmp.Or(m.cfg.SandboxUV, m.cfg.UV), Packages: c.Packages, Wheels: c.Wheels, Constraints: c.Constraints,
 		Index: c.Sources.Index, ExtraIndexes: c.Sources.ExtraIndexes, FindLinks: c.Sources.FindLinks, Offline: c.Sources.Offline,
 		OnlyBinary: c.OnlyBinary, SkipImport: c.SkipImport, Fresh: rev.Operation == envmgr.OpCreate && parent == nil}
 	if rev.Operation == envmgr.OpRebuild {

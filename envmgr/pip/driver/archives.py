@@ -8,6 +8,7 @@ import re
 import urllib.parse
 from typing import Dict, List, NamedTuple, Optional
 
+import ownpip
 import prefix
 from specs import Spec
 from step import PLAN, SCRATCH
@@ -61,7 +62,7 @@ def digest(path: pathlib.Path) -> str:
 
 @functools.lru_cache(maxsize=None)
 def supported_tags() -> List[str]:
-    return prefix.ask("from pip._vendor.packaging import tags; print(*tags.sys_tags())")[-1].split()
+    return ownpip.ask("from pip._vendor.packaging import tags; print(*tags.sys_tags())").split()
 
 
 def best(candidates: List[Archive]) -> Optional[Archive]:

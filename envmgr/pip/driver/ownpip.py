@@ -30,9 +30,19 @@ def module(name: str) -> Any:
     return importlib.import_module(name)
 
 
+def entry() -> pathlib.Path:
+    wheel = bundled()
+    return FALLBACK / wheel.name if wheel else FALLBACK
+
+
+def ask(code: str) -> str:
+    """Returns the line that code prints in the environment, where it can import pip."""
+    return prefix.ask("import sys; sys.path.append(sys.argv[1]); " + code, str(entry()))[-1]
+
+
 def version() -> str:
     """The version of the pip that the environment runs."""
-    text = prefix.ask("import pip; print(pip.__version__)")[-1]
+    text = ask("import pip; print(pip.__version__)")
     if [int(n) for n in re.findall("[0-9]+", text)[:2]] < [21, 3]:
         raise Refused(f"is version {text}, but 21.3 or newer is needed", "pip", "install 'pip>=21.3' with manager conda first")
     return text
@@ -44,17 +54,16 @@ def provide() -> None:
     if (site / "pip" / "__init__.py").exists():
         return
     FALLBACK.mkdir(exist_ok=True)
-    wheel, entry = bundled(), FALLBACK
+    wheel = bundled()
     if wheel:
-        entry = FALLBACK / wheel.name
-        if not entry.exists():
-            entry.write_bytes(wheel.read_bytes())
+        if not entry().exists():
+            entry().write_bytes(wheel.read_bytes())
     elif not (FALLBACK / "pip").exists():
         if (FALLBACK / "pip").is_symlink():  # shipped from a host that has pip elsewhere
             (FALLBACK / "pip").unlink()
         (FALLBACK / "pip").symlink_to(os.path.dirname(module("pip").__file__))
     site.mkdir(parents=True, exist_ok=True)
-    (site / "skerry-pip.pth").write_text(f"{entry}\n")
+    (site / "skerry-pip.pth").write_text(f"{entry()}\n")
     for script in (PREFIX / "bin" / "pip", PREFIX / "bin" / "pip3"):
         if not os.path.lexists(script):
             script.write_text(SCRIPT)

@@ -31,8 +31,8 @@ class Pip:
             os.environ["PIP_CERT"] = str(CERTIFICATES)  # pip before 25 drops the option when it installs build dependencies
 
     def run(self, lines: List[str], *argv: str) -> None:
-        pip = [PYTHON, "-I", "-B", str(SCRATCH / "runpip.py"), str(archives.DOWNLOADS), "--isolated", "--no-input", "--disable-pip-version-check"]
-        command.run([*pip, "--no-cache-dir", *argv, "--requirement", listed("requirements.txt", lines)])
+        pip = [PYTHON, "-I", "-B", str(SCRATCH / "runpip.py"), str(archives.DOWNLOADS), str(ownpip.entry()), "--isolated", "--no-input"]
+        command.run([*pip, "--disable-pip-version-check", "--no-cache-dir", *argv, "--requirement", listed("requirements.txt", lines)])
 
     def install(self, lines: List[str], *options: str) -> List[Archive]:
         report = SCRATCH / "report"

@@ -1,4 +1,4 @@
-"""Runs pip and keeps its downloads. Usage: runpip.py DIRECTORY PIP-ARGUMENTS...
+"""Runs pip and keeps its downloads. Usage: runpip.py DIRECTORY FALLBACK-PIP PIP-ARGUMENTS...
 
 pip has no option for this, and `pip download` ignores installed packages. If pip
 renames its temporary directories, the downloads are only not cached.
@@ -11,6 +11,7 @@ import sys
 from typing import Any
 
 downloads, rmtree = sys.argv.pop(1), shutil.rmtree
+sys.path.append(sys.argv.pop(1))
 
 
 def keep_downloads(path: str, *args: Any, **options: Any) -> None:
