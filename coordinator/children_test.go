@@ -28,7 +28,7 @@ func TestParentsReachTheirChildren(t *testing.T) {
 	own := must[skerryv1.RunShellResponse](t)(parent.executions.RunShell(t.Context(), shell("true"))).GetExecution()
 	must[skerryv1.RunShellResponse](t)(kid.executions.RunShell(t.Context(), shell("true")))
 	ex := must[skerryv1.RunShellResponse](t)(grand.executions.RunShell(t.Context(), shell("true"))).GetExecution()
-	if got := r.Headers()[len(r.Headers())-1].Values(skerryv1.HeaderFamily); len(got) != 1 || got[0] != "ann" {
+	if got := lastAgentCall(r.Headers()).Values(skerryv1.HeaderFamily); len(got) != 1 || got[0] != "ann" {
 		t.Errorf("a runner shares chips out to the family %q", got)
 	}
 

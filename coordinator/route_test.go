@@ -2,6 +2,8 @@ package coordinator
 
 import (
 	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -28,7 +30,7 @@ func TestCallsReachTheAgentsWorkspace(t *testing.T) {
 	if ex.GetAgent() != "ann" || ex.GetWorkspace() != ws.GetId() || ws.GetEpoch() != 1 || ex.GetCommand().GetShell() != "echo hi" {
 		t.Errorf("execution %v, workspace %v", ex, ws)
 	}
-	headers := r.Headers()[len(r.Headers())-1]
+	headers := lastAgentCall(r.Headers())
 	for name, want := range map[string]string{skerryv1.HeaderAgent: "ann", skerryv1.HeaderWorkspace: ws.GetId(), skerryv1.HeaderEpoch: "1"} {
 		if got := headers.Values(name); len(got) != 1 || got[0] != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
@@ -246,9 +248,19 @@ func TestCallsTellTheNetworkPolicies(t *testing.T) {
 		req := shell("true")
 		req.Header().Set(skerryv1.HeaderNetworks, "*")
 		must[skerryv1.RunShellResponse](t)(c.client.executions.RunShell(t.Context(), req))
-		headers := r.Headers()[len(r.Headers())-1]
+		headers := lastAgentCall(r.Headers())
 		if got := headers.Values(skerryv1.HeaderNetworks); len(got) != 1 || got[0] != c.want {
 			t.Errorf("told %q, want %q", got, c.want)
 		}
 	}
+}
+
+// lastAgentCall skips the coordinator's own calls, which can arrive at any time.
+func lastAgentCall(all []http.Header) http.Header {
+	for _, h := range slices.Backward(all) {
+		if h.Get(skerryv1.HeaderAgent) != "" {
+			return h
+		}
+	}
+	return nil
 }

@@ -64,20 +64,13 @@ func (s *Service) Collect(ctx context.Context) error {
 		case !known:
 			errs = append(errs, s.prefixes.Remove(ctx, id))
 		case rev != nil:
-			errs = append(errs, s.hideUnlessHead(ctx, *rev))
+			if env, err := s.records.Environment(ctx, rev.Environment); err == nil && env.Head == id {
+				continue // it was gone back to meanwhile
+			}
+			errs = append(errs, s.prefixes.Hide(ctx, *rev))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// hideUnlessHead excludes Rollback, which may make rev the head at any time.
-func (s *Service) hideUnlessHead(ctx context.Context, rev Revision) error {
-	s.edit.Lock()
-	defer s.edit.Unlock()
-	if env, err := s.records.Environment(ctx, rev.Environment); err != nil || env.Head == rev.ID {
-		return nil //nolint:nilerr // Delete removes the revisions of a missing environment
-	}
-	return s.prefixes.Hide(ctx, rev)
 }
 
 // trim forgets the records of revisions beyond those to keep, and gives all
@@ -96,8 +89,10 @@ func (s *Service) trim(ctx context.Context) (map[string]*Revision, error) {
 	needed, wheels := map[string]bool{}, map[string]bool{}
 	for _, r := range building {
 		needed[r.ID], needed[r.Parent] = true, true
-		for _, w := range r.Change.Wheels {
-			wheels[w.SHA256] = true
+		for c := &r.Change; c != nil; c = c.Pip {
+			for _, w := range c.Wheels {
+				wheels[w.SHA256] = true
+			}
 		}
 	}
 	keep := map[string]*Revision{}
@@ -172,7 +167,7 @@ func (s *Service) Rollback(ctx context.Context, c Caller, environment, revision 
 		return env, err
 	}
 	s.changed(context.WithoutCancel(ctx))
-	return env, nil
+	return env, s.prefixes.Show(context.WithoutCancel(ctx), rev) // Collect may have hidden it before it became the head
 }
 
 func underWay() *Error {

@@ -149,6 +149,9 @@ func (p *Prefixes) Hide(ctx context.Context, rev envmgr.Revision) error {
 	if _, err := p.workspace(ctx, rev); err != nil { // records an imported revision for List
 		return err
 	}
+	if env, err := (Records{p.journal}).Environment(ctx, rev.Environment); err == nil && env.Head == rev.ID {
+		return nil // a rollback came after the caller's check
+	}
 	return errors.Join(p.trash.take(p.Path(rev.ID)), p.builds.drop(rev.ID))
 }
 
