@@ -52,6 +52,10 @@ type Environments struct {
 	PerAgent int `yaml:"per_agent"`
 	// Maximum number of queued changes per environment.
 	Queue int `yaml:"queue"`
+	// Disk space for writable copies of recently changed environments, which speed up their next change. The newest is always kept. 0 disables them.
+	BuildCache config.Bytes `yaml:"build_cache"`
+	// Disk space for downloaded package archives, which all agents reuse. 0 disables the cache.
+	ArchiveCache config.Bytes `yaml:"archive_cache"`
 	// Revisions to keep per environment, besides the head and pinned ones.
 	KeepRevisions int               `yaml:"keep_revisions"`
 	Limits        EnvironmentLimits `yaml:"limits"`
@@ -71,7 +75,7 @@ type EnvironmentLimits struct {
 
 func defaultEnvironments() Environments {
 	return Environments{Enabled: true, Python: "/usr/bin/python3", R: "/usr/bin/R", Preset: pip.Official, AllowChannels: []string{}, AllowIndexes: []string{}, AllowGitHosts: []string{}, ExtraHosts: []string{}, FindLinks: []string{},
-		Timeout: config.Duration(2 * 60 * 60 * 1e9), PerAgent: 64, Queue: 8, KeepRevisions: 20, Limits: EnvironmentLimits{Bytes: 100 << 30, Entries: 5_000_000}}
+		Timeout: config.Duration(2 * 60 * 60 * 1e9), PerAgent: 64, Queue: 8, BuildCache: 10 << 30, ArchiveCache: 10 << 30, KeepRevisions: 20, Limits: EnvironmentLimits{Bytes: 100 << 30, Entries: 5_000_000}}
 }
 
 func (e Environments) validate(sandbox Sandbox) error {

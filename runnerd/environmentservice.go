@@ -28,6 +28,7 @@ func (d *Daemon) openPrefixes() error {
 	if err == nil {
 		d.prefixes = environments.NewPrefixes(dir, d.revisions, d.engine, d.store, d.journal, d.deps.Logger)
 		d.launcher.prefixes = d.prefixes
+		err = d.prefixes.OpenCaches(int64(d.cfg.Environments.BuildCache), int64(d.cfg.Environments.ArchiveCache))
 	}
 	return err
 }
