@@ -11,7 +11,7 @@ import (
 
 // steps runs all steps of a change and takes over what they tell.
 func (s *Service) steps(ctx context.Context, env Environment, rev *Revision, parent *Revision) error {
-	if err := s.setSpecs(ctx, env, rev, parent); err != nil {
+	if err := s.inherit(ctx, env, rev, parent); err != nil {
 		return err
 	}
 	steps, err := s.plan(ctx, env, *rev, parent)
@@ -35,6 +35,11 @@ func (s *Service) steps(ctx context.Context, env Environment, rev *Revision, par
 		}
 		fetched = append(fetched, result.Fetched...)
 		rev.Packages = result.Packages
+		if result.Variables != nil && !step.WritesPrefix {
+			if err := rev.setVariables(result.Variables); err != nil {
+				return err
+			}
+		}
 		if result.Platform != nil {
 			rev.Platform = *result.Platform
 		}
@@ -42,6 +47,33 @@ func (s *Service) steps(ctx context.Context, env Environment, rev *Revision, par
 	rev.Packages = traced(rev.Packages, fetched, parent)
 	rev.settleSpecs(fetched)
 	return nil
+}
+
+// sourceInheritor is a Manager whose changes also need the sources of earlier ones.
+type sourceInheritor interface {
+	InheritSources(ctx context.Context, c Change, parent Revision) (Sources, error)
+}
+
+// inherit sets the specs, channels and variables of a revision before it is planned.
+func (s *Service) inherit(ctx context.Context, env Environment, rev, parent *Revision) error {
+	if err := s.setSpecs(ctx, env, rev, parent); err != nil {
+		return err
+	}
+	if ship := rev.Change.Ship; ship != nil {
+		rev.Channels = ship.Channels
+		return rev.setVariables(ship.Variables)
+	}
+	if parent == nil {
+		rev.Channels = rev.Change.Sources.Channels
+		return nil
+	}
+	rev.Channels, rev.Variables = parent.Channels, parent.Variables
+	m, err := s.named(rev.Manager)
+	if inheritor, ok := m.(sourceInheritor); ok && len(rev.Change.Sources.Channels) > 0 {
+		rev.Change.Sources, err = inheritor.InheritSources(ctx, rev.Change, *parent)
+		rev.Channels = rev.Change.Sources.Channels
+	}
+	return err
 }
 
 // step runs one step and reads what it left.

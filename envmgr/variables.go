@@ -1,5 +1,13 @@
 package envmgr
 
+import (
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
 // Variables are what a command is told of the environment that it sees at
 // PrefixDir, beside PATH. Its own values override them.
 func Variables(env Environment) map[string]string {
@@ -17,4 +25,54 @@ func Variables(env Environment) map[string]string {
 		v["PYTHONNOUSERSITE"] = "1"
 	}
 	return v
+}
+
+// Limits of a revision's activation variables.
+const (
+	maxVariables     = 256
+	maxVariableBytes = 64 << 10
+)
+
+var (
+	variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	// reservedVariable matches what the sandbox sets for each command, and the
+	// backups that only deactivation reads.
+	reservedVariable = regexp.MustCompile(`^(HOME|USER|LOGNAME|SHELL|TMPDIR|GOMAXPROCS|PYTHON_CPU_COUNT|(?i:(https?|all|no)_proxy)|(SKERRY|CONDA_BACKUP)_.*|.*_(VISIBLE_DEVICES|NUM_THREADS|MAX_THREADS))$`)
+)
+
+// CommandVariables returns Variables(env) and the revision's activation variables.
+func CommandVariables(env Environment, rev Revision) map[string]string {
+	v := allowedVariables(rev.Variables)
+	maps.Copy(v, Variables(env))
+	return v
+}
+
+// allowedVariables returns the variables that a package may set. PATH must keep the
+// environment's programs, and must not depend on the working directory.
+func allowedVariables(captured map[string]string) map[string]string {
+	v := map[string]string{}
+	for name, value := range captured {
+		if variableName.MatchString(name) && !reservedVariable.MatchString(name) && !strings.ContainsRune(value, 0) {
+			v[name] = value
+		}
+	}
+	dirs := slices.DeleteFunc(strings.Split(v["PATH"], ":"), func(dir string) bool { return !path.IsAbs(dir) })
+	if v["PATH"] = strings.Join(dirs, ":"); !slices.Contains(dirs, PrefixDir+"/bin") {
+		delete(v, "PATH")
+	}
+	return v
+}
+
+// setVariables records captured variables, which are untrusted.
+func (r *Revision) setVariables(captured map[string]string) error {
+	v, size := allowedVariables(captured), 0
+	for name, value := range v {
+		size += len(name) + len(value)
+	}
+	if len(v) > maxVariables || size > maxVariableBytes {
+		return fail("check", CheckFailed, "leave out the package whose script in etc/conda/activate.d sets them",
+			"activation sets %d variables of %d bytes; the limits are %d and %d", len(v), size, maxVariables, maxVariableBytes)
+	}
+	r.Variables = v
+	return nil
 }

@@ -30,9 +30,9 @@ exit "$(cat "$PLAIN/code")"
 func drive(t *testing.T, dir string, p plan) envmgr.StepResult {
 	t.Helper()
 	p.Prefix, p.Path = filepath.Join(dir, "prefix"), filepath.Join(dir, "tool")
-	b, err := json.Marshal(p)
+	files, err := p.files()
 	scratch := t.TempDir()
-	for name, content := range map[string][]byte{"driver.py": driver, "layers.py": Layers, "withcommand.py": withCommand, "plan.json": b} {
+	for name, content := range files {
 		err = errors.Join(err, os.WriteFile(filepath.Join(scratch, name), content, 0o600))
 	}
 	err = errors.Join(err, os.MkdirAll(p.Prefix, 0o700), os.WriteFile(p.Path, []byte(script), 0o755))
@@ -68,9 +68,9 @@ func TestCommandLines(t *testing.T) {
 		t.Skip(err)
 	}
 	install := plan{Step: "make", Operation: "install", Language: envmgr.Python, Specs: []string{"x[version='>=1']"}, Names: []string{"x"}, Channels: []string{"https://a.example/c", "https://b.example/d"}}
-	rebuild := plan{Step: "make", Operation: "rebuild", Language: envmgr.Python, Locked: []locked{{Name: "x", URL: "https://a.example/c/noarch/x-1.0-0.conda", SHA256: "00", Requested: true}}}
+	rebuild := plan{Step: "make", Operation: "rebuild", Language: envmgr.Python, Locked: []locked{{Name: "x", URL: "https://a.example/c/noarch/x-1.0-0.conda", SHA256: "00"}}}
 	remove := plan{Step: "make", Operation: "uninstall", Language: envmgr.Python, Names: []string{"x"}}
-	private := "--no-rc --no-env --root-prefix SCRATCH/root "
+	private := "--no-rc --no-env --root-prefix PREFIX/.skerry-cache "
 	sources := "--override-channels --strict-channel-priority --channel https://a.example/c --channel https://b.example/d --file SCRATCH/specs.txt x[version='>=1']"
 	explicit := "--file SCRATCH/explicit.txt @EXPLICIT https://a.example/c/noarch/x-1.0-0.conda#sha256:00"
 	for name, c := range map[string]struct {
@@ -78,11 +78,10 @@ func TestCommandLines(t *testing.T) {
 		plan plan
 		argv string
 	}{
-		"micromamba install": {"micromamba", install, "install --yes --json --prefix PREFIX " + private + "--lock-timeout 60 --copy " + sources},
-		"mamba install":      {"mamba", install, "install --yes --json --prefix PREFIX " + private + "--lock-timeout 60 --copy " + sources},
-		"conda install":      {"conda", install, "install --yes --json --prefix PREFIX --copy " + sources},
-		"micromamba rebuild": {"micromamba", rebuild, "install --yes --json --prefix PREFIX " + private + "--lock-timeout 60 --copy " + explicit},
-		"conda rebuild":      {"conda", rebuild, "install --yes --json --prefix PREFIX --copy " + explicit},
+		"micromamba install": {"micromamba", install, "install --yes --json --prefix PREFIX " + private + "--lock-timeout 60 --no-pyc " + sources},
+		"mamba install":      {"mamba", install, "install --yes --json --prefix PREFIX " + private + "--lock-timeout 60 --no-pyc " + sources},
+		"conda install":      {"conda", install, "install --yes --json --prefix PREFIX " + sources},
+		"conda rebuild":      {"conda", rebuild, "install --yes --json --prefix PREFIX " + explicit},
 		"micromamba remove":  {"micromamba", remove, "remove --yes --json --prefix PREFIX " + private + "--force x"},
 		"conda remove":       {"conda", remove, "remove --yes --json --prefix PREFIX --force x"},
 	} {
@@ -102,9 +101,7 @@ func TestCommandLines(t *testing.T) {
 		argv, err := os.ReadFile(dir + "/argv")
 		got := strings.ReplaceAll(strings.Join(strings.Fields(string(argv)), " "), dir+"/prefix", "PREFIX")
 		for _, w := range strings.Fields(got) {
-			if at, _, ok := strings.Cut(w, "/root"); ok {
-				got = strings.ReplaceAll(got, at, "SCRATCH")
-			} else if at, _, ok := strings.Cut(w, "/specs.txt"); ok {
+			if at, _, ok := strings.Cut(w, "/specs.txt"); ok {
 				got = strings.ReplaceAll(got, at, "SCRATCH")
 			} else if at, _, ok := strings.Cut(w, "/explicit.txt"); ok {
 				got = strings.ReplaceAll(got, at, "SCRATCH")
@@ -129,6 +126,7 @@ func TestCommandAnswers(t *testing.T) {
 		"conflict":                {says: `{"solver_problems":["package a requires b"],"success":false}`, code: "1", want: "package a requires b"},
 		"success, but code 1":     {says: `{"success":true}`, tells: "error    libmamba permission denied", code: "1", want: "permission denied"},
 		"interrupted, and code 0": {says: `{"success":false}`, code: "0", want: "did not say why"},
+		"a driver crash":          {says: `{"log_history":[1]}`, code: "1", want: "the conda driver failed: AttributeError"},
 		"nothing said":            {code: "1", want: "did not say why"},
 		"no object":               {says: `[1]`, code: "0", want: "did not say why"},
 	} {

@@ -6,10 +6,11 @@ package conda
 import (
 	"bytes"
 	"context"
-	_ "embed" // the drivers
+	"embed"
 	"encoding/json"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,14 +19,8 @@ import (
 	"skerry.internal/envmgr/internal/pydriver"
 )
 
-//go:embed driver.py
-var driver []byte
-
-//go:embed withrattler.py
-var withRattler []byte
-
-//go:embed withcommand.py
-var withCommand []byte
+//go:embed *.py
+var modules embed.FS
 
 // Layers is the Python module layers, which tells what of a prefix is conda's. Other
 // managers give it to the steps that change what lies above conda's packages.
@@ -107,6 +102,16 @@ type plan struct {
 	Locked   []locked `json:"locked,omitempty"`
 	Channels []string `json:"channels,omitempty"`
 	Offline  bool     `json:"offline,omitempty"`
+	// Kept are the conda specs of earlier changes, and PipSpecs those of the pip layer.
+	Kept     []envmgr.Spec `json:"kept,omitempty"`
+	PipSpecs []envmgr.Spec `json:"pip_specs,omitempty"`
+	// MovesPython is set if the change asks for a Python version or build.
+	MovesPython bool `json:"moves_python,omitempty"`
+	// PipFollows leaves the pip layer's check to a later step.
+	PipFollows bool   `json:"pip_follows,omitempty"`
+	Archives   string `json:"archives"`
+	Downloads  string `json:"downloads"`
+	Index      string `json:"index"`
 	// NoScripts refuses packages that run code of their own when they are linked.
 	NoScripts  bool `json:"no_scripts,omitempty"`
 	SkipImport bool `json:"skip_import,omitempty"`
@@ -114,10 +119,10 @@ type plan struct {
 
 // locked is one package of a lock.
 type locked struct {
-	Name      string `json:"name"`
-	URL       string `json:"url"`
-	SHA256    string `json:"sha256"`
-	Requested bool   `json:"requested,omitempty"`
+	Name   string `json:"name"`
+	URL    string `json:"url"`
+	SHA256 string `json:"sha256"`
+	MD5    string `json:"md5"`
 }
 
 // interpreters are the packages that a language needs.
@@ -135,68 +140,107 @@ func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.R
 		return nil, err
 	}
 	p := plan{Operation: string(rev.Operation), Prefix: envmgr.PrefixDir, Language: env.Language, Tool: t.name, Path: t.path, Channels: c.Sources.Channels,
-		Offline: c.Sources.Offline, NoScripts: c.OnlyBinary, SkipImport: c.SkipImport}
+		Offline: c.Sources.Offline, NoScripts: c.OnlyBinary, SkipImport: c.SkipImport, PipFollows: c.Pip != nil}
 	making, hosts := true, c.Sources.Hosts
 	switch rev.Operation {
-	case envmgr.OpCreate:
-		making = parent == nil
-		p.ask(created(env.Language, c.Python), c.Sources.Channels)
-	case envmgr.OpInstall:
-		p.ask(c.Packages, c.Sources.Channels)
+	case envmgr.OpCreate, envmgr.OpInstall:
+		making = parent == nil || len(c.Packages) > 0
+		if parent == nil {
+			p.ask(t, created(env.Language, c))
+		}
+		p.ask(t, c.Packages)
 	case envmgr.OpUninstall:
 		p.Names, hosts = c.Packages, nil
 	case envmgr.OpRebuild:
-		if p.Locked, err = m.locked(*c.Lock, c.Sources.Channels); err != nil {
+		if p.Locked, err = t.locked(*c.Lock, c.Sources.Channels); err != nil {
 			return nil, err
 		}
 		p.SkipImport = true
 	}
+	p.keep(t, rev.Specs)
 	var steps []envmgr.Step
 	if making {
 		s, err := m.step(p, "install", "make")
 		if err != nil {
 			return nil, err
 		}
-		s.WritesPrefix, s.Hosts = true, hosts
+		s.WritesPrefix, s.KeepsIndex, s.Hosts = true, true, hosts
 		steps = append(steps, s)
 	}
 	s, err := m.step(p, "check", "check")
 	return append(steps, s), err
 }
 
-// created are the packages of a new environment.
-func created(l envmgr.Language, python string) []string {
+// created returns the interpreter specs of a new environment.
+func created(l envmgr.Language, c envmgr.Change) []string {
 	var specs []string
-	if python != "" {
-		specs = append(specs, matchSpec{name: "python", version: python + ".*"}.String())
+	if c.Python != "" {
+		specs = append(specs, matchSpec{name: "python", version: c.Python + ".*"}.String())
 	}
-	if l != envmgr.Python || python == "" {
+	if !slices.ContainsFunc(slices.Concat(specs, c.Packages), func(text string) bool {
+		s, _ := parseSpec(text)
+		return s.name == interpreters[l]
+	}) {
 		specs = append(specs, interpreters[l])
 	}
 	return specs
 }
 
-// ask puts checked specs into the plan, with their channels as URLs.
-func (p *plan) ask(specs, channels []string) {
-	for _, text := range specs {
-		s, err := parseSpec(text)
-		if err != nil {
-			continue // Check gave it this form
-		}
-		if s.channel != "" {
-			s.channel = channelOf(channels, s.channel)
-		}
-		p.Specs, p.Names = append(p.Specs, s.String()), append(p.Names, s.name)
+// located parses a spec and replaces its channel with the URL.
+func (p *plan) located(t tool, text string) (matchSpec, error) {
+	s, err := parseSpec(text)
+	if s.channel != "" {
+		s.channel = t.resolve(p.Channels, s.channel)
 	}
+	return s, err
+}
+
+// ask adds the checked specs of this change.
+func (p *plan) ask(t tool, specs []string) {
+	for _, text := range specs {
+		if s, err := p.located(t, text); err == nil {
+			p.Specs, p.Names = append(p.Specs, s.String()), append(p.Names, s.name)
+			p.MovesPython = p.MovesPython || s.name == "python" && s.String() != s.name
+		}
+	}
+}
+
+// keep adds the specs of earlier changes.
+func (p *plan) keep(t tool, specs []envmgr.Spec) {
+	for _, spec := range specs {
+		if spec.Manager == "pip" {
+			p.PipSpecs = append(p.PipSpecs, spec)
+		} else if s, err := p.located(t, spec.Text); err == nil && !slices.Contains(p.Names, s.name) {
+			spec.Text = s.String()
+			p.Kept = append(p.Kept, spec)
+		}
+	}
+}
+
+// files returns the driver and its plan.
+func (p *plan) files() (map[string][]byte, error) {
+	p.Archives, p.Downloads, p.Index = envmgr.ArchivesDir, envmgr.DownloadsDir, envmgr.IndexDir
+	entries, err := modules.ReadDir(".")
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{}
+	for _, e := range entries {
+		if files[e.Name()], err = modules.ReadFile(e.Name()); err != nil {
+			return nil, err
+		}
+	}
+	files["plan.json"], err = json.Marshal(p)
+	return files, err
 }
 
 func (m *Manager) step(p plan, name, does string) (envmgr.Step, error) {
 	p.Step = does
-	b, err := json.Marshal(p)
+	files, err := p.files()
 	if err != nil {
 		return envmgr.Step{}, fmt.Errorf("plan of step %s: %w", name, err)
 	}
-	s := pydriver.Step(name, m.cfg.Python, map[string][]byte{"driver.py": driver, "layers.py": Layers, "withrattler.py": withRattler, "withcommand.py": withCommand, "plan.json": b})
+	s := pydriver.Step(name, m.cfg.Python, files)
 	s.Timeout = m.cfg.Timeout
 	if p.Tool == "rattler" { // the library belongs to the host's Python
 		s.Argv = []string{m.cfg.Python, "-I", envmgr.ScratchDir + "/driver.py"}
@@ -263,14 +307,15 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 		at := fmt.Sprintf("%s.packages[%d]", field, i)
 		channel, subdir, file := fileName(p)
 		stem := p.Name + "-" + p.Version + "-" + p.Build
-		if !plainName.MatchString(p.Name) || !versionPattern.MatchString(p.Version) || !buildPattern.MatchString(p.Build) || !digestPattern.MatchString(p.SHA256) ||
+		if !plainName.MatchString(p.Name) || !versionPattern.MatchString(p.Version) || !buildPattern.MatchString(p.Build) ||
+			p.SHA256 != "" && !digestPattern.MatchString(p.SHA256) || p.MD5 != "" && !md5Pattern.MatchString(p.MD5) ||
 			checkURL(p.URL) != nil || file != stem+".conda" && file != stem+".tar.bz2" {
 			return envmgr.Refuse(envmgr.Invalid, at, "give a file that skerry env export wrote", "%.80q %.80q is not a package with its version, build, URL and digest", p.Name, p.Version)
 		}
 		if subdir != "noarch" && subdir != subdirs[runtime.GOARCH] {
 			return envmgr.Refuse(envmgr.Incompatible, at, "use a runner of the kind that the lock was made on", "%s is for %.40q, and this runner is %s", p.Name, subdir, subdirs[runtime.GOARCH])
 		}
-		if _, name, _ := cutLast(channel); m.checkChannel(at, channel) != nil && m.checkChannel(at, name) != nil {
+		if _, name, _ := cutLast(channel); m.checkChannel(at, channel) != nil && m.checkChannel(at, name) != nil && !m.official(context.Background(), channel) {
 			return m.notAllowed(at, channel)
 		}
 	}
@@ -279,7 +324,7 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 
 // locked says where each package of a lock is read: from the change's channel of the
 // same name, as the digest decides and not the mirror, else from its own.
-func (m *Manager) locked(l envmgr.Lock, channels []string) ([]locked, error) {
+func (t tool) locked(l envmgr.Lock, channels []string) ([]locked, error) {
 	var out []locked
 	for _, layer := range l.Layers {
 		if layer.Manager != "conda" {
@@ -290,12 +335,12 @@ func (m *Manager) locked(l envmgr.Lock, channels []string) ([]locked, error) {
 			_, name, _ := cutLast(own)
 			from := channelOf(channels, own)
 			if from == "" {
-				from = channelOf(channels, name)
+				from = t.resolve(channels, name)
 			}
 			if from == "" {
 				return nil, envmgr.Refuse(envmgr.NotAllowed, "channels", "name it in the call", "%s comes from the channel %s, which is not among those of this change", p.Name, own)
 			}
-			out = append(out, locked{Name: p.Name, URL: from + "/" + subdir + "/" + file, SHA256: p.SHA256, Requested: p.Requested})
+			out = append(out, locked{Name: p.Name, URL: from + "/" + subdir + "/" + file, SHA256: p.SHA256, MD5: p.MD5})
 		}
 	}
 	return out, nil

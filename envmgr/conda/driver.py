@@ -3,6 +3,7 @@ to the prefix and leaves result.json. It runs in the step's sandbox under
 Python 3.6 or newer, isolated (-I); the environment has an interpreter of its own.
 """
 
+import gc
 import json
 import os
 import pathlib
@@ -11,14 +12,23 @@ import re
 import shutil
 import subprocess
 import sys
+import traceback
+from typing import Any, Dict, List
 
 SCRATCH = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(SCRATCH))
 
-import layers  # noqa: E402 (it lies beside this file)
+import activation  # noqa: E402
+import bytecode  # noqa: E402
+import caches  # noqa: E402
+import layers  # noqa: E402
+import piplayer  # noqa: E402
 
 PLAN = json.loads((SCRATCH / "plan.json").read_text())
 PREFIX = pathlib.Path(PLAN["prefix"])
+CACHES = caches.Caches(PLAN, SCRATCH)
+KEPT = PLAN.get("kept", [])
+INTERPRETER = "python" if PLAN["language"] == "python" else "r-base"
 IMPORT_SECONDS = 300
 # Top-level modules that packages bring by mistake, and nobody imports.
 BY_MISTAKE = {"benchmark", "benchmarks", "doc", "docs", "example", "examples", "script", "scripts", "test", "tests"}
@@ -32,15 +42,22 @@ class Refused(Exception):
         self.problem = {"package": package, "detail": detail, "remedy": remedy}
 
 
+UNSOLVABLE = "Cannot solve|Could not solve|not available from current channels"
+CONFLICT = "loosen the versions; earlier requests and Python's minor version still apply unless this call names those packages again"
+
 # What tools say, and what to do about it.
 REMEDIES = (
     ("special_address", "ask the runner's admin: the source has an address that is not public, which environments.extra_hosts must name with its port"),
     ("Denied by Skerry", "ask the runner's admin: the source is not among the hosts that installs may reach (environments.extra_hosts)"),
     ("tunnel error", "ask the runner's admin: the source is not among the hosts that installs may reach (environments.extra_hosts)"),
     ("No candidates were found", "check name and version, or name another channel"),
+    ("perhaps a typo", "check name and version, or name another channel"),
+    ("not available from current channels", "check name and version, or name another channel"),
     ("no candidates were found", "name a channel that has what is needed"),
     ("nothing provides", "name a channel that has what is needed"),
-    ("Cannot solve", "loosen the versions that were asked for"),
+    ("Cannot solve", CONFLICT),
+    ("Could not solve", CONFLICT),
+    ("doesn't match expectation", "repeat the call: the download was cut, or the file is not the one that was locked"),
     ("hash mismatch", "repeat the call: the download was cut, or the file is not the one that was locked"),
     ("failed to fetch", "repeat the call: the download was cut, or the channel's file is broken"),
     ("No space left on device", "free space, or ask the runner's admin"),
@@ -59,10 +76,10 @@ def tool():
     if PLAN["tool"] == "rattler":
         import withrattler
 
-        return withrattler.Rattler(PLAN, SCRATCH, explained)
+        return withrattler.Rattler(PLAN, CACHES, explained)
     import withcommand
 
-    return withcommand.Command(PLAN, SCRATCH, explained)
+    return withcommand.Command(PLAN, SCRATCH, CACHES, explained)
 
 
 def needed(have, asked):
@@ -72,7 +89,7 @@ def needed(have, asked):
         name = todo.pop()
         if name in have and name not in keep:
             keep.add(name)
-            todo += [need.split()[0].lower() for need in have[name].get("depends", ())]
+            todo += layers.dependencies(have[name])
     return keep
 
 
@@ -82,8 +99,12 @@ def uninstall(using):
     for name in PLAN["names"]:
         if name not in have:
             raise Refused("is not installed", name, "see skerry env history")
-    asked = {name for name, record in have.items() if layers.package(record)["requested"]} - set(PLAN["names"])
-    keep = needed(have, asked)
+    names = set(PLAN["names"])
+    asked = {spec["name"] for spec in KEPT} | {INTERPRETER} | piplayer.needs(PREFIX, have, PLAN.get("pip_specs", []))
+    if "python" in needed(have, asked - names):
+        asked.add("pip")
+    removable = needed(have, names | {"pip"} if "python" in needed(have, names) else names)
+    keep = needed(have, (asked - names) | (set(have) - removable))
     for name in PLAN["names"]:
         if name in keep:
             by = sorted(other for other in keep if other != name and name in needed(have, [other]))
@@ -91,19 +112,56 @@ def uninstall(using):
     using.remove(sorted(set(have) - keep), sorted(keep))
 
 
+def python_version(have: Dict[str, Any]) -> List[int]:
+    return [int(n) for n in re.findall("[0-9]+", have.get("python", {}).get("version", ""))[:2]]
+
+
+def install(using: Any, have: Dict[str, Any]) -> None:
+    """Solves for the new specs, the earlier ones, and whatever else must stay."""
+    named = {spec["name"] for spec in KEPT} | set(PLAN["names"])
+    dependencies = {name for record in have.values() for name in layers.dependencies(record)}
+    # A lock or a pip package can rely on conda packages that no spec needs.
+    implied = (set(have) - dependencies) | ({INTERPRETER, "pip"} & set(have)) | piplayer.needs(PREFIX, have, PLAN.get("pip_specs", []))
+    kept = [spec["text"] for spec in KEPT] + sorted(implied - named)
+    if "python" in have and not PLAN.get("moves_python"):
+        kept.append("python[version='{}.{}.*']".format(*python_version(have)))
+    with piplayer.hidden(PREFIX, CACHES.root):
+        solve(using, kept)
+
+
+def solve(using: Any, kept: List[str]) -> None:
+    cached = any(CACHES.index.iterdir())
+    try:
+        using.install(PLAN["specs"], kept)
+    except Refused as e:
+        if not cached or not re.search(UNSOLVABLE, str(e)):
+            raise
+        print("solving again with a fresh index", flush=True)
+        CACHES.drop_index()
+        using.install(PLAN["specs"], kept)
+
+
 def make():
-    using = tool()
-    before = set(layers.records(PREFIX))
-    if PLAN["operation"] == "uninstall":
-        uninstall(using)
-    elif PLAN["operation"] == "rebuild":
-        using.rebuild(PLAN["locked"])
-    else:
-        using.install(PLAN["specs"], PLAN["names"])
+    using, before = tool(), layers.records(PREFIX)
+    above = sorted(piplayer.name_of(d) for d in layers.distributions(PREFIX, before)[1])
+    CACHES.open()
+    began = CACHES.packages.stat().st_ctime_ns
+    try:
+        if PLAN["operation"] == "uninstall":
+            uninstall(using)
+        elif PLAN["operation"] == "rebuild":
+            using.rebuild(PLAN.get("locked", []))
+        else:
+            install(using, before)
+    finally:
+        CACHES.close()
     have = layers.records(PREFIX)
+    if above and layers.site(PREFIX, have) != layers.site(PREFIX, before):
+        raise Refused(f"pip installed {', '.join(above[:20])} for Python {before['python']['version']}, and they would no longer import", "python",
+                      "uninstall them with manager pip, change Python and install them again; or create a new environment with that Python")
     scripts(have, before)
-    compiled(have)
-    if [int(n) for n in re.findall("[0-9]+", have.get("python", {}).get("version", ""))[:2]] >= [3, 6]:
+    compiled(before, have, began)
+    if python_version(have) >= [3, 6]:
         shutil.rmtree(PREFIX / ".skerry-python", ignore_errors=True)  # see start.sh
 
 
@@ -114,45 +172,56 @@ def scripts(have, before):
             raise Refused("has a script that runs when it is installed", name, "leave only_binary out: the script runs in the sandbox of the change")
 
 
-def compiled(have):
-    """Byte code that needs no time stamps, since the prefix is read-only later; none
-    is left of modules that are gone: Python would take their directories for packages."""
-    site = layers.site(PREFIX, have)
-    if site is None or not site.is_dir():
-        return
-    for code in site.rglob("__pycache__/*.pyc"):
-        if not (code.parent.parent / (code.name.split(".")[0] + ".py")).exists():
-            code.unlink()
-    for directory, _, _ in os.walk(site, topdown=False):
-        if directory != str(site) and not os.listdir(directory):
-            os.rmdir(directory)
-    jobs = ["-j", "0"] if sum(1 for _ in site.rglob("*.py")) > 500 else []  # processes take a second to start
-    subprocess.run([str(PREFIX / "bin" / "python"), "-I", "-m", "compileall", "-q", "-q", *jobs, "--invalidation-mode", "unchecked-hash", str(site)],
-                   stdin=subprocess.DEVNULL, check=False)
+def compiled(before: Dict[str, Any], have: Dict[str, Any], began: int) -> None:
+    """Updates the byte code of the modules that this step wrote or removed."""
+    libraries = {site.parent for site in (layers.site(PREFIX, before), layers.site(PREFIX, have)) if site and site.parent.is_dir()}
+    sources = [source for library in libraries for source in bytecode.changed_sources(str(library), began)]
+    if python_version(have) >= [3, 7]:
+        bytecode.refresh(str(PREFIX / "bin" / "python"), sources)
+
+
+def incomplete(have: Dict[str, Any]) -> List[Dict[str, str]]:
+    """Finds missing files and dependencies. Listing directories is faster than a stat of each file."""
+    problems, listings = [], {}
+    for name, record in have.items():
+        lost = []
+        for file in record.get("files", ()):
+            if file.endswith(".pyc"):
+                continue
+            directory, _, base = file.rpartition("/")
+            if directory not in listings:
+                path = f"{PREFIX}/{directory}"
+                listings[directory] = set(os.listdir(path)) if os.path.isdir(path) else ()
+            if base not in listings[directory]:
+                lost.append(file)
+        if lost:
+            problems.append({"package": name, "detail": f"{len(lost)} of its files are missing, such as {lost[0]}",
+                             "remedy": "another package removed them: install another version of this one, or roll back to a revision that has them"})
+        for other in layers.dependencies(record):
+            if not other.startswith("__") and other not in have:
+                problems.append({"package": name, "detail": f"needs {other}, which is not installed"})
+    return problems
 
 
 def check():
     """Looks at the whole prefix, which is read-only, and at what was asked for."""
     have = layers.records(PREFIX)
-    problems = []
-    for name, record in have.items():
-        lost = [f for f in record.get("files", ()) if not os.path.lexists(PREFIX / f)]
-        if lost:
-            problems.append({"package": name, "detail": f"{len(lost)} of its files are missing, such as {lost[0]}"})
-        for need in record.get("depends", ()):
-            other = need.split()[0].lower()
-            if not other.startswith("__") and other not in have:
-                problems.append({"package": name, "detail": f"needs {other}, which is not installed"})
+    this = this_platform(have)
+    problems = incomplete(have)
+    problems += [{"package": spec["name"], "detail": "was requested earlier, but the tool removed it"} for spec in KEPT if spec["name"] not in have]
+    if not PLAN.get("pip_follows") and PLAN["operation"] != "rebuild":
+        sys.path.append(str(layers.site(PREFIX, have)))  # for pip's requirement parser, if the host has none
+        problems += piplayer.problems(PREFIX, have, PLAN.get("pip_specs", []))
+        sys.path.pop()
+    try:
+        variables = activation.capture(PREFIX)
+    except (OSError, ValueError, subprocess.TimeoutExpired) as e:
+        raise Refused(f"activation failed: {str(e)[-200:]}", remedy="leave out the package that adds the failing file to etc/conda") from e
+    os.environ.update(variables)  # imports may need them
     problems += asked_for(have)
-    own, above = layers.distributions(PREFIX, have)
-    if above:
-        found, markers = {layers.normal(d.metadata["Name"]): d for d in own + above}, layers.markers(str(PREFIX / "bin" / "python"))
-        for d in above:
-            problems += layers.needs_missing(layers.normal(d.metadata["Name"]), d, found, markers)
     packages = [layers.package(record) for record in have.values()]
-    for d in above:
-        packages.append({"manager": "pip", "name": layers.normal(d.metadata["Name"]), "version": d.version, "requested": d.read_text("REQUESTED") is not None})
-    return {"problems": problems, "packages": packages, "platform": this_platform(have)}
+    packages += [{"manager": "pip", "name": piplayer.name_of(d), "version": d.version} for d in layers.distributions(PREFIX, have)[1] if d.version]
+    return {"problems": problems, "packages": packages, "platform": this, "variables": variables}
 
 
 def asked_for(have):
@@ -223,19 +292,25 @@ def this_platform(have):
 
 
 def main():
+    gc.disable()  # it slows down the parsing of records
     os.umask(0o022)
     for variable in ("TMPDIR", "HOME"):
         directory = SCRATCH / variable.lower()
         directory.mkdir(exist_ok=True)
         os.environ[variable] = str(directory)
-    result = {"tools": {PLAN["tool"]: tool().version()}}
+    result = {}
     try:
+        if PLAN["step"] == "make" or PLAN["operation"] == "create":
+            result["tools"] = {PLAN["tool"]: tool().version()}
         if PLAN["step"] == "check":
             result.update(check())
         else:
             make()
     except Refused as e:
         result["problems"] = [e.problem]
+    except Exception as e:
+        traceback.print_exc()
+        result["problems"] = [explained(f"the conda driver failed: {type(e).__name__}: {e}").problem]
     (SCRATCH / "result.json").write_text(json.dumps(result))
     for p in result.get("problems", ()):
         print("problem:", p.get("package", ""), p["detail"], file=sys.stderr)

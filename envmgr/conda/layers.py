@@ -4,12 +4,13 @@ conda's tools keep in conda-meta. Drivers of other managers use it too.
 
 import csv
 import email
+import functools
 import json
 import os
 import pathlib
 import re
 import subprocess
-from typing import Iterable, List, Optional
+from typing import Any, Iterable, List, Optional
 
 
 class Distribution:
@@ -18,8 +19,17 @@ class Distribution:
     def __init__(self, path: pathlib.Path) -> None:
         self.path = path
         self.metadata_file = next((f for f in (path / "METADATA", path / "PKG-INFO") if f.is_file()), path)
-        self.metadata = email.message_from_string(self.read_text(str(self.metadata_file)) or "")
-        self.version = self.metadata["Version"]
+        self.headers: Any = None
+
+    @property
+    def metadata(self) -> Any:
+        if self.headers is None:
+            self.headers = email.message_from_string((self.read_text(str(self.metadata_file)) or "").partition("\n\n")[0])
+        return self.headers
+
+    @property
+    def version(self) -> Any:
+        return self.metadata["Version"]
 
     def read_text(self, name: str) -> Optional[str]:
         file = self.path / name
@@ -52,35 +62,45 @@ def installed(sites: Iterable[str]) -> List[Distribution]:
     return [Distribution(p) for site in real for p in sorted(pathlib.Path(site).glob("*-info")) if p.suffix in (".dist-info", ".egg-info")]
 
 
-def records(prefix):
+@functools.lru_cache(maxsize=None)
+def read_record(file: pathlib.Path, identity: object) -> Any:
+    """Parses each version of a record once; a large stack has tens of megabytes of them."""
+    record = json.loads(file.read_bytes())
+    record.pop("paths_data", None)
+    return record
+
+
+def records(prefix: pathlib.Path) -> Any:
     """The records of conda's packages, by name; none where conda made nothing."""
     found = {}
     for file in sorted((prefix / "conda-meta").glob("*.json")):
-        record = json.loads(file.read_text(encoding="utf-8"))
+        stat = file.stat()
+        record = read_record(file, (stat.st_ino, stat.st_ctime_ns, stat.st_size))
         found[record["name"]] = record
     return found
 
 
 def package(record):
     """A record as results of steps have it."""
-    asked = record.get("requested_specs") or record.get("requested_spec")
     return {"manager": "conda", "name": record["name"], "version": record["version"], "build": record["build"], "url": record.get("url") or "",
-            "source": (record.get("channel") or "").rstrip("/"), "sha256": record.get("sha256") or "", "requested": asked not in (None, "", "None", [])}
+            "source": (record.get("channel") or "").rstrip("/"), "sha256": record.get("sha256") or ""}
 
 
 def site(prefix, have):
     """Where Python's packages are; None without Python."""
     if "python" not in have:
         return None
+    if have["python"].get("python_site_packages_path"):  # free-threaded builds
+        return prefix / have["python"]["python_site_packages_path"]
     return prefix / "lib" / ("python" + ".".join(have["python"]["version"].split(".")[:2])) / "site-packages"
 
 
-def distributions(prefix, have):
+def distributions(prefix: pathlib.Path, have: Any) -> Any:
     """Python's packages: those that conda put there, and those of others, such as pip."""
     where = site(prefix, have)
     if where is None or not where.is_dir():
         return [], []
-    files = {file for record in have.values() for file in record.get("files", ())}
+    files = {file for record in have.values() for file in record.get("files", ()) if "-info" in file}
     own, others = [], []
     for d in installed([str(where)]):
         (own if os.path.relpath(d.metadata_file, prefix) in files else others).append(d)
@@ -95,11 +115,16 @@ def libc() -> str:
         return ""
 
 
-def normal(name):
+def dependencies(record: Any) -> List[str]:
+    """The names of the packages that a conda record needs."""
+    return [re.split(r"[ <>=!~\[]", need)[0].lower() for need in record.get("depends") or ()]
+
+
+def normal(name: str) -> str:
     return re.sub(r"[-_.]+", "-", name).lower()
 
 
-def markers(python):
+def markers(python: str) -> Any:
     """What an interpreter's markers of requirements are compared with."""
     code = """if True:
         import json, os, platform, sys
@@ -111,12 +136,16 @@ def markers(python):
     return json.loads(subprocess.run([python, "-I", "-c", code], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, check=True).stdout)
 
 
-def needs_missing(name, d, found, markers):
+def needs_missing(name: str, d: Distribution, found: Any, markers: Any) -> Any:
     """What a Python package needs and is not among those found, by name."""
+    return unsatisfied(name, d.requires, found, markers)
+
+
+def unsatisfied(name: str, requirements: Iterable[str], found: Any, markers: Any) -> Any:
     from pip._vendor.packaging.requirements import Requirement
 
     out = []
-    for text in d.requires or ():
+    for text in requirements:
         try:
             need = Requirement(text)
         except ValueError:

@@ -65,7 +65,7 @@ func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources,
 			}
 		}
 	}
-	return s, m.hosts(&s)
+	return s, m.hosts(ctx, &s)
 }
 
 // named are the channels that packages and a lock name themselves. One of a lock
@@ -138,9 +138,12 @@ func (m *Manager) add(ctx context.Context, s *envmgr.Sources, channel string) er
 			if err != nil {
 				return err
 			}
-			base = t.base
+			if channel = t.locate(channel); !usableMirror(channel) {
+				return envmgr.Refuse(envmgr.NoManager, "channels", "ask the runner's admin to configure a mirror URL without credentials, which packages could read", "the host's conda configuration has no usable URL for the channel")
+			}
+		default:
+			channel = base + channel
 		}
-		channel = base + channel
 	}
 	channel = strings.TrimSuffix(channel, "/")
 	if !slices.Contains(s.Channels, channel) {
@@ -150,7 +153,7 @@ func (m *Manager) add(ctx context.Context, s *envmgr.Sources, channel string) er
 }
 
 // hosts fills in what must be reached for the channels.
-func (m *Manager) hosts(s *envmgr.Sources) error {
+func (m *Manager) hosts(ctx context.Context, s *envmgr.Sources) error {
 	for _, channel := range s.Channels {
 		u, err := url.Parse(channel)
 		if err != nil || u.User != nil || u.Scheme != "file" && u.Hostname() == "" {
@@ -158,6 +161,9 @@ func (m *Manager) hosts(s *envmgr.Sources) error {
 		}
 		if u.Scheme != "file" {
 			s.Hosts = append(s.Hosts, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])))
+			if m.siteChannel(ctx, channel) {
+				s.SiteHosts = append(s.SiteHosts, s.Hosts[len(s.Hosts)-1])
+			}
 		}
 	}
 	if !s.Offline && len(s.Hosts) > 0 {
@@ -165,7 +171,23 @@ func (m *Manager) hosts(s *envmgr.Sources) error {
 	}
 	slices.Sort(s.Hosts)
 	s.Hosts = slices.Compact(s.Hosts)
+	slices.Sort(s.SiteHosts)
+	s.SiteHosts = slices.Compact(s.SiteHosts)
 	return nil
+}
+
+// siteChannel reports whether the operator or the host's configuration chose a URL.
+func (m *Manager) siteChannel(ctx context.Context, channel string) bool {
+	return m.listed(channel) || m.allowedBelow(presets[m.cfg.Preset], channel) || m.official(ctx, channel)
+}
+
+func (m *Manager) listed(channel string) bool {
+	return slices.ContainsFunc(m.cfg.AllowChannels, func(a string) bool { return strings.TrimSuffix(a, "/") == strings.TrimSuffix(channel, "/") })
+}
+
+// resolve is channelOf that also knows mirrors whose URL does not end in the name.
+func (t tool) resolve(urls []string, channel string) string {
+	return cmp.Or(channelOf(urls, channel), channelOf(urls, t.locate(channel)))
 }
 
 // channelOf finds among URLs of channels the one that a name or URL means; "": none.
@@ -183,7 +205,7 @@ func (m *Manager) checkChannel(field, channel string) error {
 	if err := envmgr.CheckText(field, channel, envmgr.MaxURL); err != nil {
 		return err
 	}
-	allowed := slices.ContainsFunc(m.cfg.AllowChannels, func(a string) bool { return strings.TrimSuffix(a, "/") == strings.TrimSuffix(channel, "/") })
+	allowed := m.listed(channel)
 	if !isURL(channel) {
 		if !channelName.MatchString(channel) || strings.Contains(channel, "..") {
 			return envmgr.Refuse(envmgr.Invalid, field, "give a name such as conda-forge, or a URL", "%.80q is not a channel", channel)
@@ -219,7 +241,9 @@ func (m *Manager) official(ctx context.Context, channel string) bool {
 		return false
 	}
 	t, err := m.tool(ctx)
-	return err == nil && m.allowedBelow(t.base, channel)
+	return err == nil && (m.allowedBelow(t.base, channel) || slices.ContainsFunc(append([]string{defaultChannel}, m.cfg.AllowChannels...), func(name string) bool {
+		return channelName.MatchString(name) && t.locate(name) == strings.TrimSuffix(channel, "/")
+	}))
 }
 
 func (m *Manager) allowedBelow(base, channel string) bool {

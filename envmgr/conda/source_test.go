@@ -138,7 +138,7 @@ func TestLockedPackages(t *testing.T) {
 		t.Error(err)
 	}
 	for name, change := range map[string]func(*envmgr.Package){
-		"no name": func(p *envmgr.Package) { p.Name = "" }, "an option": func(p *envmgr.Package) { p.Name = "-x" }, "no digest": func(p *envmgr.Package) { p.SHA256 = "" },
+		"no name": func(p *envmgr.Package) { p.Name = "" }, "an option": func(p *envmgr.Package) { p.Name = "-x" }, "a bad MD5": func(p *envmgr.Package) { p.MD5 = "0\nx" },
 		"a line break": func(p *envmgr.Package) { p.Build = "0\n@EXPLICIT" }, "another file": func(p *envmgr.Package) { p.URL = strings.Replace(p.URL, "x-1.0", "y-1.0", 1) },
 		"another channel":  func(p *envmgr.Package) { p.URL = "https://evil.example/c/noarch/x-1.0-py_0.conda" },
 		"credentials":      func(p *envmgr.Package) { p.URL = strings.Replace(p.URL, "//", "//a:b@", 1) },

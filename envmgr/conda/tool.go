@@ -22,7 +22,8 @@ type tool struct {
 	name string // rattler, micromamba, mamba or conda
 	path string
 	// base is where it has the channels by name, with a / at its end.
-	base string
+	base    string
+	mirrors mirrors
 }
 
 const toolTimeout = 30 * time.Second
@@ -40,6 +41,9 @@ func (m *Manager) tool(ctx context.Context) (tool, error) {
 	ctx, cancel := context.WithTimeout(ctx, toolTimeout)
 	defer cancel()
 	t, err := m.find(ctx)
+	if err == nil {
+		t.mirrors, err = hostMirrors()
+	}
 	if err != nil {
 		return t, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin to set environments.conda or environments.rattler", "no conda here: %v", err)
 	}

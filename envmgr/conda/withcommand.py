@@ -6,14 +6,17 @@ import re
 import subprocess
 import sys
 import time
+from typing import Any, Dict, List
+
+import layers
 
 # What a name looks like that may be an argument: conda-meta is written by packages.
 NAME = re.compile(r"[a-z0-9_][a-z0-9_.-]*")
 
 
 class Command:
-    def __init__(self, plan, scratch, explained):
-        self.plan, self.scratch, self.explained = plan, scratch, explained
+    def __init__(self, plan, scratch, caches, explained):
+        self.plan, self.scratch, self.caches, self.explained = plan, scratch, caches, explained
 
     def version(self):
         run = subprocess.run([self.plan["path"], "--version"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, check=True)
@@ -23,23 +26,56 @@ class Command:
         """The tool has decided that; that the package is there was seen."""
         return True
 
-    def install(self, specs, names):
-        if specs:
-            self.run("install", [*self.sources(), "--file", self.file("specs.txt", specs)])
+    def install(self, specs, kept):
+        if self.plan["tool"] == "conda":  # it would upgrade every package that is named
+            self.run("install", [*self.sources(), "--file", self.file("specs.txt", specs)], kept)
+            return
+        solve = [*self.sources(), "--file", self.file("specs.txt", specs + kept)]
+        if self.plan["operation"] != "create" or kept:
+            self.run("install", solve)
+            return
+        # In an empty prefix the solution can be installed like a lock, from cached archives.
+        solution = self.run("install", [*solve, "--dry-run"])["actions"]["LINK"]
+        self.seed(solution)
+        if any(p["name"] == "python" and p["build"].endswith("t") for p in solution):
+            self.run("install", solve)  # only the index says where free-threaded Python has its packages
+            return
+        self.explicit(solution)
+        have = layers.records(self.caches.prefix)
+        for p in solution:
+            patched = {key: p[key] for key in ("depends", "constrains") if key in p and p[key] != have[p["name"]].get(key)}
+            if patched:
+                self.caches.amend(stem(p["url"]), patched)
 
     def rebuild(self, locked):
-        lines = ["@EXPLICIT", *(f"{p['url']}#sha256:{p['sha256']}" for p in locked)]
-        self.run("install", ["--file", self.file("explicit.txt", lines)])
-        self.ask(locked)
+        self.seed(locked)
+        if self.plan["tool"] != "conda":  # mamba links in the listed order, and scripts need their dependencies
+            self.explicit(locked, "--download-only")
+            locked = self.dependencies_first(locked)
+        self.explicit(locked)
 
-    def ask(self, locked):
-        """A list of URLs does not say which packages were asked for by name."""
-        requested = {p["name"] for p in locked if p.get("requested")}
-        for file in self.meta().glob("*.json"):
-            record = json.loads(file.read_text())
-            record["requested_spec"] = record["name"] if record["name"] in requested else "None"
-            record.pop("requested_specs", None)
-            file.write_text(json.dumps(record, indent=2))
+    def seed(self, packages: List[Dict[str, Any]]) -> None:
+        for p in packages:
+            self.caches.seed(p["url"], p.get("sha256"))
+
+    def explicit(self, packages: List[Dict[str, Any]], *options: str) -> None:
+        self.run("install", [*options, "--file", self.file("explicit.txt", ["@EXPLICIT", *map(explicit_line, packages)])])
+
+    def dependencies_first(self, packages: List[Dict[str, Any]]) -> List[Dict[str, Any]]:
+        extracted, todo, ordered = self.caches.find(), {p["name"]: p for p in packages}, []
+
+        def visit(name: str) -> None:
+            p = todo.pop(name, None)
+            if p:
+                info = extracted[stem(p["url"])] / "info"
+                record = json.loads((info / "repodata_record.json").read_bytes())
+                for other in layers.dependencies(json.loads((info / "index.json").read_bytes())):
+                    visit(other)
+                ordered.append({**p, "sha256": p["sha256"] or record.get("sha256")})  # without a digest it is downloaded again
+
+        for name in list(todo):
+            visit(name)
+        return ordered
 
     def remove(self, names, keep):
         """What depends on what was looked at: the tool need not solve, which takes the network."""
@@ -70,24 +106,38 @@ class Command:
         """Options that keep the host's configuration and its cache out."""
         argv = ["--yes", "--json", "--prefix", self.plan["prefix"]]
         if self.plan["tool"] != "conda":
-            argv += ["--no-rc", "--no-env", "--root-prefix", str(self.scratch / "root")]
-            argv += ["--lock-timeout", "60"] if verb == "install" else []
-        return argv + (["--copy"] if verb == "install" else []) + (["--offline"] if self.plan.get("offline") else [])
+            argv += ["--no-rc", "--no-env", "--root-prefix", str(self.caches.root)]
+            argv += ["--lock-timeout", "60", "--no-pyc"] if verb == "install" else []
+        return argv + (["--offline"] if self.plan.get("offline") else [])
 
-    def run(self, verb, more):
+    def run(self, verb, more, kept=()):
         """Success is exit code 0 and success in the answer; the check sees the rest."""
         self.meta().mkdir(exist_ok=True)
-        (self.meta() / "history").touch()  # else it is no environment, and create would empty a prefix that is one
+        history = self.meta() / "history"  # marks the prefix as an environment; Skerry's specs replace the tool's
+        history.write_text(f"==> 2000-01-01 00:00:00 <==\n# update specs: {json.dumps(kept)}\n" if kept else "")
         argv = [self.plan["path"], verb, *self.common(verb), *more]
         print("+", " ".join(argv), flush=True)
-        environment = {**os.environ, "CONDA_PKGS_DIRS": str(self.scratch / "root" / "pkgs"), "CONDA_REPORT_ERRORS": "false"}
+        environment = {**os.environ, "CONDA_PKGS_DIRS": str(self.caches.packages), "CONDA_REPORT_ERRORS": "false",
+                       "CONDA_PINNED_PACKAGES": "&".join(spec for spec in kept if not NAME.fullmatch(spec))}
         began = time.time()
         run = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, universal_newlines=True, errors="replace", env=environment, check=False)
-        print(f"ended with {run.returncode} after {time.time() - began:.0f} s", flush=True)
+        print(f"ended with {run.returncode} after {time.time() - began:.1f} s", flush=True)
         sys.stderr.write(run.stderr)
         said = answer(run.stdout)
         if run.returncode != 0 or said.get("success") is not True:
             raise self.explained(why(said, run))
+        history.write_text("")
+        return said
+
+
+def stem(url: str) -> str:
+    return re.sub(r"\.(conda|tar\.bz2)$", "", url.rsplit("/", 1)[1])
+
+
+def explicit_line(package: Dict[str, Any]) -> str:
+    if package.get("sha256"):
+        return f"{package['url']}#sha256:{package['sha256']}"
+    return f"{package['url']}#{package['md5']}" if package.get("md5") else package["url"]
 
 
 def answer(text):
@@ -103,8 +153,11 @@ def answer(text):
 
 
 def why(said, run):
-    lines = list(said.get("solver_problems") or [])
+    logged = [entry.get("message", "") for entry in said.get("log_history") or () if entry.get("level") in ("error", "critical")]
+    for message in logged:
+        print(message, file=sys.stderr)
+    lines = [line for i, line in enumerate(logged) if not any(line in earlier for earlier in logged[:i])] or list(said.get("solver_problems") or [])
     if said.get("message") and not said.get("success"):
         lines.append(str(said["message"]))
     lines += [line.strip() for line in run.stderr.splitlines() if re.match(r"\s*(error|critical|[├└│])", line, re.IGNORECASE)][-8:]
-    return "; ".join(str(line)[:1000] for line in lines) or f"the tool exited with {run.returncode} and did not say why: see the log"
+    return "; ".join(str(line).strip()[:2000] for line in lines) or f"the tool exited with {run.returncode} and did not say why: see the log"

@@ -2,18 +2,22 @@
 
 import asyncio
 import functools
+import hashlib
 import importlib.metadata
+import shutil
 import sys
 from pathlib import Path
+from typing import Any, Optional
+from urllib.parse import unquote, urlparse
 
 CONNECTIONS = 16
 
 
 class Rattler:
-    def __init__(self, plan, scratch, explained):
+    def __init__(self, plan, caches, explained):
         self.plan, self.explained = plan, explained
         self.scripts, self.failed = [], []
-        self.cache = scratch / "cache"
+        self.caches = caches
 
     @functools.cached_property
     def rattler(self):
@@ -54,44 +58,84 @@ class Rattler:
         if self.failed:
             raise self.explained("its script that runs when it is installed failed: see the log", self.failed[0])
 
-    def install(self, specs, names):
-        self.run(self.solved(specs, names))
+    def install(self, specs, kept):
+        self.run(self.solved(specs + kept))
 
-    async def solved(self, specs, names):
+    async def solved(self, specs):
         r, client, have = self.rattler, self.client(), self.installed()
-        earlier = [s for record in have if record.name.normalized not in names for s in record.requested_specs]
-        wanted = [r.MatchSpec(s, strict=True) for s in earlier + specs]
-        records = await r.solve(self.plan.get("channels") or [], wanted, gateway=self.gateway(client), locked_packages=have,
-                                virtual_packages=r.VirtualPackage.detect(), channel_relations="disabled")
-        await self.link(records, client, wanted)
+        from rattler.exceptions import SolverError
 
-    def gateway(self, client):
-        return self.rattler.Gateway(cache_dir=self.cache, client=client, max_concurrent_requests=CONNECTIONS)
+        gateway = r.Gateway(cache_dir=self.caches.index, client=client, max_concurrent_requests=CONNECTIONS)
+        channels = self.plan.get("channels") or []
+        for record in have:  # other tools record a name, or a URL with the platform
+            record.channel = record.url.rsplit("/", 2)[0] + "/"
+
+        async def solve(*more: str) -> Any:
+            return await r.solve(channels, [r.MatchSpec(s, strict=True) for s in (*specs, *more)], gateway=gateway, locked_packages=have,
+                                 virtual_packages=r.VirtualPackage.detect(), channel_relations="disabled")
+
+        records = await solve()
+        names = {record.name.normalized for record in records}
+        if "python" in names and "pip" not in names:  # the other tools add it themselves
+            try:
+                records = await solve("pip")
+            except SolverError as e:
+                print("continuing without pip:", e, file=sys.stderr)
+        old, limit = {record.file_name for record in have}, asyncio.Semaphore(CONNECTIONS)
+        new = [record for record in records if record.file_name not in old]
+        await asyncio.gather(*(self.fetch(client, limit, p.url, p.sha256 and p.sha256.hex(), p.md5 and p.md5.hex()) for p in new))
+        await self.link(records, client, new)
+
+    async def fetch(self, client: Any, limit: asyncio.Semaphore, url: str, sha256: Optional[str], md5: Optional[str]) -> None:
+        """Stores a verified archive in the package directory. The installer would not keep it."""
+        from rattler.package_streaming import download_to_path
+
+        if self.caches.seed(url, sha256):
+            return
+        path = self.caches.archive(url)
+        async with limit:
+            print("fetching", url, flush=True)
+            try:
+                if url.startswith("file:"):
+                    shutil.copyfile(unquote(urlparse(url).path), path)
+                else:
+                    await download_to_path(client, url, path)
+            except Exception as e:
+                raise OSError(f"failed to fetch {path.name}: {e}") from e
+        digest = hashlib.new("md5" if md5 and not sha256 else "sha256")
+        with path.open("rb") as f:
+            for block in iter(lambda: f.read(1 << 20), b""):
+                digest.update(block)
+        if (sha256 or md5) and digest.hexdigest() != (sha256 or md5):
+            raise ValueError(f"hash mismatch for {path.name}: expected {sha256 or md5}, got {digest.hexdigest()}")
 
     def rebuild(self, locked):
         self.run(self.explicit(locked))
 
     async def explicit(self, locked):
         """Fetches each file by its URL; its digest must be the locked one."""
-        r, client = self.rattler, self.client()
-        specs = [r.MatchSpec.from_url(f"{p['url']}#sha256:{p['sha256']}") for p in locked]
-        found = await self.gateway(client).query([], [r.Subdir.current(), "noarch"], specs, recursive=False, channel_relations="disabled")
-        records = {record.url: record for part in found for record in part}
-        for p in locked:
-            records[p["url"]].channel = p["url"].rsplit("/", 2)[0]
-        await self.link(list(records.values()), client, [r.MatchSpec(p["name"], strict=True) for p in locked if p.get("requested")])
+        client, limit = self.client(), asyncio.Semaphore(CONNECTIONS)
+
+        async def record_of(p: Any) -> Any:
+            await self.fetch(client, limit, p["url"], p["sha256"], p["md5"])
+            record = await self.rattler.RepoDataRecord.from_package_archive(self.caches.archive(p["url"]))
+            record.url, record.channel = p["url"], p["url"].rsplit("/", 2)[0] + "/"
+            return record
+
+        records = await asyncio.gather(*map(record_of, locked))
+        await self.link(records, client, records)
 
     def remove(self, names, keep):
-        have = [record for record in self.installed() if record.name.normalized in keep]
-        specs = [self.rattler.MatchSpec(s, strict=True) for record in have for s in record.requested_specs]
-        self.run(self.link(have, self.client(), specs))
+        self.run(self.link([record for record in self.installed() if record.name.normalized in keep], self.client(), []))
 
-    async def link(self, records, client, wanted):
-        for record in records:
-            print("package", record.url, flush=True)
-        await self.rattler.install(records, self.plan["prefix"], cache_dir=self.cache / "pkgs", client=client, config=self.config,
-                                   show_progress=False, execute_link_scripts=not self.plan.get("no_scripts"),
-                                   requested_specs=[s._match_spec for s in wanted], reporter=self)
+    async def link(self, records, client, fetched):
+        urls = [record.url for record in fetched]
+        for record in fetched:
+            record.url = self.caches.archive(record.url).as_uri()
+        await self.rattler.install(records, self.plan["prefix"], cache_dir=self.caches.packages, client=client, config=self.config,
+                                   show_progress=False, execute_link_scripts=not self.plan.get("no_scripts"), reporter=self)
+        for record, url in zip(fetched, urls):
+            self.caches.amend(f"{record.name.normalized}-{record.version}-{record.build}", {"url": url})
 
     # It tells us of scripts; what it calls for the rest does nothing.
     def on_post_link_start(self, package_name, script_path):

@@ -3,6 +3,7 @@
 package envmgrtest
 
 import (
+	"crypto/md5"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -135,4 +136,11 @@ func (c *Channel) Hold(p Package) (asked <-chan struct{}, letGo func()) {
 	h := &held{asked: make(chan struct{}), open: make(chan struct{})}
 	c.held[p.path()] = h
 	return h.asked, func() { close(h.open) }
+}
+
+// MD5 returns the digest that `conda list --explicit --md5` prints for a package.
+func (c *Channel) MD5(p Package) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return fmt.Sprintf("%x", md5.Sum(c.files[p.path()]))
 }

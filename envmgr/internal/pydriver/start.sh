@@ -9,7 +9,7 @@ usable='import sys; assert sys.version_info >= (3, 6)'
 with_pip="$usable; import pip; assert [int(n) for n in pip.__version__.split('.')[:2]] >= [21, 3]"
 
 try() {
-	if "$1" -I -c "$2" 2>/dev/null; then exec "$1" -I /workspace/driver.py; fi
+	if "$1" -IB -c "$2" 2>/dev/null; then exec "$1" -IB /workspace/driver.py; fi
 }
 try "$host" "$with_pip"
 try $own "$with_pip"
