@@ -118,11 +118,11 @@ type CreateEnvironmentRequest struct {
 	// 1..80 characters A-Z a-z 0-9 space . _ -, starting with a letter or digit;
 	// unique among the agent's on the runner without regard to case.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// "python" or "r"; may be left out with a base or a lock.
+	// "python" or "r"; may be left out with a base, a lock or a file.
 	Language string `protobuf:"bytes,3,opt,name=language,proto3" json:"language,omitempty"`
 	// "pip", "uv", "conda" or "cran"; empty: the first that the runner has.
 	Manager string `protobuf:"bytes,4,opt,name=manager,proto3" json:"manager,omitempty"`
-	// Id of an environment to start from.
+	// Name or ID of an environment to start from, such as "python-base" or "r-base".
 	Base string `protobuf:"bytes,5,opt,name=base,proto3" json:"base,omitempty"`
 	// Version of Python wanted, such as "3.11"; empty: the manager's choice.
 	Python string `protobuf:"bytes,6,opt,name=python,proto3" json:"python,omitempty"`
@@ -135,7 +135,16 @@ type CreateEnvironmentRequest struct {
 	// As in RunOptions.
 	IdempotencyKey string `protobuf:"bytes,11,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// How long the answer may be held back, 0..30000. Unset: 10000.
-	WaitMs        *uint32 `protobuf:"varint,12,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
+	WaitMs *uint32 `protobuf:"varint,12,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
+	// Packages of the first revision, as in InstallPackagesRequest.
+	Packages []string `protobuf:"bytes,13,rep,name=packages,proto3" json:"packages,omitempty"`
+	// A dependency file, as in InstallPackagesRequest. It provides the defaults of
+	// name, language and manager.
+	File string `protobuf:"bytes,14,opt,name=file,proto3" json:"file,omitempty"`
+	// As in InstallPackagesRequest.
+	FileContents map[string]string `protobuf:"bytes,15,rep,name=file_contents,json=fileContents,proto3" json:"file_contents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Skips the check that the packages can be imported.
+	SkipImport    bool `protobuf:"varint,16,opt,name=skip_import,json=skipImport,proto3" json:"skip_import,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -254,10 +263,40 @@ func (x *CreateEnvironmentRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+func (x *CreateEnvironmentRequest) GetPackages() []string {
+	if x != nil {
+		return x.Packages
+	}
+	return nil
+}
+
+func (x *CreateEnvironmentRequest) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *CreateEnvironmentRequest) GetFileContents() map[string]string {
+	if x != nil {
+		return x.FileContents
+	}
+	return nil
+}
+
+func (x *CreateEnvironmentRequest) GetSkipImport() bool {
+	if x != nil {
+		return x.SkipImport
+	}
+	return false
+}
+
 type CreateEnvironmentResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Environment   *Environment           `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
-	Revision      *EnvironmentRevision   `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Environment *Environment           `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
+	Revision    *EnvironmentRevision   `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	// Parts of the file that are not applied as written.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -306,11 +345,20 @@ func (x *CreateEnvironmentResponse) GetRevision() *EnvironmentRevision {
 	return nil
 }
 
+func (x *CreateEnvironmentResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type InstallPackagesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	EnvironmentId string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
-	// 1..128, as the manager takes them: PEP 508 for pip, MatchSpec for conda,
-	// names for R. "./path/NAME.whl" is a wheel of the workspace.
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ID.
+	EnvironmentId string `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
+	// At most 128, as the manager takes them: PEP 508 for pip, MatchSpec for conda,
+	// NAME or NAME==VERSION for R. ".", "-e ." and "./path" name a project, wheel or
+	// sdist in the workspace. May be empty with a file.
 	Packages []string `protobuf:"bytes,2,rep,name=packages,proto3" json:"packages,omitempty"`
 	// Empty: the environment's own.
 	Manager string `protobuf:"bytes,3,opt,name=manager,proto3" json:"manager,omitempty"`
@@ -325,8 +373,14 @@ type InstallPackagesRequest struct {
 	OnlyBinary     bool    `protobuf:"varint,7,opt,name=only_binary,json=onlyBinary,proto3" json:"only_binary,omitempty"`
 	IdempotencyKey string  `protobuf:"bytes,8,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	WaitMs         *uint32 `protobuf:"varint,9,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Path of a dependency file: environment.yml, requirements.txt, pyproject.toml,
+	// pylock.toml, a conda package list, renv.lock or a Skerry lock. It is read from
+	// the workspace unless file_contents is set.
+	File string `protobuf:"bytes,10,opt,name=file,proto3" json:"file,omitempty"`
+	// The text of file and of the files that it includes, by path; at most 8 MiB.
+	FileContents  map[string]string `protobuf:"bytes,11,rep,name=file_contents,json=fileContents,proto3" json:"file_contents,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstallPackagesRequest) Reset() {
@@ -422,10 +476,26 @@ func (x *InstallPackagesRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+func (x *InstallPackagesRequest) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *InstallPackagesRequest) GetFileContents() map[string]string {
+	if x != nil {
+		return x.FileContents
+	}
+	return nil
+}
+
 type InstallPackagesResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Environment   *Environment           `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
-	Revision      *EnvironmentRevision   `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Environment *Environment           `protobuf:"bytes,1,opt,name=environment,proto3" json:"environment,omitempty"`
+	Revision    *EnvironmentRevision   `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	// Parts of the file that are not applied as written.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -474,9 +544,17 @@ func (x *InstallPackagesResponse) GetRevision() *EnvironmentRevision {
 	return nil
 }
 
+func (x *InstallPackagesResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type UninstallPackagesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	EnvironmentId string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ID.
+	EnvironmentId string `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	// 1..128 names.
 	Packages       []string `protobuf:"bytes,2,rep,name=packages,proto3" json:"packages,omitempty"`
 	Manager        string   `protobuf:"bytes,3,opt,name=manager,proto3" json:"manager,omitempty"`
@@ -604,13 +682,14 @@ func (x *UninstallPackagesResponse) GetRevision() *EnvironmentRevision {
 }
 
 type RebuildEnvironmentRequest struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	EnvironmentId  string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
-	Lock           []byte                 `protobuf:"bytes,2,opt,name=lock,proto3" json:"lock,omitempty"`
-	Channels       []string               `protobuf:"bytes,3,rep,name=channels,proto3" json:"channels,omitempty"`
-	IndexUrl       string                 `protobuf:"bytes,4,opt,name=index_url,json=indexUrl,proto3" json:"index_url,omitempty"`
-	IdempotencyKey string                 `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	WaitMs         *uint32                `protobuf:"varint,6,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ID.
+	EnvironmentId  string   `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
+	Lock           []byte   `protobuf:"bytes,2,opt,name=lock,proto3" json:"lock,omitempty"`
+	Channels       []string `protobuf:"bytes,3,rep,name=channels,proto3" json:"channels,omitempty"`
+	IndexUrl       string   `protobuf:"bytes,4,opt,name=index_url,json=indexUrl,proto3" json:"index_url,omitempty"`
+	IdempotencyKey string   `protobuf:"bytes,5,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	WaitMs         *uint32  `protobuf:"varint,6,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -845,8 +924,9 @@ func (x *GetRevisionResponse) GetRevision() *EnvironmentRevision {
 }
 
 type ListRevisionsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	EnvironmentId string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ID.
+	EnvironmentId string `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1092,9 +1172,10 @@ func (x *PackageChange) GetAfter() *EnvironmentPackage {
 }
 
 type RollbackEnvironmentRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	EnvironmentId string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
-	RevisionId    string                 `protobuf:"bytes,2,opt,name=revision_id,json=revisionId,proto3" json:"revision_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ID.
+	EnvironmentId string `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
+	RevisionId    string `protobuf:"bytes,2,opt,name=revision_id,json=revisionId,proto3" json:"revision_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1188,11 +1269,14 @@ func (x *RollbackEnvironmentResponse) GetEnvironment() *Environment {
 }
 
 type ExportEnvironmentRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	EnvironmentId string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ID.
+	EnvironmentId string `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	// Empty: the head.
 	RevisionId string `protobuf:"bytes,2,opt,name=revision_id,json=revisionId,proto3" json:"revision_id,omitempty"`
-	// "lock" (also when empty), "requirements" (pip freeze), "explicit" (conda) or "renv".
+	// "lock" (also when empty), "requirements" (pip freeze), "environment"
+	// (environment.yml), "explicit" (conda) or "renv". A format that cannot list every
+	// package is refused.
 	Format        string `protobuf:"bytes,3,opt,name=format,proto3" json:"format,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1504,8 +1588,9 @@ func (x *CancelChangeResponse) GetRevision() *EnvironmentRevision {
 }
 
 type ShipEnvironmentRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	EnvironmentId string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ID.
+	EnvironmentId string `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	// Runner to carry it to.
 	Runner string `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
 	// Empty: the head.
@@ -1644,8 +1729,9 @@ func (x *ShipEnvironmentResponse) GetRevision() *EnvironmentRevision {
 }
 
 type DeleteEnvironmentRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	EnvironmentId string                 `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ID.
+	EnvironmentId string `protobuf:"bytes,1,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2579,7 +2665,7 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\x17ListEnvironmentsRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"V\n" +
 	"\x18ListEnvironmentsResponse\x12:\n" +
-	"\fenvironments\x18\x01 \x03(\v2\x16.skerry.v1.EnvironmentR\fenvironments\"\xe0\x02\n" +
+	"\fenvironments\x18\x01 \x03(\v2\x16.skerry.v1.EnvironmentR\fenvironments\"\xce\x04\n" +
 	"\x18CreateEnvironmentRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -2593,12 +2679,21 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\tindex_url\x18\n" +
 	" \x01(\tR\bindexUrl\x12'\n" +
 	"\x0fidempotency_key\x18\v \x01(\tR\x0eidempotencyKey\x12\x1c\n" +
-	"\await_ms\x18\f \x01(\rH\x00R\x06waitMs\x88\x01\x01B\n" +
+	"\await_ms\x18\f \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x1a\n" +
+	"\bpackages\x18\r \x03(\tR\bpackages\x12\x12\n" +
+	"\x04file\x18\x0e \x01(\tR\x04file\x12Z\n" +
+	"\rfile_contents\x18\x0f \x03(\v25.skerry.v1.CreateEnvironmentRequest.FileContentsEntryR\ffileContents\x12\x1f\n" +
+	"\vskip_import\x18\x10 \x01(\bR\n" +
+	"skipImport\x1a?\n" +
+	"\x11FileContentsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
 	"\n" +
-	"\b_wait_ms\"\x91\x01\n" +
+	"\b_wait_ms\"\xad\x01\n" +
 	"\x19CreateEnvironmentResponse\x128\n" +
 	"\venvironment\x18\x01 \x01(\v2\x16.skerry.v1.EnvironmentR\venvironment\x12:\n" +
-	"\brevision\x18\x02 \x01(\v2\x1e.skerry.v1.EnvironmentRevisionR\brevision\"\xc3\x02\n" +
+	"\brevision\x18\x02 \x01(\v2\x1e.skerry.v1.EnvironmentRevisionR\brevision\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xf2\x03\n" +
 	"\x16InstallPackagesRequest\x12%\n" +
 	"\x0eenvironment_id\x18\x01 \x01(\tR\renvironmentId\x12\x1a\n" +
 	"\bpackages\x18\x02 \x03(\tR\bpackages\x12\x18\n" +
@@ -2610,12 +2705,19 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\vonly_binary\x18\a \x01(\bR\n" +
 	"onlyBinary\x12'\n" +
 	"\x0fidempotency_key\x18\b \x01(\tR\x0eidempotencyKey\x12\x1c\n" +
-	"\await_ms\x18\t \x01(\rH\x00R\x06waitMs\x88\x01\x01B\n" +
+	"\await_ms\x18\t \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x12\n" +
+	"\x04file\x18\n" +
+	" \x01(\tR\x04file\x12X\n" +
+	"\rfile_contents\x18\v \x03(\v23.skerry.v1.InstallPackagesRequest.FileContentsEntryR\ffileContents\x1a?\n" +
+	"\x11FileContentsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
 	"\n" +
-	"\b_wait_ms\"\x8f\x01\n" +
+	"\b_wait_ms\"\xab\x01\n" +
 	"\x17InstallPackagesResponse\x128\n" +
 	"\venvironment\x18\x01 \x01(\v2\x16.skerry.v1.EnvironmentR\venvironment\x12:\n" +
-	"\brevision\x18\x02 \x01(\v2\x1e.skerry.v1.EnvironmentRevisionR\brevision\"\xca\x01\n" +
+	"\brevision\x18\x02 \x01(\v2\x1e.skerry.v1.EnvironmentRevisionR\brevision\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xca\x01\n" +
 	"\x18UninstallPackagesRequest\x12%\n" +
 	"\x0eenvironment_id\x18\x01 \x01(\tR\renvironmentId\x12\x1a\n" +
 	"\bpackages\x18\x02 \x03(\tR\bpackages\x12\x18\n" +
@@ -2819,7 +2921,7 @@ func file_skerry_v1_environment_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_environment_proto_rawDescData
 }
 
-var file_skerry_v1_environment_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_skerry_v1_environment_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_skerry_v1_environment_proto_goTypes = []any{
 	(*ListEnvironmentsRequest)(nil),     // 0: skerry.v1.ListEnvironmentsRequest
 	(*ListEnvironmentsResponse)(nil),    // 1: skerry.v1.ListEnvironmentsResponse
@@ -2858,75 +2960,79 @@ var file_skerry_v1_environment_proto_goTypes = []any{
 	(*RevisionPlatform)(nil),            // 34: skerry.v1.RevisionPlatform
 	(*EnvironmentPackage)(nil),          // 35: skerry.v1.EnvironmentPackage
 	(*EnvironmentUse)(nil),              // 36: skerry.v1.EnvironmentUse
-	nil,                                 // 37: skerry.v1.EnvironmentRevision.ToolsEntry
-	(*timestamppb.Timestamp)(nil),       // 38: google.protobuf.Timestamp
+	nil,                                 // 37: skerry.v1.CreateEnvironmentRequest.FileContentsEntry
+	nil,                                 // 38: skerry.v1.InstallPackagesRequest.FileContentsEntry
+	nil,                                 // 39: skerry.v1.EnvironmentRevision.ToolsEntry
+	(*timestamppb.Timestamp)(nil),       // 40: google.protobuf.Timestamp
 }
 var file_skerry_v1_environment_proto_depIdxs = []int32{
 	29, // 0: skerry.v1.ListEnvironmentsResponse.environments:type_name -> skerry.v1.Environment
-	29, // 1: skerry.v1.CreateEnvironmentResponse.environment:type_name -> skerry.v1.Environment
-	31, // 2: skerry.v1.CreateEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	29, // 3: skerry.v1.InstallPackagesResponse.environment:type_name -> skerry.v1.Environment
-	31, // 4: skerry.v1.InstallPackagesResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	29, // 5: skerry.v1.UninstallPackagesResponse.environment:type_name -> skerry.v1.Environment
-	31, // 6: skerry.v1.UninstallPackagesResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	29, // 7: skerry.v1.RebuildEnvironmentResponse.environment:type_name -> skerry.v1.Environment
-	31, // 8: skerry.v1.RebuildEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	29, // 9: skerry.v1.GetRevisionResponse.environment:type_name -> skerry.v1.Environment
-	31, // 10: skerry.v1.GetRevisionResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	29, // 11: skerry.v1.ListRevisionsResponse.environment:type_name -> skerry.v1.Environment
-	31, // 12: skerry.v1.ListRevisionsResponse.revisions:type_name -> skerry.v1.EnvironmentRevision
-	16, // 13: skerry.v1.DiffRevisionsResponse.changes:type_name -> skerry.v1.PackageChange
-	35, // 14: skerry.v1.PackageChange.before:type_name -> skerry.v1.EnvironmentPackage
-	35, // 15: skerry.v1.PackageChange.after:type_name -> skerry.v1.EnvironmentPackage
-	29, // 16: skerry.v1.RollbackEnvironmentResponse.environment:type_name -> skerry.v1.Environment
-	31, // 17: skerry.v1.PinRevisionResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	31, // 18: skerry.v1.CancelChangeResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	29, // 19: skerry.v1.ShipEnvironmentResponse.environment:type_name -> skerry.v1.Environment
-	31, // 20: skerry.v1.ShipEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
-	38, // 21: skerry.v1.Environment.created:type_name -> google.protobuf.Timestamp
-	30, // 22: skerry.v1.Environment.moves:type_name -> skerry.v1.EnvironmentMove
-	38, // 23: skerry.v1.EnvironmentMove.time:type_name -> google.protobuf.Timestamp
-	38, // 24: skerry.v1.EnvironmentRevision.accepted:type_name -> google.protobuf.Timestamp
-	38, // 25: skerry.v1.EnvironmentRevision.started:type_name -> google.protobuf.Timestamp
-	38, // 26: skerry.v1.EnvironmentRevision.ended:type_name -> google.protobuf.Timestamp
-	32, // 27: skerry.v1.EnvironmentRevision.steps:type_name -> skerry.v1.RevisionStep
-	33, // 28: skerry.v1.EnvironmentRevision.failure:type_name -> skerry.v1.RevisionFailure
-	35, // 29: skerry.v1.EnvironmentRevision.packages:type_name -> skerry.v1.EnvironmentPackage
-	37, // 30: skerry.v1.EnvironmentRevision.tools:type_name -> skerry.v1.EnvironmentRevision.ToolsEntry
-	34, // 31: skerry.v1.EnvironmentRevision.platform:type_name -> skerry.v1.RevisionPlatform
-	0,  // 32: skerry.v1.EnvironmentService.ListEnvironments:input_type -> skerry.v1.ListEnvironmentsRequest
-	2,  // 33: skerry.v1.EnvironmentService.CreateEnvironment:input_type -> skerry.v1.CreateEnvironmentRequest
-	4,  // 34: skerry.v1.EnvironmentService.InstallPackages:input_type -> skerry.v1.InstallPackagesRequest
-	6,  // 35: skerry.v1.EnvironmentService.UninstallPackages:input_type -> skerry.v1.UninstallPackagesRequest
-	8,  // 36: skerry.v1.EnvironmentService.RebuildEnvironment:input_type -> skerry.v1.RebuildEnvironmentRequest
-	10, // 37: skerry.v1.EnvironmentService.GetRevision:input_type -> skerry.v1.GetRevisionRequest
-	12, // 38: skerry.v1.EnvironmentService.ListRevisions:input_type -> skerry.v1.ListRevisionsRequest
-	14, // 39: skerry.v1.EnvironmentService.DiffRevisions:input_type -> skerry.v1.DiffRevisionsRequest
-	17, // 40: skerry.v1.EnvironmentService.RollbackEnvironment:input_type -> skerry.v1.RollbackEnvironmentRequest
-	19, // 41: skerry.v1.EnvironmentService.ExportEnvironment:input_type -> skerry.v1.ExportEnvironmentRequest
-	21, // 42: skerry.v1.EnvironmentService.PinRevision:input_type -> skerry.v1.PinRevisionRequest
-	23, // 43: skerry.v1.EnvironmentService.CancelChange:input_type -> skerry.v1.CancelChangeRequest
-	25, // 44: skerry.v1.EnvironmentService.ShipEnvironment:input_type -> skerry.v1.ShipEnvironmentRequest
-	27, // 45: skerry.v1.EnvironmentService.DeleteEnvironment:input_type -> skerry.v1.DeleteEnvironmentRequest
-	1,  // 46: skerry.v1.EnvironmentService.ListEnvironments:output_type -> skerry.v1.ListEnvironmentsResponse
-	3,  // 47: skerry.v1.EnvironmentService.CreateEnvironment:output_type -> skerry.v1.CreateEnvironmentResponse
-	5,  // 48: skerry.v1.EnvironmentService.InstallPackages:output_type -> skerry.v1.InstallPackagesResponse
-	7,  // 49: skerry.v1.EnvironmentService.UninstallPackages:output_type -> skerry.v1.UninstallPackagesResponse
-	9,  // 50: skerry.v1.EnvironmentService.RebuildEnvironment:output_type -> skerry.v1.RebuildEnvironmentResponse
-	11, // 51: skerry.v1.EnvironmentService.GetRevision:output_type -> skerry.v1.GetRevisionResponse
-	13, // 52: skerry.v1.EnvironmentService.ListRevisions:output_type -> skerry.v1.ListRevisionsResponse
-	15, // 53: skerry.v1.EnvironmentService.DiffRevisions:output_type -> skerry.v1.DiffRevisionsResponse
-	18, // 54: skerry.v1.EnvironmentService.RollbackEnvironment:output_type -> skerry.v1.RollbackEnvironmentResponse
-	20, // 55: skerry.v1.EnvironmentService.ExportEnvironment:output_type -> skerry.v1.ExportEnvironmentResponse
-	22, // 56: skerry.v1.EnvironmentService.PinRevision:output_type -> skerry.v1.PinRevisionResponse
-	24, // 57: skerry.v1.EnvironmentService.CancelChange:output_type -> skerry.v1.CancelChangeResponse
-	26, // 58: skerry.v1.EnvironmentService.ShipEnvironment:output_type -> skerry.v1.ShipEnvironmentResponse
-	28, // 59: skerry.v1.EnvironmentService.DeleteEnvironment:output_type -> skerry.v1.DeleteEnvironmentResponse
-	46, // [46:60] is the sub-list for method output_type
-	32, // [32:46] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	37, // 1: skerry.v1.CreateEnvironmentRequest.file_contents:type_name -> skerry.v1.CreateEnvironmentRequest.FileContentsEntry
+	29, // 2: skerry.v1.CreateEnvironmentResponse.environment:type_name -> skerry.v1.Environment
+	31, // 3: skerry.v1.CreateEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	38, // 4: skerry.v1.InstallPackagesRequest.file_contents:type_name -> skerry.v1.InstallPackagesRequest.FileContentsEntry
+	29, // 5: skerry.v1.InstallPackagesResponse.environment:type_name -> skerry.v1.Environment
+	31, // 6: skerry.v1.InstallPackagesResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	29, // 7: skerry.v1.UninstallPackagesResponse.environment:type_name -> skerry.v1.Environment
+	31, // 8: skerry.v1.UninstallPackagesResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	29, // 9: skerry.v1.RebuildEnvironmentResponse.environment:type_name -> skerry.v1.Environment
+	31, // 10: skerry.v1.RebuildEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	29, // 11: skerry.v1.GetRevisionResponse.environment:type_name -> skerry.v1.Environment
+	31, // 12: skerry.v1.GetRevisionResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	29, // 13: skerry.v1.ListRevisionsResponse.environment:type_name -> skerry.v1.Environment
+	31, // 14: skerry.v1.ListRevisionsResponse.revisions:type_name -> skerry.v1.EnvironmentRevision
+	16, // 15: skerry.v1.DiffRevisionsResponse.changes:type_name -> skerry.v1.PackageChange
+	35, // 16: skerry.v1.PackageChange.before:type_name -> skerry.v1.EnvironmentPackage
+	35, // 17: skerry.v1.PackageChange.after:type_name -> skerry.v1.EnvironmentPackage
+	29, // 18: skerry.v1.RollbackEnvironmentResponse.environment:type_name -> skerry.v1.Environment
+	31, // 19: skerry.v1.PinRevisionResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	31, // 20: skerry.v1.CancelChangeResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	29, // 21: skerry.v1.ShipEnvironmentResponse.environment:type_name -> skerry.v1.Environment
+	31, // 22: skerry.v1.ShipEnvironmentResponse.revision:type_name -> skerry.v1.EnvironmentRevision
+	40, // 23: skerry.v1.Environment.created:type_name -> google.protobuf.Timestamp
+	30, // 24: skerry.v1.Environment.moves:type_name -> skerry.v1.EnvironmentMove
+	40, // 25: skerry.v1.EnvironmentMove.time:type_name -> google.protobuf.Timestamp
+	40, // 26: skerry.v1.EnvironmentRevision.accepted:type_name -> google.protobuf.Timestamp
+	40, // 27: skerry.v1.EnvironmentRevision.started:type_name -> google.protobuf.Timestamp
+	40, // 28: skerry.v1.EnvironmentRevision.ended:type_name -> google.protobuf.Timestamp
+	32, // 29: skerry.v1.EnvironmentRevision.steps:type_name -> skerry.v1.RevisionStep
+	33, // 30: skerry.v1.EnvironmentRevision.failure:type_name -> skerry.v1.RevisionFailure
+	35, // 31: skerry.v1.EnvironmentRevision.packages:type_name -> skerry.v1.EnvironmentPackage
+	39, // 32: skerry.v1.EnvironmentRevision.tools:type_name -> skerry.v1.EnvironmentRevision.ToolsEntry
+	34, // 33: skerry.v1.EnvironmentRevision.platform:type_name -> skerry.v1.RevisionPlatform
+	0,  // 34: skerry.v1.EnvironmentService.ListEnvironments:input_type -> skerry.v1.ListEnvironmentsRequest
+	2,  // 35: skerry.v1.EnvironmentService.CreateEnvironment:input_type -> skerry.v1.CreateEnvironmentRequest
+	4,  // 36: skerry.v1.EnvironmentService.InstallPackages:input_type -> skerry.v1.InstallPackagesRequest
+	6,  // 37: skerry.v1.EnvironmentService.UninstallPackages:input_type -> skerry.v1.UninstallPackagesRequest
+	8,  // 38: skerry.v1.EnvironmentService.RebuildEnvironment:input_type -> skerry.v1.RebuildEnvironmentRequest
+	10, // 39: skerry.v1.EnvironmentService.GetRevision:input_type -> skerry.v1.GetRevisionRequest
+	12, // 40: skerry.v1.EnvironmentService.ListRevisions:input_type -> skerry.v1.ListRevisionsRequest
+	14, // 41: skerry.v1.EnvironmentService.DiffRevisions:input_type -> skerry.v1.DiffRevisionsRequest
+	17, // 42: skerry.v1.EnvironmentService.RollbackEnvironment:input_type -> skerry.v1.RollbackEnvironmentRequest
+	19, // 43: skerry.v1.EnvironmentService.ExportEnvironment:input_type -> skerry.v1.ExportEnvironmentRequest
+	21, // 44: skerry.v1.EnvironmentService.PinRevision:input_type -> skerry.v1.PinRevisionRequest
+	23, // 45: skerry.v1.EnvironmentService.CancelChange:input_type -> skerry.v1.CancelChangeRequest
+	25, // 46: skerry.v1.EnvironmentService.ShipEnvironment:input_type -> skerry.v1.ShipEnvironmentRequest
+	27, // 47: skerry.v1.EnvironmentService.DeleteEnvironment:input_type -> skerry.v1.DeleteEnvironmentRequest
+	1,  // 48: skerry.v1.EnvironmentService.ListEnvironments:output_type -> skerry.v1.ListEnvironmentsResponse
+	3,  // 49: skerry.v1.EnvironmentService.CreateEnvironment:output_type -> skerry.v1.CreateEnvironmentResponse
+	5,  // 50: skerry.v1.EnvironmentService.InstallPackages:output_type -> skerry.v1.InstallPackagesResponse
+	7,  // 51: skerry.v1.EnvironmentService.UninstallPackages:output_type -> skerry.v1.UninstallPackagesResponse
+	9,  // 52: skerry.v1.EnvironmentService.RebuildEnvironment:output_type -> skerry.v1.RebuildEnvironmentResponse
+	11, // 53: skerry.v1.EnvironmentService.GetRevision:output_type -> skerry.v1.GetRevisionResponse
+	13, // 54: skerry.v1.EnvironmentService.ListRevisions:output_type -> skerry.v1.ListRevisionsResponse
+	15, // 55: skerry.v1.EnvironmentService.DiffRevisions:output_type -> skerry.v1.DiffRevisionsResponse
+	18, // 56: skerry.v1.EnvironmentService.RollbackEnvironment:output_type -> skerry.v1.RollbackEnvironmentResponse
+	20, // 57: skerry.v1.EnvironmentService.ExportEnvironment:output_type -> skerry.v1.ExportEnvironmentResponse
+	22, // 58: skerry.v1.EnvironmentService.PinRevision:output_type -> skerry.v1.PinRevisionResponse
+	24, // 59: skerry.v1.EnvironmentService.CancelChange:output_type -> skerry.v1.CancelChangeResponse
+	26, // 60: skerry.v1.EnvironmentService.ShipEnvironment:output_type -> skerry.v1.ShipEnvironmentResponse
+	28, // 61: skerry.v1.EnvironmentService.DeleteEnvironment:output_type -> skerry.v1.DeleteEnvironmentResponse
+	48, // [48:62] is the sub-list for method output_type
+	34, // [34:48] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_environment_proto_init() }
@@ -2948,7 +3054,7 @@ func file_skerry_v1_environment_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_environment_proto_rawDesc), len(file_skerry_v1_environment_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -51,7 +51,7 @@ type RunOptions struct {
 	RequireTier string `protobuf:"bytes,10,opt,name=require_tier,json=requireTier,proto3" json:"require_tier,omitempty"`
 	// Set: standard input is written while the command runs, by WriteInput.
 	Interactive *Interactive `protobuf:"bytes,11,opt,name=interactive,proto3" json:"interactive,omitempty"`
-	// Environment of the runner that the command sees, read-only, at /opt/env: the
+	// Name or ID of the environment that the command sees, read-only, at /opt/env: the
 	// revision that is its head when the call is accepted.
 	EnvironmentId string `protobuf:"bytes,12,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	// Accelerator chips that the command has for itself; it waits until as many are

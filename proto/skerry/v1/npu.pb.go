@@ -923,7 +923,7 @@ type SubmitJobRequest struct {
 	// Runner name; empty: the one that the agent uses, else one is chosen.
 	Runner     string `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
 	WorkloadId string `protobuf:"bytes,2,opt,name=workload_id,json=workloadId,proto3" json:"workload_id,omitempty"`
-	// Its revision at this time is used. Ids of revisions are refused.
+	// Name or ID. Its current revision is used. Ids of revisions are refused.
 	EnvironmentId string `protobuf:"bytes,3,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	// Workspace-relative.
 	ConfigPath string `protobuf:"bytes,4,opt,name=config_path,json=configPath,proto3" json:"config_path,omitempty"`

@@ -507,6 +507,9 @@ class CreateEnvironmentResponse(Message):
 
     revision: EnvironmentRevision = unset(EnvironmentRevision)
 
+    warnings: Sequence[str] = ()
+    """Parts of the file that are not applied as written."""
+
 
 class InstallPackagesResponse(Message):
     """InstallPackagesResponse."""
@@ -514,6 +517,9 @@ class InstallPackagesResponse(Message):
     environment: Environment = unset(Environment)
 
     revision: EnvironmentRevision = unset(EnvironmentRevision)
+
+    warnings: Sequence[str] = ()
+    """Parts of the file that are not applied as written."""
 
 
 class UninstallPackagesResponse(Message):
@@ -984,7 +990,7 @@ class RunOptions(Message):
     """Set: standard input is written while the command runs, by WriteInput."""
 
     environment_id: str = ""
-    """Environment of the runner that the command sees, read-only, at /opt/env: the
+    """Name or ID of the environment that the command sees, read-only, at /opt/env: the
     revision that is its head when the call is accepted."""
 
     npu: int = 0

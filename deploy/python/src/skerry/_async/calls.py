@@ -305,20 +305,29 @@ class EnvironmentService:
         index_url: str = "",
         idempotency_key: str = "",
         wait_ms: int | None = None,
+        packages: Sequence[str] = (),
+        file: str = "",
+        file_contents: m.CreateEnvironmentRequest_FileContentsEntry | None = None,
+        skip_import: bool = False,
     ) -> m.CreateEnvironmentResponse:
         """CreateEnvironment creates an environment.
 
         runner: Runner name; empty: the one that the agent uses, else one is chosen.
         name: 1..80 characters A-Z a-z 0-9 space . _ -, starting with a letter or digit;
             unique among the agent's on the runner without regard to case.
-        language: "python" or "r"; may be left out with a base or a lock.
+        language: "python" or "r"; may be left out with a base, a lock or a file.
         manager: "pip", "uv", "conda" or "cran"; empty: the first that the runner has.
-        base: Id of an environment to start from.
+        base: Name or ID of an environment to start from, such as "python-base" or "r-base".
         python: Version of Python wanted, such as "3.11"; empty: the manager's choice.
         lock: A lock file of ExportEnvironment to build; at most 8 MiB.
         shared: Makes it a base, which all agents of the runner may use; for admins.
         idempotency_key: As in RunOptions.
         wait_ms: How long the answer may be held back, 0..30000. Unset: 10000.
+        packages: Packages of the first revision, as in InstallPackagesRequest.
+        file: A dependency file, as in InstallPackagesRequest. It provides the defaults of
+            name, language and manager.
+        file_contents: As in InstallPackagesRequest.
+        skip_import: Skips the check that the packages can be imported.
         """
         return await self._link.start(
             "skerry.v1.EnvironmentService/CreateEnvironment",
@@ -335,6 +344,10 @@ class EnvironmentService:
                 "indexUrl": index_url or None,
                 "idempotencyKey": idempotency_key or None,
                 "waitMs": wait_ms,
+                "packages": packages or None,
+                "file": file or None,
+                "fileContents": file_contents or None,
+                "skipImport": skip_import or None,
             },
             m.CreateEnvironmentResponse,
         )
@@ -351,17 +364,25 @@ class EnvironmentService:
         only_binary: bool = False,
         idempotency_key: str = "",
         wait_ms: int | None = None,
+        file: str = "",
+        file_contents: m.InstallPackagesRequest_FileContentsEntry | None = None,
     ) -> m.InstallPackagesResponse:
         """InstallPackages creates a revision with additional packages.
 
-        packages: 1..128, as the manager takes them: PEP 508 for pip, MatchSpec for conda,
-            names for R. "./path/NAME.whl" is a wheel of the workspace.
+        environment_id: Name or ID.
+        packages: At most 128, as the manager takes them: PEP 508 for pip, MatchSpec for conda,
+            NAME or NAME==VERSION for R. ".", "-e ." and "./path" name a project, wheel or
+            sdist in the workspace. May be empty with a file.
         manager: Empty: the environment's own.
         channels: For conda, at most 16, of those that the runner allows.
         index_url: For pip, of those that the runner allows.
         skip_import: Leaves out the import of what was installed, from the check.
         only_binary: Refuses packages that would have to be built from source, or of conda that run a
             script when they are linked.
+        file: Path of a dependency file: environment.yml, requirements.txt, pyproject.toml,
+            pylock.toml, a conda package list, renv.lock or a Skerry lock. It is read from
+            the workspace unless file_contents is set.
+        file_contents: The text of file and of the files that it includes, by path; at most 8 MiB.
         """
         return await self._link.start(
             "skerry.v1.EnvironmentService/InstallPackages",
@@ -375,6 +396,8 @@ class EnvironmentService:
                 "onlyBinary": only_binary or None,
                 "idempotencyKey": idempotency_key or None,
                 "waitMs": wait_ms,
+                "file": file or None,
+                "fileContents": file_contents or None,
             },
             m.InstallPackagesResponse,
         )
@@ -390,6 +413,7 @@ class EnvironmentService:
     ) -> m.UninstallPackagesResponse:
         """UninstallPackages creates a revision without the named packages.
 
+        environment_id: Name or ID.
         packages: 1..128 names.
         """
         return await self._link.start(
@@ -414,7 +438,10 @@ class EnvironmentService:
         idempotency_key: str = "",
         wait_ms: int | None = None,
     ) -> m.RebuildEnvironmentResponse:
-        """RebuildEnvironment builds a revision from a lock file alone."""
+        """RebuildEnvironment builds a revision from a lock file alone.
+
+        environment_id: Name or ID.
+        """
         return await self._link.start(
             "skerry.v1.EnvironmentService/RebuildEnvironment",
             {
@@ -452,7 +479,10 @@ class EnvironmentService:
         *,
         environment_id: str = "",
     ) -> m.ListRevisionsResponse:
-        """ListRevisions returns an environment's history, newest first, without packages."""
+        """ListRevisions returns an environment's history, newest first, without packages.
+
+        environment_id: Name or ID.
+        """
         return await self._link.call(
             "skerry.v1.EnvironmentService/ListRevisions",
             {
@@ -486,7 +516,10 @@ class EnvironmentService:
         environment_id: str = "",
         revision_id: str = "",
     ) -> m.RollbackEnvironmentResponse:
-        """RollbackEnvironment makes an older revision the head again."""
+        """RollbackEnvironment makes an older revision the head again.
+
+        environment_id: Name or ID.
+        """
         return await self._link.call(
             "skerry.v1.EnvironmentService/RollbackEnvironment",
             {
@@ -505,8 +538,11 @@ class EnvironmentService:
     ) -> m.ExportEnvironmentResponse:
         """ExportEnvironment returns a file that lists a revision's packages.
 
+        environment_id: Name or ID.
         revision_id: Empty: the head.
-        format: "lock" (also when empty), "requirements" (pip freeze), "explicit" (conda) or "renv".
+        format: "lock" (also when empty), "requirements" (pip freeze), "environment"
+            (environment.yml), "explicit" (conda) or "renv". A format that cannot list every
+            package is refused.
         """
         return await self._link.call(
             "skerry.v1.EnvironmentService/ExportEnvironment",
@@ -566,6 +602,7 @@ class EnvironmentService:
         """ShipEnvironment copies a revision to another runner: as a new environment the
         first time, and as its next revision afterwards. Only missing data is sent.
 
+        environment_id: Name or ID.
         runner: Runner to carry it to.
         revision_id: Empty: the head.
         name: Name that a new environment there gets; empty: the same.
@@ -588,7 +625,10 @@ class EnvironmentService:
         *,
         environment_id: str = "",
     ) -> m.DeleteEnvironmentResponse:
-        """DeleteEnvironment deletes an environment. Executions that use it continue."""
+        """DeleteEnvironment deletes an environment. Executions that use it continue.
+
+        environment_id: Name or ID.
+        """
         return await self._link.call(
             "skerry.v1.EnvironmentService/DeleteEnvironment",
             {
@@ -1328,7 +1368,7 @@ class NPUService:
         """SubmitJob validates a job and queues it.
 
         runner: Runner name; empty: the one that the agent uses, else one is chosen.
-        environment_id: Its revision at this time is used. Ids of revisions are refused.
+        environment_id: Name or ID. Its current revision is used. Ids of revisions are refused.
         config_path: Workspace-relative.
         devices: 0: the workload's default.
         priority: -10..10 among the agent's own jobs.

@@ -1,0 +1,233 @@
+package depfile
+
+import (
+	"errors"
+	"io"
+	"net/url"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+var yamlProblem = regexp.MustCompile(`^yaml: line (\d+): (.*)`)
+
+// document returns the mapping that a YAML file consists of.
+func (p *parser) document(text string) (*yaml.Node, error) {
+	var doc yaml.Node
+	d := yaml.NewDecoder(strings.NewReader(text))
+	if err := d.Decode(&doc); err != nil && !errors.Is(err, io.EOF) {
+		at, message := p.Path, err.Error()
+		if m := yamlProblem.FindStringSubmatch(message); m != nil {
+			at, message = at+":"+m[1], m[2]
+		}
+		return nil, refuse(at, "correct the YAML; indent with spaces", "%.200s", message)
+	}
+	for {
+		var more any
+		if err := d.Decode(&more); errors.Is(err, io.EOF) {
+			break
+		} else if err != nil || more != nil {
+			return nil, refuse(p.Path, "keep one", "has several YAML documents")
+		}
+	}
+	if len(doc.Content) == 0 || doc.Content[0].Kind != yaml.MappingNode {
+		return nil, refuse(p.Path, formats, "has no dependencies section")
+	}
+	return doc.Content[0], nil
+}
+
+// environment reads environment.yml.
+func (p *parser) environment(text string) error {
+	root, err := p.document(text)
+	if err != nil {
+		return err
+	}
+	p.Manager, p.FromFileDir = "conda", true
+	seen := map[string]bool{}
+	for pair := range slices.Chunk(root.Content, 2) {
+		key := p.entry(pair[0])
+		if seen[key.Text] {
+			return refuse(key.At, "merge the two", "the section %.40q is repeated", key.Text)
+		}
+		seen[key.Text] = true
+		if err := p.section(key, pair[1]); err != nil {
+			return err
+		}
+	}
+	p.defaultChannels()
+	p.inferLanguage()
+	return nil
+}
+
+func (p *parser) entry(n *yaml.Node) Entry {
+	return Entry{strings.TrimSpace(n.Value), position(p.Path, n.Line)}
+}
+
+func (p *parser) section(key Entry, value *yaml.Node) error {
+	switch key.Text {
+	case "name":
+		// An environment that was created by prefix is exported with a path or null.
+		if value.Tag != "!!null" {
+			p.Name = value.Value[strings.LastIndexAny(value.Value, `/\`)+1:]
+		}
+	case "prefix", "platforms", "category": // the last two are conda-lock's
+	case "channels":
+		return p.items(value, nil, func(e Entry) error { p.Channels = append(p.Channels, e); return nil })
+	case "dependencies":
+		return p.items(value, p.subsection, p.condaSpec)
+	case "variables":
+		if len(value.Content) > 0 {
+			return refuse(key.At, "remove the section, and set the variables for each command", "variables are not supported")
+		}
+	default:
+		return refuse(key.At, "use name, channels and dependencies", "%.40q is not a section of environment.yml", key.Text)
+	}
+	return nil
+}
+
+func (p *parser) condaSpec(e Entry) error {
+	p.Conda = append(p.Conda, e)
+	return nil
+}
+
+var (
+	selectorComment = regexp.MustCompile(`^#\s*\[(not )?(linux|unix|osx|win)\]`)
+	onLinux         = map[string]bool{"linux": true, "unix": true}
+)
+
+// items visits a list. mapping receives items of the form "key: value" and may be nil.
+func (p *parser) items(list *yaml.Node, mapping func(Entry, *yaml.Node) error, scalar func(Entry) error) error {
+	if list.Kind != yaml.SequenceNode && list.Tag != "!!null" {
+		return refuse(p.entry(list).At, `start each item with "- "`, "expected a list")
+	}
+	for _, n := range list.Content {
+		var err error
+		switch selector := selectorComment.FindStringSubmatch(n.LineComment); {
+		case n.Tag == "!!null":
+		case selector != nil && onLinux[selector[2]] == (selector[1] != ""):
+			p.warn(p.entry(n).At, "skipped: its selector excludes Linux")
+		case n.Kind == yaml.ScalarNode:
+			err = scalar(p.entry(n))
+		case n.Kind == yaml.MappingNode && len(n.Content) == 2 && mapping != nil:
+			err = mapping(p.entry(n.Content[0]), n.Content[1])
+		default:
+			err = refuse(p.entry(n).At, "check the indentation, or quote the item", "expected text")
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// subsection reads "pip:" or one of mamba's platform selectors.
+func (p *parser) subsection(key Entry, value *yaml.Node) error {
+	switch key.Text {
+	case "pip":
+		if value.Tag == "!!null" {
+			p.warn(key.At, "the pip section is empty: indent its packages below it")
+		}
+		return p.items(value, nil, func(e Entry) error { return p.requirement(include{name: p.Path}, e) })
+	case "sel(linux)", "sel(unix)":
+		return p.condaSpec(p.entry(value))
+	case "sel(win)", "sel(osx)":
+		return nil
+	}
+	return refuse(key.At, "write a package as name=version", "%.40q is not a subsection of dependencies", key.Text)
+}
+
+// defaultChannels resolves "defaults" and "nodefaults". As in conda, the default
+// channel follows the named ones. A list with a URL is taken as complete, because such
+// a site may not reach the default.
+func (p *parser) defaultChannels() {
+	const standard = "conda-forge"
+	var out []Entry
+	complete := false
+	for _, c := range p.Channels {
+		if c.Text == "defaults" {
+			p.warn(c.At, "the runner's default channel is used in place of Anaconda's defaults")
+			continue
+		}
+		complete = complete || c.Text == "nodefaults" || c.Text == standard || strings.Contains(c.Text, ":")
+		if c.Text != "nodefaults" {
+			out = append(out, c)
+		}
+	}
+	has := func(name string) bool {
+		return slices.ContainsFunc(p.Channels, func(c Entry) bool { return c.Text == name })
+	}
+	if len(out) > 0 && (!complete || has("defaults") && !has(standard)) {
+		out = append(out, Entry{standard, out[0].At})
+	}
+	p.Channels = out
+}
+
+var condaName = regexp.MustCompile(`^(?:.*::)?([\w.-]*)`)
+
+// inferLanguage chooses R for a conda file with R packages and no Python.
+func (p *parser) inferLanguage() {
+	var names []string
+	for _, e := range p.Conda {
+		names = append(names, condaName.FindStringSubmatch(e.Text)[1])
+	}
+	for _, pin := range p.Pinned {
+		names = append(names, pin.Name)
+	}
+	isR := func(n string) bool { return n == "r" || strings.HasPrefix(n, "r-") || strings.HasPrefix(n, "bioconductor-") }
+	if len(p.Pip)+len(p.Local) == 0 && !slices.Contains(names, "python") && slices.ContainsFunc(names, isR) {
+		p.Language = "r"
+	}
+}
+
+var (
+	condaListLine = regexp.MustCompile(`(?m)^([\w.-]+)=([\w.+!]+)=([\w.+]+) *$`)
+	explicitLine  = regexp.MustCompile(`^([a-z]+://[^# ]+)(?:#(?:(?:sha256:)?([0-9a-f]{64})|(?:md5:)?([0-9a-f]{32})))?$`)
+	condaArchive  = regexp.MustCompile(`^(.+)-([^-]+)-([^-]+)\.(?:conda|tar\.bz2)$`)
+)
+
+// condaLines leaves out the heading that "micromamba list" prints.
+func (p *parser) condaLines(text string) []Entry {
+	return slices.DeleteFunc(lines(p.Path, text), func(e Entry) bool {
+		return e.Text == "@EXPLICIT" || strings.HasPrefix(e.Text, "List of packages in environment:")
+	})
+}
+
+// condaList reads the output of "conda list --export".
+func (p *parser) condaList(text string) {
+	p.Manager = "conda"
+	for _, e := range p.condaLines(text) {
+		if m := condaListLine.FindStringSubmatch(e.Text); m != nil && m[3] == "pypi_0" {
+			p.Pip = append(p.Pip, Entry{m[1] + "==" + m[2], e.At})
+		} else {
+			p.Conda = append(p.Conda, e)
+		}
+	}
+	p.inferLanguage()
+}
+
+// explicit reads the output of "conda list --explicit".
+func (p *parser) explicit(text string) error {
+	p.Manager = "conda"
+	if at := strings.Index(text, "\n# pip "); at >= 0 {
+		p.warn(p.atOffset(text, at+1), "pip packages in comments are not installed")
+	}
+	for _, e := range p.condaLines(text) {
+		bad := refuse(e.At, "write the file with: conda list --explicit", "is not the URL of a conda package with an optional MD5 or SHA-256")
+		line := explicitLine.FindStringSubmatch(e.Text)
+		if line == nil {
+			return bad
+		}
+		dir, file := path.Split(line[1])
+		file, err := url.PathUnescape(file) // an epoch is written as 1%21
+		m := condaArchive.FindStringSubmatch(file)
+		if err != nil || m == nil {
+			return bad
+		}
+		p.Pinned = append(p.Pinned, Pinned{Name: m[1], Version: m[2], Build: m[3], URL: dir + file, SHA256: line[2], MD5: line[3], At: e.At})
+	}
+	p.inferLanguage()
+	return nil
+}
