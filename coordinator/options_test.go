@@ -20,6 +20,8 @@ func TestDefaultsReachEveryRouteAndOldRunnersRefuseThem(t *testing.T) {
 	for _, step := range []struct{ call, body, reason, text string }{
 		{"FileService/WriteFile", `{"path":"f","text":"t"}`, "", ""},
 		{"ExecutionService/RunShell", `{"command":"true","options":{"image":"i"}}`, refused, "options.image"},
+		{"EnvironmentService/CreateEnvironment", `{"name":"e","packages":["six"]}`, refused, "packages"},
+		{"EnvironmentService/CreateEnvironment", `{"file":"environment.yml"}`, refused, "file"},
 		{"ForkService/ForkAgent", `{"name":"child"}`, refused, "too old"},
 		{set, `{"defaults":{"memory":"lots"}}`, problem.InvalidArgument, "defaults.memory"},
 		{set, `{"defaults":{"checkpointEvery":"1ms"}}`, problem.InvalidArgument, "defaults.checkpointEvery"},

@@ -2,9 +2,15 @@ package envmgr
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // Formats of Export.
@@ -13,50 +19,87 @@ const (
 	FormatRequirements = "requirements"
 	FormatExplicit     = "explicit"
 	FormatRenv         = "renv"
+	FormatEnvironment  = "environment"
 )
 
-// Export gives a ready revision as a file and the name that such a file has.
+// exportFormat is a file format of another tool.
+type exportFormat struct {
+	name, file string
+	// layers are the managers whose packages it can list.
+	layers []string
+	write  func(Environment, Revision) ([]byte, error)
+}
+
+var exportFormats = []exportFormat{
+	{FormatRequirements, "requirements.txt", []string{"pip"}, requirements},
+	{FormatEnvironment, "environment.yml", []string{"conda", "pip"}, environmentYAML},
+	{FormatExplicit, "conda-explicit.txt", []string{"conda"}, explicit},
+	{FormatRenv, "renv.lock", []string{"cran"}, renv},
+}
+
+// Export returns a ready revision as a file, and the usual name of that file. It
+// refuses a format that cannot list every package.
 func Export(env Environment, rev Revision, format string) (content []byte, name string, err error) {
 	if rev.State != Ready {
 		return nil, "", Refuse(NotReady, "revisionId", "choose one that is ready, see skerry env history", "the revision is %s", rev.State)
 	}
-	switch {
-	case format == "" || format == FormatLock:
+	if format == "" || format == FormatLock {
 		content, err = LockOf(env, rev).Encode()
 		return content, "skerry.lock.json", err
-	case format == FormatRequirements && env.Language == Python:
-		return requirements(rev), "requirements.txt", nil
-	case format == FormatExplicit && env.Manager == "conda":
-		content, err = explicit(rev)
-		return content, "conda-explicit.txt", err
-	case format == FormatRenv && env.Language == R:
-		content, err = renv(rev)
-		return content, "renv.lock", err
 	}
-	return nil, "", Refuse(Invalid, "format", "use lock; requirements for Python, explicit for conda, renv for R", "%.40q is not a format of this environment", format)
-}
-
-// requirements is what pip freeze prints, with digests where they are known.
-func requirements(rev Revision) []byte {
-	var b bytes.Buffer
-	for _, p := range rev.Packages {
-		if p.Manager == "pip" {
-			fmt.Fprintf(&b, "%s==%s\n", p.Name, p.Version)
+	fitting, why := []string{FormatLock}, "is not a format"
+	for _, f := range exportFormats {
+		switch asked, missing := format == f.name || format == f.file, f.missing(env, rev); {
+		case asked && missing == "":
+			content, err = f.write(env, rev)
+			return content, f.file, err
+		case asked:
+			why = "cannot list " + missing
+		case missing == "":
+			fitting = append(fitting, f.name)
 		}
 	}
-	return b.Bytes()
+	return nil, "", Refuse(Invalid, "format", "use "+strings.Join(fitting, " or "), "%.40q %s", format, why)
 }
 
-func explicit(rev Revision) ([]byte, error) {
+// missing describes what the format would leave out; "" if it is complete.
+func (f exportFormat) missing(env Environment, rev Revision) string {
+	if !slices.Contains(f.layers, specLayer(env.Manager)) {
+		return "the packages of a " + env.Manager + " environment"
+	}
+	for _, p := range rev.Packages {
+		switch {
+		case !slices.Contains(f.layers, p.Manager):
+			return fmt.Sprintf("%s packages such as %s", p.Manager, p.Name)
+		case p.Source == "workspace":
+			return p.Name + ", which was installed from the workspace"
+		case p.Manager == "conda" && p.URL == "":
+			return p.Name + ", whose channel is unknown"
+		}
+	}
+	return ""
+}
+
+// requirementOf returns a pip package as pip freeze prints it.
+func requirementOf(p Package) string {
+	if strings.HasPrefix(p.URL, "git+") {
+		return p.Name + " @ " + p.URL
+	}
+	return p.Name + "==" + p.Version
+}
+
+func requirements(_ Environment, rev Revision) ([]byte, error) {
+	var b bytes.Buffer
+	for _, p := range rev.Packages {
+		b.WriteString(requirementOf(p) + "\n")
+	}
+	return b.Bytes(), nil
+}
+
+func explicit(_ Environment, rev Revision) ([]byte, error) {
 	var b bytes.Buffer
 	b.WriteString("@EXPLICIT\n")
 	for _, p := range rev.Packages {
-		if p.Manager != "conda" {
-			continue
-		}
-		if p.URL == "" {
-			return nil, Refuse(NotReady, "format", "use lock", "where %s came from is not known", p.Name)
-		}
 		line := p.URL
 		if p.SHA256 != "" {
 			line += "#sha256:" + p.SHA256
@@ -66,31 +109,83 @@ func explicit(rev Revision) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// renv is the part of renv's lock file that says what to install.
-func renv(rev Revision) ([]byte, error) {
-	type repository struct{ Name, URL string }
-	type entry struct{ Package, Version, Source, Repository string }
-	lock := struct {
-		R struct {
-			Version      string
-			Repositories []repository
+var subdirAndFile = regexp.MustCompile(`/[^/]*/[^/]*$`)
+
+// channelURL returns the channel of a conda package.
+func channelURL(p Package) string { return subdirAndFile.ReplaceAllString(p.URL, "") }
+
+// channelAlias returns the URL that precedes "conda-forge". Channels below it are
+// exported by name, so that the file works with any mirror.
+func channelAlias(packages []Package) string {
+	for _, p := range packages {
+		if base, ok := strings.CutSuffix(channelURL(p), "/conda-forge"); ok && p.Manager == "conda" {
+			return base + "/"
 		}
-		Packages map[string]entry
-	}{Packages: map[string]entry{}}
-	lock.R.Version = rev.Platform.Version
-	for name, url := range rev.Change.Sources.Repositories {
-		lock.R.Repositories = append(lock.R.Repositories, repository{name, url})
 	}
+	return ""
+}
+
+func environmentYAML(env Environment, rev Revision) ([]byte, error) {
+	var channels, pip []string
+	var dependencies []any
+	if env.Manager != "conda" {
+		version, _ := release(rev.Platform.Version)
+		channels, dependencies = []string{"conda-forge"}, []any{fmt.Sprintf("python=%d.%d", version[0], version[1]), "pip"}
+	}
+	alias := channelAlias(rev.Packages)
 	for _, p := range rev.Packages {
-		if p.Manager != "cran" {
+		if p.Manager == "pip" {
+			pip = append(pip, requirementOf(p))
 			continue
 		}
-		source := "Repository"
-		if strings.HasPrefix(p.Source, "Bioc") {
-			source = "Bioconductor"
+		channel, spec := strings.TrimPrefix(channelURL(p), alias), p.Name+"="+p.Version+"="+p.Build
+		if !slices.Contains(channels, channel) {
+			channels = append(channels, channel)
 		}
-		lock.Packages[p.Name] = entry{p.Name, p.Version, source, p.Source}
+		if channel != channels[0] { // strict priority could hide it
+			spec = channel + "::" + spec
+		}
+		dependencies = append(dependencies, spec)
 	}
-	b, err := json.MarshalIndent(lock, "", "  ")
+	if len(pip) > 0 {
+		dependencies = append(dependencies, map[string][]string{"pip": pip})
+	}
+	var b bytes.Buffer
+	e := yaml.NewEncoder(&b)
+	e.SetIndent(2)
+	err := errors.Join(e.Encode(struct {
+		Name         string
+		Channels     []string
+		Dependencies []any
+	}{env.Name, append(channels, "nodefaults"), dependencies}), e.Close())
+	return b.Bytes(), err
+}
+
+var bioconductorURL = regexp.MustCompile(`/packages/[0-9.]+/(bioc|data/\w+)$`)
+
+// renv writes the part of renv.lock that says what to install. The repositories come
+// from the packages, because the last change may have used none.
+func renv(_ Environment, rev Revision) ([]byte, error) {
+	type repository struct{ Name, URL string }
+	type entry struct {
+		Package, Version, Source string
+		Repository               string `json:",omitempty"`
+	}
+	repositories, packages, names := []repository{}, map[string]entry{}, map[string]string{}
+	for _, p := range rev.Packages {
+		url, _, _ := strings.Cut(p.Source, "/src/contrib")
+		if bioconductorURL.MatchString(url) {
+			packages[p.Name] = entry{p.Name, p.Version, "Bioconductor", ""}
+			continue
+		}
+		if url != "" && names[url] == "" {
+			if names[url] = "CRAN"; len(names) > 1 {
+				names[url] = fmt.Sprintf("CRAN%d", len(names))
+			}
+			repositories = append(repositories, repository{names[url], url})
+		}
+		packages[p.Name] = entry{p.Name, p.Version, "Repository", cmp.Or(names[url], "CRAN")}
+	}
+	b, err := json.MarshalIndent(struct{ R, Packages any }{struct{ Version, Repositories any }{rev.Platform.Version, repositories}, packages}, "", "  ")
 	return append(b, '\n'), err
 }

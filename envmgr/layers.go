@@ -1,6 +1,7 @@
 package envmgr
 
 import (
+	"cmp"
 	"context"
 	"slices"
 )
@@ -92,12 +93,43 @@ func (s *Service) sources(ctx context.Context, m Manager, rev Revision) (Sources
 			return all, err
 		}
 		all.Index, all.ExtraIndexes, all.FindLinks = more.Index, more.ExtraIndexes, more.FindLinks
-		all.Hosts = append(all.Hosts, more.Hosts...)
-		all.SiteHosts = append(all.SiteHosts, more.SiteHosts...)
+		all.addHosts(more)
 	}
-	slices.Sort(all.Hosts)
-	all.Hosts = slices.Compact(all.Hosts)
 	return all, nil
+}
+
+func (s *Sources) addHosts(more Sources) {
+	union := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
+	s.Hosts, s.SiteHosts = union(s.Hosts, more.Hosts), union(s.SiteHosts, more.SiteHosts)
+}
+
+// completeLayer adds the file's part for m to a change, and chooses the sources.
+func (s *Service) completeLayer(ctx context.Context, m Manager, c *Change, file *fileSpecs) (err error) {
+	if err := file.addTo(ctx, m, c); err != nil {
+		return err
+	}
+	if c.Sources, err = s.sources(ctx, m, Revision{Manager: m.Name(), Change: *c}); err != nil || specLayer(m.Name()) != "pip" {
+		return err
+	}
+	return file.addExtraIndexes(ctx, m, &c.Sources)
+}
+
+// splitLayers gives pip its part of a conda change, or all of it if conda has no work.
+func (s *Service) splitLayers(ctx context.Context, conda Manager, rev *Revision, file *fileSpecs) error {
+	pip, err := s.named("pip")
+	if err != nil {
+		return Refuse(NoManager, "manager", "use another runner", "this runner has no pip")
+	}
+	c := &rev.Change
+	if rev.Operation == OpInstall && len(c.Packages)+len(file.Conda) == 0 {
+		rev.Manager = pip.Name()
+		return s.completeLayer(ctx, pip, c, file)
+	}
+	c.Pip = &Change{Wheels: c.Wheels, IndexURL: c.IndexURL, SkipImport: c.SkipImport, OnlyBinary: c.OnlyBinary}
+	c.Wheels, c.IndexURL = nil, ""
+	err = cmp.Or(s.completeLayer(ctx, conda, c, file), s.completeLayer(ctx, pip, c.Pip, file))
+	c.Sources.addHosts(c.Pip.Sources)
+	return err
 }
 
 // plan gives the steps of a change, for a lock of layers one layer's after the other's.
@@ -113,6 +145,13 @@ func (s *Service) plan(ctx context.Context, env Environment, rev Revision, paren
 	above, err := s.above(rev)
 	if err != nil {
 		return nil, err
+	}
+	if rev.Change.Pip != nil {
+		pip, err := s.named("pip")
+		if err != nil {
+			return nil, err
+		}
+		above, rev.Operation, rev.Manager, rev.Change = []Manager{pip}, OpInstall, pip.Name(), *rev.Change.Pip
 	}
 	for _, other := range above {
 		more, err := other.Plan(ctx, env, rev, parent)

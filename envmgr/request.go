@@ -1,10 +1,13 @@
 package envmgr
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
 	"slices"
+
+	"skerry.internal/internal/depfile"
 )
 
 // CreateRequest asks for a new environment.
@@ -31,6 +34,9 @@ type CreateRequest struct {
 	// Packages and Wheels are installed in the first revision.
 	Packages []string `json:",omitempty"`
 	Wheels   []Wheel  `json:",omitempty"`
+	// File adds packages, and provides the defaults of Name, Language and Manager.
+	File *depfile.File `json:",omitempty"`
+	SkipImport bool `json:",omitempty"`
 }
 
 // ChangeRequest asks for another revision of an environment.
@@ -47,6 +53,8 @@ type ChangeRequest struct {
 	OnlyBinary bool
 	Lock       *Lock
 	Key        string
+	// File adds packages to an OpInstall.
+	File *depfile.File `json:",omitempty"`
 }
 
 var pythonVersion = regexp.MustCompile(`^3\.[0-9]{1,2}(\.[0-9]{1,2})?$`)
@@ -80,64 +88,84 @@ func (s *Service) first(ctx context.Context, r *Revision, err error) (Environmen
 	return e, *r, err
 }
 
-// newEnvironment checks the request and makes the records that it asks for.
-func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateRequest) (Environment, Revision, error) {
-	none := func(err error) (Environment, Revision, error) { return Environment{}, Revision{}, err }
+// check refuses invalid fields and fields that exclude each other.
+func (req CreateRequest) check(c Caller) error {
 	if err := CheckName(req.Name); err != nil {
-		return none(err)
+		return err
 	}
-	if req.Shared && !c.Admin {
-		return none(Refuse(Protected, "shared", "ask an admin", "only an admin makes an environment for all agents"))
-	}
-	if req.Python != "" && !pythonVersion.MatchString(req.Python) {
-		return none(Refuse(Invalid, "python", "give a version such as 3.11", "%.20q is not a version of Python", req.Python))
-	}
-	if req.Python != "" && (req.Base != "" || req.Lock != nil) {
-		return none(Refuse(Invalid, "python", "leave it out", "the base or the lock says which Python it is"))
-	}
-	env := Environment{Agent: c.Agent, Name: req.Name, Language: req.Language, Shared: req.Shared}
-	rev := Revision{Operation: OpCreate, Change: Change{Python: req.Python, Packages: req.Packages, Wheels: req.Wheels, Channels: req.Channels, IndexURL: req.IndexURL}}
-	switch {
+	switch named := len(req.Packages)+len(req.Wheels) > 0; {
+	case req.Shared && !c.Admin:
+		return Refuse(Protected, "shared", "ask an admin", "only an admin makes an environment for all agents")
+	case req.Python != "" && !pythonVersion.MatchString(req.Python):
+		return Refuse(Invalid, "python", "give a version such as 3.11", "%.20q is not a version of Python", req.Python)
+	case req.Python != "" && (req.Base != "" || req.Lock != nil):
+		return Refuse(Invalid, "python", "leave it out", "the base or the lock says which Python it is")
 	case req.Base != "" && req.Lock != nil:
-		return none(Refuse(Invalid, "base", "leave one out", "a base and a lock are both given"))
-	case req.Base != "" && (req.IndexURL != "" || len(req.Channels) > 0):
-		return none(Refuse(Invalid, "indexUrl", "leave index and channels out; name them when you install", "nothing is fetched to begin with a base"))
+		return Refuse(Invalid, "base", "leave one out", "a base and a lock are both given")
+	case req.Lock != nil && named:
+		return Refuse(Invalid, "packages", "install them afterwards", "cannot be combined with a lock")
+	case req.Lock != nil && req.Language != "" && req.Language != req.Lock.Language:
+		return Refuse(Invalid, "language", "use "+string(req.Lock.Language), "the lock is for %s", req.Lock.Language)
+	case req.Base != "" && !named && req.File == nil && (req.IndexURL != "" || len(req.Channels) > 0):
+		return Refuse(Invalid, "indexUrl", "leave index and channels out; name them when you install", "nothing is fetched to begin with a base")
+	}
+	return nil
+}
+
+// inherit takes the language and manager from the base or lock, and returns the
+// base's head.
+func (s *Service) inherit(ctx context.Context, c Caller, req *CreateRequest) (parent string, err error) {
+	switch {
 	case req.Base != "":
 		base, head, err := s.Head(ctx, c, req.Base)
 		if err != nil {
-			return none(inField("base", err))
+			return "", inField("base", err)
 		}
-		if req.Language != "" && req.Language != base.Language {
-			return none(Refuse(Invalid, "language", "use "+string(base.Language)+", or another base", "the base is for %s", base.Language))
+		if req.Language = cmp.Or(req.Language, base.Language); req.Language != base.Language {
+			return "", Refuse(Invalid, "language", "use "+string(base.Language)+", or another base", "the base is for %s", base.Language)
 		}
-		if req.Manager, err = goesOn(req.Manager, base.Manager); err != nil {
-			return none(err)
-		}
-		env.Language, rev.Parent = base.Language, head.ID
+		req.Manager, err = goesOn(req.Manager, base.Manager)
+		return head.ID, err
 	case req.Lock != nil:
-		rev.Operation, rev.Change.Lock = OpRebuild, req.Lock
-		if req.Language != "" && req.Language != req.Lock.Language {
-			return none(Refuse(Invalid, "language", "use "+string(req.Lock.Language), "the lock is for %s", req.Lock.Language))
-		}
-		env.Language = req.Lock.Language
-		if len(req.Lock.Layers) > 0 {
-			var err error
-			if req.Manager, err = goesOn(req.Manager, req.Lock.Layers[0].Manager); err != nil {
-				return none(err)
-			}
+		if req.Language = req.Lock.Language; len(req.Lock.Layers) > 0 {
+			req.Manager, err = goesOn(req.Manager, req.Lock.Layers[0].Manager)
 		}
 	}
-	if env.Language != Python && env.Language != R {
-		return none(Refuse(Invalid, "language", "use python or r", "%.40q is not a language", env.Language))
+	return "", err
+}
+
+// newEnvironment checks the request and makes the records that it asks for.
+func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateRequest) (env Environment, rev Revision, err error) {
+	file, err := s.specsOfFile(req.File)
+	if err == nil && file != nil {
+		file, err = file.fillIn(&req)
 	}
-	m, err := s.manager(ctx, "manager", req.Manager, env.Language)
+	if err = cmp.Or(err, req.check(c)); err != nil {
+		return env, rev, err
+	}
+	parent, err := s.inherit(ctx, c, &req)
 	if err != nil {
-		return none(err)
+		return env, rev, err
 	}
-	env.Manager, rev.Manager = m.Name(), m.Name()
-	if rev.Parent == "" {
-		err = s.checkChange(ctx, m, &rev)
+	if req.Language != Python && req.Language != R {
+		return env, rev, Refuse(Invalid, "language", "use python or r", "%.40q is not a language", req.Language)
 	}
+	m, err := s.manager(ctx, "manager", req.Manager, req.Language)
+	if err != nil {
+		return env, rev, err
+	}
+	env = Environment{Agent: c.Agent, Name: req.Name, Language: req.Language, Manager: m.Name(), Shared: req.Shared}
+	rev = Revision{Operation: OpCreate, Manager: m.Name(), Parent: parent, Change: Change{Python: req.Python, Packages: req.Packages, Wheels: req.Wheels,
+		Channels: req.Channels, IndexURL: req.IndexURL, SkipImport: req.SkipImport, Lock: req.Lock}}
+	switch {
+	case req.Lock != nil:
+		rev.Operation = OpRebuild
+	case parent != "" && len(req.Packages)+len(req.Wheels) == 0 && file == nil:
+		return env, rev, nil
+	case parent != "":
+		rev.Operation = OpInstall
+	}
+	err = s.checkChange(ctx, env, m, &rev, file)
 	return env, rev, err
 }
 
@@ -182,10 +210,7 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 	if env.Head == "" && !s.changing(env.ID) {
 		return env, Revision{}, Refuse(NotReady, "environmentId", "create it again under the same name", "its first revision failed")
 	}
-	if req.Manager == "" {
-		req.Manager = env.Manager
-	}
-	m, err := s.managerIn(ctx, env, req.Manager)
+	m, err := s.managerIn(ctx, env, cmp.Or(req.Manager, env.Manager))
 	if err != nil {
 		return env, Revision{}, err
 	}
@@ -199,21 +224,45 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 	}
 	rev := Revision{Operation: req.Operation, Manager: m.Name(), Key: req.Key, KeyHash: hash, Change: Change{Packages: req.Packages,
 		Channels: req.Channels, IndexURL: req.IndexURL, Wheels: req.Wheels, SkipImport: req.SkipImport, OnlyBinary: req.OnlyBinary, Lock: req.Lock}}
-	if err := s.checkChange(ctx, m, &rev); err != nil {
+	file, err := s.specsOfFile(req.File)
+	if err == nil {
+		err = s.checkChange(ctx, env, m, &rev, file)
+	}
+	if err != nil {
 		return env, Revision{}, err
 	}
 	return s.begin(ctx, env, rev)
 }
 
 // checkChange checks what was asked for, fills in what was not, and chooses the
-// sources.
-func (s *Service) checkChange(ctx context.Context, m Manager, rev *Revision) error {
+// sources. file may be nil.
+func (s *Service) checkChange(ctx context.Context, env Environment, m Manager, rev *Revision, file *fileSpecs) error {
 	c := &rev.Change
-	n := len(c.Packages) + len(c.Wheels)
-	needs := rev.Operation == OpInstall || rev.Operation == OpUninstall
-	if needs && n == 0 {
+	if file == nil {
+		file = &fileSpecs{}
+	}
+	if (rev.Operation == OpInstall || rev.Operation == OpUninstall) && len(c.Packages)+len(c.Wheels)+len(file.Conda)+len(file.Pip)+len(file.cran) == 0 {
+		if file.Path != "" {
+			return Refuse(Invalid, file.Path, "name at least one", "lists no packages")
+		}
 		return Refuse(Invalid, "packages", "name at least one", "is empty")
 	}
+	if err := cmp.Or(s.checkFields(m, rev), file.fits(env, m.Name())); err != nil || rev.Operation == OpUninstall {
+		return err
+	}
+	if err := s.requirePython(ctx, env, m, rev, file.RequiresPython); err != nil {
+		return err
+	}
+	if m.Name() == "conda" && env.Language == Python && len(c.Wheels)+len(file.Pip) > 0 {
+		return s.splitLayers(ctx, m, rev, file)
+	}
+	return s.completeLayer(ctx, m, c, file)
+}
+
+// checkFields checks the part of a change that does not come from a file.
+func (s *Service) checkFields(m Manager, rev *Revision) error {
+	c := &rev.Change
+	n := len(c.Packages) + len(c.Wheels)
 	if n > MaxPackages {
 		return limit("packages", fmt.Sprintf("%d entries", MaxPackages), "use several calls")
 	}
@@ -234,14 +283,10 @@ func (s *Service) checkChange(ctx context.Context, m Manager, rev *Revision) err
 			return err
 		}
 	}
-	if rev.Operation == OpUninstall {
-		if c.IndexURL != "" || len(c.Channels) > 0 || len(c.Wheels) > 0 {
-			return Refuse(Invalid, "indexUrl", "leave index, channels and wheels out", "nothing is fetched to uninstall")
-		}
-		return nil
+	if rev.Operation == OpUninstall && (c.IndexURL != "" || len(c.Channels) > 0 || len(c.Wheels) > 0) {
+		return Refuse(Invalid, "indexUrl", "leave index, channels and wheels out", "nothing is fetched to uninstall")
 	}
-	c.Sources, err = s.sources(ctx, m, *rev)
-	return err
+	return nil
 }
 
 // CheckPackages checks what a request names for a manager, and gives its normal form.

@@ -23,12 +23,19 @@ type changeArgs struct {
 // start begins a change and waits for its completion.
 func (a changeArgs) start(ctx context.Context, c Clients, begin func(key string, ms *uint32) (change, error)) (*result, error) {
 	key := keyOrNew(a.Key)
+	var warnings []string
 	now, err := waiting[change]{given: a.Wait, usual: usualWaitMS, again: lookAtChange(ctx, c), say: buildingText,
-		begin: func(ms *uint32) (change, error) { return begin(key, ms) }}.run(ctx)
+		begin: func(ms *uint32) (change, error) {
+			first, err := begin(key, ms)
+			if w, ok := first.(interface{ GetWarnings() []string }); ok {
+				warnings = w.GetWarnings()
+			}
+			return first, err
+		}}.run(ctx)
 	if err != nil {
 		return nil, startError(err, key)
 	}
-	return changeResult(now.GetEnvironment(), now.GetRevision())
+	return changeResult(now.GetEnvironment(), now.GetRevision(), warnings...)
 }
 
 // revision waits for one revision and shows it.

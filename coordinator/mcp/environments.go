@@ -32,12 +32,21 @@ const (
 )
 
 type environmentArgs struct {
-	ID string `json:"environmentId" jsonschema:"ID from environment_list."`
+	ID string `json:"environmentId" jsonschema:"Name or ID from environment_list."`
+}
+
+// packageArgs say what to install.
+type packageArgs struct {
+	Packages   []string `json:"packages,omitempty" max:"128" jsonschema:"Packages in the manager's syntax: numpy>=1.26,<3 for pip, python=3.11 for conda, names for R. '.', '-e .' or ./path installs a project, wheel or sdist from the workspace."`
+	File       string   `json:"file,omitempty" jsonschema:"Workspace path of environment.yml, requirements.txt, pyproject.toml, pylock.toml, renv.lock or an exported file."`
+	Channels   []string `json:"channels,omitempty" max:"16" jsonschema:"Conda channels. The runner must allow them."`
+	Index      string   `json:"indexUrl,omitempty" jsonschema:"Package index for pip. The runner must allow it."`
+	SkipImport bool     `json:"skip_import,omitempty" jsonschema:"Skip the import check, for packages that need a device to load."`
 }
 
 var environmentTools = []tool{{
 	name: "environment_list", title: "List environments", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: readOnly,
-	description: "List your Python and R environments on a runner, and the shared base environments. To use one, pass its ID to run_shell as environment_id.",
+	description: "List your Python and R environments on a runner, and the shared base environments. To use one, pass its name or ID to run_shell as environment_id.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Runner string `json:"runner_id,omitempty" jsonschema:"Runner to list. Default: your current runner."`
 	}) (*result, error) {
@@ -48,36 +57,35 @@ var environmentTools = []tool{{
 	}),
 }, {
 	name: "environment_create", title: "Create an environment", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: destructive,
-	description: "Create a Python or R environment, empty or from a base environment. It is mounted read-only at /opt/env for commands that use it.",
+	description: "Create a Python or R environment, empty or from a base, packages or a dependency file. It is mounted read-only at /opt/env for commands that use it.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
-		Name     string `json:"name" max:"80" jsonschema:"Name, unique among your environments on the runner. May contain letters, digits, spaces and . _ -"`
-		Language string `json:"language" enum:"python,r" jsonschema:"Language of the environment."`
-		Base     string `json:"baseEnvironmentId,omitempty" jsonschema:"Environment to start from."`
+		Name     string `json:"name,omitempty" max:"80" jsonschema:"Name, unique among your environments on the runner. Required unless the file has one. May contain letters, digits, spaces and . _ -"`
+		Language string `json:"language,omitempty" enum:"python,r" jsonschema:"Required unless a base or file implies it."`
+		Base     string `json:"baseEnvironmentId,omitempty" jsonschema:"Name or ID of the environment to start from, such as python-base (numpy, pandas, scipy, matplotlib) or r-base (data.table, tidyverse)."`
 		Manager  string `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the first one available on the runner."`
 		Python   string `json:"python,omitempty" jsonschema:"Python version, such as 3.11, if the package manager can select one."`
 		Runner   string `json:"runner_id,omitempty" jsonschema:"Runner to create it on. Default: your current runner."`
+		packageArgs
 		changeArgs
 	}) (*result, error) {
 		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
 			return invoke(ctx, c.Environments.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: a.Name, Language: a.Language,
-				Base: a.Base, Manager: a.Manager, Python: a.Python, Runner: a.Runner, IdempotencyKey: key, WaitMs: ms})
+				Base: a.Base, Manager: a.Manager, Python: a.Python, Runner: a.Runner, Packages: a.Packages, File: a.File,
+				Channels: a.Channels, IndexUrl: a.Index, SkipImport: a.SkipImport, IdempotencyKey: key, WaitMs: ms})
 		})
 	}),
 }, {
 	name: "environment_install", title: "Install packages", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: destructive,
-	description: "Install packages into one of your environments as a new revision. If any installation or check fails, the environment is unchanged. " +
+	description: "Install packages or a dependency file into one of your environments as a new revision. If any installation or check fails, the environment is unchanged. " +
 		"Running commands keep their revision.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		environmentArgs
-		Packages   []string `json:"packages" max:"128" jsonschema:"Packages in the manager's syntax: numpy>=1.26,<3 for pip, python=3.11 for conda, names for R, or ./path/NAME.whl for a wheel in the workspace."`
+		packageArgs
 		Manager    string   `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
-		Channels   []string `json:"channels,omitempty" max:"16" jsonschema:"Conda channels. The runner must allow them."`
-		Index      string   `json:"indexUrl,omitempty" jsonschema:"Package index for pip. The runner must allow it."`
-		SkipImport bool     `json:"skip_import,omitempty" jsonschema:"Skip the import check, for packages that need a device to load."`
 		changeArgs
 	}) (*result, error) {
 		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
-			return invoke(ctx, c.Environments.InstallPackages, &skerryv1.InstallPackagesRequest{EnvironmentId: a.ID, Packages: a.Packages,
+			return invoke(ctx, c.Environments.InstallPackages, &skerryv1.InstallPackagesRequest{EnvironmentId: a.ID, Packages: a.Packages, File: a.File,
 				Manager: a.Manager, Channels: a.Channels, IndexUrl: a.Index, SkipImport: a.SkipImport, IdempotencyKey: key, WaitMs: ms})
 		})
 	}),
@@ -87,17 +95,18 @@ var environmentTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		environmentArgs
 		Packages []string `json:"packages" max:"128" jsonschema:"Package names."`
+		Manager string `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
 		changeArgs
 	}) (*result, error) {
 		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
-			return invoke(ctx, c.Environments.UninstallPackages, &skerryv1.UninstallPackagesRequest{EnvironmentId: a.ID, Packages: a.Packages, IdempotencyKey: key, WaitMs: ms})
+			return invoke(ctx, c.Environments.UninstallPackages, &skerryv1.UninstallPackagesRequest{EnvironmentId: a.ID, Packages: a.Packages, Manager: a.Manager, IdempotencyKey: key, WaitMs: ms})
 		})
 	}),
 }, {
 	name: "environment_history", title: "Show an environment's revisions", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: readOnly,
 	description: "List an environment's revisions, newest first. With revision_id, show that revision's packages and build steps. Read a step's output with execution_logs.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
-		ID       string `json:"environmentId,omitempty" jsonschema:"ID from environment_list. Required unless revision_id is set."`
+		ID       string `json:"environmentId,omitempty" jsonschema:"Name or ID from environment_list. Required unless revision_id is set."`
 		Revision string `json:"revision_id,omitempty" jsonschema:"Revision to show."`
 		Wait     uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"With revision_id: milliseconds to wait for the build to finish. Default: 0."`
 	}) (*result, error) {
@@ -107,6 +116,7 @@ var environmentTools = []tool{{
 		return forward(ctx, c.Environments.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: a.ID}, func(res *skerryv1.ListRevisionsResponse) string {
 			res.Revisions = res.Revisions[:min(len(res.Revisions), listedRevisions)]
 			return environmentText(res.Environment) + "\n" + rows(res.Revisions, func(r *skerryv1.EnvironmentRevision) string {
+				r.PackagesAsked = r.PackagesAsked[:min(len(r.PackagesAsked), listedPackages)]
 				return revisionText(r, r.GetId() == res.Environment.GetHead()) + "\n"
 			})
 		})
@@ -130,7 +140,7 @@ var environmentTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		environmentArgs
 		Revision string `json:"revision_id,omitempty" jsonschema:"Revision to export. Default: the current one."`
-		Format   string `json:"format,omitempty" enum:"lock,requirements,explicit,renv" jsonschema:"lock (default), requirements (pip freeze), explicit (conda) or renv."`
+		Format   string `json:"format,omitempty" enum:"lock,requirements,explicit,renv,environment" jsonschema:"lock (default), requirements (pip freeze), environment (environment.yml), explicit (conda) or renv."`
 	}) (*result, error) {
 		res, err := invoke(ctx, c.Environments.ExportEnvironment, &skerryv1.ExportEnvironmentRequest{EnvironmentId: a.ID, RevisionId: a.Revision, Format: a.Format})
 		if err != nil {
@@ -189,8 +199,11 @@ func revisionText(r *skerryv1.EnvironmentRevision, head bool) string {
 }
 
 // changeResult shows a revision: how its change stands and what it has.
-func changeResult(e *skerryv1.Environment, r *skerryv1.EnvironmentRevision) (*result, error) {
+func changeResult(e *skerryv1.Environment, r *skerryv1.EnvironmentRevision, warnings ...string) (*result, error) {
 	out := environmentText(e) + "\n" + revisionText(r, r.GetId() == e.GetHead()) + "\n"
+	for _, w := range warnings {
+		out += "warning: " + w + "\n"
+	}
 	for _, s := range r.GetSteps() {
 		out += fmt.Sprintf("step %s: %s\n", s.GetName(), s.GetExecutionId())
 	}
@@ -200,6 +213,9 @@ func changeResult(e *skerryv1.Environment, r *skerryv1.EnvironmentRevision) (*re
 		out += fmt.Sprintf("%s at %q: %s\n%s\nthe environment is unchanged\n", f.GetReason(), f.GetStep(), f.GetDetail(), f.GetRemedy())
 	case r.GetState() == "building":
 		out += "still building: to wait, call environment_history with this revision_id and wait_ms\n"
+	}
+	if len(r.GetPackagesAsked()) > listedPackages {
+		r.PackagesAsked = r.PackagesAsked[:listedPackages]
 	}
 	all := r.GetPackages()
 	for _, p := range all[:min(len(all), listedPackages)] {

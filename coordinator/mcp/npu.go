@@ -34,7 +34,7 @@ var npuTools = []tool{{
 type jobArgs struct {
 	Operation   string `json:"operation" enum:"list_workloads,submit,status,logs,result,cancel" jsonschema:"Operation to perform."`
 	Workload    string `json:"workload_id,omitempty" jsonschema:"For submit: ID from list_workloads."`
-	Environment string `json:"environment_id,omitempty" jsonschema:"For submit: ID from environment_list. The job uses its current revision."`
+	Environment string `json:"environment_id,omitempty" jsonschema:"For submit: name or ID from environment_list. The job uses its current revision."`
 	Config      string `json:"config_path,omitempty" jsonschema:"For submit: path of the configuration file in the workspace."`
 	Job         string `json:"job_id,omitempty" jsonschema:"For status, logs, result and cancel: the ID returned by submit."`
 	Cursor      uint64 `json:"cursor,omitempty" jsonschema:"For logs: next_cursor of the previous page. Default: 0."`

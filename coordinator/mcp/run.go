@@ -12,7 +12,7 @@ import (
 type runArgs struct {
 	Cwd         string  `json:"cwd,omitempty" jsonschema:"Working directory, relative to the workspace root (the default)."`
 	Runner      string  `json:"runner_id,omitempty" jsonschema:"Runner to use. Default: your current runner."`
-	Environment string  `json:"environment_id,omitempty" jsonschema:"ID from environment_list. The command runs on that environment's runner, with it mounted at /opt/env."`
+	Environment string  `json:"environment_id,omitempty" jsonschema:"Name or ID from environment_list. The command runs on that environment's runner, with it mounted at /opt/env."`
 	Wait        *uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for completion. Default: 10000. The command keeps running afterwards."`
 	Background  bool    `json:"background,omitempty" jsonschema:"Return the execution ID immediately."`
 	Timeout     uint32  `json:"timeout_s,omitempty" jsonschema:"Stop the command after this many seconds. If 0 or absent, the runner's default applies."`

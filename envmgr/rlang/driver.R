@@ -86,15 +86,21 @@ install <- function() {
   a <- available(repos)
   if (is.null(a)) return(list())
   wanted <- words("packages")
-  for (p in setdiff(wanted, rownames(a)))
+  pinned <- sub("=.*", "", words("locked")) # may be in the archive only
+  for (p in setdiff(wanted, c(rownames(a), pinned)))
     problem(p, "is in none of the repositories", "check the name; R's own packages are there already")
   if (length(problems)) return(list())
   dir.create(downloads, showWarnings = FALSE)
   local <- if (nzchar(field("locked"))) locked(repos, a) else repos
   if (length(problems)) return(list())
+  offered <- if (length(pinned)) available(local) else a
+  if (length(pinned) && field("fresh") != "true") {
+    offered <- rbind(offered, a[!(rownames(a) %in% pinned), , drop = FALSE])
+    local <- c(local, repos)
+  }
   before <- ids(installed())
   withCallingHandlers(
-    install.packages(wanted, lib = lib, repos = local, type = "source", destdir = downloads, quiet = FALSE, keep_outputs = FALSE,
+    install.packages(wanted, lib = lib, repos = local, available = offered, type = "source", destdir = downloads, quiet = FALSE, keep_outputs = FALSE,
       Ncpus = max(1L, as.integer(Sys.getenv("OMP_NUM_THREADS", "1"))), INSTALL_opts = c("--no-multiarch", "--no-test-load")),
     warning = function(w) {
       text <- conditionMessage(w)
@@ -172,9 +178,9 @@ check <- function() {
     for (p in setdiff(wanted, rownames(ip))) problem(p, "is not installed, although the tool says so")
     if (field("skip_import") != "true") for (p in intersect(wanted, rownames(ip))) loads(p)
   }
-  for (entry in words("locked")) {
+  for (entry in union(words("locked"), words("held"))) {
     parts <- strsplit(entry, "=", fixed = TRUE)[[1]]
-    if (!(parts[1] %in% rownames(ip)) || ip[parts[1], "Version"] != parts[2]) problem(parts[1], paste("is not version", parts[2]))
+    if (!(parts[1] %in% rownames(ip)) || ip[parts[1], "Version"] != parts[2]) problem(parts[1], paste("is not version", parts[2]), "to lift a pin, name the package without a version")
   }
   lapply(rownames(ip), function(p) list(manager = "cran", name = p, version = ip[p, "Version"], requested = FALSE))
 }
@@ -207,7 +213,7 @@ main <- function() {
       dir.create(lib, recursive = TRUE)
       writeLines(paste("R", getRversion()), file.path(field("prefix"), "skerry-r"))
     }
-    if (field("operation") != "create" && length(words("packages"))) {
+    if (length(words("packages"))) {
       dir.create(lib, recursive = TRUE, showWarnings = FALSE)
       cleared()
       fetched <- if (field("operation") == "uninstall") uninstall() else install()

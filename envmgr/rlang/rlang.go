@@ -77,13 +77,23 @@ var (
 )
 
 // Check implements envmgr.Manager.
-func (m *Manager) Check(field string, packages []string, _ envmgr.Operation) ([]string, error) {
+func (m *Manager) Check(field string, packages []string, op envmgr.Operation) ([]string, error) {
 	for i, p := range packages {
+		if pin, ok := parsePin(p); ok && op != envmgr.OpUninstall {
+			p = pin.Name
+		}
 		if !namePattern.MatchString(p) {
-			return nil, envmgr.Refuse(envmgr.Invalid, fmt.Sprintf("%s[%d]", field, i), "give only the name, such as data.table", "%.80q is not a name of an R package", p)
+			return nil, envmgr.Refuse(envmgr.Invalid, fmt.Sprintf("%s[%d]", field, i), "give a name such as data.table, or NAME==VERSION to install one version", "%.80q is not a name of an R package", p)
 		}
 	}
 	return packages, nil
+}
+
+// parsePin reads NAME==VERSION with an optional " --hash=sha256:DIGEST".
+func parsePin(text string) (p envmgr.Package, ok bool) {
+	text, p.SHA256, ok = strings.Cut(text, " --hash=sha256:")
+	p.Name, p.Version, _ = strings.Cut(text, "==")
+	return p, versionPattern.MatchString(p.Version) && (!ok || digestPattern.MatchString(p.SHA256))
 }
 
 // CheckLocked implements envmgr.Manager.
@@ -100,17 +110,18 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 func (m *Manager) Plan(_ context.Context, _ envmgr.Environment, rev envmgr.Revision, parent *envmgr.Revision) ([]envmgr.Step, error) {
 	c := rev.Change
 	p := plan{{"operation", string(rev.Operation)}, {"prefix", envmgr.PrefixDir}}
-	packages, hosts, making := c.Packages, c.Sources.Hosts, true
+	packages, locked := wanted(c)
+	hosts, making := c.Sources.Hosts, true
 	switch rev.Operation {
 	case envmgr.OpCreate:
-		making, hosts = parent == nil, nil
+		if making = parent == nil; len(packages) == 0 {
+			hosts = nil
+		}
 	case envmgr.OpUninstall:
 		hosts = nil
 	case envmgr.OpRebuild:
-		var locked []string
-		packages, locked = lockedPackages(*c.Lock)
 		p[0].value = string(envmgr.OpInstall)
-		p = append(p, pair{"fresh", "true"}, pair{"locked", strings.Join(locked, " ")}, pair{"skip_import", "true"})
+		p = append(p, pair{"fresh", "true"},)
 	case envmgr.OpInstall:
 	default:
 		making = false
@@ -119,8 +130,9 @@ func (m *Manager) Plan(_ context.Context, _ envmgr.Environment, rev envmgr.Revis
 	for _, name := range sortedKeys(c.Sources.Repositories) {
 		repos = append(repos, name+"="+c.Sources.Repositories[name])
 	}
-	p = append(p, pair{"packages", strings.Join(packages, " ")}, pair{"repositories", strings.Join(repos, " ")})
-	if c.SkipImport {
+	p = append(p, pair{"packages", strings.Join(packages, " ")}, pair{"locked", strings.Join(locked, " ")}, pair{"repositories", strings.Join(repos, " ")})
+	p = append(p, pair{"held", strings.Join(held(rev.Specs), " ")})
+	if c.SkipImport || c.Lock != nil {
 		p = append(p, pair{"skip_import", "true"})
 	}
 	var steps []envmgr.Step
@@ -157,19 +169,33 @@ func (m *Manager) step(name string, p plan) envmgr.Step {
 			"TMPDIR": envmgr.ScratchDir, "BIOCONDUCTOR_ONLINE_VERSION_DIAGNOSIS": "FALSE"}}
 }
 
-// lockedPackages gives the names of a lock's packages, and each with its version
-// and digest.
-func lockedPackages(l envmgr.Lock) (names, locked []string) {
-	for _, layer := range l.Layers {
-		if layer.Manager != "cran" {
-			continue
+// held returns NAME=VERSION of every pin so far. The check fails if one has moved.
+func held(specs []envmgr.Spec) (out []string) {
+	for _, s := range specs {
+		if p, ok := parsePin(s.Text); ok {
+			out = append(out, p.Name+"="+p.Version)
 		}
-		for _, p := range layer.Packages {
-			entry := p.Name + "=" + p.Version
-			if p.SHA256 != "" {
-				entry += "=" + p.SHA256
+	}
+	return out
+}
+
+// wanted returns the names in a change, and NAME=VERSION[=DIGEST] of those it pins.
+func wanted(c envmgr.Change) (names, locked []string) {
+	var all []envmgr.Package
+	for _, text := range c.Packages {
+		p, _ := parsePin(text)
+		all = append(all, p)
+	}
+	if c.Lock != nil {
+		for _, layer := range c.Lock.Layers {
+			if layer.Manager == "cran" {
+				all = append(all, layer.Packages...)
 			}
-			names, locked = append(names, p.Name), append(locked, entry)
+		}
+	}
+	for _, p := range all {
+		if names = append(names, p.Name); p.Version != "" {
+			locked = append(locked, strings.TrimSuffix(p.Name+"="+p.Version+"="+p.SHA256, "="))
 		}
 	}
 	return names, locked

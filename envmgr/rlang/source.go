@@ -80,6 +80,7 @@ func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources,
 	if len(s.Repositories) == 0 {
 		return s, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin to set environments.cran, or a preset", "this runner has no repository of R packages")
 	}
+	s.SiteHosts = slices.Compact(slices.Sorted(slices.Values(s.Hosts))) // agents cannot choose a repository
 	if !s.Offline {
 		s.Hosts = append(s.Hosts, m.cfg.ExtraHosts...)
 	}

@@ -128,7 +128,6 @@ func (p *parser) parse(text string) error {
 	return p.requirements(include{name: p.Path}, text)
 }
 
-// load returns a file as UTF-8 with Unix line ends.
 func (p *parser) load(name string) (string, error) {
 	data, err := p.read(name)
 	if err != nil {
@@ -138,9 +137,17 @@ func (p *parser) load(name string) (string, error) {
 	if p.bytes += len(data); p.bytes > MaxBytes || p.files > maxFiles {
 		return "", refuse(name, "install it in several parts", "is over the limit of %d MiB in %d files", MaxBytes>>20, maxFiles)
 	}
-	data, err = textfile.Decode(data)
+	return Text(name, data)
+}
+
+// Text returns the content of a file as UTF-8 with Unix line ends.
+func Text(name string, data []byte) (string, error) {
+	if len(data) > MaxBytes {
+		return "", refuse(name, "install it in several parts", "is over the limit of %d MiB", MaxBytes>>20)
+	}
+	data, err := textfile.Decode(data)
 	if err != nil || strings.ContainsRune(string(data), 0) {
-		return "", refuse(name, "save it as UTF-8", "is not a text file")
+		return "", refuse(name, "save it as UTF-8", "is neither UTF-8 nor UTF-16 with a byte order mark")
 	}
 	// Legacy encodings are harmless in comments. The managers refuse U+FFFD elsewhere.
 	return lineEnds.Replace(strings.ToValidUTF8(string(data), "\ufffd")), nil

@@ -75,15 +75,34 @@ func (s *Services) environment(ctx context.Context, env envmgr.Environment) (*sk
 	return e, err
 }
 
+// packagesAsked lists what a change names in all layers, without hashes.
+func packagesAsked(c envmgr.Change) (out []string) {
+	for _, text := range c.Packages {
+		text, _, _ = strings.Cut(text, " --hash=")
+		out = append(out, text)
+	}
+	for _, w := range c.Wheels {
+		text := strings.TrimSuffix("./"+cmp.Or(w.Project, w.Name), "/.")
+		if w.Extras != "" {
+			text += "[" + w.Extras + "]"
+		}
+		if w.Editable {
+			text = "-e " + text
+		}
+		out = append(out, text)
+	}
+	if c.Pip != nil {
+		out = append(out, packagesAsked(*c.Pip)...)
+	}
+	return out
+}
+
 // apiRevision is one in the API's form, with its packages if whole.
 func apiRevision(rev envmgr.Revision, whole bool) *skerryv1.EnvironmentRevision {
 	r := &skerryv1.EnvironmentRevision{Id: rev.ID, EnvironmentId: rev.Environment, Number: rev.Number, Parent: rev.Parent, State: string(rev.State),
-		Operation: string(rev.Operation), Manager: rev.Manager, PackagesAsked: rev.Change.Packages, Channels: rev.Change.Channels, IndexUrl: rev.Change.IndexURL,
+		Operation: string(rev.Operation), Manager: rev.Manager, PackagesAsked: packagesAsked(rev.Change), Channels: rev.Change.Channels, IndexUrl: rev.Change.IndexURL,
 		Accepted: timestamp(rev.Accepted), Started: timestamp(rev.Started), Ended: timestamp(rev.Ended), PackageCount: uint32(len(rev.Packages)),
 		Tools: rev.Tools, Digest: rev.Digest, Files: uint64(rev.Files), Bytes: uint64(rev.Bytes), Pinned: rev.Pinned, Hosts: rev.Change.Sources.Hosts}
-	for _, w := range rev.Change.Wheels {
-		r.PackagesAsked = append(r.PackagesAsked, "./"+w.Name)
-	}
 	for _, step := range rev.Steps {
 		r.Steps = append(r.Steps, &skerryv1.RevisionStep{Name: step.Name, ExecutionId: step.Execution, Argv: step.Argv})
 	}

@@ -91,15 +91,21 @@ func (s environmentCalls) CreateEnvironment(ctx context.Context, req *connect.Re
 	}
 	m := req.Msg
 	r := envmgr.CreateRequest{Name: m.Name, Language: envmgr.Language(m.Language), Manager: m.Manager, Base: m.Base, Python: m.Python, Shared: m.Shared,
-		Channels: m.Channels, IndexURL: m.IndexUrl, Key: m.IdempotencyKey}
+		Channels: m.Channels, IndexURL: m.IndexUrl, SkipImport: m.SkipImport, Key: m.IdempotencyKey}
 	if r.Lock, err = lockOf(m.Lock); err != nil {
 		return nil, err
 	}
-	_, rev, err := s.cfg.Environments.Create(ctx, c, r)
+	asked, err := s.requested(ctx, req.Header(), m)
 	if err != nil {
 		return nil, err
 	}
-	out := &skerryv1.CreateEnvironmentResponse{}
+	r.Packages, r.Wheels, r.File = asked.packages, asked.wheels, asked.file
+	_, rev, err := s.cfg.Environments.Create(ctx, c, r)
+	s.letGo(ctx, r.Wheels, err)
+	if err != nil {
+		return nil, err
+	}
+	out := &skerryv1.CreateEnvironmentResponse{Warnings: asked.warnings}
 	out.Environment, out.Revision, err = s.answered(ctx, c, rev, m.WaitMs, defaultWait)
 	return connect.NewResponse(out), err
 }
@@ -116,23 +122,12 @@ func (s environmentCalls) InstallPackages(ctx context.Context, req *connect.Requ
 	m := req.Msg
 	r := envmgr.ChangeRequest{Environment: m.EnvironmentId, Operation: envmgr.OpInstall, Manager: m.Manager, Channels: m.Channels, IndexURL: m.IndexUrl,
 		SkipImport: m.SkipImport, OnlyBinary: m.OnlyBinary, Key: m.IdempotencyKey}
-	if len(m.Packages) > envmgr.MaxPackages {
-		return nil, problem.Limit("packages", fmt.Sprintf("%d entries", envmgr.MaxPackages), "use several calls")
+	asked, err := s.requested(ctx, req.Header(), m)
+	if err != nil {
+		return nil, err
 	}
-	for i, p := range m.Packages {
-		if !pip.IsWheel(p) {
-			r.Packages = append(r.Packages, p)
-			continue
-		}
-		w, err := s.wheel(ctx, req.Header(), fmt.Sprintf("packages[%d]", i), p)
-		if err != nil {
-			s.letGo(ctx, r.Wheels, err)
-			return nil, err
-		}
-		r.Wheels = append(r.Wheels, w)
-	}
-	out := &skerryv1.InstallPackagesResponse{}
-	var err error
+	r.Packages, r.Wheels, r.File = asked.packages, asked.wheels, asked.file
+	out := &skerryv1.InstallPackagesResponse{Warnings: asked.warnings}
 	out.Environment, out.Revision, err = s.change(ctx, req.Header(), r, m.WaitMs)
 	return connect.NewResponse(out), err
 }
@@ -185,34 +180,6 @@ func (s environmentCalls) letGo(ctx context.Context, wheels []envmgr.Wheel, refu
 	if refused != nil && len(wheels) > 0 {
 		_ = s.cfg.Environments.Collect(context.WithoutCancel(ctx)) // else the next collection does
 	}
-}
-
-// wheel takes a file of the agent's committed workspace in.
-func (s environmentCalls) wheel(ctx context.Context, h http.Header, field, asked string) (envmgr.Wheel, error) {
-	name := path.Base(asked)
-	if err := pip.CheckWheel(field, name); err != nil {
-		return envmgr.Wheel{}, err
-	}
-	if h.Get(skerryv1.HeaderWorkspace) == "" {
-		return envmgr.Wheel{}, problem.Missing(field, "no such file: you have no workspace on this runner yet")
-	}
-	v, err := files(s).view(ctx, h, "")
-	if err != nil {
-		return envmgr.Wheel{}, err
-	}
-	content, _, err := v.Open(ctx, strings.TrimPrefix(asked, "./"))
-	if err != nil {
-		var p *problem.Error
-		if errors.As(err, &p) {
-			moved := *p
-			moved.Field = field
-			err = &moved
-		}
-		return envmgr.Wheel{}, err
-	}
-	defer func() { _ = content.Close() }()
-	sum, bytes, err := s.cfg.Wheels.Put(content, maxWheel)
-	return envmgr.Wheel{Name: name, SHA256: sum, Bytes: bytes}, err
 }
 
 const maxWheel = 8 << 30

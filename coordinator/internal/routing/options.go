@@ -23,6 +23,12 @@ import (
 // levelOneOptions are the fields that a runner of API level 0 would silently ignore.
 var levelOneOptions = []string{"image", "concurrent", "live", "join", "checkpoint_every", "cpus", "memory", "shm", "volumes", "persistent_home"}
 
+// levelOneFields are like levelOneOptions, for names that are new in one message only.
+var levelOneFields = map[protoreflect.Name][]string{
+	"CreateEnvironmentRequest": {"file", "file_contents", "packages"},
+	"InstallPackagesRequest":   {"file", "file_contents"},
+}
+
 // optionsOf returns the part of a request that has its options, and its path.
 func optionsOf(req any) (options proto.Message, prefix string) {
 	switch req := req.(type) {
@@ -67,7 +73,7 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 
 // levelOneOption returns the first of levelOneOptions that is in effect, or nil.
 func levelOneOption(m protoreflect.Message) protoreflect.FieldDescriptor {
-	for _, name := range levelOneOptions {
+	for _, name := range slices.Concat(levelOneOptions, levelOneFields[m.Descriptor().Name()]) {
 		if field := m.Descriptor().Fields().ByTextName(name); field != nil && m.Has(field) {
 			if value := m.Get(field); !value.Equal(protoreflect.ValueOfBool(false)) && !value.Equal(protoreflect.ValueOfString("0")) {
 				return field

@@ -17,8 +17,8 @@ func envCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "env", Short: "Manage Python and R environments",
 		Long: "Manage Python and R environments. A runner stores each as a series of revisions; the current one is its head.\n" +
 			"A change is built on a copy and becomes the head only if it passes its checks. Running commands keep their revision.\n" +
-			"Use an environment with: skerry sh --env ID",
-		Example: "  skerry env create --name science --language python\n  skerry env install env_01... 'numpy>=1.26' pandas"}
+			"ENV is an environment's name or ID. Use one with: skerry sh --env ENV",
+		Example: "  skerry env create --name science --language python\n  skerry env install science 'numpy>=1.26' pandas"}
 	c.AddCommand(envList(a), envCreate(a), envInstall(a), envUninstall(a), envRebuild(a), envHistory(a), envShow(a), envDiff(a),
 		envRollback(a), envExport(a), envPin(a, "pin", true), envPin(a, "unpin", false), envCancel(a), envShip(a), envDelete(a))
 	return group(c)
@@ -49,12 +49,22 @@ func envList(a *app) *cobra.Command {
 func envCreate(a *app) *cobra.Command {
 	req := &skerryv1.CreateEnvironmentRequest{}
 	var f changeFlags
+	var p packageFlags
 	var lock string
 	c := &cobra.Command{
-		Use: "create --name NAME", Short: "Create an environment", Args: cobra.NoArgs,
-		Example: "  skerry env create --name science --language python\n  skerry env create --name mine --base env_01...\n  skerry env create --name again --lock skerry.lock.json\n  skerry env create --name genes --language r --manager conda --channel bioconda --channel conda-forge",
-		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			var err error
+		Use: "create {--name NAME | --file FILE} [PACKAGE...]", Short: "Create an environment",
+		Args: func(*cobra.Command, []string) error {
+			if req.Name == "" && len(p.files) == 0 {
+				return errors.New("--name or --file is required")
+			}
+			return nil
+		},
+		Example: "  skerry env create --name science --language python numpy\n  skerry env create --file environment.yml\n  skerry env create --name mine --base python-base seaborn\n  skerry env create --name again --lock skerry.lock.json\n  skerry env create --name genes --language r --manager conda --channel bioconda --channel conda-forge",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
+			req.Packages = p.packages(args)
+			if req.File, req.FileContents, err = p.read(a.stdin); err != nil {
+				return err
+			}
 			if req.Lock, err = readLock(lock); err != nil {
 				return err
 			}
@@ -63,15 +73,16 @@ func envCreate(a *app) *cobra.Command {
 		}),
 	}
 	flags := c.Flags()
-	flags.StringVar(&req.Name, "name", "", "name, unique among your environments on the runner")
-	flags.StringVar(&req.Language, "language", "", "python or r (default: from --base or --lock)")
-	flags.StringVar(&req.Base, "base", "", "environment to start from")
+	flags.StringVar(&req.Name, "name", "", "name, unique among your environments on the runner (default: from --file)")
+	flags.StringVar(&req.Language, "language", "", "python or r (default: from --base, --file or --lock)")
+	flags.StringVar(&req.Base, "base", "", "name or ID of the environment to start from, such as python-base or r-base")
 	flags.StringVar(&req.Python, "python", "", "version of Python, such as 3.11 (default: the manager's choice)")
 	flags.StringVar(&req.Runner, "runner", "", "runner to create it on (default: the agent's current runner)")
 	flags.BoolVar(&req.Shared, "shared", false, "share it as a base with all agents on the runner (admin only)")
 	flags.StringVar(&lock, "lock", "", "build from a lock file written by skerry env export")
 	f.register(flags)
-	_ = c.MarkFlagRequired("name")
+	p.register(flags)
+	flags.BoolVar(&req.SkipImport, "skip-import", false, "skip the check that installed packages can be imported")
 	choices(c, "language", "python", "r")
 	return c
 }
@@ -93,17 +104,28 @@ func readLock(path string) ([]byte, error) {
 func envInstall(a *app) *cobra.Command {
 	req := &skerryv1.InstallPackagesRequest{}
 	var f changeFlags
+	var p packageFlags
 	c := &cobra.Command{
-		Use: "install ID PACKAGE...", Short: "Install packages into an environment", Args: cobra.MinimumNArgs(2),
-		Long:    "Install packages into an environment. Use the package manager's own syntax, or ./path/NAME.whl for a wheel in the workspace.",
-		Example: "  skerry env install env_01... 'numpy>=1.26,<3' 'pandas[parquet]'\n  skerry env install env_01... ./dist/mine-1.0-py3-none-any.whl\n  skerry env install env_01... 'samtools>=1.19' --channel bioconda --channel conda-forge",
-		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.EnvironmentId, req.Packages = args[0], args[1:]
+		Use: "install ENV [PACKAGE...]", Short: "Install packages into an environment",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 || len(args)+len(p.files)+len(p.editable) < 2 {
+				return errors.New("give an environment, and packages or --file")
+			}
+			return nil
+		},
+		Long:    "Install packages into an environment. Use the package manager's own syntax.\nA path such as . or ./dist/NAME.whl names a project, wheel or sdist in the workspace. --file reads a local file.",
+		Example: "  skerry env install science 'numpy>=1.26,<3' 'pandas[parquet]'\n  skerry env install science --file requirements.txt\n  skerry env install science -e .\n  skerry env install science ./dist/mine-1.0-py3-none-any.whl\n  skerry env install science 'samtools>=1.19' --channel bioconda --channel conda-forge",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
+			req.EnvironmentId, req.Packages = args[0], p.packages(args[1:])
+			if req.File, req.FileContents, err = p.read(a.stdin); err != nil {
+				return err
+			}
 			req.Manager, req.Channels, req.IndexUrl, req.IdempotencyKey, req.WaitMs = f.manager, f.channels, f.index, f.key, f.firstWait()
 			return change(cmd.Context(), a, c, f, c.Environments.InstallPackages, req)
 		}),
 	}
 	f.register(c.Flags())
+	p.register(c.Flags())
 	c.Flags().BoolVar(&req.SkipImport, "skip-import", false, "skip the check that installed packages can be imported")
 	c.Flags().BoolVar(&req.OnlyBinary, "only-binary", false, "refuse packages that must be built from source, or run a script when they are linked (conda)")
 	return c
@@ -112,7 +134,7 @@ func envInstall(a *app) *cobra.Command {
 func envUninstall(a *app) *cobra.Command {
 	var f changeFlags
 	c := &cobra.Command{
-		Use: "uninstall ID PACKAGE...", Short: "Remove packages from an environment", Args: cobra.MinimumNArgs(2), Example: "  skerry env uninstall env_01... pandas",
+		Use: "uninstall ENV PACKAGE...", Short: "Remove packages from an environment", Args: cobra.MinimumNArgs(2), Example: "  skerry env uninstall science pandas",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return change(cmd.Context(), a, c, f, c.Environments.UninstallPackages, &skerryv1.UninstallPackagesRequest{EnvironmentId: args[0], Packages: args[1:],
 				Manager: f.manager, IdempotencyKey: f.key, WaitMs: f.firstWait()})
@@ -127,7 +149,7 @@ func envRebuild(a *app) *cobra.Command {
 	var f changeFlags
 	var lock string
 	c := &cobra.Command{
-		Use: "rebuild ID --lock FILE", Short: "Rebuild an environment from a lock file", Args: cobra.ExactArgs(1), Example: "  skerry env rebuild env_01... --lock skerry.lock.json",
+		Use: "rebuild ENV --lock FILE", Short: "Rebuild an environment from a lock file", Args: cobra.ExactArgs(1), Example: "  skerry env rebuild science --lock skerry.lock.json",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			b, err := readLock(lock)
 			if err != nil {
@@ -145,7 +167,7 @@ func envRebuild(a *app) *cobra.Command {
 
 func envHistory(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "history ID", Short: "List the revisions of an environment, newest first", Args: cobra.ExactArgs(1), Example: "  skerry env history env_01...",
+		Use: "history ENV", Short: "List the revisions of an environment, newest first", Args: cobra.ExactArgs(1), Example: "  skerry env history science",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Environments.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: args[0]}, func(res *skerryv1.ListRevisionsResponse) error {
 				rows := [][]string{{"", "NUMBER", "REVISION", "STATE", "OPERATION", "PACKAGES", "SIZE", "ENDED", "ASKED"}}
@@ -158,7 +180,11 @@ func envHistory(a *app) *cobra.Command {
 					if r.Pinned {
 						state += ", pinned"
 					}
-					asked := strings.Join(r.PackagesAsked, " ")
+					const most = 8
+					asked := strings.Join(r.PackagesAsked[:min(len(r.PackagesAsked), most)], " ")
+					if more := len(r.PackagesAsked) - most; more > 0 {
+						asked += fmt.Sprintf(" and %d more", more)
+					}
 					if r.Failure != nil {
 						asked += ": " + brief(r.Failure.Detail)
 					}
@@ -201,7 +227,7 @@ func versionText(p *skerryv1.EnvironmentPackage) string {
 
 func envRollback(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "rollback ID REVISION", Short: "Return an environment to an earlier revision", Args: cobra.ExactArgs(2), Example: "  skerry env rollback env_01... rev_01...",
+		Use: "rollback ENV REVISION", Short: "Return an environment to an earlier revision", Args: cobra.ExactArgs(2), Example: "  skerry env rollback science rev_01...",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Environments.RollbackEnvironment, &skerryv1.RollbackEnvironmentRequest{EnvironmentId: args[0], RevisionId: args[1]}, func(res *skerryv1.RollbackEnvironmentResponse) error {
 				return a.printf("%s is at revision %d, %s\n", res.Environment.GetName(), res.Environment.GetHeadNumber(), res.Environment.GetHead())
@@ -213,8 +239,8 @@ func envRollback(a *app) *cobra.Command {
 func envExport(a *app) *cobra.Command {
 	req := &skerryv1.ExportEnvironmentRequest{}
 	c := &cobra.Command{
-		Use: "export ID", Short: "Write an environment as a lock file to standard output", Args: cobra.ExactArgs(1),
-		Example: "  skerry env export env_01... > skerry.lock.json\n  skerry env export env_01... --format requirements",
+		Use: "export ENV", Short: "Write an environment as a lock file to standard output", Args: cobra.ExactArgs(1),
+		Example: "  skerry env export science > skerry.lock.json\n  skerry env export science --format requirements",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.EnvironmentId = args[0]
 			return call(cmd, a, c.Environments.ExportEnvironment, req, func(res *skerryv1.ExportEnvironmentResponse) (err error) {
@@ -224,8 +250,8 @@ func envExport(a *app) *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&req.RevisionId, "revision", "", "revision to export (default: the head)")
-	c.Flags().StringVar(&req.Format, "format", "lock", "lock, requirements (pip freeze), explicit (conda) or renv")
-	choices(c, "format", "lock", "requirements", "explicit", "renv")
+	c.Flags().StringVar(&req.Format, "format", "lock", "lock, requirements (pip freeze), environment (environment.yml), explicit (conda) or renv")
+	choices(c, "format", "lock", "requirements", "environment", "explicit", "renv")
 	return c
 }
 
@@ -257,7 +283,7 @@ func envCancel(a *app) *cobra.Command {
 
 func envDelete(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete ID", Short: "Delete an environment. Commands that use it continue", Args: cobra.ExactArgs(1), Example: "  skerry env delete env_01...",
+		Use: "delete ENV", Short: "Delete an environment. Commands that use it continue", Args: cobra.ExactArgs(1), Example: "  skerry env delete science",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Environments.DeleteEnvironment, &skerryv1.DeleteEnvironmentRequest{EnvironmentId: args[0]}, func(res *skerryv1.DeleteEnvironmentResponse) error {
 				return a.printf("%s deleted\n", args[0])

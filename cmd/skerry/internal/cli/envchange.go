@@ -176,5 +176,10 @@ func change[Req, Res any, Started interface {
 	if err != nil {
 		return err
 	}
+	if w, ok := any(res.Msg).(interface{ GetWarnings() []string }); ok {
+		for _, text := range w.GetWarnings() {
+			_, _ = fmt.Fprintf(a.stderr, "skerry: warning: %s\n", text)
+		}
+	}
 	return changed(ctx, a, c, f, Started(res.Msg).GetEnvironment(), Started(res.Msg).GetRevision())
 }

@@ -48,7 +48,7 @@ func npuSubmit(a *app) *cobra.Command {
 	flags := c.Flags()
 	launchFlags(c, &launch)
 	runnerFlag(c, &req.Runner)
-	flags.StringVar(&req.EnvironmentId, "env", "", "ID of the environment to use (see skerry env list)")
+	flags.StringVar(&req.EnvironmentId, "env", "", "name or ID of the environment to use (see skerry env list)")
 	flags.StringVar(&req.ConfigPath, "config", "", "path of the job's configuration file in the workspace")
 	flags.Uint32Var(&req.Devices, "chips", 0, "number of devices (default: set by the workload)")
 	flags.Int32Var(&req.Priority, "priority", 0, "priority among your own jobs, from -10 to 10")

@@ -37,7 +37,7 @@ var toolCommands = map[string]struct {
 	"timer_list":            {[]string{"timer list"}, nil},
 	"timer_cancel":          {[]string{"timer cancel"}, []string{"timer_id"}},
 	"environment_list":      {[]string{"env list"}, nil},
-	"environment_create":    {[]string{"env create"}, nil},
+	"environment_create":    {[]string{"env create"}, []string{"packages"}},
 	"environment_install":   {[]string{"env install"}, []string{"environmentId", "packages"}},
 	"environment_uninstall": {[]string{"env uninstall"}, []string{"environmentId", "packages"}},
 	"environment_history":   {[]string{"env history", "env show"}, []string{"environmentId", "revision_id"}},

@@ -50,7 +50,7 @@ func (f *runFlags) register(c *cobra.Command) {
 	flags.StringArrayVar(&f.labels, "runner-label", nil, "label selector for the agent's first runner: k=v, k!=v or \"k in (v, w)\" (repeatable)")
 	flags.StringVar(&f.key, "idempotency-key", "", "run at most once for this key")
 	flags.StringVar(&f.cwd, "cwd", "", "working directory, relative to the workspace")
-	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE (repeatable), or the ID of an environment to use (see skerry env list)")
+	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE (repeatable), or the name or ID of an environment to use (see skerry env list)")
 	flags.BoolVar(&f.stdin, "stdin", false, "send standard input, at most 1 MiB (default: the command reads nothing)")
 	flags.StringVar(&f.network, "network", "", "name of a network policy, or none (default: the runner's network.default)")
 	flags.Uint32Var(&f.npu, "npu", 0, "number of accelerator devices to lease; the command waits until they are free")
@@ -72,12 +72,12 @@ func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
 	o.TimeoutS = uint32((f.timeout + time.Second - 1) / time.Second)
 	for _, pair := range f.env {
 		name, value, ok := strings.Cut(pair, "=")
-		if !ok && strings.HasPrefix(pair, "env_") && o.EnvironmentId == "" {
+		if !ok && pair != "" && o.EnvironmentId == "" {
 			o.EnvironmentId = pair
 			continue
 		}
 		if !ok {
-			return nil, fmt.Errorf("env: %q is neither NAME=VALUE nor the id of one environment; skerry env list shows the ids", pair)
+			return nil, fmt.Errorf("env: %q is neither NAME=VALUE nor the only environment; a command uses at most one", pair)
 		}
 		if o.Env == nil {
 			o.Env = map[string]string{}

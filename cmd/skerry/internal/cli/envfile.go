@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"skerry.internal/internal/depfile"
+)
+
+// packageFlags name packages for env create and env install.
+type packageFlags struct {
+	files, editable []string
+}
+
+func (p *packageFlags) register(flags *pflag.FlagSet) {
+	flags.StringArrayVarP(&p.files, "file", "f", nil, "local dependency `file`, such as environment.yml, requirements.txt, pyproject.toml, pylock.toml or renv.lock; - for standard input")
+	flags.StringArrayVarP(&p.editable, "editable", "e", nil, "workspace `directory` of a Python project to install in editable mode (repeatable)")
+}
+
+func (p *packageFlags) packages(args []string) []string {
+	args = slices.Clone(args)
+	for _, dir := range p.editable {
+		args = append(args, "-e "+dir)
+	}
+	return args
+}
+
+// read returns the path of --file, and its text with that of the files it includes.
+func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]string, err error) {
+	if len(p.files) == 0 {
+		return "", nil, nil
+	}
+	if len(p.files) > 1 {
+		return "", nil, errors.New("file: give one file; a requirements file can include others with -r")
+	}
+	file, contents = filepath.ToSlash(p.files[0]), map[string]string{}
+	unreadable := false
+	_, err = depfile.Parse(file, func(name string) ([]byte, error) {
+		text, err := readDependencies(name, stdin)
+		contents[name], unreadable = text, err != nil
+		return []byte(text), err
+	})
+	if unreadable {
+		return "", nil, fmt.Errorf("file: %w", err)
+	}
+	return file, contents, nil // the runner reports problems in the text
+}
+
+func readDependencies(name string, from io.Reader) (string, error) {
+	if name != "-" {
+		f, err := os.Open(filepath.FromSlash(name))
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = f.Close() }()
+		from = f
+	}
+	data, err := io.ReadAll(io.LimitReader(from, depfile.MaxBytes+1))
+	if err != nil {
+		return "", err
+	}
+	return depfile.Text(name, data)
+}

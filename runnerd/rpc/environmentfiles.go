@@ -1,0 +1,139 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+
+	"skerry.internal/envmgr"
+	"skerry.internal/internal/depfile"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/workspace"
+)
+
+// packageRequest is a request to create an environment or to install packages.
+type packageRequest interface {
+	GetPackages() []string
+	GetFile() string
+	GetFileContents() map[string]string
+}
+
+// requested is a packageRequest after its files are read.
+type requested struct {
+	packages, warnings []string
+	wheels             []envmgr.Wheel
+	file               *depfile.File
+}
+
+// requested reads what m names. On success the caller must pass the wheels to letGo.
+func (s environmentCalls) requested(ctx context.Context, h http.Header, m packageRequest) (r requested, err error) {
+	if len(m.GetPackages()) > envmgr.MaxPackages {
+		return r, problem.Limit("packages", fmt.Sprintf("%d entries", envmgr.MaxPackages), "use several calls, or a dependency file")
+	}
+	all, positions := joinEditable(m.GetPackages()), map[string]string{}
+	if m.GetFile() != "" || len(m.GetFileContents()) > 0 {
+		var dir string
+		if r.file, dir, err = s.dependencyFile(ctx, h, m); err != nil {
+			if bad := new(depfile.Error); errors.As(err, &bad) {
+				return r, problem.Invalid(bad.At, bad.Remedy, "%s", bad.Message)
+			}
+			return r, inField("file", err)
+		}
+		r.warnings = r.file.Warnings
+		for _, e := range r.file.Local {
+			positions[fmt.Sprintf("packages[%d]", len(all))] = e.At
+			all = append(all, below(dir, e.Text))
+		}
+	}
+	r.packages, r.wheels, err = s.workspacePackages(ctx, h, all)
+	if p := new(problem.Error); errors.As(environmentProblem(err), &p) && positions[p.Field] != "" {
+		err = inField(positions[p.Field], err)
+	}
+	return r, err
+}
+
+// joinEditable accepts "-e" and its path as two entries, as on pip's command line.
+func joinEditable(packages []string) []string {
+	out := slices.Clone(packages)
+	for i := 0; i+1 < len(out); i++ {
+		if out[i] == "-e" || out[i] == "--editable" {
+			out = slices.Replace(out, i, i+2, "-e "+out[i+1])
+		}
+	}
+	return out
+}
+
+// below makes an entry of depfile.File.Local relative to the workspace.
+func below(dir, entry string) string {
+	name, editable := strings.CutPrefix(entry, "-e ")
+	if !path.IsAbs(name) {
+		name = dir + "/" + name
+	}
+	if editable {
+		return "-e " + name
+	}
+	return name
+}
+
+// dependencyFile parses the file of a request. Its local packages are relative to dir.
+func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m packageRequest) (f *depfile.File, dir string, err error) {
+	if err := envmgr.CheckText("file", m.GetFile(), envmgr.MaxURL); err != nil {
+		return nil, "", err
+	}
+	if len(m.GetFileContents()) > 0 {
+		f, err = depfile.Parse(m.GetFile(), sentFiles(m.GetFileContents()))
+		return f, ".", err
+	}
+	if h.Get(skerryv1.HeaderWorkspace) == "" {
+		return nil, "", problem.Missing("file", "no such file: you have no workspace on this runner yet")
+	}
+	v, err := files(s).view(ctx, h, "")
+	if err != nil {
+		return nil, "", err
+	}
+	f, err = depfile.Parse(strings.TrimPrefix(m.GetFile(), "/workspace/"), func(name string) ([]byte, error) {
+		content, _, err := v.Open(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = content.Close() }()
+		return io.ReadAll(io.LimitReader(content, depfile.MaxBytes+1))
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	if dir = path.Dir(f.Path); !f.FromFileDir {
+		dir = projectRoot(ctx, v, dir)
+	}
+	return f, "./" + dir, nil
+}
+
+func sentFiles(contents map[string]string) depfile.ReadFunc {
+	return func(name string) ([]byte, error) {
+		for key, text := range contents {
+			if path.Clean(key) == name {
+				return []byte(text), nil
+			}
+		}
+		return nil, problem.Invalid("", "add its text", "%.200q is not in fileContents", name)
+	}
+}
+
+// projectRoot returns the directory in which pip would be run for a requirements
+// file in dir: the nearest project that contains it, or else the workspace.
+func projectRoot(ctx context.Context, v *workspace.View, dir string) string {
+	for ; dir != "." && dir != "/"; dir = path.Dir(dir) {
+		for _, name := range []string{"pyproject.toml", "setup.py"} {
+			if _, _, err := v.Lookup(ctx, path.Join(dir, name), true); err == nil {
+				return dir
+			}
+		}
+	}
+	return "."
+}
