@@ -43,7 +43,8 @@ func TestLocksRoundTrip(t *testing.T) {
 func TestExports(t *testing.T) {
 	env, rev := sample()
 	for format, want := range map[string]string{FormatRequirements: "attrs==1.0\n", FormatExplicit: "@EXPLICIT\nhttps://c.example/linux-64/python-3.11.2-h1_0.conda#sha256:" + strings.Repeat("a", 64) + "\n"} {
-		if got, _, err := Export(env, rev, format); err != nil || string(got) != want {
+		p := rev.Packages[map[string]int{FormatExplicit: 0, FormatRequirements: 1}[format]]
+		if got, _, err := Export(Environment{Manager: p.Manager}, Revision{State: Ready, Packages: []Package{p}}, format); err != nil || string(got) != want {
 			t.Errorf("%s: %q %v", format, got, err)
 		}
 	}

@@ -35,8 +35,8 @@ type CreateRequest struct {
 	Packages []string `json:",omitempty"`
 	Wheels   []Wheel  `json:",omitempty"`
 	// File adds packages, and provides the defaults of Name, Language and Manager.
-	File *depfile.File `json:",omitempty"`
-	SkipImport bool `json:",omitempty"`
+	File       *depfile.File `json:",omitempty"`
+	SkipImport bool          `json:",omitempty"`
 }
 
 // ChangeRequest asks for another revision of an environment.

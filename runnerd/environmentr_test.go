@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/depfile"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -206,4 +207,39 @@ func TestREnvironmentOffline(t *testing.T) {
 	} else if p := r.Packages[0]; p.SHA256 == "" || !strings.Contains(p.Source, repository.dir) || p.Requested || !r.Packages[1].Requested {
 		t.Errorf("not traced: %+v", r.Packages)
 	}
+}
+
+func TestRenvLockInstallsArchivedVersions(t *testing.T) {
+	t.Parallel()
+	requireR(t)
+	repository := newRRepository(t)
+	repository.add("basal", "1.0", "", rFiles("one", "one <- function() 1\n"))
+	contrib := filepath.Join(repository.dir, "src/contrib")
+	if err := errors.Join(os.MkdirAll(contrib+"/Archive/basal", 0o755), os.Rename(contrib+"/basal_1.0.tar.gz", contrib+"/Archive/basal/basal_1.0.tar.gz")); err != nil {
+		t.Fatal(err)
+	}
+	repository.add("upper", "1.0", "basal", rFiles("two", "two <- function() 2\n"))
+	repository.index()
+	url := repository.serve()
+	h := openEnvironmentHost(t, t.TempDir(), newIndex(t), func(c *Config) { c.Environments.CRAN = url }, nil)
+	create := func(req envmgr.CreateRequest) (envmgr.Environment, envmgr.Revision) {
+		env, rev, err := h.environments.Create(t.Context(), ada, req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rev = h.ready(rev); names(rev) != "basal=1.0 upper=1.0" || len(rev.Change.Sources.SiteHosts) != 1 {
+			t.Fatalf("%s: %s %+v", req.Name, names(rev), rev.Change.Sources)
+		}
+		return env, rev
+	}
+	env, rev := create(envmgr.CreateRequest{Name: "first", Language: envmgr.R, Manager: "cran", Packages: []string{"upper", "basal==1.0"}})
+	text, name, err := envmgr.Export(env, rev, envmgr.FormatRenv)
+	if err != nil || !strings.Contains(string(text), `"URL": "`+url+`"`) {
+		t.Fatalf("%s %v", text, err)
+	}
+	file, err := depfile.Parse(name, func(string) ([]byte, error) { return text, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	create(envmgr.CreateRequest{Name: "again", File: file})
 }

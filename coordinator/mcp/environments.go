@@ -81,7 +81,7 @@ var environmentTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		environmentArgs
 		packageArgs
-		Manager    string   `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
+		Manager string `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
 		changeArgs
 	}) (*result, error) {
 		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
@@ -95,7 +95,7 @@ var environmentTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		environmentArgs
 		Packages []string `json:"packages" max:"128" jsonschema:"Package names."`
-		Manager string `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
+		Manager  string   `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
 		changeArgs
 	}) (*result, error) {
 		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {

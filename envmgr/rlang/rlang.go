@@ -121,7 +121,7 @@ func (m *Manager) Plan(_ context.Context, _ envmgr.Environment, rev envmgr.Revis
 		hosts = nil
 	case envmgr.OpRebuild:
 		p[0].value = string(envmgr.OpInstall)
-		p = append(p, pair{"fresh", "true"},)
+		p = append(p, pair{"fresh", "true"})
 	case envmgr.OpInstall:
 	default:
 		making = false

@@ -176,7 +176,9 @@ func (p *parser) inferLanguage() {
 	for _, pin := range p.Pinned {
 		names = append(names, pin.Name)
 	}
-	isR := func(n string) bool { return n == "r" || strings.HasPrefix(n, "r-") || strings.HasPrefix(n, "bioconductor-") }
+	isR := func(n string) bool {
+		return n == "r" || strings.HasPrefix(n, "r-") || strings.HasPrefix(n, "bioconductor-")
+	}
 	if len(p.Pip)+len(p.Local) == 0 && !slices.Contains(names, "python") && slices.ContainsFunc(names, isR) {
 		p.Language = "r"
 	}

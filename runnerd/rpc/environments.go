@@ -2,17 +2,12 @@ package rpc
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net/http"
-	"path"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/envmgr/pip"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -20,7 +20,7 @@ func (c *callWriter) begin() {
 from __future__ import annotations
 
 import datetime
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 
 from .. import messages as m
 from .link import AsyncLink`)
@@ -103,6 +103,8 @@ func paramType(f *protogen.Field) string {
 	switch {
 	case f.Message != nil && isTime(f.Message), f.Message == nil:
 		return pyType(f)
+	case f.Desc.IsMap():
+		return pyType(f) + " | None"
 	case f.Desc.IsList():
 		return "Sequence[m." + element(f) + "]"
 	}

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import datetime
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from .. import messages as m
 from .link import Link
@@ -307,7 +307,7 @@ class EnvironmentService:
         wait_ms: int | None = None,
         packages: Sequence[str] = (),
         file: str = "",
-        file_contents: m.CreateEnvironmentRequest_FileContentsEntry | None = None,
+        file_contents: Mapping[str, str] | None = None,
         skip_import: bool = False,
     ) -> m.CreateEnvironmentResponse:
         """CreateEnvironment creates an environment.
@@ -365,7 +365,7 @@ class EnvironmentService:
         idempotency_key: str = "",
         wait_ms: int | None = None,
         file: str = "",
-        file_contents: m.InstallPackagesRequest_FileContentsEntry | None = None,
+        file_contents: Mapping[str, str] | None = None,
     ) -> m.InstallPackagesResponse:
         """InstallPackages creates a revision with additional packages.
 
