@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"skerry.internal/internal/depfile"
 )
 
 // Formats of Export.
@@ -71,7 +73,7 @@ func (f exportFormat) missing(env Environment, rev Revision) string {
 		switch {
 		case !slices.Contains(f.layers, p.Manager):
 			return fmt.Sprintf("%s packages such as %s", p.Manager, p.Name)
-		case p.Source == "workspace":
+		case p.Source == "workspace" && f.name != FormatRequirements:
 			return p.Name + ", which was installed from the workspace"
 		case p.Manager == "conda" && p.URL == "":
 			return p.Name + ", whose channel is unknown"
@@ -91,6 +93,9 @@ func requirementOf(p Package) string {
 func requirements(_ Environment, rev Revision) ([]byte, error) {
 	var b bytes.Buffer
 	for _, p := range rev.Packages {
+		if p.Source == "workspace" {
+			b.WriteString(depfile.WorkspaceNote + "\n")
+		}
 		b.WriteString(requirementOf(p) + "\n")
 	}
 	return b.Bytes(), nil

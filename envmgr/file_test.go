@@ -83,7 +83,7 @@ func TestExportsAreCompleteOrRefused(t *testing.T) {
 		{[]Package{conda, other}, "lock or environment or explicit", "3.11.2 bio bwa"},
 		{[]Package{conda, pip}, "lock or environment", "3.11.2 six 1.7"},
 		{[]Package{pip, git}, "lock or requirements or environment", "six 1.7 " + git.URL},
-		{[]Package{{Manager: "pip", Name: "mine", Source: "workspace"}}, "lock", "mine"},
+		{[]Package{conda, {Manager: "pip", Name: "mine", Source: "workspace"}}, "lock", "mine"},
 		{[]Package{{Manager: "cran", Name: "R6", Version: "2.5"}}, "lock or renv", "R6 2.5"},
 	} {
 		for _, format := range []string{FormatLock, FormatRequirements, FormatEnvironment, FormatExplicit, FormatRenv} {
