@@ -62,6 +62,9 @@ var pythonVersion = regexp.MustCompile(`^3\.[0-9]{1,2}(\.[0-9]{1,2})?$`)
 // Create records a new environment and begins its first revision. One of the
 // same name whose first revision failed is replaced.
 func (s *Service) Create(ctx context.Context, c Caller, req CreateRequest) (Environment, Revision, error) {
+	if req.asksForStarter() {
+		return s.starter(ctx, FoldName(req.Name))
+	}
 	hash, err := hashOf(req)
 	if err != nil {
 		return Environment{}, Revision{}, err
@@ -112,12 +115,12 @@ func (req CreateRequest) check(c Caller) error {
 	return nil
 }
 
-// inherit takes the language and manager from the base or lock, and returns the
+// startingPoint takes the language and manager from the base or lock, and returns the
 // base's head.
-func (s *Service) inherit(ctx context.Context, c Caller, req *CreateRequest) (parent string, err error) {
+func (s *Service) startingPoint(ctx context.Context, c Caller, req *CreateRequest) (parent string, err error) {
 	switch {
 	case req.Base != "":
-		base, head, err := s.Head(ctx, c, req.Base)
+		base, head, err := s.baseRevision(ctx, c, req.Base)
 		if err != nil {
 			return "", inField("base", err)
 		}
@@ -143,7 +146,7 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 	if err = cmp.Or(err, req.check(c)); err != nil {
 		return env, rev, err
 	}
-	parent, err := s.inherit(ctx, c, &req)
+	parent, err := s.startingPoint(ctx, c, &req)
 	if err != nil {
 		return env, rev, err
 	}

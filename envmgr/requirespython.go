@@ -29,14 +29,16 @@ func (s *Service) requirePython(ctx context.Context, env Environment, m Manager,
 		var parent Revision
 		parent, err = s.records.Revision(ctx, from)
 		have = parent.Platform.Version
-	case rev.Operation != OpCreate:
-		return Refuse(NotReady, want.At, "wait for the first revision", "the environment's Python version is not known yet")
+	case rev.Operation != OpCreate: // the first revision is building
 	case fromHost:
 		have, err = host.PythonVersion(ctx)
 	default:
 		want.Text = "python" + strings.ReplaceAll(want.Text, " ", "")
 		rev.Change.Packages, err = checkEntries(m, rev.Change.Packages, []depfile.Entry{want})
 		return err
+	}
+	if err == nil && have == "" {
+		return Refuse(NotReady, want.At, "repeat the call when it is ready, see skerry env list", "requires-python cannot be checked while the environment or its base is being built")
 	}
 	if err != nil || pythonMatches(have, want.Text) {
 		return err

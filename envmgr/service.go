@@ -30,6 +30,8 @@ type Service struct {
 
 	// edit is held while an environment's record is read and written back.
 	edit sync.Mutex
+	// starting serializes the creation of starter bases.
+	starting sync.Mutex
 
 	// bases are the names of shared environments that have a head, sorted.
 	bases atomic.Pointer[[]string]
@@ -145,6 +147,9 @@ func (s *Service) Head(ctx context.Context, c Caller, id string) (Environment, R
 	e, err := s.Get(ctx, c, id)
 	if err != nil {
 		return e, Revision{}, err
+	}
+	if e.Head == "" && s.changing(e.ID) {
+		return e, Revision{}, Refuse(NotReady, "environmentId", "repeat the call when it is ready, see skerry env history", "%q is still being built", e.Name)
 	}
 	if e.Head == "" {
 		return e, Revision{}, Refuse(NotReady, "environmentId", "wait for its first revision, see skerry env history", "%q has no revision that is ready", e.Name)
