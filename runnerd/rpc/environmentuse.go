@@ -42,7 +42,7 @@ func (s *Services) environmentHead(ctx context.Context, h http.Header, field, id
 
 // giveEnvironment lets a launch see a revision.
 func giveEnvironment(env envmgr.Environment, rev envmgr.Revision, l *execution.Launch) *skerryv1.EnvironmentUse {
-	vars := envmgr.Variables(env)
+	vars := envmgr.CommandVariables(env, rev)
 	maps.Copy(vars, l.Env)
 	l.Environment, l.Env = rev.ID, vars
 	return &skerryv1.EnvironmentUse{EnvironmentId: env.ID, Name: env.Name, RevisionId: rev.ID, Revision: rev.Number}
