@@ -171,11 +171,12 @@ func (s *Service) fill(ctx context.Context, env Environment, rev *Revision, pare
 		return err
 	case same != nil:
 		rev.Specs, rev.Packages, rev.Tools, rev.Platform, rev.Variables = rev.Change.Lock.specs(), same.Packages, same.Tools, same.Platform, same.Variables
+		rev.Channels = rev.Change.Sources.Channels
 		return s.prepare(ctx, *rev, same.Digest, nil)
 	}
 	tree, err := s.fetch(ctx, rev, parent)
 	if err == nil {
-		err = s.setSpecs(ctx, env, rev, parent)
+		err = s.inherit(ctx, env, rev, parent)
 	}
 	if err != nil {
 		return err
@@ -188,7 +189,7 @@ func (s *Service) fill(ctx context.Context, env Environment, rev *Revision, pare
 		return err
 	}
 	s.cfg.Step("prefix prepared")
-	if err := s.steps(ctx, env, rev, parent); err != nil {
+	if err := s.steps(ctx, rev, parent, steps); err != nil {
 		return err
 	}
 	return asShipped(*rev)

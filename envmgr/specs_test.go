@@ -1,6 +1,7 @@
 package envmgr
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -79,7 +80,8 @@ func TestProjectIsNamedByItsStep(t *testing.T) {
 
 func TestOtherManagersKeepVariablesAndChannels(t *testing.T) {
 	rev, parent := Revision{Manager: "m"}, Revision{Variables: map[string]string{"A": "1"}, Channels: []string{"c"}}
-	if err := newBed(t, nil).steps(t.Context(), Environment{}, &rev, &parent); err != nil || rev.Variables["A"] != "1" || len(rev.Channels) != 1 {
+	b := newBed(t, nil)
+	if err := errors.Join(b.inherit(t.Context(), Environment{}, &rev, &parent), b.steps(t.Context(), &rev, &parent, []Step{{Name: "check"}})); err != nil || rev.Variables["A"] != "1" || len(rev.Channels) != 1 {
 		t.Errorf("%+v, %v", rev, err)
 	}
 }

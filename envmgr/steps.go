@@ -10,14 +10,7 @@ import (
 )
 
 // steps runs all steps of a change and takes over what they tell.
-func (s *Service) steps(ctx context.Context, env Environment, rev *Revision, parent *Revision) error {
-	if err := s.inherit(ctx, env, rev, parent); err != nil {
-		return err
-	}
-	steps, err := s.plan(ctx, env, *rev, parent)
-	if err != nil {
-		return err
-	}
+func (s *Service) steps(ctx context.Context, rev, parent *Revision, steps []Step) error {
 	var fetched []Package
 	if ship := rev.Change.Ship; ship != nil {
 		fetched = ship.Packages

@@ -5,6 +5,7 @@ package conda
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"embed"
 	"encoding/json"
@@ -40,6 +41,8 @@ type Config struct {
 	// was installed in. Both must lie where sandboxes see them. Neither: a command
 	// line is looked for in PATH.
 	Command, Rattler string
+	// SandboxCommand is the path of Command in a step, if that differs.
+	SandboxCommand string
 	// Shown are directories that sandboxes see beside /usr.
 	Shown []string
 	// Preset of Preset, or Official.
@@ -139,7 +142,7 @@ func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.R
 	if err != nil {
 		return nil, err
 	}
-	p := plan{Operation: string(rev.Operation), Prefix: envmgr.PrefixDir, Language: env.Language, Tool: t.name, Path: t.path, Channels: c.Sources.Channels,
+	p := plan{Operation: string(rev.Operation), Prefix: envmgr.PrefixDir, Language: env.Language, Tool: t.name, Path: cmp.Or(m.cfg.SandboxCommand, t.path), Channels: c.Sources.Channels,
 		Offline: c.Sources.Offline, NoScripts: c.OnlyBinary, SkipImport: c.SkipImport, PipFollows: c.Pip != nil}
 	making, hosts := true, c.Sources.Hosts
 	switch rev.Operation {
