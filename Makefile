@@ -86,7 +86,7 @@ LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e/cluster ./e2e ./sandbox/superv
 RUN_TESTS := $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN=$(CURDIR)/bin deploy/scripts/test.sh
 # These tests of ./runnerd spend their time in pip, conda and R, which the race
 # detector does not slow down. CI runs them once, in make race.
-INSTALLER_TESTS := ^Test((Pip|OldestPip|Conda|R)Environment|CondaWithoutHostPython|LockWithSomeDigests|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision)$$
+INSTALLER_TESTS := ^Test((Pip|OldestPip|Conda|R)Environment|Conda(WithoutHostPython|Model|Locks|Activation)|RealCondaPackages|LockWithSomeDigests|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision)$$
 
 .PHONY: build-tests
 build-tests: setup build
@@ -97,14 +97,18 @@ test: build-tests ## Install what the tests need and run them
 	@$(RUN_TESTS) $(TEST_FLAGS) -skip '$(INSTALLER_TESTS)' $(LONGEST) $(PACKAGES)
 	@echo 'make race adds the longer pip, conda and R tests; make test-long adds load and VM tests'
 
-.PHONY: test-long test-load test-vm test-packages test-install
-test-long: ## Run test-load, test-vm and test-packages
-	@$(MAKE) --no-print-directory -j1 test-load test-vm test-packages
+.PHONY: test-long test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-load, test-stack, test-vm and test-packages
+	@$(MAKE) --no-print-directory -j1 test-load test-stack test-vm test-packages
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
 test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e for a part)
+	@deploy/scripts/setup.sh long
 	@SKERRY_LONG=1 $(RUN_TESTS) -tags long $(TEST_FLAGS) -timeout 60m $(LONGEST) $(PACKAGES)
+
+test-stack: setup build ## Build the scientific stack and the starter bases beside the bare tools (downloads packages)
+	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e
 
 test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" for a part)
 	@deploy/scripts/setup.sh vmtest

@@ -19,6 +19,7 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/images"
+	"skerry.internal/runnerd/internal/programs"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
@@ -176,6 +177,7 @@ func (l *launcher) environment(w *workspace.Workspace, launch execution.Launch, 
 		return
 	}
 	policy.Workspace, policy.EnvPrefix, policy.EnvWritable = w.Scratch(), w.Tree(), b.Writes
+	policy.ReadOnly = append(policy.ReadOnly, programs.Binds(l.cfg.DataDir)...)
 	limits := l.cfg.Environments.Limits
 	policy.Limits.CPUs, policy.Limits.MemoryBytes = limits.CPUs, int64(limits.Memory)
 	if b.Writes && l.prefixes.Archives() != "" {

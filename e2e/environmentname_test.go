@@ -1,0 +1,71 @@
+package e2e
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func TestEnvironmentNamesAndInbox(t *testing.T) {
+	t.Parallel()
+	a := newApart(t, "")
+	a.more = map[string]string{"one": "environments: {offline: true}\n", "two": "environments: {offline: true}\n"}
+	for name := range a.more {
+		a.node(name)
+		a.up(name)
+	}
+	c, secret := a.agent("owner")
+	k := &keeper{c, t, rpc.NewEnvironmentServiceClient(&http.Client{Transport: bearer(secret)}, a.ready.Endpoint)}
+	want := map[string]string{} // inbox texts by revision
+	create := func(req *skerryv1.CreateEnvironmentRequest, outcome string) *skerryv1.EnvironmentRevision {
+		t.Helper()
+		res, err := k.env.CreateEnvironment(t.Context(), connect.NewRequest(req))
+		if err != nil {
+			t.Fatal(err)
+		}
+		want[res.Msg.GetRevision().GetId()] = outcome
+		return res.Msg.GetRevision()
+	}
+	k.ended(create(&skerryv1.CreateEnvironmentRequest{Runner: "one", Name: "Near", Language: "python"}, "ready"))
+	k.ended(create(&skerryv1.CreateEnvironmentRequest{Runner: "two", Name: "far away", Language: "python"}, "ready"))
+	k.ended(create(&skerryv1.CreateEnvironmentRequest{Name: "copy", Base: "far away"}, "ready"))
+	res, err := k.env.InstallPackages(t.Context(), connect.NewRequest(&skerryv1.InstallPackagesRequest{EnvironmentId: "near", Packages: []string{"absent"}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want[res.Msg.GetRevision().GetId()] = `"Near", revision 2 (install absent): failed: `
+
+	var entries []*skerryv1.InboxEntry
+	a.eventually("each change has an inbox entry", func() bool {
+		res, err := a.inbox(secret).ReadInbox(t.Context(), connect.NewRequest(&skerryv1.ReadInboxRequest{}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		entries = res.Msg.GetEntries()
+		return len(entries) >= len(want)
+	})
+	for _, e := range entries {
+		if text := want[e.GetId()]; e.GetKind() != "environment_end" || text == "" || !strings.Contains(e.GetText(), text) {
+			t.Errorf("entry %v, want %q", e, text)
+		}
+		delete(want, e.GetId())
+	}
+
+	for name, runner := range map[string]string{"NEAR": "one", "copy": "two"} {
+		e := c.wait(t, c.start(t, "true", &skerryv1.RunOptions{EnvironmentId: name}).Id)
+		if e.GetRunner() != runner || !strings.EqualFold(e.GetEnvironment().GetName(), name) {
+			t.Errorf("%s ran on %s in %v", name, e.GetRunner(), e.GetEnvironment())
+		}
+	}
+	other, _ := a.agent("other")
+	_, err = other.ex.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Runner: "one", EnvironmentId: "near"}}))
+	if problem.Of(err).GetReason() != problem.NotFound {
+		t.Errorf("the name of another agent's environment: %v", err)
+	}
+}

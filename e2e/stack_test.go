@@ -1,0 +1,123 @@
+//go:build stack
+
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// These tests download real packages from the host's configured sources. They log
+// the figures of docs/benchmarks.md, and judge no time.
+
+const (
+	stackMicromamba = "/opt/skerry-tools/micromamba/bin/micromamba"
+	stackUV         = "/opt/skerry-tools/uv/bin/uv"
+	stackPlot       = `python -c 'import pandas, scipy.linalg; pandas.Series(scipy.linalg.eigvalsh([[2, 0], [0, 3]])).plot().figure.savefig("p.png")'; test -s p.png`
+)
+
+// stackHost runs the CLI as one agent, and the bare tools with caches of their own.
+type stackHost struct {
+	*dev
+	token, bare string
+}
+
+func newStackHost(t *testing.T) stackHost {
+	bare := t.TempDir()
+	config := "environments: {conda: " + stackMicromamba + ", uv: " + stackUV + "}\nsandbox: {read_only: [/opt/skerry-tools]}\n"
+	if err := os.WriteFile(bare+"/runner.yaml", []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return stackHost{dev: newDevWith(t, []string{"--runner-config", bare + "/runner.yaml"}), bare: bare}.as("first")
+}
+
+func (h stackHost) as(agent string) stackHost {
+	_, h.token = h.agent(agent)
+	return h
+}
+
+// run returns the output and the duration in seconds of a shell command.
+func (h stackHost) run(command string) (string, float64) {
+	h.t.Helper()
+	h.eventually("old directories are removed", func() bool {
+		left, _ := filepath.Glob(h.dir + "/data/*/environments/.gone/*")
+		return len(left) == 0
+	})
+	syscall.Sync()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(h.t.Context(), "sh", "-ec", command)
+	cmd.Dir, cmd.Stderr = h.bare, &stderr
+	cmd.Env = append(h.env(), "PATH="+binDir+":"+os.Getenv("PATH"), "SKERRY_ENDPOINT="+h.ready.Endpoint, "SKERRY_TOKEN="+h.token, "PLOT="+stackPlot,
+		"HOME="+h.bare, "MAMBA_ROOT_PREFIX="+h.bare+"/mamba", "UV_CACHE_DIR="+h.bare+"/uv")
+	began := time.Now()
+	out, err := cmd.Output()
+	if err != nil {
+		h.t.Fatalf("%s: %v\n%s%s", command, err, out, stderr.String())
+	}
+	return string(out), time.Since(began).Seconds()
+}
+
+// compare logs the median times of two commands, each run once with every argument.
+func (h stackHost) compare(what, ours, bare string, arguments ...string) {
+	h.t.Helper()
+	var a, b []float64
+	for _, argument := range arguments {
+		_, took := h.run(bare + " " + argument)
+		b = append(b, took)
+		_, took = h.run(ours + " " + argument)
+		a = append(a, took)
+	}
+	slices.Sort(a)
+	slices.Sort(b)
+	h.t.Logf("%s, p50 of %d: %.2f s; bare tool %.2f s", what, len(a), a[len(a)/2], b[len(b)/2])
+}
+
+// mebibytes returns the disk space of the data directory.
+func (h stackHost) mebibytes() int {
+	out, _ := h.run("du -sm " + h.dir + "/data | cut -f1")
+	n, err := strconv.Atoi(strings.TrimSpace(out))
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	return n
+}
+
+func TestStackWithConda(t *testing.T) {
+	h := newStackHost(t)
+	const mamba = stackMicromamba + " --yes --quiet "
+	h.compare("create, cold", "skerry env create --name stack --language python --manager conda", mamba+"create -c conda-forge -p ./stack", "python=3.12 numpy pandas scipy matplotlib")
+	h.compare("add a small package", "skerry env install stack", mamba+"install -c conda-forge -p ./stack", "tqdm", "idna", "toolz", "attrs", "click")
+	size, _ := h.run(`skerry sh --env stack "$PLOT; du -sm /opt/env"; skerry env export stack >lock.json; skerry env export --format explicit stack >explicit.txt`)
+	t.Logf("data directory %d MiB, prefix %s", h.mebibytes(), size)
+	for _, agent := range []string{"second", "third"} {
+		other, before, connections := h.as(agent), h.mebibytes(), strings.Count(h.log.String(), "msg=egress")
+		other.compare("the "+agent+" agent builds the lock", "skerry env create --name stack --lock lock.json", mamba+"create -f explicit.txt -p ./"+agent, "")
+		other.run(`skerry sh --env stack "$PLOT"`)
+		t.Logf("%d MiB more", h.mebibytes()-before)
+		if now := strings.Count(h.log.String(), "msg=egress"); now != connections || now == 0 {
+			t.Errorf("%d connections before the build and %d after it", connections, now)
+		}
+	}
+}
+
+func TestStackWithUV(t *testing.T) {
+	h := newStackHost(t)
+	h.run(stackUV + " venv --python /usr/bin/python3")
+	h.compare("create, cold", "skerry env create --name stack --language python --manager uv", stackUV+" pip install --compile-bytecode", "numpy pandas scipy matplotlib")
+	h.compare("add a small package", "skerry env install stack", stackUV+" pip install", "tqdm", "idna", "toolz", "attrs", "click")
+	h.run(`skerry sh --env stack "$PLOT"`)
+}
+
+func TestStackStarterBases(t *testing.T) {
+	h := newStackHost(t)
+	h.run(`skerry env create --name own --base python-base; skerry sh --env own "$PLOT"`)
+	h.as("second").run(`skerry sh --env python-base "$PLOT"; skerry env delete python-base 2>&1 | grep 'only an admin'`)
+	h.run(`skerry env create --name r-base; skerry sh --env r-base "Rscript -e 'library(tidyverse); stopifnot(count(data.table::data.table(a = 1:3))[[1]] == 3)'"`)
+}
