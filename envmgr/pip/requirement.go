@@ -24,7 +24,7 @@ func Requirement(field, text string) (string, error) {
 	name := namePattern.FindString(text)
 	before, marker, marked := strings.Cut(text, ";")
 	if hasURL.MatchString(before) {
-		return refuse("%.80q names a place, not a package of the index", text)
+		return refuse("%.80q names a place, not a package of the index", envmgr.ShownURL(text))
 	}
 	if name == "" {
 		return refuse("%.80q does not begin with a package's name", text)
@@ -48,7 +48,7 @@ func Requirement(field, text string) (string, error) {
 	}
 	out += versions
 	if marked {
-		if !validMarker(marker) {
+		if !validMarker(marker) || strings.Contains(marker, " -") { // pip reads options even inside quotes
 			return refuse("%.80q has an invalid environment marker", text)
 		}
 		out += " ; " + strings.TrimSpace(marker)
