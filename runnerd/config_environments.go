@@ -20,7 +20,7 @@ type Environments struct {
 	Enabled bool `yaml:"enabled"`
 	// Interpreter for new environments. It needs the venv and pip modules and must be visible in sandboxes.
 	Python string `yaml:"python"`
-	// Path of uv, which must be visible in sandboxes. Empty disables it.
+	// Path of uv, which must be visible in sandboxes. If empty, PATH and ~/.local/bin are searched.
 	UV string `yaml:"uv"`
 	// Path of R, which must be visible in sandboxes. Without it, R environments are refused.
 	R string `yaml:"r"`
@@ -28,7 +28,7 @@ type Environments struct {
 	CRAN string `yaml:"cran"`
 	// Bioconductor repository instead of the preset's, in the same form as cran.
 	Bioconductor string `yaml:"bioconductor"`
-	// Path of micromamba, mamba or conda, below /usr or sandbox.read_only. If this and rattler are empty, PATH is searched.
+	// Path of micromamba, mamba or conda, below /usr or sandbox.read_only. If this and rattler are empty, PATH is searched, and ~/.local/bin for micromamba.
 	Conda string `yaml:"conda"`
 	// Directory where py-rattler is installed, below /usr or sandbox.read_only. It needs python.
 	Rattler string `yaml:"rattler"`

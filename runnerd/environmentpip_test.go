@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/depfile"
 )
 
 // pipTrial is a runner with one environment of pip or uv, and an index of small real wheels.
@@ -91,7 +92,8 @@ func TestPipKeepsEarlierSpecs(t *testing.T) {
 		p.index.add(wheel("alpha", "2.0", "", "six>=1.17"))
 		p.index.add(wheel("beta", "1.0", ""))
 		p.index.add(wheel("beta", "2.0", ""))
-		r := p.begin(ada, envmgr.CreateRequest{Packages: []string{"six<1.17", "beta", "absent; os_name == 'nt'"}, Constraints: []string{"beta<2", "idna<9"}})
+		r := p.begin(ada, envmgr.CreateRequest{Packages: []string{"six<1.17", "beta", "absent; os_name == 'nt'"},
+			File: &depfile.File{Path: "requirements.txt", Language: "python", Manager: "pip", Constraints: []depfile.Entry{{Text: "beta<2"}, {Text: "idna<9"}}}})
 		p.prints(r, "pip list --format freeze --disable-pip-version-check; python -c 'import pip, os, six; print(os.path.exists(six.__cached__))'", "beta==1.0 six==1.16.0 True")
 		p.has(p.install("alpha"), "alpha=1.0 beta=1.0 six=1.16.0")
 		p.fails(p.install("alpha>=2"), "six<1.17")

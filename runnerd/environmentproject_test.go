@@ -52,7 +52,7 @@ func (p *pipTrial) call(packages ...string) (envmgr.Revision, error) {
 	if err != nil {
 		return envmgr.Revision{}, err
 	}
-	return p.await(envmgr.Revision{ID: res.Msg.Revision.GetRevisionId()}), nil
+	return p.await(envmgr.Revision{ID: res.Msg.Revision.GetId()}), nil
 }
 
 func (p *pipTrial) installPaths(packages ...string) envmgr.Revision {
@@ -93,7 +93,7 @@ func TestPipWorkspaceProjects(t *testing.T) {
 
 		p.prints(r, scriptWriting(sdist("unbuilt", "1.0", "x = len(open('no-header.h'))\n")), "")
 		p.fails(p.installPaths("unbuilt-1.0.tar.gz"), "FileNotFoundError")
-		for path, want := range map[string]string{"./data": "no pyproject.toml", "../x": "outside the workspace", "./missing": "missing"} {
+		for path, want := range map[string]string{"./data": "no pyproject.toml", "../x": "outside the workspace", "./missing": "no such file"} {
 			if _, err := p.call(".", path); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "packages[1]") {
 				t.Errorf("%s: %v", path, err)
 			}

@@ -12,6 +12,7 @@ import (
 	"skerry.internal/envmgr/rlang"
 	"skerry.internal/proto/ids"
 	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/internal/programs"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -44,7 +45,8 @@ func (d *Daemon) openEnvironments(ctx context.Context) (err error) {
 	steps := &environments.Steps{Runner: d.cfg.Name, Prefixes: d.prefixes, Engine: d.engine, Wheels: d.wheels}
 	managers := d.deps.managers
 	if managers == nil {
-		managers = d.cfg.Environments.managers(d.cfg.Sandbox.ReadOnly)
+		uv, condaTool := d.packageTools(ctx)
+		managers = d.cfg.Environments.managers(d.cfg.Sandbox.ReadOnly, uv, condaTool)
 	}
 	cfg := envmgr.Config{Managers: managers, MaxEnvironments: d.cfg.Environments.PerAgent, MaxQueue: d.cfg.Environments.Queue,
 		KeepRevisions: d.cfg.Environments.KeepRevisions, NewID: func(kind string) string { return d.engine.NewID(ids.Kind(kind)) }, Kept: d.wheels.Keep, Changed: d.workspaces.AnnounceAgent, Fetcher: environments.Fetch{Transfers: d.transfers}, Ended: environmentMetrics(d.deps.Metrics), Step: d.deps.Step}
@@ -54,16 +56,16 @@ func (d *Daemon) openEnvironments(ctx context.Context) (err error) {
 
 // managers are those that this host is configured for, in the order in which
 // they are tried for a language. shown are directories that sandboxes see.
-func (e Environments) managers(shown []string) []envmgr.Manager {
+func (e Environments) managers(shown []string, uv, condaTool programs.Program) []envmgr.Manager {
 	base := pip.Config{Interpreter: e.Python, Preset: e.Preset, AllowIndexes: e.AllowIndexes, GitHosts: e.AllowGitHosts, ExtraHosts: e.ExtraHosts, FindLinks: e.FindLinks,
 		Offline: e.Offline, Timeout: e.Timeout.D()}
 	all := []envmgr.Manager{pip.New(base)}
-	if e.UV != "" {
-		base.UV = e.UV
+	if uv.Host != "" {
+		base.UV, base.SandboxUV = uv.Host, uv.Sandbox
 		all = append(all, pip.New(base))
 	}
 	return append(all, rlang.New(rlang.Config{Interpreter: e.R, Preset: e.Preset, CRAN: e.CRAN, Bioconductor: e.Bioconductor, ExtraHosts: e.ExtraHosts,
-		Offline: e.Offline, Timeout: e.Timeout.D()}), conda.New(conda.Config{Python: e.Python, Command: e.Conda, Rattler: e.Rattler, Shown: shown, Preset: e.Preset,
+		Offline: e.Offline, Timeout: e.Timeout.D()}), conda.New(conda.Config{Python: e.Python, Command: condaTool.Host, SandboxCommand: condaTool.Sandbox, Rattler: e.Rattler, Shown: shown, Preset: e.Preset,
 		AllowChannels: e.AllowChannels, ExtraHosts: e.ExtraHosts, Offline: e.Offline, Timeout: e.Timeout.D()}))
 }
 
