@@ -1,10 +1,12 @@
 """Runs pip or uv, and finds the reason for a failure in its output."""
 
+import linecache
+import os
 import re
 import subprocess
 from typing import List
 
-from step import Refused
+from step import SCRATCH, Refused
 
 # Both tools indent the output of a build. Its last lines have the reason.
 BUILD_INDENT = "      "
@@ -14,11 +16,11 @@ ERROR = r"\s*(ERROR|error|fatal|cause|×|╰|├|Caused by|The user requested|\S
 NOISE = r"^[\s^~]*$|\[(end of output|stderr|stdout)\]|lines of output\]|See above for output|Encountered error while generating"
 
 
-def run(argv: List[str]) -> List[str]:
+def run(argv: List[str], **variables: str) -> List[str]:
     """Logs and returns the command's output lines."""
     print("+", " ".join(argv), flush=True)
-    lines = []
-    with subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, encoding="utf-8", errors="replace") as process:
+    lines, env = [], {**os.environ, **variables}
+    with subprocess.Popen(argv, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace") as process:
         for line in process.stdout or ():
             print(line, end="", flush=True)
             lines.append(line.rstrip())
@@ -28,6 +30,8 @@ def run(argv: List[str]) -> List[str]:
 
 
 def reason(output: List[str]) -> str:
+    # pip names a requirement by its line in the driver's file, which looks like one of the workspace.
+    output = [re.sub(rf"-r ({SCRATCH}/requirements\.txt) \(line (\d+)\)", lambda m: linecache.getline(m[1], int(m[2])).strip(), line) for line in output]
     lines = [line for line in output if not re.search(NOISE, line)]
     denials = re.findall(r"Denied by Skerry[^')\n]*\)?|certificate verify failed", "\n".join(lines))
     errors: List[str] = []

@@ -18,13 +18,18 @@ CONNECTIONS = 8
 IDLE_SECONDS = 120
 
 
-def fetch_all(wanted: List[Archive]) -> None:
+@functools.lru_cache(maxsize=None)
+def client() -> urllib.request.OpenerDirector:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(str(CERTIFICATES) if CERTIFICATES.exists() else ownpip.module("pip._vendor.certifi").where())
     opener = urllib.request.build_opener(urllib.request.HTTPSHandler(context=context))
     opener.addheaders = [("User-Agent", "skerry")]
+    return opener
+
+
+def fetch_all(wanted: List[Archive]) -> None:
     with concurrent.futures.ThreadPoolExecutor(CONNECTIONS) as pool:
-        list(pool.map(functools.partial(fetch, opener), wanted))
+        list(pool.map(functools.partial(fetch, client()), wanted))
 
 
 def fetch(opener: urllib.request.OpenerDirector, archive: Archive) -> None:

@@ -47,6 +47,13 @@ class Spec:
 
 @functools.lru_cache(maxsize=None)
 def holds(marker: str, extra: str) -> bool:
+    """Evaluates a marker. The two most common forms do not need pip's parser."""
+    platform = re.fullmatch(r"""\s*(sys_platform|platform_system|os_name) *== *['"]([A-Za-z]\w+)['"]\s*""", marker)
+    if platform:
+        return prefix.markers()[platform[1]] == platform[2]
+    older = re.fullmatch(r"""\s*python_version *< *['"]3\.(\d+)['"]\s*""", marker)
+    if older:
+        return int(prefix.markers()["python_version"].split(".")[1]) < int(older[1])
     return bool(ownpip.module("pip._vendor.packaging.markers").Marker(marker.strip()).evaluate({**prefix.markers(), "extra": extra}))
 
 

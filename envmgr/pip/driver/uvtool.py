@@ -3,6 +3,7 @@
 import importlib
 import os
 import sys
+import threading
 from typing import Any, Dict, List
 
 import archives
@@ -24,13 +25,12 @@ class UV:
         elif PLAN.get("index"):
             self.sources += ["--default-index", PLAN["index"], *(f"--index={url}" for url in PLAN.get("extra_indexes", ()))]
         self.sources += [f"--find-links={directory}" for directory in PLAN.get("find_links", ())]
-        os.environ["UV_NO_WRAP"] = "1"
-        if CERTIFICATES.exists():
-            os.environ["SSL_CERT_FILE"] = str(CERTIFICATES)
 
     def run(self, *argv: str) -> List[str]:
         common = ["--python", PYTHON, "--no-config", "--no-progress", "--no-python-downloads", "--cache-dir", str(SCRATCH / "cache")]
-        return command.run([PLAN["uv"], "pip", *argv, *common])
+        # Loading the certificates takes longer than most offline calls.
+        trust = {"SSL_CERT_FILE": str(CERTIFICATES)} if CERTIFICATES.exists() and "--offline" not in argv else {}
+        return command.run([PLAN["uv"], "pip", *argv, *common], UV_NO_WRAP="1", **trust)
 
     def install(self, lines: List[str], *options: str) -> List[str]:
         return self.run("install", *self.sources, *options, "--requirement", listed("requirements.txt", lines))
@@ -39,11 +39,15 @@ class UV:
         self.run("uninstall", "--requirement", listed("requirements.txt", names))
 
     def add(self, lines: List[str]) -> None:
-        self.install(lines, "--no-deps", "--reinstall", "--no-sources", "--link-mode", "copy")
+        local_wheels = all(line.startswith(("/", "file:")) and line.endswith(".whl") for line in lines)
+        self.install(lines, *(["--offline"] if local_wheels else []), "--no-deps", "--reinstall", "--no-sources", "--link-mode", "copy")
 
     def solve(self, lines: List[str], constraints: List[str]) -> List[Archive]:
+        preload = threading.Thread(target=lambda: importlib.import_module("download").client())  # while uv waits for the index
+        preload.start()
         options = ["--constraint", listed("constraints.txt", constraints)] if constraints else []
         new = [Spec(line[3:].replace(" (from ", " @ ").rstrip(")")) for line in self.install(lines, "--dry-run", *options) if line.startswith(" + ")]
+        preload.join()
         urls = [f"{s.name} @ {s.text.partition(' @ ')[2]}" for s in new if " @ " in s.text]
         if urls:
             self.add(urls)
