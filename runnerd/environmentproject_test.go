@@ -146,3 +146,15 @@ func TestPipGitURLIsLockedToACommit(t *testing.T) {
 		p.prints(p.begin(envmgr.Caller{Agent: "bea"}, envmgr.CreateRequest{Lock: &lock}), "python -m tool", "1")
 	})
 }
+
+func TestUVKeepsAProjectsGitDependency(t *testing.T) {
+	t.Parallel()
+	origin, commit := gitServer(t)
+	commit(flitProject("tool", ""))
+	p := newPipTrial(t, "uv", origin)
+	name, content := wheel("mine", "1.0", "import tool\n", "tool @ git+"+origin+"/tool@main")
+	p.prints(p.begin(ada, envmgr.CreateRequest{}), scriptWriting(name, content), "")
+	p.has(p.installPaths(name), "mine=1.0 tool=1.0")
+	commit("echo 'print(2)' >tool.py")
+	p.prints(p.ready(p.install("six")), "python -m mine", "1")
+}

@@ -58,7 +58,7 @@ func (w *Wheels) Put(content io.Reader, most int64) (sum string, bytes int64, er
 		return "", 0, fmt.Errorf("keep wheel: %w", err)
 	}
 	if n > most {
-		return "", 0, envmgr.Refuse(envmgr.OverLimit, "packages", "ask the runner's admin", "the wheel is over the limit of %d bytes", most)
+		return "", 0, envmgr.Refuse(envmgr.OverLimit, "packages", "ask the runner's admin", "the wheel or project is over the limit of %d bytes", most)
 	}
 	sum = hex.EncodeToString(h.Sum(nil))
 	w.mu.Lock()

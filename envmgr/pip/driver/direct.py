@@ -42,6 +42,12 @@ def requests(found: List[prefix.Distribution]) -> List[specs.Spec]:
     return out
 
 
+def url_dependencies(found: List[prefix.Distribution]) -> List[specs.Spec]:
+    """The URLs that projects and repositories depend on, with any extras."""
+    needs = (specs.Spec(text) for d in found if prefix.direct_url(d) for text in d.requires)
+    return [s for s in needs if s.url and ("extra" in s.marker or s.applies())]
+
+
 def all_specs(found: List[prefix.Distribution]) -> List[specs.Spec]:
     """All specs so far. The daemon does not know a project's name yet, so its earlier spec is replaced here."""
     new = requests(found)

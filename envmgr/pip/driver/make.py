@@ -150,7 +150,7 @@ class Installation:
     def solve(self) -> None:
         """Packages from the workspace or git stay unless this change names them, so that an index cannot replace them."""
         own = {name_of(d): d for d in self.found if name_of(d) not in BELOW and prefix.package(d).get("source")}
-        named = {s.name for s in self.packages if not s.url}
+        named = {s.name for s in self.packages if not s.url} | {s.name for s in direct.url_dependencies(self.changed())}
         wanted = [s.pinned(own[s.name]) if s.url and s.name in own else s for s in direct.all_specs(self.changed())]
         wanted += [s for s in self.packages if not s.url]
         fixed = {**BELOW, **{name: d for name, d in own.items() if name not in named}}

@@ -2,13 +2,16 @@
 
 import importlib
 import os
+import re
 import sys
 import threading
 from typing import Any, Dict, List
 
 import archives
 import command
+import direct
 import ownpip
+import prefix
 from archives import Archive
 from specs import Spec
 from step import CERTIFICATES, PLAN, PYTHON, SCRATCH, Refused, listed
@@ -45,13 +48,15 @@ class UV:
     def solve(self, lines: List[str], constraints: List[str]) -> List[Archive]:
         preload = threading.Thread(target=lambda: importlib.import_module("download").client())  # while uv waits for the index
         preload.start()
-        options = ["--constraint", listed("constraints.txt", constraints)] if constraints else []
-        new = [Spec(line[3:].replace(" (from ", " @ ").rstrip(")")) for line in self.install(lines, "--dry-run", *options) if line.startswith(" + ")]
+        # uv accepts an installed package's URL dependency only if the caller names it too.
+        limits = constraints + [f"{s.name} @ {s.url}" for s in direct.url_dependencies(prefix.installed())]
+        output = self.install(lines, "--dry-run", *(["--constraint", listed("constraints.txt", limits)] if limits else []))
         preload.join()
-        urls = [f"{s.name} @ {s.text.partition(' @ ')[2]}" for s in new if " @ " in s.text]
-        if urls:
-            self.add(urls)
-        return self.add_pinned([s for s in new if " @ " not in s.text], resolved=True)
+        new = [Spec(re.sub(r"==\S+ \(from (.*)\)$", r" @ \1", line[3:])) for line in output if line.startswith(" + ")]
+        if any(s.url for s in new):
+            fixed = {prefix.name_of(d) for d in prefix.installed() if prefix.direct_url(d) and f"{prefix.name_of(d)}=={d.version}" in constraints}
+            self.add([s.text for s in new if s.url and s.name not in fixed])
+        return self.add_pinned([s for s in new if not s.url], resolved=True)
 
     def add_pinned(self, pins: List[Spec], resolved: bool = False) -> List[Archive]:
         if not pins:
