@@ -108,9 +108,11 @@ const formats = "give environment.yml, requirements.txt, pyproject.toml, pylock.
 
 func (p *parser) parse(text string) error {
 	switch ext := strings.ToLower(path.Ext(p.Path)); {
-	case strings.TrimSpace(text) == "":
+	case strings.TrimSpace(text) == "" && strings.Contains(path.Base(p.Path), "requirements"): // as pip freeze writes for no packages
 		p.warn(p.Path, "the file is empty")
 		return nil
+	case strings.TrimSpace(text) == "":
+		return refuse(p.Path, "check the command that wrote it", "is empty")
 	case explicitMark.MatchString(text):
 		return p.explicit(text)
 	case ext == ".yml" || ext == ".yaml":

@@ -144,6 +144,7 @@ func TestRefusalsNameTheLine(t *testing.T) {
 	for text, want := range map[string]string{
 		"-r bad.txt":                           "bad.txt:2: the option --no-index",
 		"a\n-r gone.txt":                       "f:2: cannot read",
+		"\n":                                   "f: is empty",
 		"-r":                                   "f:1: -r has no value",
 		"-r https://a.example/r":               "f:1: a URL",
 		"-i https://${TOKEN}@a.example":        "f:1: environment variables",
