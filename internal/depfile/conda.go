@@ -222,7 +222,7 @@ func (p *parser) explicit(text string) error {
 		if line == nil {
 			return bad
 		}
-		dir, file := path.Split(line[1])
+		dir, file := path.Split(strings.Replace(line[1], "/t/<TOKEN>/", "/", 1)) // conda masks a login this way
 		file, err := url.PathUnescape(file) // an epoch is written as 1%21
 		m := condaArchive.FindStringSubmatch(file)
 		if err != nil || m == nil {
