@@ -91,8 +91,8 @@ func (s *Service) first(ctx context.Context, r *Revision, err error) (Environmen
 	return e, *r, err
 }
 
-// check refuses invalid fields and fields that exclude each other.
-func (req CreateRequest) check(c Caller) error {
+// checkCreate refuses invalid fields and fields that exclude each other.
+func checkCreate(c Caller, req CreateRequest) error {
 	if err := CheckName(req.Name); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 	if err == nil && file != nil {
 		file, err = file.fillIn(&req)
 	}
-	if err = cmp.Or(err, req.check(c)); err != nil {
+	if err = cmp.Or(err, checkCreate(c, req)); err != nil {
 		return env, rev, err
 	}
 	parent, err := s.startingPoint(ctx, c, &req)
@@ -206,11 +206,12 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 	if first, err := s.known(ctx, c.Agent, req.Key, hash); err != nil || first != nil {
 		return s.first(ctx, first, err)
 	}
+	building := s.changing(req.Environment) // read first: a build sets the head before it ends
 	env, err := s.owned(ctx, c, req.Environment)
 	if err != nil {
 		return env, Revision{}, err
 	}
-	if env.Head == "" && !s.changing(env.ID) {
+	if env.Head == "" && !building {
 		return env, Revision{}, Refuse(NotReady, "environmentId", "create it again under the same name", "its first revision failed")
 	}
 	m, err := s.managerIn(ctx, env, cmp.Or(req.Manager, env.Manager))

@@ -223,7 +223,7 @@ func (p *parser) explicit(text string) error {
 			return bad
 		}
 		dir, file := path.Split(strings.Replace(line[1], "/t/<TOKEN>/", "/", 1)) // conda masks a login this way
-		file, err := url.PathUnescape(file) // an epoch is written as 1%21
+		file, err := url.PathUnescape(file)                                      // an epoch is written as 1%21
 		m := condaArchive.FindStringSubmatch(file)
 		if err != nil || m == nil {
 			return bad
