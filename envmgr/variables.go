@@ -37,7 +37,7 @@ var (
 	variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	// reservedVariable matches what the sandbox sets for each command, and the
 	// backups that only deactivation reads.
-	reservedVariable = regexp.MustCompile(`^(HOME|USER|LOGNAME|SHELL|TMPDIR|GOMAXPROCS|PYTHON_CPU_COUNT|(?i:(https?|all|no)_proxy)|(SKERRY|CONDA_BACKUP)_.*|.*_(VISIBLE_DEVICES|NUM_THREADS|MAX_THREADS))$`)
+	reservedVariable = regexp.MustCompile(`^(HOME|USER|LOGNAME|SHELL|TMPDIR|GOMAXPROCS|PYTHON_CPU_COUNT|(?i:(https?|all|no)_proxy)|(SKERRY|CONDA_BACKUP)_.*|.*_(CONDA_BACKUP|VISIBLE_DEVICES|NUM_THREADS|MAX_THREADS))$`)
 )
 
 // CommandVariables returns Variables(env) and the revision's activation variables.

@@ -57,7 +57,7 @@ def update(source: str) -> None:
         if reuse(source, cached):
             return
         os.unlink(cached)
-    if "/tests/" in source:  # about half of a scientific stack, and rarely imported
+    if "/tests/" in source:  # rarely imported
         return
     import py_compile
 

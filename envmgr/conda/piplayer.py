@@ -36,8 +36,10 @@ def hidden(prefix: Path, aside: Path) -> Iterator[None]:
     for _, path, _ in above:
         shutil.move(str(path), str(aside / path.name))
     yield
+    if not above:
+        return
     have = layers.records(prefix)
-    replaced = {name_of(d) for d in layers.distributions(prefix, have)[0]} if above else set()
+    replaced = {name_of(d) for d in layers.distributions(prefix, have)[0]}
     for name, path, files in above:
         if name not in replaced:
             path.parent.mkdir(parents=True, exist_ok=True)
