@@ -135,7 +135,12 @@ func TestCondaEnvironment(t *testing.T) {
 	if e := h.ended("ada", h.start("ada", second.ID, 1, `python -c 'import gamma; print(gamma.VALUE)'`)); e.GetStdout().GetText() != "4\n" {
 		t.Errorf("%q %q", e.GetStdout().GetText(), e.GetStderr().GetText())
 	}
-	text, name, err := envmgr.Export(env, second, envmgr.FormatExplicit)
+	if _, _, err := envmgr.Export(env, second, envmgr.FormatExplicit); err == nil {
+		t.Error("an explicit list left out the pip layer")
+	}
+	lower := second
+	lower.Packages = second.Packages[:4] // conda's
+	text, name, err := envmgr.Export(env, lower, envmgr.FormatExplicit)
 	if err != nil || name != "conda-explicit.txt" || !strings.HasPrefix(string(text), "@EXPLICIT\n"+h.channel.URL+"/noarch/alpha-2.0-0.conda#sha256:") || strings.Count(string(text), "\n") != 5 {
 		t.Errorf("%s %v", text, err)
 	}

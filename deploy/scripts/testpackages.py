@@ -23,8 +23,8 @@ WHEELS = ["six==1.16.0", "six==1.17.0", "python-dateutil==2.9.0.post0", "idna==3
 def download_channel(micromamba: str, root: Path, channel: Path) -> None:
     indexes: dict[str, dict[str, dict[str, object]]] = {}
     for specs in CONDA:
-        argv = [micromamba, "create", "--yes", "--quiet", "--download-only", "--root-prefix", str(root), "--name", "unused"]
-        subprocess.run([*argv, "--override-channels", "--channel", "conda-forge", *specs], env={**os.environ, "CONDA_PKGS_DIRS": str(root / "pkgs")}, check=True)
+        argv = [micromamba, "create", "--yes", "--quiet", "--download-only", "--root-prefix", str(root), "--name", "unused", "--override-channels"]
+        subprocess.run([*argv, "--channel", "conda-forge", *specs], env={**os.environ, "CONDA_PKGS_DIRS": str(root / "pkgs")}, check=True)
     for file in root.rglob("info/repodata_record.json"):
         record = json.loads(file.read_text(encoding="utf-8"))
         subdir, name = record["subdir"], record["fn"]

@@ -6,8 +6,11 @@ The driver calls refresh, which runs this file with the environment's Python.
 import contextlib
 import importlib.util
 import os
+import py_compile
 import struct
+import subprocess
 import sys
+import tempfile
 from typing import List
 
 UNCHECKED_HASH = struct.pack("<I", 1)
@@ -59,16 +62,11 @@ def update(source: str) -> None:
         os.unlink(cached)
     if "/tests/" in source:  # rarely imported
         return
-    import py_compile
-
     with contextlib.suppress(OSError, py_compile.PyCompileError):  # packages ship templates and Python 2 files
         py_compile.compile(source, cached, doraise=True, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH)
 
 
 def refresh(python: str, sources: List[str]) -> None:
-    import subprocess
-    import tempfile
-
     cpus = int(os.environ.get("PYTHON_CPU_COUNT") or len(os.sched_getaffinity(0)))
     count = min(cpus, MAX_WORKERS, -(-len(sources) // FILES_PER_WORKER))
     workers = []

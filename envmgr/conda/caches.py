@@ -61,6 +61,7 @@ class Caches:
             shutil.rmtree(self.root)
 
     def amend(self, stem: str, fields: Dict[str, Any]) -> None:
-        """Restores the channel's metadata in the record of a package that was installed from a file."""
+        """Changes fields in the record of an installed package. None deletes a field."""
         file = self.prefix / "conda-meta" / f"{stem}.json"
-        file.write_text(json.dumps({**json.loads(file.read_bytes()), **fields}))
+        record = {**json.loads(file.read_bytes()), **fields}
+        file.write_text(json.dumps({key: value for key, value in record.items() if value is not None}))

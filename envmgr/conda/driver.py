@@ -141,8 +141,21 @@ def solve(using: Any, kept: List[str]) -> None:
         using.install(PLAN["specs"], kept)
 
 
+def portable_records() -> Dict[str, Any]:
+    """Returns the records, after rewriting what one tool writes and another cannot use."""
+    have = layers.records(PREFIX)
+    for record in have.values():
+        fields = {digest: None for digest in ("md5", "sha256") if record.get(digest) == ""}
+        channel, suffixes = re.subn("/(noarch|linux-[a-z0-9]+)?$", "", record.get("channel") or "")
+        if suffixes:
+            fields["channel"] = channel
+        if fields:
+            CACHES.amend("{name}-{version}-{build}".format(**record), fields)
+    return have
+
+
 def make():
-    using, before = tool(), layers.records(PREFIX)
+    using, before = tool(), portable_records()
     above = sorted(piplayer.name_of(d) for d in layers.distributions(PREFIX, before)[1])
     CACHES.open()
     began = CACHES.packages.stat().st_ctime_ns
@@ -155,7 +168,7 @@ def make():
             install(using, before)
     finally:
         CACHES.close()
-    have = layers.records(PREFIX)
+    have = portable_records()
     if above and layers.site(PREFIX, have) != layers.site(PREFIX, before):
         raise Refused(f"pip installed {', '.join(above[:20])} for Python {before['python']['version']}, and they would no longer import", "python",
                       "uninstall them with manager pip, change Python and install them again; or create a new environment with that Python")

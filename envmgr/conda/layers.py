@@ -24,7 +24,9 @@ class Distribution:
     @property
     def metadata(self) -> Any:
         if self.headers is None:
-            self.headers = email.message_from_string((self.read_text(str(self.metadata_file)) or "").partition("\n\n")[0])
+            head = (self.read_text(str(self.metadata_file)) or "").partition("\n\n")[0]
+            # Only these fields are used. Others, such as License, can have a thousand lines.
+            self.headers = email.message_from_string("\n".join(re.findall(r"(?im)^(?:Name|Version|Requires-Dist):.*(?:\n[ \t].*)*", head)))
         return self.headers
 
     @property

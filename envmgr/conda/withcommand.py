@@ -124,7 +124,8 @@ class Command:
         print(f"ended with {run.returncode} after {time.time() - began:.1f} s", flush=True)
         sys.stderr.write(run.stderr)
         said = answer(run.stdout)
-        if run.returncode != 0 or said.get("success") is not True:
+        silent = self.plan["tool"] == "conda" and self.plan["operation"] == "rebuild"  # it prints no result for a list of URLs
+        if run.returncode != 0 or said.get("success", silent) is not True:
             raise self.explained(why(said, run))
         history.write_text("")
         return said

@@ -135,7 +135,7 @@ class Rattler:
         await self.rattler.install(records, self.plan["prefix"], cache_dir=self.caches.packages, client=client, config=self.config,
                                    show_progress=False, execute_link_scripts=not self.plan.get("no_scripts"), reporter=self)
         for record, url in zip(fetched, urls):
-            self.caches.amend(f"{record.name.normalized}-{record.version}-{record.build}", {"url": url})
+            self.caches.amend(f"{record.name.normalized}-{record.version}-{record.build}", {"url": url, "channel": url.rsplit("/", 2)[0]})
 
     # It tells us of scripts; what it calls for the rest does nothing.
     def on_post_link_start(self, package_name, script_path):
