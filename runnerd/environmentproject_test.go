@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -89,7 +90,8 @@ func TestPipWorkspaceProjects(t *testing.T) {
 			t.Errorf("the project's archive has %d bytes, so it includes the data", size)
 		}
 		p.prints(r, "echo 'print(2)' | tee mine.py >'sub dir/live.py'; cd /; python -c 'import mine, live'", "1 2")
-		p.has(p.install("six"), "idna=3.10 live=1.0 mine=1.0 six=1.17.0")
+		p.index.add(wheel("plugin", "1.0", "import live\n", "live"))
+		p.has(p.install("plugin"), "idna=3.10 live=1.0 mine=1.0 plugin=1.0")
 
 		p.prints(r, scriptWriting(sdist("unbuilt", "1.0", "x = len(open('no-header.h'))\n")), "")
 		p.fails(p.installPaths("unbuilt-1.0.tar.gz"), "FileNotFoundError")
@@ -130,7 +132,9 @@ func gitServer(t *testing.T) (origin string, commit func(script string) string) 
 }
 
 func TestPipGitURLIsLockedToACommit(t *testing.T) {
-	withPipAndUV(t, func(t *testing.T, manager string) {
+	t.Parallel()
+	for _, manager := range []string{"pip", "uv"}[:suitetest.Size(1, 2)] {
+		t.Log(manager)
 		origin, commit := gitServer(t)
 		id := commit("mkdir py; cd py; " + flitProject("tool", `dependencies = ["six"]`))
 		p := newPipTrial(t, manager, origin)
@@ -144,7 +148,7 @@ func TestPipGitURLIsLockedToACommit(t *testing.T) {
 		p.prints(p.ready(p.install(url("main"))), "python -m tool", "2")
 		lock := envmgr.LockOf(p.env, r)
 		p.prints(p.begin(envmgr.Caller{Agent: "bea"}, envmgr.CreateRequest{Lock: &lock}), "python -m tool", "1")
-	})
+	}
 }
 
 func TestUVKeepsAProjectsGitDependency(t *testing.T) {

@@ -89,7 +89,7 @@ def import_failures(found: Found) -> Problems:
     if PLAN.get("skip_import"):
         return
     for name in sorted({s.name for s in specs.planned("packages") + direct.requests(list(found.values()))}.intersection(found)):
-        if not prefix.direct_url(found[name]).get("dir_info", {}).get("editable"):
+        if not prefix.editable(found[name]):
             yield from imports.problems(found[name], imports.modules(found[name]))
 
 

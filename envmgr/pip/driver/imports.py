@@ -4,6 +4,7 @@ import subprocess
 from typing import Dict, Iterator, List
 
 import prefix
+from specs import Spec
 from step import PYTHON
 
 SECONDS = 300
@@ -31,9 +32,19 @@ def failure(module: str) -> str:
     return run.stderr.decode(errors="replace").rstrip(" \n^~").rpartition("\n")[2][:500] or f"exit code {run.returncode}"
 
 
+def needs_editable(d: prefix.Distribution) -> bool:
+    """Whether d depends on an editable project, whose code a step cannot see."""
+    rest, pending = {prefix.name_of(other): other for other in prefix.installed() if other.path != d.path}, [d]
+    while pending:
+        pending += [rest.pop(need.name) for need in map(Spec, pending.pop().requires) if need.name in rest]
+        if any(map(prefix.editable, pending)):
+            return True
+    return False
+
+
 def problems(d: prefix.Distribution, names: List[str]) -> Iterator[Dict[str, str]]:
-    remedy = "if it needs a device or an editable project, which the check cannot use, repeat with skip_import"
+    remedy = "if it needs something that the check lacks, such as a device, repeat with skip_import"
     for module in names:
         why = failure(module)
-        if why:
+        if why and not (why.startswith("ModuleNotFoundError") and needs_editable(d)):
             yield {"package": prefix.name_of(d), "detail": f"module {module} can't be imported: {why}", "remedy": remedy}

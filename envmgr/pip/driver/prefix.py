@@ -61,6 +61,10 @@ def direct_url(d: Distribution) -> Dict[str, Any]:
     return dict(json.loads(d.read_text("direct_url.json") or "{}"))
 
 
+def editable(d: Distribution) -> bool:
+    return bool(direct_url(d).get("dir_info", {}).get("editable"))
+
+
 def package(d: Distribution) -> Dict[str, Any]:
     """The package as a step's result lists it."""
     out, origin = {"manager": "pip", "name": name_of(d), "version": d.version}, direct_url(d)
