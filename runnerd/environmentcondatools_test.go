@@ -113,6 +113,7 @@ func testRealConda(t *testing.T, tool, nextTool string) {
 	if got := names(head); strings.Count(got, " six=") != 1 || strings.Contains(got, "dateutil") {
 		t.Errorf("after the uninstall: %s", got)
 	}
+	h.refuses(env.ID, head, "conda", envmgr.OpInstall, "python=3.12", "pip installed idna for Python 3.11")
 
 	h = h.switchTool(nextTool)
 	next := h.ready(h.by("conda", env.ID, envmgr.OpInstall, "tqdm"))
@@ -122,7 +123,6 @@ func testRealConda(t *testing.T, tool, nextTool string) {
 	h.prints(next, `command -v pip; ls -d /opt/env/.skerry*; python -c 'import dateutil' && echo left
 		python -v -c 'import idna, six, tqdm, json' 2>&1 | grep 'code object from.*\.py$'
 		python -c 'import idna, six, tqdm; print(six.__version__)'`, "/opt/env/bin/pip\n1.17.0")
-	h.refuses(env.ID, next, "conda", envmgr.OpInstall, "python=3.12", "pip installed idna for Python 3.11")
 	if suitetest.Long() {
 		h.ready(h.by("pip", env.ID, envmgr.OpUninstall, "idna"))
 		h.prints(h.ready(h.by("conda", env.ID, envmgr.OpInstall, "python=3.12")), `python -c 'import six, tqdm, pip, sys; print(sys.version_info[1])'`, "12")
@@ -163,6 +163,16 @@ func TestCondaLocks(t *testing.T) {
 				t.Errorf("wrong MD5: %s %+v", r.State, r.Failure)
 			}
 		})
+	}
+}
+
+func TestRattlerAddsPip(t *testing.T) {
+	t.Parallel()
+	c := envmgrtest.NewChannel(t)
+	c.Add(tinyR, envmgrtest.Package{Name: "python", Version: "3.11.0"}, envmgrtest.Package{Name: "pip", Version: "1", Depends: []string{"python"}})
+	h := openCondaTool(t, t.TempDir(), "rattler", c, newIndex(t))
+	if _, r := h.make(envmgr.CreateRequest{Name: "both", Language: envmgr.R, Manager: "conda", Python: "3.11"}); names(r) != "pip=1 python=3.11.0 r-base=4.3.1" {
+		t.Error(names(r))
 	}
 }
 

@@ -31,6 +31,9 @@ class Command:
             self.run("install", [*self.sources(), "--file", self.file("specs.txt", specs)], kept)
             return
         solve = [*self.sources(), "--file", self.file("specs.txt", specs + kept)]
+        if self.plan.get("moves_python") and "python" in layers.records(self.caches.prefix):
+            # micromamba 2.9 cannot relink a noarch package that it downloaded in the same run.
+            self.run("install", [*solve, "--download-only"])
         if self.plan["operation"] != "create" or kept:
             self.run("install", solve)
             return
@@ -158,6 +161,7 @@ def why(said, run):
     for message in logged:
         print(message, file=sys.stderr)
     lines = [line for i, line in enumerate(logged) if not any(line in earlier for earlier in logged[:i])] or list(said.get("solver_problems") or [])
+    lines += sorted({str(error.get("message")) for error in said.get("errors") or ()})
     if said.get("message") and not said.get("success"):
         lines.append(str(said["message"]))
     lines += [line.strip() for line in run.stderr.splitlines() if re.match(r"\s*(error|critical|[├└│])", line, re.IGNORECASE)][-8:]
