@@ -34,6 +34,7 @@ const fleetWait = 1500 * time.Millisecond
 // fleet is a cluster of coordinators in this process: real TLS on loopback, real
 // stores on disk. Its network can be cut and its disks be made to hang.
 type fleet struct {
+	dir   string
 	t     testing.TB
 	nodes map[string]*node
 	order []string
@@ -99,6 +100,7 @@ func newFleet(t testing.TB) *fleet {
 	}
 	f := &fleet{t: t, nodes: make(map[string]*node), cut: make(map[string]bool), names: make(map[string]string), conns: make(map[*fleetConn]bool)}
 	_ = t.TempDir() // first, so that it is removed last
+	f.dir = suitetest.MemoryDir(t)
 	t.Cleanup(f.stopAll)
 	return f
 }
@@ -106,7 +108,11 @@ func newFleet(t testing.TB) *fleet {
 // add makes a node that is not started yet.
 func (f *fleet) add(name string, configure func(*Config)) *node {
 	f.t.Helper()
-	cfg := testConfig(f.t.TempDir())
+	dir, err := os.MkdirTemp(f.dir, name)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	cfg := testConfig(dir)
 	cfg.Name = name
 	cfg.Raft.HeartbeatTimeout, cfg.Raft.ElectionTimeout = config.Duration(500*time.Millisecond), config.Duration(500*time.Millisecond)
 	cfg.Raft.StallTimeout = config.Duration(400 * time.Millisecond)

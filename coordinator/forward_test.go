@@ -326,9 +326,10 @@ func TestPanicIsAnsweredAndCounted(t *testing.T) {
 	k := start(t)
 	k.runner("r1")
 	ann := k.token("agent", "ann")
-	// A link that has no clients makes the handler panic.
+	// A link without this client makes the handler panic. Background tasks use the others.
 	live := k.links.Get("r1")
-	broken := &links.Link{Name: "r1", Number: live.Number, Conn: live.Conn}
+	broken := links.New("r1", live.Number, live.TokenID, live.Conn)
+	broken.Executions = nil
 	k.links.Add(broken)
 	defer func() {
 		k.links.Add(live)
