@@ -125,7 +125,7 @@ func testRealConda(t *testing.T, tool, nextTool string) {
 		python -c 'import idna, six, tqdm; print(six.__version__)'`, "/opt/env/bin/pip\n1.17.0")
 	if suitetest.Long() {
 		h.ready(h.by("pip", env.ID, envmgr.OpUninstall, "idna"))
-		h.prints(h.ready(h.by("conda", env.ID, envmgr.OpInstall, "python=3.12")), `python -c 'import six, tqdm, pip, sys; print(sys.version_info[1])'`, "12")
+		h.prints(h.ready(h.by("conda", env.ID, envmgr.OpInstall, "python=3.12")), `python -c 'import six, tqdm, pip, sys; print(sys.version_info[1])'; find /opt/env/lib/python3.11`, "12")
 	}
 }
 

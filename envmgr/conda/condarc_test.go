@@ -18,7 +18,6 @@ func TestHostMirrors(t *testing.T) {
 		"channels: [defaults, 'https://site.example/m/conda-forge/']":   "https://site.example/m/conda-forge",
 		"channel_alias: https://user:secret@site.example":               "",
 		"channel_alias: https://site.example/t/secret":                  "",
-		"channels: secret": "",
 	} {
 		write(t, dir, map[string]string{"condarc": rc})
 		m := New(Config{Command: standIn(t, "micromamba", "2.8.1", told), AllowChannels: []string{"*", "https://listed.example/c"}})
@@ -30,6 +29,19 @@ func TestHostMirrors(t *testing.T) {
 		} else if err != nil || s.Channels[0] != want || strings.Join(s.SiteHosts, " ") != "listed.example:443 site.example:443" {
 			t.Errorf("%s: %+v, %v", rc, s, err)
 		}
+	}
+}
+
+func TestCondarcThatOnlyTheToolReads(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("CONDARC", filepath.Join(dir, "condarc"))
+	write(t, dir, map[string]string{"condarc": "channels: [a]\nchannels: [b]\n"})
+	if _, err := hostMirrors(); err == nil {
+		t.Error("a duplicate key was accepted")
+	}
+	s, err := New(Config{Command: standIn(t, "micromamba", "2.8.1", told)}).Sources(t.Context(), envmgr.Change{})
+	if err != nil || s.Channels[0] != "https://conda.example/conda-forge" {
+		t.Errorf("%+v, %v", s, err)
 	}
 }
 

@@ -3,6 +3,7 @@ to the prefix and leaves result.json. It runs in the step's sandbox under
 Python 3.6 or newer, isolated (-I); the environment has an interpreter of its own.
 """
 
+import functools
 import gc
 import json
 import os
@@ -154,6 +155,21 @@ def portable_records() -> Dict[str, Any]:
     return have
 
 
+def remove_leftovers(before: Dict[str, Any], have: Dict[str, Any]) -> None:
+    """Deletes the files of removed packages. mamba misses those of noarch packages that conda installed."""
+    gone = {file for name, record in before.items() if record is not have.get(name) for file in record.get("files", ()) if "/site-packages/" in file}
+    gone = {file for file in gone - {file for record in have.values() if gone for file in record.get("files", ())} if os.path.lexists(PREFIX / file)}
+    if not gone:
+        return
+    # Compare real directories: a link can give a new package's file an old path.
+    real = functools.lru_cache(maxsize=None)(lambda directory: os.path.realpath(PREFIX / directory))
+    owned = {(real(d), name) for record in have.values() for d, name in map(os.path.split, record.get("files", ()))}
+    for directory, name in {(real(d), name) for d, name in map(os.path.split, gone)} - owned:
+        path = pathlib.Path(directory, name)
+        if PREFIX in path.parents and path.is_file():
+            path.unlink()
+
+
 def make():
     using, before = tool(), portable_records()
     above = sorted(piplayer.name_of(d) for d in layers.distributions(PREFIX, before)[1])
@@ -173,6 +189,7 @@ def make():
         raise Refused(f"pip installed {', '.join(above[:20])} for Python {before['python']['version']}, and they would no longer import", "python",
                       "uninstall them with manager pip, change Python and install them again; or create a new environment with that Python")
     scripts(have, before)
+    remove_leftovers(before, have)
     compiled(before, have, began)
     if python_version(have) >= [3, 6]:
         shutil.rmtree(PREFIX / ".skerry-python", ignore_errors=True)  # see start.sh
@@ -189,6 +206,9 @@ def compiled(before: Dict[str, Any], have: Dict[str, Any], began: int) -> None:
     """Updates the byte code of the modules that this step wrote or removed."""
     libraries = {site.parent for site in (layers.site(PREFIX, before), layers.site(PREFIX, have)) if site and site.parent.is_dir()}
     sources = [source for library in libraries for source in bytecode.changed_sources(str(library), began)]
+    old = layers.site(PREFIX, before)
+    if old and old != layers.site(PREFIX, have) and old.is_dir() and not os.listdir(old):
+        os.removedirs(old)
     if python_version(have) >= [3, 7]:
         bytecode.refresh(str(PREFIX / "bin" / "python"), sources)
 

@@ -42,7 +42,9 @@ func (m *Manager) tool(ctx context.Context) (tool, error) {
 	defer cancel()
 	t, err := m.find(ctx)
 	if err == nil {
-		t.mirrors, err = hostMirrors()
+		if t.mirrors, err = hostMirrors(); err != nil && t.name != "rattler" {
+			t.mirrors, err = mirrors{}, nil // the tool accepted the files and reported its base
+		}
 	}
 	if err != nil {
 		return t, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin to set environments.conda or environments.rattler", "no conda here: %v", err)
