@@ -131,7 +131,7 @@ RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/...
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 race: TEST_PARALLEL = 2
 race: setup build ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
-	@CGO_ENABLED=1 $(RUN_TESTS) -race $(TEST_FLAGS) -skip "TestI3KilledAtEveryStep|TestF34|TestREnvironmentOffline|TestUVEnvironment" $(RACE)
+	@CGO_ENABLED=1 $(RUN_TESTS) -race $(TEST_FLAGS) -skip "TestI3KilledAtEveryStep|TestF34|TestREnvironmentOffline|TestUV(Environment|Outside|Keeps)|TestPip(Keeps|Hashes|Rebuilt|Workspace|Git)" $(RACE)
 
 .PHONY: cross
 cross: ## Check that the client compiles for macOS and Windows

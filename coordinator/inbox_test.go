@@ -36,11 +36,13 @@ func TestTimersFireIntoTheInbox(t *testing.T) {
 	k := start(t)
 	ann := k.as(k.token("agent", "ann"))
 	late := must[skerryv1.CreateTimerResponse](t)(ann.timers.CreateTimer(t.Context(), newTimerRequest(3_600_000, "late", ""))).GetTimer()
-	soon := must[skerryv1.CreateTimerResponse](t)(ann.timers.CreateTimer(t.Context(), newTimerRequest(100, "soon", ""))).GetTimer()
+	earlier := must[skerryv1.CreateTimerResponse](t)(ann.timers.CreateTimer(t.Context(), newTimerRequest(1_800_000, "earlier", ""))).GetTimer()
 	list := must[skerryv1.ListTimersResponse](t)(ann.timers.ListTimers(t.Context(), connect.NewRequest(&skerryv1.ListTimersRequest{})))
-	if len(list.GetTimers()) != 2 || list.GetTimers()[0].GetId() != soon.GetId() {
+	if len(list.GetTimers()) != 2 || list.GetTimers()[0].GetId() != earlier.GetId() {
 		t.Errorf("timers %v", list)
 	}
+	must[skerryv1.CancelTimerResponse](t)(ann.timers.CancelTimer(t.Context(), connect.NewRequest(&skerryv1.CancelTimerRequest{TimerId: earlier.GetId()})))
+	soon := must[skerryv1.CreateTimerResponse](t)(ann.timers.CreateTimer(t.Context(), newTimerRequest(100, "soon", ""))).GetTimer()
 	// It waits for the first entry.
 	page := must[skerryv1.ReadInboxResponse](t)(ann.inbox.ReadInbox(t.Context(), read(0, 10_000)))
 	if len(page.GetEntries()) != 1 || page.GetEntries()[0].GetId() != soon.GetId() || page.GetEntries()[0].GetText() != "soon" || page.GetNextCursor() != 1 {

@@ -14,12 +14,7 @@ import (
 
 func TestEnvironmentNamesAndInbox(t *testing.T) {
 	t.Parallel()
-	a := newApart(t, "")
-	a.more = map[string]string{"one": "environments: {offline: true}\n", "two": "environments: {offline: true}\n"}
-	for name := range a.more {
-		a.node(name)
-		a.up(name)
-	}
+	a := newApart(t, "", "one", "two")
 	c, secret := a.agent("owner")
 	k := &keeper{c, t, rpc.NewEnvironmentServiceClient(&http.Client{Transport: bearer(secret)}, a.ready.Endpoint)}
 	want := map[string]string{} // inbox texts by revision
@@ -55,6 +50,13 @@ func TestEnvironmentNamesAndInbox(t *testing.T) {
 			t.Errorf("entry %v, want %q", e, text)
 		}
 		delete(want, e.GetId())
+	}
+	failed, err := k.env.GetRevision(t.Context(), connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: res.Msg.GetRevision().GetId()}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if log := c.log(t, failed.Msg.GetRevision().GetSteps()[0].GetExecutionId(), "stdout"); !strings.Contains(log, "absent") || strings.Contains(log, "Retrying") {
+		t.Errorf("pip did not reach the index on 127.0.0.1: %s", log)
 	}
 
 	for name, runner := range map[string]string{"NEAR": "one", "copy": "two"} {

@@ -23,6 +23,9 @@ const (
 	stackPlot       = `python -c 'import pandas, scipy.linalg; pandas.Series(scipy.linalg.eigvalsh([[2, 0], [0, 3]])).plot().figure.savefig("p.png")'; test -s p.png`
 )
 
+// hostPip undoes TestMain's empty default index. An empty value counts as unset.
+var hostPip = []string{"PIP_INDEX_URL=" + os.Getenv("PIP_INDEX_URL"), "PIP_CONFIG_FILE=" + os.Getenv("PIP_CONFIG_FILE")}
+
 // stackHost runs the CLI as one agent, and the bare tools with caches of their own.
 type stackHost struct {
 	*dev
@@ -35,7 +38,7 @@ func newStackHost(t *testing.T) stackHost {
 	if err := os.WriteFile(bare+"/runner.yaml", []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return stackHost{dev: newDevWith(t, []string{"--runner-config", bare + "/runner.yaml"}), bare: bare}.as("first")
+	return stackHost{dev: newDevWith(t, []string{"--runner-config", bare + "/runner.yaml"}, hostPip...), bare: bare}.as("first")
 }
 
 func (h stackHost) as(agent string) stackHost {

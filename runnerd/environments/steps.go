@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -51,7 +51,7 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 		if err := s.prepare(w, step); err != nil {
 			return envmgr.Outcome{}, fmt.Errorf("prepare step %s: %w", step.Name, err)
 		}
-		l := execution.Launch{Argv: step.Argv, Env: step.Env, Timeout: step.Timeout, Build: &execution.Build{Writes: step.WritesPrefix, Tools: step.Tools, Hosts: step.Hosts, SiteHosts: siteHosts(rev.Change)}}
+		l := execution.Launch{Argv: step.Argv, Env: stepVariables(step), Timeout: step.Timeout, Build: &execution.Build{Writes: step.WritesPrefix, Tools: step.Tools, Hosts: step.Hosts, SiteHosts: rev.Change.Sources.SiteHosts}}
 		if id, err = s.Engine.Submit(ctx, w, record, l, same); err != nil {
 			return envmgr.Outcome{}, err
 		}
@@ -67,11 +67,12 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 	return out, err
 }
 
-func siteHosts(c envmgr.Change) []string {
-	if c.Pip != nil {
-		return slices.Concat(c.Sources.SiteHosts, c.Pip.Sources.SiteHosts)
-	}
-	return c.Sources.SiteHosts
+// stepVariables sends requests for localhost to the proxy too. A mirror may be on the
+// host's loopback interface, as with an SSH tunnel.
+func stepVariables(step envmgr.Step) map[string]string {
+	v := map[string]string{"no_proxy": "", "NO_PROXY": ""}
+	maps.Copy(v, step.Env)
+	return v
 }
 
 // keepCaches takes the index and the downloads from the step that just ended.
