@@ -98,7 +98,14 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 		if len(first.msg.GetEnds()) > 0 && !task.Pause(ctx, time.Until(first.at.Add(endSettle))) {
 			return
 		}
-		op := s.gatherEnds(l, first, told)
+		batch := gatherEnds(first, told)
+		if len(batch) > 1 && !task.Pause(ctx, time.Until(batch[len(batch)-1].at.Add(endSettle))) {
+			return
+		}
+		op := &raftlogv1.RecordEnds{Runner: l.Name, Log: input.Clip(first.msg.GetLog(), 64)}
+		for _, next := range batch {
+			s.addEnds(op, l, next.msg)
+		}
 		if len(op.GetEnds()) == 0 {
 			continue
 		}
@@ -116,22 +123,14 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 	}
 }
 
-// gatherEnds adds to first what came soon after.
-func (s *Completions) gatherEnds(l *links.Link, first toldEnds, told <-chan toldEnds) *raftlogv1.RecordEnds {
-	op := &raftlogv1.RecordEnds{Runner: l.Name, Log: input.Clip(first.msg.GetLog(), 64)}
-	s.addEnds(op, l, first.msg)
-	for len(op.GetEnds()) < maxEnds {
-		select {
-		case next := <-told:
-			s.addEnds(op, l, next.msg)
-			if time.Since(next.at) < endSettle/2 {
-				return op
-			}
-		default:
-			return op
-		}
+// gatherEnds returns first and the messages that are already waiting.
+func gatherEnds(first toldEnds, told <-chan toldEnds) []toldEnds {
+	batch := []toldEnds{first}
+	for n := len(first.msg.GetEnds()); n < maxEnds && len(told) > 0; {
+		next := <-told
+		batch, n = append(batch, next), n+len(next.msg.GetEnds())
 	}
-	return op
+	return batch
 }
 
 // addEnds keeps what this runner may tell of: executions that carry its number.
