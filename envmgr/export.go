@@ -73,8 +73,8 @@ func (f exportFormat) missing(env Environment, rev Revision) string {
 		switch {
 		case !slices.Contains(f.layers, p.Manager):
 			return fmt.Sprintf("%s packages such as %s", p.Manager, p.Name)
-		case p.Source == "workspace" && f.name != FormatRequirements:
-			return p.Name + ", which was installed from the workspace"
+		case p.Source == "workspace" && p.Project == "" && f.name != FormatRequirements:
+			return p.Name + ", which was installed from a file in the workspace"
 		case p.Manager == "conda" && p.URL == "":
 			return p.Name + ", whose channel is unknown"
 		}
@@ -93,10 +93,10 @@ func requirementOf(p Package) string {
 func requirements(_ Environment, rev Revision) ([]byte, error) {
 	var b bytes.Buffer
 	for _, p := range rev.Packages {
-		if p.Source == "workspace" {
+		if p.Source == "workspace" && p.Project == "" {
 			b.WriteString(depfile.WorkspaceNote + "\n")
 		}
-		b.WriteString(requirementOf(p) + "\n")
+		b.WriteString(cmp.Or(p.Project, requirementOf(p)) + "\n")
 	}
 	return b.Bytes(), nil
 }
@@ -140,7 +140,7 @@ func environmentYAML(env Environment, rev Revision) ([]byte, error) {
 	alias := channelAlias(rev.Packages)
 	for _, p := range rev.Packages {
 		if p.Manager == "pip" {
-			pip = append(pip, requirementOf(p))
+			pip = append(pip, cmp.Or(p.Project, requirementOf(p)))
 			continue
 		}
 		channel, spec := strings.TrimPrefix(channelURL(p), alias), p.Name+"="+p.Version+"="+p.Build

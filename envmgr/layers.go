@@ -165,3 +165,20 @@ func (s *Service) plan(ctx context.Context, env Environment, rev Revision, paren
 	}
 	return steps, nil
 }
+
+// defaultManager is the environment's manager, or pip to uninstall only packages that
+// pip installed on top of conda.
+func (s *Service) defaultManager(ctx context.Context, env Environment, req ChangeRequest) string {
+	if req.Operation != OpUninstall || env.Manager != "conda" || len(req.Packages) == 0 || len(req.Packages) > MaxPackages {
+		return env.Manager
+	}
+	head, _ := s.records.Revision(ctx, env.Head) // without a head, no package matches
+	for _, name := range req.Packages {
+		normal := pipSpecName(name)
+		if !slices.ContainsFunc(head.Packages, func(p Package) bool { return p.Manager == "pip" && p.Name == normal }) ||
+			slices.ContainsFunc(head.Packages, func(p Package) bool { return p.Manager == "conda" && p.Name == name }) {
+			return env.Manager
+		}
+	}
+	return "pip"
+}

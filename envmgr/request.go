@@ -214,7 +214,7 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 	if env.Head == "" && !building {
 		return env, Revision{}, Refuse(NotReady, "environmentId", "create it again under the same name", "its first revision failed")
 	}
-	m, err := s.managerIn(ctx, env, cmp.Or(req.Manager, env.Manager))
+	m, err := s.managerIn(ctx, env, cmp.Or(req.Manager, s.defaultManager(ctx, env, req)))
 	if err != nil {
 		return env, Revision{}, err
 	}

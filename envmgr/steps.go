@@ -177,7 +177,7 @@ func traced(packages, fetched []Package, parent *Revision) []Package {
 		}
 		p.Requested = p.Requested || k.Requested
 		if p.URL == "" && p.SHA256 == "" {
-			p.Source, p.URL, p.SHA256 = k.Source, k.URL, k.SHA256
+			p.Source, p.URL, p.SHA256, p.Project = k.Source, k.URL, k.SHA256, k.Project
 		}
 		packages[i] = p
 	}

@@ -194,6 +194,8 @@ type Package struct {
 	SHA256 string `json:"sha256,omitempty"`
 	// MD5 is set only in conda locks that have no SHA-256.
 	MD5 string `json:"md5,omitempty"`
+	// Project is how a workspace directory was installed, such as "-e ./lib".
+	Project string `json:"project,omitempty"`
 	// Requested by name, not only needed by another.
 	Requested bool `json:"requested,omitempty"`
 }

@@ -106,7 +106,7 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 			}
 		}
 		if p.Source == "workspace" {
-			return envmgr.Refuse(envmgr.Invalid, at, "install the wheel again, or ship the environment", "%.80q came from a workspace, which a lock does not have", p.Name)
+			return envmgr.Refuse(envmgr.Invalid, at, "remove it from the lock and install it afterwards, or ship the environment", "%.80q came from a workspace, which a lock does not have", p.Name)
 		}
 	}
 	return nil

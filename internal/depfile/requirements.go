@@ -46,9 +46,11 @@ func lines(name, text string) []Entry {
 // where its name may belong to someone else.
 const WorkspaceNote = "# The next package was installed from the workspace, not from an index."
 
+var markedPin = regexp.MustCompile(regexp.QuoteMeta(WorkspaceNote) + `\s+[\w.-]+\s*==`)
+
 func (p *parser) requirements(in include, text string) error {
-	if before, _, found := strings.Cut(text, WorkspaceNote); found && !in.constraints {
-		return refuse(position(in.name, 2+strings.Count(before, "\n")), "replace it and the comment above it with the package's path", "the package came from a workspace")
+	if at := markedPin.FindStringIndex(text); at != nil && !in.constraints {
+		return refuse(position(in.name, 2+strings.Count(text[:at[0]], "\n")), "replace it with the package's path", "the package came from a workspace")
 	}
 	for _, line := range lines(in.name, text) {
 		if err := p.requirement(in, line); err != nil {

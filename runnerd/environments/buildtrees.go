@@ -106,7 +106,7 @@ func makeWritable(ctx context.Context, store *cas.Store, tree cas.Digest, dir st
 	if err != nil {
 		return err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }()
 	needed := map[cas.EntryType]uint32{cas.TypeDir: 0o700, cas.TypeFile: 0o600}
 	return store.Walk(ctx, tree, "", func(path string, x cas.Entry) error {
 		if mode := x.Mode | needed[x.Type]; mode != x.Mode {

@@ -16,7 +16,7 @@ import (
 type Records struct{ Journal *journal.Journal }
 
 func missing(field, what string) error {
-	return envmgr.Refuse(envmgr.NotFound, field, "use the ID, not the name or number; see skerry env list and skerry env history", "no such %s", what)
+	return envmgr.Refuse(envmgr.NotFound, field, "use an ID, not a number; see skerry env list and skerry env history", "no such %s", what)
 }
 
 func decode[T any](body []byte, err error, field, what string) (T, error) {

@@ -83,7 +83,9 @@ func (c *Router) environmentNamed(ctx context.Context, field, name, runner strin
 		found = cmp.Or(found, own)
 	}
 	if found == nil {
-		return nil, problem.Missing(field, "no such environment")
+		missing := problem.Missing(field, "no such environment")
+		missing.Remedy = "check the name with skerry env list"
+		return nil, missing
 	}
 	return found, nil
 }

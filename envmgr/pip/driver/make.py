@@ -161,6 +161,9 @@ class Installation:
     def finish(self, d: Distribution, wanted: Set[str]) -> Dict[str, Any]:
         """Removes metadata that depends on how or when a package was installed, and returns its origin."""
         out = {**prefix.package(d), "requested": name_of(d) in wanted, "sha256": direct.upload_of(d).get("sha256", "")}
+        upload = direct.upload_of(d)
+        if "project" in upload:
+            out["project"] = ("-e " if upload.get("editable") else "") + ("." if upload["project"] == "." else "./" + upload["project"])
         for archive in self.archives:
             if archive.name == name_of(d) and not prefix.package(d).get("source"):
                 out.update(archive.origin())
