@@ -161,7 +161,7 @@ func (s *Service) Head(ctx context.Context, c Caller, id string) (Environment, R
 // Await gives the revision when it no longer builds or wait has passed.
 func (s *Service) Await(ctx context.Context, c Caller, id string, wait time.Duration) (Environment, Revision, error) {
 	e, r, err := s.Revision(ctx, c, id)
-	if err != nil || r.State != Building || wait <= 0 {
+	if err != nil || wait <= 0 { // a change that has its final state may still block Rollback and Delete
 		return e, r, err
 	}
 	s.mu.Lock()
