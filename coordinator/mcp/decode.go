@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math/big"
 	"reflect"
 	"regexp"
@@ -16,35 +15,35 @@ import (
 	"skerry.internal/proto/problem"
 )
 
-// decode checks a call's arguments and stores them in the struct v. Null means
-// absent. All coercion happens here: the SDK's typed tools would reject "10" for
+// decode checks a call's arguments and stores them in the struct v. It returns a
+// note for each value that it clamped. The SDK's typed tools would reject "10" for
 // 10, and their errors have no reason, field or remedy.
-func decode(raw json.RawMessage, params []param, v reflect.Value) error {
+func decode(raw json.RawMessage, params []param, v reflect.Value) (notes []string, err error) {
 	if !validUnicode(raw) {
-		return problem.Invalid("", "write binary files with a command, such as base64 -d", "the arguments are not valid Unicode")
+		return nil, problem.Invalid("", "write binary files with a command, such as base64 -d", "the arguments are not valid Unicode")
 	}
 	var given map[string]json.RawMessage
 	if len(raw) > 0 && json.Unmarshal(raw, &given) != nil {
-		return problem.Invalid("", "send an object with the tool's parameters", "the arguments are not a JSON object")
+		return nil, problem.Invalid("", "send an object with the tool's parameters", "the arguments are not a JSON object")
+	}
+	if given, err = arguments(given, params); err != nil {
+		return nil, err
 	}
 	for _, p := range params {
-		if value := given[p.name]; value != nil && string(value) != "null" {
-			if err := p.set(v.FieldByIndex(p.Index), value); err != nil {
-				return err
-			}
+		if given[p.name] != nil {
+			err = p.set(v.FieldByIndex(p.Index), given[p.name])
 		} else if p.required {
-			return problem.Invalid(p.name, "add it: "+p.Tag.Get("jsonschema"), "is missing")
+			err = problem.Invalid(p.name, "add it: "+p.Tag.Get("jsonschema"), "is missing")
 		}
-		delete(given, p.name)
+		if err != nil && p.clamps() && problem.Of(err).GetReason() == problem.LimitExceeded {
+			notes = append(notes, p.name+" was reduced to its maximum, "+p.Tag.Get("max"))
+			err = p.set(v.FieldByIndex(p.Index), []byte(p.Tag.Get("max")))
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
-	if len(given) == 0 {
-		return nil
-	}
-	name := slices.Min(slices.Collect(maps.Keys(given)))
-	if len(name) > 64 {
-		name = strings.ToValidUTF8(name[:64], "") + "..."
-	}
-	return problem.Invalid(name, "remove it; this tool takes "+cmp.Or(paramNames(params), "no parameters"), "unknown parameter")
+	return notes, nil
 }
 
 func paramNames(params []param) string {
@@ -78,7 +77,7 @@ func (p param) checkText(s string) error {
 		return problem.Limit(p.name, fmt.Sprintf("%d characters", chars), "shorten it")
 	case size > 0 && uint64(len(s)) > size:
 		return problem.Limit(p.name, fmt.Sprintf("%d bytes", size), "shorten it, or split it over several calls")
-	case len(enum) > 0 && (s != "" || p.name == "operation") && !slices.Contains(enum, s): // an operation has no default
+	case len(enum) > 0 && !slices.Contains(enum, s):
 		return problem.Invalid(p.name, "use one of "+strings.Join(enum, ", "), "%.64q is not a valid value", s)
 	}
 	return nil

@@ -5,7 +5,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -17,13 +16,8 @@ var executionTools = []tool{{
 		Wait  uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"With execution_id: milliseconds to wait for completion. Default: 0."`
 		State string `json:"state,omitempty" enum:"queued,running,completed,failed,cancelled,unknown" jsonschema:"Without execution_id: list only executions in this state."`
 	}) (*result, error) {
-		switch {
-		case a.ID == "" && a.Wait > 0:
-			return nil, problem.Invalid("wait_ms", "add execution_id or remove wait_ms", "requires execution_id")
-		case a.ID == "":
+		if a.ID == "" {
 			return listExecutions(ctx, c.Executions, a.State)
-		case a.State != "":
-			return nil, problem.Invalid("state", "remove one of them", "cannot be combined with execution_id")
 		}
 		e, err := waiting[*skerryv1.Execution]{given: &a.Wait, from: &skerryv1.Execution{Id: a.ID}, again: look(ctx, c.Executions), say: runningText}.run(ctx)
 		if err != nil {

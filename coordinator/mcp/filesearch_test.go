@@ -33,7 +33,7 @@ func TestGrepFilesFitsAResult(t *testing.T) {
 	if !strings.Contains(a.text[0], "skipped 1 binary") || !strings.Contains(a.text[0], fmt.Sprintf("cursor %q", fmt.Sprint(shown))) || !strings.Contains(a.text[0], "7 bytes of the line omitted") {
 		t.Errorf("got %.300s", a.text[0])
 	}
-	for _, bad := range []string{`{}`, `{"pattern":"x","limit":0}`, `{"pattern":"x","limit":1001}`} {
+	for _, bad := range []string{`{}`, `{"pattern":"x","limit":-1}`, `{"pattern":"x","limit":1.5}`} {
 		if a := s.call("grep_files", bad); !a.isError {
 			t.Errorf("%s passes", bad)
 		}

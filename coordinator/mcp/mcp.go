@@ -88,6 +88,8 @@ type Connector interface {
 type Config struct {
 	// Version is shown to clients.
 	Version string
+	// Compact results have only short text and media: no structured form and no links.
+	Compact bool
 	// Secrets never appear in a result or an error, whatever they come from:
 	// the token that the clients carry, above all. Empty ones are ignored.
 	Secrets []string
@@ -123,7 +125,8 @@ A command keeps running after the call returns. Follow it with execution_status 
 list_files, glob_files, grep_files and read_file read the last committed snapshot. An execution's files are committed when it finishes.
 Commands and writes wait for earlier ones. To work beside a long job, set concurrent on them and live on reads, or set both once with agent_defaults.
 A long result has a ref. Pass it to read_tool_output to read or search the result again.
-The resource skerry://inbox reports finished executions, finished transfers and due timers.
+read_inbox and the resource skerry://inbox report finished work and due timers.
+If you must fill a parameter that you do not need, send "", [], 0, false or "default". wait_ms 0 returns immediately.
 An error names its reason, the field or limit concerned, and a remedy.`
 
 // NewServer makes a server with all tools. Connect it to a transport: Stdio
@@ -145,13 +148,13 @@ func NewServer(c Clients, cfg Config) *sdk.Server {
 	redact := newRedactor(cfg.Secrets)
 	addResources(s, c, redact)
 	for _, t := range tools {
-		if cfg.Offers != nil && !cfg.Offers(t.permission) {
+		if cfg.Offers != nil && !cfg.Offers(t.permission) || t.toolset == "inbox" && c.Inbox == nil {
 			continue
 		}
-		s.AddTool(t.declare(), t.serve(c, redact, cfg.Cancelled))
+		s.AddTool(t.declare(), t.serve(c, redact, cfg))
 	}
 	return s
 }
 
 var tools = slices.Concat(runTools, executionTools, logTools, fileTools, searchTools, provenanceTools, outputTools,
-	artifactTools, transferTools, timerTools, environmentTools, npuTools, agentTools)
+	artifactTools, transferTools, timerTools, inboxTools, mediaTools, environmentTools, npuTools, agentTools)

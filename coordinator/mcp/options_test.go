@@ -16,7 +16,7 @@ func TestDecodeLaunchOptions(t *testing.T) {
 		`{"cpus": "NaN"}`: nil, `{"cpus": 1e999}`: nil, `{"cpus": true}`: nil,
 	} {
 		got := &launchArgs{}
-		err := decode([]byte(raw), paramsOf(reflect.TypeFor[launchArgs]()), reflect.ValueOf(got).Elem())
+		_, err := decode([]byte(raw), paramsOf(reflect.TypeFor[launchArgs]()), reflect.ValueOf(got).Elem())
 		if (want == nil && problem.Of(err).GetField() != "cpus") || (want != nil && (err != nil || !reflect.DeepEqual(got, want))) {
 			t.Errorf("%s: %+v, %v", raw, got, err)
 		}

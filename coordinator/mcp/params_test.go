@@ -60,8 +60,7 @@ func TestToolsAreTheKnownOnes(t *testing.T) {
 			t.Fatal(err)
 		}
 		var schema struct {
-			Properties           map[string]struct{ Type, Description string }
-			AdditionalProperties *bool
+			Properties map[string]struct{ Type, Description string }
 		}
 		if err := json.Unmarshal(b, &schema); err != nil {
 			t.Fatal(err)
@@ -78,8 +77,8 @@ func TestToolsAreTheKnownOnes(t *testing.T) {
 		if got := strings.Join(names, " "); known && got != want[tool.Name] {
 			t.Errorf("%s takes %q, want %q", tool.Name, got, want[tool.Name])
 		}
-		if schema.AdditionalProperties == nil || *schema.AdditionalProperties {
-			t.Errorf("%s: the schema allows unknown parameters", tool.Name)
+		if strings.Contains(string(b), "additionalProperties") {
+			t.Errorf("%s: google-genai cannot convert the schema", tool.Name)
 		}
 		reads := !strings.HasPrefix(tool.Name, "run_") && tool.Name != "write_file" && tool.Name != "edit_file" && tool.Name != "workspace_transfer" && tool.Name != "execution_cancel" &&
 			tool.Name != "timer_create" && tool.Name != "timer_cancel" && !slices.Contains([]string{"environment_create", "environment_install",
@@ -101,17 +100,13 @@ func TestArgumentsAreChecked(t *testing.T) {
 		{"run_shell", `{"command":"a","shell":"b"}`, problem.InvalidArgument, "shell", "unknown"},
 		{"run_npu_job", `{"operation":"","job_id":"job_1"}`, problem.InvalidArgument, "operation", "not a valid value"},
 		{"workspace_transfer", `{"operation":"","transfer_id":"tr_1"}`, problem.InvalidArgument, "operation", "not a valid value"},
-		{"run_shell", `{"Command":"a"}`, problem.InvalidArgument, "Command", "unknown"},
-		{"run_shell", `{"command":"a","script_path":"b"}`, problem.InvalidArgument, "script_path", "scriptPath"},
 		{"execution_logs", `{"execution_id":"ex_1","pageToken":"x"}`, problem.InvalidArgument, "pageToken", "unknown"},
 		{"run_shell", `{"command":1}`, problem.InvalidArgument, "command", "the number 1"},
-		{"run_shell", `{"command":"a","wait_ms":30001}`, problem.LimitExceeded, "wait_ms", "30000"},
 		{"run_shell", `{"command":"a","wait_ms":-1}`, problem.InvalidArgument, "wait_ms", "0 to 30000"},
 		{"run_shell", `{"command":"a","wait_ms":1.5}`, problem.InvalidArgument, "wait_ms", "integer"},
 		{"run_shell", `{"command":"a","wait_ms":1e999999999}`, problem.InvalidArgument, "wait_ms", "integer"},
-		{"run_shell", `{"command":"a","wait_ms":99999999999999999999}`, problem.LimitExceeded, "wait_ms", "30000"},
 		{"run_shell", `{"command":"a","background":"yes"}`, problem.InvalidArgument, "background", "a string"},
-		{"run_shell", `{"command":"a","arguments":"x"}`, problem.InvalidArgument, "arguments", "array"},
+		{"run_shell", `{"command":"a","arguments":"x y"}`, problem.InvalidArgument, "arguments", "array"},
 		{"run_shell", `{"command":"a","arguments":["x",null]}`, problem.InvalidArgument, "arguments", "array"},
 		{"run_shell", `{"command":"` + long + `"}`, problem.LimitExceeded, "command", "20000 characters"},
 		{"run_shell", `{"command":"a","npu":1025}`, problem.LimitExceeded, "npu", "1024"},
@@ -120,18 +115,12 @@ func TestArgumentsAreChecked(t *testing.T) {
 		{"run_npu_job", `{"operation":"run"}`, problem.InvalidArgument, "operation", "submit"},
 		{"run_npu_job", `{"operation":"status","job_id":"ex_1"}`, problem.InvalidArgument, "job_id", "submit"},
 		{"run_command", `{"program":"p","arguments":[]}`, problem.InvalidArgument, "arguments", "args"},
-		{"execution_status", `{"wait_ms":10}`, problem.InvalidArgument, "wait_ms", "execution_id"},
-		{"execution_status", `{"execution_id":"ex_1","state":"running"}`, problem.InvalidArgument, "state", "execution_id"},
 		{"execution_status", `{"state":"done"}`, problem.InvalidArgument, "state", "completed"},
 		{"execution_logs", `{"execution_id":"ex_1","tail":1,"cursor":1}`, problem.InvalidArgument, "tail", "cursor"},
 		{"execution_logs", `{"execution_id":"ex_1","tail":50000}`, problem.LimitExceeded, "tail", "40960"},
 		{"execution_logs", `{"execution_id":"ex_1","stream":"both"}`, problem.InvalidArgument, "stream", "stdout"},
 		{"execution_logs", `{}`, problem.InvalidArgument, "execution_id", "missing"},
 		{"execution_cancel", `{"execution_id":"ex_1","reason":"x"}`, problem.InvalidArgument, "reason", "unknown"},
-		{"list_files", `{"limit":501}`, problem.LimitExceeded, "limit", "500"},
-		{"list_files", `{"limit":0}`, problem.InvalidArgument, "limit", "1 to 500"},
-		{"read_file", `{"path":"a","limit":2001}`, problem.LimitExceeded, "limit", "2000"},
-		{"read_file", `{"path":"a","offset":0}`, problem.InvalidArgument, "offset", "1"},
 		{"workspace_transfer", `{"operation":"move"}`, problem.InvalidArgument, "operation", "start"},
 		{"workspace_transfer", `{"operation":"status"}`, problem.InvalidArgument, "transfer_id", "missing"},
 		{"workspace_transfer", `{"operation":"start","mappings":["a"]}`, problem.InvalidArgument, "mappings", "source"},
@@ -190,13 +179,13 @@ func FuzzDecode(f *testing.F) {
 		Arguments []string  `json:"arguments,omitempty"`
 		Mappings  []mapping `json:"mappings,omitempty"`
 	}
-	for _, s := range []string{`{}`, `{"command":"\ud800\udc00"}`, `{"wait_ms":1e3,"npu":0}`, `{"arguments":["a"]}`, `{"mappings":[{"source":"a"},null]}`, `{"x":`, "\xff"} {
+	for _, s := range []string{`{}`, `{"command":"\ud800\udc00"}`, `{"wait_ms":1e3,"npu":0}`, `{"arguments":["a"]}`, `{"mappings":[{"source":"a"},null]}`, `{"x":`, `{"Arguments":"[1]","waitMs":1e9,"background":"True"}`, "\xff"} {
 		f.Add([]byte(s))
 	}
 	params := paramsOf(reflect.TypeFor[arguments]())
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		var a arguments
-		if err := decode(raw, params, reflect.ValueOf(&a).Elem()); err != nil {
+		if _, err := decode(raw, params, reflect.ValueOf(&a).Elem()); err != nil {
 			if problem.Of(err) == nil {
 				t.Errorf("untyped error %v", err)
 			}

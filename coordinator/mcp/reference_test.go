@@ -42,9 +42,9 @@ func constraints(p param, s *jsonschema.Schema) string {
 	}
 	switch {
 	case s.Maximum != nil:
-		out = append(out, fmt.Sprintf("%.0f to %.0f", *s.Minimum, *s.Maximum))
+		out = append(out, fmt.Sprintf("%d to %.0f", p.limit("min"), *s.Maximum))
 	case s.Minimum != nil:
-		out = append(out, fmt.Sprintf("at least %.0f", *s.Minimum))
+		out = append(out, fmt.Sprintf("at least %d", p.limit("min")))
 	case s.MaxItems != nil:
 		out = append(out, fmt.Sprintf("at most %d items", *s.MaxItems))
 	case s.MaxLength != nil:

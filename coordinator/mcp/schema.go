@@ -15,6 +15,7 @@ import (
 //	jsonschema  the description
 //	min, max    the range of an integer; max also limits characters and items
 //	bytes       the maximum size of a string
+//	clamp       "1" reduces a larger integer to max; implied for wait_ms and limit
 //	enum        the values of a string, separated by commas
 //
 // Integers are unsigned. A pointer distinguishes an absent value from zero.
@@ -52,6 +53,7 @@ func schemaOf(t reflect.Type) *jsonschema.Schema {
 	if err != nil {
 		panic(err) // a bug in the tool's definition
 	}
+	s.AdditionalProperties = nil // google-genai cannot convert a boolean schema
 	if s.Properties == nil {
 		s.Properties = map[string]*jsonschema.Schema{}
 	}
@@ -68,8 +70,12 @@ func (p param) constrain(s *jsonschema.Schema) {
 	for _, value := range p.enum() {
 		s.Enum = append(s.Enum, value)
 	}
+	// Each optional parameter allows a value that means "absent"; see param.absent.
+	if len(s.Enum) > 0 && !p.required {
+		s.Enum = append(s.Enum, defaultChoice)
+	}
 	if s.Type == "integer" {
-		s.Minimum = new(float64(p.limit("min")))
+		s.Minimum = new(0.0)
 	}
 	if s.Items != nil && s.Items.Type == "object" {
 		s.Items = schemaOf(p.Type.Elem())

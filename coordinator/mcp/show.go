@@ -21,6 +21,7 @@ func executionResult(e *skerryv1.Execution) (*result, error) {
 		return nil, err
 	}
 	r, changes := &result{structured: b.json, text: []string{b.text}}, b.execution.GetChanges()
+	r.compact = func() string { return compactExecution(b.execution) }
 	for _, path := range append(append([]string{}, changes.GetCreated()...), changes.GetModified()...) {
 		if len(r.links) == linkedFiles {
 			break
@@ -40,19 +41,25 @@ func executionText(e *skerryv1.Execution) string {
 	if e.Problem != "" {
 		fmt.Fprintf(&out, "problem: %s\n", clipText(e.Problem, 1000))
 	}
-	fmt.Fprintf(&out, "runner %s, workspace %s", e.Runner, e.Workspace)
-	if e.Tier != "" {
-		fmt.Fprintf(&out, ", sandbox tier %s", e.Tier)
+	if e.Workspace != "" {
+		writePlacement(&out, e)
 	}
-	if d := ran(e.Times); d > 0 {
-		fmt.Fprintf(&out, ", ran %s", d)
-	}
-	out.WriteByte('\n')
 	writeOverlap(&out, e)
 	writeChanges(&out, e)
 	writeOutput(&out, "stdout", e.Stdout)
 	writeOutput(&out, "stderr", e.Stderr)
 	return out.String()
+}
+
+func writePlacement(out *strings.Builder, e *skerryv1.Execution) {
+	fmt.Fprintf(out, "runner %s, workspace %s", e.Runner, e.Workspace)
+	if e.Tier != "" {
+		fmt.Fprintf(out, ", sandbox tier %s", e.Tier)
+	}
+	if d := ran(e.Times); d > 0 {
+		fmt.Fprintf(out, ", ran %s", d)
+	}
+	out.WriteByte('\n')
 }
 
 func stateText(e *skerryv1.Execution) string {
@@ -188,7 +195,11 @@ func executionList(page *skerryv1.ListExecutionsResponse, state string) (*result
 	if len(out.UnreachableRunners) > 0 {
 		head += "partial list; unreachable runners: " + clipText(strings.Join(out.UnreachableRunners, ", "), 500) + "\n"
 	}
-	return message(out, head+rows.String())
+	r, err := message(out, head+rows.String())
+	if err == nil {
+		r.compact = func() string { return head + compactExecutions(out.Executions) }
+	}
+	return r, err
 }
 
 // summary is an execution without what can be long.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strings"
 	"sync"
 
 	"connectrpc.com/connect"
@@ -49,10 +50,15 @@ func typed[A any](run func(context.Context, Clients, A) (*result, error)) handle
 	schema := sync.OnceValue(func() *jsonschema.Schema { return schemaOf(reflect.TypeFor[A]()) })
 	return handler{params, schema, func(ctx context.Context, c Clients, raw json.RawMessage) (*result, error) {
 		var a A
-		if err := decode(raw, params(), reflect.ValueOf(&a).Elem()); err != nil {
+		notes, err := decode(raw, params(), reflect.ValueOf(&a).Elem())
+		if err != nil {
 			return nil, err
 		}
-		return run(ctx, c, a)
+		r, err := run(ctx, c, a)
+		if err == nil {
+			r.notes = notes
+		}
+		return r, err
 	}}
 }
 
@@ -83,6 +89,10 @@ type result struct {
 	structured json.RawMessage
 	text       []string
 	links      []*sdk.ResourceLink
+	media      []sdk.Content // images and audio
+	notes      []string      // about the arguments
+	// compact, if set, returns the first text block for Config.Compact.
+	compact func() string
 }
 
 // message makes a result of an API message.
@@ -104,26 +114,32 @@ func (t tool) declare() *sdk.Tool {
 
 // serve answers calls. Everything that goes wrong in one is the tool's
 // answer, so that the model sees it; a protocol error would hide it.
-func (t tool) serve(c Clients, redact *redactor, cancelled func() bool) sdk.ToolHandler {
+func (t tool) serve(c Clients, redact *redactor, cfg Config) sdk.ToolHandler {
 	return func(ctx context.Context, req *sdk.CallToolRequest) (out *sdk.CallToolResult, _ error) {
 		redact := redact.of(ctx)
 		defer func() {
 			if p := recover(); p != nil {
 				out = failure(t, problem.New(connect.CodeInternal, problem.Internal, "report this to an admin", "the tool failed because of a bug in Skerry"), redact)
 			}
+			if cfg.Compact {
+				out.StructuredContent = nil
+			}
 		}()
 		ctx, err := withProgress(ctx, req, redact)
 		if err != nil {
 			return failure(t, err, redact), nil
 		}
-		r, err := t.handler.run(context.WithValue(ctx, cancelledKey{}, cancelled), c, req.Params.Arguments)
+		r, err := t.handler.run(context.WithValue(ctx, cancelledKey{}, cfg.Cancelled), c, req.Params.Arguments)
 		if err != nil {
 			return failure(t, err, redact), nil
+		}
+		if cfg.Compact && r.compact != nil {
+			r.text[0] = r.compact()
 		}
 		if c.Outputs != nil && t.name != toolOutputName {
 			r.store(ctx, c.Outputs, redact)
 		}
-		if !knowsLinks(req.Session) {
+		if cfg.Compact || !knowsLinks(req.Session) {
 			r.links = nil
 		}
 		return success(r, redact), nil
@@ -131,13 +147,27 @@ func (t tool) serve(c Clients, redact *redactor, cancelled func() bool) sdk.Tool
 }
 
 func success(r *result, redact *redactor) *sdk.CallToolResult {
+	if len(r.notes) > 0 {
+		notes, _ := json.Marshal(r.notes)
+		r.structured = fmt.Appendf(nil, `{"notes":%s%s`, notes, moreMembers(r.structured))
+		r.text[0] = "note: " + strings.Join(r.notes, "; ") + "\n" + r.text[0]
+	}
 	out := &sdk.CallToolResult{StructuredContent: json.RawMessage(redact.text(string(r.structured)))}
 	for _, t := range r.text {
 		out.Content = append(out.Content, &sdk.TextContent{Text: redact.text(t)})
 	}
+	out.Content = append(out.Content, r.media...)
 	for _, l := range r.links {
 		l.URI, l.Name = redact.text(l.URI), redact.text(l.Name)
 		out.Content = append(out.Content, l)
 	}
 	return out
+}
+
+// moreMembers returns a JSON object as the continuation of another.
+func moreMembers(object json.RawMessage) string {
+	if string(object) == "{}" {
+		return "}"
+	}
+	return "," + string(object[1:])
 }

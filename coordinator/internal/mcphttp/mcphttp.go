@@ -3,11 +3,13 @@ package mcphttp
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -64,6 +66,10 @@ func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
 	turns, large := newMCPTurns(), newMCPTurns()
 	deliveries := newMCPDeliveries(a.Seen)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := compact(r); err != nil {
+			http.Error(w, "compact: use 1 or 0", http.StatusBadRequest)
+			return
+		}
 		// Who sends slowly waits without a turn.
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
@@ -96,6 +102,12 @@ func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
 	})
 }
 
+// compact reports whether the URL asks for compact results.
+func compact(r *http.Request) (bool, error) {
+	query := r.URL.Query()
+	return strconv.ParseBool(cmp.Or(query.Get("compact"), strconv.FormatBool(query.Has("compact"))))
+}
+
 // mcpServers has one server for each choice of tools, of which there are few.
 type mcpServers struct {
 	c       *Adapter
@@ -119,7 +131,8 @@ func (s *mcpServers) choose(r *http.Request) *sdk.Server {
 	if r.Header.Get("Mcp-Protocol-Version") >= statelessSince {
 		cfg.Subscriptions = mcp.SubscribedElsewhere
 	}
-	key := fmt.Sprint(offered, cfg.Subscriptions)
+	cfg.Compact, _ = compact(r) // checked in ServeMCP
+	key := fmt.Sprint(offered, cfg.Subscriptions, cfg.Compact)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.known[key] == nil {

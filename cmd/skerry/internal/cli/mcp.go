@@ -21,26 +21,28 @@ import (
 )
 
 func mcpCommand(a *app) *cobra.Command {
+	var compact bool
 	cmd := &cobra.Command{
 		Use: "mcp", Short: "Serve the Model Context Protocol (MCP) on standard input and output", Args: cobra.NoArgs,
 		Long: "Serve the agent's tools to an MCP client that starts this command; see docs/mcp.md.\n" +
 			"The endpoint and token are found as for any other command. Executions continue after the client exits.",
 		Example: "  skerry mcp\n  SKERRY_ENDPOINT=https://skerry.example:7420 SKERRY_TOKEN=... skerry mcp",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return serveMCP(cmd.Context(), a)
+			return serveMCP(cmd.Context(), a, compact)
 		},
 	}
+	cmd.PersistentFlags().BoolVar(&compact, "compact", false, "return short results for models, without the structured form and links")
 	cmd.AddCommand(&cobra.Command{
 		Use: "call TOOL [JSON]", Short: "Call one MCP tool and print its result", Args: cobra.RangeArgs(1, 2),
 		Example: `  skerry mcp call grep_files '{"pattern": "TODO"}'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return callTool(cmd.Context(), a, args[0], json.RawMessage(append(args, "{}")[1]))
+			return callTool(cmd.Context(), a, compact && !a.json, args[0], json.RawMessage(append(args, "{}")[1]))
 		},
 	})
 	return cmd
 }
 
-func mcpServer(ctx context.Context, a *app) (*sdk.Server, error) {
+func mcpServer(ctx context.Context, a *app, compact bool) (*sdk.Server, error) {
 	saved, err := client.LoadConfig(a.config)
 	if err != nil {
 		return nil, err
@@ -53,16 +55,16 @@ func mcpServer(ctx context.Context, a *app) (*sdk.Server, error) {
 	offered := offeredTools(ctx, c)
 	return mcp.NewServer(mcp.Clients{Starter: c.Executions, Executions: c.Executions, Files: c.Files, Timers: c.Timers, Transfers: c.Transfers, Environments: c.Environments, NPU: c.NPU, Outputs: c.Outputs, Artifacts: c.Artifacts,
 		API: c, Inbox: followedInbox{c.Inbox}},
-		mcp.Config{Version: a.Version, Secrets: []string{saved.Token}, Logger: logger, Offers: offered, Subscriptions: mcp.Subscribed,
+		mcp.Config{Version: a.Version, Compact: compact, Secrets: []string{saved.Token}, Logger: logger, Offers: offered, Subscriptions: mcp.Subscribed,
 			Cancelled: func() bool { return ctx.Err() == nil }}), nil
 }
 
 // callTool makes every tool available to people, including those without a command.
-func callTool(ctx context.Context, a *app, name string, arguments json.RawMessage) error {
+func callTool(ctx context.Context, a *app, compact bool, name string, arguments json.RawMessage) error {
 	if !json.Valid(arguments) {
 		return errors.New(`the arguments are not valid JSON; pass an object such as '{"path": "a.txt"}'`)
 	}
-	server, err := mcpServer(ctx, a)
+	server, err := mcpServer(ctx, a, compact)
 	if err != nil {
 		return err
 	}
@@ -96,8 +98,8 @@ func callTool(ctx context.Context, a *app, name string, arguments json.RawMessag
 
 // serveMCP ends with the input, or at once with ctx: nothing is lost, since
 // what runs does not depend on this program.
-func serveMCP(ctx context.Context, a *app) error {
-	server, err := mcpServer(ctx, a)
+func serveMCP(ctx context.Context, a *app, compact bool) error {
+	server, err := mcpServer(ctx, a, compact)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,119 @@
+package mcp
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"skerry.internal/proto/problem"
+)
+
+// defaultChoice is the value of an optional enum that means "absent", for models that
+// must fill every parameter.
+const defaultChoice = "default"
+
+// foldName makes script_path and scriptPath equal.
+func foldName(name string) string {
+	return strings.ToLower(strings.ReplaceAll(strings.ReplaceAll(name, "_", ""), "-", ""))
+}
+
+// arguments returns the given values by parameter name, in their canonical form and
+// without those that mean "absent".
+func arguments(given map[string]json.RawMessage, params []param) (map[string]json.RawMessage, error) {
+	values := map[string]json.RawMessage{}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		folded := foldName(name)
+		i := slices.IndexFunc(params, func(p param) bool { return foldName(p.name) == folded })
+		if i < 0 {
+			if len(name) > 64 {
+				name = strings.ToValidUTF8(name[:64], "") + "..."
+			}
+			return nil, problem.Invalid(name, "remove it; this tool takes "+cmp.Or(paramNames(params), "no parameters"), "unknown parameter")
+		}
+		p := params[i]
+		value := p.canonical(given[name])
+		if p.absent(value) {
+			continue
+		}
+		if other := values[p.name]; other != nil && !bytes.Equal(other, value) {
+			return nil, problem.Invalid(p.name, "send it once", "is given under two spellings with different values")
+		}
+		values[p.name] = value
+	}
+	return values, nil
+}
+
+func (p param) kind() reflect.Kind {
+	if p.Type.Kind() == reflect.Pointer {
+		return p.Type.Elem().Kind()
+	}
+	return p.Type.Kind()
+}
+
+// canonical rewrites the unambiguous forms of a value. It returns others unchanged.
+func (p param) canonical(raw json.RawMessage) json.RawMessage {
+	switch word := func() string { return strings.ToLower(string(bytes.Trim(raw, `"`))) }; p.kind() {
+	case reflect.Bool:
+		if w := word(); w == "true" || w == "1" || w == "false" || w == "0" {
+			return strconv.AppendBool(nil, w == "true" || w == "1")
+		}
+	case reflect.String:
+		if enum := p.enum(); len(enum) > 0 && slices.Contains(append(enum, defaultChoice), word()) {
+			return bytes.ToLower(raw)
+		}
+	case reflect.Slice:
+		return canonicalList(raw)
+	}
+	return raw
+}
+
+// canonicalList accepts a list encoded in a string, a single object or word, and
+// integers as items. Text with spaces or commas could be one item or several, and a
+// fraction may have lost digits (3.10).
+func canonicalList(raw json.RawMessage) json.RawMessage {
+	var text string
+	var items []json.RawMessage
+	switch quoted := raw[0] == '"' && json.Unmarshal(raw, &text) == nil; {
+	case quoted && strings.HasPrefix(text, "["):
+		if !validUnicode([]byte(text)) || json.Unmarshal([]byte(text), &items) != nil {
+			return raw
+		}
+	case raw[0] == '{', text != "" && !strings.ContainsAny(text, " ,\t\r\n"):
+		items = []json.RawMessage{raw}
+	case json.Unmarshal(raw, &items) != nil:
+		return raw
+	}
+	for i, item := range items {
+		if _, err := strconv.ParseInt(string(item), 10, 64); err == nil {
+			items[i] = fmt.Appendf(nil, "%q", item)
+		}
+	}
+	list, _ := json.Marshal(items) // they were parsed above
+	return list
+}
+
+// absent reports whether a canonical value only fills the parameter's place.
+func (p param) absent(raw json.RawMessage) bool {
+	switch string(raw) {
+	case "null":
+		return true
+	case `""`, "[]":
+		return !p.required
+	case "0", "0.0", `"0"`:
+		return !p.required && p.limit("min") > 0
+	case `"` + defaultChoice + `"`:
+		return !p.required && len(p.enum()) > 0
+	}
+	return false
+}
+
+// clamps reports whether too large a value means the maximum, as for waits and pages.
+func (p param) clamps() bool {
+	return p.limit("max") > 0 && (p.name == "wait_ms" || p.name == "limit" || p.Tag.Get("clamp") != "")
+}

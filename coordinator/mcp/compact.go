@@ -1,0 +1,45 @@
+package mcp
+
+import (
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// compactListBytes limits the rows of a compact execution list.
+const compactListBytes = 4400
+
+// compactExecution omits the placement, and the snapshot and changes if they are
+// unremarkable.
+func compactExecution(e *skerryv1.Execution) string {
+	e = proto.CloneOf(e)
+	e.Workspace = ""
+	if s := e.Snapshot; s.GetSkippedCount() == 0 && s.GetUnstableCount() == 0 {
+		e.Snapshot = nil
+	}
+	if proto.Size(e.Changes) == 0 {
+		e.Changes = nil
+	}
+	return executionText(e)
+}
+
+// compactExecutions has one line for each execution. Commands share the space that
+// is left.
+func compactExecutions(all []*skerryv1.Execution) string {
+	return rows(all, func(e *skerryv1.Execution) string {
+		row := e.Id + " " + e.State
+		if v := e.GetVerdict(); v.GetExitCode() != 0 {
+			row += fmt.Sprint(" exit ", v.GetExitCode())
+		} else if e.State == skerryv1.StateFailed {
+			row += " " + v.GetKind()
+		}
+		command := asked(e.Command)
+		if free := max(compactListBytes/len(all)-len(row)-6, 0); len(command) > free {
+			command = strings.ToValidUTF8(command[:free], "") + "..."
+		}
+		return row + "  " + command + "\n"
+	})
+}
