@@ -38,9 +38,15 @@ func (d *dev) mcp(t *testing.T, env ...string) mcpSession {
 // mcpHTTP is a client of the coordinator's own endpoint.
 func (d *dev) mcpHTTP(t *testing.T, token string) mcpSession {
 	t.Helper()
+	return d.mcpAt(t, token, "")
+}
+
+// mcpAt is mcpHTTP with a query, such as "?compact=1".
+func (d *dev) mcpAt(t *testing.T, token, query string) mcpSession {
+	t.Helper()
 	transport := bearerTransport{&http.Transport{}, token}
 	s, err := sdk.NewClient(&sdk.Implementation{Name: "e2e", Version: "1"}, nil).Connect(t.Context(),
-		&sdk.StreamableClientTransport{Endpoint: d.ready.Endpoint + "/mcp", HTTPClient: &http.Client{Transport: transport}}, nil)
+		&sdk.StreamableClientTransport{Endpoint: d.ready.Endpoint + "/mcp" + query, HTTPClient: &http.Client{Transport: transport}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,7 @@ func TestTimerTools(t *testing.T) {
 	if p := s.call("timer_create", `{"at":"tomorrow","message":"m"}`).problem(t); p.Field != "after_ms" || !strings.Contains(p.Remedy, "after_ms") {
 		t.Errorf("problem %+v", p)
 	}
-	if p := s.call("timer_create", `{"after_ms":0,"message":"m"}`).problem(t); p.Field != "after_ms" {
+	if p := s.call("timer_create", `{"after_ms":-1,"message":"m"}`).problem(t); p.Field != "after_ms" {
 		t.Errorf("problem %+v", p)
 	}
 	if p := s.call("timer_create", `{"after_ms":1,"message":"`+strings.Repeat("m", 4001)+`"}`).problem(t); p.Reason != problem.LimitExceeded || p.Field != "message" {
