@@ -36,7 +36,9 @@ type ListFilesRequest struct {
 	// Snapshot digest; empty: the head.
 	Snapshot string `protobuf:"bytes,7,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Read the files as they are now, not the last commit. Unset uses the agent's default.
-	Live          *bool `protobuf:"varint,8,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	Live *bool `protobuf:"varint,8,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	// Leave out files that .gitignore rules exclude.
+	SkipIgnored   *bool `protobuf:"varint,9,opt,name=skip_ignored,json=skipIgnored,proto3,oneof" json:"skip_ignored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -123,6 +125,13 @@ func (x *ListFilesRequest) GetSnapshot() string {
 func (x *ListFilesRequest) GetLive() bool {
 	if x != nil && x.Live != nil {
 		return *x.Live
+	}
+	return false
+}
+
+func (x *ListFilesRequest) GetSkipIgnored() bool {
+	if x != nil && x.SkipIgnored != nil {
+		return *x.SkipIgnored
 	}
 	return false
 }
@@ -312,7 +321,12 @@ type ReadFileRequest struct {
 	Limit    uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	Snapshot string `protobuf:"bytes,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Read the files as they are now, not the last commit. Unset uses the agent's default.
-	Live          *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	Live *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	// Encoding of the file, such as "gb18030". Empty: detect it.
+	Encoding string `protobuf:"bytes,7,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	// Return an image or audio file in media, and downscale a large image.
+	// path may then be the media://sha256-... handle of a file in the snapshot.
+	Media         bool `protobuf:"varint,8,opt,name=media,proto3" json:"media,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +403,20 @@ func (x *ReadFileRequest) GetLive() bool {
 	return false
 }
 
+func (x *ReadFileRequest) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
+func (x *ReadFileRequest) GetMedia() bool {
+	if x != nil {
+		return x.Media
+	}
+	return false
+}
+
 type ReadFileResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	File   *FileInfo              `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
@@ -404,8 +432,16 @@ type ReadFileResponse struct {
 	Snapshot     string `protobuf:"bytes,9,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Executions whose changes this committed read may lack. Set live to see them.
 	RunningExecutions []string `protobuf:"bytes,10,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Encoding from which text was decoded. Empty for a binary file.
+	Encoding string `protobuf:"bytes,11,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	// The content also fits other encodings.
+	EncodingGuessed bool `protobuf:"varint,12,opt,name=encoding_guessed,json=encodingGuessed,proto3" json:"encoding_guessed,omitempty"`
+	// "crlf" or "cr" if the file has such line endings. text has LF in their place.
+	LineEnding string `protobuf:"bytes,13,opt,name=line_ending,json=lineEnding,proto3" json:"line_ending,omitempty"`
+	// Set if the request asked for it.
+	Media         *Media `protobuf:"bytes,14,opt,name=media,proto3" json:"media,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadFileResponse) Reset() {
@@ -508,6 +544,123 @@ func (x *ReadFileResponse) GetRunningExecutions() []string {
 	return nil
 }
 
+func (x *ReadFileResponse) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
+func (x *ReadFileResponse) GetEncodingGuessed() bool {
+	if x != nil {
+		return x.EncodingGuessed
+	}
+	return false
+}
+
+func (x *ReadFileResponse) GetLineEnding() string {
+	if x != nil {
+		return x.LineEnding
+	}
+	return ""
+}
+
+func (x *ReadFileResponse) GetMedia() *Media {
+	if x != nil {
+		return x.Media
+	}
+	return nil
+}
+
+// Media is an image or audio clip of a size that a model accepts.
+type Media struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 256 KiB.
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// Type of data, which may differ from the file's.
+	MediaType string `protobuf:"bytes,2,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
+	// Size of the image in data, in pixels.
+	Width  uint32 `protobuf:"varint,3,opt,name=width,proto3" json:"width,omitempty"`
+	Height uint32 `protobuf:"varint,4,opt,name=height,proto3" json:"height,omitempty"`
+	// Size of the image in the file.
+	OriginalWidth  uint32 `protobuf:"varint,5,opt,name=original_width,json=originalWidth,proto3" json:"original_width,omitempty"`
+	OriginalHeight uint32 `protobuf:"varint,6,opt,name=original_height,json=originalHeight,proto3" json:"original_height,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Media) Reset() {
+	*x = Media{}
+	mi := &file_skerry_v1_file_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Media) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Media) ProtoMessage() {}
+
+func (x *Media) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_file_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Media.ProtoReflect.Descriptor instead.
+func (*Media) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Media) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *Media) GetMediaType() string {
+	if x != nil {
+		return x.MediaType
+	}
+	return ""
+}
+
+func (x *Media) GetWidth() uint32 {
+	if x != nil {
+		return x.Width
+	}
+	return 0
+}
+
+func (x *Media) GetHeight() uint32 {
+	if x != nil {
+		return x.Height
+	}
+	return 0
+}
+
+func (x *Media) GetOriginalWidth() uint32 {
+	if x != nil {
+		return x.OriginalWidth
+	}
+	return 0
+}
+
+func (x *Media) GetOriginalHeight() uint32 {
+	if x != nil {
+		return x.OriginalHeight
+	}
+	return 0
+}
+
 type WriteFileRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
@@ -522,14 +675,17 @@ type WriteFileRequest struct {
 	// Permission bits of a new file; 0: 0644.
 	Mode uint32 `protobuf:"varint,6,opt,name=mode,proto3" json:"mode,omitempty"`
 	// Do not wait for running executions. Unset uses the agent's default.
-	Concurrent    *bool `protobuf:"varint,7,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
+	Concurrent *bool `protobuf:"varint,7,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
+	// Encoding in which to store text. Empty: that of the file when appending, otherwise
+	// UTF-8. Appended text also takes the file's line endings. data is never converted.
+	Encoding      string `protobuf:"bytes,8,opt,name=encoding,proto3" json:"encoding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[5]
+	mi := &file_skerry_v1_file_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -541,7 +697,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[5]
+	mi := &file_skerry_v1_file_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -554,7 +710,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *WriteFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -617,6 +773,13 @@ func (x *WriteFileRequest) GetConcurrent() bool {
 	return false
 }
 
+func (x *WriteFileRequest) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
 type isWriteFileRequest_Content interface {
 	isWriteFileRequest_Content()
 }
@@ -644,7 +807,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[6]
+	mi := &file_skerry_v1_file_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +819,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[6]
+	mi := &file_skerry_v1_file_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +832,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WriteFileResponse) GetBytesWritten() uint64 {
@@ -706,7 +869,7 @@ type UploadFileRequest struct {
 
 func (x *UploadFileRequest) Reset() {
 	*x = UploadFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[7]
+	mi := &file_skerry_v1_file_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +881,7 @@ func (x *UploadFileRequest) String() string {
 func (*UploadFileRequest) ProtoMessage() {}
 
 func (x *UploadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[7]
+	mi := &file_skerry_v1_file_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +894,7 @@ func (x *UploadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UploadFileRequest) GetPart() isUploadFileRequest_Part {
@@ -796,7 +959,7 @@ type UploadHeader struct {
 
 func (x *UploadHeader) Reset() {
 	*x = UploadHeader{}
-	mi := &file_skerry_v1_file_proto_msgTypes[8]
+	mi := &file_skerry_v1_file_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -808,7 +971,7 @@ func (x *UploadHeader) String() string {
 func (*UploadHeader) ProtoMessage() {}
 
 func (x *UploadHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[8]
+	mi := &file_skerry_v1_file_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -821,7 +984,7 @@ func (x *UploadHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadHeader.ProtoReflect.Descriptor instead.
 func (*UploadHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UploadHeader) GetWorkspace() *WorkspaceSelector {
@@ -887,7 +1050,7 @@ type UploadFileResponse struct {
 
 func (x *UploadFileResponse) Reset() {
 	*x = UploadFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[9]
+	mi := &file_skerry_v1_file_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -899,7 +1062,7 @@ func (x *UploadFileResponse) String() string {
 func (*UploadFileResponse) ProtoMessage() {}
 
 func (x *UploadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[9]
+	mi := &file_skerry_v1_file_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -912,7 +1075,7 @@ func (x *UploadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UploadFileResponse) GetBytesWritten() uint64 {
@@ -960,7 +1123,7 @@ type ArchiveSummary struct {
 
 func (x *ArchiveSummary) Reset() {
 	*x = ArchiveSummary{}
-	mi := &file_skerry_v1_file_proto_msgTypes[10]
+	mi := &file_skerry_v1_file_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1135,7 @@ func (x *ArchiveSummary) String() string {
 func (*ArchiveSummary) ProtoMessage() {}
 
 func (x *ArchiveSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[10]
+	mi := &file_skerry_v1_file_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1148,7 @@ func (x *ArchiveSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveSummary.ProtoReflect.Descriptor instead.
 func (*ArchiveSummary) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ArchiveSummary) GetEntries() uint64 {
@@ -1033,7 +1196,7 @@ type DownloadFileRequest struct {
 
 func (x *DownloadFileRequest) Reset() {
 	*x = DownloadFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[11]
+	mi := &file_skerry_v1_file_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1045,7 +1208,7 @@ func (x *DownloadFileRequest) String() string {
 func (*DownloadFileRequest) ProtoMessage() {}
 
 func (x *DownloadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[11]
+	mi := &file_skerry_v1_file_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1058,7 +1221,7 @@ func (x *DownloadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DownloadFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1120,7 +1283,7 @@ type DownloadFileResponse struct {
 
 func (x *DownloadFileResponse) Reset() {
 	*x = DownloadFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[12]
+	mi := &file_skerry_v1_file_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1295,7 @@ func (x *DownloadFileResponse) String() string {
 func (*DownloadFileResponse) ProtoMessage() {}
 
 func (x *DownloadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[12]
+	mi := &file_skerry_v1_file_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1308,7 @@ func (x *DownloadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DownloadFileResponse) GetPart() isDownloadFileResponse_Part {
@@ -1217,7 +1380,7 @@ type DeleteFileRequest struct {
 
 func (x *DeleteFileRequest) Reset() {
 	*x = DeleteFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	mi := &file_skerry_v1_file_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1392,7 @@ func (x *DeleteFileRequest) String() string {
 func (*DeleteFileRequest) ProtoMessage() {}
 
 func (x *DeleteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	mi := &file_skerry_v1_file_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1405,7 @@ func (x *DeleteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFileRequest.ProtoReflect.Descriptor instead.
 func (*DeleteFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1284,7 +1447,7 @@ type DeleteFileResponse struct {
 
 func (x *DeleteFileResponse) Reset() {
 	*x = DeleteFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	mi := &file_skerry_v1_file_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1459,7 @@ func (x *DeleteFileResponse) String() string {
 func (*DeleteFileResponse) ProtoMessage() {}
 
 func (x *DeleteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	mi := &file_skerry_v1_file_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1472,7 @@ func (x *DeleteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFileResponse.ProtoReflect.Descriptor instead.
 func (*DeleteFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteFileResponse) GetSnapshot() *Snapshot {
@@ -1339,7 +1502,7 @@ type FileHistoryRequest struct {
 
 func (x *FileHistoryRequest) Reset() {
 	*x = FileHistoryRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[15]
+	mi := &file_skerry_v1_file_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1351,7 +1514,7 @@ func (x *FileHistoryRequest) String() string {
 func (*FileHistoryRequest) ProtoMessage() {}
 
 func (x *FileHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[15]
+	mi := &file_skerry_v1_file_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1364,7 +1527,7 @@ func (x *FileHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileHistoryRequest.ProtoReflect.Descriptor instead.
 func (*FileHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FileHistoryRequest) GetWorkspace() *WorkspaceSelector {
@@ -1407,7 +1570,7 @@ type FileHistoryResponse struct {
 
 func (x *FileHistoryResponse) Reset() {
 	*x = FileHistoryResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[16]
+	mi := &file_skerry_v1_file_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1419,7 +1582,7 @@ func (x *FileHistoryResponse) String() string {
 func (*FileHistoryResponse) ProtoMessage() {}
 
 func (x *FileHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[16]
+	mi := &file_skerry_v1_file_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1432,7 +1595,7 @@ func (x *FileHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileHistoryResponse.ProtoReflect.Descriptor instead.
 func (*FileHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FileHistoryResponse) GetRevisions() []*FileRevision {
@@ -1466,7 +1629,7 @@ type FileRevision struct {
 
 func (x *FileRevision) Reset() {
 	*x = FileRevision{}
-	mi := &file_skerry_v1_file_proto_msgTypes[17]
+	mi := &file_skerry_v1_file_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1478,7 +1641,7 @@ func (x *FileRevision) String() string {
 func (*FileRevision) ProtoMessage() {}
 
 func (x *FileRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[17]
+	mi := &file_skerry_v1_file_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1491,7 +1654,7 @@ func (x *FileRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileRevision.ProtoReflect.Descriptor instead.
 func (*FileRevision) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FileRevision) GetChange() string {
@@ -1526,19 +1689,21 @@ type EditFileRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// Text to replace, byte for byte. It must be there, and once unless replace_all is set.
+	// Text to replace. It must occur once, unless replace_all is set. LF matches any line ending.
 	OldString  string `protobuf:"bytes,3,opt,name=old_string,json=oldString,proto3" json:"old_string,omitempty"`
 	NewString  string `protobuf:"bytes,4,opt,name=new_string,json=newString,proto3" json:"new_string,omitempty"`
 	ReplaceAll bool   `protobuf:"varint,5,opt,name=replace_all,json=replaceAll,proto3" json:"replace_all,omitempty"`
 	// Do not wait for running executions. Unset uses the agent's default.
-	Concurrent    *bool `protobuf:"varint,6,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
+	Concurrent *bool `protobuf:"varint,6,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
+	// Encoding of the file, such as "gb18030". Empty: detect it.
+	Encoding      string `protobuf:"bytes,7,opt,name=encoding,proto3" json:"encoding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EditFileRequest) Reset() {
 	*x = EditFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[18]
+	mi := &file_skerry_v1_file_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1715,7 @@ func (x *EditFileRequest) String() string {
 func (*EditFileRequest) ProtoMessage() {}
 
 func (x *EditFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[18]
+	mi := &file_skerry_v1_file_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1728,7 @@ func (x *EditFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditFileRequest.ProtoReflect.Descriptor instead.
 func (*EditFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EditFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1608,6 +1773,13 @@ func (x *EditFileRequest) GetConcurrent() bool {
 	return false
 }
 
+func (x *EditFileRequest) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
 type EditFileResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Replacements  uint32                 `protobuf:"varint,1,opt,name=replacements,proto3" json:"replacements,omitempty"`
@@ -1619,7 +1791,7 @@ type EditFileResponse struct {
 
 func (x *EditFileResponse) Reset() {
 	*x = EditFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[19]
+	mi := &file_skerry_v1_file_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1631,7 +1803,7 @@ func (x *EditFileResponse) String() string {
 func (*EditFileResponse) ProtoMessage() {}
 
 func (x *EditFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[19]
+	mi := &file_skerry_v1_file_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1644,7 +1816,7 @@ func (x *EditFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditFileResponse.ProtoReflect.Descriptor instead.
 func (*EditFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EditFileResponse) GetReplacements() uint32 {
@@ -1687,14 +1859,18 @@ type GrepFilesRequest struct {
 	// Snapshot digest; empty: the head.
 	Snapshot string `protobuf:"bytes,9,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Read the files as they are now, not the last commit. Unset uses the agent's default.
-	Live          *bool `protobuf:"varint,10,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	Live *bool `protobuf:"varint,10,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	// Leave out files that .gitignore rules exclude.
+	SkipIgnored *bool `protobuf:"varint,11,opt,name=skip_ignored,json=skipIgnored,proto3,oneof" json:"skip_ignored,omitempty"`
+	// Encoding of the files that are not UTF-8. Empty: detect it.
+	Encoding      string `protobuf:"bytes,12,opt,name=encoding,proto3" json:"encoding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GrepFilesRequest) Reset() {
 	*x = GrepFilesRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[20]
+	mi := &file_skerry_v1_file_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1706,7 +1882,7 @@ func (x *GrepFilesRequest) String() string {
 func (*GrepFilesRequest) ProtoMessage() {}
 
 func (x *GrepFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[20]
+	mi := &file_skerry_v1_file_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1719,7 +1895,7 @@ func (x *GrepFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepFilesRequest.ProtoReflect.Descriptor instead.
 func (*GrepFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GrepFilesRequest) GetWorkspace() *WorkspaceSelector {
@@ -1792,6 +1968,20 @@ func (x *GrepFilesRequest) GetLive() bool {
 	return false
 }
 
+func (x *GrepFilesRequest) GetSkipIgnored() bool {
+	if x != nil && x.SkipIgnored != nil {
+		return *x.SkipIgnored
+	}
+	return false
+}
+
+func (x *GrepFilesRequest) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
 type GrepFilesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In order of path and line.
@@ -1810,7 +2000,7 @@ type GrepFilesResponse struct {
 
 func (x *GrepFilesResponse) Reset() {
 	*x = GrepFilesResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[21]
+	mi := &file_skerry_v1_file_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +2012,7 @@ func (x *GrepFilesResponse) String() string {
 func (*GrepFilesResponse) ProtoMessage() {}
 
 func (x *GrepFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[21]
+	mi := &file_skerry_v1_file_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +2025,7 @@ func (x *GrepFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepFilesResponse.ProtoReflect.Descriptor instead.
 func (*GrepFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GrepFilesResponse) GetMatches() []*GrepMatch {
@@ -1898,7 +2088,7 @@ type GrepMatch struct {
 
 func (x *GrepMatch) Reset() {
 	*x = GrepMatch{}
-	mi := &file_skerry_v1_file_proto_msgTypes[22]
+	mi := &file_skerry_v1_file_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1910,7 +2100,7 @@ func (x *GrepMatch) String() string {
 func (*GrepMatch) ProtoMessage() {}
 
 func (x *GrepMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[22]
+	mi := &file_skerry_v1_file_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1923,7 +2113,7 @@ func (x *GrepMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepMatch.ProtoReflect.Descriptor instead.
 func (*GrepMatch) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GrepMatch) GetPath() string {
@@ -1973,14 +2163,16 @@ type GlobFilesRequest struct {
 	// Snapshot digest; empty: the head.
 	Snapshot string `protobuf:"bytes,5,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Read the files as they are now, not the last commit. Unset uses the agent's default.
-	Live          *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	Live *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	// Leave out files that .gitignore rules exclude.
+	SkipIgnored   *bool `protobuf:"varint,7,opt,name=skip_ignored,json=skipIgnored,proto3,oneof" json:"skip_ignored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GlobFilesRequest) Reset() {
 	*x = GlobFilesRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[23]
+	mi := &file_skerry_v1_file_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2184,7 @@ func (x *GlobFilesRequest) String() string {
 func (*GlobFilesRequest) ProtoMessage() {}
 
 func (x *GlobFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[23]
+	mi := &file_skerry_v1_file_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2197,7 @@ func (x *GlobFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobFilesRequest.ProtoReflect.Descriptor instead.
 func (*GlobFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GlobFilesRequest) GetWorkspace() *WorkspaceSelector {
@@ -2050,6 +2242,13 @@ func (x *GlobFilesRequest) GetLive() bool {
 	return false
 }
 
+func (x *GlobFilesRequest) GetSkipIgnored() bool {
+	if x != nil && x.SkipIgnored != nil {
+		return *x.SkipIgnored
+	}
+	return false
+}
+
 type GlobFilesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Files and symlinks, newest first; of the same time in order of path.
@@ -2065,7 +2264,7 @@ type GlobFilesResponse struct {
 
 func (x *GlobFilesResponse) Reset() {
 	*x = GlobFilesResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[24]
+	mi := &file_skerry_v1_file_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2276,7 @@ func (x *GlobFilesResponse) String() string {
 func (*GlobFilesResponse) ProtoMessage() {}
 
 func (x *GlobFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[24]
+	mi := &file_skerry_v1_file_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2289,7 @@ func (x *GlobFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobFilesResponse.ProtoReflect.Descriptor instead.
 func (*GlobFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GlobFilesResponse) GetFiles() []*FileInfo {
@@ -2134,7 +2333,7 @@ type GetFileProvenanceRequest struct {
 
 func (x *GetFileProvenanceRequest) Reset() {
 	*x = GetFileProvenanceRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[25]
+	mi := &file_skerry_v1_file_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2345,7 @@ func (x *GetFileProvenanceRequest) String() string {
 func (*GetFileProvenanceRequest) ProtoMessage() {}
 
 func (x *GetFileProvenanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[25]
+	mi := &file_skerry_v1_file_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2358,7 @@ func (x *GetFileProvenanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFileProvenanceRequest.ProtoReflect.Descriptor instead.
 func (*GetFileProvenanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetFileProvenanceRequest) GetWorkspace() *WorkspaceSelector {
@@ -2207,7 +2406,7 @@ type GetFileProvenanceResponse struct {
 
 func (x *GetFileProvenanceResponse) Reset() {
 	*x = GetFileProvenanceResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[26]
+	mi := &file_skerry_v1_file_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2418,7 @@ func (x *GetFileProvenanceResponse) String() string {
 func (*GetFileProvenanceResponse) ProtoMessage() {}
 
 func (x *GetFileProvenanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[26]
+	mi := &file_skerry_v1_file_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2431,7 @@ func (x *GetFileProvenanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFileProvenanceResponse.ProtoReflect.Descriptor instead.
 func (*GetFileProvenanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetFileProvenanceResponse) GetFile() *FileInfo {
@@ -2284,7 +2483,7 @@ type FileOrigin struct {
 
 func (x *FileOrigin) Reset() {
 	*x = FileOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[27]
+	mi := &file_skerry_v1_file_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2495,7 @@ func (x *FileOrigin) String() string {
 func (*FileOrigin) ProtoMessage() {}
 
 func (x *FileOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[27]
+	mi := &file_skerry_v1_file_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2508,7 @@ func (x *FileOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileOrigin.ProtoReflect.Descriptor instead.
 func (*FileOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FileOrigin) GetRevision() *FileRevision {
@@ -2367,7 +2566,7 @@ type ExecutionOrigin struct {
 
 func (x *ExecutionOrigin) Reset() {
 	*x = ExecutionOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[28]
+	mi := &file_skerry_v1_file_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2578,7 @@ func (x *ExecutionOrigin) String() string {
 func (*ExecutionOrigin) ProtoMessage() {}
 
 func (x *ExecutionOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[28]
+	mi := &file_skerry_v1_file_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2591,7 @@ func (x *ExecutionOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionOrigin.ProtoReflect.Descriptor instead.
 func (*ExecutionOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ExecutionOrigin) GetExecutionId() string {
@@ -2445,7 +2644,7 @@ type TransferOrigin struct {
 
 func (x *TransferOrigin) Reset() {
 	*x = TransferOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[29]
+	mi := &file_skerry_v1_file_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2457,7 +2656,7 @@ func (x *TransferOrigin) String() string {
 func (*TransferOrigin) ProtoMessage() {}
 
 func (x *TransferOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[29]
+	mi := &file_skerry_v1_file_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2470,7 +2669,7 @@ func (x *TransferOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferOrigin.ProtoReflect.Descriptor instead.
 func (*TransferOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TransferOrigin) GetTransferId() string {
@@ -2512,7 +2711,7 @@ var File_skerry_v1_file_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x87\x02\n" +
+	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xc0\x02\n" +
 	"\x10ListFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -2522,8 +2721,10 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x1a\n" +
 	"\bsnapshot\x18\a \x01(\tR\bsnapshot\x12\x17\n" +
-	"\x04live\x18\b \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
-	"\x05_live\"\xb1\x01\n" +
+	"\x04live\x18\b \x01(\bH\x00R\x04live\x88\x01\x01\x12&\n" +
+	"\fskip_ignored\x18\t \x01(\bH\x01R\vskipIgnored\x88\x01\x01B\a\n" +
+	"\x05_liveB\x0f\n" +
+	"\r_skip_ignored\"\xb1\x01\n" +
 	"\x11ListFilesResponse\x12)\n" +
 	"\x05files\x18\x01 \x03(\v2\x13.skerry.v1.FileInfoR\x05files\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1a\n" +
@@ -2537,15 +2738,17 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04mode\x18\x05 \x01(\rR\x04mode\x12%\n" +
 	"\x0esymlink_target\x18\x06 \x01(\tR\rsymlinkTarget\x12\x16\n" +
 	"\x06digest\x18\a \x01(\tR\x06digest\x12\x19\n" +
-	"\braw_path\x18\b \x01(\fR\arawPath\"\xcd\x01\n" +
+	"\braw_path\x18\b \x01(\fR\arawPath\"\xff\x01\n" +
 	"\x0fReadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1a\n" +
 	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x17\n" +
-	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
-	"\x05_live\"\xc5\x02\n" +
+	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01\x12\x1a\n" +
+	"\bencoding\x18\a \x01(\tR\bencoding\x12\x14\n" +
+	"\x05media\x18\b \x01(\bR\x05mediaB\a\n" +
+	"\x05_live\"\xd5\x03\n" +
 	"\x10ReadFileResponse\x12'\n" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
@@ -2559,7 +2762,20 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\x12\x1a\n" +
 	"\bsnapshot\x18\t \x01(\tR\bsnapshot\x12-\n" +
 	"\x12running_executions\x18\n" +
-	" \x03(\tR\x11runningExecutions\"\xfe\x01\n" +
+	" \x03(\tR\x11runningExecutions\x12\x1a\n" +
+	"\bencoding\x18\v \x01(\tR\bencoding\x12)\n" +
+	"\x10encoding_guessed\x18\f \x01(\bR\x0fencodingGuessed\x12\x1f\n" +
+	"\vline_ending\x18\r \x01(\tR\n" +
+	"lineEnding\x12&\n" +
+	"\x05media\x18\x0e \x01(\v2\x10.skerry.v1.MediaR\x05media\"\xb8\x01\n" +
+	"\x05Media\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
+	"\n" +
+	"media_type\x18\x02 \x01(\tR\tmediaType\x12\x14\n" +
+	"\x05width\x18\x03 \x01(\rR\x05width\x12\x16\n" +
+	"\x06height\x18\x04 \x01(\rR\x06height\x12%\n" +
+	"\x0eoriginal_width\x18\x05 \x01(\rR\roriginalWidth\x12'\n" +
+	"\x0foriginal_height\x18\x06 \x01(\rR\x0eoriginalHeight\"\x9a\x02\n" +
 	"\x10WriteFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -2569,7 +2785,8 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04mode\x18\x06 \x01(\rR\x04mode\x12#\n" +
 	"\n" +
 	"concurrent\x18\a \x01(\bH\x01R\n" +
-	"concurrent\x88\x01\x01B\t\n" +
+	"concurrent\x88\x01\x01\x12\x1a\n" +
+	"\bencoding\x18\b \x01(\tR\bencodingB\t\n" +
 	"\acontentB\r\n" +
 	"\v_concurrent\"\x92\x01\n" +
 	"\x11WriteFileResponse\x12#\n" +
@@ -2640,7 +2857,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x06change\x18\x01 \x01(\tR\x06change\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12'\n" +
 	"\x0fprevious_digest\x18\x03 \x01(\tR\x0epreviousDigest\x12/\n" +
-	"\brevision\x18\x04 \x01(\v2\x13.skerry.v1.RevisionR\brevision\"\xf4\x01\n" +
+	"\brevision\x18\x04 \x01(\v2\x13.skerry.v1.RevisionR\brevision\"\x90\x02\n" +
 	"\x0fEditFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1d\n" +
@@ -2652,12 +2869,13 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"replaceAll\x12#\n" +
 	"\n" +
 	"concurrent\x18\x06 \x01(\bH\x00R\n" +
-	"concurrent\x88\x01\x01B\r\n" +
+	"concurrent\x88\x01\x01\x12\x1a\n" +
+	"\bencoding\x18\a \x01(\tR\bencodingB\r\n" +
 	"\v_concurrent\"\x90\x01\n" +
 	"\x10EditFileResponse\x12\"\n" +
 	"\freplacements\x18\x01 \x01(\rR\freplacements\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
-	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\"\xc0\x02\n" +
+	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\"\x95\x03\n" +
 	"\x10GrepFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x14\n" +
@@ -2670,8 +2888,11 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"page_token\x18\b \x01(\tR\tpageToken\x12\x1a\n" +
 	"\bsnapshot\x18\t \x01(\tR\bsnapshot\x12\x17\n" +
 	"\x04live\x18\n" +
-	" \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
-	"\x05_live\"\x80\x02\n" +
+	" \x01(\bH\x00R\x04live\x88\x01\x01\x12&\n" +
+	"\fskip_ignored\x18\v \x01(\bH\x01R\vskipIgnored\x88\x01\x01\x12\x1a\n" +
+	"\bencoding\x18\f \x01(\tR\bencodingB\a\n" +
+	"\x05_liveB\x0f\n" +
+	"\r_skip_ignored\"\x80\x02\n" +
 	"\x11GrepFilesResponse\x12.\n" +
 	"\amatches\x18\x01 \x03(\v2\x14.skerry.v1.GrepMatchR\amatches\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1a\n" +
@@ -2684,15 +2905,17 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04line\x18\x02 \x01(\x04R\x04line\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12#\n" +
 	"\romitted_bytes\x18\x04 \x01(\x04R\fomittedBytes\x12\x19\n" +
-	"\braw_path\x18\x05 \x01(\fR\arawPath\"\xd0\x01\n" +
+	"\braw_path\x18\x05 \x01(\fR\arawPath\"\x89\x02\n" +
 	"\x10GlobFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1a\n" +
 	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x17\n" +
-	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
-	"\x05_live\"\x9f\x01\n" +
+	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01\x12&\n" +
+	"\fskip_ignored\x18\a \x01(\bH\x01R\vskipIgnored\x88\x01\x01B\a\n" +
+	"\x05_liveB\x0f\n" +
+	"\r_skip_ignored\"\x9f\x01\n" +
 	"\x11GlobFilesResponse\x12)\n" +
 	"\x05files\x18\x01 \x03(\v2\x13.skerry.v1.FileInfoR\x05files\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x1a\n" +
@@ -2769,118 +2992,120 @@ func file_skerry_v1_file_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_file_proto_rawDescData
 }
 
-var file_skerry_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_skerry_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_skerry_v1_file_proto_goTypes = []any{
 	(*ListFilesRequest)(nil),          // 0: skerry.v1.ListFilesRequest
 	(*ListFilesResponse)(nil),         // 1: skerry.v1.ListFilesResponse
 	(*FileInfo)(nil),                  // 2: skerry.v1.FileInfo
 	(*ReadFileRequest)(nil),           // 3: skerry.v1.ReadFileRequest
 	(*ReadFileResponse)(nil),          // 4: skerry.v1.ReadFileResponse
-	(*WriteFileRequest)(nil),          // 5: skerry.v1.WriteFileRequest
-	(*WriteFileResponse)(nil),         // 6: skerry.v1.WriteFileResponse
-	(*UploadFileRequest)(nil),         // 7: skerry.v1.UploadFileRequest
-	(*UploadHeader)(nil),              // 8: skerry.v1.UploadHeader
-	(*UploadFileResponse)(nil),        // 9: skerry.v1.UploadFileResponse
-	(*ArchiveSummary)(nil),            // 10: skerry.v1.ArchiveSummary
-	(*DownloadFileRequest)(nil),       // 11: skerry.v1.DownloadFileRequest
-	(*DownloadFileResponse)(nil),      // 12: skerry.v1.DownloadFileResponse
-	(*DeleteFileRequest)(nil),         // 13: skerry.v1.DeleteFileRequest
-	(*DeleteFileResponse)(nil),        // 14: skerry.v1.DeleteFileResponse
-	(*FileHistoryRequest)(nil),        // 15: skerry.v1.FileHistoryRequest
-	(*FileHistoryResponse)(nil),       // 16: skerry.v1.FileHistoryResponse
-	(*FileRevision)(nil),              // 17: skerry.v1.FileRevision
-	(*EditFileRequest)(nil),           // 18: skerry.v1.EditFileRequest
-	(*EditFileResponse)(nil),          // 19: skerry.v1.EditFileResponse
-	(*GrepFilesRequest)(nil),          // 20: skerry.v1.GrepFilesRequest
-	(*GrepFilesResponse)(nil),         // 21: skerry.v1.GrepFilesResponse
-	(*GrepMatch)(nil),                 // 22: skerry.v1.GrepMatch
-	(*GlobFilesRequest)(nil),          // 23: skerry.v1.GlobFilesRequest
-	(*GlobFilesResponse)(nil),         // 24: skerry.v1.GlobFilesResponse
-	(*GetFileProvenanceRequest)(nil),  // 25: skerry.v1.GetFileProvenanceRequest
-	(*GetFileProvenanceResponse)(nil), // 26: skerry.v1.GetFileProvenanceResponse
-	(*FileOrigin)(nil),                // 27: skerry.v1.FileOrigin
-	(*ExecutionOrigin)(nil),           // 28: skerry.v1.ExecutionOrigin
-	(*TransferOrigin)(nil),            // 29: skerry.v1.TransferOrigin
-	(*WorkspaceSelector)(nil),         // 30: skerry.v1.WorkspaceSelector
-	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
-	(*Snapshot)(nil),                  // 32: skerry.v1.Snapshot
-	(*Skipped)(nil),                   // 33: skerry.v1.Skipped
-	(*Changes)(nil),                   // 34: skerry.v1.Changes
-	(*Revision)(nil),                  // 35: skerry.v1.Revision
-	(*ArtifactReference)(nil),         // 36: skerry.v1.ArtifactReference
-	(*Command)(nil),                   // 37: skerry.v1.Command
-	(*EnvironmentUse)(nil),            // 38: skerry.v1.EnvironmentUse
+	(*Media)(nil),                     // 5: skerry.v1.Media
+	(*WriteFileRequest)(nil),          // 6: skerry.v1.WriteFileRequest
+	(*WriteFileResponse)(nil),         // 7: skerry.v1.WriteFileResponse
+	(*UploadFileRequest)(nil),         // 8: skerry.v1.UploadFileRequest
+	(*UploadHeader)(nil),              // 9: skerry.v1.UploadHeader
+	(*UploadFileResponse)(nil),        // 10: skerry.v1.UploadFileResponse
+	(*ArchiveSummary)(nil),            // 11: skerry.v1.ArchiveSummary
+	(*DownloadFileRequest)(nil),       // 12: skerry.v1.DownloadFileRequest
+	(*DownloadFileResponse)(nil),      // 13: skerry.v1.DownloadFileResponse
+	(*DeleteFileRequest)(nil),         // 14: skerry.v1.DeleteFileRequest
+	(*DeleteFileResponse)(nil),        // 15: skerry.v1.DeleteFileResponse
+	(*FileHistoryRequest)(nil),        // 16: skerry.v1.FileHistoryRequest
+	(*FileHistoryResponse)(nil),       // 17: skerry.v1.FileHistoryResponse
+	(*FileRevision)(nil),              // 18: skerry.v1.FileRevision
+	(*EditFileRequest)(nil),           // 19: skerry.v1.EditFileRequest
+	(*EditFileResponse)(nil),          // 20: skerry.v1.EditFileResponse
+	(*GrepFilesRequest)(nil),          // 21: skerry.v1.GrepFilesRequest
+	(*GrepFilesResponse)(nil),         // 22: skerry.v1.GrepFilesResponse
+	(*GrepMatch)(nil),                 // 23: skerry.v1.GrepMatch
+	(*GlobFilesRequest)(nil),          // 24: skerry.v1.GlobFilesRequest
+	(*GlobFilesResponse)(nil),         // 25: skerry.v1.GlobFilesResponse
+	(*GetFileProvenanceRequest)(nil),  // 26: skerry.v1.GetFileProvenanceRequest
+	(*GetFileProvenanceResponse)(nil), // 27: skerry.v1.GetFileProvenanceResponse
+	(*FileOrigin)(nil),                // 28: skerry.v1.FileOrigin
+	(*ExecutionOrigin)(nil),           // 29: skerry.v1.ExecutionOrigin
+	(*TransferOrigin)(nil),            // 30: skerry.v1.TransferOrigin
+	(*WorkspaceSelector)(nil),         // 31: skerry.v1.WorkspaceSelector
+	(*timestamppb.Timestamp)(nil),     // 32: google.protobuf.Timestamp
+	(*Snapshot)(nil),                  // 33: skerry.v1.Snapshot
+	(*Skipped)(nil),                   // 34: skerry.v1.Skipped
+	(*Changes)(nil),                   // 35: skerry.v1.Changes
+	(*Revision)(nil),                  // 36: skerry.v1.Revision
+	(*ArtifactReference)(nil),         // 37: skerry.v1.ArtifactReference
+	(*Command)(nil),                   // 38: skerry.v1.Command
+	(*EnvironmentUse)(nil),            // 39: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_file_proto_depIdxs = []int32{
-	30, // 0: skerry.v1.ListFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	31, // 0: skerry.v1.ListFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 1: skerry.v1.ListFilesResponse.files:type_name -> skerry.v1.FileInfo
-	31, // 2: skerry.v1.FileInfo.mtime:type_name -> google.protobuf.Timestamp
-	30, // 3: skerry.v1.ReadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	32, // 2: skerry.v1.FileInfo.mtime:type_name -> google.protobuf.Timestamp
+	31, // 3: skerry.v1.ReadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 4: skerry.v1.ReadFileResponse.file:type_name -> skerry.v1.FileInfo
-	30, // 5: skerry.v1.WriteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 6: skerry.v1.WriteFileResponse.file:type_name -> skerry.v1.FileInfo
-	32, // 7: skerry.v1.WriteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	8,  // 8: skerry.v1.UploadFileRequest.header:type_name -> skerry.v1.UploadHeader
-	30, // 9: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 10: skerry.v1.UploadFileResponse.file:type_name -> skerry.v1.FileInfo
-	32, // 11: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	10, // 12: skerry.v1.UploadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
-	33, // 13: skerry.v1.ArchiveSummary.skipped:type_name -> skerry.v1.Skipped
-	30, // 14: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 15: skerry.v1.DownloadFileResponse.header:type_name -> skerry.v1.FileInfo
-	10, // 16: skerry.v1.DownloadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
-	30, // 17: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	32, // 18: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	34, // 19: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
-	30, // 20: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	17, // 21: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
-	2,  // 22: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
-	35, // 23: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
-	30, // 24: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 25: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
-	32, // 26: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	30, // 27: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	22, // 28: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
-	30, // 29: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 30: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
-	30, // 31: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 32: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
-	27, // 33: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
-	17, // 34: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
-	28, // 35: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
-	29, // 36: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
-	36, // 37: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
-	36, // 38: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
-	28, // 39: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
-	37, // 40: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
-	38, // 41: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
-	0,  // 42: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
-	3,  // 43: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
-	5,  // 44: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
-	7,  // 45: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
-	11, // 46: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
-	13, // 47: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
-	15, // 48: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
-	18, // 49: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
-	20, // 50: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
-	23, // 51: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
-	25, // 52: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
-	1,  // 53: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
-	4,  // 54: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
-	6,  // 55: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
-	9,  // 56: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
-	12, // 57: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
-	14, // 58: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
-	16, // 59: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
-	19, // 60: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
-	21, // 61: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
-	24, // 62: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
-	26, // 63: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
-	53, // [53:64] is the sub-list for method output_type
-	42, // [42:53] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	5,  // 5: skerry.v1.ReadFileResponse.media:type_name -> skerry.v1.Media
+	31, // 6: skerry.v1.WriteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 7: skerry.v1.WriteFileResponse.file:type_name -> skerry.v1.FileInfo
+	33, // 8: skerry.v1.WriteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	9,  // 9: skerry.v1.UploadFileRequest.header:type_name -> skerry.v1.UploadHeader
+	31, // 10: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 11: skerry.v1.UploadFileResponse.file:type_name -> skerry.v1.FileInfo
+	33, // 12: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	11, // 13: skerry.v1.UploadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
+	34, // 14: skerry.v1.ArchiveSummary.skipped:type_name -> skerry.v1.Skipped
+	31, // 15: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 16: skerry.v1.DownloadFileResponse.header:type_name -> skerry.v1.FileInfo
+	11, // 17: skerry.v1.DownloadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
+	31, // 18: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	33, // 19: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	35, // 20: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
+	31, // 21: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	18, // 22: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
+	2,  // 23: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
+	36, // 24: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
+	31, // 25: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 26: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
+	33, // 27: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	31, // 28: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	23, // 29: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
+	31, // 30: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 31: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
+	31, // 32: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 33: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
+	28, // 34: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
+	18, // 35: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
+	29, // 36: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
+	30, // 37: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
+	37, // 38: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
+	37, // 39: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
+	29, // 40: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
+	38, // 41: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
+	39, // 42: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
+	0,  // 43: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
+	3,  // 44: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
+	6,  // 45: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
+	8,  // 46: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
+	12, // 47: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
+	14, // 48: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
+	16, // 49: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
+	19, // 50: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
+	21, // 51: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
+	24, // 52: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
+	26, // 53: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
+	1,  // 54: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
+	4,  // 55: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
+	7,  // 56: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
+	10, // 57: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
+	13, // 58: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
+	15, // 59: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
+	17, // 60: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
+	20, // 61: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
+	22, // 62: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
+	25, // 63: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
+	27, // 64: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
+	54, // [54:65] is the sub-list for method output_type
+	43, // [43:54] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_file_proto_init() }
@@ -2895,31 +3120,31 @@ func file_skerry_v1_file_proto_init() {
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_file_proto_msgTypes[0].OneofWrappers = []any{}
 	file_skerry_v1_file_proto_msgTypes[3].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[5].OneofWrappers = []any{
+	file_skerry_v1_file_proto_msgTypes[6].OneofWrappers = []any{
 		(*WriteFileRequest_Text)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_skerry_v1_file_proto_msgTypes[7].OneofWrappers = []any{
+	file_skerry_v1_file_proto_msgTypes[8].OneofWrappers = []any{
 		(*UploadFileRequest_Header)(nil),
 		(*UploadFileRequest_Data)(nil),
 	}
-	file_skerry_v1_file_proto_msgTypes[8].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[11].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[12].OneofWrappers = []any{
+	file_skerry_v1_file_proto_msgTypes[9].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[12].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[13].OneofWrappers = []any{
 		(*DownloadFileResponse_Header)(nil),
 		(*DownloadFileResponse_Data)(nil),
 	}
-	file_skerry_v1_file_proto_msgTypes[13].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[18].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[20].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[23].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[14].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[19].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[21].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_file_proto_rawDesc), len(file_skerry_v1_file_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1172,6 +1172,26 @@ class ListFilesResponse(Message):
     """Executions whose changes this committed read may lack. Set live to see them."""
 
 
+class Media(Message):
+    """Media is an image or audio clip of a size that a model accepts."""
+
+    data: bytes = b""
+    """At most 256 KiB."""
+
+    media_type: str = ""
+    """Type of data, which may differ from the file's."""
+
+    width: int = 0
+    """Size of the image in data, in pixels."""
+
+    height: int = 0
+
+    original_width: int = 0
+    """Size of the image in the file."""
+
+    original_height: int = 0
+
+
 class ReadFileResponse(Message):
     """ReadFileResponse."""
 
@@ -1197,6 +1217,18 @@ class ReadFileResponse(Message):
 
     running_executions: Sequence[str] = ()
     """Executions whose changes this committed read may lack. Set live to see them."""
+
+    encoding: str = ""
+    """Encoding from which text was decoded. Empty for a binary file."""
+
+    encoding_guessed: bool = False
+    """The content also fits other encodings."""
+
+    line_ending: str = ""
+    """"crlf" or "cr" if the file has such line endings. text has LF in their place."""
+
+    media: Media = unset(Media)
+    """Set if the request asked for it."""
 
 
 class WriteFileResponse(Message):

@@ -887,6 +887,7 @@ class FileService:
         page_token: str = "",
         snapshot: str = "",
         live: bool | None = None,
+        skip_ignored: bool | None = None,
     ) -> m.ListFilesResponse:
         """ListFiles lists the entries of a directory.
 
@@ -895,6 +896,7 @@ class FileService:
         limit: 1..500; 0: 500.
         snapshot: Snapshot digest; empty: the head.
         live: Read the files as they are now, not the last commit. Unset uses the agent's default.
+        skip_ignored: Leave out files that .gitignore rules exclude.
         """
         return await self._link.call(
             "skerry.v1.FileService/ListFiles",
@@ -907,6 +909,7 @@ class FileService:
                 "pageToken": page_token or None,
                 "snapshot": snapshot or None,
                 "live": live,
+                "skipIgnored": skip_ignored,
             },
             m.ListFilesResponse,
         )
@@ -920,6 +923,8 @@ class FileService:
         limit: int = 0,
         snapshot: str = "",
         live: bool | None = None,
+        encoding: str = "",
+        media: bool = False,
     ) -> m.ReadFileResponse:
         """ReadFile returns at most 2000 lines or 40 KiB of text. For a binary file it
         returns only the media type, size and SHA-256.
@@ -927,6 +932,9 @@ class FileService:
         offset: First line, 1-based; 0: 1.
         limit: Lines, 1..2000; 0: 2000.
         live: Read the files as they are now, not the last commit. Unset uses the agent's default.
+        encoding: Encoding of the file, such as "gb18030". Empty: detect it.
+        media: Return an image or audio file in media, and downscale a large image.
+            path may then be the media://sha256-... handle of a file in the snapshot.
         """
         return await self._link.call(
             "skerry.v1.FileService/ReadFile",
@@ -937,6 +945,8 @@ class FileService:
                 "limit": limit or None,
                 "snapshot": snapshot or None,
                 "live": live,
+                "encoding": encoding or None,
+                "media": media or None,
             },
             m.ReadFileResponse,
         )
@@ -951,12 +961,15 @@ class FileService:
         if_exists: str = "",
         mode: int = 0,
         concurrent: bool | None = None,
+        encoding: str = "",
     ) -> m.WriteFileResponse:
         """WriteFile writes at most 8 MiB atomically, creates parents and commits.
 
         if_exists: "error" (default), "overwrite" or "append".
         mode: Permission bits of a new file; 0: 0644.
         concurrent: Do not wait for running executions. Unset uses the agent's default.
+        encoding: Encoding in which to store text. Empty: that of the file when appending, otherwise
+            UTF-8. Appended text also takes the file's line endings. data is never converted.
         """
         return await self._link.call(
             "skerry.v1.FileService/WriteFile",
@@ -968,6 +981,7 @@ class FileService:
                 "ifExists": if_exists or None,
                 "mode": mode or None,
                 "concurrent": concurrent,
+                "encoding": encoding or None,
             },
             m.WriteFileResponse,
         )
@@ -1059,11 +1073,13 @@ class FileService:
         new_string: str = "",
         replace_all: bool = False,
         concurrent: bool | None = None,
+        encoding: str = "",
     ) -> m.EditFileResponse:
         """EditFile replaces an exact text in a file of at most 8 MiB and commits.
 
-        old_string: Text to replace, byte for byte. It must be there, and once unless replace_all is set.
+        old_string: Text to replace. It must occur once, unless replace_all is set. LF matches any line ending.
         concurrent: Do not wait for running executions. Unset uses the agent's default.
+        encoding: Encoding of the file, such as "gb18030". Empty: detect it.
         """
         return await self._link.call(
             "skerry.v1.FileService/EditFile",
@@ -1074,6 +1090,7 @@ class FileService:
                 "newString": new_string or None,
                 "replaceAll": replace_all or None,
                 "concurrent": concurrent,
+                "encoding": encoding or None,
             },
             m.EditFileResponse,
         )
@@ -1091,6 +1108,8 @@ class FileService:
         page_token: str = "",
         snapshot: str = "",
         live: bool | None = None,
+        skip_ignored: bool | None = None,
+        encoding: str = "",
     ) -> m.GrepFilesResponse:
         """GrepFiles finds lines of text files; binary files and symlinks are skipped.
 
@@ -1102,6 +1121,8 @@ class FileService:
         limit: 1..1000; 0: 100.
         snapshot: Snapshot digest; empty: the head.
         live: Read the files as they are now, not the last commit. Unset uses the agent's default.
+        skip_ignored: Leave out files that .gitignore rules exclude.
+        encoding: Encoding of the files that are not UTF-8. Empty: detect it.
         """
         return await self._link.call(
             "skerry.v1.FileService/GrepFiles",
@@ -1116,6 +1137,8 @@ class FileService:
                 "pageToken": page_token or None,
                 "snapshot": snapshot or None,
                 "live": live,
+                "skipIgnored": skip_ignored,
+                "encoding": encoding or None,
             },
             m.GrepFilesResponse,
         )
@@ -1129,6 +1152,7 @@ class FileService:
         limit: int = 0,
         snapshot: str = "",
         live: bool | None = None,
+        skip_ignored: bool | None = None,
     ) -> m.GlobFilesResponse:
         """GlobFiles finds files by name, newest first.
 
@@ -1137,6 +1161,7 @@ class FileService:
         limit: 1..1000; 0: 200.
         snapshot: Snapshot digest; empty: the head.
         live: Read the files as they are now, not the last commit. Unset uses the agent's default.
+        skip_ignored: Leave out files that .gitignore rules exclude.
         """
         return await self._link.call(
             "skerry.v1.FileService/GlobFiles",
@@ -1147,6 +1172,7 @@ class FileService:
                 "limit": limit or None,
                 "snapshot": snapshot or None,
                 "live": live,
+                "skipIgnored": skip_ignored,
             },
             m.GlobFilesResponse,
         )
