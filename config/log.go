@@ -3,6 +3,8 @@ package config
 import (
 	"io"
 	"log/slog"
+
+	"skerry.internal/internal/mask"
 )
 
 // Log says what a daemon logs and how.
@@ -32,7 +34,7 @@ func (l Log) Validate(prefix string) error {
 // New makes the logger; l must be valid.
 func (l Log) New(w io.Writer) *slog.Logger {
 	level, _ := l.level()
-	opts := &slog.HandlerOptions{Level: level}
+	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: mask.Attr}
 	if l.Format == "json" {
 		return slog.New(slog.NewJSONHandler(w, opts))
 	}

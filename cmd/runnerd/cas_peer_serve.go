@@ -18,6 +18,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
+	"skerry.internal/config"
 	"skerry.internal/internal/textfile"
 	"skerry.internal/runnerd/peerrpc"
 )
@@ -95,7 +96,7 @@ func casServe(f *casFlags) *cobra.Command {
 }
 
 func (o *serveFlags) serve(ctx context.Context, s *cas.Store, ready func(serveReport) error) error {
-	cfg := peer.ServerConfig{Verifier: peer.Verifier{Source: o.name}, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))}
+	cfg := peer.ServerConfig{Verifier: peer.Verifier{Source: o.name}, Logger: config.DefaultLog().New(os.Stderr)}
 	for _, path := range o.keys {
 		key, err := publicKey(path)
 		if err != nil {

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/reapi"
+	"skerry.internal/config"
 )
 
 // reapiReport is what `cas reapi` prints when it can be asked.
@@ -28,7 +28,7 @@ func casREAPI(f *casFlags) *cobra.Command {
 		Example: "  (umask 077; head -c 24 /dev/urandom | base64 >token)\n  runnerd cas reapi --store S --listen 127.0.0.1:8980 --token-file token", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withStore(cmd.Context(), true, func(s *cas.Store) error {
-				server, err := reapi.Listen(cmd.Context(), s, o, slog.New(slog.NewTextHandler(os.Stderr, nil)))
+				server, err := reapi.Listen(cmd.Context(), s, o, config.DefaultLog().New(os.Stderr))
 				if err != nil {
 					return err
 				}

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/proto/wire"
 
+	"skerry.internal/internal/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -162,10 +163,10 @@ func boundCommand(c *skerryv1.Command, room int) {
 	if c == nil {
 		return
 	}
-	c.Shell = clipText(c.Shell, room)
+	c.Shell = clipText(mask.Text(c.Shell), room)
 	c.ScriptPath = clipText(c.ScriptPath, room)
 	c.Cwd = clipText(c.Cwd, room)
-	c.Argv, c.Arguments = clipList(c.Argv, room), clipList(c.Arguments, room)
+	c.Argv, c.Arguments = clipList(mask.Args(c.Argv), room), clipList(mask.Args(c.Arguments), room)
 }
 
 func clipList(items []string, room int) []string {

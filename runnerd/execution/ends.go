@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"skerry.internal/internal/mask"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"
@@ -69,13 +70,7 @@ func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {
 }
 
 func commandText(c *skerryv1.Command) string {
-	text := c.GetShell()
-	switch {
-	case c.GetScriptPath() != "":
-		text = strings.Join(append([]string{c.ScriptPath}, c.Arguments...), " ")
-	case len(c.GetArgv()) > 0:
-		text = strings.Join(c.Argv, " ")
-	}
+	text := mask.Command(c)
 	return strings.ToValidUTF8(text[:min(len(text), commandBytes)], "")
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/mask"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -28,13 +29,7 @@ func Message(err error) string {
 
 // CommandStart returns the first characters of a command.
 func CommandStart(c *skerryv1.Command, most int) string {
-	text := c.GetShell()
-	switch {
-	case c.GetScriptPath() != "":
-		text = strings.Join(append([]string{c.ScriptPath}, c.Arguments...), " ")
-	case len(c.GetArgv()) > 0:
-		text = strings.Join(c.Argv, " ")
-	}
+	text := mask.Command(c)
 	if r := []rune(text); len(r) > most {
 		text = string(r[:most]) + "..."
 	}
