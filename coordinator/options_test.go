@@ -40,6 +40,13 @@ func TestDefaultsReachEveryRouteAndOldRunnersRefuseThem(t *testing.T) {
 		{"ExecutionService/RunShell", `{"command":"true","options":{"concurrent":false}}`, "", "ex_"},
 		{set, `{"unset":["concurrent"]}`, "", "live"},
 		{"ExecutionService/RunShell", `{"command":"true"}`, "", "ex_"},
+		{set, `{"defaults":{"shellMode":"loose"}}`, problem.InvalidArgument, "defaults.shellMode"},
+		{set, `{"unset":["all"],"defaults":{"shellMode":"plain"}}`, "", "plain"},
+		{"ExecutionService/RunShell", `{"command":"true"}`, refused, "options.shellMode"},
+		{"ExecutionService/RunShell", `{"command":"true","options":{"shellMode":"strict"}}`, "", "ex_"},
+		{"ExecutionService/RunCommand", `{"program":"true"}`, "", "ex_"},
+		{"FileService/ReadFile", `{"path":"f","encoding":"gbk"}`, refused, "encoding"},
+		{"FileService/ListFiles", `{"skipIgnored":true}`, refused, "skipIgnored"},
 	} {
 		if reason, text := e.call("/skerry.v1."+step.call, ann, step.body, 6*callLimit); reason != step.reason || !strings.Contains(text, step.text) {
 			t.Errorf("%v: %s", step, text)

@@ -27,13 +27,13 @@ var logTools = []tool{{
 		ID     string  `json:"execution_id" jsonschema:"Execution to read."`
 		Cursor *uint64 `json:"cursor,omitempty" jsonschema:"Byte offset to start at: next_cursor of the previous page. It counts both streams. Default: 0."`
 		Stream string  `json:"stream,omitempty" enum:"stdout,stderr" jsonschema:"Read only this stream. Default: both, in order of arrival."`
-		Tail   uint32  `json:"tail,omitempty" min:"1" max:"40960" jsonschema:"Read this many bytes from the end (of the stream, if set). Cannot be combined with cursor."`
+		Tail   uint32  `json:"tail,omitempty" min:"1" max:"40960" clamp:"1" jsonschema:"Read this many bytes from the end (of the stream, if set). Cannot be combined with cursor."`
 	}) (*result, error) {
 		r := logRequest{client: c.Executions, id: a.ID, stream: a.Stream}
 		switch {
 		case a.Tail == 0:
 			return r.page(ctx, *cmp.Or(a.Cursor, new(uint64)))
-		case a.Cursor != nil:
+		case a.Cursor != nil && *a.Cursor > 0:
 			return nil, problem.Invalid("tail", "remove one of them", "cannot be combined with cursor")
 		}
 		return r.tail(ctx, int(a.Tail))

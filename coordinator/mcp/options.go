@@ -15,6 +15,10 @@ type concurrentArgs struct {
 	Concurrent *bool `json:"concurrent,omitempty" jsonschema:"Do not wait for running commands, and do not block later calls."`
 }
 
+type shellArgs struct {
+	ShellMode string `json:"shell_mode,omitempty" enum:"strict,plain" jsonschema:"strict (the initial default) runs bash with -euo pipefail; plain runs ordinary bash."`
+}
+
 // launchArgs are the options that commands, NPU jobs and agent defaults share.
 type launchArgs struct {
 	concurrentArgs

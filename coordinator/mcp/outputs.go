@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -22,7 +23,7 @@ const (
 // could not be kept is said, and takes nothing from the result.
 func (r *result) store(ctx context.Context, outputs Outputs, redact *redactor) {
 	whole := redact.text(strings.Join(r.text, "\n"))
-	if len(whole) <= storedFrom {
+	if len(whole) <= storedFrom || r.hasRef() {
 		return
 	}
 	res, err := outputs.SaveOutput(ctx, connect.NewRequest(&skerryv1.SaveOutputRequest{Text: whole}))
@@ -30,8 +31,24 @@ func (r *result) store(ctx context.Context, outputs Outputs, redact *redactor) {
 		r.text = append(r.text, "this result was not stored: "+clipText(describe(err, nil).Message, 300))
 		return
 	}
-	ref := res.Msg.Ref
-	r.text = append(r.text, fmt.Sprintf("stored as ref %s: read it again with %s", ref, toolOutputName))
+	r.addRef(res.Msg.Ref, "stored as ref %s: read it again with %s")
+}
+
+// addOutputRef refers to the execution's whole output if its preview is shortened.
+func (r *result) addOutputRef(e *skerryv1.Execution) {
+	shortened := func(o *skerryv1.Output) bool { return o.GetOmittedBytes()+o.GetCollapsedBytes() > 0 }
+	if e.GetOutputRef() != "" && (shortened(e.Stdout) || shortened(e.Stderr)) {
+		r.addRef(e.OutputRef, "all retained output is stored as ref %s: search or read it with %s")
+	}
+}
+
+func (r *result) hasRef() bool {
+	return slices.ContainsFunc(r.links, func(l *sdk.ResourceLink) bool { return strings.HasPrefix(l.URI, outputsURI) })
+}
+
+// addRef adds a ref to both forms. format takes the ref and the tool that reads it.
+func (r *result) addRef(ref, format string) {
+	r.text = append(r.text, fmt.Sprintf(format, ref, toolOutputName))
 	r.links = append(r.links, &sdk.ResourceLink{URI: outputsURI + ref, Name: ref, MIMEType: "text/plain"})
 	if rest, ok := strings.CutPrefix(string(r.structured), "{"); ok && rest != "}" {
 		quoted, _ := json.Marshal(ref)
@@ -41,20 +58,21 @@ func (r *result) store(ctx context.Context, outputs Outputs, redact *redactor) {
 
 var outputTools = []tool{{
 	name: toolOutputName, title: "Read a stored result", toolset: "outputs", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "Read a long result of an earlier call by its ref. Choose one mode: lines (offset, limit), characters (charOffset, charLimit) or search (query). " +
+	description: "Read a long result of an earlier call by its ref. The ref of a command covers all its retained output. Choose one mode: lines (offset, limit), characters (charOffset, charLimit) or search (query). " +
 		"The second text block has up to 40 KiB of the result, unchanged.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Ref string `json:"ref" jsonschema:"The ref returned with the result."`
 		lineArgs
 		CharOffset    *uint64 `json:"charOffset,omitempty" jsonschema:"First character to read, counted from 0."`
-		CharLimit     uint32  `json:"charLimit,omitempty" min:"1" max:"40960" jsonschema:"Maximum number of characters. Default: 40960."`
+		CharLimit     uint32  `json:"charLimit,omitempty" min:"1" max:"40960" clamp:"1" jsonschema:"Maximum number of characters. Default: 40960."`
 		Query         string  `json:"query,omitempty" jsonschema:"Literal text to find, at most 1000 bytes."`
-		Context       *uint32 `json:"contextChars,omitempty" max:"2000" jsonschema:"Characters to show on each side of a match. Default: 200."`
-		MaxMatches    uint32  `json:"maxMatches,omitempty" min:"1" max:"100" jsonschema:"Maximum number of matches. Default: 20."`
+		Context       *uint32 `json:"contextChars,omitempty" max:"2000" clamp:"1" jsonschema:"Characters to show on each side of a match. Default: 200."`
+		MaxMatches    uint32  `json:"maxMatches,omitempty" min:"1" max:"100" clamp:"1" jsonschema:"Maximum number of matches. Default: 20."`
 		CaseSensitive bool    `json:"caseSensitive,omitempty" jsonschema:"Match case. Default: false."`
 	}) (*result, error) {
 		req := &skerryv1.ReadOutputRequest{Ref: a.Ref, Offset: a.Offset, Limit: a.Limit, CharOffset: a.CharOffset, CharLimit: a.CharLimit,
 			Query: a.Query, ContextChars: a.Context, MaxMatches: a.MaxMatches, CaseSensitive: a.CaseSensitive}
+		dropUnusedModes(req)
 		res, err := invoke(ctx, c.Outputs.ReadOutput, req)
 		if err != nil {
 			return nil, err
@@ -74,6 +92,9 @@ func storedText(req *skerryv1.ReadOutputRequest, r *skerryv1.ReadOutputResponse)
 	if req.Query != "" {
 		head += fmt.Sprintf("; %d matches, %d shown", r.TotalMatches, len(r.Matches))
 	}
+	if r.DroppedBytes > 0 {
+		head += fmt.Sprintf("; log retention dropped %d bytes, which cannot be read or searched", r.DroppedBytes)
+	}
 	if r.Advice != "" {
 		head += "\nadvice: " + r.Advice
 	}
@@ -85,4 +106,18 @@ func storedText(req *skerryv1.ReadOutputRequest, r *skerryv1.ReadOutputResponse)
 		fmt.Fprintf(&out, "--- line %d, charOffset %d ---\n%s\n", m.Line, m.CharOffset, m.Text)
 	}
 	return []string{head, out.String()}
+}
+
+// dropUnusedModes accepts a call that fills in the parameters of several modes, as
+// long as the other modes only point at the start of the text.
+func dropUnusedModes(r *skerryv1.ReadOutputRequest) {
+	if r.Query == "" {
+		r.ContextChars, r.MaxMatches, r.CaseSensitive = nil, 0, false
+	}
+	if r.Offset <= 1 && (r.Query != "" || r.GetCharOffset() > 0) {
+		r.Offset, r.Limit = 0, 0
+	}
+	if r.GetCharOffset() == 0 && (r.Query != "" || r.Offset > 0 || r.Limit > 0) {
+		r.CharOffset, r.CharLimit = nil, 0
+	}
 }

@@ -60,10 +60,14 @@ func TestReadToolOutput(t *testing.T) {
 	kept := &shelf{}
 	s := newSession(t, &fake{t: t, outputs: kept})
 	a := s.good("read_tool_output", `{"ref":"out_1","charOffset":0,"contextChars":0}`)
-	if kept.asked.CharOffset == nil || kept.asked.ContextChars == nil || len(kept.saved) != 0 || len(a.text) != 2 || len(a.text[1]) != 40<<10 {
+	if kept.asked.CharOffset == nil || kept.asked.ContextChars != nil || len(kept.saved) != 0 || len(a.text) != 2 || len(a.text[1]) != 40<<10 {
 		t.Errorf("asked %v, stored %d", kept.asked, len(kept.saved))
 	}
 	if !strings.Contains(a.text[0], "more from offset 7") || !strings.Contains(a.text[0], "advice: less") {
 		t.Errorf("got %s", a.text[0])
+	}
+	s.good("read_tool_output", `{"ref":"out_1","query":"a","offset":1,"limit":50,"charOffset":0,"charLimit":99999,"contextChars":0}`)
+	if r := kept.asked; r.ContextChars == nil || r.CharOffset != nil || r.Offset != 0 || r.Limit+r.CharLimit != 0 {
+		t.Errorf("a search with every field filled asked %v", r)
 	}
 }

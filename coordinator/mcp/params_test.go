@@ -14,7 +14,7 @@ import (
 
 // knownTools are the first release's tools with their current parameters. TestReferenceTools pins later ones.
 var knownTools = map[string]string{
-	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home runner_id scriptPath shm timeout_s volumes wait_ms",
+	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home runner_id scriptPath shell_mode shm timeout_s volumes wait_ms",
 	"run_command":           "args background checkpoint_every concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home program runner_id shm timeout_s volumes wait_ms",
 	"execution_status":      "execution_id state wait_ms",
 	"execution_logs":        "cursor execution_id stream tail",
@@ -117,7 +117,7 @@ func TestArgumentsAreChecked(t *testing.T) {
 		{"run_command", `{"program":"p","arguments":[]}`, problem.InvalidArgument, "arguments", "args"},
 		{"execution_status", `{"state":"done"}`, problem.InvalidArgument, "state", "completed"},
 		{"execution_logs", `{"execution_id":"ex_1","tail":1,"cursor":1}`, problem.InvalidArgument, "tail", "cursor"},
-		{"execution_logs", `{"execution_id":"ex_1","tail":50000}`, problem.LimitExceeded, "tail", "40960"},
+		{"execution_logs", `{"execution_id":"ex_1","tail":-1}`, problem.InvalidArgument, "tail", "40960"},
 		{"execution_logs", `{"execution_id":"ex_1","stream":"both"}`, problem.InvalidArgument, "stream", "stdout"},
 		{"execution_logs", `{}`, problem.InvalidArgument, "execution_id", "missing"},
 		{"execution_cancel", `{"execution_id":"ex_1","reason":"x"}`, problem.InvalidArgument, "reason", "unknown"},

@@ -47,7 +47,7 @@ var toolTerms = [][2]string{
 }
 
 // apiField matches request fields whose parameters are in snake case.
-const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|checkpointEvery|persistentHome)|options\.(runner|cwd|network|npu|background|environmentId)`
+const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|checkpointEvery|persistentHome|shellMode)|options\.(runner|cwd|network|npu|background|environmentId)`
 
 // termPatterns has one pattern per row of toolTerms, then one for apiField. A term
 // must stand alone, so that paths such as src/ReadFile.go do not match.

@@ -26,16 +26,18 @@ type runArgs struct {
 
 var runTools = []tool{{
 	name: "run_shell", title: "Run a shell command", toolset: "executions", permission: skerryv1.PermissionShell, effect: destructive,
-	description: "Run a bash command (-euo pipefail) or a workspace script in a new sandboxed process. Set exactly one of command and scriptPath. " +
+	description: "Run a bash command (-euo pipefail unless shell_mode is plain) or a workspace script in a new sandboxed process. Set exactly one of command and scriptPath. " +
 		"Returns on completion or after wait_ms with the execution ID, state, verdict, output (head and tail if long) and changed files. " +
 		"Standard input is empty. Background processes are killed when the command exits. " + homeNote,
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Command   string   `json:"command,omitempty" max:"20000" jsonschema:"Bash command, at most 20000 characters."`
-		Script    string   `json:"scriptPath,omitempty" jsonschema:"Path of a bash script, relative to the workspace."`
+		Script    string   `json:"scriptPath,omitempty" jsonschema:"Path of a script in the workspace. Bash runs it unless its #! line names another interpreter."`
 		Arguments []string `json:"arguments,omitempty" max:"32" jsonschema:"Positional arguments ($1, $2, ...), at most 512 bytes each."`
+		shellArgs
 		runArgs
 	}) (*result, error) {
 		return a.start(ctx, c.Executions, func(o *skerryv1.RunOptions) (*skerryv1.Execution, error) {
+			o.ShellMode = a.ShellMode
 			res, err := invoke(ctx, c.Starter.RunShell, &skerryv1.RunShellRequest{Command: a.Command, ScriptPath: a.Script, Arguments: a.Arguments, Options: o})
 			return res.GetExecution(), err
 		})

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -28,6 +29,7 @@ func executionResult(e *skerryv1.Execution) (*result, error) {
 		}
 		r.links = append(r.links, fileLink(path))
 	}
+	r.addOutputRef(b.execution)
 	return r, nil
 }
 
@@ -37,6 +39,9 @@ func executionText(e *skerryv1.Execution) string {
 	fmt.Fprintf(&out, "execution %s %s\n", e.Id, stateText(e))
 	if !skerryv1.Terminal(e.State) {
 		out.WriteString("not finished; wait with execution_status (wait_ms), read output with execution_logs, or stop it with execution_cancel\n")
+	}
+	if hint := e.GetVerdict().GetHint(); hint != "" {
+		fmt.Fprintf(&out, "hint: %s\n", hint)
 	}
 	if e.Problem != "" {
 		fmt.Fprintf(&out, "problem: %s\n", clipText(e.Problem, 1000))
@@ -161,6 +166,9 @@ func writeOutput(out *strings.Builder, name string, o *skerryv1.Output) {
 	if o.OmittedBytes > 0 {
 		fmt.Fprintf(out, ", %d of them omitted here", o.OmittedBytes)
 	}
+	if o.CollapsedBytes > 0 {
+		out.WriteString(", redraws and colour codes removed")
+	}
 	if o.Binary {
 		out.WriteString(", binary: shown with U+FFFD")
 	}
@@ -209,20 +217,12 @@ func summary(e *skerryv1.Execution) *skerryv1.Execution {
 		Epoch: e.Epoch, WaitingFor: clipText(e.WaitingFor, 300), Problem: clipText(inToolTerms(e.Problem), 200)}
 	boundCommand(b.Command, 100)
 	if b.Verdict != nil {
-		b.Verdict.Detail = clipText(b.Verdict.Detail, 200)
+		b.Verdict.Detail, b.Verdict.Hint = clipText(b.Verdict.Detail, 200), ""
 	}
 	return b
 }
 
-func asked(c *skerryv1.Command) string {
-	switch {
-	case c.GetScriptPath() != "":
-		return pathText(strings.Join(append([]string{c.ScriptPath}, c.Arguments...), " "))
-	case len(c.GetArgv()) > 0:
-		return pathText(strings.Join(c.Argv, " "))
-	}
-	return pathText(c.GetShell())
-}
+func asked(c *skerryv1.Command) string { return pathText(mask.Command(c)) }
 
 // pathText is a name that an agent chose, on one line.
 func pathText(p string) string {

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"
@@ -19,6 +20,14 @@ import (
 
 // Get gives the agent's execution as it is now. Another agent's is not found.
 func (e *Engine) Get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
+	r, err := e.get(ctx, agent, id)
+	if parsed, invalid := ids.Parse(ids.Execution, id); invalid == nil && outputBytes(r) > 0 {
+		r.OutputRef = parsed.As(ids.Output).String()
+	}
+	return r, err
+}
+
+func (e *Engine) get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
 	if x := e.find(id); x != nil {
 		r := e.current(x)
 		if r.Agent != agent {
@@ -162,7 +171,7 @@ func (e *Engine) Jobs(ctx context.Context, agent, before string, limit int) ([]*
 func withoutText(r *skerryv1.Execution) *skerryv1.Execution {
 	for _, o := range []*skerryv1.Output{r.Stdout, r.Stderr} {
 		if o != nil {
-			o.Text, o.OmittedBytes = "", o.TotalBytes
+			o.Text, o.OmittedBytes, o.CollapsedBytes = "", o.TotalBytes, 0
 		}
 	}
 	return r

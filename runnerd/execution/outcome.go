@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/termtext"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -66,7 +67,7 @@ func usage(exit supervisor.Exit) *skerryv1.Usage {
 
 // output makes the bounded text of both streams from the log.
 func (e *Engine) output(id string) (stdout, stderr *skerryv1.Output) {
-	out, errs, err := supervisor.Summary(e.dir(id), e.cfg.OutputBytes)
+	out, errs, err := supervisor.FilteredSummary(e.dir(id), e.cfg.OutputBytes, &termtext.Screen{}, &termtext.Screen{})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		e.log.Error("output not readable", "execution", id, "err", err)
 	}
@@ -74,7 +75,7 @@ func (e *Engine) output(id string) (stdout, stderr *skerryv1.Output) {
 }
 
 func (e *Engine) text(s supervisor.StreamSummary) *skerryv1.Output {
-	o := &skerryv1.Output{TotalBytes: s.Total, OmittedBytes: s.Omitted}
+	o := &skerryv1.Output{TotalBytes: s.Total, OmittedBytes: s.Omitted, CollapsedBytes: s.Filtered}
 	o.Binary = !utf8.Valid(s.Head) || !utf8.Valid(s.Tail)
 	head, tail := strings.ToValidUTF8(string(s.Head), "\uFFFD"), strings.ToValidUTF8(string(s.Tail), "\uFFFD")
 	if s.Omitted == 0 {

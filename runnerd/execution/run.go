@@ -157,7 +157,7 @@ func (e *Engine) supervise(x *live, h *supervisor.Handle) (exit supervisor.Exit,
 	if reason, cancelled := x.cancelReason(); cancelled {
 		e.tell(x, h, reason)
 	}
-	if err := e.launcher.Begin(e.ctx, id, x.w, x.launch, h, found); err != nil {
+	if err := e.launcher.Begin(e.ctx, id, x.w, x.withInterpreter(e.ctx), h, found); err != nil {
 		if e.ctx.Err() != nil {
 			return exit, false
 		}
@@ -195,7 +195,7 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 		return nil, x.refused
 	}
 	id := x.record.Id
-	spec, err := e.launcher.Spec(e.ctx, id, x.w, x.launch)
+	spec, err := e.launcher.Spec(e.ctx, id, x.w, x.withInterpreter(e.ctx))
 	if err != nil {
 		return nil, fmt.Errorf("build sandbox: %w", err)
 	}
@@ -227,8 +227,10 @@ func (e *Engine) tell(x *live, h *supervisor.Handle, reason string) {
 // what the execution left in its workspace is committed already (I1).
 func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Committed) {
 	stdout, stderr := e.output(x.record.Id)
+	state, verdict := outcome(exit)
+	verdict.Hint = x.strictHint(e.ctx, verdict, stderr.Text)
 	record := x.update(func(r *skerryv1.Execution) {
-		r.State, r.Verdict = outcome(exit)
+		r.State, r.Verdict = state, verdict
 		r.Stdout, r.Stderr = stdout, stderr
 		r.Snapshot, r.Changes = committed.Snapshot, committed.Changes
 		r.Usage = usage(exit)

@@ -29,7 +29,13 @@ func (s *Store) Read(agent string, req *skerryv1.ReadOutputRequest) (*skerryv1.R
 	if err != nil {
 		return nil, err
 	}
-	out := &skerryv1.ReadOutputResponse{Ref: req.Ref, TotalLines: lines(text), TotalChars: uint64(utf8.RuneCountInString(text)), Advice: s.advice(req)}
+	out := selectText(text, req)
+	out.Advice = s.advice(req)
+	return out, nil
+}
+
+func selectText(text string, req *skerryv1.ReadOutputRequest) *skerryv1.ReadOutputResponse {
+	out := &skerryv1.ReadOutputResponse{Ref: req.Ref, TotalLines: lines(text), TotalChars: uint64(utf8.RuneCountInString(text))}
 	switch {
 	case req.Query != "":
 		search(out, text, req)
@@ -38,7 +44,7 @@ func (s *Store) Read(agent string, req *skerryv1.ReadOutputRequest) (*skerryv1.R
 	default:
 		readLines(out, text, max(req.Offset, 1), or(req.Limit, maxLines))
 	}
-	return out, nil
+	return out
 }
 
 func byChars(req *skerryv1.ReadOutputRequest) bool { return req.CharOffset != nil || req.CharLimit > 0 }

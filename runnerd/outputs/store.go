@@ -35,6 +35,8 @@ type Store struct {
 	dir  string
 	keep time.Duration
 	now  func() time.Time
+	// logReads has one element for each ReadLog in flight.
+	logReads chan struct{}
 
 	mu    sync.Mutex
 	swept time.Time
@@ -46,7 +48,7 @@ func Open(dir string, keep time.Duration) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("outputs: %w", err)
 	}
-	return &Store{dir: dir, keep: keep, now: time.Now, reads: make(map[string]*reading)}, nil
+	return &Store{dir: dir, keep: keep, now: time.Now, logReads: make(chan struct{}, maxLogReads), reads: make(map[string]*reading)}, nil
 }
 
 // Save keeps a text of the agent's under a new id of kind ids.Output. It is

@@ -6,7 +6,9 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/sandbox/supervisor"
 )
 
 type outputCalls struct{ *Services }
@@ -25,14 +27,28 @@ func (s outputCalls) SaveOutput(_ context.Context, req *connect.Request[skerryv1
 }
 
 // ReadOutput implements OutputService.
-func (s outputCalls) ReadOutput(_ context.Context, req *connect.Request[skerryv1.ReadOutputRequest]) (*connect.Response[skerryv1.ReadOutputResponse], error) {
+func (s outputCalls) ReadOutput(ctx context.Context, req *connect.Request[skerryv1.ReadOutputRequest]) (*connect.Response[skerryv1.ReadOutputResponse], error) {
 	agent, err := agentOf(req.Header())
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.cfg.Outputs.Read(agent, req.Msg)
+	out, err := s.read(ctx, agent, req.Msg)
 	if err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(out), nil
+}
+
+// read resolves a ref to the agent's execution with the same ID, or to a saved output.
+func (s outputCalls) read(ctx context.Context, agent string, req *skerryv1.ReadOutputRequest) (*skerryv1.ReadOutputResponse, error) {
+	if id, err := ids.Parse(ids.Output, req.Ref); err == nil {
+		e, err := s.engine.Get(ctx, agent, id.As(ids.Execution).String())
+		if err == nil {
+			return s.cfg.Outputs.ReadLog(ctx, func(cursor uint64) (supervisor.LogPage, error) { return s.engine.ReadLog(e, cursor, maxLogPage) }, req)
+		}
+		if p := problem.Of(err); p == nil || p.Reason != problem.NotFound {
+			return nil, err
+		}
+	}
+	return s.cfg.Outputs.Read(agent, req)
 }

@@ -10,9 +10,11 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/shell"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -65,13 +67,17 @@ func (s *Services) shellLaunch(h http.Header, req *skerryv1.RunShellRequest) (ex
 	if err != nil {
 		return none, nil, err
 	}
-	argv := []string{"/bin/bash", "--noprofile", "--norc", "-euo", "pipefail"}
+	mode := req.Options.GetShellMode()
+	if err := resources.CheckShellMode("options.", mode); err != nil {
+		return none, nil, err
+	}
+	argv := shell.Bash(mode != skerryv1.ShellPlain)
 	if req.Command != "" {
-		argv = append(argv, "-c", req.Command, "bash")
+		argv = append(argv, "-c", shell.Clean(req.Command), "bash")
 	} else {
 		argv = append(argv, "--", "/workspace/"+script)
 	}
-	command := &skerryv1.Command{Shell: req.Command, ScriptPath: script, Arguments: req.Arguments}
+	command := &skerryv1.Command{Shell: req.Command, ScriptPath: script, Arguments: req.Arguments, ShellMode: mode}
 	l, err := s.launch(h, append(argv, req.Arguments...), req.Options, command)
 	return l, command, err
 }

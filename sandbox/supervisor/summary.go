@@ -14,27 +14,48 @@ type StreamSummary struct {
 	Omitted uint64
 	// Lines counts line ends in what the log still has of the stream.
 	Lines uint64
+	// Filtered counts the bytes that a Filter removed. They are not part of Omitted.
+	Filtered uint64
+}
+
+// Filter removes bytes from a stream. A result is valid until the next call.
+type Filter interface {
+	// Add consumes bytes and returns those that are ready.
+	Add(b []byte) []byte
+	// Flush returns the buffered bytes.
+	Flush() []byte
 }
 
 // Summary gives at most limit bytes of each stream, a quarter from the head and
 // the rest from the tail, where the outcome stands. Text is cut between
 // characters.
 func Summary(dir string, limit int) (stdout, stderr StreamSummary, err error) {
+	return FilteredSummary(dir, limit, nil, nil)
+}
+
+// FilteredSummary is like Summary, but applies the limit after each stream's filter, which may be nil.
+func FilteredSummary(dir string, limit int, outFilter, errFilter Filter) (stdout, stderr StreamSummary, err error) {
 	collectors := map[Stream]*collector{Stdout: newCollector(limit), Stderr: newCollector(limit)}
+	collectors[Stdout].filter, collectors[Stderr].filter = outFilter, errFilter
 	r := OpenLog(dir)
 	for cursor := uint64(0); ; {
 		page, err := r.ReadAt(cursor, 1<<20)
 		if err != nil {
 			return stdout, stderr, err
 		}
-		cursor = page.Next
 		for _, rec := range page.Records {
+			if rec.Cursor > cursor {
+				collectors[Stdout].gap()
+				collectors[Stderr].gap()
+			}
 			collectors[rec.Stream].add(rec.Data)
+			cursor = rec.Cursor + uint64(len(rec.Data))
 		}
-		if page.Dropped > 0 {
+		if page.Next > cursor {
 			collectors[Stdout].gap()
 			collectors[Stderr].gap()
 		}
+		cursor = page.Next
 		if len(page.Records) == 0 && page.Dropped == 0 {
 			break
 		}
@@ -52,6 +73,8 @@ type collector struct {
 	head, tail       []byte
 	headClosed       bool
 	seen, lines      uint64
+	filter           Filter
+	passed           uint64 // bytes of seen that the filter returned
 }
 
 func newCollector(limit int) *collector {
@@ -60,6 +83,20 @@ func newCollector(limit int) *collector {
 
 func (c *collector) add(b []byte) {
 	c.seen += uint64(len(b))
+	if c.filter != nil {
+		b = c.filter.Add(b)
+	}
+	c.keep(b)
+}
+
+func (c *collector) flush() {
+	if c.filter != nil {
+		c.keep(c.filter.Flush())
+	}
+}
+
+func (c *collector) keep(b []byte) {
+	c.passed += uint64(len(b))
 	c.lines += uint64(bytes.Count(b, []byte{'\n'}))
 	if !c.headClosed {
 		n := min(len(b), c.headMax-len(c.head))
@@ -73,22 +110,25 @@ func (c *collector) add(b []byte) {
 	}
 }
 
-// gap ends the head: what follows does not adjoin it. Where exactly in a page
-// the gap lies does not matter, since a page's records before it are at the
-// retained head's end.
-func (c *collector) gap() { c.headClosed = true }
+// gap ends the head: what follows does not adjoin it.
+func (c *collector) gap() {
+	c.flush()
+	c.headClosed = true
+}
 
 func (c *collector) summary(total uint64) StreamSummary {
+	c.flush()
+	filtered := c.seen - c.passed
 	total = max(total, c.seen)
 	tail := c.tail
 	if len(tail) > c.tailMax {
 		tail = tail[len(tail)-c.tailMax:]
 	}
-	if uint64(len(c.head)+len(tail)) == total {
-		return StreamSummary{Head: append(c.head, tail...), Total: total, Lines: c.lines}
+	if uint64(len(c.head)+len(tail)) == total-filtered {
+		return StreamSummary{Head: append(c.head, tail...), Total: total, Lines: c.lines, Filtered: filtered}
 	}
-	s := StreamSummary{Head: trimEnd(c.head), Tail: trimStart(tail), Total: total, Lines: c.lines}
-	s.Omitted = total - uint64(len(s.Head)) - uint64(len(s.Tail))
+	s := StreamSummary{Head: trimEnd(c.head), Tail: trimStart(tail), Total: total, Lines: c.lines, Filtered: filtered}
+	s.Omitted = total - filtered - uint64(len(s.Head)) - uint64(len(s.Tail))
 	return s
 }
 

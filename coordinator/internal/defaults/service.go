@@ -82,7 +82,7 @@ func edit(d *skerryv1.AgentDefaults, req *skerryv1.SetAgentDefaultsRequest) erro
 		case name == "volume": // the CLI's flag
 			d.Volumes = nil
 		case field == nil:
-			return problem.Invalid(fmt.Sprintf("unset[%d]", i), "use concurrent, live, persistent_home, checkpoint_every, cpus, memory, shm, volumes or all", "%.64q is not a default", name)
+			return problem.Invalid(fmt.Sprintf("unset[%d]", i), "use concurrent, live, persistent_home, checkpoint_every, cpus, memory, shm, shell_mode, volumes or all", "%.64q is not a default", name)
 		default:
 			d.ProtoReflect().Clear(field)
 		}
@@ -104,5 +104,5 @@ func validate(d *skerryv1.AgentDefaults) error {
 		return problem.Invalid("defaults.checkpointEvery", "use a duration such as 10m", "%.64q is not a duration of at least 1s", d.GetCheckpointEvery())
 	}
 	_, err := resources.Parse("defaults.", d)
-	return err
+	return cmp.Or(err, resources.CheckShellMode("defaults.", d.GetShellMode()))
 }

@@ -29,6 +29,9 @@ var levelOneFields = map[protoreflect.Name][]string{
 	"InstallPackagesRequest":   {"file", "file_contents"},
 }
 
+// levelTwoOptions are the fields that a runner below API level 2 would silently ignore.
+var levelTwoOptions = []string{"shell_mode", "encoding", "media", "skip_ignored"}
+
 // optionsOf returns the part of a request that has its options, and its path.
 func optionsOf(req any) (options proto.Message, prefix string) {
 	switch req := req.(type) {
@@ -57,10 +60,10 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	if len(filled) > 0 {
 		h.Set(skerryv1.HeaderDefaulted, strings.Join(filled, ","))
 	}
-	if t.Link.APILevel > 0 {
-		return nil
+	if run, ok := req.(*skerryv1.RunCommandRequest); ok {
+		run.Options.ShellMode = "" // it has no shell
 	}
-	field := levelOneOption(options.ProtoReflect())
+	field := unsupportedOption(options.ProtoReflect(), t.Link.APILevel)
 	if field == nil {
 		return nil
 	}
@@ -71,11 +74,22 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	return e
 }
 
-// levelOneOption returns the first of levelOneOptions that is in effect, or nil.
-func levelOneOption(m protoreflect.Message) protoreflect.FieldDescriptor {
-	for _, name := range slices.Concat(levelOneOptions, levelOneFields[m.Descriptor().Name()]) {
+// unsupportedOption returns the first option in effect that an API level lacks, or nil.
+func unsupportedOption(m protoreflect.Message, level uint32) protoreflect.FieldDescriptor {
+	var names []string
+	if level < 1 {
+		names = slices.Concat(levelOneOptions, levelOneFields[m.Descriptor().Name()])
+	}
+	if level < 2 {
+		names = append(names, levelTwoOptions...)
+	}
+	for _, name := range names {
 		if field := m.Descriptor().Fields().ByTextName(name); field != nil && m.Has(field) {
-			if value := m.Get(field); !value.Equal(protoreflect.ValueOfBool(false)) && !value.Equal(protoreflect.ValueOfString("0")) {
+			value, off := m.Get(field), "0"
+			if name == "shell_mode" {
+				off = skerryv1.ShellStrict
+			}
+			if !value.Equal(protoreflect.ValueOfBool(false)) && !value.Equal(protoreflect.ValueOfString(off)) {
 				return field
 			}
 		}
@@ -105,8 +119,8 @@ func needsOf(ctx context.Context, prefix string, options startOptions) (placemen
 	}
 	r, err := resources.Parse(prefix, options)
 	needs := placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: options.GetVolumes()}
-	if levelOneOption(options.ProtoReflect()) != nil {
-		needs.APILevel = 1
+	for unsupportedOption(options.ProtoReflect(), needs.APILevel) != nil {
+		needs.APILevel++
 	}
 	return needs, err
 }

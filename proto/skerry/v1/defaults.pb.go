@@ -33,6 +33,7 @@ type AgentDefaults struct {
 	Memory          string   `protobuf:"bytes,6,opt,name=memory,proto3" json:"memory,omitempty"`
 	Shm             string   `protobuf:"bytes,7,opt,name=shm,proto3" json:"shm,omitempty"`
 	Volumes         []string `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	ShellMode       string   `protobuf:"bytes,9,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -121,6 +122,13 @@ func (x *AgentDefaults) GetVolumes() []string {
 		return x.Volumes
 	}
 	return nil
+}
+
+func (x *AgentDefaults) GetShellMode() string {
+	if x != nil {
+		return x.ShellMode
+	}
+	return ""
 }
 
 type GetAgentDefaultsRequest struct {
@@ -339,7 +347,7 @@ var File_skerry_v1_defaults_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_defaults_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/defaults.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"\xaa\x02\n" +
+	"\x18skerry/v1/defaults.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"\xc9\x02\n" +
 	"\rAgentDefaults\x12#\n" +
 	"\n" +
 	"concurrent\x18\x01 \x01(\bH\x00R\n" +
@@ -350,7 +358,9 @@ const file_skerry_v1_defaults_proto_rawDesc = "" +
 	"\x04cpus\x18\x05 \x01(\x01R\x04cpus\x12\x16\n" +
 	"\x06memory\x18\x06 \x01(\tR\x06memory\x12\x10\n" +
 	"\x03shm\x18\a \x01(\tR\x03shm\x12\x18\n" +
-	"\avolumes\x18\b \x03(\tR\avolumesB\r\n" +
+	"\avolumes\x18\b \x03(\tR\avolumes\x12\x1d\n" +
+	"\n" +
+	"shell_mode\x18\t \x01(\tR\tshellModeB\r\n" +
 	"\v_concurrentB\a\n" +
 	"\x05_liveB\x12\n" +
 	"\x10_persistent_home\"/\n" +

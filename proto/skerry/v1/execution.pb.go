@@ -89,8 +89,11 @@ type RunOptions struct {
 	Volumes []string `protobuf:"bytes,29,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// Keep HOME on the runner's disk between commands. Unset uses the agent's default.
 	PersistentHome *bool `protobuf:"varint,30,opt,name=persistent_home,json=persistentHome,proto3,oneof" json:"persistent_home,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// "strict" runs bash with -euo pipefail; "plain" runs ordinary bash. Empty uses the
+	// agent's default, or strict. RunCommand ignores it.
+	ShellMode     string `protobuf:"bytes,31,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunOptions) Reset() {
@@ -298,6 +301,13 @@ func (x *RunOptions) GetPersistentHome() bool {
 	return false
 }
 
+func (x *RunOptions) GetShellMode() string {
+	if x != nil {
+		return x.ShellMode
+	}
+	return ""
+}
+
 // Interactive says how input reaches a running command: one of the two.
 type Interactive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -422,7 +432,7 @@ type RunShellRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Exactly one of command (at most 20000 characters) and script_path.
 	Command string `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
-	// A script in the workspace, run by bash.
+	// A script in the workspace. Bash runs it unless its #! line names another interpreter.
 	ScriptPath string `protobuf:"bytes,2,opt,name=script_path,json=scriptPath,proto3" json:"script_path,omitempty"`
 	// Positional arguments of the script or command, at most 32 of 512 bytes each.
 	Arguments     []string    `protobuf:"bytes,3,rep,name=arguments,proto3" json:"arguments,omitempty"`
@@ -1779,7 +1789,9 @@ type Execution struct {
 	// files, and concurrent file writes, may be among changes.
 	Overlapping []string `protobuf:"bytes,29,rep,name=overlapping,proto3" json:"overlapping,omitempty"`
 	// The latest snapshot that checkpoint_every committed.
-	Checkpoint    *Snapshot `protobuf:"bytes,30,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Checkpoint *Snapshot `protobuf:"bytes,30,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// Pass it to ReadOutput to search or page through all retained output.
+	OutputRef     string `protobuf:"bytes,31,opt,name=output_ref,json=outputRef,proto3" json:"output_ref,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2010,6 +2022,13 @@ func (x *Execution) GetCheckpoint() *Snapshot {
 	return nil
 }
 
+func (x *Execution) GetOutputRef() string {
+	if x != nil {
+		return x.OutputRef
+	}
+	return ""
+}
+
 // DeviceUse is a chip that an execution was given, in the order in which the
 // sandbox numbers them, from 0.
 type DeviceUse struct {
@@ -2166,6 +2185,7 @@ type Command struct {
 	ShmBytes         uint64   `protobuf:"varint,14,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
 	Volumes          []string `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	PersistentHome   bool     `protobuf:"varint,16,opt,name=persistent_home,json=persistentHome,proto3" json:"persistent_home,omitempty"`
+	ShellMode        string   `protobuf:"bytes,17,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2312,6 +2332,13 @@ func (x *Command) GetPersistentHome() bool {
 	return false
 }
 
+func (x *Command) GetShellMode() string {
+	if x != nil {
+		return x.ShellMode
+	}
+	return ""
+}
+
 // Verdict says how an execution ended.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2327,8 +2354,10 @@ type Verdict struct {
 	Limit string `protobuf:"bytes,5,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Background processes that outlived the command and were killed.
 	LeftoverProcesses uint32 `protobuf:"varint,6,opt,name=leftover_processes,json=leftoverProcesses,proto3" json:"leftover_processes,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Set if the strict shell mode may have caused the failure.
+	Hint          string `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Verdict) Reset() {
@@ -2403,6 +2432,13 @@ func (x *Verdict) GetLeftoverProcesses() uint32 {
 	return 0
 }
 
+func (x *Verdict) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
 // Output is the bounded text view of one stream; the log holds the raw bytes.
 type Output struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2412,10 +2448,12 @@ type Output struct {
 	// Bytes left out of text, between its head and its tail.
 	OmittedBytes uint64 `protobuf:"varint,3,opt,name=omitted_bytes,json=omittedBytes,proto3" json:"omitted_bytes,omitempty"`
 	// Line ends left out, of those that the log still has.
-	OmittedLines  uint32 `protobuf:"varint,4,opt,name=omitted_lines,json=omittedLines,proto3" json:"omitted_lines,omitempty"`
-	Binary        bool   `protobuf:"varint,5,opt,name=binary,proto3" json:"binary,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OmittedLines uint32 `protobuf:"varint,4,opt,name=omitted_lines,json=omittedLines,proto3" json:"omitted_lines,omitempty"`
+	Binary       bool   `protobuf:"varint,5,opt,name=binary,proto3" json:"binary,omitempty"`
+	// Bytes of redraws and escape sequences removed from text. Not part of omitted_bytes.
+	CollapsedBytes uint64 `protobuf:"varint,6,opt,name=collapsed_bytes,json=collapsedBytes,proto3" json:"collapsed_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Output) Reset() {
@@ -2481,6 +2519,13 @@ func (x *Output) GetBinary() bool {
 		return x.Binary
 	}
 	return false
+}
+
+func (x *Output) GetCollapsedBytes() uint64 {
+	if x != nil {
+		return x.CollapsedBytes
+	}
+	return 0
 }
 
 // Usage is what the command and all that it started consumed, until the last of
@@ -2647,7 +2692,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xfa\x06\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x99\a\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2679,7 +2724,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06memory\x18\x1b \x01(\tR\x06memory\x12\x10\n" +
 	"\x03shm\x18\x1c \x01(\tR\x03shm\x12\x18\n" +
 	"\avolumes\x18\x1d \x03(\tR\avolumes\x12,\n" +
-	"\x0fpersistent_home\x18\x1e \x01(\bH\x02R\x0epersistentHome\x88\x01\x01\x1a6\n" +
+	"\x0fpersistent_home\x18\x1e \x01(\bH\x02R\x0epersistentHome\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"shell_mode\x18\x1f \x01(\tR\tshellMode\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
@@ -2790,7 +2837,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\x8a\b\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\xa9\b\n" +
 	"\tExecution\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -2823,7 +2870,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\voverlapping\x18\x1d \x03(\tR\voverlapping\x123\n" +
 	"\n" +
 	"checkpoint\x18\x1e \x01(\v2\x13.skerry.v1.SnapshotR\n" +
-	"checkpoint\"E\n" +
+	"checkpoint\x12\x1d\n" +
+	"\n" +
+	"output_ref\x18\x1f \x01(\tR\toutputRef\"E\n" +
 	"\tDeviceUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
@@ -2835,7 +2884,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\xca\x03\n" +
+	"outputList\"\xe9\x03\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -2856,23 +2905,27 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\fmemory_bytes\x18\r \x01(\x04R\vmemoryBytes\x12\x1b\n" +
 	"\tshm_bytes\x18\x0e \x01(\x04R\bshmBytes\x12\x18\n" +
 	"\avolumes\x18\x0f \x03(\tR\avolumes\x12'\n" +
-	"\x0fpersistent_home\x18\x10 \x01(\bR\x0epersistentHome\"\xc2\x01\n" +
+	"\x0fpersistent_home\x18\x10 \x01(\bR\x0epersistentHome\x12\x1d\n" +
+	"\n" +
+	"shell_mode\x18\x11 \x01(\tR\tshellMode\"\xd6\x01\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
 	"\x06signal\x18\x03 \x01(\tR\x06signal\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\tR\x05limit\x12-\n" +
-	"\x12leftover_processes\x18\x06 \x01(\rR\x11leftoverProcessesB\f\n" +
+	"\x12leftover_processes\x18\x06 \x01(\rR\x11leftoverProcesses\x12\x12\n" +
+	"\x04hint\x18\a \x01(\tR\x04hintB\f\n" +
 	"\n" +
-	"_exit_code\"\x9f\x01\n" +
+	"_exit_code\"\xc8\x01\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x04R\n" +
 	"totalBytes\x12#\n" +
 	"\romitted_bytes\x18\x03 \x01(\x04R\fomittedBytes\x12#\n" +
 	"\romitted_lines\x18\x04 \x01(\rR\fomittedLines\x12\x16\n" +
-	"\x06binary\x18\x05 \x01(\bR\x06binary\"\xdf\x01\n" +
+	"\x06binary\x18\x05 \x01(\bR\x06binary\x12'\n" +
+	"\x0fcollapsed_bytes\x18\x06 \x01(\x04R\x0ecollapsedBytes\"\xdf\x01\n" +
 	"\x05Usage\x12\x1e\n" +
 	"\vuser_cpu_us\x18\x01 \x01(\x04R\tuserCpuUs\x12\"\n" +
 	"\rsystem_cpu_us\x18\x02 \x01(\x04R\vsystemCpuUs\x12\"\n" +

@@ -121,7 +121,8 @@ func (x *SaveOutputResponse) GetRef() string {
 
 type ReadOutputRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Ref   string                 `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
+	// From SaveOutput, or an execution's output_ref.
+	Ref string `protobuf:"bytes,1,opt,name=ref,proto3" json:"ref,omitempty"`
 	// First line, 1-based, and how many: 1..2000; 0: 2000.
 	Offset uint64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	Limit  uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
@@ -247,7 +248,9 @@ type ReadOutputResponse struct {
 	NextOffset     uint64 `protobuf:"varint,7,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
 	NextCharOffset uint64 `protobuf:"varint,8,opt,name=next_char_offset,json=nextCharOffset,proto3" json:"next_char_offset,omitempty"`
 	// A hint when the same output is read again and again.
-	Advice        string `protobuf:"bytes,9,opt,name=advice,proto3" json:"advice,omitempty"`
+	Advice string `protobuf:"bytes,9,opt,name=advice,proto3" json:"advice,omitempty"`
+	// Bytes of an execution's output that log retention dropped. They were not searched.
+	DroppedBytes  uint64 `protobuf:"varint,10,opt,name=dropped_bytes,json=droppedBytes,proto3" json:"dropped_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -345,6 +348,13 @@ func (x *ReadOutputResponse) GetAdvice() string {
 	return ""
 }
 
+func (x *ReadOutputResponse) GetDroppedBytes() uint64 {
+	if x != nil {
+		return x.DroppedBytes
+	}
+	return 0
+}
+
 // OutputMatch is one place where the query is.
 type OutputMatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -432,7 +442,7 @@ const file_skerry_v1_output_proto_rawDesc = "" +
 	"maxMatches\x12%\n" +
 	"\x0ecase_sensitive\x18\t \x01(\bR\rcaseSensitiveB\x0e\n" +
 	"\f_char_offsetB\x10\n" +
-	"\x0e_context_chars\"\xb6\x02\n" +
+	"\x0e_context_chars\"\xdb\x02\n" +
 	"\x12ReadOutputResponse\x12\x10\n" +
 	"\x03ref\x18\x01 \x01(\tR\x03ref\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x120\n" +
@@ -445,7 +455,9 @@ const file_skerry_v1_output_proto_rawDesc = "" +
 	"\vnext_offset\x18\a \x01(\x04R\n" +
 	"nextOffset\x12(\n" +
 	"\x10next_char_offset\x18\b \x01(\x04R\x0enextCharOffset\x12\x16\n" +
-	"\x06advice\x18\t \x01(\tR\x06advice\"V\n" +
+	"\x06advice\x18\t \x01(\tR\x06advice\x12#\n" +
+	"\rdropped_bytes\x18\n" +
+	" \x01(\x04R\fdroppedBytes\"V\n" +
 	"\vOutputMatch\x12\x12\n" +
 	"\x04line\x18\x01 \x01(\x04R\x04line\x12\x1f\n" +
 	"\vchar_offset\x18\x02 \x01(\x04R\n" +

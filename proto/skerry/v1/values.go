@@ -189,7 +189,14 @@ const AllProjects = "*"
 
 // APILevel is the generation of request fields that this runner understands.
 // Level 1 adds images, concurrency, live reads, resources, volumes and forks.
-const APILevel = 1
+// Level 2 adds shell modes, encodings, media and skip_ignored.
+const APILevel = 2
+
+// Values of RunOptions.ShellMode.
+const (
+	ShellStrict = "strict"
+	ShellPlain  = "plain"
+)
 
 // HeaderDefaulted lists, separated by commas, the options that the coordinator took
 // from the agent's defaults. They are not part of a request's identity.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -37,10 +38,11 @@ func agentDefaults(a *app) *cobra.Command {
 func defaultsFlags(c *cobra.Command) func() *skerryv1.SetAgentDefaultsRequest {
 	d, flags := &skerryv1.AgentDefaults{}, c.Flags()
 	launchFlags(c, d)
+	shellModeFlag(c, &d.ShellMode)
 	liveFlag(c, &d.Live)
 	unset := flags.StringSlice("unset", nil, "default to remove, or all (repeatable)")
 	return func() *skerryv1.SetAgentDefaultsRequest {
-		for _, name := range []string{"checkpoint-every", "cpus", "memory", "shm", "volumes"} {
+		for _, name := range []string{"checkpoint-every", "cpus", "memory", "shm", "shell-mode", "volumes"} {
 			if flags.Changed(strings.Replace(name, "volumes", "volume", 1)) { // an empty value removes the default
 				*unset = append(*unset, name)
 			}
@@ -64,5 +66,6 @@ func defaultsRows(d *skerryv1.AgentDefaults) [][]string {
 		{"memory", display.OrDash(d.GetMemory())},
 		{"shm", display.OrDash(d.GetShm())},
 		{"volumes", display.OrDash(strings.Join(d.GetVolumes(), ","))},
+		{"shell-mode", cmp.Or(d.GetShellMode(), skerryv1.ShellStrict)},
 	}
 }

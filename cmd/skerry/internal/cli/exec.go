@@ -79,6 +79,9 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 	if lost := notStored(e.GetSnapshot()); lost != "" {
 		rows = append(rows, []string{"not stored", lost})
 	}
+	if e.OutputRef != "" {
+		rows = append(rows, []string{"output", e.OutputRef})
+	}
 	if len(e.Devices) > 0 {
 		rows = append(rows, []string{"chips", devicesText(e)})
 	}

@@ -17,6 +17,9 @@ func ended(a *app, e *skerryv1.Execution) error {
 	if note != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s %s\n", e.Id, note)
 	}
+	if hint := e.GetVerdict().GetHint(); hint != "" && !a.json {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(strings.Replace(hint, "shell_mode", "--shell-mode", 1)))
+	}
 	if lost := notStored(e.GetSnapshot()); lost != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: the workspace's snapshot lacks %s\n", lost)
 	}

@@ -47,3 +47,7 @@ func launchFlags(c *cobra.Command, o *skerryv1.AgentDefaults) {
 	c.Flags().StringVar(&o.Shm, "shm", "", "size of /dev/shm, such as 8G")
 	c.Flags().StringSliceVar(&o.Volumes, "volume", nil, "volume to mount at /data/NAME (repeatable)")
 }
+
+func shellModeFlag(c *cobra.Command, mode *string) {
+	c.Flags().StringVar(mode, "shell-mode", "", "strict (bash -euo pipefail) or plain (ordinary bash)")
+}

@@ -60,7 +60,7 @@ func (f *runFlags) register(c *cobra.Command) {
 }
 
 func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
-	o := &skerryv1.RunOptions{Runner: f.runner, Cwd: f.cwd, IdempotencyKey: f.key, RequireTier: f.requireTier, Network: f.network, RunnerSelector: f.labels, Npu: f.npu, NpuKind: f.npuKind, Image: f.image, Join: f.join}
+	o := &skerryv1.RunOptions{Runner: f.runner, Cwd: f.cwd, IdempotencyKey: f.key, RequireTier: f.requireTier, Network: f.network, RunnerSelector: f.labels, Npu: f.npu, NpuKind: f.npuKind, Image: f.image, Join: f.join, ShellMode: f.launch.ShellMode}
 	o.Concurrent, o.CheckpointEvery, o.PersistentHome = f.launch.Concurrent, f.launch.CheckpointEvery, f.launch.PersistentHome
 	o.Cpus, o.Memory, o.Shm, o.Volumes = f.launch.Cpus, f.launch.Memory, f.launch.Shm, f.launch.Volumes
 	if f.wait < 0 {
@@ -103,7 +103,7 @@ func shCommand(a *app) *cobra.Command {
 	var script bool
 	c := &cobra.Command{
 		Use: "sh [flags] 'COMMAND' [ARG...]", Short: "Run a shell command in the agent's workspace",
-		Long:    "Run a shell command in the agent's workspace. Bash runs with -euo pipefail, so it stops at the first failure.\nWith -it, it is attached to this terminal; omit COMMAND for an interactive bash.",
+		Long:    "Run a shell command in the agent's workspace. Bash runs with -euo pipefail, so it stops at the first failure, unless --shell-mode is plain.\nWith -it, it is attached to this terminal; omit COMMAND for an interactive bash.",
 		Example: "  skerry sh -it\n  tar c data | skerry sh -i 'tar x'\n  skerry sh 'python3 analyse.py > out.csv'\n  skerry sh --background --timeout 6h ./train.sh\n  skerry sh --env env_01... 'python train.py'\n  skerry sh --network pypi 'pip install --target lib attrs'\n  skerry sh --script jobs/run.sh -- --fast",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if f.terminal && !script {
@@ -129,6 +129,7 @@ func shCommand(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&script, "script", false, "COMMAND is the path of a script in the workspace")
+	shellModeFlag(c, &f.launch.ShellMode)
 	f.register(c)
 	c.Flags().SetInterspersed(true)
 	return c

@@ -40,6 +40,12 @@ func outputRead(a *app) *cobra.Command {
 						return err
 					}
 				}
+				if res.DroppedBytes > 0 {
+					_, _ = fmt.Fprintf(a.stderr, "log retention dropped %d bytes, which cannot be read or searched\n", res.DroppedBytes)
+				}
+				if res.Advice != "" {
+					_, _ = fmt.Fprintln(a.stderr, display.OneLine(res.Advice))
+				}
 				switch {
 				case res.NextOffset > 0:
 					_, err = fmt.Fprintf(a.stderr, "more: --offset %d\n", res.NextOffset)

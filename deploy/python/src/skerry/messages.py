@@ -302,6 +302,8 @@ class AgentDefaults(Message):
 
     volumes: Sequence[str] = ()
 
+    shell_mode: str = ""
+
 
 class GetAgentDefaultsResponse(Message):
     """GetAgentDefaultsResponse."""
@@ -633,6 +635,9 @@ class Verdict(Message):
     leftover_processes: int = 0
     """Background processes that outlived the command and were killed."""
 
+    hint: str = ""
+    """Set if the strict shell mode may have caused the failure."""
+
 
 class Output(Message):
     """Output is the bounded text view of one stream; the log holds the raw bytes."""
@@ -649,6 +654,9 @@ class Output(Message):
     """Line ends left out, of those that the log still has."""
 
     binary: bool = False
+
+    collapsed_bytes: int = 0
+    """Bytes of redraws and escape sequences removed from text. Not part of omitted_bytes."""
 
 
 class Changes(Message):
@@ -802,6 +810,8 @@ class Command(Message):
 
     persistent_home: bool = False
 
+    shell_mode: str = ""
+
 
 class EnvironmentUse(Message):
     """EnvironmentUse is what an execution was given."""
@@ -917,6 +927,9 @@ class Execution(Message):
 
     checkpoint: Snapshot = unset(Snapshot)
     """The latest snapshot that checkpoint_every committed."""
+
+    output_ref: str = ""
+    """Pass it to ReadOutput to search or page through all retained output."""
 
 
 class RunShellResponse(Message):
@@ -1040,6 +1053,10 @@ class RunOptions(Message):
 
     persistent_home: bool | None = None
     """Keep HOME on the runner's disk between commands. Unset uses the agent's default."""
+
+    shell_mode: str = ""
+    """"strict" runs bash with -euo pipefail; "plain" runs ordinary bash. Empty uses the
+    agent's default, or strict. RunCommand ignores it."""
 
 
 class RunCommandResponse(Message):
@@ -1887,6 +1904,9 @@ class ReadOutputResponse(Message):
 
     advice: str = ""
     """A hint when the same output is read again and again."""
+
+    dropped_bytes: int = 0
+    """Bytes of an execution's output that log retention dropped. They were not searched."""
 
 
 class RunnerDrain(Message):

@@ -656,7 +656,7 @@ class ExecutionService:
         """RunShell runs `bash --noprofile --norc -euo pipefail -c COMMAND`.
 
         command: Exactly one of command (at most 20000 characters) and script_path.
-        script_path: A script in the workspace, run by bash.
+        script_path: A script in the workspace. Bash runs it unless its #! line names another interpreter.
         arguments: Positional arguments of the script or command, at most 32 of 512 bytes each.
         """
         return await self._link.start(
@@ -1544,6 +1544,7 @@ class OutputService:
         """ReadOutput returns up to 40 KiB, selected by line, by character or by search
         text. By default it starts at the first line.
 
+        ref: From SaveOutput, or an execution's output_ref.
         offset: First line, 1-based, and how many: 1..2000; 0: 2000.
         char_offset: First character, 0-based, and how many: 1..40960; 0: 40960.
         query: Text to look for, at most 1000 bytes.
