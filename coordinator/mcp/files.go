@@ -27,19 +27,24 @@ type lineArgs struct {
 	Limit  uint32 `json:"limit,omitempty" min:"1" max:"2000" jsonschema:"Maximum number of lines. Default: 2000."`
 }
 
+type encodingArgs struct {
+	Encoding string `json:"encoding,omitempty" jsonschema:"File encoding, such as gb18030. Default: detected, or UTF-8 for new content."`
+}
+
 var fileTools = []tool{{
 	name: "list_files", title: "List files", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
 	description: "List files, directories and symlinks in the workspace's last committed snapshot (or live), with type, size and modification time. " +
 		"Symlinks are not followed. Returns a cursor if there are more entries. Without live, all pages come from the same snapshot.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
-		Path      string `json:"path,omitempty" jsonschema:"Directory, relative to the workspace root (the default)."`
-		Glob      string `json:"glob,omitempty" jsonschema:"List only entries that match this pattern, relative to path. ** matches across directories, as in **/*.csv."`
-		Recursive bool   `json:"recursive,omitempty" jsonschema:"Include the contents of subdirectories."`
-		Limit     uint32 `json:"limit,omitempty" min:"1" max:"500" jsonschema:"Maximum number of entries. Default: 200."`
-		Cursor    string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
+		Path        string `json:"path,omitempty" jsonschema:"Directory, relative to the workspace root (the default)."`
+		Glob        string `json:"glob,omitempty" jsonschema:"List only entries that match this pattern, relative to path. ** matches across directories, as in **/*.csv."`
+		Recursive   bool   `json:"recursive,omitempty" jsonschema:"Include the contents of subdirectories."`
+		Limit       uint32 `json:"limit,omitempty" min:"1" max:"500" jsonschema:"Maximum number of entries. Default: 200."`
+		Cursor      string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
+		SkipIgnored *bool  `json:"skip_ignored,omitempty" jsonschema:"Leave out files that .gitignore rules exclude."`
 		liveArgs
 	}) (*result, error) {
-		req := &skerryv1.ListFilesRequest{Path: a.Path, Glob: a.Glob, Recursive: a.Recursive, Limit: cmp.Or(a.Limit, listedFiles), PageToken: a.Cursor, Live: a.Live}
+		req := &skerryv1.ListFilesRequest{Path: a.Path, Glob: a.Glob, Recursive: a.Recursive, Limit: cmp.Or(a.Limit, listedFiles), PageToken: a.Cursor, Live: a.Live, SkipIgnored: a.SkipIgnored}
 		page, err := fitPage(ctx, c.Files.ListFiles, req, &req.Limit, fileText, maxListJSON, func(r *skerryv1.ListFilesResponse) []*skerryv1.FileInfo {
 			if a.Cursor == "" {
 				req.Snapshot = r.Snapshot
@@ -59,9 +64,10 @@ var fileTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path string `json:"path" jsonschema:"File path, relative to the workspace."`
 		lineArgs
+		encodingArgs
 		liveArgs
 	}) (*result, error) {
-		res, err := invoke(ctx, c.Files.ReadFile, &skerryv1.ReadFileRequest{Path: a.Path, Offset: a.Offset, Limit: a.Limit, Live: a.Live})
+		res, err := invoke(ctx, c.Files.ReadFile, &skerryv1.ReadFileRequest{Path: a.Path, Offset: a.Offset, Limit: a.Limit, Live: a.Live, Encoding: a.Encoding})
 		if err != nil {
 			return nil, err
 		}
@@ -69,14 +75,15 @@ var fileTools = []tool{{
 	}),
 }, {
 	name: "write_file", title: "Write a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: destructive,
-	description: "Write a text file to the workspace atomically and commit it. Creates missing parent directories.",
+	description: "Write a text file to the workspace atomically and commit it. Creates missing parent directories. Appended text takes the file's encoding and line endings.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path     string `json:"path" jsonschema:"File path, relative to the workspace."`
 		Content  string `json:"content" bytes:"8388608" jsonschema:"Text to write or append, at most 8 MiB."`
 		IfExists string `json:"if_exists,omitempty" enum:"error,overwrite,append" jsonschema:"What to do if the file exists. Default: error."`
+		encodingArgs
 		concurrentArgs
 	}) (*result, error) {
-		req := &skerryv1.WriteFileRequest{Path: a.Path, IfExists: a.IfExists, Content: &skerryv1.WriteFileRequest_Text{Text: a.Content}, Concurrent: a.Concurrent}
+		req := &skerryv1.WriteFileRequest{Path: a.Path, IfExists: a.IfExists, Content: &skerryv1.WriteFileRequest_Text{Text: a.Content}, Concurrent: a.Concurrent, Encoding: a.Encoding}
 		return forward(ctx, c.Files.WriteFile, req, func(r *skerryv1.WriteFileResponse) string {
 			return fmt.Sprintf("wrote %d bytes; %s", r.BytesWritten, committedText(r.File, r.Snapshot))
 		})
@@ -87,12 +94,13 @@ var fileTools = []tool{{
 		"otherwise the file is unchanged and the error reports the number of occurrences.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path string `json:"path" jsonschema:"File path, relative to the workspace."`
-		Old  string `json:"old_string" bytes:"8388608" jsonschema:"Text to replace, including whitespace and line endings."`
+		Old  string `json:"old_string" bytes:"8388608" jsonschema:"Text to replace, including whitespace. LF matches any line ending."`
 		New  string `json:"new_string" bytes:"8388608" jsonschema:"Replacement text. May be empty."`
 		All  bool   `json:"replace_all,omitempty" jsonschema:"Replace every occurrence."`
+		encodingArgs
 		concurrentArgs
 	}) (*result, error) {
-		req := &skerryv1.EditFileRequest{Path: a.Path, OldString: a.Old, NewString: a.New, ReplaceAll: a.All, Concurrent: a.Concurrent}
+		req := &skerryv1.EditFileRequest{Path: a.Path, OldString: a.Old, NewString: a.New, ReplaceAll: a.All, Concurrent: a.Concurrent, Encoding: a.Encoding}
 		return forward(ctx, c.Files.EditFile, req, func(r *skerryv1.EditFileResponse) string {
 			return fmt.Sprintf("replaced %d times; %s", r.Replacements, committedText(r.File, r.Snapshot))
 		})
@@ -160,6 +168,15 @@ func readText(r *skerryv1.ReadFileResponse) string {
 		out += fmt.Sprintf(", no lines at offset %d", r.Offset)
 	default:
 		out += fmt.Sprintf(", lines %d to %d", r.Offset, r.Offset+uint64(r.Lines)-1)
+	}
+	if r.Encoding != "" && r.Encoding != "utf-8" {
+		out += ", " + r.Encoding
+	}
+	if r.EncodingGuessed {
+		out += " (guessed; set encoding if the text looks wrong)"
+	}
+	if r.LineEnding != "" {
+		out += ", " + strings.ToUpper(r.LineEnding) + " line endings"
 	}
 	if r.OmittedBytes > 0 {
 		out += fmt.Sprintf(", %d bytes of an over-long line omitted: read it with a command such as cut", r.OmittedBytes)

@@ -197,11 +197,12 @@ func TestLinksLeadToFiles(t *testing.T) {
 	}, read: func(r *skerryv1.ReadFileRequest) (*skerryv1.ReadFileResponse, error) {
 		file := &skerryv1.FileInfo{Path: r.GetPath(), Size: 8}
 		switch {
+		case r.GetMedia():
+			return &skerryv1.ReadFileResponse{Media: &skerryv1.Media{Data: []byte("pixels"), MediaType: "image/png"}}, nil
 		case r.GetPath() == "binary":
 			return &skerryv1.ReadFileResponse{File: file, Binary: true, MediaType: "image/png"}, nil
 		case r.GetPath() == "large":
-			file.Size = maxResource + 1
-			return &skerryv1.ReadFileResponse{File: file, Text: "x"}, nil
+			return &skerryv1.ReadFileResponse{File: file, Text: strings.Repeat("x", 40<<10), NextOffset: r.GetOffset() + 1}, nil
 		case r.GetPath() != odd:
 			return nil, problem.Missing("path", "no such file")
 		case r.GetOffset() == 1:
@@ -218,9 +219,12 @@ func TestLinksLeadToFiles(t *testing.T) {
 	if err != nil || res.Contents[0].Text != "one\ntwo\n" {
 		t.Errorf("%s: %+v %v", links[0], res, err)
 	}
-	for uri, want := range map[string]string{filesURI + "binary": "image/png", filesURI + "large": "read_file", filesURI + "none": "not found"} {
-		if _, err := s.ReadResource(t.Context(), &sdk.ReadResourceParams{URI: uri}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", uri, err)
+	for path, want := range map[string]string{"binary": "pixels", "large": "more from offset 3"} {
+		if res, err := s.ReadResource(t.Context(), &sdk.ReadResourceParams{URI: filesURI + path}); err != nil || !strings.Contains(res.Contents[0].Text+string(res.Contents[0].Blob), want) {
+			t.Errorf("%s lacks %q: %v", path, want, err)
 		}
+	}
+	if _, err := s.ReadResource(t.Context(), &sdk.ReadResourceParams{URI: filesURI + "none"}); err == nil || !strings.Contains(err.Error(), "not found") {
+		t.Errorf("missing file: %v", err)
 	}
 }

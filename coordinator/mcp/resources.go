@@ -1,9 +1,11 @@
 package mcp
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,7 +24,7 @@ const (
 	outputsURI = "skerry://outputs/"
 	inboxURI   = "skerry://inbox"
 
-	// maxResource bounds one, in bytes: a client gets it whole.
+	// maxResource is the size in bytes after which no further page of text is added.
 	maxResource = 64 << 10
 	// linkedFiles is how many files a result links to.
 	linkedFiles = 10
@@ -32,20 +34,22 @@ const (
 
 // addResources offers files, stored results and the inbox.
 func addResources(s *sdk.Server, c Clients, redact *redactor) {
-	offer := func(template, name, description, mime string, read func(ctx context.Context, rest string) (string, error)) {
+	offer := func(template, name, description, mime string, read resourceReader) {
 		prefix, _, _ := strings.Cut(template, "{")
 		s.AddResourceTemplate(&sdk.ResourceTemplate{URITemplate: template, Name: name, Description: description, MIMEType: mime}, resource(redact, prefix, mime, read))
 	}
-	offer(filesURI+"{+path}", "file", "A text file in the workspace's last committed snapshot, at most 64 KiB.", "text/plain", func(ctx context.Context, rest string) (string, error) {
-		return wholeFile(ctx, c.Files, rest)
+	offer(filesURI+"{+path}", "file", "A file in the workspace's last committed snapshot: text, an image, audio, or else a description.", "", func(ctx context.Context, rest string) (*sdk.ResourceContents, error) {
+		return fileResource(ctx, c.Files, rest)
 	})
 	if c.Outputs != nil {
-		offer(outputsURI+"{ref}", "stored result", "A long result of an earlier call, by its ref.", "text/plain", func(ctx context.Context, rest string) (string, error) {
-			return wholeOutput(ctx, c.Outputs, rest)
+		offer(outputsURI+"{ref}", "stored result", "A long result of an earlier call, by its ref.", "text/plain", func(ctx context.Context, rest string) (*sdk.ResourceContents, error) {
+			return asText(wholeOutput(ctx, c.Outputs, rest))
 		})
 	}
 	if c.Inbox != nil {
-		inbox := func(ctx context.Context, rest string) (string, error) { return inboxPage(ctx, c.Inbox, rest) }
+		inbox := func(ctx context.Context, rest string) (*sdk.ResourceContents, error) {
+			return asText(inboxPage(ctx, c.Inbox, rest))
+		}
 		const entries = "Finished executions that you have not seen, due timers and finished transfers, as JSON."
 		s.AddResource(&sdk.Resource{URI: inboxURI, Name: "inbox", MIMEType: "application/json",
 			Description: entries + " Subscribe to be notified of new entries."}, resource(redact, inboxURI, "application/json", inbox))
@@ -53,52 +57,71 @@ func addResources(s *sdk.Server, c Clients, redact *redactor) {
 	}
 }
 
-// resource makes a handler of a function that gives a text by what follows a prefix.
-func resource(redact *redactor, prefix, mime string, read func(ctx context.Context, rest string) (string, error)) sdk.ResourceHandler {
+// resourceReader returns the resource for the part of a URI that follows its prefix.
+type resourceReader func(ctx context.Context, rest string) (*sdk.ResourceContents, error)
+
+func asText(text string, err error) (*sdk.ResourceContents, error) {
+	return &sdk.ResourceContents{Text: text}, err
+}
+
+func resource(redact *redactor, prefix, mime string, read resourceReader) sdk.ResourceHandler {
 	return func(ctx context.Context, req *sdk.ReadResourceRequest) (*sdk.ReadResourceResult, error) {
 		redact := redact.of(ctx)
 		rest, err := url.PathUnescape(strings.TrimPrefix(req.Params.URI, prefix))
 		if err != nil {
 			return nil, sdk.ResourceNotFoundError(req.Params.URI)
 		}
-		text, err := read(ctx, rest)
+		content, err := read(ctx, rest)
 		if p := problem.Of(err); p != nil && p.Reason == problem.NotFound {
 			return nil, sdk.ResourceNotFoundError(req.Params.URI)
 		}
 		if err != nil {
 			return nil, &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: redact.text(describe(err, nil).String())}
 		}
-		return &sdk.ReadResourceResult{Contents: []*sdk.ResourceContents{{URI: req.Params.URI, MIMEType: mime, Text: redact.text(text)}}}, nil
+		content.URI, content.MIMEType, content.Text = req.Params.URI, cmp.Or(content.MIMEType, mime, "text/plain"), redact.text(content.Text)
+		if content.Text == "" && content.Blob == nil {
+			content.Blob = []byte{} // the SDK omits empty text, and clients require one of the two
+		}
+		return &sdk.ReadResourceResult{Contents: []*sdk.ResourceContents{content}}, nil
 	}
 }
 
-func tooLarge(what, remedy string) error {
-	return problem.Limit("uri", "65536 bytes", remedy).Because(fmt.Errorf("%s exceeds the size limit for resources", what))
-}
-
-// wholeFile reads all pages of a text file, of one snapshot.
-func wholeFile(ctx context.Context, c Files, path string) (string, error) {
-	var out strings.Builder
-	snapshot := ""
-	for offset := uint64(1); ; {
-		res, err := c.ReadFile(ctx, connect.NewRequest(&skerryv1.ReadFileRequest{Path: path, Offset: offset, Snapshot: snapshot, Live: new(false)}))
+// fileResource describes what it cannot return, because results link to every kind of file.
+func fileResource(ctx context.Context, c Files, path string) (*sdk.ResourceContents, error) {
+	req := &skerryv1.ReadFileRequest{Path: path, Offset: 1, Live: new(false)}
+	for text := ""; ; {
+		page, err := invoke(ctx, c.ReadFile, req)
+		if err != nil {
+			return withheld(pathText(path), err)
+		}
+		text += page.Text
+		req.Snapshot, req.Offset = page.Snapshot, page.NextOffset
 		switch {
-		case err != nil:
-			return "", err
-		case res.Msg.GetFile().GetSize() > maxResource, res.Msg.OmittedBytes > 0:
-			return "", tooLarge("the file", "read it in pages with the tool read_file")
-		case res.Msg.Binary:
-			return "", problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "process it with run_shell", "the file is binary (%s)", res.Msg.MediaType)
-		}
-		out.WriteString(res.Msg.Text)
-		snapshot = res.Msg.Snapshot
-		if offset = res.Msg.NextOffset; offset == 0 {
-			return out.String(), nil
+		case page.Binary:
+			req.Media = true
+			res, err := invoke(ctx, c.ReadFile, req)
+			if err != nil {
+				return withheld(fmt.Sprintf("%s, %d bytes, %s", pathText(path), page.File.GetSize(), page.MediaType), err)
+			}
+			return &sdk.ResourceContents{MIMEType: res.Media.GetMediaType(), Blob: res.Media.GetData()}, nil
+		case page.OmittedBytes > 0, page.NextOffset > 0 && len(text) > maxResource:
+			return asText(text+"\n[truncated; use read_file. Last page: "+readText(page)+"]", nil)
+		case page.NextOffset == 0:
+			return asText(text, nil)
 		}
 	}
 }
 
-// wholeOutput reads all pages of a stored result.
+// withheld turns a refusal that is due to the kind of file into a description.
+func withheld(file string, err error) (*sdk.ResourceContents, error) {
+	reasons := []string{problem.NotAFile, problem.PathSensitive, problem.PathOutside, problem.Unsupported, problem.LimitExceeded}
+	if p := problem.Of(err); p == nil || p.Retryable || !slices.Contains(reasons, p.Reason) {
+		return nil, err
+	}
+	return asText("[not shown: "+file+". "+describe(err, nil).String()+"]", nil)
+}
+
+// wholeOutput reads a stored result up to maxResource.
 func wholeOutput(ctx context.Context, c Outputs, ref string) (string, error) {
 	var out strings.Builder
 	for from := uint64(0); ; {
@@ -106,8 +129,8 @@ func wholeOutput(ctx context.Context, c Outputs, ref string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if out.WriteString(res.Msg.Text); out.Len() > maxResource {
-			return "", tooLarge("the result", "read it in pages with the tool "+toolOutputName)
+		if out.WriteString(res.Msg.Text); out.Len() > maxResource && res.Msg.NextCharOffset > 0 {
+			return out.String() + fmt.Sprintf("\n[truncated at character %d; continue with %s]", res.Msg.NextCharOffset, toolOutputName), nil
 		}
 		if from = res.Msg.NextCharOffset; from == 0 {
 			return out.String(), nil

@@ -104,7 +104,8 @@ func (s files) ReadFile(ctx context.Context, req *connect.Request[skerryv1.ReadF
 	if err != nil {
 		return nil, err
 	}
-	page, err := v.ReadText(ctx, req.Msg.Path, req.Msg.Offset, limit)
+	req.Msg.Limit = uint32(limit)
+	page, err := v.Read(ctx, req.Msg)
 	if err != nil {
 		return nil, v.explain(err)
 	}

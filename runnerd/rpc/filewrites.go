@@ -35,10 +35,17 @@ func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.Writ
 		return nil, err
 	}
 	defer func() { _ = staged.Close() }()
-	if _, err := staged.Write(content); err != nil {
-		return nil, err
-	}
-	file, snapshot, err := s.change(ctx, w, req.Msg.GetConcurrent(), write.Path, "write:"+write.Path, func() error { return staged.Install(ctx, write) })
+	file, snapshot, err := s.change(ctx, w, req.Msg.GetConcurrent(), write.Path, "write:"+write.Path, func() (err error) {
+		if text := req.Msg.GetText(); text != "" {
+			if content, err = w.EncodeText(ctx, write, text, req.Msg.Encoding); err != nil {
+				return err
+			}
+		}
+		if _, err := staged.Write(content); err != nil {
+			return err
+		}
+		return staged.Install(ctx, write)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +168,7 @@ func (s files) EditFile(ctx context.Context, req *connect.Request[skerryv1.EditF
 	if err != nil {
 		return nil, err
 	}
-	edit := workspace.Edit{Path: req.Msg.Path, Old: req.Msg.OldString, New: req.Msg.NewString, All: req.Msg.ReplaceAll}
+	edit := workspace.Edit{Path: req.Msg.Path, Old: req.Msg.OldString, New: req.Msg.NewString, All: req.Msg.ReplaceAll, Encoding: req.Msg.Encoding}
 	if err := w.CheckEdit(edit); err != nil {
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func places(matches []*skerryv1.GrepMatch) string {
 
 func TestGrep(t *testing.T) {
 	v := tree(t, newBed(t).workspace(t), map[string]string{
-		"a.txt": "one\nTwo two\nthree", "d/b.csv": "x.y\nxzy\n\u00dcber\n", "d/bin": "two\x00", "latin": "two \xfc\n", "empty": "",
+		"a.txt": "one\nTwo two\nthree", "d/b.csv": "x.y\nxzy\n\u00dcber\n", "d/bin": "two\x00", "control": "\x01two \xfc\n", "empty": "",
 		".ssh/id": "two", ".env": "two", ".env.d/x": "two", ".config/gcloud/x": "two", "e/.config/y": "two\n",
 	})
 	if err := os.Symlink("a.txt", v.w.Tree()+"/link"); err != nil {

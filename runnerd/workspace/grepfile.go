@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/textform"
 )
 
 const (
@@ -35,26 +36,32 @@ type fileSearch struct {
 	line    uint64 // number of the lines before the next text
 	found   []*skerryv1.GrepMatch
 	binary  bool
-	sniffed bool
+	decoder textform.Decoder
 	carry   []byte // the start of a line that a piece of the file ended in
 }
 
 // end searches what is left when the whole file was read.
 func (s *fileSearch) end() error {
-	if len(s.carry) == 0 {
-		return nil
+	if err := s.addText(s.decoder.Next(nil, true)); err != nil || len(s.carry) == 0 {
+		return err
 	}
 	return s.scan(s.carry)
 }
 
 // add searches the next piece of the file, whole lines at a time.
 func (s *fileSearch) add(p []byte) error {
+	s.decoder.Growing, s.decoder.PreferUTF8 = s.growing, true
+	p = s.decoder.Next(p, false)
+	if s.binary = s.decoder.Binary; s.binary {
+		return errEnough
+	}
+	return s.addText(p)
+}
+
+func (s *fileSearch) addText(p []byte) error {
 	size := len(p)
-	if !s.sniffed {
-		s.sniffed = true
-		if s.binary = !isText(p[:min(size, sniffBytes)], size < sniffBytes && (!s.growing || !endsInsideRune(p))); s.binary {
-			return errEnough
-		}
+	if size == 0 {
+		return nil
 	}
 	if len(s.carry) > 0 {
 		end := bytes.IndexByte(p, '\n') + 1
@@ -89,12 +96,13 @@ func (s *fileSearch) scan(text []byte) error {
 		if i := bytes.IndexByte(text[at:], '\n'); i >= 0 {
 			end = at + i
 		}
-		where, ok := s.pattern.match(s.ctx, text[start:end], at-start)
+		line := bytes.TrimSuffix(text[start:end], []byte("\r"))
+		where, ok := s.pattern.match(s.ctx, line, at-start)
 		if ok {
 			s.line += uint64(bytes.Count(text[counted:start], newline))
 			counted = start
 			if s.line >= s.after {
-				s.found = append(s.found, shownLine(s.line+1, text[start:end], where))
+				s.found = append(s.found, shownLine(s.line+1, line, where))
 			}
 			if len(s.found) == s.most {
 				return errEnough

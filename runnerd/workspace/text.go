@@ -3,6 +3,7 @@ package workspace
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	"skerry.internal/cas"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/textform"
 )
 
 // Limits of one page of text.
@@ -24,59 +26,58 @@ const sniffBytes = 8 << 10
 
 // ReadText gives one page of a text file as ReadPage does.
 func (v *View) ReadText(ctx context.Context, path string, offset uint64, limit int) (*skerryv1.ReadFileResponse, error) {
-	file, info, err := v.OpenContent(ctx, path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = file.Close() }()
-	out, err := readPage(ctx, file, offset, limit)
-	if err != nil {
-		return nil, err
-	}
-	out.File, out.Snapshot = info, v.Digest()
-	return out, nil
+	return v.Read(ctx, &skerryv1.ReadFileRequest{Path: path, Offset: offset, Limit: uint32(limit)})
 }
 
 // ReadPage gives one page of a text file: lines from offset (1-based), at most
 // limit lines and MaxPageBytes. A line longer than the page is cut and what was
 // left out counted. A binary file gives its media type alone.
 func ReadPage(ctx context.Context, file *cas.File, offset uint64, limit int) (*skerryv1.ReadFileResponse, error) {
-	return readPage(ctx, file, offset, limit)
+	return readPage(ctx, file, offset, limit, "")
 }
 
-func readPage(ctx context.Context, file Content, offset uint64, limit int) (*skerryv1.ReadFileResponse, error) {
-	out := &skerryv1.ReadFileResponse{Offset: max(offset, 1)}
-	media, text, err := sniff(file)
+var endingNames = map[string]string{"\r\n": "crlf", "\r": "cr"}
+
+func readPage(ctx context.Context, file Content, offset uint64, limit int, encoding string) (*skerryv1.ReadFileResponse, error) {
+	named, err := textform.Lookup(encoding)
 	if err != nil {
 		return nil, err
 	}
-	out.MediaType, out.Binary = media, !text
-	if out.Binary {
-		return out, nil
+	_, growing := file.(liveFile)
+	d := textform.Decoder{Named: named, Growing: growing}
+	out := &skerryv1.ReadFileResponse{Offset: max(offset, 1)}
+	if err := page(ctx, d.Reader(file), out, limit); err != nil {
+		return nil, err
 	}
-	return out, page(ctx, file, out, limit)
+	if out.Binary = d.Binary; !d.Binary {
+		out.Encoding, out.EncodingGuessed, out.LineEnding = cmp.Or(d.Name, textform.UTF8), d.Rival != "", endingNames[d.Ending]
+	}
+	out.MediaType, err = mediaTypeOf(file, d.Form)
+	return out, err
 }
 
 // Sniff tells a file's media type by its first bytes, and whether it is text.
 func Sniff(file *cas.File) (mediaType string, text bool, err error) {
-	return sniff(file)
-}
-
-func sniff(file io.ReaderAt) (mediaType string, text bool, err error) {
-	head := make([]byte, sniffBytes)
-	n, err := file.ReadAt(head, 0)
-	if err != nil && !errors.Is(err, io.EOF) {
+	d := textform.Decoder{Growing: true}
+	if err := d.Learn(io.NewSectionReader(file, 0, sniffBytes)); err != nil {
 		return "", false, err
 	}
-	mediaType = http.DetectContentType(head[:min(n, 512)])
-	_, growing := file.(liveFile)
-	if !isText(head[:n], n < sniffBytes && (!growing || !endsInsideRune(head[:n]))) {
-		return mediaType, false, nil
+	mediaType, err = mediaTypeOf(file, d.Form)
+	return mediaType, !d.Binary, err
+}
+
+func mediaTypeOf(file io.ReaderAt, form textform.Form) (string, error) {
+	head, err := io.ReadAll(io.NewSectionReader(file, 0, 512))
+	kind, _, _ := strings.Cut(http.DetectContentType(head), ";")
+	switch text := strings.HasPrefix(kind, "text/"); {
+	case form.Binary && text:
+		return "application/octet-stream", err
+	case form.Binary:
+		return kind, err
+	case !text:
+		kind = "text/plain"
 	}
-	if !strings.HasPrefix(mediaType, "text/") {
-		mediaType = "text/plain; charset=utf-8"
-	}
-	return mediaType, true, nil
+	return kind + "; charset=" + cmp.Or(form.Name, textform.UTF8), err
 }
 
 // page fills text, lines and what follows. Lines are counted from the start of
@@ -110,7 +111,7 @@ func page(ctx context.Context, file io.Reader, out *skerryv1.ReadFileResponse, l
 		}
 		line++
 	}
-	out.Text = strings.ToValidUTF8(text.String(), "\uFFFD")
+	out.Text = strings.ToValidUTF8(textform.LF(text.String()), "\uFFFD")
 	return nil
 }
 
@@ -159,25 +160,4 @@ func cutRune(p []byte, most int) int {
 		n--
 	}
 	return n
-}
-
-// isText says whether a file that starts with head is text: UTF-8 without NUL.
-// A character may be cut at the end of head unless head is the whole file.
-func isText(head []byte, whole bool) bool {
-	if bytes.IndexByte(head, 0) >= 0 {
-		return false
-	}
-	if !whole {
-		for range utf8.UTFMax - 1 {
-			if len(head) > 0 && !utf8.Valid(head) {
-				head = head[:len(head)-1]
-			}
-		}
-	}
-	return utf8.Valid(head)
-}
-
-// endsInsideRune reports whether p ends with the first bytes of a character.
-func endsInsideRune(p []byte) bool {
-	return len(p) > 0 && !utf8.FullRune(p[cutRune(p, len(p)-1):])
 }

@@ -149,7 +149,7 @@ func TestReadTextPages(t *testing.T) {
 		lines = append(lines, fmt.Sprintf("line %d äöü", i))
 	}
 	text := strings.Join(lines, "\n")
-	for path, content := range map[string]string{"t": text, "long": strings.Repeat("ä", 60<<10) + "\nend\n", "bin": "a\x00b", "latin": "caf\xe9", "empty": ""} {
+	for path, content := range map[string]string{"t": text, "long": strings.Repeat("ä", 60<<10) + "\nend\n", "bin": "a\x00b", "control": "\x01caf\xe9", "empty": ""} {
 		if err := put(t, w, Write{Path: path}, content); err != nil {
 			t.Fatal(err)
 		}
@@ -175,7 +175,7 @@ func TestReadTextPages(t *testing.T) {
 	if err != nil || long.OmittedBytes == 0 || strings.ContainsRune(long.Text, '\uFFFD') || long.NextOffset != 2 {
 		t.Fatalf("long line: omitted %d next %d %v", long.OmittedBytes, long.NextOffset, err)
 	}
-	for path, binary := range map[string]bool{"bin": true, "latin": true, "empty": false} {
+	for path, binary := range map[string]bool{"bin": true, "control": true, "empty": false} {
 		page, err := v.ReadText(t.Context(), path, 1, 10)
 		if err != nil || page.Binary != binary || page.Text != "" || page.File.Digest == "" {
 			t.Errorf("%s: %v %v", path, page, err)

@@ -572,95 +572,6 @@ func (x *ReadFileResponse) GetMedia() *Media {
 	return nil
 }
 
-// Media is an image or audio clip of a size that a model accepts.
-type Media struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// At most 256 KiB.
-	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// Type of data, which may differ from the file's.
-	MediaType string `protobuf:"bytes,2,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
-	// Size of the image in data, in pixels.
-	Width  uint32 `protobuf:"varint,3,opt,name=width,proto3" json:"width,omitempty"`
-	Height uint32 `protobuf:"varint,4,opt,name=height,proto3" json:"height,omitempty"`
-	// Size of the image in the file.
-	OriginalWidth  uint32 `protobuf:"varint,5,opt,name=original_width,json=originalWidth,proto3" json:"original_width,omitempty"`
-	OriginalHeight uint32 `protobuf:"varint,6,opt,name=original_height,json=originalHeight,proto3" json:"original_height,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
-}
-
-func (x *Media) Reset() {
-	*x = Media{}
-	mi := &file_skerry_v1_file_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Media) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Media) ProtoMessage() {}
-
-func (x *Media) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Media.ProtoReflect.Descriptor instead.
-func (*Media) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *Media) GetData() []byte {
-	if x != nil {
-		return x.Data
-	}
-	return nil
-}
-
-func (x *Media) GetMediaType() string {
-	if x != nil {
-		return x.MediaType
-	}
-	return ""
-}
-
-func (x *Media) GetWidth() uint32 {
-	if x != nil {
-		return x.Width
-	}
-	return 0
-}
-
-func (x *Media) GetHeight() uint32 {
-	if x != nil {
-		return x.Height
-	}
-	return 0
-}
-
-func (x *Media) GetOriginalWidth() uint32 {
-	if x != nil {
-		return x.OriginalWidth
-	}
-	return 0
-}
-
-func (x *Media) GetOriginalHeight() uint32 {
-	if x != nil {
-		return x.OriginalHeight
-	}
-	return 0
-}
-
 type WriteFileRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
@@ -685,7 +596,7 @@ type WriteFileRequest struct {
 
 func (x *WriteFileRequest) Reset() {
 	*x = WriteFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[6]
+	mi := &file_skerry_v1_file_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -697,7 +608,7 @@ func (x *WriteFileRequest) String() string {
 func (*WriteFileRequest) ProtoMessage() {}
 
 func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[6]
+	mi := &file_skerry_v1_file_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -710,7 +621,7 @@ func (x *WriteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *WriteFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -807,7 +718,7 @@ type WriteFileResponse struct {
 
 func (x *WriteFileResponse) Reset() {
 	*x = WriteFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[7]
+	mi := &file_skerry_v1_file_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -819,7 +730,7 @@ func (x *WriteFileResponse) String() string {
 func (*WriteFileResponse) ProtoMessage() {}
 
 func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[7]
+	mi := &file_skerry_v1_file_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -832,7 +743,7 @@ func (x *WriteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *WriteFileResponse) GetBytesWritten() uint64 {
@@ -869,7 +780,7 @@ type UploadFileRequest struct {
 
 func (x *UploadFileRequest) Reset() {
 	*x = UploadFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[8]
+	mi := &file_skerry_v1_file_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -881,7 +792,7 @@ func (x *UploadFileRequest) String() string {
 func (*UploadFileRequest) ProtoMessage() {}
 
 func (x *UploadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[8]
+	mi := &file_skerry_v1_file_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -894,7 +805,7 @@ func (x *UploadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UploadFileRequest) GetPart() isUploadFileRequest_Part {
@@ -959,7 +870,7 @@ type UploadHeader struct {
 
 func (x *UploadHeader) Reset() {
 	*x = UploadHeader{}
-	mi := &file_skerry_v1_file_proto_msgTypes[9]
+	mi := &file_skerry_v1_file_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +882,7 @@ func (x *UploadHeader) String() string {
 func (*UploadHeader) ProtoMessage() {}
 
 func (x *UploadHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[9]
+	mi := &file_skerry_v1_file_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +895,7 @@ func (x *UploadHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadHeader.ProtoReflect.Descriptor instead.
 func (*UploadHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UploadHeader) GetWorkspace() *WorkspaceSelector {
@@ -1050,7 +961,7 @@ type UploadFileResponse struct {
 
 func (x *UploadFileResponse) Reset() {
 	*x = UploadFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[10]
+	mi := &file_skerry_v1_file_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +973,7 @@ func (x *UploadFileResponse) String() string {
 func (*UploadFileResponse) ProtoMessage() {}
 
 func (x *UploadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[10]
+	mi := &file_skerry_v1_file_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +986,7 @@ func (x *UploadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UploadFileResponse) GetBytesWritten() uint64 {
@@ -1123,7 +1034,7 @@ type ArchiveSummary struct {
 
 func (x *ArchiveSummary) Reset() {
 	*x = ArchiveSummary{}
-	mi := &file_skerry_v1_file_proto_msgTypes[11]
+	mi := &file_skerry_v1_file_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1135,7 +1046,7 @@ func (x *ArchiveSummary) String() string {
 func (*ArchiveSummary) ProtoMessage() {}
 
 func (x *ArchiveSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[11]
+	mi := &file_skerry_v1_file_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1148,7 +1059,7 @@ func (x *ArchiveSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveSummary.ProtoReflect.Descriptor instead.
 func (*ArchiveSummary) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ArchiveSummary) GetEntries() uint64 {
@@ -1196,7 +1107,7 @@ type DownloadFileRequest struct {
 
 func (x *DownloadFileRequest) Reset() {
 	*x = DownloadFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[12]
+	mi := &file_skerry_v1_file_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1208,7 +1119,7 @@ func (x *DownloadFileRequest) String() string {
 func (*DownloadFileRequest) ProtoMessage() {}
 
 func (x *DownloadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[12]
+	mi := &file_skerry_v1_file_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1221,7 +1132,7 @@ func (x *DownloadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DownloadFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1283,7 +1194,7 @@ type DownloadFileResponse struct {
 
 func (x *DownloadFileResponse) Reset() {
 	*x = DownloadFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	mi := &file_skerry_v1_file_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1206,7 @@ func (x *DownloadFileResponse) String() string {
 func (*DownloadFileResponse) ProtoMessage() {}
 
 func (x *DownloadFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	mi := &file_skerry_v1_file_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1219,7 @@ func (x *DownloadFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DownloadFileResponse) GetPart() isDownloadFileResponse_Part {
@@ -1380,7 +1291,7 @@ type DeleteFileRequest struct {
 
 func (x *DeleteFileRequest) Reset() {
 	*x = DeleteFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	mi := &file_skerry_v1_file_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1392,7 +1303,7 @@ func (x *DeleteFileRequest) String() string {
 func (*DeleteFileRequest) ProtoMessage() {}
 
 func (x *DeleteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	mi := &file_skerry_v1_file_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1405,7 +1316,7 @@ func (x *DeleteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFileRequest.ProtoReflect.Descriptor instead.
 func (*DeleteFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1447,7 +1358,7 @@ type DeleteFileResponse struct {
 
 func (x *DeleteFileResponse) Reset() {
 	*x = DeleteFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[15]
+	mi := &file_skerry_v1_file_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1370,7 @@ func (x *DeleteFileResponse) String() string {
 func (*DeleteFileResponse) ProtoMessage() {}
 
 func (x *DeleteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[15]
+	mi := &file_skerry_v1_file_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1383,7 @@ func (x *DeleteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFileResponse.ProtoReflect.Descriptor instead.
 func (*DeleteFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteFileResponse) GetSnapshot() *Snapshot {
@@ -1502,7 +1413,7 @@ type FileHistoryRequest struct {
 
 func (x *FileHistoryRequest) Reset() {
 	*x = FileHistoryRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[16]
+	mi := &file_skerry_v1_file_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1425,7 @@ func (x *FileHistoryRequest) String() string {
 func (*FileHistoryRequest) ProtoMessage() {}
 
 func (x *FileHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[16]
+	mi := &file_skerry_v1_file_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1438,7 @@ func (x *FileHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileHistoryRequest.ProtoReflect.Descriptor instead.
 func (*FileHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FileHistoryRequest) GetWorkspace() *WorkspaceSelector {
@@ -1570,7 +1481,7 @@ type FileHistoryResponse struct {
 
 func (x *FileHistoryResponse) Reset() {
 	*x = FileHistoryResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[17]
+	mi := &file_skerry_v1_file_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1493,7 @@ func (x *FileHistoryResponse) String() string {
 func (*FileHistoryResponse) ProtoMessage() {}
 
 func (x *FileHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[17]
+	mi := &file_skerry_v1_file_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1506,7 @@ func (x *FileHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileHistoryResponse.ProtoReflect.Descriptor instead.
 func (*FileHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *FileHistoryResponse) GetRevisions() []*FileRevision {
@@ -1629,7 +1540,7 @@ type FileRevision struct {
 
 func (x *FileRevision) Reset() {
 	*x = FileRevision{}
-	mi := &file_skerry_v1_file_proto_msgTypes[18]
+	mi := &file_skerry_v1_file_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1641,7 +1552,7 @@ func (x *FileRevision) String() string {
 func (*FileRevision) ProtoMessage() {}
 
 func (x *FileRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[18]
+	mi := &file_skerry_v1_file_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1654,7 +1565,7 @@ func (x *FileRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileRevision.ProtoReflect.Descriptor instead.
 func (*FileRevision) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FileRevision) GetChange() string {
@@ -1703,7 +1614,7 @@ type EditFileRequest struct {
 
 func (x *EditFileRequest) Reset() {
 	*x = EditFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[19]
+	mi := &file_skerry_v1_file_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1626,7 @@ func (x *EditFileRequest) String() string {
 func (*EditFileRequest) ProtoMessage() {}
 
 func (x *EditFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[19]
+	mi := &file_skerry_v1_file_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1639,7 @@ func (x *EditFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditFileRequest.ProtoReflect.Descriptor instead.
 func (*EditFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EditFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1791,7 +1702,7 @@ type EditFileResponse struct {
 
 func (x *EditFileResponse) Reset() {
 	*x = EditFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[20]
+	mi := &file_skerry_v1_file_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +1714,7 @@ func (x *EditFileResponse) String() string {
 func (*EditFileResponse) ProtoMessage() {}
 
 func (x *EditFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[20]
+	mi := &file_skerry_v1_file_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +1727,7 @@ func (x *EditFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditFileResponse.ProtoReflect.Descriptor instead.
 func (*EditFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EditFileResponse) GetReplacements() uint32 {
@@ -1870,7 +1781,7 @@ type GrepFilesRequest struct {
 
 func (x *GrepFilesRequest) Reset() {
 	*x = GrepFilesRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[21]
+	mi := &file_skerry_v1_file_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +1793,7 @@ func (x *GrepFilesRequest) String() string {
 func (*GrepFilesRequest) ProtoMessage() {}
 
 func (x *GrepFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[21]
+	mi := &file_skerry_v1_file_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +1806,7 @@ func (x *GrepFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepFilesRequest.ProtoReflect.Descriptor instead.
 func (*GrepFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GrepFilesRequest) GetWorkspace() *WorkspaceSelector {
@@ -2000,7 +1911,7 @@ type GrepFilesResponse struct {
 
 func (x *GrepFilesResponse) Reset() {
 	*x = GrepFilesResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[22]
+	mi := &file_skerry_v1_file_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +1923,7 @@ func (x *GrepFilesResponse) String() string {
 func (*GrepFilesResponse) ProtoMessage() {}
 
 func (x *GrepFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[22]
+	mi := &file_skerry_v1_file_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +1936,7 @@ func (x *GrepFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepFilesResponse.ProtoReflect.Descriptor instead.
 func (*GrepFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GrepFilesResponse) GetMatches() []*GrepMatch {
@@ -2088,7 +1999,7 @@ type GrepMatch struct {
 
 func (x *GrepMatch) Reset() {
 	*x = GrepMatch{}
-	mi := &file_skerry_v1_file_proto_msgTypes[23]
+	mi := &file_skerry_v1_file_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2011,7 @@ func (x *GrepMatch) String() string {
 func (*GrepMatch) ProtoMessage() {}
 
 func (x *GrepMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[23]
+	mi := &file_skerry_v1_file_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2024,7 @@ func (x *GrepMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepMatch.ProtoReflect.Descriptor instead.
 func (*GrepMatch) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GrepMatch) GetPath() string {
@@ -2172,7 +2083,7 @@ type GlobFilesRequest struct {
 
 func (x *GlobFilesRequest) Reset() {
 	*x = GlobFilesRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[24]
+	mi := &file_skerry_v1_file_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2095,7 @@ func (x *GlobFilesRequest) String() string {
 func (*GlobFilesRequest) ProtoMessage() {}
 
 func (x *GlobFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[24]
+	mi := &file_skerry_v1_file_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2108,7 @@ func (x *GlobFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobFilesRequest.ProtoReflect.Descriptor instead.
 func (*GlobFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GlobFilesRequest) GetWorkspace() *WorkspaceSelector {
@@ -2264,7 +2175,7 @@ type GlobFilesResponse struct {
 
 func (x *GlobFilesResponse) Reset() {
 	*x = GlobFilesResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[25]
+	mi := &file_skerry_v1_file_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2276,7 +2187,7 @@ func (x *GlobFilesResponse) String() string {
 func (*GlobFilesResponse) ProtoMessage() {}
 
 func (x *GlobFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[25]
+	mi := &file_skerry_v1_file_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2289,7 +2200,7 @@ func (x *GlobFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobFilesResponse.ProtoReflect.Descriptor instead.
 func (*GlobFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GlobFilesResponse) GetFiles() []*FileInfo {
@@ -2333,7 +2244,7 @@ type GetFileProvenanceRequest struct {
 
 func (x *GetFileProvenanceRequest) Reset() {
 	*x = GetFileProvenanceRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[26]
+	mi := &file_skerry_v1_file_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2345,7 +2256,7 @@ func (x *GetFileProvenanceRequest) String() string {
 func (*GetFileProvenanceRequest) ProtoMessage() {}
 
 func (x *GetFileProvenanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[26]
+	mi := &file_skerry_v1_file_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2358,7 +2269,7 @@ func (x *GetFileProvenanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFileProvenanceRequest.ProtoReflect.Descriptor instead.
 func (*GetFileProvenanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetFileProvenanceRequest) GetWorkspace() *WorkspaceSelector {
@@ -2406,7 +2317,7 @@ type GetFileProvenanceResponse struct {
 
 func (x *GetFileProvenanceResponse) Reset() {
 	*x = GetFileProvenanceResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[27]
+	mi := &file_skerry_v1_file_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2329,7 @@ func (x *GetFileProvenanceResponse) String() string {
 func (*GetFileProvenanceResponse) ProtoMessage() {}
 
 func (x *GetFileProvenanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[27]
+	mi := &file_skerry_v1_file_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2342,7 @@ func (x *GetFileProvenanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFileProvenanceResponse.ProtoReflect.Descriptor instead.
 func (*GetFileProvenanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetFileProvenanceResponse) GetFile() *FileInfo {
@@ -2483,7 +2394,7 @@ type FileOrigin struct {
 
 func (x *FileOrigin) Reset() {
 	*x = FileOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[28]
+	mi := &file_skerry_v1_file_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2495,7 +2406,7 @@ func (x *FileOrigin) String() string {
 func (*FileOrigin) ProtoMessage() {}
 
 func (x *FileOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[28]
+	mi := &file_skerry_v1_file_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2508,7 +2419,7 @@ func (x *FileOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileOrigin.ProtoReflect.Descriptor instead.
 func (*FileOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FileOrigin) GetRevision() *FileRevision {
@@ -2566,7 +2477,7 @@ type ExecutionOrigin struct {
 
 func (x *ExecutionOrigin) Reset() {
 	*x = ExecutionOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[29]
+	mi := &file_skerry_v1_file_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2489,7 @@ func (x *ExecutionOrigin) String() string {
 func (*ExecutionOrigin) ProtoMessage() {}
 
 func (x *ExecutionOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[29]
+	mi := &file_skerry_v1_file_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2502,7 @@ func (x *ExecutionOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionOrigin.ProtoReflect.Descriptor instead.
 func (*ExecutionOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ExecutionOrigin) GetExecutionId() string {
@@ -2644,7 +2555,7 @@ type TransferOrigin struct {
 
 func (x *TransferOrigin) Reset() {
 	*x = TransferOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[30]
+	mi := &file_skerry_v1_file_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2567,7 @@ func (x *TransferOrigin) String() string {
 func (*TransferOrigin) ProtoMessage() {}
 
 func (x *TransferOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[30]
+	mi := &file_skerry_v1_file_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2580,7 @@ func (x *TransferOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferOrigin.ProtoReflect.Descriptor instead.
 func (*TransferOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TransferOrigin) GetTransferId() string {
@@ -2711,7 +2622,7 @@ var File_skerry_v1_file_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xc0\x02\n" +
+	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/media.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xc0\x02\n" +
 	"\x10ListFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -2767,15 +2678,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x10encoding_guessed\x18\f \x01(\bR\x0fencodingGuessed\x12\x1f\n" +
 	"\vline_ending\x18\r \x01(\tR\n" +
 	"lineEnding\x12&\n" +
-	"\x05media\x18\x0e \x01(\v2\x10.skerry.v1.MediaR\x05media\"\xb8\x01\n" +
-	"\x05Media\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
-	"\n" +
-	"media_type\x18\x02 \x01(\tR\tmediaType\x12\x14\n" +
-	"\x05width\x18\x03 \x01(\rR\x05width\x12\x16\n" +
-	"\x06height\x18\x04 \x01(\rR\x06height\x12%\n" +
-	"\x0eoriginal_width\x18\x05 \x01(\rR\roriginalWidth\x12'\n" +
-	"\x0foriginal_height\x18\x06 \x01(\rR\x0eoriginalHeight\"\x9a\x02\n" +
+	"\x05media\x18\x0e \x01(\v2\x10.skerry.v1.MediaR\x05media\"\x9a\x02\n" +
 	"\x10WriteFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -2992,41 +2895,41 @@ func file_skerry_v1_file_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_file_proto_rawDescData
 }
 
-var file_skerry_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_skerry_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_skerry_v1_file_proto_goTypes = []any{
 	(*ListFilesRequest)(nil),          // 0: skerry.v1.ListFilesRequest
 	(*ListFilesResponse)(nil),         // 1: skerry.v1.ListFilesResponse
 	(*FileInfo)(nil),                  // 2: skerry.v1.FileInfo
 	(*ReadFileRequest)(nil),           // 3: skerry.v1.ReadFileRequest
 	(*ReadFileResponse)(nil),          // 4: skerry.v1.ReadFileResponse
-	(*Media)(nil),                     // 5: skerry.v1.Media
-	(*WriteFileRequest)(nil),          // 6: skerry.v1.WriteFileRequest
-	(*WriteFileResponse)(nil),         // 7: skerry.v1.WriteFileResponse
-	(*UploadFileRequest)(nil),         // 8: skerry.v1.UploadFileRequest
-	(*UploadHeader)(nil),              // 9: skerry.v1.UploadHeader
-	(*UploadFileResponse)(nil),        // 10: skerry.v1.UploadFileResponse
-	(*ArchiveSummary)(nil),            // 11: skerry.v1.ArchiveSummary
-	(*DownloadFileRequest)(nil),       // 12: skerry.v1.DownloadFileRequest
-	(*DownloadFileResponse)(nil),      // 13: skerry.v1.DownloadFileResponse
-	(*DeleteFileRequest)(nil),         // 14: skerry.v1.DeleteFileRequest
-	(*DeleteFileResponse)(nil),        // 15: skerry.v1.DeleteFileResponse
-	(*FileHistoryRequest)(nil),        // 16: skerry.v1.FileHistoryRequest
-	(*FileHistoryResponse)(nil),       // 17: skerry.v1.FileHistoryResponse
-	(*FileRevision)(nil),              // 18: skerry.v1.FileRevision
-	(*EditFileRequest)(nil),           // 19: skerry.v1.EditFileRequest
-	(*EditFileResponse)(nil),          // 20: skerry.v1.EditFileResponse
-	(*GrepFilesRequest)(nil),          // 21: skerry.v1.GrepFilesRequest
-	(*GrepFilesResponse)(nil),         // 22: skerry.v1.GrepFilesResponse
-	(*GrepMatch)(nil),                 // 23: skerry.v1.GrepMatch
-	(*GlobFilesRequest)(nil),          // 24: skerry.v1.GlobFilesRequest
-	(*GlobFilesResponse)(nil),         // 25: skerry.v1.GlobFilesResponse
-	(*GetFileProvenanceRequest)(nil),  // 26: skerry.v1.GetFileProvenanceRequest
-	(*GetFileProvenanceResponse)(nil), // 27: skerry.v1.GetFileProvenanceResponse
-	(*FileOrigin)(nil),                // 28: skerry.v1.FileOrigin
-	(*ExecutionOrigin)(nil),           // 29: skerry.v1.ExecutionOrigin
-	(*TransferOrigin)(nil),            // 30: skerry.v1.TransferOrigin
-	(*WorkspaceSelector)(nil),         // 31: skerry.v1.WorkspaceSelector
-	(*timestamppb.Timestamp)(nil),     // 32: google.protobuf.Timestamp
+	(*WriteFileRequest)(nil),          // 5: skerry.v1.WriteFileRequest
+	(*WriteFileResponse)(nil),         // 6: skerry.v1.WriteFileResponse
+	(*UploadFileRequest)(nil),         // 7: skerry.v1.UploadFileRequest
+	(*UploadHeader)(nil),              // 8: skerry.v1.UploadHeader
+	(*UploadFileResponse)(nil),        // 9: skerry.v1.UploadFileResponse
+	(*ArchiveSummary)(nil),            // 10: skerry.v1.ArchiveSummary
+	(*DownloadFileRequest)(nil),       // 11: skerry.v1.DownloadFileRequest
+	(*DownloadFileResponse)(nil),      // 12: skerry.v1.DownloadFileResponse
+	(*DeleteFileRequest)(nil),         // 13: skerry.v1.DeleteFileRequest
+	(*DeleteFileResponse)(nil),        // 14: skerry.v1.DeleteFileResponse
+	(*FileHistoryRequest)(nil),        // 15: skerry.v1.FileHistoryRequest
+	(*FileHistoryResponse)(nil),       // 16: skerry.v1.FileHistoryResponse
+	(*FileRevision)(nil),              // 17: skerry.v1.FileRevision
+	(*EditFileRequest)(nil),           // 18: skerry.v1.EditFileRequest
+	(*EditFileResponse)(nil),          // 19: skerry.v1.EditFileResponse
+	(*GrepFilesRequest)(nil),          // 20: skerry.v1.GrepFilesRequest
+	(*GrepFilesResponse)(nil),         // 21: skerry.v1.GrepFilesResponse
+	(*GrepMatch)(nil),                 // 22: skerry.v1.GrepMatch
+	(*GlobFilesRequest)(nil),          // 23: skerry.v1.GlobFilesRequest
+	(*GlobFilesResponse)(nil),         // 24: skerry.v1.GlobFilesResponse
+	(*GetFileProvenanceRequest)(nil),  // 25: skerry.v1.GetFileProvenanceRequest
+	(*GetFileProvenanceResponse)(nil), // 26: skerry.v1.GetFileProvenanceResponse
+	(*FileOrigin)(nil),                // 27: skerry.v1.FileOrigin
+	(*ExecutionOrigin)(nil),           // 28: skerry.v1.ExecutionOrigin
+	(*TransferOrigin)(nil),            // 29: skerry.v1.TransferOrigin
+	(*WorkspaceSelector)(nil),         // 30: skerry.v1.WorkspaceSelector
+	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
+	(*Media)(nil),                     // 32: skerry.v1.Media
 	(*Snapshot)(nil),                  // 33: skerry.v1.Snapshot
 	(*Skipped)(nil),                   // 34: skerry.v1.Skipped
 	(*Changes)(nil),                   // 35: skerry.v1.Changes
@@ -3036,71 +2939,71 @@ var file_skerry_v1_file_proto_goTypes = []any{
 	(*EnvironmentUse)(nil),            // 39: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_file_proto_depIdxs = []int32{
-	31, // 0: skerry.v1.ListFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	30, // 0: skerry.v1.ListFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 1: skerry.v1.ListFilesResponse.files:type_name -> skerry.v1.FileInfo
-	32, // 2: skerry.v1.FileInfo.mtime:type_name -> google.protobuf.Timestamp
-	31, // 3: skerry.v1.ReadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	31, // 2: skerry.v1.FileInfo.mtime:type_name -> google.protobuf.Timestamp
+	30, // 3: skerry.v1.ReadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 4: skerry.v1.ReadFileResponse.file:type_name -> skerry.v1.FileInfo
-	5,  // 5: skerry.v1.ReadFileResponse.media:type_name -> skerry.v1.Media
-	31, // 6: skerry.v1.WriteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	32, // 5: skerry.v1.ReadFileResponse.media:type_name -> skerry.v1.Media
+	30, // 6: skerry.v1.WriteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 7: skerry.v1.WriteFileResponse.file:type_name -> skerry.v1.FileInfo
 	33, // 8: skerry.v1.WriteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	9,  // 9: skerry.v1.UploadFileRequest.header:type_name -> skerry.v1.UploadHeader
-	31, // 10: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
+	8,  // 9: skerry.v1.UploadFileRequest.header:type_name -> skerry.v1.UploadHeader
+	30, // 10: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 11: skerry.v1.UploadFileResponse.file:type_name -> skerry.v1.FileInfo
 	33, // 12: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	11, // 13: skerry.v1.UploadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
+	10, // 13: skerry.v1.UploadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
 	34, // 14: skerry.v1.ArchiveSummary.skipped:type_name -> skerry.v1.Skipped
-	31, // 15: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	30, // 15: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 16: skerry.v1.DownloadFileResponse.header:type_name -> skerry.v1.FileInfo
-	11, // 17: skerry.v1.DownloadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
-	31, // 18: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	10, // 17: skerry.v1.DownloadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
+	30, // 18: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	33, // 19: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
 	35, // 20: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
-	31, // 21: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	18, // 22: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
+	30, // 21: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	17, // 22: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
 	2,  // 23: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
 	36, // 24: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
-	31, // 25: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	30, // 25: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 26: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
 	33, // 27: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	31, // 28: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	23, // 29: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
-	31, // 30: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	30, // 28: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	22, // 29: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
+	30, // 30: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 31: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
-	31, // 32: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	30, // 32: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 33: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
-	28, // 34: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
-	18, // 35: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
-	29, // 36: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
-	30, // 37: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
+	27, // 34: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
+	17, // 35: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
+	28, // 36: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
+	29, // 37: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
 	37, // 38: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
 	37, // 39: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
-	29, // 40: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
+	28, // 40: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
 	38, // 41: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
 	39, // 42: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
 	0,  // 43: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
 	3,  // 44: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
-	6,  // 45: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
-	8,  // 46: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
-	12, // 47: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
-	14, // 48: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
-	16, // 49: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
-	19, // 50: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
-	21, // 51: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
-	24, // 52: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
-	26, // 53: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
+	5,  // 45: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
+	7,  // 46: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
+	11, // 47: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
+	13, // 48: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
+	15, // 49: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
+	18, // 50: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
+	20, // 51: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
+	23, // 52: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
+	25, // 53: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
 	1,  // 54: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
 	4,  // 55: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
-	7,  // 56: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
-	10, // 57: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
-	13, // 58: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
-	15, // 59: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
-	17, // 60: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
-	20, // 61: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
-	22, // 62: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
-	25, // 63: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
-	27, // 64: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
+	6,  // 56: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
+	9,  // 57: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
+	12, // 58: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
+	14, // 59: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
+	16, // 60: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
+	19, // 61: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
+	21, // 62: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
+	24, // 63: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
+	26, // 64: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
 	54, // [54:65] is the sub-list for method output_type
 	43, // [43:54] is the sub-list for method input_type
 	43, // [43:43] is the sub-list for extension type_name
@@ -3116,35 +3019,36 @@ func file_skerry_v1_file_proto_init() {
 	file_skerry_v1_artifact_proto_init()
 	file_skerry_v1_environment_proto_init()
 	file_skerry_v1_execution_proto_init()
+	file_skerry_v1_media_proto_init()
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_file_proto_msgTypes[0].OneofWrappers = []any{}
 	file_skerry_v1_file_proto_msgTypes[3].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[6].OneofWrappers = []any{
+	file_skerry_v1_file_proto_msgTypes[5].OneofWrappers = []any{
 		(*WriteFileRequest_Text)(nil),
 		(*WriteFileRequest_Data)(nil),
 	}
-	file_skerry_v1_file_proto_msgTypes[8].OneofWrappers = []any{
+	file_skerry_v1_file_proto_msgTypes[7].OneofWrappers = []any{
 		(*UploadFileRequest_Header)(nil),
 		(*UploadFileRequest_Data)(nil),
 	}
-	file_skerry_v1_file_proto_msgTypes[9].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[12].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[13].OneofWrappers = []any{
+	file_skerry_v1_file_proto_msgTypes[8].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[11].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[12].OneofWrappers = []any{
 		(*DownloadFileResponse_Header)(nil),
 		(*DownloadFileResponse_Data)(nil),
 	}
-	file_skerry_v1_file_proto_msgTypes[14].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[19].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[21].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[24].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[13].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[18].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[20].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_file_proto_rawDesc), len(file_skerry_v1_file_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -16,7 +16,7 @@ func fileCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "file", Short: "List, find, read and write workspace files", Example: "  skerry file put data.csv input/data.csv"}
 	of := workspaceFlags(c)
 	c.AddCommand(fileList(a, of), fileCat(a, of), filePut(a, of), fileGet(a, of), fileRemove(a, of), fileHistory(a, of),
-		fileEdit(a, of), fileGrep(a, of), fileGlob(a, of), fileProvenance(a, of))
+		fileEdit(a, of), fileAppend(a, of), fileGrep(a, of), fileGlob(a, of), fileProvenance(a, of))
 	return group(c)
 }
 
@@ -69,7 +69,7 @@ func fileCat(a *app, workspace selector) *cobra.Command {
 		Use: "cat PATH", Short: "Print a file from the latest snapshot", Example: "  skerry file cat result.csv\n  skerry file cat huge.log --offset 100000 --limit 50", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace, req.Path = workspace(), args[0]
-			if a.json || req.Offset > 0 || req.Limit > 0 {
+			if a.json || req.Offset > 0 || req.Limit > 0 || req.Encoding != "" {
 				return catLines(cmd.Context(), a, c, req)
 			}
 			d, err := openDownload(cmd.Context(), c, &skerryv1.DownloadFileRequest{Workspace: req.Workspace, Path: req.Path, Snapshot: req.Snapshot, Live: req.Live})
@@ -83,6 +83,7 @@ func fileCat(a *app, workspace selector) *cobra.Command {
 	}
 	liveFlag(c, &req.Live)
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
+	c.Flags().StringVar(&req.Encoding, "encoding", "", "print a page of text, decoded from this encoding (auto detects it)")
 	c.Flags().Uint64Var(&req.Offset, "offset", 0, "first line to print, counting from 1")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of lines (at most 2000)")
 	return c

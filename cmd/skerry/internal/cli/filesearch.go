@@ -94,6 +94,7 @@ func fileEdit(a *app, workspace selector) *cobra.Command {
 	}
 	c.Flags().StringVar(&req.OldString, "old", "", "exact text to replace")
 	c.Flags().StringVar(&req.NewString, "new", "", "replacement text")
+	c.Flags().StringVar(&req.Encoding, "encoding", "", "encoding of the file (default: detected)")
 	c.Flags().BoolVar(&req.ReplaceAll, "all", false, "replace every occurrence")
 	concurrentFlag(c, &req.Concurrent)
 	return c

@@ -1,0 +1,68 @@
+package workspace
+
+import (
+	"context"
+	"errors"
+
+	"skerry.internal/cas"
+	"skerry.internal/internal/mediahandle"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/media"
+)
+
+// Read returns the page of text or the media that req selects. Its limit must be set.
+func (v *View) Read(ctx context.Context, req *skerryv1.ReadFileRequest) (*skerryv1.ReadFileResponse, error) {
+	path := req.Path
+	if digest, ok := mediahandle.Digest(path); ok && req.Media {
+		var err error
+		if path, err = v.pathWith(ctx, digest); err != nil {
+			return nil, err
+		}
+	}
+	file, info, err := v.OpenContent(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Close() }()
+	out, err := ReadContent(ctx, file, info, req)
+	if err != nil {
+		return nil, err
+	}
+	out.Snapshot = v.Digest()
+	return out, nil
+}
+
+// ReadContent is View.Read for an open file.
+func ReadContent(ctx context.Context, file Content, info *skerryv1.FileInfo, req *skerryv1.ReadFileRequest) (*skerryv1.ReadFileResponse, error) {
+	if req.Media {
+		m, err := media.Read(ctx, file, int64(info.Size))
+		return &skerryv1.ReadFileResponse{File: info, Binary: true, Media: m}, err
+	}
+	out, err := readPage(ctx, file, req.Offset, int(req.Limit), req.Encoding)
+	if err == nil {
+		out.File = info
+	}
+	return out, err
+}
+
+// pathWith finds a readable file by its content. It must not ask the store, which
+// also has the files of other agents.
+func (v *View) pathWith(ctx context.Context, digest string) (found string, err error) {
+	if v.live {
+		return "", problem.Invalid("live", "set it to false", "a handle names committed content")
+	}
+	walk := treeWalk{view: v, visit: func(p string, e cas.Entry) error {
+		if e.Type != cas.TypeFile || e.Digest.String() != digest {
+			return nil
+		}
+		found = p
+		return errEnough
+	}}
+	if err = walk.files(ctx, ""); errors.Is(err, errEnough) {
+		return Display(found), nil
+	} else if err != nil {
+		return "", err
+	}
+	return "", problem.Missing("path", "no file in the snapshot has this handle")
+}

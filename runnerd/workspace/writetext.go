@@ -1,0 +1,57 @@
+package workspace
+
+import (
+	"context"
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/internal/textform"
+)
+
+// EncodeText returns the bytes that a write of text must store. Appended text takes
+// the form of the file. The caller holds the workspace's lease.
+func (w *Workspace) EncodeText(ctx context.Context, req Write, text, encoding string) ([]byte, error) {
+	named, err := textform.Lookup(encoding)
+	if err != nil {
+		return nil, err
+	}
+	form := textform.Form{Encoding: named}
+	if req.IfExists == IfExistsAppend {
+		if form, err = w.appendedForm(ctx, req, named); err != nil {
+			return nil, err
+		}
+	}
+	if err := form.Check(text); err != nil {
+		return nil, err
+	}
+	text, err = form.Encode("content", form.Lines(text))
+	return []byte(form.BOM + text), err
+}
+
+// appendedForm has a byte order mark only if the file is missing or empty.
+func (w *Workspace) appendedForm(ctx context.Context, req Write, named textform.Encoding) (textform.Form, error) {
+	fresh := textform.Form{Encoding: named}
+	p, err := w.Check(req)
+	if err != nil {
+		return fresh, err
+	}
+	var st unix.Stat_t
+	file, err := w.openToEdit(p, &st)
+	if e := new(problem.Error); errors.As(err, &e) && (e.Reason == problem.NotFound || e.Reason == problem.NotAFile) {
+		return fresh, nil // Install creates or refuses it
+	} else if err != nil {
+		return fresh, err
+	}
+	defer func() { _ = file.Close() }()
+	d := textform.Decoder{Named: named}
+	if err := d.Learn(contextReader{ctx, file}); err != nil || st.Size == 0 {
+		return fresh, err
+	}
+	if d.Binary {
+		d.Encoding = named
+	}
+	d.BOM = ""
+	return d.Form, nil
+}
