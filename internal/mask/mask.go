@@ -26,6 +26,7 @@ var rules = sync.OnceValue(func() []rule {
 	return []rule{
 		{pattern: re(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY[A-Z ]*-----.*?(?:-----END [A-Z ]*-----|$))`)},
 		{pattern: re(`://([^\s/?#"']+)@`)},
+		{pattern: re(`\bv1\.[\w-]{16,}\.[\w-]+\.([\w-]{16,})`)}, // a join token
 		{pattern: re(`(eyJ[\w-]{5,}\.\s?[\w-]+\.[\w-]*)`)},
 		{pattern: re(`\b((?:sk_[0-9A-Za-z]{16,}_|skg1\.|sk-|sk_live_|sk_test_|gh[pousr]_|github_pat_|glpat-|xox[baprs]-|AIza|ya29\.)(?:[\r\n\t]*[\w-]){8}[\w.-]*` + wrapped + `)`)},
 		{pattern: re(`\b((?:hf_|npm_|AKIA|ASIA)(?:[\r\n\t]*[A-Za-z0-9]){16}\w*` + wrapped + `)`)},

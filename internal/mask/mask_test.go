@@ -14,7 +14,7 @@ func TestCredentialsAreMasked(t *testing.T) {
 		}
 	}
 	for _, form := range []string{"curl -H 'Authorization: Bearer %' x", "Bearer\n%", "Basic\t%", "authorization: token %", "HF_TOKEN=% run",
-		"AWS_SECRET_ACCESS_KEY=%; ls", "x --api-key % y", "/a?token=%&b=1", "password: %", "curl -s -u me:% x"} {
+		"AWS_SECRET_ACCESS_KEY=%; ls", "x --api-key % y", "/a?token=%&b=1", "password: %", "curl -s -u me:% x", "v1." + secret + ".id.%"} {
 		check(form, secret)
 	}
 	for prefix := range strings.FieldsSeq("sk- sk_live_ sk_test_ AKIA ASIA ghp_ ghs_ github_pat_ glpat- xoxb- AIza ya29. hf_ npm_") {

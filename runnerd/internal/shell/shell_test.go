@@ -28,7 +28,7 @@ func TestScriptsRunAlikeInEveryForm(t *testing.T) {
 		"#!/usr/bin/env -S A='b c' dash\nfalse\necho $A $1\n":                         "b c arg\n",
 	} {
 		crlf := strings.ReplaceAll(text, "\n", "\r\n")
-		for _, form := range []string{text, crlf, bom + text, bom + crlf, strings.Replace(crlf, "\r", "", 1), strings.TrimSpace(crlf)} {
+		for _, form := range []string{text, crlf, bom + text, bom + crlf, strings.Replace(crlf, "\r", "", 1), strings.TrimSpace(crlf), strings.ReplaceAll(text, "\n", "\r")} {
 			if err := os.WriteFile(file, []byte(form), 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -63,7 +63,7 @@ func TestHintAppearsWhenTheModesDiffer(t *testing.T) {
 func FuzzShellText(f *testing.F) {
 	f.Add("#!/bin/env -S a\r\ncat <<E 'a' $'b' \"c\" \\\n\nE\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		if strings.ReplaceAll(Clean(text), "\r", "") != strings.ReplaceAll(strings.TrimPrefix(text, bom), "\r", "") {
+		if join := strings.NewReplacer("\r", "", "\n", ""); join.Replace(Clean(text)) != join.Replace(strings.TrimPrefix(text, bom)) {
 			t.Error("Clean removed text")
 		}
 		if argv := Script("/f", text, false); argv[len(argv)-1] != "/f" {
