@@ -161,7 +161,7 @@ func TestADeclarationFollowsOrConflicts(t *testing.T) {
 	}
 	for name, req := range map[string]*skerryv1.DeclareArtifactsRequest{
 		"no path": {}, "a name for two": {Paths: []string{"a", "b"}, Name: "x"}, "a base for two": {Paths: []string{"a", "b"}, BaseVersionId: first.GetId()},
-		"a name with a slash": {Paths: []string{"a"}, Name: "a/b"}, "a name that is an id": {Paths: []string{"a"}, Name: ids.New(ids.Artifact, 0, time.Now()).String()},
+		"a name with ..": {Paths: []string{"a"}, Name: "a/../b"}, "a name that is an id": {Paths: []string{"a"}, Name: ids.New(ids.Artifact, 0, time.Now()).String()},
 	} {
 		if _, err := ann.DeclareArtifacts(t.Context(), connect.NewRequest(req)); problem.Of(err).GetReason() != problem.InvalidArgument {
 			t.Errorf("%s: %v", name, err)

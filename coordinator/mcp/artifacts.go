@@ -46,7 +46,7 @@ var artifactTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path        *string  `json:"path,omitempty" jsonschema:"File path, relative to the workspace. Set exactly one of path and paths."`
 		Paths       []string `json:"paths,omitempty" max:"50" jsonschema:"1 to 50 file paths."`
-		Name        string   `json:"name,omitempty" bytes:"255" jsonschema:"Artifact name, for a single file. Default: the file's name."`
+		Name        string   `json:"name,omitempty" bytes:"255" jsonschema:"Artifact name, for a single file, such as tables/d.csv. Default: the file's name, or its path if two files share a name."`
 		Description string   `json:"description,omitempty" bytes:"1000" jsonschema:"Description, at most 1000 bytes."`
 		Base        string   `json:"base_version_id,omitempty" jsonschema:"For a single file: ID of the artifact's latest version. Required if that version came from another workspace or path."`
 	}) (*result, error) {

@@ -16,13 +16,14 @@ var searchTools = []tool{{
 		Pattern       string `json:"pattern" jsonschema:"Text to find within a line, at most 1000 bytes."`
 		Regex         bool   `json:"regex,omitempty" jsonschema:"Treat pattern as an RE2 regular expression. Default: false."`
 		Path          string `json:"path,omitempty" jsonschema:"Directory or file, relative to the workspace root (the default)."`
-		Glob          string `json:"glob,omitempty" jsonschema:"Search only files that match this pattern, relative to path, such as *.py or src/**/*.go."`
+		Glob          string `json:"glob,omitempty" jsonschema:"Search only files that match this pattern, relative to path, such as *.{py,csv}, src/**/*.go or !*.log."`
 		CaseSensitive bool   `json:"case_sensitive,omitempty" jsonschema:"Match case. Default: false."`
 		Limit         uint32 `json:"limit,omitempty" min:"1" max:"1000" jsonschema:"Maximum number of lines. Default: 100."`
 		Cursor        string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
+		SkipIgnored   *bool  `json:"skip_ignored,omitempty" jsonschema:"Leave out files that .gitignore excludes. Default: false, which puts them last."`
 		liveArgs
 	}) (*result, error) {
-		req := &skerryv1.GrepFilesRequest{Pattern: a.Pattern, Regex: a.Regex, Path: a.Path, Glob: a.Glob, CaseSensitive: a.CaseSensitive, Limit: a.Limit, PageToken: a.Cursor, Live: a.Live}
+		req := &skerryv1.GrepFilesRequest{Pattern: a.Pattern, Regex: a.Regex, Path: a.Path, Glob: a.Glob, CaseSensitive: a.CaseSensitive, Limit: a.Limit, PageToken: a.Cursor, Live: a.Live, SkipIgnored: a.SkipIgnored}
 		page, err := fitPage(ctx, c.Files.GrepFiles, req, &req.Limit, matchText, maxJSON, func(r *skerryv1.GrepFilesResponse) []*skerryv1.GrepMatch {
 			if a.Cursor == "" {
 				req.Snapshot = r.Snapshot
@@ -42,12 +43,13 @@ var searchTools = []tool{{
 	name: "glob_files", title: "Find files by name", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
 	description: "Find files by path pattern in the workspace's last committed snapshot (or live files), newest first.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
-		Pattern string `json:"pattern" jsonschema:"Glob pattern, such as *.csv (at any depth), src/*.go or results/**/*.json."`
-		Path    string `json:"path,omitempty" jsonschema:"Directory to search. Default: the workspace root."`
-		Limit   uint32 `json:"limit,omitempty" min:"1" max:"1000" jsonschema:"Maximum number of files. Default: 200."`
+		Pattern     string `json:"pattern" jsonschema:"Glob pattern, such as *.csv (at any depth), src/*.go or results/**/*.json."`
+		Path        string `json:"path,omitempty" jsonschema:"Directory to search. Default: the workspace root."`
+		Limit       uint32 `json:"limit,omitempty" min:"1" max:"1000" jsonschema:"Maximum number of files. Default: 200."`
+		SkipIgnored *bool  `json:"skip_ignored,omitempty" jsonschema:"Leave out files that .gitignore excludes. Default: false, which puts them last."`
 		liveArgs
 	}) (*result, error) {
-		page, err := invoke(ctx, c.Files.GlobFiles, &skerryv1.GlobFilesRequest{Pattern: a.Pattern, Path: a.Path, Limit: a.Limit, Live: a.Live})
+		page, err := invoke(ctx, c.Files.GlobFiles, &skerryv1.GlobFilesRequest{Pattern: a.Pattern, Path: a.Path, Limit: a.Limit, Live: a.Live, SkipIgnored: a.SkipIgnored})
 		if err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ const (
 // GrepFiles implements FileService.
 func (s files) GrepFiles(ctx context.Context, req *connect.Request[skerryv1.GrepFilesRequest]) (*connect.Response[skerryv1.GrepFilesResponse], error) {
 	m := req.Msg
-	grep := workspace.Grep{Path: m.Path, Within: grepTime}
+	grep := workspace.Grep{Path: m.Path, Within: grepTime, SkipIgnored: m.GetSkipIgnored()}
 	var err error
 	if grep.Limit, err = limited("limit", m.Limit, grepLimit, maxFound); err != nil {
 		return nil, err
@@ -85,7 +85,11 @@ func (s files) GlobFiles(ctx context.Context, req *connect.Request[skerryv1.Glob
 	if err != nil {
 		return nil, err
 	}
-	found, total, err := v.GlobFiles(ctx, req.Msg.Path, glob, limit)
+	find := v.GlobFiles
+	if req.Msg.GetSkipIgnored() {
+		find = v.GlobUnignored
+	}
+	found, total, err := find(ctx, req.Msg.Path, glob, limit)
 	if err != nil {
 		return nil, v.explain(err)
 	}

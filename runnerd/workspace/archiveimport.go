@@ -89,7 +89,7 @@ func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) err
 		skip(im.summary, p, "other", "not a regular file, directory or valid symlink")
 		return nil
 	}
-	if _, err := im.w.Check(Write{Path: p}); err != nil || im.refused[path.Dir(p)] {
+	if _, err := im.w.Check(Write{Path: "./" + p}); err != nil || im.refused[path.Dir(p)] {
 		im.refuse(Placement{p, x}, err)
 		return nil
 	}

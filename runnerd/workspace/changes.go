@@ -9,7 +9,7 @@ import (
 )
 
 // Changes lists what differs from a to b: at most `most` paths in each list,
-// with exact counts. A zero digest is the empty tree.
+// with exact counts. A zero digest is the empty tree. Ignored paths come last.
 func Changes(ctx context.Context, store *cas.Store, a, b cas.Digest, most int) (*skerryv1.Changes, error) {
 	return changes(ctx, store, a, b, most, func(string) {})
 }
@@ -17,24 +17,33 @@ func Changes(ctx context.Context, store *cas.Store, a, b cas.Digest, most int) (
 // changes also tells each path.
 func changes(ctx context.Context, store *cas.Store, a, b cas.Digest, most int, each func(path string)) (*skerryv1.Changes, error) {
 	c := &skerryv1.Changes{}
+	m := &Manager{store: store}
+	before, after := &ignorer{source: snapshotSource{m, a}}, &ignorer{source: snapshotSource{m, b}}
+	ignored := map[*[]string][]string{}
 	err := store.Diff(ctx, a, b, func(d cas.Change) error {
 		each(d.Path)
-		list, count := &c.Modified, &c.ModifiedCount
+		list, count, rules := &c.Modified, &c.ModifiedCount, after
 		switch d.Kind {
 		case cas.Created:
 			list, count = &c.Created, &c.CreatedCount
 		case cas.Deleted:
-			list, count = &c.Deleted, &c.DeletedCount
+			list, count, rules = &c.Deleted, &c.DeletedCount, before
 		case cas.Modified:
 		}
 		*count++
-		if len(*list) < most {
+		c.Truncated = c.Truncated || int(*count) > most
+		switch {
+		case len(*list) >= most:
+		case !rules.ignoredPath(ctx, d.Path):
 			*list = append(*list, Display(d.Path))
-		} else {
-			c.Truncated = true
+		case len(ignored[list]) < most:
+			ignored[list] = append(ignored[list], Display(d.Path))
 		}
 		return nil
 	})
+	for list, rest := range ignored {
+		*list = append(*list, rest[:min(len(rest), most-len(*list))]...)
+	}
 	return c, err
 }
 

@@ -18,7 +18,7 @@ import (
 // this is how an agent makes room when a command of its own has
 // filled the disk and no other may start. It commits nothing.
 func (w *Workspace) Delete(asked string, recursive bool) error {
-	p, err := CleanPath("path", asked)
+	p, err := w.targetPath(asked)
 	if err == nil {
 		err = w.manager.cfg.Floor.CheckWrite("path", p)
 	}

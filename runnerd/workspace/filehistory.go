@@ -35,7 +35,7 @@ const (
 // head or from a page token, and where to go on. The path is taken literally:
 // symlinks on the way are not followed.
 func (w *Workspace) FileHistory(ctx context.Context, asked, pageToken string, limit int) (found []*skerryv1.FileRevision, next string, err error) {
-	p, err := CleanPath("path", asked)
+	p, err := w.targetPath(asked)
 	if err == nil {
 		err = w.manager.cfg.Floor.CheckRead("path", p)
 	}

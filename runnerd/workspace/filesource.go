@@ -19,6 +19,8 @@ type Content interface {
 // follows symlinks, so the View can check protected names on the paths it passes.
 type fileSource interface {
 	resolve(ctx context.Context, p string, follow bool) (cas.Entry, string, error)
+	// resolveExact is resolve without printed forms and suggestions.
+	resolveExact(ctx context.Context, p string, follow bool) (cas.Entry, string, error)
 	// readDir returns entries in name order.
 	readDir(ctx context.Context, dir located) ([]cas.Entry, error)
 	// open also returns the entry that describes the opened content.
@@ -34,6 +36,10 @@ type snapshotSource struct {
 }
 
 func (s snapshotSource) resolve(ctx context.Context, p string, follow bool) (cas.Entry, string, error) {
+	return resolvePrinted(ctx, s, p, follow)
+}
+
+func (s snapshotSource) resolveExact(ctx context.Context, p string, follow bool) (cas.Entry, string, error) {
 	store := s.manager.store
 	switch {
 	case s.tree.IsZero() && p == "":

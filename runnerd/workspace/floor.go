@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"path"
 	"slices"
 	"strings"
 
@@ -15,10 +16,12 @@ import (
 // Matching ignores case, since file systems and tools may. The floor guards
 // against mistakes and injections; code in the sandbox can read its own files.
 var (
-	secretDirs  = []string{".ssh", ".aws", ".gnupg", ".azure", ".kube", ".docker"}
+	secretDirs  = []string{".ssh", ".aws", ".gnupg", ".azure", ".kube", ".docker", ".env", ".relavium", ".terraform.d", "legacy_credentials", "gcloud"}
 	secretFiles = []string{".netrc", "_netrc", ".npmrc", ".pypirc", ".git-credentials", ".pgpass", ".my.cnf",
-		"application_default_credentials.json", "credentials.db", "access_tokens.db"}
-	startupFiles = []string{".bashrc", ".bash_profile", ".bash_login", ".bash_logout", ".profile", ".zshrc", ".zshenv", ".zprofile",
+		"application_default_credentials.json", "credentials.db", "access_tokens.db",
+		".gitconfig", ".dockercfg", "credentials.tfrc.json", ".terraformrc", "terraform.rc"}
+	templateSuffixes = []string{".example", ".sample", ".template", ".tmpl", ".dist"}
+	startupFiles     = []string{".bashrc", ".bash_profile", ".bash_login", ".bash_logout", ".profile", ".zshrc", ".zshenv", ".zprofile",
 		".zlogin", ".zlogout", ".kshrc", ".cshrc", ".tcshrc", ".login", ".logout", ".inputrc", ".envrc"}
 )
 
@@ -55,14 +58,8 @@ type Floor struct {
 }
 
 func (Floor) checkSecret(field, p string) error {
-	above := ""
-	for name := range strings.SplitSeq(strings.ToLower(p), "/") {
-		if secretDir(above, name) {
-			return mayHoldSecrets(field)
-		}
-		above = name
-	}
-	if secretFile(above) {
+	p = strings.ToLower(p)
+	if slices.ContainsFunc(strings.Split(p, "/"), secretDir) || secretFile(path.Split(p)) {
 		return mayHoldSecrets(field)
 	}
 	return nil
@@ -72,14 +69,20 @@ func mayHoldSecrets(field string) error {
 	return sensitive(field, "may hold credentials", "ask the operator to allow it (allow_secret_paths)")
 }
 
-// secretDir tells a name in lower case, below the one called above, that hides
-// all that is in it.
-func secretDir(above, name string) bool {
-	return slices.Contains(secretDirs, name) || (name == "gcloud" && above == ".config")
-}
+// secretDir reports a lower-case name that hides everything below it.
+func secretDir(name string) bool { return slices.Contains(secretDirs, name) }
 
-func secretFile(name string) bool {
-	return slices.Contains(secretFiles, name) || strings.HasPrefix(name, ".env")
+// secretFile takes a directory with its trailing slash and a name, in lower case.
+func secretFile(dir, name string) bool {
+	switch {
+	case name == "config" || name == "config.worktree": // also of submodules and linked worktrees
+		return strings.HasSuffix(dir, ".git/") || strings.Contains(dir, ".git/modules/") || strings.Contains(dir, ".git/worktrees/") || strings.HasSuffix(dir, ".config/git/")
+	case name == "credentials":
+		return strings.HasSuffix(dir, ".config/git/")
+	case strings.HasPrefix(name, ".env"):
+		return !slices.Contains(templateSuffixes, path.Ext(name))
+	}
+	return slices.Contains(secretFiles, name)
 }
 
 func sensitive(field, why, remedy string) error {

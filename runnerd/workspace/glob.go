@@ -1,17 +1,24 @@
 package workspace
 
 import (
-	"path"
 	"slices"
 	"strings"
 
+	"github.com/bmatcuk/doublestar/v4"
+
+	"skerry.internal/internal/wspath"
 	"skerry.internal/proto/problem"
 )
 
-// Glob is a pattern of path.Match's syntax by component, in which a component
-// "**" stands for any number of components. A pattern without a slash matches
-// the last component at any depth.
-type Glob struct{ parts []string }
+// Glob is a pattern in the syntax of bash and ripgrep. A pattern without a slash
+// matches the last component at any depth. Braces and "**" are matched without
+// backtracking, which would take exponential time.
+type Glob struct {
+	parts   []string // the components of each alternative, followed by ""
+	first   reach
+	negated bool
+	rooted  bool // relative to the workspace, not to the searched directory
+}
 
 const maxGlobParts = 64
 
@@ -20,72 +27,118 @@ func ParseGlob(field, pattern string) (*Glob, error) {
 	if len(pattern) > MaxPath {
 		return nil, problem.Limit(field, "4096 bytes", "use a shorter pattern")
 	}
-	parts := strings.Split(strings.TrimPrefix(pattern, "./"), "/")
-	if len(parts) == 1 {
-		parts = []string{"**", parts[0]}
+	if extendedGlob.MatchString(pattern) {
+		return nil, problem.Invalid(field, "use {a,b} or a leading !, or escape the parenthesis", "extended patterns such as @(a|b) are not supported")
 	}
-	if len(parts) > maxGlobParts {
-		return nil, problem.Limit(field, "64 components", "use a shorter pattern")
+	g := &Glob{}
+	pattern, g.negated = strings.CutPrefix(pattern, "!")
+	if err := wspath.CheckLiteral(field, pattern); err != nil {
+		return nil, err
 	}
-	var clean []string
-	for _, part := range parts {
-		if part == "**" && len(clean) > 0 && clean[len(clean)-1] == "**" {
-			continue
+	anchored := strings.Contains(strings.TrimSuffix(pattern, "/"), "/")
+	pattern, g.rooted = wspath.CutRoot(pattern)
+	alternatives, ok := expandBraces(pattern)
+	if !ok {
+		return nil, problem.Limit(field, "1024 alternatives or 32 KiB after brace expansion", "use fewer braces")
+	}
+	for _, p := range alternatives {
+		if strings.HasPrefix(p, "/") {
+			return nil, outside(field, "pattern is absolute and not below /workspace")
 		}
-		if _, err := path.Match(part, ""); err != nil || part == ".." {
-			return nil, problem.Invalid(field, "use *, ?, [a-z] and **", "%q is not a pattern", clip(part))
+		if !anchored {
+			p = "**/" + p
 		}
-		clean = append(clean, part)
+		if err := g.add(field, p); err != nil {
+			return nil, err
+		}
 	}
-	return &Glob{parts: clean}, nil
+	return g, nil
+}
+
+// add appends an alternative, in which braces are literal.
+func (g *Glob) add(field, pattern string) error {
+	if strings.Count(pattern, "/") >= maxGlobParts {
+		return problem.Limit(field, "64 components", "use a shorter pattern")
+	}
+	if strings.HasSuffix(pattern, "/") || strings.HasSuffix("/"+pattern, "/**") {
+		pattern += "/**/*"
+	}
+	begin := len(g.parts)
+	for name := range strings.SplitSeq(pattern, "/") {
+		part := namePattern(name)
+		if part == ".." || !doublestar.ValidatePattern(part) {
+			return problem.Invalid(field, "use *, ?, [a-z], {a,b} and **", "%q is not a pattern", clip(name))
+		}
+		if part != "" && part != "." {
+			g.parts = append(g.parts, part)
+		}
+	}
+	g.parts = append(g.parts, "")
+	g.first = g.include(g.first, begin)
+	return nil
 }
 
 // Match reports whether a workspace-relative path matches. The time is bounded
 // by the product of the numbers of components.
-func (g *Glob) Match(p string) bool {
-	at := g.start()
+func (g *Glob) Match(p string) bool { return g.done(g.after(p)) }
+
+// reach has the indexes of the parts that can match the next name, ascending.
+type reach []int
+
+func (g *Glob) after(p string) reach {
+	at := g.first
 	for name := range strings.SplitSeq(p, "/") {
 		at = g.step(at, name)
 	}
-	return g.done(at)
+	return at
 }
 
-// reach says for each i whether the pattern's first i parts match the names so far.
-type reach [maxGlobParts + 1]bool
-
-func (g *Glob) start() reach {
-	var at reach
-	at[0] = true
-	g.skipStars(&at)
-	return at
+// start returns the state for a search of dir.
+func (g *Glob) start(dir string) reach {
+	if g.rooted && dir != "" && dir != "." {
+		return g.after(dir)
+	}
+	return g.first
 }
 
 // step takes one more name.
 func (g *Glob) step(at reach, name string) (next reach) {
-	for i, part := range g.parts {
-		if !at[i] {
-			continue
-		}
-		if part == "**" {
-			next[i] = true
-		} else if ok, _ := path.Match(part, name); ok {
-			next[i+1] = true
+	if g.negated && g.complete(at) { // inside an excluded directory
+		return at
+	}
+	for _, i := range at {
+		if part := g.parts[i]; part == "**" {
+			next = g.include(next, i)
+		} else if part != "" && matchName(part, name) {
+			next = g.include(next, i+1)
 		}
 	}
-	g.skipStars(&next)
 	return next
 }
 
-func (g *Glob) done(at reach) bool { return at[len(g.parts)] }
+// include adds part i, and those that follow if "**" matches nothing.
+func (g *Glob) include(at reach, i int) reach {
+	if len(at) > 0 && at[len(at)-1] >= i {
+		return at
+	}
+	for ; g.parts[i] == "**"; i++ {
+		at = append(at, i)
+	}
+	return append(at, i)
+}
+
+func (g *Glob) complete(at reach) bool {
+	return slices.ContainsFunc(at, func(i int) bool { return g.parts[i] == "" })
+}
+
+func (g *Glob) done(at reach) bool { return g.complete(at) != g.negated }
 
 // open reports whether more names could still make a match.
-func (g *Glob) open(at reach) bool { return slices.Contains(at[:len(g.parts)], true) }
-
-// skipStars lets "**" stand for nothing.
-func (g *Glob) skipStars(at *reach) {
-	for i, part := range g.parts {
-		if at[i] && part == "**" {
-			at[i+1] = true
-		}
+func (g *Glob) open(at reach) bool {
+	if g.negated {
+		return !g.complete(at)
 	}
+	return slices.ContainsFunc(at, func(i int) bool { return g.parts[i] != "" })
 }
+
+func matchName(pattern, name string) bool { return doublestar.MatchUnvalidated(pattern, name) }

@@ -26,6 +26,8 @@ type Grep struct {
 	After GrepPlace
 	// Within is how long the search goes on with more files; 0: no bound.
 	Within time.Duration
+	// SkipIgnored omits what .gitignore files exclude.
+	SkipIgnored bool
 }
 
 // GrepPlace is a line of a file by its raw path; line 0 is before the first.
@@ -46,7 +48,7 @@ type GrepPage struct {
 
 // Grep searches the view's files side by side, with all searches of the
 // runner together on as many processors as there are, and gives what it finds
-// in order of path and line.
+// in order of path and line, with ignored files last.
 func (v *View) Grep(ctx context.Context, req Grep) (*GrepPage, error) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -76,7 +78,7 @@ type grep struct {
 }
 
 func (g *grep) walk(ctx context.Context) error {
-	walk := treeWalk{view: g.view, glob: g.req.Glob, from: g.req.After.Path, visit: func(p string, e cas.Entry) error {
+	walk := treeWalk{view: g.view, glob: g.req.Glob, from: g.req.After.Path, skipIgnored: g.req.SkipIgnored, visit: func(p string, e cas.Entry) error {
 		if e.Type != cas.TypeFile || (p == g.req.After.Path && g.req.After.Line == wholeFile) {
 			return nil
 		}

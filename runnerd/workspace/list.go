@@ -2,8 +2,8 @@ package workspace
 
 import (
 	"context"
-	"path"
-	"strings"
+	"errors"
+	"io/fs"
 
 	"connectrpc.com/connect"
 
@@ -19,9 +19,12 @@ type List struct {
 	Recursive bool
 	Limit     int
 	After     string // raw path of the last entry of the page before
+	// SkipIgnored omits what .gitignore files exclude.
+	SkipIgnored bool
 }
 
 // List gives entries in order of their raw paths, and whether more follow.
+// A recursive list has ignored entries last.
 // Symlinks are listed, not followed; names that the floor hides are left out.
 func (v *View) List(ctx context.Context, req List) (files []*skerryv1.FileInfo, more bool, err error) {
 	dir, resolved, err := v.Lookup(ctx, req.Path, true)
@@ -33,62 +36,21 @@ func (v *View) List(ctx context.Context, req List) (files []*skerryv1.FileInfo, 
 		e.Field = "path"
 		return nil, false, e
 	}
-	l := &lister{view: v, req: req, base: resolved}
-	err = l.dir(ctx, dir, resolved)
-	return l.files, l.more, storeError("path", err)
-}
-
-type lister struct {
-	view  *View
-	req   List
-	base  string
-	files []*skerryv1.FileInfo
-	more  bool
-}
-
-func (l *lister) dir(ctx context.Context, dir cas.Entry, at string) error {
-	entries, err := l.view.source().readDir(ctx, located{at, dir})
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		p := path.Join(at, e.Name)
-		if err := l.entry(p, e); err != nil || l.more {
-			return err
+	walk := treeWalk{view: v, glob: req.Glob, from: req.After, dirs: true, shallow: !req.Recursive, skipIgnored: req.SkipIgnored}
+	walk.visit = func(p string, e cas.Entry) error {
+		if p == req.After {
+			return nil
 		}
-		descend := e.Type == cas.TypeDir && l.req.Recursive && !l.before(p)
-		if !descend {
-			continue
+		if len(files) == req.Limit {
+			return fs.SkipAll
 		}
-		if err := l.dir(ctx, e, p); err != nil || l.more {
-			return err
-		}
-	}
-	return ctx.Err()
-}
-
-// before says whether everything below directory p was in an earlier page.
-func (l *lister) before(p string) bool {
-	return compareWalk(p, l.req.After) < 0 && !strings.HasPrefix(l.req.After, p+"/") && l.req.After != p
-}
-
-func (l *lister) entry(p string, e cas.Entry) error {
-	if l.req.After != "" && compareWalk(p, l.req.After) <= 0 {
+		files = append(files, FileInfo(p, e))
 		return nil
 	}
-	if l.view.w.manager.cfg.Floor.CheckRead("path", p) != nil {
-		return nil //nolint:nilerr // hidden, as CheckRead would refuse it
+	if err = walk.below(ctx, dir, resolved); errors.Is(err, fs.SkipAll) {
+		return files, true, nil
 	}
-	rel := strings.TrimPrefix(p, l.base+"/")
-	if l.req.Glob != nil && !l.req.Glob.Match(rel) {
-		return nil
-	}
-	if len(l.files) == l.req.Limit {
-		l.more = true
-		return nil
-	}
-	l.files = append(l.files, FileInfo(p, e))
-	return nil
+	return files, false, storeError("path", err)
 }
 
 // compareWalk orders paths as a depth-first walk in raw-byte name order does.

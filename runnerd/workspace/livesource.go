@@ -65,7 +65,11 @@ func fileBusy(what string) error {
 	return e.Retry()
 }
 
-func (s liveSource) resolve(_ context.Context, p string, follow bool) (e cas.Entry, resolved string, err error) {
+func (s liveSource) resolve(ctx context.Context, p string, follow bool) (cas.Entry, string, error) {
+	return resolvePrinted(ctx, s, p, follow)
+}
+
+func (s liveSource) resolveExact(_ context.Context, p string, follow bool) (e cas.Entry, resolved string, err error) {
 	err = s.with(func(c *livetree.Cursor) error {
 		e, resolved, err = c.Resolve(p, follow)
 		return err

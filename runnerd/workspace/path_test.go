@@ -9,7 +9,7 @@ import (
 
 func TestCleanPath(t *testing.T) {
 	for in, want := range map[string]string{
-		"": "", ".": "", "./": "", "a": "a", "a//b/./c/": "a/b/c", "..a/b..": "..a/b..", "a\xff": "a\xff",
+		"": "", ".": "", "./": "", "a": "a", "/workspace": "", "/workspace//a": "a", "a//b/./c/": "a/b/c", "..a/b..": "..a/b..", "a\xff": "a\xff",
 		strings.Repeat("a/", 2000) + "b": strings.Repeat("a/", 2000) + "b",
 	} {
 		if got, err := CleanPath("path", in); err != nil || got != want {
@@ -21,7 +21,7 @@ func TestCleanPath(t *testing.T) {
 func TestF17CleanPathRefuses(t *testing.T) {
 	for in, reason := range map[string]string{
 		"..": problem.PathOutside, "a/../b": problem.PathOutside, "/": problem.PathOutside, "/etc/passwd": problem.PathOutside,
-		"/workspace/a": problem.PathOutside, "a/..": problem.PathOutside, "a\x00b": problem.InvalidArgument,
+		"/workspaces/a": problem.PathOutside, "/workspace/../a": problem.PathOutside, "a/..": problem.PathOutside, "a\x00b": problem.InvalidArgument,
 		strings.Repeat("x", 5000): problem.LimitExceeded, "a/" + strings.Repeat("x", 256): problem.LimitExceeded,
 	} {
 		_, err := CleanPath("path", in)
@@ -33,12 +33,14 @@ func TestF17CleanPathRefuses(t *testing.T) {
 
 func TestFloor(t *testing.T) {
 	var f Floor
-	for _, p := range []string{".ssh/id_rsa", "a/.SSH/x", ".env", ".env.local", "b/.Netrc", ".config/gcloud/x", ".aws/credentials"} {
+	for _, p := range []string{".ssh/id_rsa", "a/.SSH/x", ".env", ".env.local", "b/.Netrc", ".config/gcloud/x", ".aws/credentials",
+		".git/config", "a.git/config", ".git/worktrees/w/config.worktree", ".git/modules/m/config", ".config/git/credentials", ".gitconfig", ".env/x",
+		".terraform.d/x", "legacy_credentials/x", ".dockercfg", "credentials.tfrc.json", ".terraformrc", "terraform.rc", "gcloud/x", ".ssh/.env.example"} {
 		if r := problem.Of(f.CheckRead("path", p)); r == nil || r.Reason != problem.PathSensitive {
 			t.Errorf("CheckRead(%q) = %v", p, r)
 		}
 	}
-	for _, p := range []string{"a.env", "ssh/x", "environment.yml", ".bashrc", ".git/config", "gcloud/x"} {
+	for _, p := range []string{"a.env", "ssh/x", "environment.yml", ".bashrc", ".git/HEAD", "config", ".env.example", "a/.env.local.sample"} {
 		if err := f.CheckRead("path", p); err != nil {
 			t.Errorf("CheckRead(%q) = %v", p, err)
 		}

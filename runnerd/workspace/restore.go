@@ -54,7 +54,7 @@ func (w *Workspace) restoreAll(ctx context.Context, tree cas.Digest) error {
 
 // restorePath makes the one entry beside the workspace and puts it in.
 func (w *Workspace) restorePath(ctx context.Context, v *View, asked string) error {
-	p, err := CleanPath("path", asked)
+	p, err := w.targetPath(asked)
 	if err == nil {
 		err = w.manager.cfg.Floor.CheckWrite("path", p)
 	}

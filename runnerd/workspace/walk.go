@@ -2,69 +2,105 @@ package workspace
 
 import (
 	"context"
+	"path"
 	"strings"
 
 	"skerry.internal/cas"
 )
 
-// treeWalk visits the files and symlinks below a directory in order of their
-// raw paths. Symlinks are not followed, and what the floor hides is left out.
+// treeWalk visits the files and symlinks below a directory in order of their raw
+// paths, with ignored ones in a second pass. Symlinks are not followed, and
+// sensitive paths are left out.
 type treeWalk struct {
 	view *View
 	glob *Glob // on the path relative to where the walk begins; nil: all
 	// from leaves out what comes before this path; "": nothing.
-	from  string
-	visit func(p string, e cas.Entry) error
+	from        string
+	visit       func(p string, e cas.Entry) error
+	dirs        bool // visit directories too
+	shallow     bool // one directory, in one pass
+	skipIgnored bool
+
+	ignore     ignorer
+	secondPass bool
+	deferred   bool // the first pass left something out
 }
 
 // below walks the directory whose path is at.
 func (t *treeWalk) below(ctx context.Context, dir cas.Entry, at string) error {
+	if at == "." {
+		at = ""
+	}
 	var reached reach
 	if t.glob != nil {
-		reached = t.glob.start()
+		reached = t.glob.start(at)
 	}
-	above := strings.ToLower(at[strings.LastIndexByte(at, '/')+1:])
-	return t.dir(ctx, dir, at, above, reached)
+	t.ignore = ignorer{source: t.view.source(), searched: at}
+	if t.shallow || t.skipIgnored {
+		return t.dir(ctx, dir, at, reached)
+	}
+	// A page that ended on an ignored path resumes in the second pass.
+	if t.deferred = t.from != ""; !t.deferred || !t.ignore.ignoredPath(ctx, t.from) {
+		if err := t.dir(ctx, dir, at, reached); err != nil || !t.deferred {
+			return err
+		}
+		t.from = ""
+	}
+	t.secondPass, t.ignore.stack, t.ignore.work = true, nil, 0
+	return t.dir(ctx, dir, at, reached)
 }
 
-func (t *treeWalk) dir(ctx context.Context, dir cas.Entry, at, above string, reached reach) error {
-	entries, err := t.view.source().readDir(ctx, located{at, dir})
-	if err != nil {
-		return err
-	}
+func (t *treeWalk) dir(ctx context.Context, dir cas.Entry, at string, reached reach) error {
 	if at != "" {
 		at += "/"
 	}
-	secrets := t.view.w.manager.cfg.Floor.AllowSecrets
+	entries, err := t.ignore.readDir(ctx, at, dir)
+	if err != nil {
+		return err
+	}
+	secrets, above := t.view.w.manager.cfg.Floor.AllowSecrets, strings.ToLower(at)
 	for _, e := range entries {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		lower := strings.ToLower(e.Name)
-		if !secrets && (secretDir(above, lower) || (e.Type != cas.TypeDir && secretFile(lower))) {
+		if !secrets && (secretDir(lower) || (e.Type != cas.TypeDir && secretFile(above, lower))) {
 			continue
 		}
-		next := reached
-		if t.glob != nil {
-			next = t.glob.step(reached, e.Name)
-		}
-		if err := t.entry(ctx, e, at, lower, next); err != nil {
+		if err := t.entry(ctx, e, at+e.Name, reached); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-func (t *treeWalk) entry(ctx context.Context, e cas.Entry, at, lower string, reached reach) error {
+func (t *treeWalk) entry(ctx context.Context, e cas.Entry, p string, reached reach) error {
 	isDir := e.Type == cas.TypeDir
-	if t.glob != nil && ((isDir && !t.glob.open(reached)) || (!isDir && !t.glob.done(reached))) {
+	visit, descend := t.dirs || !isDir, isDir && !t.shallow
+	if t.from != "" && compareWalk(p, t.from) < 0 {
+		visit, descend = false, descend && strings.HasPrefix(t.from, p+"/")
+	}
+	if t.glob != nil {
+		reached = t.glob.step(reached, e.Name)
+		visit, descend = visit && t.glob.done(reached), descend && t.glob.open(reached)
+	}
+	if !visit && !descend {
 		return nil
 	}
-	p := at + e.Name
-	if t.from != "" && compareWalk(p, t.from) < 0 && !strings.HasPrefix(t.from, p+"/") {
+	ignored := (t.skipIgnored || !t.shallow) && t.ignore.ignored(ctx, p, isDir)
+	if ignored && !t.secondPass {
+		t.deferred = true
 		return nil
 	}
-	if isDir {
-		return t.dir(ctx, e, p, lower, reached)
+	if visit && ignored == t.secondPass {
+		if err := t.visit(p, e); err != nil {
+			return err
+		}
 	}
-	return t.visit(p, e)
+	if descend {
+		return t.dir(ctx, e, p, reached)
+	}
+	return nil
 }
 
 // files walks what asked names: a directory, or a file, which is then the only
@@ -74,14 +110,10 @@ func (t *treeWalk) files(ctx context.Context, asked string) error {
 	if err != nil {
 		return err
 	}
-	if resolved == "." {
-		resolved = ""
-	}
 	if start.Type == cas.TypeDir {
 		return storeError("path", t.below(ctx, start, resolved))
 	}
-	name := resolved[strings.LastIndexByte(resolved, '/')+1:]
-	if t.glob != nil && !t.glob.Match(name) {
+	if g := t.glob; g != nil && !g.done(g.step(g.start(path.Dir(resolved)), path.Base(resolved))) {
 		return nil
 	}
 	return t.visit(resolved, start)

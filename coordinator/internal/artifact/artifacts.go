@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -68,7 +69,7 @@ func (s *Service) DeclareArtifacts(ctx context.Context, req *connect.Request[ske
 	}
 	out := &skerryv1.DeclareArtifactsResponse{}
 	for i, kept := range res.Msg.GetFiles() {
-		d := declaration{req: req.Msg, to: to, version: ask.GetFiles()[i].GetVersionId(), path: req.Msg.GetPaths()[i], snapshot: res.Msg.GetSnapshot()}
+		d := declaration{req: req.Msg, to: to, version: ask.GetFiles()[i].GetVersionId(), path: req.Msg.GetPaths()[i], snapshot: res.Msg.GetSnapshot(), batch: res.Msg.GetFiles()}
 		out.Results = append(out.Results, s.declare(ctx, d, kept))
 	}
 	return connect.NewResponse(out), nil
@@ -95,16 +96,16 @@ func checkDeclaration(req *skerryv1.DeclareArtifactsRequest) error {
 	return nil
 }
 
-// checkArtifactName: a name can be that of a file, so that who gets the artifact
+// checkArtifactName: a name can be a relative path, so that who gets the artifact
 // can call it so, and is no id.
 func checkArtifactName(name string) error {
 	_, notID := ids.Parse(ids.Artifact, name)
-	odd := func(r rune) bool { return !unicode.IsPrint(r) || r == '/' || r == utf8.RuneError }
+	odd := func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }
 	switch {
 	case len(name) > maxArtifactName:
 		return problem.Limit("name", "255 bytes", "give a shorter name")
-	case name == "" || name == "." || name == ".." || strings.ContainsFunc(name, odd) || notID == nil:
-		return problem.Invalid("name", "give a name of printable characters without a slash", "%.64q is not a valid artifact name", name)
+	case !fs.ValidPath(name) || name == "." || strings.ContainsFunc(name, odd) || notID == nil:
+		return problem.Invalid("name", "use printable characters, with slashes only between names, such as tables/d.csv", "%.64q is not a valid artifact name", name)
 	}
 	return nil
 }
@@ -114,6 +115,27 @@ type declaration struct {
 	req                     *skerryv1.DeclareArtifactsRequest
 	to                      routing.Target
 	version, path, snapshot string
+	batch                   []*skerryv1.KeptArtifact
+}
+
+// defaultName is the file's name, or its path if another file of the call or the
+// workspace claims that name. A file that is declared again keeps its artifact.
+func (s *Service) defaultName(agent string, d declaration, file string) string {
+	view, base := s.Store.Read(), path.Base(file)
+	project := view.Agent(agent).GetProject()
+	latest := view.ArtifactVersion(view.ArtifactNamed(project, base).GetLatest())
+	ours := latest.GetWorkspace() == d.to.Workspace.GetId()
+	if ours && latest.GetPath() == file {
+		return base
+	}
+	shared := slices.ContainsFunc(d.batch, func(k *skerryv1.KeptArtifact) bool {
+		other := k.GetFile().GetPath()
+		return other != file && path.Base(other) == base
+	})
+	if ours || shared || view.ArtifactNamed(project, file) != nil {
+		return file
+	}
+	return base
 }
 
 // declare records one version. What is kept of a file that became none is let go
@@ -143,7 +165,7 @@ func isUnknown(err error) bool {
 
 func (s *Service) recordVersion(ctx context.Context, d declaration, kept *skerryv1.KeptArtifact) (*raftlogv1.ArtifactDeclared, error) {
 	id, info := auth.Caller(ctx), kept.GetFile()
-	op := &raftlogv1.DeclareArtifact{ArtifactId: ids.New(ids.Artifact, 0, s.Store.Now()).String(), Name: d.req.GetName(), DefaultName: path.Base(info.GetPath()),
+	op := &raftlogv1.DeclareArtifact{ArtifactId: ids.New(ids.Artifact, 0, s.Store.Now()).String(), Name: d.req.GetName(), DefaultName: s.defaultName(id.Subject, d, info.GetPath()),
 		Description: strings.ToValidUTF8(d.req.GetDescription(), "\uFFFD"), MostBytes: uint64(s.ProjectBytes)}
 	op.Version = &raftlogv1.ArtifactVersion{Id: d.version, Digest: input.Clip(info.GetDigest(), input.MaxDigest), Size: info.GetSize(), MediaType: input.Clip(kept.GetMediaType(), input.MaxDigest),
 		Preview: input.Clip(kept.GetPreview(), input.MaxDigest), Agent: id.Subject, Workspace: d.to.Workspace.GetId(), Runner: d.to.Link.Name, Path: input.Clip(info.GetPath(), input.MaxPath),

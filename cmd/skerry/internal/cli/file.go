@@ -59,6 +59,7 @@ func fileList(a *app, workspace selector) *cobra.Command {
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (at most 500)")
 	pageFlag(c, &req.PageToken)
 	liveFlag(c, &req.Live)
+	skipIgnoredFlag(c, &req.SkipIgnored)
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }

@@ -46,6 +46,7 @@ func fileGrep(a *app, workspace selector) *cobra.Command {
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of lines (default 100, at most 1000)")
 	pageFlag(c, &req.PageToken)
 	liveFlag(c, &req.Live)
+	skipIgnoredFlag(c, &req.SkipIgnored)
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
@@ -75,6 +76,7 @@ func fileGlob(a *app, workspace selector) *cobra.Command {
 	}
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 200, at most 1000)")
 	liveFlag(c, &req.Live)
+	skipIgnoredFlag(c, &req.SkipIgnored)
 	c.Flags().StringVar(&req.Snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	return c
 }
@@ -98,4 +100,8 @@ func fileEdit(a *app, workspace selector) *cobra.Command {
 	c.Flags().BoolVar(&req.ReplaceAll, "all", false, "replace every occurrence")
 	concurrentFlag(c, &req.Concurrent)
 	return c
+}
+
+func skipIgnoredFlag(c *cobra.Command, skip **bool) {
+	overrideFlag(c, skip, "skip-ignored", "leave out files that .gitignore excludes")
 }
