@@ -370,3 +370,20 @@ func TestAKillBeforeTheRecordLeavesNothing(t *testing.T) {
 		t.Errorf("kept %v", r1.Versions())
 	}
 }
+
+func TestArtifactNamesHaveDirectories(t *testing.T) {
+	k := start(t)
+	k.runner("r1")
+	ann := k.sharer(t, agentOf("ann", "p"))
+	ann.declare(&skerryv1.DeclareArtifactsRequest{Name: "tables/d.csv"}, "r1", "d")
+	for _, paths := range [][]string{{"r1/m.csv", "r2/m.csv"}, {"r1/m.csv"}, {"r1/n.csv"}, {"r2/n.csv"}, {"r1/n.csv", "r2/n.csv"}} {
+		for _, d := range ann.declare(&skerryv1.DeclareArtifactsRequest{}, "r1", paths...) {
+			if d.GetProblem() != nil {
+				t.Error(d)
+			}
+		}
+	}
+	if names := ann.names(); !slices.Equal(names, []string{"n.csv", "r1/m.csv", "r2/m.csv", "r2/n.csv", "tables/d.csv"}) {
+		t.Error(names)
+	}
+}
