@@ -90,18 +90,20 @@ var artifactTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		versionArgs
 		lineArgs
+		encodingArgs
 	}) (*result, error) {
 		sel, err := a.selector()
 		if err != nil {
 			return nil, err
 		}
-		r, err := invoke(ctx, c.Artifacts.ReadArtifact, &skerryv1.ReadArtifactRequest{Artifact: sel, Offset: a.Offset, Limit: a.Limit})
+		r, err := invoke(ctx, c.Artifacts.ReadArtifact, &skerryv1.ReadArtifactRequest{Artifact: sel, Offset: a.Offset, Limit: a.Limit, Encoding: a.Encoding})
 		if err != nil {
 			return nil, err
 		}
 		v := r.GetVersion()
 		file := &skerryv1.FileInfo{Path: fmt.Sprintf("%s, version %d", r.GetArtifact().GetName(), v.GetNumber()), Size: v.GetSize(), Digest: v.GetDigest()}
-		page := &skerryv1.ReadFileResponse{File: file, Binary: r.Binary, MediaType: v.GetMediaType(), Offset: r.Offset, Lines: r.Lines, NextOffset: r.NextOffset, OmittedBytes: r.OmittedBytes}
+		page := &skerryv1.ReadFileResponse{File: file, Binary: r.Binary, MediaType: v.GetMediaType(), Offset: r.Offset, Lines: r.Lines, NextOffset: r.NextOffset, OmittedBytes: r.OmittedBytes,
+			Encoding: r.Encoding, EncodingGuessed: r.EncodingGuessed, LineEnding: r.LineEnding}
 		return message(r, withContent(readText(page), r.Text)...)
 	}),
 }, {

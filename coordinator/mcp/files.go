@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/proto/wire"
 
+	"skerry.internal/internal/mediahandle"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -162,6 +163,11 @@ func readText(r *skerryv1.ReadFileResponse) string {
 	out := fmt.Sprintf("%s, %d bytes, %s", pathText(f.GetPath()), f.GetSize(), f.GetDigest())
 	out = strings.TrimSuffix(out, ", ") // a live file has no digest
 	switch {
+	case r.Binary && (strings.HasPrefix(r.MediaType, "image/") || strings.HasPrefix(r.MediaType, "audio/")):
+		if out += ", binary, " + r.MediaType + ": use read_media"; f.GetDigest() != "" {
+			out += " with handle " + mediahandle.Of(f.GetDigest())
+		}
+		return out
 	case r.Binary:
 		return out + fmt.Sprintf(", binary, %s: not shown; process it with run_shell", r.MediaType)
 	case r.Lines == 0:

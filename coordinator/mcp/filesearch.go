@@ -21,9 +21,10 @@ var searchTools = []tool{{
 		Limit         uint32 `json:"limit,omitempty" min:"1" max:"1000" jsonschema:"Maximum number of lines. Default: 100."`
 		Cursor        string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
 		SkipIgnored   *bool  `json:"skip_ignored,omitempty" jsonschema:"Leave out files that .gitignore excludes. Default: false, which puts them last."`
+		encodingArgs
 		liveArgs
 	}) (*result, error) {
-		req := &skerryv1.GrepFilesRequest{Pattern: a.Pattern, Regex: a.Regex, Path: a.Path, Glob: a.Glob, CaseSensitive: a.CaseSensitive, Limit: a.Limit, PageToken: a.Cursor, Live: a.Live, SkipIgnored: a.SkipIgnored}
+		req := &skerryv1.GrepFilesRequest{Encoding: a.Encoding, Pattern: a.Pattern, Regex: a.Regex, Path: a.Path, Glob: a.Glob, CaseSensitive: a.CaseSensitive, Limit: a.Limit, PageToken: a.Cursor, Live: a.Live, SkipIgnored: a.SkipIgnored}
 		page, err := fitPage(ctx, c.Files.GrepFiles, req, &req.Limit, matchText, maxJSON, func(r *skerryv1.GrepFilesResponse) []*skerryv1.GrepMatch {
 			if a.Cursor == "" {
 				req.Snapshot = r.Snapshot

@@ -68,11 +68,10 @@ func (s artifacts) ReadKeptArtifact(ctx context.Context, req *connect.Request[sk
 		return nil, err
 	}
 	defer func() { _ = file.Close() }()
-	page, err := workspace.ReadPage(ctx, file, req.Msg.GetOffset(), limit)
+	page, err := workspace.ReadContent(ctx, file, info, &skerryv1.ReadFileRequest{Offset: req.Msg.GetOffset(), Limit: uint32(limit), Encoding: req.Msg.GetEncoding(), Media: req.Msg.GetMedia()})
 	if err != nil {
 		return nil, err
 	}
-	page.File = info
 	return connect.NewResponse(&skerryv1.ReadKeptArtifactResponse{Page: page}), nil
 }
 

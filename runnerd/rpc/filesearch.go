@@ -44,6 +44,7 @@ func (s files) GrepFiles(ctx context.Context, req *connect.Request[skerryv1.Grep
 	if grep.After, err = parseGrepPlace(v.after); err != nil {
 		return nil, err
 	}
+	grep.Encoding = m.Encoding
 	page, err := v.Grep(ctx, grep)
 	if err != nil {
 		return nil, v.explain(err)

@@ -28,6 +28,8 @@ type Grep struct {
 	Within time.Duration
 	// SkipIgnored omits what .gitignore files exclude.
 	SkipIgnored bool
+	// Encoding of the files that are not UTF-8; empty: detect it.
+	Encoding string
 }
 
 // GrepPlace is a line of a file by its raw path; line 0 is before the first.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"skerry.internal/cas"
+	"skerry.internal/runnerd/internal/textform"
 )
 
 // grepBatch is some files and, once done is closed, what was found in them.
@@ -20,9 +21,13 @@ type grepBatch struct {
 }
 
 func (b *grepBatch) search(ctx context.Context, req *Grep, source fileSource) error {
+	named, err := textform.Lookup(req.Encoding)
+	if err != nil {
+		return err
+	}
 	b.searched, b.end = make([]fileSearch, len(b.files)), len(b.files)
 	for i, f := range b.files {
-		b.searched[i] = fileSearch{ctx: ctx, pattern: req.Pattern, most: req.Limit + 1}
+		b.searched[i] = fileSearch{ctx: ctx, pattern: req.Pattern, most: req.Limit + 1, decoder: textform.Decoder{Named: named}}
 		if f.path == req.After.Path {
 			b.searched[i].after = req.After.Line
 		}

@@ -151,13 +151,14 @@ func (s *Service) GetArtifact(ctx context.Context, req *connect.Request[skerryv1
 
 // ReadArtifact implements ArtifactServiceHandler.
 func (s *Service) ReadArtifact(ctx context.Context, req *connect.Request[skerryv1.ReadArtifactRequest]) (*connect.Response[skerryv1.ReadArtifactResponse], error) {
-	a, v, err := s.findArtifact(ctx, req.Msg.GetArtifact())
+	a, v, err := s.findToRead(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}
 	var page *skerryv1.ReadFileResponse
 	err = s.Copies.atCopies(ctx, v, func(to routing.Target) error {
-		res, err := routing.Forward(ctx, to, &skerryv1.ReadKeptArtifactRequest{VersionId: v.GetId(), Offset: req.Msg.GetOffset(), Limit: req.Msg.GetLimit()}, to.Link.Artifacts.ReadKeptArtifact, routing.Reads)
+		res, err := routing.Forward(ctx, to, &skerryv1.ReadKeptArtifactRequest{VersionId: v.GetId(), Offset: req.Msg.GetOffset(), Limit: req.Msg.GetLimit(),
+			Encoding: req.Msg.GetEncoding(), Media: req.Msg.GetMedia()}, to.Link.Artifacts.ReadKeptArtifact, routing.Reads)
 		if err == nil {
 			page = res.Msg.GetPage()
 		}
@@ -167,7 +168,8 @@ func (s *Service) ReadArtifact(ctx context.Context, req *connect.Request[skerryv
 		return nil, err
 	}
 	return connect.NewResponse(&skerryv1.ReadArtifactResponse{Artifact: reference(a, v), Version: s.apiVersion(v), Text: page.GetText(), Offset: page.GetOffset(), Lines: page.GetLines(),
-		NextOffset: page.GetNextOffset(), Binary: page.GetBinary(), OmittedBytes: page.GetOmittedBytes()}), nil
+		NextOffset: page.GetNextOffset(), Binary: page.GetBinary(), OmittedBytes: page.GetOmittedBytes(),
+		Encoding: page.GetEncoding(), EncodingGuessed: page.GetEncodingGuessed(), LineEnding: page.GetLineEnding(), Media: page.GetMedia()}), nil
 }
 
 // DownloadArtifact implements ArtifactServiceHandler. Where one runner leaves

@@ -926,7 +926,12 @@ type ReadArtifactRequest struct {
 	// First line, 1-based; 0: 1.
 	Offset uint64 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	// Lines, 1..2000; 0: 2000.
-	Limit         uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// As in ReadFileRequest.
+	Encoding string `protobuf:"bytes,4,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	Media    bool   `protobuf:"varint,5,opt,name=media,proto3" json:"media,omitempty"`
+	// Instead of artifact: the media://sha256-... handle of a version in the project.
+	Handle        string `protobuf:"bytes,6,opt,name=handle,proto3" json:"handle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -982,6 +987,27 @@ func (x *ReadArtifactRequest) GetLimit() uint32 {
 	return 0
 }
 
+func (x *ReadArtifactRequest) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
+func (x *ReadArtifactRequest) GetMedia() bool {
+	if x != nil {
+		return x.Media
+	}
+	return false
+}
+
+func (x *ReadArtifactRequest) GetHandle() string {
+	if x != nil {
+		return x.Handle
+	}
+	return ""
+}
+
 type ReadArtifactResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Artifact *ArtifactReference     `protobuf:"bytes,1,opt,name=artifact,proto3" json:"artifact,omitempty"`
@@ -994,9 +1020,14 @@ type ReadArtifactResponse struct {
 	NextOffset uint64 `protobuf:"varint,6,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
 	Binary     bool   `protobuf:"varint,7,opt,name=binary,proto3" json:"binary,omitempty"`
 	// Bytes of an over-long line that were left out of text.
-	OmittedBytes  uint64 `protobuf:"varint,8,opt,name=omitted_bytes,json=omittedBytes,proto3" json:"omitted_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OmittedBytes uint64 `protobuf:"varint,8,opt,name=omitted_bytes,json=omittedBytes,proto3" json:"omitted_bytes,omitempty"`
+	// As in ReadFileResponse.
+	Encoding        string `protobuf:"bytes,9,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	EncodingGuessed bool   `protobuf:"varint,10,opt,name=encoding_guessed,json=encodingGuessed,proto3" json:"encoding_guessed,omitempty"`
+	LineEnding      string `protobuf:"bytes,11,opt,name=line_ending,json=lineEnding,proto3" json:"line_ending,omitempty"`
+	Media           *Media `protobuf:"bytes,12,opt,name=media,proto3" json:"media,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReadArtifactResponse) Reset() {
@@ -1083,6 +1114,34 @@ func (x *ReadArtifactResponse) GetOmittedBytes() uint64 {
 		return x.OmittedBytes
 	}
 	return 0
+}
+
+func (x *ReadArtifactResponse) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
+func (x *ReadArtifactResponse) GetEncodingGuessed() bool {
+	if x != nil {
+		return x.EncodingGuessed
+	}
+	return false
+}
+
+func (x *ReadArtifactResponse) GetLineEnding() string {
+	if x != nil {
+		return x.LineEnding
+	}
+	return ""
+}
+
+func (x *ReadArtifactResponse) GetMedia() *Media {
+	if x != nil {
+		return x.Media
+	}
+	return nil
 }
 
 type DownloadArtifactRequest struct {
@@ -1487,7 +1546,7 @@ var File_skerry_v1_artifact_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/artifact.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17skerry/v1/problem.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x9c\x02\n" +
+	"\x18skerry/v1/artifact.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/media.proto\x1a\x17skerry/v1/problem.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x9c\x02\n" +
 	"\bArtifact\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x12\n" +
@@ -1559,11 +1618,14 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x13GetArtifactResponse\x12/\n" +
 	"\bartifact\x18\x01 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact\x126\n" +
 	"\bversions\x18\x02 \x03(\v2\x1a.skerry.v1.ArtifactVersionR\bversions\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"|\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xc6\x01\n" +
 	"\x13ReadArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"\xa6\x02\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1a\n" +
+	"\bencoding\x18\x04 \x01(\tR\bencoding\x12\x14\n" +
+	"\x05media\x18\x05 \x01(\bR\x05media\x12\x16\n" +
+	"\x06handle\x18\x06 \x01(\tR\x06handle\"\xb6\x03\n" +
 	"\x14ReadArtifactResponse\x128\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x124\n" +
 	"\aversion\x18\x02 \x01(\v2\x1a.skerry.v1.ArtifactVersionR\aversion\x12\x12\n" +
@@ -1573,7 +1635,13 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\vnext_offset\x18\x06 \x01(\x04R\n" +
 	"nextOffset\x12\x16\n" +
 	"\x06binary\x18\a \x01(\bR\x06binary\x12#\n" +
-	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\"j\n" +
+	"\romitted_bytes\x18\b \x01(\x04R\fomittedBytes\x12\x1a\n" +
+	"\bencoding\x18\t \x01(\tR\bencoding\x12)\n" +
+	"\x10encoding_guessed\x18\n" +
+	" \x01(\bR\x0fencodingGuessed\x12\x1f\n" +
+	"\vline_ending\x18\v \x01(\tR\n" +
+	"lineEnding\x12&\n" +
+	"\x05media\x18\f \x01(\v2\x10.skerry.v1.MediaR\x05media\"j\n" +
 	"\x17DownloadArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\"n\n" +
@@ -1655,6 +1723,7 @@ var file_skerry_v1_artifact_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),    // 20: google.protobuf.Timestamp
 	(*WorkspaceSelector)(nil),        // 21: skerry.v1.WorkspaceSelector
 	(*Problem)(nil),                  // 22: skerry.v1.Problem
+	(*Media)(nil),                    // 23: skerry.v1.Media
 }
 var file_skerry_v1_artifact_proto_depIdxs = []int32{
 	20, // 0: skerry.v1.Artifact.created:type_name -> google.protobuf.Timestamp
@@ -1672,32 +1741,33 @@ var file_skerry_v1_artifact_proto_depIdxs = []int32{
 	4,  // 12: skerry.v1.ReadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
 	3,  // 13: skerry.v1.ReadArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
 	1,  // 14: skerry.v1.ReadArtifactResponse.version:type_name -> skerry.v1.ArtifactVersion
-	4,  // 15: skerry.v1.DownloadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	1,  // 16: skerry.v1.DownloadArtifactResponse.header:type_name -> skerry.v1.ArtifactVersion
-	4,  // 17: skerry.v1.CopyArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	21, // 18: skerry.v1.CopyArtifactRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	3,  // 19: skerry.v1.CopyArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	4,  // 20: skerry.v1.DeleteArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	0,  // 21: skerry.v1.DeleteArtifactResponse.artifact:type_name -> skerry.v1.Artifact
-	5,  // 22: skerry.v1.ArtifactService.DeclareArtifacts:input_type -> skerry.v1.DeclareArtifactsRequest
-	8,  // 23: skerry.v1.ArtifactService.ListArtifacts:input_type -> skerry.v1.ListArtifactsRequest
-	10, // 24: skerry.v1.ArtifactService.GetArtifact:input_type -> skerry.v1.GetArtifactRequest
-	12, // 25: skerry.v1.ArtifactService.ReadArtifact:input_type -> skerry.v1.ReadArtifactRequest
-	14, // 26: skerry.v1.ArtifactService.DownloadArtifact:input_type -> skerry.v1.DownloadArtifactRequest
-	16, // 27: skerry.v1.ArtifactService.CopyArtifact:input_type -> skerry.v1.CopyArtifactRequest
-	18, // 28: skerry.v1.ArtifactService.DeleteArtifact:input_type -> skerry.v1.DeleteArtifactRequest
-	6,  // 29: skerry.v1.ArtifactService.DeclareArtifacts:output_type -> skerry.v1.DeclareArtifactsResponse
-	9,  // 30: skerry.v1.ArtifactService.ListArtifacts:output_type -> skerry.v1.ListArtifactsResponse
-	11, // 31: skerry.v1.ArtifactService.GetArtifact:output_type -> skerry.v1.GetArtifactResponse
-	13, // 32: skerry.v1.ArtifactService.ReadArtifact:output_type -> skerry.v1.ReadArtifactResponse
-	15, // 33: skerry.v1.ArtifactService.DownloadArtifact:output_type -> skerry.v1.DownloadArtifactResponse
-	17, // 34: skerry.v1.ArtifactService.CopyArtifact:output_type -> skerry.v1.CopyArtifactResponse
-	19, // 35: skerry.v1.ArtifactService.DeleteArtifact:output_type -> skerry.v1.DeleteArtifactResponse
-	29, // [29:36] is the sub-list for method output_type
-	22, // [22:29] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	23, // 15: skerry.v1.ReadArtifactResponse.media:type_name -> skerry.v1.Media
+	4,  // 16: skerry.v1.DownloadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	1,  // 17: skerry.v1.DownloadArtifactResponse.header:type_name -> skerry.v1.ArtifactVersion
+	4,  // 18: skerry.v1.CopyArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	21, // 19: skerry.v1.CopyArtifactRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	3,  // 20: skerry.v1.CopyArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	4,  // 21: skerry.v1.DeleteArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	0,  // 22: skerry.v1.DeleteArtifactResponse.artifact:type_name -> skerry.v1.Artifact
+	5,  // 23: skerry.v1.ArtifactService.DeclareArtifacts:input_type -> skerry.v1.DeclareArtifactsRequest
+	8,  // 24: skerry.v1.ArtifactService.ListArtifacts:input_type -> skerry.v1.ListArtifactsRequest
+	10, // 25: skerry.v1.ArtifactService.GetArtifact:input_type -> skerry.v1.GetArtifactRequest
+	12, // 26: skerry.v1.ArtifactService.ReadArtifact:input_type -> skerry.v1.ReadArtifactRequest
+	14, // 27: skerry.v1.ArtifactService.DownloadArtifact:input_type -> skerry.v1.DownloadArtifactRequest
+	16, // 28: skerry.v1.ArtifactService.CopyArtifact:input_type -> skerry.v1.CopyArtifactRequest
+	18, // 29: skerry.v1.ArtifactService.DeleteArtifact:input_type -> skerry.v1.DeleteArtifactRequest
+	6,  // 30: skerry.v1.ArtifactService.DeclareArtifacts:output_type -> skerry.v1.DeclareArtifactsResponse
+	9,  // 31: skerry.v1.ArtifactService.ListArtifacts:output_type -> skerry.v1.ListArtifactsResponse
+	11, // 32: skerry.v1.ArtifactService.GetArtifact:output_type -> skerry.v1.GetArtifactResponse
+	13, // 33: skerry.v1.ArtifactService.ReadArtifact:output_type -> skerry.v1.ReadArtifactResponse
+	15, // 34: skerry.v1.ArtifactService.DownloadArtifact:output_type -> skerry.v1.DownloadArtifactResponse
+	17, // 35: skerry.v1.ArtifactService.CopyArtifact:output_type -> skerry.v1.CopyArtifactResponse
+	19, // 36: skerry.v1.ArtifactService.DeleteArtifact:output_type -> skerry.v1.DeleteArtifactResponse
+	30, // [30:37] is the sub-list for method output_type
+	23, // [23:30] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_artifact_proto_init() }
@@ -1705,6 +1775,7 @@ func file_skerry_v1_artifact_proto_init() {
 	if File_skerry_v1_artifact_proto != nil {
 		return
 	}
+	file_skerry_v1_media_proto_init()
 	file_skerry_v1_problem_proto_init()
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()

@@ -659,10 +659,13 @@ func (x *OfferArtifactResponse) GetPeer() *PeerAddress {
 }
 
 type ReadKeptArtifactRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	VersionId     string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
-	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
-	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	VersionId string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	Offset    uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Limit     uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// As in ReadFileRequest.
+	Encoding      string `protobuf:"bytes,4,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	Media         bool   `protobuf:"varint,5,opt,name=media,proto3" json:"media,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -716,6 +719,20 @@ func (x *ReadKeptArtifactRequest) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ReadKeptArtifactRequest) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
+func (x *ReadKeptArtifactRequest) GetMedia() bool {
+	if x != nil {
+		return x.Media
+	}
+	return false
 }
 
 type ReadKeptArtifactResponse struct {
@@ -1042,12 +1059,14 @@ const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\"C\n" +
 	"\x15OfferArtifactResponse\x12*\n" +
-	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"f\n" +
+	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"\x98\x01\n" +
 	"\x17ReadKeptArtifactRequest\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\"K\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1a\n" +
+	"\bencoding\x18\x04 \x01(\tR\bencoding\x12\x14\n" +
+	"\x05media\x18\x05 \x01(\bR\x05media\"K\n" +
 	"\x18ReadKeptArtifactResponse\x12/\n" +
 	"\x04page\x18\x01 \x01(\v2\x1b.skerry.v1.ReadFileResponseR\x04page\"T\n" +
 	"\x1bDownloadKeptArtifactRequest\x12\x1d\n" +

@@ -41,6 +41,7 @@ func fileGrep(a *app, workspace selector) *cobra.Command {
 		}),
 	}
 	c.Flags().BoolVarP(&req.Regex, "regex", "E", false, "treat PATTERN as an RE2 regular expression")
+	c.Flags().StringVar(&req.Encoding, "encoding", "", "encoding of files that are not UTF-8 (default: detected)")
 	c.Flags().BoolVar(&req.CaseSensitive, "case-sensitive", false, "match case")
 	c.Flags().StringVar(&req.Glob, "glob", "", "filter files by pattern; ** matches across directories")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of lines (default 100, at most 1000)")

@@ -224,6 +224,26 @@ class ArtifactReference(Message):
     version: int = 0
 
 
+class Media(Message):
+    """Media is an image or audio clip of a size that a model accepts."""
+
+    data: bytes = b""
+    """At most 256 KiB."""
+
+    media_type: str = ""
+    """Type of data, which may differ from the file's."""
+
+    width: int = 0
+    """Size of the image in data, in pixels."""
+
+    height: int = 0
+
+    original_width: int = 0
+    """Size of the image in the file."""
+
+    original_height: int = 0
+
+
 class ReadArtifactResponse(Message):
     """ReadArtifactResponse."""
 
@@ -245,6 +265,15 @@ class ReadArtifactResponse(Message):
 
     omitted_bytes: int = 0
     """Bytes of an over-long line that were left out of text."""
+
+    encoding: str = ""
+    """As in ReadFileResponse."""
+
+    encoding_guessed: bool = False
+
+    line_ending: str = ""
+
+    media: Media = unset(Media)
 
 
 class DownloadArtifactResponse(Message):
@@ -1187,26 +1216,6 @@ class ListFilesResponse(Message):
 
     running_executions: Sequence[str] = ()
     """Executions whose changes this committed read may lack. Set live to see them."""
-
-
-class Media(Message):
-    """Media is an image or audio clip of a size that a model accepts."""
-
-    data: bytes = b""
-    """At most 256 KiB."""
-
-    media_type: str = ""
-    """Type of data, which may differ from the file's."""
-
-    width: int = 0
-    """Size of the image in data, in pixels."""
-
-    height: int = 0
-
-    original_width: int = 0
-    """Size of the image in the file."""
-
-    original_height: int = 0
 
 
 class ReadFileResponse(Message):

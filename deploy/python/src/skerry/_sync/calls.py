@@ -136,11 +136,16 @@ class ArtifactService:
         artifact: m.ArtifactSelector | None = None,
         offset: int = 0,
         limit: int = 0,
+        encoding: str = "",
+        media: bool = False,
+        handle: str = "",
     ) -> m.ReadArtifactResponse:
         """ReadArtifact returns one page of text, as ReadFile does.
 
         offset: First line, 1-based; 0: 1.
         limit: Lines, 1..2000; 0: 2000.
+        encoding: As in ReadFileRequest.
+        handle: Instead of artifact: the media://sha256-... handle of a version in the project.
         """
         return self._link.call(
             "skerry.v1.ArtifactService/ReadArtifact",
@@ -148,6 +153,9 @@ class ArtifactService:
                 "artifact": artifact,
                 "offset": offset or None,
                 "limit": limit or None,
+                "encoding": encoding or None,
+                "media": media or None,
+                "handle": handle or None,
             },
             m.ReadArtifactResponse,
         )

@@ -1,0 +1,63 @@
+package e2e
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"image"
+	"image/png"
+	"strings"
+	"testing"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"skerry.internal/proto/problem"
+)
+
+func TestMediaAndLegacyText(t *testing.T) {
+	type args = map[string]any
+	d := newDev(t)
+	_, annToken := d.agent("ann")
+	_, bobToken := d.agent("bob")
+	ann, bob := d.mcpHTTP(t, annToken), d.mcpHTTP(t, bobToken)
+	var plot bytes.Buffer
+	if err := png.Encode(&plot, image.NewGray(image.Rect(0, 0, 3136, 20))); err != nil {
+		t.Fatal(err)
+	}
+	ann.good("run_shell", args{"wait_ms": 30000, "command": "base64 -d >plot.png <<<" + base64.StdEncoding.EncodeToString(plot.Bytes()) +
+		"; seq 50000 >long; head -c 9 /dev/zero >blob; mkdir dir; touch empty .env; ln -s /usr link"})
+	sees := func(s mcpSession, a args) {
+		t.Helper()
+		res, err := s.CallTool(t.Context(), &sdk.CallToolParams{Name: "read_media", Arguments: a})
+		if err != nil || res.IsError {
+			t.Fatal(a, res, err)
+		}
+		if c, err := png.DecodeConfig(bytes.NewReader(res.Content[1].(*sdk.ImageContent).Data)); err != nil || c.Width != 1568 {
+			t.Error(a, c, err)
+		}
+	}
+	handle := args{"handle": fmt.Sprintf("media://sha256-%x", sha256.Sum256(plot.Bytes()))}
+	sees(ann, args{"path": "plot.png"})
+	sees(ann, handle)
+	bob.wantReason(problem.NotFound, "handle", "read_media", handle)
+	ann.good("declare_artifact", args{"path": "plot.png"})
+	sees(bob, handle)
+	sees(bob, args{"name": "plot.png"})
+	for path, want := range map[string]string{"plot.png": "PNG", "long": "truncated", "blob": "9 bytes", "dir": "not shown", "empty": "", ".env": "not shown", "link": "not shown"} {
+		res, err := ann.ReadResource(t.Context(), &sdk.ReadResourceParams{URI: "skerry://files/" + path})
+		if err != nil || !strings.Contains(res.Contents[0].Text+string(res.Contents[0].Blob), want) {
+			t.Errorf("the link to %s lacks %q: %v", path, want, err)
+		}
+	}
+
+	ann.good("write_file", args{"path": "new/t.csv", "content": "name\r\n张三\r\n", "encoding": "gbk", "if_exists": "append"})
+	ann.good("edit_file", args{"path": "new/t.csv", "old_string": "name\n", "new_string": "姓名\n"})
+	ann.good("write_file", args{"path": "new/t.csv", "content": "李四\n", "if_exists": "append"})
+	if text, page := ann.good("read_file", args{"path": "new/t.csv"}); page["text"] != "姓名\n张三\n李四\n" || !strings.Contains(text, "18 bytes") || !strings.Contains(text, "gb18030, CRLF") {
+		t.Error(text)
+	}
+	if text, _ := ann.good("grep_files", args{"pattern": "ÕÅ", "encoding": "latin1"}); !strings.Contains(text, "ÕÅÈý") {
+		t.Error(text)
+	}
+}
