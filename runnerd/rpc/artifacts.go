@@ -132,7 +132,7 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 		return nil, err
 	}
 	// What is certain to fail fails before anything is brought.
-	path, err := w.Check(workspace.Write{Path: req.Msg.GetPath(), IfExists: workspace.IfExistsOverwrite})
+	path, err := w.Check(workspace.Write{Path: "./" + req.Msg.GetPath(), IfExists: workspace.IfExistsOverwrite})
 	if err != nil {
 		return nil, err
 	}
