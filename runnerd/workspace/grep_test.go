@@ -285,16 +285,18 @@ func BenchmarkGrep(b *testing.B) {
 		regex, sensible bool
 		rg              []string
 	}{{"Needle", false, true, []string{"-F"}}, {"needle", false, false, []string{"-F", "-i"}}, {`need[a-z]+\b`, true, false, []string{"-i"}}} {
-		b.Run(strings.Join(c.rg, ""), func(b *testing.B) {
-			before := cpu(unix.RUSAGE_SELF)
-			defer func() { b.ReportMetric((cpu(unix.RUSAGE_SELF)-before)/float64(b.N), "cpu-s/op") }()
-			for b.Loop() {
-				page, err := v.Grep(b.Context(), Grep{Pattern: pattern(b, c.text, c.regex, c.sensible), Limit: 100})
-				if err != nil || len(page.Matches) != 1 || page.Searched != 100_001 {
-					b.Fatal(page, err)
+		for name, v := range map[string]*View{"": v, "/live": {w: w, live: true}} {
+			b.Run(strings.Join(c.rg, "")+name, func(b *testing.B) {
+				before := cpu(unix.RUSAGE_SELF)
+				defer func() { b.ReportMetric((cpu(unix.RUSAGE_SELF)-before)/float64(b.N), "cpu-s/op") }()
+				for b.Loop() {
+					page, err := v.Grep(b.Context(), Grep{Pattern: pattern(b, c.text, c.regex, c.sensible), Limit: 100})
+					if err != nil || len(page.Matches) != 1 || page.Searched != 100_001 {
+						b.Fatal(page, err)
+					}
 				}
-			}
-		})
+			})
+		}
 		b.Run(strings.Join(c.rg, "")+"/ripgrep", func(b *testing.B) {
 			if _, err := exec.LookPath("rg"); err != nil {
 				b.Skip("ripgrep is not installed")

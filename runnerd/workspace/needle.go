@@ -2,6 +2,8 @@ package workspace
 
 import (
 	"bytes"
+	"encoding/binary"
+	"math/bits"
 	"strings"
 )
 
@@ -35,12 +37,10 @@ func commonness(c byte) int { return strings.IndexByte("zqjxkvbwygpfmucdhlrsnioa
 type hunt struct {
 	needle
 	in []byte
-	// lower and upper are the next places of the rare character in each case.
-	lower, upper int
 }
 
 func (n needle) hunt(in []byte) hunt {
-	return hunt{needle: n, in: in, lower: -1, upper: -1}
+	return hunt{needle: n, in: in}
 }
 
 // next gives the first occurrence at or behind from, or -1. from never goes back.
@@ -51,31 +51,32 @@ func (h *hunt) next(from int) int {
 		}
 		return -1
 	}
-	c := h.text[h.rare]
-	for from += h.rare; ; from++ {
-		h.lower = h.place(h.lower, from, c)
-		h.upper = h.place(h.upper, from, upperOf(c))
-		if from = min(h.lower, h.upper); from == len(h.in) {
-			return -1
-		}
-		if start := from - h.rare; h.equal(start) {
-			return start
+	for ; from+len(h.text) <= len(h.in); from++ {
+		if from = h.candidate(from); h.equal(from) {
+			return from
 		}
 	}
+	return -1
 }
 
-// place gives the next c at or behind from, knowing where the last one was
-// found; the end of the text when there is none.
-func (h *hunt) place(known, from int, c byte) int {
-	if known >= from || known == len(h.in) {
-		return known
+// candidate skips, eight at a time, the positions at which the rare character or
+// one end of the needle differs in more than the case bit.
+func (h *hunt) candidate(from int) int {
+	const ones, caseBits, highBits = 0x0101010101010101, 0x2020202020202020, 0x8080808080808080
+	end := 0
+	if h.rare < len(h.text)/2 {
+		end = len(h.text) - 1
 	}
-	if from < len(h.in) {
-		if i := bytes.IndexByte(h.in[from:], c); i >= 0 {
-			return from + i
+	a, b := h.in[from+h.rare:], h.in[from+end:]
+	wantA, wantB := ones*uint64(h.text[h.rare]), ones*uint64(h.text[end])
+	i := 0
+	for n := min(len(a), len(b)); i+8 <= n; i += 8 {
+		differ := ((binary.LittleEndian.Uint64(a[i:i+8]) ^ wantA) | (binary.LittleEndian.Uint64(b[i:i+8]) ^ wantB)) &^ caseBits
+		if zeros := (differ - ones) &^ differ & highBits; zeros != 0 {
+			return from + i + bits.TrailingZeros64(zeros)/8
 		}
 	}
-	return len(h.in)
+	return from + i
 }
 
 func (h *hunt) equal(start int) bool {
