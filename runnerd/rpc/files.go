@@ -40,7 +40,7 @@ func (s files) ListFiles(ctx context.Context, req *connect.Request[skerryv1.List
 	if err != nil {
 		return nil, err
 	}
-	list := workspace.List{Path: req.Msg.Path, Recursive: req.Msg.Recursive, Limit: limit}
+	list := workspace.List{Path: req.Msg.Path, Recursive: req.Msg.Recursive, Limit: limit, SkipIgnored: req.Msg.GetSkipIgnored()}
 	if req.Msg.Glob != "" {
 		if list.Glob, err = workspace.ParseGlob("glob", req.Msg.Glob); err != nil {
 			return nil, err

@@ -47,7 +47,7 @@ func (w *Workspace) Edit(ctx context.Context, e Edit) (int, error) {
 	if err := w.CheckEdit(e); err != nil {
 		return 0, err
 	}
-	p, err := CleanPath("path", e.Path)
+	p, err := w.targetPath(e.Path)
 	if err != nil {
 		return 0, err
 	}

@@ -53,7 +53,7 @@ type Staged struct {
 
 // Check validates the request's fields and gives the cleaned path.
 func (w *Workspace) Check(req Write) (string, error) {
-	p, err := CleanPath("path", req.Path)
+	p, err := w.targetPath(req.Path)
 	if err != nil {
 		return "", err
 	}
