@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/pip"
+	"skerry.internal/internal/wspath"
 	"skerry.internal/npu/manifest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -81,7 +82,8 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 	if record.Environment, err = s.jobEnvironment(ctx, h, work, m.EnvironmentId, &l); err != nil {
 		return none, err
 	}
-	run, err := s.jobConfig(w, work, m.ConfigPath, &l)
+	configPath, _ := wspath.CutRoot(m.ConfigPath)
+	run, err := s.jobConfig(w, work, configPath, &l)
 	if err != nil {
 		return none, err
 	}
