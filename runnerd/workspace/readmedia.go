@@ -60,7 +60,7 @@ func (v *View) pathWith(ctx context.Context, digest string) (found string, err e
 		return errEnough
 	}}
 	if err = walk.files(ctx, ""); errors.Is(err, errEnough) {
-		return Display(found), nil
+		return "./" + found, nil
 	} else if err != nil {
 		return "", err
 	}
