@@ -116,6 +116,15 @@ func TestClients(t *testing.T) {
 		t.Parallel()
 		o.run(t, "clients", agent("mcp-python"), o.python, "session.py", o.wheel, o.ready.Endpoint+"/mcp", filepath.Join(binDir, "skerry")+" mcp")
 	})
+	t.Run("ModelSDKs", func(t *testing.T) {
+		t.Parallel()
+		args := []string{"models.py", o.wheel, o.ready.Endpoint + "/mcp?compact=1"}
+		for _, sdk := range []string{"openai", "google", "anthropic"} {
+			_, token := o.agent(sdk)
+			args = append(args, sdk+"="+token)
+		}
+		o.run(t, "clients", nil, o.python, args...)
+	})
 	t.Run("MCPTypeScript", func(t *testing.T) {
 		t.Parallel()
 		script, err := os.ReadFile("clients/session.mjs")

@@ -16,7 +16,7 @@ def options() -> ClaudeAgentOptions:
         mcp_servers={
             "skerry": {
                 "type": "http",
-                "url": os.environ["SKERRY_ENDPOINT"] + "/mcp",
+                "url": os.environ["SKERRY_ENDPOINT"] + "/mcp?compact=1",
                 "headers": {"Authorization": f"Bearer {os.environ['SKERRY_TOKEN']}"},
             }
         },

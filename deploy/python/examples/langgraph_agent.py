@@ -18,7 +18,7 @@ async def tools() -> list[BaseTool]:
         {
             "skerry": {
                 "transport": "streamable_http",
-                "url": os.environ["SKERRY_ENDPOINT"] + "/mcp",
+                "url": os.environ["SKERRY_ENDPOINT"] + "/mcp?compact=1",
                 "headers": {"Authorization": f"Bearer {os.environ['SKERRY_TOKEN']}"},
                 "timeout": 60,  # a tool may wait 30 s
             }

@@ -15,7 +15,7 @@ from agents.mcp import MCPServerStreamableHttp
 def server() -> MCPServerStreamableHttp:
     return MCPServerStreamableHttp(
         {
-            "url": os.environ["SKERRY_ENDPOINT"] + "/mcp",
+            "url": os.environ["SKERRY_ENDPOINT"] + "/mcp?compact=1",
             "headers": {"Authorization": f"Bearer {os.environ['SKERRY_TOKEN']}"},
             "timeout": 60,
         },
