@@ -117,7 +117,11 @@ func jobResult(job *skerryv1.Job) (*result, error) {
 	}
 	job.Execution = e.execution
 	head := fmt.Sprintf("job %s (%s) is %s\n", job.Id, job.WorkloadId, job.State)
-	return message(job, head+e.text)
+	r, err := message(job, head+e.text)
+	if err == nil {
+		r.addOutputRef(e.execution)
+	}
+	return r, err
 }
 
 func jobFiles(ctx context.Context, c NPU, id string) (*result, error) {

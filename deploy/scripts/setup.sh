@@ -25,6 +25,7 @@ for_test() {
 	command -v npm >/dev/null || need+=(nodejs npm)
 	command -v git >/dev/null || need+=(git)
 	command -v skopeo >/dev/null || need+=(skopeo)
+	command -v rg >/dev/null || need+=(ripgrep)
 	command -v containerd >/dev/null || need+=(containerd)
 	PATH=$PATH:/usr/sbin command -v runc >/dev/null || need+=(runc)
 	command -v umoci >/dev/null || need+=(umoci)

@@ -178,16 +178,15 @@ async def ask_google(url, session):
 async def ask_anthropic(url, session):
     client = anthropic.AsyncAnthropic(api_key="stub", base_url=url)
     tools = [async_mcp_tool(tool, session) for tool in (await session.list_tools()).tools]
-    runner = client.beta.messages.tool_runner(model="stub", max_tokens=100, tools=tools, messages=[{"role": "user", "content": "go"}])
+    messages = [{"role": "user", "content": "go"}]
+    runner = client.beta.messages.tool_runner(model="stub", max_tokens=100, tools=tools, messages=messages, thread=False)
     return (await runner.until_done()).content[0].text
 
 
 async def ask_openai(url, headers):
     agents.set_tracing_disabled(True)  # traces would go to the provider
     model = agents.OpenAIChatCompletionsModel("stub", openai.AsyncOpenAI(api_key="stub", base_url=url))
-    async with MCPServerStreamableHttp(
-        {"url": URL, "headers": headers, "timeout": 120}, client_session_timeout_seconds=120, cache_tools_list=True
-    ) as server:
+    async with MCPServerStreamableHttp({"url": URL, "headers": headers, "timeout": 120}, client_session_timeout_seconds=120, cache_tools_list=True) as server:
         agent = agents.Agent(name="test", model=model, mcp_servers=[server], mcp_config={"convert_schemas_to_strict": True})
         return (await agents.Runner.run(agent, "go", max_turns=TURNS)).final_output
 
