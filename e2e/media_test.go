@@ -57,6 +57,21 @@ func TestMediaAndLegacyText(t *testing.T) {
 	if text, page := ann.good("read_file", args{"path": "new/t.csv"}); page["text"] != "姓名\n张三\n李四\n" || !strings.Contains(text, "18 bytes") || !strings.Contains(text, "gb18030, CRLF") {
 		t.Error(text)
 	}
+	ann.wantReason(problem.InvalidArgument, "path", "write_file", args{"path": `new\u.csv`, "content": "a"})
+	ann.good("write_file", args{"path": "run.sh", "content": "true\r\n\r\n"})
+	for tool, c := range map[string]struct {
+		args
+		want string
+	}{
+		"declare_artifact": {args{"path": "new/t.csv"}, "charset=gb18030"},
+		"grep_files":       {args{"pattern": "张三|李四"}, "literal text"},
+		"glob_files":       {args{"pattern": "*.py,*.csv"}, "*.{py,csv}"},
+		"run_shell":        {args{"command": "bash run.sh", "wait_ms": 30000}, "CRLF"},
+	} {
+		if text, _ := ann.good(tool, c.args); !strings.Contains(text, c.want) {
+			t.Errorf("%s: %s", tool, text)
+		}
+	}
 	if text, _ := ann.good("grep_files", args{"pattern": "ÕÅ", "encoding": "latin1"}); !strings.Contains(text, "ÕÅÈý") {
 		t.Error(text)
 	}

@@ -34,7 +34,7 @@ func arguments(given map[string]json.RawMessage, params []param) (map[string]jso
 			if len(name) > 64 {
 				name = strings.ToValidUTF8(name[:64], "") + "..."
 			}
-			return nil, problem.Invalid(name, "remove it; this tool takes "+cmp.Or(paramNames(params), "no parameters"), "unknown parameter")
+			return nil, problem.Invalid(name, "rename or remove it; this tool takes "+cmp.Or(paramNames(params), "no parameters"), "unknown parameter")
 		}
 		p := params[i]
 		value := p.canonical(given[name])

@@ -132,7 +132,10 @@ func (p param) setInteger(v reflect.Value, raw json.RawMessage) error {
 }
 
 func (p param) wrongType(raw json.RawMessage, want string) error {
-	got := map[byte]string{'"': "a string", '{': "an object", '[': "an array of these items", 't': "a boolean", 'f': "a boolean"}[raw[0]]
+	got := map[byte]string{'{': "an object", '[': "an array of these items", 't': "a boolean", 'f': "a boolean"}[raw[0]]
+	if raw[0] == '"' {
+		got = "a string such as " + clipText(string(raw), 40)
+	}
 	return problem.Invalid(p.name, "send "+want, "cannot be %s", cmp.Or(got, fmt.Sprintf("the number %.40s", raw)))
 }
 

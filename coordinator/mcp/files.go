@@ -76,7 +76,8 @@ var fileTools = []tool{{
 	}),
 }, {
 	name: "write_file", title: "Write a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: destructive,
-	description: "Write a text file to the workspace atomically and commit it. Creates missing parent directories. Appended text takes the file's encoding and line endings.",
+	description: "Write a text file to the workspace atomically and commit it. Creates missing parent directories. Appended text takes the file's encoding and line endings, " +
+		"with no newline added. Overwriting stores UTF-8 unless encoding is set.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path     string `json:"path" jsonschema:"File path, relative to the workspace."`
 		Content  string `json:"content" bytes:"8388608" jsonschema:"Text to write or append, at most 8 MiB."`
@@ -189,6 +190,9 @@ func readText(r *skerryv1.ReadFileResponse) string {
 	}
 	if r.NextOffset > 0 {
 		return out + fmt.Sprintf("; more from offset %d", r.NextOffset)
+	}
+	if r.Text != "" && r.OmittedBytes == 0 && !strings.HasSuffix(r.Text, "\n") {
+		return out + "; end of file, without a final newline"
 	}
 	return out + "; end of file"
 }

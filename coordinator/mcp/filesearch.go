@@ -35,6 +35,9 @@ var searchTools = []tool{{
 			return nil, err
 		}
 		head := fmt.Sprintf("%d lines match; searched %d files", len(page.Matches), page.SearchedFiles)
+		if len(page.Matches) == 0 {
+			head += literalHint(a.Pattern, a.Regex) + globHint(a.Glob)
+		}
 		if page.BinaryFiles > 0 {
 			head += fmt.Sprintf(", skipped %d binary files", page.BinaryFiles)
 		}
@@ -60,6 +63,9 @@ var searchTools = []tool{{
 		}
 		page.Files = page.Files[:n]
 		head := fmt.Sprintf("%d files match", page.Total)
+		if page.Total == 0 {
+			head += globHint(a.Pattern)
+		}
 		if uint64(n) < page.Total {
 			head += fmt.Sprintf(", these are the newest %d; narrow the pattern or path to see others", n)
 		}
@@ -73,4 +79,20 @@ func matchText(m *skerryv1.GrepMatch) string {
 		cut = fmt.Sprintf(" [... %d bytes of the line omitted]", m.OmittedBytes)
 	}
 	return fmt.Sprintf("%s:%d:%s%s\n", pathText(m.Path), m.Line, strings.TrimSuffix(m.Text, "\r"), cut)
+}
+
+// literalHint explains why text that resembles a regular expression found nothing.
+func literalHint(pattern string, regex bool) string {
+	if regex || !strings.ContainsAny(pattern, `|*^$\`) {
+		return ""
+	}
+	return "; the search was for literal text, not a regex"
+}
+
+// globHint explains why a pattern in another syntax found nothing.
+func globHint(glob string) string {
+	if !strings.ContainsAny(glob, `,|\`) || strings.Contains(glob, "{") {
+		return ""
+	}
+	return "; in a glob, write alternatives as *.{py,csv} and separate directories with /"
 }

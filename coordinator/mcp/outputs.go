@@ -92,6 +92,9 @@ func storedText(req *skerryv1.ReadOutputRequest, r *skerryv1.ReadOutputResponse)
 	if req.Query != "" {
 		head += fmt.Sprintf("; %d matches, %d shown", r.TotalMatches, len(r.Matches))
 	}
+	if r.TotalMatches == 0 {
+		head += literalHint(req.Query, false)
+	}
 	if r.DroppedBytes > 0 {
 		head += fmt.Sprintf("; log retention dropped %d bytes, which cannot be read or searched", r.DroppedBytes)
 	}

@@ -170,7 +170,7 @@ func writeOutput(out *strings.Builder, name string, o *skerryv1.Output) {
 		out.WriteString(", redraws and colour codes removed")
 	}
 	if o.Binary {
-		out.WriteString(", binary: shown with U+FFFD")
+		out.WriteString(", binary: shown with U+FFFD; for text in another encoding, pipe it through iconv")
 	}
 	out.WriteString(" ---\n" + o.Text)
 	if !strings.HasSuffix(o.Text, "\n") {

@@ -1,6 +1,7 @@
 package artifacts
 
 import (
+	"cmp"
 	"path"
 	"strings"
 
@@ -28,7 +29,8 @@ var byExtension = map[string]shown{
 func classify(name, sniffed string, text bool) (media, preview string) {
 	if text {
 		if kind, ok := byExtension[strings.ToLower(path.Ext(name))]; ok {
-			return kind.media, kind.preview
+			_, charset, _ := strings.Cut(sniffed, "charset=")
+			return strings.Replace(kind.media, "utf-8", cmp.Or(charset, "utf-8"), 1), kind.preview
 		}
 		return sniffed, skerryv1.PreviewText
 	}

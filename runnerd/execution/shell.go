@@ -45,6 +45,8 @@ func (x *live) strictHint(ctx context.Context, v *skerryv1.Verdict, stderr strin
 	}
 	c := x.snapshot().GetCommand()
 	switch {
+	case shell.SuggestsCRLF(stderr):
+		return "a script may have CRLF line endings; run it with scriptPath, which accepts them"
 	case c.GetShellMode() == skerryv1.ShellPlain:
 		return ""
 	case c.GetScriptPath() != "":

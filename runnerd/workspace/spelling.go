@@ -50,6 +50,9 @@ func (w *Workspace) targetPath(asked string) (string, error) {
 	}
 	ctx, s := context.Background(), liveSource(w.Tree())
 	first, _, _ := strings.Cut(p, "/")
+	if dir, _, ok := strings.Cut(first, `\`); ok && dir != "" && hasPath(ctx, s, dir) && !hasPath(ctx, s, first) && !strings.HasPrefix(asked, "./") {
+		return "", problem.Invalid("path", "separate directories with /, or put ./ before a literal name", "a backslash is not a separator")
+	}
 	if err := wspath.CheckLiteral("path", asked); err != nil && !hasPath(ctx, s, first) {
 		return "", err
 	}

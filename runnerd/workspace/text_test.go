@@ -51,6 +51,10 @@ func TestEditUnusualText(t *testing.T) {
 		{"caf\xe9 x\n", "x", "y", "gbk", "", "not preserve"},
 		{"\x95\\ \\", `\`, "/", "cp932", "\x95\\ /", ""},
 		{"x", "x", "名", "gbk", "\xc3\xfb", ""},
+		{"\xd5\xc5\xc8\xfd x", "x", "µ", "", "", "GBK lacks"},
+		{"\xd5\xc5\xc8\xfd x", "x", "µ", "gb18030", "\xd5\xc5\xc8\xfd \x81\x30\x85\x38", ""},
+		{"x,\xd7\xb4\xcc\xac", "x", "名", "", "", "could be utf-8 or gb18030"},
+		{"café x", "x", "名", "", "café 名", ""},
 		{"x", "x", "y", "none", "", "not a known encoding"},
 	} {
 		got, _, err := Edit{Old: c.old, New: c.with, Encoding: c.encoding}.apply([]byte(c.content))

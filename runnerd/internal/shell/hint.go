@@ -12,6 +12,7 @@ const (
 )
 
 var (
+	crlfError    = regexp.MustCompile(`(\r|\\r['’]|\^M): |\.sh: cannot execute: required file not found`)
 	explicitExit = regexp.MustCompile(`\bexit +(\d+)`)
 	conditional  = regexp.MustCompile(`(&&|\|\|)\s*`)
 )
@@ -46,3 +47,6 @@ func Hint(text string, status int, stderr string) string {
 	}
 	return ""
 }
+
+// SuggestsCRLF reports whether stderr has one of bash's errors for a CRLF script.
+func SuggestsCRLF(stderr string) bool { return crlfError.MatchString(stderr) }

@@ -102,7 +102,9 @@ func (s *Screen) step(b []byte) int {
 
 func (s *Screen) write(text []byte) {
 	r := &s.rows[s.at]
-	if s.redraw {
+	if s.afterCR && text[0] == ':' { // an error message about a word from a CRLF file
+		r.text = append(r.text, '\r')
+	} else if s.redraw {
 		r.text = r.text[:0]
 	}
 	r.text, s.redraw, s.afterCR = append(r.text, text...), false, false

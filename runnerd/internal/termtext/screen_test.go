@@ -27,6 +27,7 @@ func TestScreen(t *testing.T) {
 		"1\x1b[2K\x1b[1G2":                "2",
 		"\x1b]unterminated\nkept\x1b[":    "\x1b]unterminated\nkept\x1b[",
 		"\x00a\rb":                        "\x00a\rb",
+		"set: -\r: invalid option":        "set: -\r: invalid option",
 		long:                              long,
 	} {
 		for _, chunk := range []int{1, 3, 701, len(in)} {

@@ -94,6 +94,10 @@ func (d *Decoder) detect(p []byte, last bool) []byte {
 		return p[:at]
 	}
 	switch {
+	case alsoGBK(sample):
+		if d.Encoding = d.Named; d.Name == "" {
+			d.Name, d.Rival = UTF8, "gb18030"
+		}
 	case mostlyUTF8(sample, d.Growing || len(sample) == sampleBytes):
 		d.Name = UTF8
 	case d.Named.Name != "":
@@ -103,6 +107,7 @@ func (d *Decoder) detect(p []byte, last bool) []byte {
 			sample = sample[:end]
 		}
 		d.Encoding, d.Rival = guess(sample)
+		d.maybeGBK = d.Name == "gb18030"
 	}
 	return p
 }

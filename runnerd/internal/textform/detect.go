@@ -140,3 +140,14 @@ func asciiPrefix(p []byte) int {
 	}
 	return len(p) - len(rest)
 }
+
+// alsoGBK reports whether valid UTF-8 has rare characters and is common Chinese in GBK.
+func alsoGBK(p []byte) (rare bool) {
+	for _, r := range string(p) {
+		if r >= utf8.RuneSelf && (r >= 0x600 || r&0x3f < 0x21) {
+			return false
+		}
+		rare = rare || r >= 0x220 && r < 0x370 || r >= 0x460
+	}
+	return rare
+}

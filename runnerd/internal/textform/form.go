@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/simplifiedchinese"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
 
@@ -94,6 +95,8 @@ type Form struct {
 	Ending string
 	// notUTF8 is set if the caller named UTF-8 and the content is something else.
 	notUTF8 bool
+	// maybeGBK is set if GB18030 was detected: the file's readers may know only its subset GBK.
+	maybeGBK bool
 }
 
 // Check refuses text whose bytes would depend on a doubtful encoding.
@@ -105,6 +108,11 @@ func (f Form) Check(text string) error {
 	case f.Rival != "":
 		return problem.Invalid("encoding", "set encoding to "+f.Name+" if the file reads correctly, or else to its real encoding",
 			"the file could be %s or %s, and the change is not ASCII", f.Name, f.Rival)
+	case f.maybeGBK:
+		if _, err := simplifiedchinese.GBK.NewEncoder().String(text); err != nil {
+			return problem.Invalid("encoding", "use other characters, or set encoding to gb18030 if the file's readers support it",
+				"the file could be GBK, and the change has a character that GBK lacks")
+		}
 	}
 	return nil
 }
