@@ -4,7 +4,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo 0.0.
 LDFLAGS := -s -w -X main.version=$(VERSION)
 export CGO_ENABLED ?= 0
 GOFLAGS_BUILD := -trimpath -buildvcs=false
-BINARIES := skerry runnerd coordinator runnerd-shim
+BINARIES := skerry runnerd coordinator runnerd-shim runnerd-tools
 PACKAGES := ./...
 BIN := bin
 
@@ -21,7 +21,7 @@ setup-demo:
 	@deploy/scripts/setup.sh demo
 
 .PHONY: build
-build: ## Build the four static binaries into bin/
+build: ## Build the static binaries into bin/
 	@mkdir -p '$(BIN)'
 	@for b in $(BINARIES); do go build $(GOFLAGS_BUILD) -ldflags '$(LDFLAGS)' -o '$(BIN)'/$$b ./cmd/$$b || exit 1; done
 

@@ -97,7 +97,7 @@ func TestImportRules(t *testing.T) {
 }
 
 // coordinatorLeaves may be imported by every package in coordinator/internal.
-var coordinatorLeaves = []string{"input", "rpcerr", "rules", "statestore", "task"}
+var coordinatorLeaves = []string{"input", "rpcerr", "rules", "statestore", "task", "toolpolicy"}
 
 // coordinatorParts lists what else each may import. A part uses any other through
 // an interface that it declares. Only the parts that list raft may import it.
@@ -113,6 +113,8 @@ var coordinatorParts = map[string][]string{
 	"replication": {"auth", "links", "routing"},
 	"artifact":    {"auth", "links", "routing"},
 	"inbox":       {"auth", "links", "routing"},
+	"records":     {"auth"},
+	"toolservice": {"auth", "records", "routing"},
 	"mcphttp":     {"auth", "inbox"},
 }
 

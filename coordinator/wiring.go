@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -15,10 +16,13 @@ import (
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/mcphttp"
 	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/replication"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/runners"
+	"skerry.internal/coordinator/internal/toolservice"
 	"skerry.internal/coordinator/internal/transfer"
+	"skerry.internal/coordinator/mcp"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -66,7 +70,7 @@ func (c *Coordinator) wireCluster() {
 		LeaderWait: c.hooks.leaderWait()}
 	c.limiter = &gateway.Limiter{Refuse: c.observer.Refuser(), MaxInFlight: c.cfg.Limits.MaxInFlight}
 	c.authorizer = &auth.Authorizer{Store: c.node, Refuse: c.observer.Refuser(), MaxInFlight: c.cfg.Limits.MaxInFlight}
-	c.issuer = &auth.Issuer{Store: c.node, Authorizer: c.authorizer, Quota: c.quota, Logger: c.logger, Background: c.background}
+	c.issuer = &auth.Issuer{Store: c.node, Authorizer: c.authorizer, Quota: c.quota, CheckTools: mcp.CheckPolicy, Logger: c.logger, Background: c.background}
 	c.recovery = &gateway.AdminRecovery{Store: c.node, Issuer: c.issuer, Proxy: c.proxy, Logger: c.logger, Name: c.cfg.Name}
 	c.health = &membership.Health{Node: c.node, Peers: c.peers, Logger: c.logger, Name: c.cfg.Name}
 	c.members = &membership.Members{Node: c.node, Health: c.health, Leadership: c.leadership, Identity: c.identity, Peers: c.peers,
@@ -140,5 +144,8 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger}, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(&artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router,
 		ProjectBytes: c.cfg.Limits.ProjectArtifacts}, opts...))
+	tools := &toolservice.Service{Records: records.Table{Store: c.node, Quota: c.quota}, Router: c.router}
+	calls.Handle(rpc.NewToolServiceHandler(tools, append(slices.Clip(opts), connect.WithInterceptors(toolservice.ToolsOnly()))...))
+	calls.Handle(rpc.NewApprovalServiceHandler(tools, opts...))
 	return calls
 }

@@ -54,7 +54,7 @@ func testMain(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	binDir = dir
-	for _, name := range []string{"skerry", "runnerd", "coordinator", "runnerd-shim"} {
+	for _, name := range []string{"skerry", "runnerd", "coordinator", "runnerd-shim", "runnerd-tools"} {
 		build := exec.Command("go", "build", "-o", filepath.Join(dir, name), "../cmd/"+name)
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := build.CombinedOutput(); err != nil {

@@ -57,6 +57,7 @@ type Config struct {
 	Store     Store           `yaml:"store"`
 	REAPI     REAPI           `yaml:"reapi"`
 	Network   Network         `yaml:"network"`
+	Tools     Tools           `yaml:"tools"`
 	Peer      Peer            `yaml:"peer"`
 	Transfers Transfers       `yaml:"transfers"`
 	// Let the file API access protected names such as .ssh and .env.
@@ -253,7 +254,7 @@ func (c Config) Validate() error {
 			return &config.FieldError{Field: field, Problem: "is over 9223372036854775807", Remedy: "use 0 for no limit"}
 		}
 	}
-	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate(), c.validateVolumes()); err != nil {
+	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate(), c.validateVolumes(), c.validateTools()); err != nil {
 		return err
 	}
 	if err := c.Resources.validate(); err != nil {

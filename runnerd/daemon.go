@@ -36,6 +36,7 @@ import (
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/owner"
+	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/rpc"
@@ -78,6 +79,7 @@ type Daemon struct {
 	transfers    *transfer.Manager
 	peers        *http.Server // nil: other runners go by a coordinator alone
 	relay        relayWay
+	workers      *toolhost.Host // nil: runnerd-tools is not installed
 	identity     *identity.Identity
 	membership   *membership
 	owner        owner.Owner
@@ -200,6 +202,7 @@ func (d *Daemon) openCalls() error {
 	}
 	d.handler = rpc.New(rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), MaxResources: d.maxResources(), Tier: launcher.Tier(),
 		TierAtLeast: launcher.atLeast, Networks: launcher.networks(), ResolveImage: launcher.images.Resolve, DefaultTimeout: cfg.DefaultTimeout.D(), MaxTimeout: cfg.MaxTimeout.D(), ForwardIdle: cfg.ForwardIdle.D(),
+		Workers: d.workers, ToolServices: cfg.toolServices(),
 		Volumes: cfg.volumeList(), Owner: launcher.accounts.owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
 		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.setAttached(true) }, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}, d.engine, d.workspaces, d.store, d.deps.Logger).Handler()
@@ -266,7 +269,10 @@ func (d *Daemon) recover(ctx context.Context) error {
 	if err := d.engine.Recover(ctx, recorded); err != nil {
 		return err
 	}
-	return d.launcher.sweep(d.engine.Live)
+	if err := d.openWorkers(ctx); err != nil {
+		return err
+	}
+	return d.launcher.sweep(func(id string) bool { return d.engine.Live(id) || d.workers != nil && d.workers.Live(id) })
 }
 
 // attach is called by the coordinator before any other call of a link. A runner
@@ -381,6 +387,9 @@ func (d *Daemon) Close() error {
 	}
 	if d.engine != nil {
 		d.engine.Close()
+	}
+	if d.workers != nil {
+		d.workers.Close()
 	}
 	if d.prefixes != nil {
 		d.prefixes.Close()

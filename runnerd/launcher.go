@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/toolspec"
 	"skerry.internal/npu"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
@@ -146,6 +147,9 @@ func (l *launcher) policy(id string, w *workspace.Workspace, launch execution.La
 	giveResources(&policy, launch.Resources)
 	policy.CPUSet = l.cpus.Take(id, policy.Limits.CPUs)
 	l.environment(w, launch, &policy)
+	if len(launch.Argv) > 0 && launch.Argv[0] == toolspec.Program && l.toolProgram() != "" {
+		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: l.toolProgram(), Target: toolspec.Program})
+	}
 	if launch.Devices != nil {
 		needs, err := l.devices.Needs(id)
 		if err != nil {

@@ -154,6 +154,7 @@ type relayWay struct {
 	endpoint  string
 	token     func() (string, error) // nil: the certificate says who calls
 	transport *http.Transport
+	anonymous *http.Transport // presents no certificate
 }
 
 var errNoLink = errors.New("no coordinator is linked")
@@ -168,6 +169,10 @@ func (w *relayWay) prepare(trust *tls.Config, token func() (string, error), prox
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.token, w.transport = token, transport
+	w.anonymous = transport.Clone()
+	if c := w.anonymous.TLSClientConfig; c != nil {
+		c.Certificates, c.GetClientCertificate, c.ClientSessionCache = nil, nil, nil
+	}
 }
 
 func (w *relayWay) onLink(endpoint string, up bool) {
@@ -187,11 +192,26 @@ func (w *relayWay) way() (transfer.Relay, error) {
 	return transfer.Relay{URL: w.endpoint, Client: bearerClient{peerrpc.HTTPClient(w.transport), w.token}}, nil
 }
 
+// RoundTrip sends a request to the linked coordinator without this runner's credentials.
+func (w *relayWay) RoundTrip(r *http.Request) (*http.Response, error) {
+	w.mu.Lock()
+	endpoint, transport := w.endpoint, w.anonymous
+	w.mu.Unlock()
+	to, err := url.Parse(endpoint)
+	if err != nil || endpoint == "" {
+		return nil, errNoLink
+	}
+	r = r.Clone(r.Context())
+	r.URL.Scheme, r.URL.Host, r.Host = to.Scheme, to.Host, to.Host
+	return transport.RoundTrip(r)
+}
+
 func (w *relayWay) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.transport != nil {
 		w.transport.CloseIdleConnections()
+		w.anonymous.CloseIdleConnections()
 	}
 }
 

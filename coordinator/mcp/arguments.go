@@ -49,11 +49,18 @@ func arguments(given map[string]json.RawMessage, params []param) (map[string]jso
 	return values, nil
 }
 
-func (p param) kind() reflect.Kind {
+func (p param) valueType() reflect.Type {
 	if p.Type.Kind() == reflect.Pointer {
-		return p.Type.Elem().Kind()
+		return p.Type.Elem()
 	}
-	return p.Type.Kind()
+	return p.Type
+}
+
+func (p param) kind() reflect.Kind {
+	if p.Type == rawType {
+		return reflect.Map
+	}
+	return p.valueType().Kind()
 }
 
 // canonical rewrites the unambiguous forms of a value. It returns others unchanged.
@@ -69,6 +76,10 @@ func (p param) canonical(raw json.RawMessage) json.RawMessage {
 		}
 	case reflect.Slice:
 		return canonicalList(raw)
+	case reflect.Map, reflect.Struct:
+		if text := ""; json.Unmarshal(raw, &text) == nil && strings.HasPrefix(text, "{") && json.Valid([]byte(text)) {
+			return []byte(text)
+		}
 	}
 	return raw
 }
@@ -110,7 +121,19 @@ func (p param) absent(raw json.RawMessage) bool {
 	case `"` + defaultChoice + `"`:
 		return !p.required && len(p.enum()) > 0
 	}
-	return false
+	return !p.required && p.kind() == reflect.Struct && onlyFillers(raw)
+}
+
+// onlyFillers reports whether raw is an object without a value of interest.
+func onlyFillers(raw json.RawMessage) bool {
+	var members map[string]json.RawMessage
+	err := json.Unmarshal(raw, &members)
+	for _, m := range members {
+		if !slices.Contains([]string{`""`, "[]", "{}", "0", "null", "false", `"default"`}, string(m)) {
+			return false
+		}
+	}
+	return err == nil
 }
 
 // clamps reports whether too large a value means the maximum, as for waits and pages.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/big"
 	"reflect"
@@ -47,7 +48,7 @@ func decode(raw json.RawMessage, params []param, v reflect.Value) (notes []strin
 }
 
 func paramNames(params []param) string {
-	return strings.TrimSuffix(rows(params, func(p param) string { return p.name + ", " }), ", ")
+	return strings.TrimSuffix(rows(slices.DeleteFunc(slices.Clone(params), param.configOnly), func(p param) string { return p.name + ", " }), ", ")
 }
 
 func (p param) set(v reflect.Value, raw json.RawMessage) error {
@@ -61,10 +62,18 @@ func (p param) set(v reflect.Value, raw json.RawMessage) error {
 		if json.Unmarshal(bytes.Trim(raw, `"`), v.Addr().Interface()) != nil {
 			return p.wrongType(raw, "a number")
 		}
+		if most := p.limit("max"); most > 0 && v.Float() > float64(most) {
+			return problem.Limit(p.name, fmt.Sprint(most), "use a smaller number")
+		}
+	case v.Type() == rawType:
+		v.SetBytes(raw)
+		return p.checkText(string(raw))
+	case v.Kind() == reflect.Struct:
+		return setObject(p.name, v, raw)
 	case v.Kind() == reflect.Slice:
 		return p.setList(v, raw)
 	case json.Unmarshal(raw, v.Addr().Interface()) != nil:
-		return p.wrongType(raw, strings.Replace("a "+v.Kind().String(), "a bool", "true or false", 1))
+		return p.wrongType(raw, cmp.Or(map[reflect.Kind]string{reflect.Bool: "true or false", reflect.Map: "an object of strings"}[v.Kind()], "a string"))
 	case v.Kind() == reflect.String:
 		return p.checkText(v.String())
 	}
@@ -83,31 +92,42 @@ func (p param) checkText(s string) error {
 	return nil
 }
 
-// setList reads strings or flat objects, whose required fields must be pointers.
+// setList reads strings or objects.
 func (p param) setList(v reflect.Value, raw json.RawMessage) error {
-	want, fields := "an array of strings", []param(nil)
-	if item := v.Type().Elem(); item.Kind() == reflect.Struct {
-		fields = paramsOf(item)
-		want = "an array of objects with the keys " + paramNames(fields)
-	} else if items := []*string(nil); json.Unmarshal(raw, &items) != nil || slices.Contains(items, nil) {
-		return p.wrongType(raw, want) // a null would become ""
+	want, objects := "an array of strings", v.Type().Elem().Kind() == reflect.Struct
+	if objects {
+		want = "an array of objects with the keys " + paramNames(paramsOf(v.Type().Elem()))
 	}
-	d := json.NewDecoder(bytes.NewReader(raw))
-	d.DisallowUnknownFields()
-	if d.Decode(v.Addr().Interface()) != nil {
+	var items []json.RawMessage
+	if json.Unmarshal(raw, &items) != nil {
 		return p.wrongType(raw, want)
 	}
-	if most := p.limit("max"); most > 0 && uint64(v.Len()) > most {
+	if most := p.limit("max"); most > 0 && uint64(len(items)) > most {
 		return problem.Limit(p.name, fmt.Sprintf("%d items", most), "send fewer items per call")
 	}
-	for i := range v.Len() {
-		for _, f := range fields {
-			if f.required && v.Index(i).FieldByIndex(f.Index).IsZero() {
-				return problem.Invalid(fmt.Sprintf("%s[%d]", p.name, i), "send "+want, "has no %s", f.name)
+	if least := p.limit("min"); uint64(len(items)) < least {
+		return problem.Invalid(p.name, "send "+want, "needs at least %d items", least)
+	}
+	v.Set(reflect.MakeSlice(v.Type(), len(items), len(items)))
+	for i, item := range items {
+		if objects && item[0] == '{' {
+			if err := setObject(fmt.Sprintf("%s[%d]", p.name, i), v.Index(i), item); err != nil {
+				return err
 			}
+		} else if item[0] != '"' || json.Unmarshal(item, v.Index(i).Addr().Interface()) != nil {
+			return p.wrongType(raw, want)
 		}
 	}
 	return nil
+}
+
+// setObject decodes a nested object. Errors name its fields below path.
+func setObject(path string, v reflect.Value, raw json.RawMessage) error {
+	_, err := decode(raw, paramsOf(v.Type()), v)
+	if e, ok := errors.AsType[*problem.Error](err); ok {
+		e.Field = strings.TrimSuffix(path+"."+e.Field, ".")
+	}
+	return err
 }
 
 // decimal limits the exponent, because a long one would allocate a huge number.

@@ -88,8 +88,11 @@ type Connector interface {
 type Config struct {
 	// Version is shown to clients.
 	Version string
-	// Compact results have only short text and media: no structured form and no links.
-	Compact bool
+	Selection
+	// Policies are those of the clients' token. The coordinator enforces them.
+	Policies []*skerryv1.ToolPolicy
+	// Desktop serves notify and read_clipboard on this machine.
+	Desktop bool
 	// Secrets never appear in a result or an error, whatever they come from:
 	// the token that the clients carry, above all. Empty ones are ignored.
 	Secrets []string
@@ -126,6 +129,7 @@ list_files, glob_files, grep_files and read_file read the last committed snapsho
 Commands and writes wait for earlier ones. To work beside a long job, set concurrent on them and live on reads, or set both once with agent_defaults.
 A long result has a ref. Pass it to read_tool_output to read or search the result again.
 read_inbox and the resource skerry://inbox report finished work and due timers.
+tool_search finds more tools: git, memory, web, papers, skills, subagents and others.
 If you must fill a parameter that you do not need, send "", [], 0, false or "default". wait_ms 0 returns immediately.
 An error names its reason, the field or limit concerned, and a remedy.`
 
@@ -147,14 +151,15 @@ func NewServer(c Clients, cfg Config) *sdk.Server {
 	}
 	redact := newRedactor(cfg.Secrets)
 	addResources(s, c, redact)
-	for _, t := range tools {
-		if cfg.Offers != nil && !cfg.Offers(t.permission) || t.toolset == "inbox" && c.Inbox == nil {
-			continue
-		}
-		s.AddTool(t.declare(), t.serve(c, redact, cfg))
-	}
+	catalog{c, cfg, redact, nil}.install(s)
 	return s
 }
 
-var tools = slices.Concat(runTools, executionTools, logTools, fileTools, searchTools, provenanceTools, outputTools,
+// defaultTools are listed without a selection. They need only the public API.
+var defaultTools = slices.Concat(runTools, executionTools, logTools, fileTools, searchTools, provenanceTools, outputTools,
 	artifactTools, transferTools, timerTools, inboxTools, mediaTools, environmentTools, npuTools, agentTools)
+
+var tools = slices.Concat(
+	defaultTools,
+	discoveryTools,
+)

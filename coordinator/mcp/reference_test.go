@@ -25,6 +25,10 @@ func TestReferenceTools(t *testing.T) {
 		var table [][]string
 		for _, p := range d.handler.params() {
 			s := d.handler.schema().Properties[p.name]
+			if p.configOnly() {
+				table = append(table, []string{"`" + p.name + "`", "", "[policy](../tool-policy.md) only", p.Tag.Get("jsonschema")})
+				continue
+			}
 			table = append(table, []string{"`" + p.name + "`", s.Type, constraints(p, s), strings.ReplaceAll(s.Description, "*", `\*`)})
 		}
 		if len(table) > 0 {

@@ -2,7 +2,10 @@ package mcp
 
 import (
 	"cmp"
+	"encoding/json"
+	"maps"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,6 +19,8 @@ import (
 //	min, max    the range of an integer; max also limits characters and items
 //	bytes       the maximum size of a string
 //	clamp       "1" reduces a larger integer to max; implied for wait_ms and limit
+//	config      "1" hides the parameter: only a token's policy can set it
+//	type        the declared type of a json.RawMessage, if not object
 //	enum        the values of a string, separated by commas
 //
 // Integers are unsigned. A pointer distinguishes an absent value from zero.
@@ -49,7 +54,7 @@ func (p param) enum() []string {
 
 // schemaOf returns the JSON Schema of an argument struct.
 func schemaOf(t reflect.Type) *jsonschema.Schema {
-	s, err := jsonschema.ForType(t, nil)
+	s, err := jsonschema.ForType(t, &jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{rawType: {Type: "object"}}})
 	if err != nil {
 		panic(err) // a bug in the tool's definition
 	}
@@ -58,7 +63,9 @@ func schemaOf(t reflect.Type) *jsonschema.Schema {
 		s.Properties = map[string]*jsonschema.Schema{}
 	}
 	for _, p := range paramsOf(t) {
-		p.constrain(s.Properties[p.name])
+		if p.constrain(s.Properties[p.name]); p.configOnly() {
+			s = without(s, p.name)
+		}
 	}
 	return s
 }
@@ -67,6 +74,7 @@ func (p param) constrain(s *jsonschema.Schema) {
 	if len(s.Types) > 0 { // ["null", T], which some model APIs reject
 		s.Type, s.Types = s.Types[1], nil
 	}
+	s.Type = cmp.Or(p.Tag.Get("type"), s.Type)
 	for _, value := range p.enum() {
 		s.Enum = append(s.Enum, value)
 	}
@@ -77,16 +85,32 @@ func (p param) constrain(s *jsonschema.Schema) {
 	if s.Type == "integer" {
 		s.Minimum = new(0.0)
 	}
+	if s.AdditionalProperties = nil; p.kind() == reflect.Struct {
+		s.Properties = schemaOf(p.valueType()).Properties
+	}
 	if s.Items != nil && s.Items.Type == "object" {
 		s.Items = schemaOf(p.Type.Elem())
 	}
 	switch most := p.limit("max"); {
 	case most == 0:
-	case s.Type == "integer":
+	case s.Type == "integer", s.Type == "number":
 		s.Maximum = new(float64(most))
 	case s.Type == "array":
 		s.MaxItems = new(int(most))
-	default:
+	case s.Type == "string":
 		s.MaxLength = new(int(most))
 	}
+}
+
+var rawType = reflect.TypeFor[json.RawMessage]()
+
+func (p param) configOnly() bool { return p.Tag.Get("config") != "" }
+
+// without returns a copy of an object's schema that lacks a property.
+func without(s *jsonschema.Schema, name string) *jsonschema.Schema {
+	same := func(other string) bool { return foldName(other) == foldName(name) }
+	s = s.CloneSchemas()
+	maps.DeleteFunc(s.Properties, func(key string, _ *jsonschema.Schema) bool { return same(key) })
+	s.Required, s.PropertyOrder = slices.DeleteFunc(slices.Clone(s.Required), same), slices.DeleteFunc(slices.Clone(s.PropertyOrder), same)
+	return s
 }

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -23,6 +24,8 @@ type tool struct {
 	name, title, description string
 	toolset                  string // groups related tools
 	permission               string // a token without it does not see the tool
+	needs                    string // its key under tools in the runner's configuration, or "program" for runnerd-tools alone
+	like                     string // a tool with the same power: a policy that denies or gates that one covers this one
 	effect                   effect
 	handler                  handler
 }
@@ -41,6 +44,7 @@ type handler struct {
 	params func() []param
 	schema func() *jsonschema.Schema
 	run    func(context.Context, Clients, json.RawMessage) (*result, error)
+	check  func(json.RawMessage) error // validates without running; may be nil
 }
 
 // typed wraps a function whose arguments are the struct A; see param for its tags.
@@ -56,9 +60,12 @@ func typed[A any](run func(context.Context, Clients, A) (*result, error)) handle
 		}
 		r, err := run(ctx, c, a)
 		if err == nil {
-			r.notes = notes
+			r.notes = append(r.notes, notes...)
 		}
 		return r, err
+	}, func(raw json.RawMessage) error {
+		_, err := decode(raw, params(), reflect.ValueOf(new(A)).Elem())
+		return err
 	}}
 }
 
@@ -104,11 +111,24 @@ func message(m proto.Message, text ...string) (*result, error) {
 	return &result{structured: b, text: text}, nil
 }
 
+// plain makes a result of a value that encodes as a JSON object, which is also the default text.
+func plain(value any, text ...string) (*result, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	err := e.Encode(value)
+	structured := bytes.TrimSpace(b.Bytes())
+	if len(text) == 0 {
+		text = []string{string(structured)}
+	}
+	return &result{structured: structured, text: text}, err
+}
+
 func (t tool) declare() *sdk.Tool {
 	return &sdk.Tool{
 		Name: t.name, Title: t.title, Description: t.description, InputSchema: t.handler.schema(),
 		Annotations: &sdk.ToolAnnotations{Title: t.title, ReadOnlyHint: t.effect == readOnly, DestructiveHint: new(t.effect != readOnly),
-			IdempotentHint: t.effect != destructive, OpenWorldHint: new(false)},
+			IdempotentHint: t.effect != destructive, OpenWorldHint: new(t.toolset == "web" || t.toolset == "sources")},
 	}
 }
 

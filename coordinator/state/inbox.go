@@ -166,3 +166,8 @@ func loadEntry(txn *memdb.Txn, entry *raftlogv1.InboxEntry) error {
 	}
 	return txn.Insert(tableEntries, entry)
 }
+
+func (p processor) postNotice(cmd *raftlogv1.Command, e *raftlogv1.InboxEntry) *raftlogv1.Answer {
+	p.deliver(e.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: e.GetKind(), Text: e.GetText(), Id: e.GetId()})
+	return counted(1)
+}

@@ -129,10 +129,12 @@ func (p processor) mintToken(cmd *raftlogv1.Command, op *raftlogv1.MintToken) *r
 }
 
 func (p processor) checkMinter(cmd *raftlogv1.Command, minter, token *raftlogv1.Token) *raftlogv1.Answer {
+	// A tool worker acts for an admin token as an agent.
+	delegated := minter.GetRole() == skerryv1.RoleAdmin && p.ActiveVersion() >= toolVersion
 	switch {
 	case !Usable(minter, cmd.GetTime()):
 		return refuse(problem.Unauthenticated, "", "the calling token was revoked or has expired")
-	case token.GetRole() != skerryv1.RoleAgent || minter.GetRole() != skerryv1.RoleAgent:
+	case token.GetRole() != skerryv1.RoleAgent || minter.GetRole() != skerryv1.RoleAgent && !delegated:
 		return refuse(problem.PermissionDenied, "role", "an agent token can create only agent tokens")
 	case minter.GetDepth() >= MaxTokenDepth:
 		return refuse(problem.LimitExceeded, "", "a token may have at most %d ancestors", MaxTokenDepth)

@@ -124,8 +124,8 @@ func (p processor) dispatch(cmd *raftlogv1.Command) *raftlogv1.Answer {
 	}
 }
 
-// dispatchTransfer carries out what has to do with transfers, workspaces that move
-// and artifacts.
+// dispatchTransfer carries out what has to do with transfers, workspaces that move,
+// artifacts and records.
 func (p processor) dispatchTransfer(cmd *raftlogv1.Command) *raftlogv1.Answer {
 	switch op := cmd.GetOp().(type) {
 	case *raftlogv1.Command_CreateTransfer:
@@ -158,6 +158,10 @@ func (p processor) dispatchTransfer(cmd *raftlogv1.Command) *raftlogv1.Answer {
 		return p.deleteArtifact(op.DeleteArtifact)
 	case *raftlogv1.Command_UpdateArtifactCopies:
 		return p.updateCopies(op.UpdateArtifactCopies)
+	case *raftlogv1.Command_PutRecord:
+		return p.putRecord(cmd, op.PutRecord)
+	case *raftlogv1.Command_PostNotice:
+		return p.postNotice(cmd, op.PostNotice)
 	default:
 		panic(fmt.Sprintf("state: command %s has an operation that this version does not know; install a newer one", cmd.GetId()))
 	}

@@ -72,6 +72,7 @@ func newDB(replicates bool) *memdb.MemDB {
 		tableEntries:    entriesTable(),
 		tableTransfers:  transferTable(),
 		tableBranches:   branchTable(),
+		tableRecords:    recordsTable(),
 	}}
 	for _, t := range append(authoritySchema(), artifactSchema()...) {
 		schema.Tables[t.Name] = t

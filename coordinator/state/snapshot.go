@@ -60,6 +60,9 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	s.writeInboxes(out)
 	s.writeTransfers(out)
 	s.writeArtifacts(out)
+	each(s.txn, tableRecords, indexID, func(v *raftlogv1.Record) {
+		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Stored{Stored: v}})
+	})
 	for _, v := range s.applied {
 		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Applied{Applied: v}})
 	}
@@ -192,6 +195,8 @@ func load(txn *memdb.Txn, remembered *memory, record *raftlogv1.SnapshotRecord, 
 		return insertNew(txn, tableArtifactVersions, v.ArtifactVersion, v.ArtifactVersion.GetId())
 	case *raftlogv1.SnapshotRecord_ArtifactUsage:
 		return insertNew(txn, tableArtifactUsage, v.ArtifactUsage, v.ArtifactUsage.GetProject())
+	case *raftlogv1.SnapshotRecord_Stored:
+		return insertNew(txn, tableRecords, v.Stored, v.Stored.GetScope(), v.Stored.GetKind(), v.Stored.GetName())
 	case *raftlogv1.SnapshotRecord_Applied:
 		return remembered.load(v.Applied)
 	default:

@@ -1,12 +1,14 @@
 package state
 
 import (
+	"cmp"
+
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 5
+const HighestCommand = 6
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -24,6 +26,8 @@ const (
 	forkVersion = 5
 	// EnvironmentEndVersion has inbox entries for environment changes.
 	EnvironmentEndVersion = 5
+	// toolVersion has records, notices and tool policies.
+	toolVersion = 6
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -32,6 +36,9 @@ const (
 func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	if t := cmd.GetCreateJoinToken().GetToken(); t.GetMaxUses() != 0 || t.GetNamePattern() != "" {
 		return multiUseVersion
+	}
+	if len(cmp.Or(cmd.GetMintToken(), cmd.GetForkAgent().GetMint()).GetToken().GetPolicy()) > 0 {
+		return toolVersion
 	}
 	switch cmd.GetOp().(type) {
 	case *raftlogv1.Command_InitCluster, *raftlogv1.Command_RegisterRunner, *raftlogv1.Command_SetRunnerState,
@@ -53,6 +60,8 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 		return recoveryVersion
 	case *raftlogv1.Command_ForkAgent, *raftlogv1.Command_SetAgentDefaults:
 		return forkVersion
+	case *raftlogv1.Command_PutRecord, *raftlogv1.Command_PostNotice:
+		return toolVersion
 	default:
 		return HighestCommand
 	}

@@ -15,6 +15,7 @@ const RecordBytes = 300
 // record.
 func (r Reader) FamilyBytes(agent string) int {
 	sum := weigh(r.TokensOf(agent)) + weigh(r.TimersOf(agent)) + weigh(r.Entries(agent, 0, -1)) + weigh(r.TransfersOfAgent(agent)) + weigh(r.ArtifactsBy(agent))
+	sum += weigh(all[raftlogv1.Record](r.txn, tableRecords, indexAgent, agent))
 	for _, child := range r.Children(agent) {
 		sum += weigh([]*raftlogv1.Agent{child}) + r.FamilyBytes(child.GetName())
 	}

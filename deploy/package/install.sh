@@ -12,7 +12,7 @@ to=${3:-}$prefix
 put() { mkdir -p "$to/$2" && install -m "$1" -t "$to/$2" "${@:3}"; }
 write() { mkdir -p "$to/${1%/*}" && cat >"$to/$1"; }
 
-put 755 bin "$bin"/{skerry,coordinator,runnerd,runnerd-shim}
+put 755 bin "$bin"/{skerry,coordinator,runnerd,runnerd-shim,runnerd-tools}
 for daemon in coordinator runnerd; do
 	unit=$(<deploy/systemd/$daemon.service)
 	printf '%s\n' "${unit%%ExecStart=*}ExecStart=\"${prefix//%/%%}/bin/$daemon\"${unit#*"ExecStart=/usr/local/bin/$daemon"}" |

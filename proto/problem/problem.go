@@ -150,6 +150,11 @@ const (
 	VersionConflict = "VERSION_CONFLICT"
 	// ArtifactLost (data_loss): No runner has the artifact's content any more. Remedy: Recreate the file and declare it again.
 	ArtifactLost = "ARTIFACT_LOST"
+	// ToolUnavailable (failed_precondition, unavailable): The tool's service is not configured, or its worker failed. Remedy: Set the
+	// key that the message names in the runner's configuration, or see the runner's log.
+	ToolUnavailable = "TOOL_UNAVAILABLE"
+	// ApprovalPending (failed_precondition): A person must approve the call. Remedy: Repeat it unchanged after `skerry approval approve`.
+	ApprovalPending = "APPROVAL_PENDING"
 	// Internal (internal): A daemon failed unexpectedly. Remedy: Find the cause in its log.
 	Internal = "INTERNAL"
 )

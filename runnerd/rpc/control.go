@@ -106,6 +106,9 @@ func (s *Services) serves() []string {
 	if s.cfg.Devices != nil { // and then it has the built-in workloads at least
 		all = append(all, skerryv1.PermissionNPU)
 	}
+	if s.cfg.Workers != nil {
+		all = append(all, s.cfg.ToolServices...)
+	}
 	return all
 }
 

@@ -24,6 +24,7 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/move"
+	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/transfer"
@@ -66,6 +67,10 @@ type Config struct {
 	Workloads *devices.Workloads
 	// Data is a directory on the disk that the runner's data lies on.
 	Data string
+	// Workers runs tool workers. It may be nil.
+	Workers *toolhost.Host
+	// ToolServices are the configured keys under tools.
+	ToolServices []string
 	// Outputs keeps long results of tools.
 	Outputs *outputs.Store
 	// Attached is called when a coordinator has told the runner its number, and the
@@ -123,6 +128,9 @@ func (s *Services) Handler() http.Handler {
 		mux.Handle(skerryv1connect.NewEnvironmentServiceHandler(environmentCalls{s}, options...))
 	}
 	mux.Handle(skerryv1connect.NewNPUServiceHandler(npuCalls{s}, options...))
+	if path := skerryv1connect.ToolServiceCallWorkerProcedure; s.cfg.Workers != nil {
+		mux.Handle(path, connect.NewUnaryHandler(path, s.callWorker, options...))
+	}
 	mux.Handle(s.cfg.Transfers.PeerHandler(func(r *http.Request) string { return r.Header.Get(skerryv1.HeaderReceiver) }))
 	return mux
 }

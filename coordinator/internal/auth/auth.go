@@ -19,6 +19,7 @@ import (
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/internal/toolpolicy"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -44,6 +45,10 @@ type Identity struct {
 	// permissions and runners bound an agent's token; empty: all.
 	permissions []string
 	Runners     []string
+	// Policy has the tool policies of the token and its ancestors.
+	Policy toolpolicy.Chain
+	// Delegated is set for a tool worker that acts for the token.
+	Delegated bool
 }
 
 // Networks is what a runner is told of the network policies that the caller may
@@ -95,7 +100,7 @@ func (a *Authorizer) Authorize(next http.Handler) http.Handler {
 			a.Refuse(w, r, err)
 			return
 		}
-		switch {
+		switch refusal := id.checkPolicy(r, rule); {
 		case rule.Rule == nil:
 			a.Refuse(w, r, problem.New(connect.CodeUnimplemented, problem.Unsupported, "see docs/reference/rpc.md for the available calls", "no such call"))
 		case !slices.Contains(rule.Roles(), id.Role):
@@ -103,6 +108,8 @@ func (a *Authorizer) Authorize(next http.Handler) http.Handler {
 				"use a token with role "+strings.Join(rule.Roles(), " or "), "a token with role %s may not make this call", id.Role))
 		case !id.May(rule.GetPermission()):
 			a.Refuse(w, r, NoPermission(rule.GetPermission()))
+		case refusal != nil:
+			a.Refuse(w, r, refusal)
 		default:
 			if err := a.underToken(next, w, r, id); err != nil {
 				a.Refuse(w, r, err)
@@ -121,7 +128,8 @@ func (a *Authorizer) Authenticate(r *http.Request, now time.Time) (Identity, *pr
 	if !strings.EqualFold(scheme, "Bearer") {
 		return Identity{}, Unauthenticated("no bearer token in the Authorization header")
 	}
-	id, hash, ok := ParseSecret(strings.TrimSpace(secret))
+	secret, expiry, delegated := strings.Cut(strings.TrimSpace(secret), ".")
+	id, hash, ok := ParseSecret(secret)
 	if !ok {
 		return Identity{}, Unauthenticated("the token is malformed")
 	}
@@ -129,6 +137,9 @@ func (a *Authorizer) Authenticate(r *http.Request, now time.Time) (Identity, *pr
 	var stored [sha256.Size]byte
 	copy(stored[:], token.GetHash())
 	same := subtle.ConstantTimeCompare(stored[:], hash[:]) == 1
+	if delegated {
+		same = validDelegation(a.Store.Read(), id, expiry, hash, now)
+	}
 	switch {
 	case token == nil || !same:
 		return Identity{}, Unauthenticated("the token is unknown")
@@ -138,7 +149,10 @@ func (a *Authorizer) Authenticate(r *http.Request, now time.Time) (Identity, *pr
 		return Identity{}, tokenExpired()
 	}
 	out := Identity{TokenID: id, Role: token.GetRole(), Subject: token.GetSubject(), policies: token.GetNetworkPolicies(),
-		permissions: token.GetPermissions(), Runners: token.GetRunners()}
+		permissions: token.GetPermissions(), Runners: token.GetRunners(), Policy: policiesOf(a.Store.Read(), token), Delegated: delegated}
+	if delegated {
+		out.Role = skerryv1.RoleAgent
+	}
 	if out.Role != skerryv1.RoleRunner {
 		out.Agent = a.Store.Read().Agent(out.Subject)
 	}

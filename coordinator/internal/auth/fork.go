@@ -9,11 +9,14 @@ import (
 
 // CreateFork commits op with a token for a new child of the caller. The response
 // lacks the workspace.
-func (i *Issuer) CreateFork(ctx context.Context, name string, op *raftlogv1.ForkAgent) (*skerryv1.ForkAgentResponse, error) {
+func (i *Issuer) CreateFork(ctx context.Context, name string, policy *skerryv1.ToolPolicy, op *raftlogv1.ForkAgent) (*skerryv1.ForkAgentResponse, error) {
 	id := Caller(ctx)
 	token, secret, err := NewToken(&skerryv1.CreateTokenRequest{Subject: name, Description: "fork",
 		NetworkPolicies: i.Store.Read().Token(id.TokenID).GetNetworkPolicies()}, i.Store.Now())
 	if err != nil {
+		return nil, err
+	}
+	if err := i.setPolicy(ctx, token, policy); err != nil {
 		return nil, err
 	}
 	if id.Role == skerryv1.RoleAgent {

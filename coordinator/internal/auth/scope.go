@@ -48,7 +48,7 @@ func (id Identity) UsableWorkspaces(view state.Reader) (out []*raftlogv1.Workspa
 // the agent's descendants.
 func (id Identity) seesToken(view state.Reader, token *raftlogv1.Token) bool {
 	switch {
-	case token == nil:
+	case token == nil, id.Delegated && token.GetRole() != skerryv1.RoleAgent:
 		return false
 	case id.Role == skerryv1.RoleAdmin, token.GetId() == id.TokenID, view.TokenDescends(token.GetId(), id.TokenID):
 		return true

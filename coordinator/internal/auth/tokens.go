@@ -35,10 +35,12 @@ var runnerPattern = regexp.MustCompile(`^[a-z0-9*][a-z0-9._*-]{0,62}$`)
 
 // Issuer creates, revokes and prunes tokens.
 type Issuer struct {
-	Store       statestore.Store
-	Authorizer  *Authorizer
-	Quota       *Quota
-	Logger      *slog.Logger
+	Store      statestore.Store
+	Authorizer *Authorizer
+	Quota      *Quota
+	Logger     *slog.Logger
+	// CheckTools validates the tool and parameter names in a policy.
+	CheckTools  func(*skerryv1.ToolPolicy) error
 	Background  context.Context // ends when the coordinator closes
 	names       task.KeyLock    // by agent: whose child it becomes
 	revocations task.KeyLock    // serializes changes that may revoke admin tokens
@@ -48,6 +50,9 @@ type Issuer struct {
 func (i *Issuer) CreateToken(ctx context.Context, req *skerryv1.CreateTokenRequest) (secret string, token *skerryv1.Token, err error) {
 	record, secret, err := NewToken(req, i.Store.Now())
 	if err != nil {
+		return "", nil, err
+	}
+	if err := i.setPolicy(ctx, record, req.GetPolicy()); err != nil {
 		return "", nil, err
 	}
 	if id := Caller(ctx); id.Role == skerryv1.RoleAgent {
@@ -94,7 +99,7 @@ func childOf(role, above string) *problem.Error {
 
 // mintToken stores a token by the oldest command that can say what it is.
 func (i *Issuer) mintToken(ctx context.Context, record *raftlogv1.Token, agentParent string) (*raftlogv1.Token, error) {
-	if record.GetParent() == "" && agentParent == "" && len(record.GetPermissions())+len(record.GetRunners()) == 0 {
+	if record.GetParent() == "" && agentParent == "" && len(record.GetPermissions())+len(record.GetRunners())+len(record.GetPolicy()) == 0 {
 		return i.StoreToken(ctx, record)
 	}
 	answer, err := i.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_MintToken{
@@ -203,7 +208,7 @@ func checkPolicies(role string, policies []string) error {
 func apiToken(t *raftlogv1.Token) *skerryv1.Token {
 	return &skerryv1.Token{Id: t.GetId(), Role: t.GetRole(), Subject: t.GetSubject(), Project: t.GetProject(),
 		Description: t.GetDescription(), NetworkPolicies: t.GetNetworkPolicies(), Created: t.GetCreated(), Expires: t.GetExpires(), Revoked: t.GetRevoked(),
-		Permissions: t.GetPermissions(), Runners: t.GetRunners(), Parent: t.GetParent()}
+		Permissions: t.GetPermissions(), Runners: t.GetRunners(), Parent: t.GetParent(), Policy: policyOf(t)}
 }
 
 // TokenService implements skerry.v1.TokenService.
@@ -280,7 +285,7 @@ func (s *TokenService) GetOwnToken(ctx context.Context, _ *connect.Request[skerr
 	if token == nil {
 		return nil, problem.Missing("", "the token no longer exists")
 	}
-	return connect.NewResponse(&skerryv1.GetOwnTokenResponse{Token: id.show(view, token), Offered: s.Placer.Offered(id)}), nil
+	return connect.NewResponse(&skerryv1.GetOwnTokenResponse{Token: id.show(view, token), Offered: s.Placer.Offered(id), Policies: id.Policy}), nil
 }
 
 func (id Identity) show(view state.Reader, token *raftlogv1.Token) *skerryv1.Token {

@@ -100,7 +100,7 @@ const (
 	maxDevices      = 16
 	maxEnvironments = 256
 	maxVolumes      = 1024
-	maxServes       = 16
+	maxServes       = 32
 )
 
 // Take keeps what a runner tells of its devices and environments.

@@ -3,13 +3,11 @@ package mcphttp
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -28,6 +26,7 @@ type authorizer interface {
 
 type placer interface {
 	Offered(id auth.Identity) (out []string)
+	Serves(id auth.Identity, service string) bool
 }
 
 type (
@@ -66,8 +65,9 @@ func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
 	turns, large := newMCPTurns(), newMCPTurns()
 	deliveries := newMCPDeliveries(a.Seen)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if _, err := compact(r); err != nil {
-			http.Error(w, "compact: use 1 or 0", http.StatusBadRequest)
+		selection, err := mcp.ParseSelection(r.URL.Query())
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
 		// Who sends slowly waits without a turn.
@@ -97,15 +97,11 @@ func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
 		authorization := r.Header.Get("Authorization")
 		_, secret, _ := strings.Cut(authorization, " ")
 		ctx := context.WithValue(r.Context(), authorizationKey{}, authorization)
+		id := auth.Caller(ctx)
+		ctx = mcp.WithRequest(ctx, selection, id.Policy, func(service string) bool { return a.Placer.Serves(id, service) })
 		ctx = inbox.DeferSeen(ctx, delivery.include)
 		next(mcpWriter{delivery, turn}, r.WithContext(mcp.WithSecret(ctx, strings.TrimSpace(secret))), body)
 	})
-}
-
-// compact reports whether the URL asks for compact results.
-func compact(r *http.Request) (bool, error) {
-	query := r.URL.Query()
-	return strconv.ParseBool(cmp.Or(query.Get("compact"), strconv.FormatBool(query.Has("compact"))))
 }
 
 // mcpServers has one server for each choice of tools, of which there are few.
@@ -131,8 +127,7 @@ func (s *mcpServers) choose(r *http.Request) *sdk.Server {
 	if r.Header.Get("Mcp-Protocol-Version") >= statelessSince {
 		cfg.Subscriptions = mcp.SubscribedElsewhere
 	}
-	cfg.Compact, _ = compact(r) // checked in ServeMCP
-	key := fmt.Sprint(offered, cfg.Subscriptions, cfg.Compact)
+	key := fmt.Sprint(offered, cfg.Subscriptions)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.known[key] == nil {
@@ -173,7 +168,7 @@ type inProcess struct{ handler http.Handler }
 // Do implements connect.HTTPClient.
 func (p inProcess) Do(r *http.Request) (*http.Response, error) {
 	authorization, _ := r.Context().Value(authorizationKey{}).(string)
-	r = r.Clone(r.Context())
+	r = r.Clone(auth.FromTool(r.Context()))
 	r.Header.Set("Authorization", authorization)
 	r.Header.Del("Accept-Encoding")
 	r.RequestURI = r.URL.RequestURI()

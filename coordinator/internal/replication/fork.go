@@ -53,7 +53,7 @@ func (s *ForkService) ForkAgent(ctx context.Context, req *connect.Request[skerry
 	var out *skerryv1.ForkAgentResponse
 	op, err := s.prepare(ctx, from, to, &skerryv1.ForkOffer{Workspace: id, Agent: req.Msg.GetName(), Snapshot: req.Msg.GetSnapshot()})
 	if err == nil {
-		out, err = s.Issuer.CreateFork(ctx, req.Msg.GetName(), op)
+		out, err = s.Issuer.CreateFork(ctx, req.Msg.GetName(), req.Msg.GetPolicy(), op)
 	}
 	if err != nil {
 		if op == nil || ctx.Err() == nil && rpcerr.From(err).Reason != problem.OutcomeUnknown {

@@ -44,6 +44,9 @@ func (s *ExecutionService) RunShell(ctx context.Context, req *connect.Request[sk
 
 // RunCommand implements ExecutionServiceHandler.
 func (s *ExecutionService) RunCommand(ctx context.Context, req *connect.Request[skerryv1.RunCommandRequest]) (*connect.Response[skerryv1.RunCommandResponse], error) {
+	if err := auth.CheckCommand(ctx, req); err != nil {
+		return nil, err
+	}
 	to, end, err := s.start(ctx, req.Msg.GetOptions())
 	if err != nil {
 		return nil, err

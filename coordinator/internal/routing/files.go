@@ -29,7 +29,7 @@ func byMode(ifExists string) effect {
 	if ifExists == "overwrite" {
 		return Repeatable
 	}
-	return appending
+	return Unrepeatable
 }
 
 // UploadFile implements FileServiceHandler. The header routes the stream.

@@ -20,11 +20,11 @@ type effect struct {
 
 // The effects of calls.
 var (
-	Reads      = effect{}
-	Repeatable = effect{changes: true, safe: true, remedy: "repeat the call with the same arguments"}
-	keyed      = effect{changes: true, safe: true, remedy: "repeat the call with the same idempotencyKey"}
-	unkeyed    = effect{changes: true, remedy: "check whether the work started before you repeat the call; an idempotencyKey makes repeating safe"}
-	appending  = effect{changes: true, remedy: "check whether the change took effect before you repeat the call"}
+	Reads        = effect{}
+	Repeatable   = effect{changes: true, safe: true, remedy: "repeat the call with the same arguments"}
+	keyed        = effect{changes: true, safe: true, remedy: "repeat the call with the same idempotencyKey"}
+	unkeyed      = effect{changes: true, remedy: "check whether the work started before you repeat the call; an idempotencyKey makes repeating safe"}
+	Unrepeatable = effect{changes: true, remedy: "check whether the change took effect before you repeat the call"}
 )
 
 // byKey is the effect of a call that starts an execution.

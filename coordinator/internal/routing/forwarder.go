@@ -111,7 +111,7 @@ func (f forwarder) effect(req *message) effect {
 	case skerryv1.Effect_EFFECT_START:
 		return byKey(req.text("idempotency_key"))
 	}
-	return appending
+	return Unrepeatable
 }
 
 // begin routes a call. If it may start an execution, a drain waits for end.

@@ -159,3 +159,12 @@ func (s *Placer) served(id auth.Identity, permission string) bool {
 	}
 	return !some
 }
+
+// Serves reports whether the agent's runner has a tool service. Before the agent has
+// a connected runner, any that it may use counts.
+func (s *Placer) Serves(id auth.Identity, service string) bool {
+	if l := s.Links.Get(usualRunner(s.Store.Read(), id)); l != nil {
+		return slices.Contains(l.Inventory().Serves, service)
+	}
+	return s.served(id, service)
+}

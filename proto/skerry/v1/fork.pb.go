@@ -30,7 +30,9 @@ type ForkAgentRequest struct {
 	// Snapshot digest. Default: the head.
 	Snapshot string `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Runner of the new workspace. Default: that of the source.
-	Runner        string `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
+	Runner string `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
+	// Further restricts the child's token.
+	Policy        *ToolPolicy `protobuf:"bytes,5,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -91,6 +93,13 @@ func (x *ForkAgentRequest) GetRunner() string {
 		return x.Runner
 	}
 	return ""
+}
+
+func (x *ForkAgentRequest) GetPolicy() *ToolPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
 }
 
 type ForkAgentResponse struct {
@@ -166,12 +175,13 @@ var File_skerry_v1_fork_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_fork_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/fork.proto\x12\tskerry.v1\x1a\x15skerry/v1/agent.proto\x1a\x14skerry/v1/rule.proto\x1a\x15skerry/v1/token.proto\x1a\x19skerry/v1/workspace.proto\"\x96\x01\n" +
+	"\x14skerry/v1/fork.proto\x12\tskerry.v1\x1a\x15skerry/v1/agent.proto\x1a\x14skerry/v1/rule.proto\x1a\x15skerry/v1/token.proto\x1a\x19skerry/v1/workspace.proto\"\xc5\x01\n" +
 	"\x10ForkAgentRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +
 	"\tworkspace\x18\x02 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
-	"\x06runner\x18\x04 \x01(\tR\x06runner\"\xaf\x01\n" +
+	"\x06runner\x18\x04 \x01(\tR\x06runner\x12-\n" +
+	"\x06policy\x18\x05 \x01(\v2\x15.skerry.v1.ToolPolicyR\x06policy\"\xaf\x01\n" +
 	"\x11ForkAgentResponse\x12&\n" +
 	"\x05agent\x18\x01 \x01(\v2\x10.skerry.v1.AgentR\x05agent\x122\n" +
 	"\tworkspace\x18\x02 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12&\n" +
@@ -198,22 +208,24 @@ var file_skerry_v1_fork_proto_goTypes = []any{
 	(*ForkAgentRequest)(nil),  // 0: skerry.v1.ForkAgentRequest
 	(*ForkAgentResponse)(nil), // 1: skerry.v1.ForkAgentResponse
 	(*WorkspaceSelector)(nil), // 2: skerry.v1.WorkspaceSelector
-	(*Agent)(nil),             // 3: skerry.v1.Agent
-	(*Workspace)(nil),         // 4: skerry.v1.Workspace
-	(*Token)(nil),             // 5: skerry.v1.Token
+	(*ToolPolicy)(nil),        // 3: skerry.v1.ToolPolicy
+	(*Agent)(nil),             // 4: skerry.v1.Agent
+	(*Workspace)(nil),         // 5: skerry.v1.Workspace
+	(*Token)(nil),             // 6: skerry.v1.Token
 }
 var file_skerry_v1_fork_proto_depIdxs = []int32{
 	2, // 0: skerry.v1.ForkAgentRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	3, // 1: skerry.v1.ForkAgentResponse.agent:type_name -> skerry.v1.Agent
-	4, // 2: skerry.v1.ForkAgentResponse.workspace:type_name -> skerry.v1.Workspace
-	5, // 3: skerry.v1.ForkAgentResponse.token:type_name -> skerry.v1.Token
-	0, // 4: skerry.v1.ForkService.ForkAgent:input_type -> skerry.v1.ForkAgentRequest
-	1, // 5: skerry.v1.ForkService.ForkAgent:output_type -> skerry.v1.ForkAgentResponse
-	5, // [5:6] is the sub-list for method output_type
-	4, // [4:5] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	3, // 1: skerry.v1.ForkAgentRequest.policy:type_name -> skerry.v1.ToolPolicy
+	4, // 2: skerry.v1.ForkAgentResponse.agent:type_name -> skerry.v1.Agent
+	5, // 3: skerry.v1.ForkAgentResponse.workspace:type_name -> skerry.v1.Workspace
+	6, // 4: skerry.v1.ForkAgentResponse.token:type_name -> skerry.v1.Token
+	0, // 5: skerry.v1.ForkService.ForkAgent:input_type -> skerry.v1.ForkAgentRequest
+	1, // 6: skerry.v1.ForkService.ForkAgent:output_type -> skerry.v1.ForkAgentResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_fork_proto_init() }

@@ -44,7 +44,9 @@ type CreateTokenRequest struct {
 	// role "agent". Empty: all, or those of the token that makes it.
 	Runners []string `protobuf:"bytes,21,rep,name=runners,proto3" json:"runners,omitempty"`
 	// Parent of a new agent; admins only. What an agent makes is its own child.
-	Parent        string `protobuf:"bytes,22,opt,name=parent,proto3" json:"parent,omitempty"`
+	Parent string `protobuf:"bytes,22,opt,name=parent,proto3" json:"parent,omitempty"`
+	// Applies in addition to the policies of the calling token.
+	Policy        *ToolPolicy `protobuf:"bytes,23,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -140,6 +142,13 @@ func (x *CreateTokenRequest) GetParent() string {
 		return x.Parent
 	}
 	return ""
+}
+
+func (x *CreateTokenRequest) GetPolicy() *ToolPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
 }
 
 type CreateTokenResponse struct {
@@ -413,7 +422,9 @@ type GetOwnTokenResponse struct {
 	Token *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	// Permissions that the token has and whose calls some runner that it is for
 	// serves; while no runner is there, all that it has.
-	Offered       []string `protobuf:"bytes,2,rep,name=offered,proto3" json:"offered,omitempty"`
+	Offered []string `protobuf:"bytes,2,rep,name=offered,proto3" json:"offered,omitempty"`
+	// All policies that apply to it.
+	Policies      []*ToolPolicy `protobuf:"bytes,3,rep,name=policies,proto3" json:"policies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,6 +473,13 @@ func (x *GetOwnTokenResponse) GetOffered() []string {
 	return nil
 }
 
+func (x *GetOwnTokenResponse) GetPolicies() []*ToolPolicy {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
 type Token struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Id              string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -478,7 +496,9 @@ type Token struct {
 	// Empty: all.
 	Runners []string `protobuf:"bytes,21,rep,name=runners,proto3" json:"runners,omitempty"`
 	// The token that made it.
-	Parent        string `protobuf:"bytes,22,opt,name=parent,proto3" json:"parent,omitempty"`
+	Parent string `protobuf:"bytes,22,opt,name=parent,proto3" json:"parent,omitempty"`
+	// Its own policy, without those that it inherits.
+	Policy        *ToolPolicy `protobuf:"bytes,23,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -597,11 +617,163 @@ func (x *Token) GetParent() string {
 	return ""
 }
 
+func (x *Token) GetPolicy() *ToolPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+// ToolPolicy restricts a token and all tokens created with it. An empty list does not
+// restrict. Tool names may contain *. With tools, denied_tools, approval_tools or
+// parameters, the token works only through MCP.
+type ToolPolicy struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Tools       []string               `protobuf:"bytes,1,rep,name=tools,proto3" json:"tools,omitempty"`
+	DeniedTools []string               `protobuf:"bytes,2,rep,name=denied_tools,json=deniedTools,proto3" json:"denied_tools,omitempty"`
+	// An admin must approve each call of these.
+	ApprovalTools []string `protobuf:"bytes,3,rep,name=approval_tools,json=approvalTools,proto3" json:"approval_tools,omitempty"`
+	// The only commands that the token may run.
+	AllowedCommands []*AllowedCommand `protobuf:"bytes,4,rep,name=allowed_commands,json=allowedCommands,proto3" json:"allowed_commands,omitempty"`
+	// Hosts that the web tools may reach: a name or *.suffix.
+	AllowedDomains []string `protobuf:"bytes,5,rep,name=allowed_domains,json=allowedDomains,proto3" json:"allowed_domains,omitempty"`
+	// JSON values by TOOL.PARAMETER that override the model's. Only an admin can set them.
+	Parameters    map[string]string `protobuf:"bytes,6,rep,name=parameters,proto3" json:"parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ToolPolicy) Reset() {
+	*x = ToolPolicy{}
+	mi := &file_skerry_v1_token_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ToolPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ToolPolicy) ProtoMessage() {}
+
+func (x *ToolPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_token_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ToolPolicy.ProtoReflect.Descriptor instead.
+func (*ToolPolicy) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_token_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ToolPolicy) GetTools() []string {
+	if x != nil {
+		return x.Tools
+	}
+	return nil
+}
+
+func (x *ToolPolicy) GetDeniedTools() []string {
+	if x != nil {
+		return x.DeniedTools
+	}
+	return nil
+}
+
+func (x *ToolPolicy) GetApprovalTools() []string {
+	if x != nil {
+		return x.ApprovalTools
+	}
+	return nil
+}
+
+func (x *ToolPolicy) GetAllowedCommands() []*AllowedCommand {
+	if x != nil {
+		return x.AllowedCommands
+	}
+	return nil
+}
+
+func (x *ToolPolicy) GetAllowedDomains() []string {
+	if x != nil {
+		return x.AllowedDomains
+	}
+	return nil
+}
+
+func (x *ToolPolicy) GetParameters() map[string]string {
+	if x != nil {
+		return x.Parameters
+	}
+	return nil
+}
+
+type AllowedCommand struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Argv  []string               `protobuf:"bytes,1,rep,name=argv,proto3" json:"argv,omitempty"`
+	// In each argument, * and ? are wildcards, which never match a leading "-". A final
+	// argument ** matches any further arguments.
+	Glob          bool `protobuf:"varint,2,opt,name=glob,proto3" json:"glob,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AllowedCommand) Reset() {
+	*x = AllowedCommand{}
+	mi := &file_skerry_v1_token_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AllowedCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AllowedCommand) ProtoMessage() {}
+
+func (x *AllowedCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_token_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AllowedCommand.ProtoReflect.Descriptor instead.
+func (*AllowedCommand) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_token_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *AllowedCommand) GetArgv() []string {
+	if x != nil {
+		return x.Argv
+	}
+	return nil
+}
+
+func (x *AllowedCommand) GetGlob() bool {
+	if x != nil {
+		return x.Glob
+	}
+	return false
+}
+
 var File_skerry_v1_token_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_token_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/token.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\x9a\x02\n" +
+	"\x15skerry/v1/token.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\xc9\x02\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
@@ -611,7 +783,8 @@ const file_skerry_v1_token_proto_rawDesc = "" +
 	"\x10network_policies\x18\x06 \x03(\tR\x0fnetworkPolicies\x12 \n" +
 	"\vpermissions\x18\x14 \x03(\tR\vpermissions\x12\x18\n" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
-	"\x06parent\x18\x16 \x01(\tR\x06parent\"U\n" +
+	"\x06parent\x18\x16 \x01(\tR\x06parent\x12-\n" +
+	"\x06policy\x18\x17 \x01(\v2\x15.skerry.v1.ToolPolicyR\x06policy\"U\n" +
 	"\x13CreateTokenResponse\x12&\n" +
 	"\x05token\x18\x01 \x01(\v2\x10.skerry.v1.TokenR\x05token\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\"\x13\n" +
@@ -623,10 +796,11 @@ const file_skerry_v1_token_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"=\n" +
 	"\x13RevokeTokenResponse\x12&\n" +
 	"\x05token\x18\x01 \x01(\v2\x10.skerry.v1.TokenR\x05token\"\x14\n" +
-	"\x12GetOwnTokenRequest\"W\n" +
+	"\x12GetOwnTokenRequest\"\x8a\x01\n" +
 	"\x13GetOwnTokenResponse\x12&\n" +
 	"\x05token\x18\x01 \x01(\v2\x10.skerry.v1.TokenR\x05token\x12\x18\n" +
-	"\aoffered\x18\x02 \x03(\tR\aoffered\"\xa2\x03\n" +
+	"\aoffered\x18\x02 \x03(\tR\aoffered\x121\n" +
+	"\bpolicies\x18\x03 \x03(\v2\x15.skerry.v1.ToolPolicyR\bpolicies\"\xd1\x03\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x18\n" +
@@ -639,7 +813,24 @@ const file_skerry_v1_token_proto_rawDesc = "" +
 	"\x10network_policies\x18\t \x03(\tR\x0fnetworkPolicies\x12 \n" +
 	"\vpermissions\x18\x14 \x03(\tR\vpermissions\x12\x18\n" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
-	"\x06parent\x18\x16 \x01(\tR\x06parent2\xf3\x02\n" +
+	"\x06parent\x18\x16 \x01(\tR\x06parent\x12-\n" +
+	"\x06policy\x18\x17 \x01(\v2\x15.skerry.v1.ToolPolicyR\x06policy\"\xe1\x02\n" +
+	"\n" +
+	"ToolPolicy\x12\x14\n" +
+	"\x05tools\x18\x01 \x03(\tR\x05tools\x12!\n" +
+	"\fdenied_tools\x18\x02 \x03(\tR\vdeniedTools\x12%\n" +
+	"\x0eapproval_tools\x18\x03 \x03(\tR\rapprovalTools\x12D\n" +
+	"\x10allowed_commands\x18\x04 \x03(\v2\x19.skerry.v1.AllowedCommandR\x0fallowedCommands\x12'\n" +
+	"\x0fallowed_domains\x18\x05 \x03(\tR\x0eallowedDomains\x12E\n" +
+	"\n" +
+	"parameters\x18\x06 \x03(\v2%.skerry.v1.ToolPolicy.ParametersEntryR\n" +
+	"parameters\x1a=\n" +
+	"\x0fParametersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
+	"\x0eAllowedCommand\x12\x12\n" +
+	"\x04argv\x18\x01 \x03(\tR\x04argv\x12\x12\n" +
+	"\x04glob\x18\x02 \x01(\bR\x04glob2\xf3\x02\n" +
 	"\fTokenService\x12X\n" +
 	"\vCreateToken\x12\x1d.skerry.v1.CreateTokenRequest\x1a\x1e.skerry.v1.CreateTokenResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x01\x12U\n" +
@@ -663,7 +854,7 @@ func file_skerry_v1_token_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_token_proto_rawDescData
 }
 
-var file_skerry_v1_token_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_skerry_v1_token_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_skerry_v1_token_proto_goTypes = []any{
 	(*CreateTokenRequest)(nil),    // 0: skerry.v1.CreateTokenRequest
 	(*CreateTokenResponse)(nil),   // 1: skerry.v1.CreateTokenResponse
@@ -674,29 +865,37 @@ var file_skerry_v1_token_proto_goTypes = []any{
 	(*GetOwnTokenRequest)(nil),    // 6: skerry.v1.GetOwnTokenRequest
 	(*GetOwnTokenResponse)(nil),   // 7: skerry.v1.GetOwnTokenResponse
 	(*Token)(nil),                 // 8: skerry.v1.Token
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*ToolPolicy)(nil),            // 9: skerry.v1.ToolPolicy
+	(*AllowedCommand)(nil),        // 10: skerry.v1.AllowedCommand
+	nil,                           // 11: skerry.v1.ToolPolicy.ParametersEntry
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
 }
 var file_skerry_v1_token_proto_depIdxs = []int32{
-	8,  // 0: skerry.v1.CreateTokenResponse.token:type_name -> skerry.v1.Token
-	8,  // 1: skerry.v1.ListTokensResponse.tokens:type_name -> skerry.v1.Token
-	8,  // 2: skerry.v1.RevokeTokenResponse.token:type_name -> skerry.v1.Token
-	8,  // 3: skerry.v1.GetOwnTokenResponse.token:type_name -> skerry.v1.Token
-	9,  // 4: skerry.v1.Token.created:type_name -> google.protobuf.Timestamp
-	9,  // 5: skerry.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	9,  // 6: skerry.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	0,  // 7: skerry.v1.TokenService.CreateToken:input_type -> skerry.v1.CreateTokenRequest
-	2,  // 8: skerry.v1.TokenService.ListTokens:input_type -> skerry.v1.ListTokensRequest
-	4,  // 9: skerry.v1.TokenService.RevokeToken:input_type -> skerry.v1.RevokeTokenRequest
-	6,  // 10: skerry.v1.TokenService.GetOwnToken:input_type -> skerry.v1.GetOwnTokenRequest
-	1,  // 11: skerry.v1.TokenService.CreateToken:output_type -> skerry.v1.CreateTokenResponse
-	3,  // 12: skerry.v1.TokenService.ListTokens:output_type -> skerry.v1.ListTokensResponse
-	5,  // 13: skerry.v1.TokenService.RevokeToken:output_type -> skerry.v1.RevokeTokenResponse
-	7,  // 14: skerry.v1.TokenService.GetOwnToken:output_type -> skerry.v1.GetOwnTokenResponse
-	11, // [11:15] is the sub-list for method output_type
-	7,  // [7:11] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	9,  // 0: skerry.v1.CreateTokenRequest.policy:type_name -> skerry.v1.ToolPolicy
+	8,  // 1: skerry.v1.CreateTokenResponse.token:type_name -> skerry.v1.Token
+	8,  // 2: skerry.v1.ListTokensResponse.tokens:type_name -> skerry.v1.Token
+	8,  // 3: skerry.v1.RevokeTokenResponse.token:type_name -> skerry.v1.Token
+	8,  // 4: skerry.v1.GetOwnTokenResponse.token:type_name -> skerry.v1.Token
+	9,  // 5: skerry.v1.GetOwnTokenResponse.policies:type_name -> skerry.v1.ToolPolicy
+	12, // 6: skerry.v1.Token.created:type_name -> google.protobuf.Timestamp
+	12, // 7: skerry.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	12, // 8: skerry.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	9,  // 9: skerry.v1.Token.policy:type_name -> skerry.v1.ToolPolicy
+	10, // 10: skerry.v1.ToolPolicy.allowed_commands:type_name -> skerry.v1.AllowedCommand
+	11, // 11: skerry.v1.ToolPolicy.parameters:type_name -> skerry.v1.ToolPolicy.ParametersEntry
+	0,  // 12: skerry.v1.TokenService.CreateToken:input_type -> skerry.v1.CreateTokenRequest
+	2,  // 13: skerry.v1.TokenService.ListTokens:input_type -> skerry.v1.ListTokensRequest
+	4,  // 14: skerry.v1.TokenService.RevokeToken:input_type -> skerry.v1.RevokeTokenRequest
+	6,  // 15: skerry.v1.TokenService.GetOwnToken:input_type -> skerry.v1.GetOwnTokenRequest
+	1,  // 16: skerry.v1.TokenService.CreateToken:output_type -> skerry.v1.CreateTokenResponse
+	3,  // 17: skerry.v1.TokenService.ListTokens:output_type -> skerry.v1.ListTokensResponse
+	5,  // 18: skerry.v1.TokenService.RevokeToken:output_type -> skerry.v1.RevokeTokenResponse
+	7,  // 19: skerry.v1.TokenService.GetOwnToken:output_type -> skerry.v1.GetOwnTokenResponse
+	16, // [16:20] is the sub-list for method output_type
+	12, // [12:16] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_token_proto_init() }
@@ -711,7 +910,7 @@ func file_skerry_v1_token_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_token_proto_rawDesc), len(file_skerry_v1_token_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -28,7 +28,7 @@ var argumentSources = map[string][]source{
 	"exec status": {executionIDs("")}, "exec logs": {executionIDs("")}, "exec attach": {executionIDs(skerryv1.StateRunning)}, "exec cancel": {executionIDs(skerryv1.StateRunning)},
 	"port-forward": {executionIDs(skerryv1.StateRunning)},
 	"file ls":      {workspacePaths}, "file cat": {workspacePaths}, "file get": {workspacePaths, nil}, "file put": {nil, workspacePaths}, "file rm": {workspacePaths},
-	"file history": {workspacePaths}, "file edit": {workspacePaths}, "file provenance": {workspacePaths}, "file grep": {nothing, workspacePaths}, "file glob": {nothing, workspacePaths},
+	"file history": {workspacePaths}, "file edit": {workspacePaths}, "file append": {workspacePaths, nothing}, "file provenance": {workspacePaths}, "file grep": {nothing, workspacePaths}, "file glob": {nothing, workspacePaths},
 	"workspace replicate": {workspaceIDs}, "workspace reassign": {workspaceIDs}, "workspace branches": {workspaceIDs},
 	"workspace restore": {snapshotIDs}, "workspace diff": {snapshotIDs, snapshotIDs},
 	"transfer start": {transferPaths, transferPaths}, "transfer status": {transferIDs(false)}, "transfer cancel": {transferIDs(true)},

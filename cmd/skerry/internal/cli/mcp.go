@@ -21,28 +21,35 @@ import (
 )
 
 func mcpCommand(a *app) *cobra.Command {
-	var compact bool
+	var cfg mcp.Config
 	cmd := &cobra.Command{
 		Use: "mcp", Short: "Serve the Model Context Protocol (MCP) on standard input and output", Args: cobra.NoArgs,
 		Long: "Serve the agent's tools to an MCP client that starts this command; see docs/mcp.md.\n" +
 			"The endpoint and token are found as for any other command. Executions continue after the client exits.",
 		Example: "  skerry mcp\n  SKERRY_ENDPOINT=https://skerry.example:7420 SKERRY_TOKEN=... skerry mcp",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return serveMCP(cmd.Context(), a, compact)
+			return serveMCP(cmd.Context(), a, cfg)
 		},
 	}
-	cmd.PersistentFlags().BoolVar(&compact, "compact", false, "return short results for models, without the structured form and links")
+	cmd.PersistentFlags().StringSliceVar(&cfg.Toolsets, "toolsets", nil, "also list these toolsets, such as memory,git, or all")
+	cmd.PersistentFlags().StringVar(&cfg.Profile, "profile", "", "use the tools of sciencediscovery, agentscope or relavium")
+	cmd.PersistentFlags().BoolVar(&cfg.Desktop, "desktop", false, "let the agent show notifications and read the clipboard on this machine")
+	cmd.PersistentFlags().BoolVar(&cfg.Compact, "compact", false, "return short results for models, without the structured form and links")
 	cmd.AddCommand(&cobra.Command{
 		Use: "call TOOL [JSON]", Short: "Call one MCP tool and print its result", Args: cobra.RangeArgs(1, 2),
 		Example: `  skerry mcp call grep_files '{"pattern": "TODO"}'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return callTool(cmd.Context(), a, compact && !a.json, args[0], json.RawMessage(append(args, "{}")[1]))
+			cfg.Compact = cfg.Compact && !a.json
+			return callTool(cmd.Context(), a, cfg, args[0], json.RawMessage(append(args, "{}")[1]))
 		},
 	})
 	return cmd
 }
 
-func mcpServer(ctx context.Context, a *app, compact bool) (*sdk.Server, error) {
+func mcpServer(ctx context.Context, a *app, cfg mcp.Config) (*sdk.Server, error) {
+	if err := cfg.Check(); err != nil {
+		return nil, err
+	}
 	saved, err := client.LoadConfig(a.config)
 	if err != nil {
 		return nil, err
@@ -51,20 +58,20 @@ func mcpServer(ctx context.Context, a *app, compact bool) (*sdk.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	logger := slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	offered := offeredTools(ctx, c)
+	cfg.Logger = slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	cfg.Offers, cfg.Policies = offeredTools(ctx, c)
+	cfg.Version, cfg.Secrets, cfg.Subscriptions = a.Version, []string{saved.Token}, mcp.Subscribed
+	cfg.Cancelled = func() bool { return ctx.Err() == nil }
 	return mcp.NewServer(mcp.Clients{Starter: c.Executions, Executions: c.Executions, Files: c.Files, Timers: c.Timers, Transfers: c.Transfers, Environments: c.Environments, NPU: c.NPU, Outputs: c.Outputs, Artifacts: c.Artifacts,
-		API: c, Inbox: followedInbox{c.Inbox}},
-		mcp.Config{Version: a.Version, Compact: compact, Secrets: []string{saved.Token}, Logger: logger, Offers: offered, Subscriptions: mcp.Subscribed,
-			Cancelled: func() bool { return ctx.Err() == nil }}), nil
+		API: c, Inbox: followedInbox{c.Inbox}}, cfg), nil
 }
 
 // callTool makes every tool available to people, including those without a command.
-func callTool(ctx context.Context, a *app, compact bool, name string, arguments json.RawMessage) error {
+func callTool(ctx context.Context, a *app, cfg mcp.Config, name string, arguments json.RawMessage) error {
 	if !json.Valid(arguments) {
 		return errors.New(`the arguments are not valid JSON; pass an object such as '{"path": "a.txt"}'`)
 	}
-	server, err := mcpServer(ctx, a, compact)
+	server, err := mcpServer(ctx, a, cfg)
 	if err != nil {
 		return err
 	}
@@ -98,8 +105,8 @@ func callTool(ctx context.Context, a *app, compact bool, name string, arguments 
 
 // serveMCP ends with the input, or at once with ctx: nothing is lost, since
 // what runs does not depend on this program.
-func serveMCP(ctx context.Context, a *app, compact bool) error {
-	server, err := mcpServer(ctx, a, compact)
+func serveMCP(ctx context.Context, a *app, cfg mcp.Config) error {
+	server, err := mcpServer(ctx, a, cfg)
 	if err != nil {
 		return err
 	}
@@ -121,14 +128,14 @@ const offerTime = 5 * time.Second
 
 // offeredTools asks what the token may use and some runner serves. While that can't
 // be known all tools are offered, and say what is wrong when they are called.
-func offeredTools(ctx context.Context, c *client.Client) func(permission string) bool {
+func offeredTools(ctx context.Context, c *client.Client) (func(permission string) bool, []*skerryv1.ToolPolicy) {
 	ctx, cancel := context.WithTimeout(ctx, offerTime)
 	defer cancel()
 	res, err := c.Tokens.GetOwnToken(ctx, connect.NewRequest(&skerryv1.GetOwnTokenRequest{}))
 	if err != nil {
-		return nil
+		return nil, nil
 	}
-	return func(permission string) bool { return slices.Contains(res.Msg.Offered, permission) }
+	return func(permission string) bool { return slices.Contains(res.Msg.Offered, permission) }, res.Msg.Policies
 }
 
 // followedInbox is the agent's inbox for MCP clients.

@@ -26,7 +26,7 @@ var toolCommands = map[string]struct {
 	"execution_cancel":      {[]string{"exec cancel"}, []string{"execution_id"}},
 	"list_files":            {[]string{"file ls"}, []string{"path"}},
 	"read_file":             {[]string{"file cat"}, []string{"path"}},
-	"write_file":            {[]string{"file put"}, []string{"path", "content"}},
+	"write_file":            {[]string{"file put", "file append"}, []string{"path", "content"}},
 	"edit_file":             {[]string{"file edit"}, []string{"path"}},
 	"grep_files":            {[]string{"file grep"}, []string{"pattern", "path"}},
 	"glob_files":            {[]string{"file glob"}, []string{"pattern", "path"}},

@@ -1565,6 +1565,38 @@ class Workspace(Message):
     """Changes whenever the workspace's environments change. Empty if it has none."""
 
 
+class AllowedCommand(Message):
+    """AllowedCommand."""
+
+    argv: Sequence[str] = ()
+
+    glob: bool = False
+    """In each argument, * and ? are wildcards, which never match a leading "-". A final
+    argument ** matches any further arguments."""
+
+
+class ToolPolicy(Message):
+    """ToolPolicy restricts a token and all tokens created with it. An empty list does not
+    restrict. Tool names may contain *. With tools, denied_tools, approval_tools or
+    parameters, the token works only through MCP."""
+
+    tools: Sequence[str] = ()
+
+    denied_tools: Sequence[str] = ()
+
+    approval_tools: Sequence[str] = ()
+    """An admin must approve each call of these."""
+
+    allowed_commands: Sequence[AllowedCommand] = ()
+    """The only commands that the token may run."""
+
+    allowed_domains: Sequence[str] = ()
+    """Hosts that the web tools may reach: a name or *.suffix."""
+
+    parameters: Mapping[str, str] = MappingProxyType({})
+    """JSON values by TOOL.PARAMETER that override the model's. Only an admin can set them."""
+
+
 class Token(Message):
     """Token."""
 
@@ -1594,6 +1626,9 @@ class Token(Message):
 
     parent: str = ""
     """The token that made it."""
+
+    policy: ToolPolicy = unset(ToolPolicy)
+    """Its own policy, without those that it inherits."""
 
 
 class ForkAgentResponse(Message):
@@ -2168,6 +2203,101 @@ class GetOwnTokenResponse(Message):
     offered: Sequence[str] = ()
     """Permissions that the token has and whose calls some runner that it is for
     serves; while no runner is there, all that it has."""
+
+    policies: Sequence[ToolPolicy] = ()
+    """All policies that apply to it."""
+
+
+class CallWorkerResponse(Message):
+    """CallWorkerResponse."""
+
+    value: bytes = b""
+    """A JSON object."""
+
+    text: Sequence[str] = ()
+
+
+class ToolCaller(Message):
+    """ToolCaller."""
+
+    agent: str = ""
+
+    parent: str = ""
+
+    project: str = ""
+
+    workspace: str = ""
+
+    runner: str = ""
+
+    credential: str = ""
+
+    policies: Sequence[ToolPolicy] = ()
+
+
+class PutRecordResponse(Message):
+    """PutRecordResponse."""
+
+    version: int = 0
+
+
+class Record(Message):
+    """Record."""
+
+    name: str = ""
+
+    value: bytes = b""
+    """JSON."""
+
+    agent: str = ""
+    """The agent that wrote it last."""
+
+    version: int = 0
+    """Starts at 1."""
+
+    created: datetime.datetime | None = None
+
+    updated: datetime.datetime | None = None
+
+
+class ListRecordsResponse(Message):
+    """ListRecordsResponse."""
+
+    records: Sequence[Record] = ()
+
+
+class PostNoticeResponse(Message):
+    """PostNoticeResponse."""
+
+
+class Approval(Message):
+    """Approval."""
+
+    id: str = ""
+
+    agent: str = ""
+
+    tool: str = ""
+
+    arguments: str = ""
+    """JSON, cut to 32 KiB."""
+
+    omitted_bytes: int = 0
+
+    state: str = ""
+    """"pending", "approved" or "denied"."""
+
+    reason: str = ""
+
+    decided_by: str = ""
+
+    created: datetime.datetime | None = None
+
+
+class RequestApprovalResponse(Message):
+    """RequestApprovalResponse."""
+
+    approval: Approval = unset(Approval)
 
 
 class TransferEnd(Message):

@@ -77,6 +77,8 @@ type Command struct {
 	//	*Command_DeclareArtifact
 	//	*Command_DeleteArtifact
 	//	*Command_UpdateArtifactCopies
+	//	*Command_PutRecord
+	//	*Command_PostNotice
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -518,6 +520,24 @@ func (x *Command) GetUpdateArtifactCopies() *UpdateArtifactCopies {
 	return nil
 }
 
+func (x *Command) GetPutRecord() *PutRecord {
+	if x != nil {
+		if x, ok := x.Op.(*Command_PutRecord); ok {
+			return x.PutRecord
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPostNotice() *InboxEntry {
+	if x != nil {
+		if x, ok := x.Op.(*Command_PostNotice); ok {
+			return x.PostNotice
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -690,6 +710,14 @@ type Command_UpdateArtifactCopies struct {
 	UpdateArtifactCopies *UpdateArtifactCopies `protobuf:"bytes,62,opt,name=update_artifact_copies,json=updateArtifactCopies,proto3,oneof"`
 }
 
+type Command_PutRecord struct {
+	PutRecord *PutRecord `protobuf:"bytes,70,opt,name=put_record,json=putRecord,proto3,oneof"`
+}
+
+type Command_PostNotice struct {
+	PostNotice *InboxEntry `protobuf:"bytes,71,opt,name=post_notice,json=postNotice,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -773,6 +801,10 @@ func (*Command_DeclareArtifact) isCommand_Op() {}
 func (*Command_DeleteArtifact) isCommand_Op() {}
 
 func (*Command_UpdateArtifactCopies) isCommand_Op() {}
+
+func (*Command_PutRecord) isCommand_Op() {}
+
+func (*Command_PostNotice) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -4948,7 +4980,9 @@ type Token struct {
 	// Token that minted this one.
 	Parent string `protobuf:"bytes,22,opt,name=parent,proto3" json:"parent,omitempty"`
 	// Tokens above this one.
-	Depth         uint32 `protobuf:"varint,23,opt,name=depth,proto3" json:"depth,omitempty"`
+	Depth uint32 `protobuf:"varint,23,opt,name=depth,proto3" json:"depth,omitempty"`
+	// An encoded skerry.v1.ToolPolicy.
+	Policy        []byte `protobuf:"bytes,24,opt,name=policy,proto3" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5079,6 +5113,13 @@ func (x *Token) GetDepth() uint32 {
 		return x.Depth
 	}
 	return 0
+}
+
+func (x *Token) GetPolicy() []byte {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
 }
 
 type Workspace struct {
@@ -6609,6 +6650,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Artifact
 	//	*SnapshotRecord_ArtifactVersion
 	//	*SnapshotRecord_ArtifactUsage
+	//	*SnapshotRecord_Stored
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6813,6 +6855,15 @@ func (x *SnapshotRecord) GetArtifactUsage() *ArtifactUsage {
 	return nil
 }
 
+func (x *SnapshotRecord) GetStored() *Record {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_Stored); ok {
+			return x.Stored
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Record interface {
 	isSnapshotRecord_Record()
 }
@@ -6889,6 +6940,10 @@ type SnapshotRecord_ArtifactUsage struct {
 	ArtifactUsage *ArtifactUsage `protobuf:"bytes,62,opt,name=artifact_usage,json=artifactUsage,proto3,oneof"`
 }
 
+type SnapshotRecord_Stored struct {
+	Stored *Record `protobuf:"bytes,70,opt,name=stored,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Runner) isSnapshotRecord_Record() {}
@@ -6924,6 +6979,8 @@ func (*SnapshotRecord_Artifact) isSnapshotRecord_Record() {}
 func (*SnapshotRecord_ArtifactVersion) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_ArtifactUsage) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_Stored) isSnapshotRecord_Record() {}
 
 type SnapshotHeader struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -7012,11 +7069,175 @@ func (x *SnapshotHeader) GetLineage() string {
 	return ""
 }
 
+// Record is a small value that the state does not interpret.
+type Record struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Scope string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	Kind  string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name  string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Value []byte                 `protobuf:"bytes,4,opt,name=value,proto3" json:"value,omitempty"`
+	// The agent whose quota it counts towards.
+	Agent         string                 `protobuf:"bytes,5,opt,name=agent,proto3" json:"agent,omitempty"`
+	Version       uint32                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
+	Created       *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created,proto3" json:"created,omitempty"`
+	Updated       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=updated,proto3" json:"updated,omitempty"`
+	Expires       *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=expires,proto3" json:"expires,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Record) Reset() {
+	*x = Record{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Record) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Record) ProtoMessage() {}
+
+func (x *Record) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Record.ProtoReflect.Descriptor instead.
+func (*Record) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+}
+
+func (x *Record) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
+func (x *Record) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Record) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Record) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *Record) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *Record) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Record) GetCreated() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Created
+	}
+	return nil
+}
+
+func (x *Record) GetUpdated() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Updated
+	}
+	return nil
+}
+
+func (x *Record) GetExpires() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Expires
+	}
+	return nil
+}
+
+// PutRecord stores a record, or deletes it if the value is empty. The response counts
+// its version.
+type PutRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Record        *Record                `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	IfVersion     *uint64                `protobuf:"varint,2,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutRecord) Reset() {
+	*x = PutRecord{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutRecord) ProtoMessage() {}
+
+func (x *PutRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutRecord.ProtoReflect.Descriptor instead.
+func (*PutRecord) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+}
+
+func (x *PutRecord) GetRecord() *Record {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *PutRecord) GetIfVersion() uint64 {
+	if x != nil && x.IfVersion != nil {
+		return *x.IfVersion
+	}
+	return 0
+}
+
 var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x19\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa2\x1a\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -7071,7 +7292,11 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"fork_agent\x184 \x01(\v2\x1c.skerry.raftlog.v1.ForkAgentH\x00R\tforkAgent\x12O\n" +
 	"\x10declare_artifact\x18< \x01(\v2\".skerry.raftlog.v1.DeclareArtifactH\x00R\x0fdeclareArtifact\x12L\n" +
 	"\x0fdelete_artifact\x18= \x01(\v2!.skerry.raftlog.v1.DeleteArtifactH\x00R\x0edeleteArtifact\x12_\n" +
-	"\x16update_artifact_copies\x18> \x01(\v2'.skerry.raftlog.v1.UpdateArtifactCopiesH\x00R\x14updateArtifactCopiesB\x04\n" +
+	"\x16update_artifact_copies\x18> \x01(\v2'.skerry.raftlog.v1.UpdateArtifactCopiesH\x00R\x14updateArtifactCopies\x12=\n" +
+	"\n" +
+	"put_record\x18F \x01(\v2\x1c.skerry.raftlog.v1.PutRecordH\x00R\tputRecord\x12@\n" +
+	"\vpost_notice\x18G \x01(\v2\x1d.skerry.raftlog.v1.InboxEntryH\x00R\n" +
+	"postNoticeB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -7408,7 +7633,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x04 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x05 \x01(\tR\x04text\x12\x0e\n" +
-	"\x02id\x18\x06 \x01(\tR\x02id\"\xcc\x03\n" +
+	"\x02id\x18\x06 \x01(\tR\x02id\"\xe4\x03\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x12\n" +
@@ -7424,7 +7649,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vpermissions\x18\x14 \x03(\tR\vpermissions\x12\x18\n" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
 	"\x06parent\x18\x16 \x01(\tR\x06parent\x12\x14\n" +
-	"\x05depth\x18\x17 \x01(\rR\x05depth\"\x8d\x05\n" +
+	"\x05depth\x18\x17 \x01(\rR\x05depth\x12\x16\n" +
+	"\x06policy\x18\x18 \x01(\fR\x06policy\"\x8d\x05\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -7547,7 +7773,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bexpected\x18\x04 \x01(\tR\bexpected\"B\n" +
 	"\fHeadsUpdated\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x18\n" +
-	"\aignored\x18\x02 \x01(\rR\aignored\"\xc5\b\n" +
+	"\aignored\x18\x02 \x01(\rR\aignored\"\xfa\b\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.skerry.raftlog.v1.SnapshotHeaderH\x00R\x06header\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -7569,7 +7795,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06branch\x18\x1f \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\x06branch\x129\n" +
 	"\bartifact\x18< \x01(\v2\x1b.skerry.raftlog.v1.ArtifactH\x00R\bartifact\x12O\n" +
 	"\x10artifact_version\x18= \x01(\v2\".skerry.raftlog.v1.ArtifactVersionH\x00R\x0fartifactVersion\x12I\n" +
-	"\x0eartifact_usage\x18> \x01(\v2 .skerry.raftlog.v1.ArtifactUsageH\x00R\rartifactUsageB\b\n" +
+	"\x0eartifact_usage\x18> \x01(\v2 .skerry.raftlog.v1.ArtifactUsageH\x00R\rartifactUsage\x123\n" +
+	"\x06stored\x18F \x01(\v2\x19.skerry.raftlog.v1.RecordH\x00R\x06storedB\b\n" +
 	"\x06record\"\xf6\x01\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -7580,7 +7807,22 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	" \x01(\rR\x0ecommandVersion\x12:\n" +
 	"\n" +
 	"grant_keys\x18\x1e \x03(\v2\x1b.skerry.raftlog.v1.GrantKeyR\tgrantKeys\x12\x18\n" +
-	"\alineage\x18\x1f \x01(\tR\alineageB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
+	"\alineage\x18\x1f \x01(\tR\alineage\"\xae\x02\n" +
+	"\x06Record\x12\x14\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x14\n" +
+	"\x05value\x18\x04 \x01(\fR\x05value\x12\x14\n" +
+	"\x05agent\x18\x05 \x01(\tR\x05agent\x12\x18\n" +
+	"\aversion\x18\x06 \x01(\rR\aversion\x124\n" +
+	"\acreated\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x124\n" +
+	"\aupdated\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\aupdated\x124\n" +
+	"\aexpires\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\aexpires\"q\n" +
+	"\tPutRecord\x121\n" +
+	"\x06record\x18\x01 \x01(\v2\x19.skerry.raftlog.v1.RecordR\x06record\x12\"\n" +
+	"\n" +
+	"if_version\x18\x02 \x01(\x04H\x00R\tifVersion\x88\x01\x01B\r\n" +
+	"\v_if_versionB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_skerry_raftlog_v1_raftlog_proto_rawDescOnce sync.Once
@@ -7594,7 +7836,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -7673,14 +7915,16 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*HeadsUpdated)(nil),          // 74: skerry.raftlog.v1.HeadsUpdated
 	(*SnapshotRecord)(nil),        // 75: skerry.raftlog.v1.SnapshotRecord
 	(*SnapshotHeader)(nil),        // 76: skerry.raftlog.v1.SnapshotHeader
-	nil,                           // 77: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 78: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 79: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 80: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 81: google.protobuf.Timestamp
+	(*Record)(nil),                // 77: skerry.raftlog.v1.Record
+	(*PutRecord)(nil),             // 78: skerry.raftlog.v1.PutRecord
+	nil,                           // 79: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 80: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 81: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 82: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 83: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	81,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	83,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -7723,118 +7967,125 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	44,  // 40: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
 	45,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
 	46,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
-	4,   // 43: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	81,  // 44: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	81,  // 45: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	77,  // 46: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	60,  // 47: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 48: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	50,  // 49: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	50,  // 50: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	52,  // 51: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	53,  // 52: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	60,  // 53: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	81,  // 54: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 55: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	61,  // 56: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	78,  // 57: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	55,  // 58: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	57,  // 59: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 60: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	66,  // 61: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	68,  // 62: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	65,  // 63: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	63,  // 64: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 65: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 66: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 67: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	63,  // 68: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	48,  // 69: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	81,  // 70: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	81,  // 71: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	50,  // 72: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	81,  // 73: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	81,  // 74: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	81,  // 75: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	81,  // 76: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	81,  // 77: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	81,  // 78: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	81,  // 79: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	81,  // 80: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	79,  // 81: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	81,  // 82: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	55,  // 83: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	81,  // 84: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	81,  // 85: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	81,  // 86: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	81,  // 87: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	81,  // 88: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	80,  // 89: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	81,  // 90: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	81,  // 91: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	81,  // 92: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	81,  // 93: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	81,  // 94: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	81,  // 95: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 96: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	81,  // 97: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	63,  // 98: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	63,  // 99: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	62,  // 100: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	63,  // 101: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	63,  // 102: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	81,  // 103: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	81,  // 104: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	81,  // 105: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	67,  // 106: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	68,  // 107: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	81,  // 108: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	81,  // 109: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	81,  // 110: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	81,  // 111: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	73,  // 112: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	54,  // 113: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	60,  // 114: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	61,  // 115: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	76,  // 116: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	74,  // 117: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 118: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 119: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 120: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 121: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	56,  // 122: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	57,  // 123: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	72,  // 124: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	66,  // 125: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	64,  // 126: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	71,  // 127: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	47,  // 128: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	47,  // 129: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 130: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	76,  // 131: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	54,  // 132: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	56,  // 133: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	60,  // 134: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	61,  // 135: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	69,  // 136: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 137: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 138: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 139: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 140: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	57,  // 141: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	58,  // 142: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	59,  // 143: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	66,  // 144: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	64,  // 145: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	47,  // 146: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 147: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 148: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	65,  // 149: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	150, // [150:150] is the sub-list for method output_type
-	150, // [150:150] is the sub-list for method input_type
-	150, // [150:150] is the sub-list for extension type_name
-	150, // [150:150] is the sub-list for extension extendee
-	0,   // [0:150] is the sub-list for field type_name
+	78,  // 43: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
+	59,  // 44: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
+	4,   // 45: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	83,  // 46: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	83,  // 47: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	79,  // 48: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	60,  // 49: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 50: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	50,  // 51: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	50,  // 52: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	52,  // 53: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	53,  // 54: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	60,  // 55: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	83,  // 56: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 57: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	61,  // 58: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	80,  // 59: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	55,  // 60: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	57,  // 61: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 62: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	66,  // 63: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	68,  // 64: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	65,  // 65: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	63,  // 66: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 67: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 68: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 69: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	63,  // 70: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	48,  // 71: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	83,  // 72: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	83,  // 73: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	50,  // 74: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	83,  // 75: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	83,  // 76: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	83,  // 77: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	83,  // 78: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	83,  // 79: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	83,  // 80: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	83,  // 81: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	83,  // 82: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	81,  // 83: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	83,  // 84: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	55,  // 85: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	83,  // 86: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	83,  // 87: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	83,  // 88: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	83,  // 89: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	83,  // 90: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	82,  // 91: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	83,  // 92: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	83,  // 93: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	83,  // 94: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	83,  // 95: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	83,  // 96: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	83,  // 97: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 98: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	83,  // 99: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	63,  // 100: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	63,  // 101: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	62,  // 102: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	63,  // 103: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	63,  // 104: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	83,  // 105: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	83,  // 106: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	83,  // 107: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	67,  // 108: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	68,  // 109: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	83,  // 110: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	83,  // 111: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	83,  // 112: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	83,  // 113: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	73,  // 114: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	54,  // 115: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	60,  // 116: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	61,  // 117: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	76,  // 118: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	74,  // 119: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 120: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 121: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 122: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 123: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	56,  // 124: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	57,  // 125: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	72,  // 126: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	66,  // 127: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	64,  // 128: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	71,  // 129: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	47,  // 130: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	47,  // 131: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 132: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	76,  // 133: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	54,  // 134: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	56,  // 135: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	60,  // 136: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	61,  // 137: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	69,  // 138: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 139: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 140: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 141: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 142: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	57,  // 143: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	58,  // 144: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	59,  // 145: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	66,  // 146: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	64,  // 147: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	47,  // 148: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 149: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 150: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	77,  // 151: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	65,  // 152: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	83,  // 153: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	83,  // 154: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	83,  // 155: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	77,  // 156: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	157, // [157:157] is the sub-list for method output_type
+	157, // [157:157] is the sub-list for method input_type
+	157, // [157:157] is the sub-list for extension type_name
+	157, // [157:157] is the sub-list for extension extendee
+	0,   // [0:157] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -7885,6 +8136,8 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_DeclareArtifact)(nil),
 		(*Command_DeleteArtifact)(nil),
 		(*Command_UpdateArtifactCopies)(nil),
+		(*Command_PutRecord)(nil),
+		(*Command_PostNotice)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[70].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
@@ -7924,14 +8177,16 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_Artifact)(nil),
 		(*SnapshotRecord_ArtifactVersion)(nil),
 		(*SnapshotRecord_ArtifactUsage)(nil),
+		(*SnapshotRecord_Stored)(nil),
 	}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[78].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   81,
+			NumMessages:   83,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

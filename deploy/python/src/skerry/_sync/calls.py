@@ -1223,6 +1223,7 @@ class ForkService:
         workspace: m.WorkspaceSelector | None = None,
         snapshot: str = "",
         runner: str = "",
+        policy: m.ToolPolicy | None = None,
     ) -> m.ForkAgentResponse:
         """ForkAgent creates a child of the caller whose workspace starts from a snapshot.
         The child has the caller's permissions, network policies and defaults, and copies
@@ -1233,6 +1234,7 @@ class ForkService:
         workspace: The workspace to copy. Default: the caller's.
         snapshot: Snapshot digest. Default: the head.
         runner: Runner of the new workspace. Default: that of the source.
+        policy: Further restricts the child's token.
         """
         return self._link.call(
             "skerry.v1.ForkService/ForkAgent",
@@ -1241,6 +1243,7 @@ class ForkService:
                 "workspace": workspace,
                 "snapshot": snapshot or None,
                 "runner": runner or None,
+                "policy": policy,
             },
             m.ForkAgentResponse,
         )
@@ -1794,6 +1797,7 @@ class TokenService:
         permissions: Sequence[str] = (),
         runners: Sequence[str] = (),
         parent: str = "",
+        policy: m.ToolPolicy | None = None,
     ) -> m.CreateTokenResponse:
         """CreateToken creates a token, and its agent if that is new. The secret is returned
         only once.
@@ -1810,6 +1814,7 @@ class TokenService:
         runners: Runners that it may use, by name or pattern (* is any text), at most 64, for
             role "agent". Empty: all, or those of the token that makes it.
         parent: Parent of a new agent; admins only. What an agent makes is its own child.
+        policy: Applies in addition to the policies of the calling token.
         """
         return self._link.call(
             "skerry.v1.TokenService/CreateToken",
@@ -1823,6 +1828,7 @@ class TokenService:
                 "permissions": permissions or None,
                 "runners": runners or None,
                 "parent": parent or None,
+                "policy": policy,
             },
             m.CreateTokenResponse,
         )
@@ -1866,6 +1872,140 @@ class TokenService:
             "skerry.v1.TokenService/GetOwnToken",
             {},
             m.GetOwnTokenResponse,
+        )
+
+
+class ToolService:
+    """ToolService serves the implementations of MCP tools. Agents cannot call it directly."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def call_worker(
+        self,
+        *,
+        worker: str = "",
+        tool: str = "",
+        arguments: bytes = b"",
+        delegate: bool = False,
+        caller: m.ToolCaller | None = None,
+    ) -> m.CallWorkerResponse:
+        """CallWorker runs a tool in a resident sandbox on the agent's runner.
+
+        arguments: A JSON object.
+        delegate: Give the worker a credential that acts as the caller.
+        caller: Set by the coordinator.
+        """
+        return self._link.call(
+            "skerry.v1.ToolService/CallWorker",
+            {
+                "worker": worker or None,
+                "tool": tool or None,
+                "arguments": arguments or None,
+                "delegate": delegate or None,
+                "caller": caller,
+            },
+            m.CallWorkerResponse,
+        )
+
+    def put_record(
+        self,
+        *,
+        kind: str = "",
+        name: str = "",
+        value: bytes = b"",
+        project: bool = False,
+        expires_s: int = 0,
+        if_version: int | None = None,
+    ) -> m.PutRecordResponse:
+        """PutRecord stores or deletes a small record.
+
+        name: At most 256 bytes.
+        value: JSON of at most 96 KiB. Empty deletes the record.
+        project: Share the record with the caller's project.
+        expires_s: 0: does not expire.
+        if_version: Fail with VERSION_CONFLICT unless the record has this version; 0 means absent.
+        """
+        return self._link.call(
+            "skerry.v1.ToolService/PutRecord",
+            {
+                "kind": kind or None,
+                "name": name or None,
+                "value": value or None,
+                "project": project or None,
+                "expiresS": expires_s or None,
+                "ifVersion": if_version,
+            },
+            m.PutRecordResponse,
+        )
+
+    def list_records(
+        self,
+        *,
+        kind: str = "",
+        project: bool = False,
+        name: str = "",
+    ) -> m.ListRecordsResponse:
+        """ListRecords returns records in order of name.
+
+        name: Return only the record with this name.
+        """
+        return self._link.call(
+            "skerry.v1.ToolService/ListRecords",
+            {
+                "kind": kind or None,
+                "project": project or None,
+                "name": name or None,
+            },
+            m.ListRecordsResponse,
+        )
+
+    def post_notice(
+        self,
+        *,
+        kind: str = "",
+        id: str = "",
+        text: str = "",
+        top_level: bool = False,
+    ) -> m.PostNoticeResponse:
+        """PostNotice adds an inbox entry.
+
+        kind: Such as "task_end".
+        text: Cut to 16,000 bytes.
+        top_level: Deliver it to the caller's top-level ancestor.
+        """
+        return self._link.call(
+            "skerry.v1.ToolService/PostNotice",
+            {
+                "kind": kind or None,
+                "id": id or None,
+                "text": text or None,
+                "topLevel": top_level or None,
+            },
+            m.PostNoticeResponse,
+        )
+
+    def request_approval(
+        self,
+        *,
+        tool: str = "",
+        arguments: str = "",
+        wait_ms: int = 0,
+    ) -> m.RequestApprovalResponse:
+        """RequestApproval asks an admin to approve a call, or returns the state of the same
+        earlier request. It returns a decision only once.
+
+        arguments: JSON. The admin sees the first 32 KiB.
+        wait_ms: At most 30000.
+        """
+        return self._link.call(
+            "skerry.v1.ToolService/RequestApproval",
+            {
+                "tool": tool or None,
+                "arguments": arguments or None,
+                "waitMs": wait_ms or None,
+            },
+            m.RequestApprovalResponse,
         )
 
 
@@ -2216,6 +2356,7 @@ class Calls:
         self.runners = RunnerService(link)
         self.timers = TimerService(link)
         self.tokens = TokenService(link)
+        self.tools = ToolService(link)
         self.transfers = TransferService(link)
         self.volumes = VolumeService(link)
         self.workspaces = WorkspaceService(link)

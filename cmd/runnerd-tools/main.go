@@ -1,0 +1,39 @@
+// Command runnerd-tools implements the tools that parse untrusted content, reach the
+// network or call a model. runnerd runs it in sandboxes.
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
+)
+
+// workers are started as "serve KIND" or "serve KIND-NAME".
+var workers = map[string]func(*toolkit.Worker) error{}
+
+// commands run as executions in a workspace.
+var commands = map[string]func(args []string) error{
+	"serve": serve,
+}
+
+func serve(args []string) error {
+	name := strings.Join(args, " ")
+	kind, _, _ := strings.Cut(name, "-")
+	if workers[kind] == nil {
+		return fmt.Errorf("unknown worker %q", name)
+	}
+	return toolkit.Serve(name, workers[kind])
+}
+
+func main() {
+	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
+		fmt.Fprintln(os.Stderr, "runnerd-tools is started by runnerd; see docs/toolsets.md")
+		os.Exit(2)
+	}
+	if err := commands[os.Args[1]](os.Args[2:]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}

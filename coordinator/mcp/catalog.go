@@ -1,0 +1,135 @@
+package mcp
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/jsonschema-go/jsonschema"
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"skerry.internal/coordinator/internal/toolpolicy"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// catalog decides which tools one request can see and call.
+type catalog struct {
+	clients Clients
+	Config
+	redact *redactor
+	// serves reports whether the runner has a tool service. It is nil outside a coordinator.
+	serves func(string) bool
+}
+
+type (
+	requestKey struct{}
+	handlerKey struct{}
+)
+
+// WithRequest gives a coordinator's server the caller's selection, policies and tool
+// services. Without it, a server forwards all but the default tools to a coordinator.
+func WithRequest(ctx context.Context, s Selection, policies []*skerryv1.ToolPolicy, serves func(service string) bool) context.Context {
+	return context.WithValue(ctx, requestKey{}, func(c *catalog) { c.Selection, c.Policies, c.serves = s, policies, serves })
+}
+
+// dispatcher is the only tool that the SDK knows, because its table cannot vary by request.
+const dispatcher = "skerry"
+
+func (c catalog) install(s *sdk.Server) {
+	s.AddTool(&sdk.Tool{Name: dispatcher, InputSchema: &jsonschema.Schema{Type: "object"}}, func(ctx context.Context, req *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
+		return ctx.Value(handlerKey{}).(sdk.ToolHandler)(ctx, req)
+	})
+	s.AddReceivingMiddleware(func(next sdk.MethodHandler) sdk.MethodHandler {
+		return func(ctx context.Context, method string, req sdk.Request) (sdk.Result, error) {
+			return c.handle(ctx, method, req, next)
+		}
+	})
+}
+
+func (c catalog) handle(ctx context.Context, method string, req sdk.Request, next sdk.MethodHandler) (sdk.Result, error) {
+	if apply, ok := ctx.Value(requestKey{}).(func(*catalog)); ok {
+		apply(&c)
+	}
+	switch req := req.(type) {
+	case *sdk.CallToolRequest:
+		serve := c.handlerOf(req.Params.Name)
+		if serve == nil {
+			return nil, &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: fmt.Sprintf("unknown tool %.128q", req.Params.Name)}
+		}
+		req.Params.Name, ctx = dispatcher, context.WithValue(ctx, handlerKey{}, serve)
+	case *sdk.ReadResourceRequest:
+		if c.serves == nil && c.policy().ToolsOnly() {
+			return remote[sdk.ReadResourceResult](ctx, c, method, map[string]string{"uri": req.Params.URI})
+		}
+		if err := c.checkResource(req.Params.URI); err != nil {
+			return nil, err
+		}
+	}
+	res, err := next(context.WithValue(ctx, finderKey{}, c), method, req)
+	if list, ok := res.(*sdk.ListToolsResult); ok && err == nil {
+		list.Tools, err = c.list(ctx)
+	}
+	return res, err
+}
+
+func (c catalog) policy() toolpolicy.Chain { return c.Policies }
+
+func (c catalog) offers(t tool) bool {
+	return (c.Offers == nil || c.Offers(t.permission)) && (t.toolset != "inbox" || c.clients.Inbox != nil)
+}
+
+func (c catalog) configured(t tool) bool {
+	return t.needs == "" || c.serves != nil && c.serves(t.needs)
+}
+
+// find returns a tool, listed or not, whose handler applies the token's policy.
+func (c catalog) find(name string) (tool, bool) {
+	t, ok := sourceTool(name)
+	t.like = "mcp_call"
+	if found := cmp.Or(named(profiles[c.Profile].adapters, name), named(tools, name)); found != nil {
+		t, ok = *found, true
+	}
+	return c.guarded(t), ok && c.offers(t)
+}
+
+func (c catalog) handlerOf(name string) sdk.ToolHandler {
+	t, ok := c.find(name)
+	switch {
+	case !ok:
+		return nil
+	case c.serves == nil && (named(defaultTools, name) == nil || named(profiles[c.Profile].adapters, name) != nil || c.policy().ToolsOnly()):
+		return c.forwarded(t)
+	}
+	return t.serve(c.clients, c.redact, c.Config)
+}
+
+// available declares the usable tools of a selection.
+func (c catalog) available(ctx context.Context, s Selection) (out []*sdk.Tool) {
+	all := slices.Concat(profiles[c.Profile].adapters, tools)
+	if source := (tool{name: "mcp__", toolset: "sources", needs: "sources"}); s.lists(source) && c.configured(source) {
+		found, _ := sourceTools(ctx, c.clients) // a failed server must not hide the other tools; mcp_call reports why
+		for _, t := range found {
+			t.like = "mcp_call"
+			all = append(all, t)
+		}
+	}
+	out = []*sdk.Tool{}
+	for i, t := range all {
+		if s.lists(t) && named(all[:i], t.name) == nil && c.offers(t) && c.configured(t) && c.allows(t) {
+			out = append(out, c.guarded(t).declare())
+		}
+	}
+	slices.SortFunc(out, func(a, b *sdk.Tool) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+func (c catalog) list(ctx context.Context) ([]*sdk.Tool, error) {
+	if c.serves != nil || len(c.Toolsets) == 0 && c.Profile == "" {
+		return c.available(ctx, c.Selection), nil
+	}
+	res, err := remote[sdk.ListToolsResult](ctx, c, "tools/list", struct{}{})
+	return res.Tools, err
+}

@@ -1,0 +1,54 @@
+package runnerd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path/filepath"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/internal/toolhost"
+)
+
+// Tools configures the services behind the optional toolsets; see docs/toolsets.md.
+type Tools struct {
+	// Maximum number of tool workers. An agent has one for each service that it used in the last five minutes. 0 means 256.
+	MaxWorkers uint16 `yaml:"max_workers"`
+}
+
+func (c Config) validateTools() error {
+	return errors.Join()
+}
+
+// toolServices returns the configured keys, which tools name as their needs.
+func (c Config) toolServices() []string {
+	keys := []string{"program"}
+	return keys
+}
+
+// grant returns what a worker's sandbox gets.
+func (c Config) grant(worker string) (toolhost.Grant, error) {
+	switch kind, _, _ := strings.Cut(worker, "-"); kind {
+	case "memory":
+		return toolhost.Grant{API: true}, nil
+	default:
+		return toolhost.Grant{}, problem.New(connect.CodeFailedPrecondition, problem.ToolUnavailable, "ask the operator to upgrade the runner", "the runner has no tool worker %.64q", worker)
+	}
+}
+
+// toolProgram returns the path of runnerd-tools, or "" if it is not installed.
+func (l *launcher) toolProgram() string {
+	path, _ := filepath.EvalSymlinks(filepath.Join(filepath.Dir(l.shim), "runnerd-tools"))
+	return path
+}
+
+func (d *Daemon) openWorkers(ctx context.Context) (err error) {
+	if l := d.launcher; l.toolProgram() != "" {
+		d.workers, err = toolhost.Open(ctx, toolhost.Config{Dir: filepath.Join(d.cfg.DataDir, "workers"), Program: l.toolProgram(), Shim: l.shim,
+			Base: d.cfg.basePolicy(), Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: d.cfg.grant, Sandboxes: l.host, Gateway: l.net, API: &d.relay, Log: d.deps.Logger})
+	}
+	return err
+}
