@@ -27,9 +27,9 @@ type dialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // judge decides by the policy alone, before anything is looked up.
 func judge(p *Policy, t target) *refusal {
 	switch {
-	case p.allows(t):
+	case p.allows(t), p.allowsAsPublic(t):
 		return nil
-	case len(p.Allow) == 0:
+	case len(p.Allow) == 0 && !p.AnyName:
 		return deny(reasonRemoved, "the policy is no longer in the runner's configuration, or allows nothing")
 	case t.host == "":
 		return deny(reasonAddress, "addresses are reached only where the policy lists the very address and port")

@@ -69,10 +69,13 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 // reach connects to the target, by the operator's proxy if there is one.
 func (x *exchange) reach(q *request) (net.Conn, error) {
 	g := x.s.g
-	switch {
-	case !x.viaUpstream(q.target):
+	if !x.viaUpstream(q.target) {
 		return g.direct(x.s.ctx, x.s.policy, q.target)
-	case q.tunnel:
+	}
+	if err := g.checkUnlisted(x.s.ctx, x.s.policy, q.target); err != nil {
+		return nil, err
+	}
+	if q.tunnel {
 		return g.cfg.Upstream.tunnel(x.s.ctx, g.cfg.dial, q.target)
 	}
 	return g.cfg.Upstream.dial(x.s.ctx, g.cfg.dial)

@@ -11,6 +11,8 @@ import (
 type Policy struct {
 	Name  string
 	Allow []Rule
+	// AnyName also allows ports 80 and 443 of every name that has only public addresses.
+	AnyName bool
 	// Site names those hosts of Allow that may have non-public addresses. Link-local
 	// and metadata addresses, and those in Site.Deny, are still refused.
 	Site []Rule
@@ -73,6 +75,9 @@ const maxShown = 20
 
 // describe tells an agent what is allowed.
 func (p *Policy) describe() string {
+	if p.AnyName {
+		return "public host names on ports 80 and 443"
+	}
 	if len(p.Allow) == 0 {
 		return "nothing"
 	}
