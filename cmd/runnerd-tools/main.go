@@ -7,15 +7,27 @@ import (
 	"os"
 	"strings"
 
+	"skerry.internal/cmd/runnerd-tools/internal/paper"
+	"skerry.internal/cmd/runnerd-tools/internal/sources"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
+	"skerry.internal/cmd/runnerd-tools/internal/web"
 )
 
 // workers are started as "serve KIND" or "serve KIND-NAME".
-var workers = map[string]func(*toolkit.Worker) error{}
+var workers = map[string]func(*toolkit.Worker) error{
+	"http":     web.NewRequester,
+	"fetch":    web.NewFetcher,
+	"search":   web.NewSearcher,
+	"webhook":  web.NewWebhook,
+	"sources":  sources.NewDirectory,
+	"source":   sources.New,
+	"download": sources.NewDownloader,
+}
 
 // commands run as executions in a workspace.
 var commands = map[string]func(args []string) error{
 	"serve": serve,
+	"paper": paper.Main,
 }
 
 func serve(args []string) error {

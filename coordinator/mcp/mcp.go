@@ -162,4 +162,7 @@ var defaultTools = slices.Concat(runTools, executionTools, logTools, fileTools, 
 var tools = slices.Concat(
 	defaultTools,
 	discoveryTools,
+	webTools,
+	mcpCallTools,
+	paperTools,
 )

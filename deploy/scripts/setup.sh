@@ -24,6 +24,8 @@ for_test() {
 	command -v curl >/dev/null || need+=(curl)
 	command -v npm >/dev/null || need+=(nodejs npm)
 	command -v git >/dev/null || need+=(git)
+	command -v pdftotext >/dev/null && [ -d /usr/share/poppler/cMap ] || need+=(poppler-utils poppler-data)
+	command -v qpdf >/dev/null || need+=(qpdf)
 	command -v skopeo >/dev/null || need+=(skopeo)
 	command -v rg >/dev/null || need+=(ripgrep)
 	command -v containerd >/dev/null || need+=(containerd)

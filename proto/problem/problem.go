@@ -155,6 +155,9 @@ const (
 	ToolUnavailable = "TOOL_UNAVAILABLE"
 	// ApprovalPending (failed_precondition): A person must approve the call. Remedy: Repeat it unchanged after `skerry approval approve`.
 	ApprovalPending = "APPROVAL_PENDING"
+	// UpstreamFailed (unavailable): A web site, search provider, webhook or MCP server failed or rejected the request. Remedy: Check
+	// the request, or retry if the error is retryable.
+	UpstreamFailed = "UPSTREAM_FAILED"
 	// Internal (internal): A daemon failed unexpectedly. Remedy: Find the cause in its log.
 	Internal = "INTERNAL"
 )
