@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"skerry.internal/cmd/runnerd-tools/internal/memory"
 	"skerry.internal/cmd/runnerd-tools/internal/paper"
 	"skerry.internal/cmd/runnerd-tools/internal/sources"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
@@ -22,6 +23,7 @@ var workers = map[string]func(*toolkit.Worker) error{
 	"sources":  sources.NewDirectory,
 	"source":   sources.New,
 	"download": sources.NewDownloader,
+	"memory":   memory.New,
 }
 
 // commands run as executions in a workspace.

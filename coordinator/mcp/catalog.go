@@ -82,6 +82,9 @@ func (c catalog) offers(t tool) bool {
 }
 
 func (c catalog) configured(t tool) bool {
+	if t.needs == needsDesktop {
+		return c.Desktop
+	}
 	return t.needs == "" || c.serves != nil && c.serves(t.needs)
 }
 
@@ -102,6 +105,9 @@ func (c catalog) handlerOf(name string) sdk.ToolHandler {
 		return nil
 	case c.serves == nil && (named(defaultTools, name) == nil || named(profiles[c.Profile].adapters, name) != nil || c.policy().ToolsOnly()):
 		return c.forwarded(t)
+	}
+	if c.serves != nil && (!c.lists(tool{name: toolOutputName, toolset: "outputs"}) || !c.policy().Allows(toolOutputName, "")) && name != toolOutputName && name != "tool_call" {
+		c.clients.Outputs = nil // the agent could not read a stored result
 	}
 	return t.serve(c.clients, c.redact, c.Config)
 }
@@ -127,7 +133,7 @@ func (c catalog) available(ctx context.Context, s Selection) (out []*sdk.Tool) {
 }
 
 func (c catalog) list(ctx context.Context) ([]*sdk.Tool, error) {
-	if c.serves != nil || len(c.Toolsets) == 0 && c.Profile == "" {
+	if c.serves != nil || len(c.Toolsets) == 0 && c.Profile == "" && !c.Desktop {
 		return c.available(ctx, c.Selection), nil
 	}
 	res, err := remote[sdk.ListToolsResult](ctx, c, "tools/list", struct{}{})

@@ -10,6 +10,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"skerry.internal/coordinator/internal/toolpolicy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -18,9 +19,16 @@ import (
 type finder interface {
 	find(name string) (tool, bool)
 	available(context.Context, Selection) []*sdk.Tool
+	configured(tool) bool
+	policy() toolpolicy.Chain
 }
 
 type finderKey struct{}
+
+type callArgs struct {
+	Name      string          `json:"name" jsonschema:"Name of the tool."`
+	Arguments json.RawMessage `json:"arguments,omitempty" type:"string" jsonschema:"Its arguments, as the text of a JSON object."`
+}
 
 const foundTools = 5
 
@@ -40,10 +48,7 @@ var discoveryTools = []tool{{
 }, {
 	name: "tool_call", title: "Call an unlisted tool", toolset: "discovery", permission: skerryv1.PermissionFiles, effect: destructive,
 	description: "Call a tool that tool_search returned.",
-	handler: typed(func(ctx context.Context, c Clients, a struct {
-		Name      string          `json:"name" jsonschema:"Name of the tool."`
-		Arguments json.RawMessage `json:"arguments,omitempty" type:"string" jsonschema:"Its arguments, as the text of a JSON object."`
-	}) (*result, error) {
+	handler: typed(func(ctx context.Context, c Clients, a callArgs) (*result, error) {
 		t, ok := ctx.Value(finderKey{}).(finder).find(a.Name)
 		if !ok || a.Name == "tool_call" {
 			return nil, problem.Invalid("name", "use a name from tool_search", "%.128q is not a tool that you can call", a.Name)

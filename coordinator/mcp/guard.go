@@ -57,7 +57,9 @@ func (c catalog) guarded(t tool) tool {
 
 func (c catalog) unavailable(t tool) error {
 	remedy := "ask the operator to set tools." + t.needs + " in the runner's configuration"
-	if !c.configured(tool{needs: "program"}) {
+	if t.needs == needsDesktop {
+		remedy = "ask the person to connect you with skerry mcp --desktop"
+	} else if !c.configured(tool{needs: "program"}) {
 		remedy = "ask the operator to install runnerd-tools beside runnerd"
 	}
 	return problem.New(connect.CodeFailedPrecondition, problem.ToolUnavailable, remedy, "%s is not set up", t.name)

@@ -91,8 +91,6 @@ type Config struct {
 	Selection
 	// Policies are those of the clients' token. The coordinator enforces them.
 	Policies []*skerryv1.ToolPolicy
-	// Desktop serves notify and read_clipboard on this machine.
-	Desktop bool
 	// Secrets never appear in a result or an error, whatever they come from:
 	// the token that the clients carry, above all. Empty ones are ignored.
 	Secrets []string
@@ -161,8 +159,8 @@ var defaultTools = slices.Concat(runTools, executionTools, logTools, fileTools, 
 
 var tools = slices.Concat(
 	defaultTools,
-	discoveryTools,
 	webTools,
 	mcpCallTools,
 	paperTools,
+	discoveryTools, shellTools, gitTools, memoryTools, peopleTools,
 )

@@ -1,10 +1,20 @@
 package mcp
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"sync"
+
+	"github.com/google/jsonschema-go/jsonschema"
 
 	"skerry.internal/coordinator/internal/toolpolicy"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // profile is the tool set of another system.
@@ -18,4 +28,88 @@ func (p profile) lists(name string) bool {
 	return named(p.adapters, name) != nil || slices.ContainsFunc(strings.Fields(p.shared), func(pattern string) bool { return toolpolicy.Match(pattern, name) })
 }
 
-var profiles = map[string]profile{}
+var profiles = map[string]profile{
+	"sciencediscovery": {"read_file run_shell execution_* read_tool_output get_file_provenance declare_artifact list_artifacts read_artifact workspace_transfer timer_* " +
+		"environment_list environment_create environment_delete environment_install environment_uninstall run_npu_job task update_plan query_graph web_search web_fetch " +
+		"mcp__* tool_search artifact_download paper_extract_pdf read_skill* create_skill *_evolve_run",
+		[]tool{adapter("list_files", "List up to 500 files of the workspace, at any depth.", typed(listWorkspace))}},
+	"agentscope": {"execute memory_* session_* agent_spawn agent_send agent_list task_*", agentScopeTools},
+	"relavium":   {"list_directory git_* http_request web_search mcp_call invoke_agent notify read_clipboard", relaviumTools},
+}
+
+// adapter gives a tool other parameters or results.
+func adapter(name, description string, h handler) tool {
+	t := *named(tools, name)
+	t.description, t.handler = cmp.Or(description, t.description), h
+	return t
+}
+
+// narrowed shows only some parameters of a tool.
+func narrowed(name, description string, shown ...string) tool {
+	h := named(tools, name).handler
+	full := h.schema
+	h.schema = sync.OnceValue(func() *jsonschema.Schema {
+		s := full()
+		for key := range s.Properties {
+			if !slices.Contains(shown, key) {
+				s = without(s, key)
+			}
+		}
+		return s
+	})
+	return adapter(name, description, h)
+}
+
+// alias gives a tool a second name.
+func alias(name, of string) tool {
+	t := *named(tools, of)
+	run := t.handler.run
+	t.name, t.like = name, of
+	t.handler.run = func(ctx context.Context, c Clients, raw json.RawMessage) (*result, error) {
+		return run(context.WithValue(ctx, toolNameKey{}, of), c, raw)
+	}
+	return t
+}
+
+func listWorkspace(ctx context.Context, c Clients, _ struct{}) (*result, error) {
+	files, more, err := listAll(ctx, c, &skerryv1.ListFilesRequest{Recursive: true}, 500, "file")
+	if err != nil {
+		return nil, err
+	}
+	listed := []object{}
+	text := rows(files, func(f *skerryv1.FileInfo) string {
+		listed = append(listed, object{"path": f.Path, "size": f.Size, "modifiedAt": stamp(f.Mtime)})
+		return pathText(f.Path) + "\n"
+	})
+	if more {
+		text += "[only the first 500 files are listed]"
+	}
+	return plain(object{"files": listed, "truncated": more}, cmp.Or(text, "no files"))
+}
+
+// wholeBytes limits the reads of profiles, which have no pages.
+const wholeBytes = 1 << 20
+
+// readLines joins the pages of a file. A limit of 0 reads to its end.
+func readLines(ctx context.Context, c Clients, path string, offset, limit uint64) (*skerryv1.ReadFileResponse, error) {
+	var text strings.Builder
+	req, left := &skerryv1.ReadFileRequest{Path: path, Offset: offset}, cmp.Or(limit, math.MaxUint64)
+	for {
+		req.Limit = uint32(min(left, 2000))
+		page, err := invoke(ctx, c.Files.ReadFile, req)
+		if err != nil {
+			return nil, err
+		}
+		if text.WriteString(page.Text); page.OmittedBytes > 0 {
+			fmt.Fprintf(&text, " [... %d bytes of the line omitted]\n", page.OmittedBytes)
+		}
+		if text.Len() > wholeBytes {
+			return nil, problem.Limit("path", "1 MiB of text per read", "read fewer lines, or use a command")
+		}
+		if left -= uint64(page.Lines); left == 0 || page.NextOffset == 0 {
+			page.Text = text.String()
+			return page, nil
+		}
+		req.Offset, req.Snapshot = page.NextOffset, page.Snapshot
+	}
+}

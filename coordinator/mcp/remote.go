@@ -67,6 +67,9 @@ func (c catalog) forwarded(t tool) sdk.ToolHandler {
 		if err != nil {
 			return failure(t, err, c.redact), nil
 		}
+		if c.Desktop && !res.IsError {
+			res = c.onDesktop(ctx, t, req.Params.Arguments, res)
+		}
 		return res, nil
 	}
 }

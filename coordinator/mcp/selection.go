@@ -19,6 +19,8 @@ type Selection struct {
 	Toolsets []string
 	// Profile replaces the default tools with those of another system.
 	Profile string
+	// Desktop completes notify and read_clipboard on the machine of a stdio server.
+	Desktop bool
 }
 
 // ParseSelection reads the query of a request to /mcp.
@@ -27,7 +29,7 @@ func ParseSelection(query url.Values) (Selection, error) {
 	if err != nil {
 		return Selection{}, errors.New("compact: use 1 or 0")
 	}
-	s := Selection{compact, strings.Fields(strings.ReplaceAll(strings.Join(query["toolsets"], " "), ",", " ")), query.Get("profile")}
+	s := Selection{compact, strings.Fields(strings.ReplaceAll(strings.Join(query["toolsets"], " "), ",", " ")), query.Get("profile"), query.Get("desktop") == "true"}
 	return s, s.Check()
 }
 
@@ -49,11 +51,11 @@ func (s Selection) Check() error {
 }
 
 func (s Selection) query() string {
-	return url.Values{"compact": {strconv.FormatBool(s.Compact)}, "toolsets": s.Toolsets, "profile": {s.Profile}}.Encode()
+	return url.Values{"compact": {strconv.FormatBool(s.Compact)}, "toolsets": s.Toolsets, "profile": {s.Profile}, "desktop": {strconv.FormatBool(s.Desktop)}}.Encode()
 }
 
 func (s Selection) has(toolset string) bool {
-	return slices.Contains(s.Toolsets, toolset) || slices.Contains(s.Toolsets, "all")
+	return slices.Contains(s.Toolsets, toolset) || slices.Contains(s.Toolsets, "all") || s.Desktop && toolset == "people"
 }
 
 func (s Selection) lists(t tool) bool {

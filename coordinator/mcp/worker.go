@@ -48,8 +48,13 @@ func (c Clients) toolService() skerryv1connect.ToolServiceClient {
 // runTool runs runnerd-tools in the workspace until it ends. A token's allowed
 // commands do not apply, so args must not let the agent run code.
 func (c Clients) runTool(ctx context.Context, o *skerryv1.RunOptions, args ...string) (*skerryv1.Execution, error) {
+	return c.runOwn(ctx, o, toolspec.Program, args)
+}
+
+// runOwn is runTool for any program.
+func (c Clients) runOwn(ctx context.Context, o *skerryv1.RunOptions, program string, args []string) (*skerryv1.Execution, error) {
 	o.IdempotencyKey, o.FirstUse, o.Network = keyOrNew(""), true, cmp.Or(o.Network, skerryv1.NetworkNone)
-	req := connect.NewRequest(&skerryv1.RunCommandRequest{Program: toolspec.Program, Args: args, Options: o})
+	req := connect.NewRequest(&skerryv1.RunCommandRequest{Program: program, Args: args, Options: o})
 	req.Header().Set(toolpolicy.OwnCommandHeader, "1")
 	res, err := c.Starter.RunCommand(ctx, req)
 	if err != nil {

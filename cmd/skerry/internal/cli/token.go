@@ -44,7 +44,7 @@ func tokenCreate(a *app) *cobra.Command {
 				return errors.New("expires: must be at least 1s")
 			}
 			req.ExpiresS = uint64(expires / time.Second)
-			return call(cmd, a, c.Tokens.CreateToken, req, func(res *skerryv1.CreateTokenResponse) error {
+			return call(cmd, a, createToken(c), req, func(res *skerryv1.CreateTokenResponse) error {
 				return a.println(res.Secret)
 			})
 		}),
@@ -58,6 +58,7 @@ func tokenCreate(a *app) *cobra.Command {
 	c.Flags().StringSliceVar(&req.Permissions, "permission", nil, "permission in addition to files: shell, environments, npu or transfer (repeatable; default: all)")
 	c.Flags().StringSliceVar(&req.Runners, "runner-scope", nil, "runner that the agent's token may use, by name or pattern (repeatable; default: all)")
 	c.Flags().StringVar(&req.Parent, "parent", "", "parent of a new agent (admin only)")
+	req.Policy = policyFlags(c)
 	choices(c, "permission", "files", "shell", "environments", "npu", "transfer")
 	c.Flags().StringVar(&req.Description, "description", "", "description of the token")
 	return c
@@ -69,8 +70,8 @@ func tokenShow(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Tokens.GetOwnToken, &skerryv1.GetOwnTokenRequest{}, func(res *skerryv1.GetOwnTokenResponse) error {
 				t := res.Token
-				return a.table([][]string{{"ID", t.Id}, {"ROLE", t.Role}, {"FOR", display.OrDash(t.Subject)}, {"PROJECT", display.OrDash(t.Project)}, {"EXPIRES", display.Stamp(t.Expires)},
-					{"CAN USE NOW", strings.Join(res.Offered, ",")}, {"RUNNERS", display.OrDash(strings.Join(t.Runners, ","))}, {"NETWORK", display.OrDash(strings.Join(t.NetworkPolicies, ","))}})
+				return a.table(append([][]string{{"ID", t.Id}, {"ROLE", t.Role}, {"FOR", display.OrDash(t.Subject)}, {"PROJECT", display.OrDash(t.Project)}, {"EXPIRES", display.Stamp(t.Expires)},
+					{"CAN USE NOW", strings.Join(res.Offered, ",")}, {"RUNNERS", display.OrDash(strings.Join(t.Runners, ","))}, {"NETWORK", display.OrDash(strings.Join(t.NetworkPolicies, ","))}}, policyRows(res.Policies)...))
 			})
 		}),
 	}
