@@ -58,7 +58,7 @@ func (c catalog) guarded(t tool) tool {
 func (c catalog) unavailable(t tool) error {
 	remedy := "ask the operator to set tools." + t.needs + " in the runner's configuration"
 	if t.needs == needsDesktop {
-		remedy = "ask the person to connect you with skerry mcp --desktop"
+		remedy = "ask the person to run the stdio server with --desktop"
 	} else if !c.configured(tool{needs: "program"}) {
 		remedy = "ask the operator to install runnerd-tools beside runnerd"
 	}

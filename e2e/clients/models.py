@@ -97,6 +97,8 @@ def coordination(sdk):
     mappings = [{"source": "a.txt", "target": "c.txt"}]
     transfer = yield from call("workspace_transfer", r"tr_\w+", operation="start", source=source, target=target, mappings=mappings)
     yield from call("workspace_transfer", "completed", operation="status", transfer_id=transfer, **WAIT)
+    yield from call("tool_search", "update_plan", query="plan")
+    yield from call("tool_call", "a.txt", name="list_directory", arguments='{"path": "."}')
     yield from call("agent_defaults", "live", live=True)
 
 

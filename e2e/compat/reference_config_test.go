@@ -35,7 +35,7 @@ func isSection(t reflect.Type) bool {
 func keyRows(t *testing.T, prefix string, section reflect.Value) (rows [][]string) {
 	comments := fieldComments(t, section.Type())
 	for field, value := range section.Fields() {
-		key := prefix + field.Tag.Get("yaml")
+		key := prefix + strings.TrimSuffix(field.Tag.Get("yaml"), ",omitempty")
 		if isSection(field.Type) {
 			rows = append(rows, keyRows(t, key+".", value)...)
 			continue

@@ -225,7 +225,15 @@ func (s *TokenService) CreateToken(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.CreateTokenResponse{Token: token, Secret: secret}), nil
+	res := connect.NewResponse(&skerryv1.CreateTokenResponse{Token: token, Secret: secret})
+	if Caller(ctx).Delegated { // a worker sets up the workspace of a child that may call only tools
+		credential, err := Delegate(s.Issuer.Store, Identity{TokenID: token.GetId()})
+		if err != nil {
+			return nil, err
+		}
+		res.Header().Set("Skerry-Credential", credential)
+	}
+	return res, nil
 }
 
 // ListTokens implements TokenServiceHandler.

@@ -20,16 +20,16 @@ type access struct {
 var expected = map[access]string{
 	{"admin", "", false}: `ArchiveAgent CordonRunner CreateJoinToken DenyMember DrainDevice DrainRunner
 		ReassignWorkspace RemoveMember RemoveRunner RestoreSnapshot RevokeJoinToken
-		RotateAuthority TransferLeadership UncordonRunner`,
-	{"admin", "", true}: `GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot`,
+		RotateAuthority TransferLeadership UncordonRunner DecideApproval`,
+	{"admin", "", true}: `GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput
-		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile`,
+		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval`,
 	{"agent admin", "", true}: `Diff DownloadArtifact DownloadFile ExplainPlacement FileHistory FollowExecutionLogs
 		GetArtifact GetExecution GetFileProvenance GetOwnToken GlobFiles GrepFiles History
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
-		GetAgentDefaults ListVolumes WatchInbox`,
+		GetAgentDefaults ListVolumes WatchInbox ListRecords`,
 	{"agent admin", "environments", false}: `CancelChange CreateEnvironment DeleteEnvironment InstallPackages PinRevision
 		RebuildEnvironment RollbackEnvironment ShipEnvironment UninstallPackages`,
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,
