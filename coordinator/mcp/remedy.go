@@ -32,7 +32,7 @@ var toolTerms = [][2]string{
 	{"list_volumes", `ListVolumes|skerry (volume list|(agent|runner) volumes)`},
 	{"agent_defaults", `[GS]etAgentDefaults|skerry agent defaults`},
 	{"timer_cancel", `skerry timer cancel`},
-	{"the resource " + inboxURI, `skerry inbox`},
+	{"read_inbox", `skerry inbox`},
 	{askAdmin + "repair the workspace", `RepairWorkspace( \(skerry workspace repair\))?|skerry workspace repair`},
 	{"a reassignment of workspace", `skerry workspace reassign`},
 	{askAdmin + "check the devices", `(skerry runner list, )?skerry npu devices`},
