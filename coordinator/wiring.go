@@ -51,6 +51,8 @@ type parts struct {
 	mover       *replication.Mover
 	restorer    *replication.Restorer
 	copies      *artifact.Copies
+	artifacts   *artifact.Service
+	skills      *artifact.Skills
 	completions *inbox.Completions
 	timers      *inbox.TimerService
 	inboxes     *inbox.Service
@@ -98,6 +100,8 @@ func (c *Coordinator) wireRunners() {
 	c.restorer = &replication.Restorer{Store: c.node, Links: c.links, Replicator: c.replicator, Router: c.router, Logger: c.logger}
 	c.copies = &artifact.Copies{Store: c.node, Links: c.links, Grants: c.grants, Leadership: c.leadership, Placer: c.placer,
 		Replicator: c.replicator, Logger: c.logger}
+	c.artifacts = &artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router, ProjectBytes: c.cfg.Limits.ProjectArtifacts}
+	c.skills = &artifact.Skills{Artifacts: c.artifacts}
 	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Logger: c.logger}
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.router, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
@@ -142,10 +146,10 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 		Name: c.cfg.Name}, opts...))
 	calls.Handle(rpc.NewMemberServiceHandler(&membership.MemberService{Health: c.health}, opts...))
 	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger}, opts...))
-	calls.Handle(rpc.NewArtifactServiceHandler(&artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router,
-		ProjectBytes: c.cfg.Limits.ProjectArtifacts}, opts...))
 	tools := &toolservice.Service{Records: records.Table{Store: c.node, Quota: c.quota}, Router: c.router}
 	calls.Handle(rpc.NewToolServiceHandler(tools, append(slices.Clip(opts), connect.WithInterceptors(toolservice.ToolsOnly()))...))
 	calls.Handle(rpc.NewApprovalServiceHandler(tools, opts...))
+	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
+	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
 	return calls
 }

@@ -3,18 +3,20 @@ package runnerd
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/skillpack"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
 )
 
-// attach adds volumes, the home and a shared loopback. It checks access again,
+// attach adds volumes, skills, the home and a shared loopback. It checks access again,
 // because the configuration may have changed while the execution was queued.
 func (l *launcher) attach(w *workspace.Workspace, a execution.Attachments, policy *sandbox.Policy) (err error) {
 	if uid, gid := l.accounts.owner(a.Project, w); len(a.Volumes) > 0 && uid >= 0 && (uint32(uid) != policy.HostUID || uint32(gid) != policy.HostGID) {
@@ -32,6 +34,9 @@ func (l *launcher) attach(w *workspace.Workspace, a execution.Attachments, polic
 		}
 		policy.Volumes = append(policy.Volumes, sandbox.Volume{Name: name, Source: source, Writable: v.Writable})
 	}
+	if err := l.attachSkills(a.Skills, policy); err != nil {
+		return err
+	}
 	if a.Join != "" {
 		policy.Join = l.cfg.executionDir(a.Join)
 	}
@@ -39,6 +44,17 @@ func (l *launcher) attach(w *workspace.Workspace, a execution.Attachments, polic
 		policy.Home, err = w.MakeHome()
 	}
 	return err
+}
+
+func (l *launcher) attachSkills(dir string, policy *sandbox.Policy) error {
+	if dir == "" {
+		return nil
+	}
+	env := map[string]string{skillpack.DirVariable: skillpack.Dir, "SCIENCEDISCOVERY_SKILL_EXTENSIONS_DIR": sandbox.WorkspaceDir}
+	maps.Copy(env, policy.Env)
+	bind := sandbox.Bind{Source: dir, Target: skillpack.Dir}
+	policy.Env, policy.ReadOnly = env, append(policy.ReadOnly, bind)
+	return l.host.MakePlaces([]sandbox.Bind{bind})
 }
 
 // identify sets the command's host user and groups.

@@ -41,7 +41,7 @@ func (l *launcher) openNetwork(id string, w *workspace.Workspace, launch executi
 	if !networked(launch) {
 		return nil
 	}
-	dir, err := l.net.Open(id, launch.Network, gateGroup(w))
+	dir, err := l.openPolicy(id, w, launch)
 	if errors.Is(err, egress.ErrNoPolicy) {
 		return &execution.RefusedError{Detail: fmt.Sprintf("the network policy %q is no longer in the runner's configuration", launch.Network)}
 	}
@@ -50,6 +50,13 @@ func (l *launcher) openNetwork(id string, w *workspace.Workspace, launch executi
 		policy.Secrets = append(policy.Secrets, sandbox.Secret{Path: s.ValueFile, Env: s.Env, File: s.File})
 	}
 	return err
+}
+
+func (l *launcher) openPolicy(id string, w *workspace.Workspace, launch execution.Launch) (dir string, err error) {
+	if launch.NetworkFilter != nil {
+		return l.openFiltered(id, w, launch)
+	}
+	return l.net.Open(id, launch.Network, gateGroup(w))
 }
 
 // ownHosts are those that an execution may reach which is not under a network

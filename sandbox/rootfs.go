@@ -79,6 +79,9 @@ func buildRootfs(from, parent string, system System, mountPoints, fileMountPoint
 	return final, nil
 }
 
+// scienceEnvDir is where ScienceDiscovery's scripts expect the environment.
+const scienceEnvDir = "/opt/science-env"
+
 // rootfsBuilder writes a tree and sums up what it writes.
 type rootfsBuilder struct {
 	from  string // the host's root
@@ -124,6 +127,11 @@ func (b *rootfsBuilder) build(system System, mountPoints, fileMountPoints []stri
 			continue // a public file has this name
 		}
 		if err := b.write(path, nil); err != nil {
+			return err
+		}
+	}
+	if _, err := os.Lstat(b.host(scienceEnvDir)); err != nil { // unless it is a mount point
+		if err := b.symlink(scienceEnvDir, filepath.Base(EnvDir)); err != nil {
 			return err
 		}
 	}

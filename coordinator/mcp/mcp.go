@@ -160,6 +160,7 @@ var defaultTools = slices.Concat(runTools, executionTools, logTools, fileTools, 
 var tools = slices.Concat(
 	defaultTools,
 	webTools,
+	skillTools,
 	mcpCallTools,
 	paperTools,
 	discoveryTools, shellTools, gitTools, memoryTools, peopleTools,

@@ -2,6 +2,7 @@ package execution
 
 import (
 	"context"
+	"path/filepath"
 	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -18,6 +19,8 @@ type Launch struct {
 	Timeout time.Duration     `json:"timeout"`
 	// Network is the policy's name; empty, as in records of old: none.
 	Network string `json:"network,omitempty"`
+	// NetworkFilter, if set, narrows the policy.
+	NetworkFilter *NetworkFilter `json:"network_filter,omitempty"`
 	// Input, if set, makes it interactive.
 	Input *supervisor.Input `json:"input,omitempty"`
 	// Environment is the revision whose prefix it sees, read-only; "": none.
@@ -39,6 +42,12 @@ type Launch struct {
 	Resources Resources `json:"resources,omitzero"`
 	// Attachments are what its sandbox gets besides the workspace.
 	Attachments Attachments `json:"attachments,omitzero"`
+}
+
+// NetworkFilter is skerryv1.NetworkFilter with its rules in normal form.
+type NetworkFilter struct {
+	Hosts     []string `json:"hosts,omitempty"`
+	Addresses bool     `json:"addresses,omitempty"`
 }
 
 // Build is what a step of a change may.
@@ -87,9 +96,9 @@ func (l Launch) claim(id string, force bool) workspace.Claim {
 	return workspace.Claim{Access: workspace.AccessOf(l.Concurrent), Owner: "execution " + id, Force: force}
 }
 
-// uses tells whether the execution needs the revision's directory.
+// uses tells whether the execution needs the directory of a revision or a set of skills.
 func (l Launch) uses(revision string) bool {
-	return l.Environment == revision || l.Build != nil && l.Build.Tools == revision
+	return l.Environment == revision || filepath.Base(l.Attachments.Skills) == revision || l.Build != nil && l.Build.Tools == revision
 }
 
 // Launcher makes the supervisor's orders for a launch in a workspace, and says

@@ -3,10 +3,11 @@ package execution
 import (
 	"context"
 	"io"
+	"strings"
 
+	"skerry.internal/internal/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/shell"
-	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
 )
 
@@ -14,8 +15,11 @@ const scriptHeadBytes = 64 << 10
 
 // scriptHead returns the start of a script. It is empty if the daemon cannot read
 // the file; bash then runs it or reports the cause.
-func scriptHead(ctx context.Context, w *workspace.Workspace, path string) string {
-	view, err := w.LiveView()
+func (x *live) scriptHead(ctx context.Context, path string) string {
+	view, err := x.w.LiveView()
+	if rest, ok := strings.CutPrefix(path, skillpack.Dir+"/"); ok {
+		view, path = x.w.MountView(x.launch.Attachments.Skills), rest
+	}
 	if err != nil {
 		return ""
 	}
@@ -33,7 +37,11 @@ func scriptHead(ctx context.Context, w *workspace.Workspace, path string) string
 func (x *live) withInterpreter(ctx context.Context) Launch {
 	l, c := x.launch, x.snapshot().GetCommand()
 	if path := c.GetScriptPath(); path != "" {
-		l.Argv = append(shell.Script(sandbox.WorkspaceDir+"/"+path, scriptHead(ctx, x.w, path), c.ShellMode != skerryv1.ShellPlain), c.Arguments...)
+		file := path
+		if !strings.HasPrefix(path, "/") {
+			file = sandbox.WorkspaceDir + "/" + path
+		}
+		l.Argv = append(shell.Script(file, x.scriptHead(ctx, path), c.ShellMode != skerryv1.ShellPlain), c.Arguments...)
 	}
 	return l
 }
@@ -50,7 +58,7 @@ func (x *live) strictHint(ctx context.Context, v *skerryv1.Verdict, stderr strin
 	case c.GetShellMode() == skerryv1.ShellPlain:
 		return ""
 	case c.GetScriptPath() != "":
-		return shell.Hint(scriptHead(ctx, x.w, c.ScriptPath), int(v.GetExitCode()), stderr)
+		return shell.Hint(x.scriptHead(ctx, c.ScriptPath), int(v.GetExitCode()), stderr)
 	case c.GetShell() != "":
 		return shell.Hint(c.Shell, int(v.GetExitCode()), stderr)
 	}

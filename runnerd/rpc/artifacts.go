@@ -37,6 +37,9 @@ func (s artifacts) PullArtifact(ctx context.Context, req *connect.Request[skerry
 	if err != nil || tree.IsZero() {
 		return nil, problem.Invalid("tree", "call through a coordinator", "is not a digest")
 	}
+	if req.Msg.GetSource().GetRunner() == s.cfg.Name { // another version has the same content
+		return answer(&skerryv1.PullArtifactResponse{}, s.store.Pin(ctx, pin, tree))
+	}
 	route, n, err := s.cfg.Transfers.PullPinned(ctx, pin, tree, req.Msg.GetSource())
 	return answer(&skerryv1.PullArtifactResponse{Bytes: uint64(n), Route: route}, err)
 }

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -23,6 +25,13 @@ const joinWait = 3 * time.Second
 func (s *Services) applyAttachments(ctx context.Context, sub submission) error {
 	a := execution.Attachments{Join: sub.join, PersistentHome: sub.options.GetPersistentHome(), Project: sub.header.Get(skerryv1.HeaderProject),
 		Volumes: slices.Compact(slices.Sorted(slices.Values(sub.options.GetVolumes())))}
+	if set := sub.header.Get(skerryv1.HeaderSkills); set != "" {
+		dir, ok := skillsets.In(s.cfg.Data).Use(set)
+		if !ok {
+			return problem.New(connect.CodeUnavailable, problem.StoreFailed, "repeat the call", "the skills were evicted from the runner's cache").Retry()
+		}
+		a.Skills = dir
+	}
 	sub.launch.Attachments = a
 	sub.command.Join, sub.command.Volumes, sub.command.PersistentHome = a.Join, a.Volumes, a.PersistentHome
 	if err := s.checkVolumes(sub.prefix+"volumes", a); err != nil {
@@ -98,6 +107,8 @@ func (s *Services) checkJoin(ctx context.Context, sub submission) error {
 		return problem.Invalid(field, "start the server again and join the new execution", "execution %s has ended (%s)", sub.join, target.State)
 	case target.Workload != nil && network != skerryv1.NetworkNone:
 		return unsupported(field, "the job has network access that is reserved for its workload", "forward its port instead")
+	case !proto.Equal(target.GetCommand().GetNetworkFilter(), sub.command.NetworkFilter):
+		return problem.Invalid(field, "use the same filter", "execution %s has another network filter", sub.join)
 	case network != sub.launch.Network:
 		return problem.Invalid(field, fmt.Sprintf("set network to %q, if your token allows it", network),
 			"execution %s has the network policy %q and this command has %q; they must be the same", sub.join, network, sub.launch.Network)

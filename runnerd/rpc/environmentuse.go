@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"strings"
 
 	"skerry.internal/envmgr"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -30,6 +31,11 @@ func (s *Services) environmentHead(ctx context.Context, h http.Header, field, id
 	c, err := environmentCaller(h)
 	if err != nil {
 		return env, rev, err
+	}
+	if root := (envmgr.Caller{Agent: h.Get(skerryv1.HeaderFamily)}); root.Agent != "" && root.Agent != c.Agent {
+		if e, err := s.cfg.Environments.Get(ctx, root, id); err == nil && strings.HasPrefix(e.Name, skerryv1.InheritedPrefix) {
+			c = root
+		}
 	}
 	if env, rev, err = s.cfg.Environments.Head(ctx, c, id); err == nil {
 		err = rev.CheckHost()

@@ -48,7 +48,7 @@ func (s files) ListFiles(ctx context.Context, req *connect.Request[skerryv1.List
 		// A pattern with directories is about what lies below.
 		list.Recursive = list.Recursive || strings.Contains(req.Msg.Glob, "/")
 	}
-	v, err := s.readView(ctx, req.Header(), req.Msg, req.Msg.PageToken)
+	v, err := s.viewAt(ctx, req.Header(), req.Msg, req.Msg.PageToken, &list.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +61,7 @@ func (s files) ListFiles(ctx context.Context, req *connect.Request[skerryv1.List
 	if more {
 		out.NextPageToken = pageToken(v.Digest(), found[len(found)-1])
 	}
+	v.locate(found...)
 	return connect.NewResponse(out), nil
 }
 
@@ -100,7 +101,7 @@ func (s files) ReadFile(ctx context.Context, req *connect.Request[skerryv1.ReadF
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.readView(ctx, req.Header(), req.Msg, "")
+	v, err := s.viewAt(ctx, req.Header(), req.Msg, "", &req.Msg.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -109,6 +110,7 @@ func (s files) ReadFile(ctx context.Context, req *connect.Request[skerryv1.ReadF
 	if err != nil {
 		return nil, v.explain(err)
 	}
+	v.locate(page.File)
 	page.RunningExecutions = v.running
 	return connect.NewResponse(page), nil
 }

@@ -24,6 +24,7 @@ type fileView struct {
 	*workspace.View
 	after   string   // where the previous page ended
 	running []string // executions whose changes the view may lack
+	skills  bool     // its root is /skills
 }
 
 // readView opens the view for a request. Later pages use the first page's source.

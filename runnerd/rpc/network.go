@@ -9,6 +9,8 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/sandbox/egress"
 )
 
 // Networks are the runner's network policies.
@@ -62,4 +64,20 @@ func (n Networks) of(token string) []string {
 		}
 	}
 	return out
+}
+
+func networkFilter(f *skerryv1.NetworkFilter) (*execution.NetworkFilter, error) {
+	const field = "options.networkFilter.hosts"
+	if len(f.Hosts) > 256 {
+		return nil, problem.Limit(field, "256 rules", "use patterns such as *.example.org")
+	}
+	out := &execution.NetworkFilter{Addresses: f.Addresses}
+	for _, host := range f.Hosts {
+		rule, err := egress.ParseRule(host)
+		if err != nil {
+			return nil, problem.Invalid(field, "use host, *.host or host:port", "%.400s", err.Error())
+		}
+		out.Hosts = append(out.Hosts, rule.String())
+	}
+	return out, nil
 }

@@ -63,7 +63,7 @@ func (s *Services) shellLaunch(h http.Header, req *skerryv1.RunShellRequest) (ex
 	if err := checkArgs("arguments", req.Arguments, maxShellArgs, maxShellArg, maxShellArgs*maxShellArg); err != nil {
 		return none, nil, err
 	}
-	script, err := workspace.CleanPath("scriptPath", req.ScriptPath)
+	script, err := s.scriptPath(h, req.ScriptPath)
 	if err != nil {
 		return none, nil, err
 	}
@@ -136,6 +136,12 @@ func (s *Services) launch(h http.Header, argv []string, o *skerryv1.RunOptions, 
 	}
 	if l.Network, err = s.network(h, o.GetNetwork()); err != nil {
 		return l, err
+	}
+	if l.Network != skerryv1.NetworkNone && o.GetNetworkFilter() != nil {
+		command.NetworkFilter = o.NetworkFilter
+		if l.NetworkFilter, err = networkFilter(o.NetworkFilter); err != nil {
+			return l, err
+		}
 	}
 	if len(l.Stdin) > maxStdin {
 		return l, problem.Limit("options.stdin", fmt.Sprintf("%d bytes", maxStdin), "upload a file and read it")

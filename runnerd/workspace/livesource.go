@@ -35,6 +35,9 @@ func (w *Workspace) LiveView() (*View, error) {
 	return &View{w: w, live: true}, nil
 }
 
+// MountView is a live view of a host directory that the workspace's commands mount.
+func (w *Workspace) MountView(dir string) *View { return &View{w: w, live: true, mount: dir} }
+
 // liveSource reads the directory at a host path.
 type liveSource string
 

@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -15,14 +16,15 @@ import (
 // View reads one committed snapshot of a workspace (I4): what runs in the
 // workspace meanwhile does not show. LiveView returns one of the directory itself.
 type View struct {
-	w    *Workspace
-	Tree cas.Digest
-	live bool
+	w     *Workspace
+	Tree  cas.Digest
+	live  bool
+	mount string // read instead of the workspace's directory
 }
 
 func (v *View) source() fileSource {
 	if v.live {
-		return liveSource(v.w.Tree())
+		return liveSource(cmp.Or(v.mount, v.w.Tree()))
 	}
 	return snapshotSource{v.w.manager, v.Tree}
 }

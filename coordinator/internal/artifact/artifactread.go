@@ -71,7 +71,7 @@ func seesArtifact(id auth.Identity, view state.Reader, a *raftlogv1.Artifact, v 
 // seesRecord is seesArtifact; but admins see what there is in other projects, too,
 // though not what is in it.
 func seesRecord(id auth.Identity, view state.Reader, a *raftlogv1.Artifact, v *raftlogv1.ArtifactVersion) bool {
-	return a != nil && v != nil && id.Allows(v.GetRunner()) && (id.Role == skerryv1.RoleAdmin || a.GetProject() == view.Agent(id.Subject).GetProject())
+	return a != nil && v != nil && !isSkill(a) && id.Allows(v.GetRunner()) && (id.Role == skerryv1.RoleAdmin || a.GetProject() == view.Agent(id.Subject).GetProject())
 }
 
 // ListArtifacts implements ArtifactServiceHandler.

@@ -175,6 +175,15 @@ func (s *Service) recordVersion(ctx context.Context, d declaration, kept *skerry
 			return nil, err
 		}
 	}
+	if view := s.Store.Read(); isSkill(view.Artifact(view.ArtifactVersion(d.req.GetBaseVersionId()).GetArtifact())) {
+		return nil, problem.Missing("baseVersionId", "no such version in the project")
+	}
+	return s.commitVersion(ctx, op)
+}
+
+// commitVersion records a pinned version within the caller's quotas.
+func (s *Service) commitVersion(ctx context.Context, op *raftlogv1.DeclareArtifact) (*raftlogv1.ArtifactDeclared, error) {
+	id := auth.Caller(ctx)
 	if err := s.artifactShare(id, op); err != nil {
 		return nil, err
 	}
@@ -188,7 +197,7 @@ func (s *Service) recordVersion(ctx context.Context, d declaration, kept *skerry
 		err = unanswered()
 	}
 	if isUnknown(err) {
-		s.Copies.declaring.doubt(d.version)
+		s.Copies.declaring.doubt(op.GetVersion().GetId())
 	}
 	return answer.GetArtifactDeclared(), declareRemedy(err)
 }

@@ -83,6 +83,9 @@ func unsupportedOption(m protoreflect.Message, level uint32) protoreflect.FieldD
 	if level < 2 {
 		names = append(names, levelTwoOptions...)
 	}
+	if level < 3 {
+		names = append(names, "skills_artifact", "network_filter")
+	}
 	for _, name := range names {
 		if field := m.Descriptor().Fields().ByTextName(name); field != nil && m.Has(field) {
 			value, off := m.Get(field), "0"

@@ -19,14 +19,14 @@ type access struct {
 // expected is maintained by hand, so that a wrong option in a proto file fails.
 var expected = map[access]string{
 	{"admin", "", false}: `ArchiveAgent CordonRunner CreateJoinToken DenyMember DrainDevice DrainRunner
-		ReassignWorkspace RemoveMember RemoveRunner RestoreSnapshot RevokeJoinToken
+		ReassignWorkspace RemoveMember RemoveRunner RestoreSnapshot RevokeJoinToken DeleteSkill PublishSkill
 		RotateAuthority TransferLeadership UncordonRunner DecideApproval`,
 	{"admin", "", true}: `GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
-		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput
+		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput DraftSkill
 		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval`,
 	{"agent admin", "", true}: `Diff DownloadArtifact DownloadFile ExplainPlacement FileHistory FollowExecutionLogs
-		GetArtifact GetExecution GetFileProvenance GetOwnToken GlobFiles GrepFiles History
+		GetArtifact GetExecution GetFileProvenance GetOwnToken GlobFiles GrepFiles History ListSkills ReadSkill
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
 		GetAgentDefaults ListVolumes WatchInbox ListRecords`,

@@ -91,7 +91,12 @@ type RunOptions struct {
 	PersistentHome *bool `protobuf:"varint,30,opt,name=persistent_home,json=persistentHome,proto3,oneof" json:"persistent_home,omitempty"`
 	// "strict" runs bash with -euo pipefail; "plain" runs ordinary bash. Empty uses the
 	// agent's default, or strict. RunCommand ignores it.
-	ShellMode     string `protobuf:"bytes,31,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
+	ShellMode string `protobuf:"bytes,31,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
+	// Name of an artifact to mount at /skills instead of the project's published skills:
+	// a tar archive with one directory per skill.
+	SkillsArtifact string `protobuf:"bytes,40,opt,name=skills_artifact,json=skillsArtifact,proto3" json:"skills_artifact,omitempty"`
+	// Narrows the network policy for this command.
+	NetworkFilter *NetworkFilter `protobuf:"bytes,41,opt,name=network_filter,json=networkFilter,proto3" json:"network_filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -308,6 +313,75 @@ func (x *RunOptions) GetShellMode() string {
 	return ""
 }
 
+func (x *RunOptions) GetSkillsArtifact() string {
+	if x != nil {
+		return x.SkillsArtifact
+	}
+	return ""
+}
+
+func (x *RunOptions) GetNetworkFilter() *NetworkFilter {
+	if x != nil {
+		return x.NetworkFilter
+	}
+	return nil
+}
+
+// NetworkFilter allows only what both it and the network policy allow.
+type NetworkFilter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 256 rules, written like a policy's.
+	Hosts []string `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	// Also keep the policy's rules for IP addresses, which private hosts need.
+	Addresses     bool `protobuf:"varint,2,opt,name=addresses,proto3" json:"addresses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworkFilter) Reset() {
+	*x = NetworkFilter{}
+	mi := &file_skerry_v1_execution_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworkFilter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworkFilter) ProtoMessage() {}
+
+func (x *NetworkFilter) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_execution_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworkFilter.ProtoReflect.Descriptor instead.
+func (*NetworkFilter) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NetworkFilter) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *NetworkFilter) GetAddresses() bool {
+	if x != nil {
+		return x.Addresses
+	}
+	return false
+}
+
 // Interactive says how input reaches a running command: one of the two.
 type Interactive struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -322,7 +396,7 @@ type Interactive struct {
 
 func (x *Interactive) Reset() {
 	*x = Interactive{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[1]
+	mi := &file_skerry_v1_execution_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +408,7 @@ func (x *Interactive) String() string {
 func (*Interactive) ProtoMessage() {}
 
 func (x *Interactive) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[1]
+	mi := &file_skerry_v1_execution_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +421,7 @@ func (x *Interactive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Interactive.ProtoReflect.Descriptor instead.
 func (*Interactive) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Interactive) GetStdin() bool {
@@ -379,7 +453,7 @@ type TerminalOptions struct {
 
 func (x *TerminalOptions) Reset() {
 	*x = TerminalOptions{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[2]
+	mi := &file_skerry_v1_execution_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -391,7 +465,7 @@ func (x *TerminalOptions) String() string {
 func (*TerminalOptions) ProtoMessage() {}
 
 func (x *TerminalOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[2]
+	mi := &file_skerry_v1_execution_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -404,7 +478,7 @@ func (x *TerminalOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminalOptions.ProtoReflect.Descriptor instead.
 func (*TerminalOptions) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TerminalOptions) GetRows() uint32 {
@@ -432,7 +506,7 @@ type RunShellRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Exactly one of command (at most 20000 characters) and script_path.
 	Command string `protobuf:"bytes,1,opt,name=command,proto3" json:"command,omitempty"`
-	// A script in the workspace. Bash runs it unless its #! line names another interpreter.
+	// A script in the workspace or below /skills. Bash runs it unless its #! line names another interpreter.
 	ScriptPath string `protobuf:"bytes,2,opt,name=script_path,json=scriptPath,proto3" json:"script_path,omitempty"`
 	// Positional arguments of the script or command, at most 32 of 512 bytes each.
 	Arguments     []string    `protobuf:"bytes,3,rep,name=arguments,proto3" json:"arguments,omitempty"`
@@ -443,7 +517,7 @@ type RunShellRequest struct {
 
 func (x *RunShellRequest) Reset() {
 	*x = RunShellRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[3]
+	mi := &file_skerry_v1_execution_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -455,7 +529,7 @@ func (x *RunShellRequest) String() string {
 func (*RunShellRequest) ProtoMessage() {}
 
 func (x *RunShellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[3]
+	mi := &file_skerry_v1_execution_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -468,7 +542,7 @@ func (x *RunShellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunShellRequest.ProtoReflect.Descriptor instead.
 func (*RunShellRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RunShellRequest) GetCommand() string {
@@ -508,7 +582,7 @@ type RunShellResponse struct {
 
 func (x *RunShellResponse) Reset() {
 	*x = RunShellResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[4]
+	mi := &file_skerry_v1_execution_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +594,7 @@ func (x *RunShellResponse) String() string {
 func (*RunShellResponse) ProtoMessage() {}
 
 func (x *RunShellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[4]
+	mi := &file_skerry_v1_execution_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +607,7 @@ func (x *RunShellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunShellResponse.ProtoReflect.Descriptor instead.
 func (*RunShellResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RunShellResponse) GetExecution() *Execution {
@@ -555,7 +629,7 @@ type RunCommandRequest struct {
 
 func (x *RunCommandRequest) Reset() {
 	*x = RunCommandRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[5]
+	mi := &file_skerry_v1_execution_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -567,7 +641,7 @@ func (x *RunCommandRequest) String() string {
 func (*RunCommandRequest) ProtoMessage() {}
 
 func (x *RunCommandRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[5]
+	mi := &file_skerry_v1_execution_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -580,7 +654,7 @@ func (x *RunCommandRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunCommandRequest.ProtoReflect.Descriptor instead.
 func (*RunCommandRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RunCommandRequest) GetProgram() string {
@@ -613,7 +687,7 @@ type RunCommandResponse struct {
 
 func (x *RunCommandResponse) Reset() {
 	*x = RunCommandResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[6]
+	mi := &file_skerry_v1_execution_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +699,7 @@ func (x *RunCommandResponse) String() string {
 func (*RunCommandResponse) ProtoMessage() {}
 
 func (x *RunCommandResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[6]
+	mi := &file_skerry_v1_execution_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +712,7 @@ func (x *RunCommandResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunCommandResponse.ProtoReflect.Descriptor instead.
 func (*RunCommandResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RunCommandResponse) GetExecution() *Execution {
@@ -659,7 +733,7 @@ type GetExecutionRequest struct {
 
 func (x *GetExecutionRequest) Reset() {
 	*x = GetExecutionRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[7]
+	mi := &file_skerry_v1_execution_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -671,7 +745,7 @@ func (x *GetExecutionRequest) String() string {
 func (*GetExecutionRequest) ProtoMessage() {}
 
 func (x *GetExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[7]
+	mi := &file_skerry_v1_execution_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -684,7 +758,7 @@ func (x *GetExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetExecutionRequest.ProtoReflect.Descriptor instead.
 func (*GetExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetExecutionRequest) GetExecutionId() string {
@@ -710,7 +784,7 @@ type GetExecutionResponse struct {
 
 func (x *GetExecutionResponse) Reset() {
 	*x = GetExecutionResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[8]
+	mi := &file_skerry_v1_execution_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -722,7 +796,7 @@ func (x *GetExecutionResponse) String() string {
 func (*GetExecutionResponse) ProtoMessage() {}
 
 func (x *GetExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[8]
+	mi := &file_skerry_v1_execution_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -735,7 +809,7 @@ func (x *GetExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetExecutionResponse.ProtoReflect.Descriptor instead.
 func (*GetExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetExecutionResponse) GetExecution() *Execution {
@@ -766,7 +840,7 @@ type ListExecutionsRequest struct {
 
 func (x *ListExecutionsRequest) Reset() {
 	*x = ListExecutionsRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[9]
+	mi := &file_skerry_v1_execution_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +852,7 @@ func (x *ListExecutionsRequest) String() string {
 func (*ListExecutionsRequest) ProtoMessage() {}
 
 func (x *ListExecutionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[9]
+	mi := &file_skerry_v1_execution_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +865,7 @@ func (x *ListExecutionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListExecutionsRequest.ProtoReflect.Descriptor instead.
 func (*ListExecutionsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListExecutionsRequest) GetState() string {
@@ -848,7 +922,7 @@ type ListExecutionsResponse struct {
 
 func (x *ListExecutionsResponse) Reset() {
 	*x = ListExecutionsResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[10]
+	mi := &file_skerry_v1_execution_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -860,7 +934,7 @@ func (x *ListExecutionsResponse) String() string {
 func (*ListExecutionsResponse) ProtoMessage() {}
 
 func (x *ListExecutionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[10]
+	mi := &file_skerry_v1_execution_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -873,7 +947,7 @@ func (x *ListExecutionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListExecutionsResponse.ProtoReflect.Descriptor instead.
 func (*ListExecutionsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListExecutionsResponse) GetExecutions() []*Execution {
@@ -914,7 +988,7 @@ type ReadExecutionLogsRequest struct {
 
 func (x *ReadExecutionLogsRequest) Reset() {
 	*x = ReadExecutionLogsRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[11]
+	mi := &file_skerry_v1_execution_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +1000,7 @@ func (x *ReadExecutionLogsRequest) String() string {
 func (*ReadExecutionLogsRequest) ProtoMessage() {}
 
 func (x *ReadExecutionLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[11]
+	mi := &file_skerry_v1_execution_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1013,7 @@ func (x *ReadExecutionLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadExecutionLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadExecutionLogsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadExecutionLogsRequest) GetExecutionId() string {
@@ -992,7 +1066,7 @@ type ReadExecutionLogsResponse struct {
 
 func (x *ReadExecutionLogsResponse) Reset() {
 	*x = ReadExecutionLogsResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[12]
+	mi := &file_skerry_v1_execution_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1078,7 @@ func (x *ReadExecutionLogsResponse) String() string {
 func (*ReadExecutionLogsResponse) ProtoMessage() {}
 
 func (x *ReadExecutionLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[12]
+	mi := &file_skerry_v1_execution_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1091,7 @@ func (x *ReadExecutionLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadExecutionLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadExecutionLogsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadExecutionLogsResponse) GetRecords() []*LogRecord {
@@ -1066,7 +1140,7 @@ type FollowExecutionLogsRequest struct {
 
 func (x *FollowExecutionLogsRequest) Reset() {
 	*x = FollowExecutionLogsRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[13]
+	mi := &file_skerry_v1_execution_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1152,7 @@ func (x *FollowExecutionLogsRequest) String() string {
 func (*FollowExecutionLogsRequest) ProtoMessage() {}
 
 func (x *FollowExecutionLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[13]
+	mi := &file_skerry_v1_execution_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1165,7 @@ func (x *FollowExecutionLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowExecutionLogsRequest.ProtoReflect.Descriptor instead.
 func (*FollowExecutionLogsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FollowExecutionLogsRequest) GetExecutionId() string {
@@ -1129,7 +1203,7 @@ type FollowExecutionLogsResponse struct {
 
 func (x *FollowExecutionLogsResponse) Reset() {
 	*x = FollowExecutionLogsResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[14]
+	mi := &file_skerry_v1_execution_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1141,7 +1215,7 @@ func (x *FollowExecutionLogsResponse) String() string {
 func (*FollowExecutionLogsResponse) ProtoMessage() {}
 
 func (x *FollowExecutionLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[14]
+	mi := &file_skerry_v1_execution_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1154,7 +1228,7 @@ func (x *FollowExecutionLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowExecutionLogsResponse.ProtoReflect.Descriptor instead.
 func (*FollowExecutionLogsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FollowExecutionLogsResponse) GetRecords() []*LogRecord {
@@ -1204,7 +1278,7 @@ type CancelExecutionRequest struct {
 
 func (x *CancelExecutionRequest) Reset() {
 	*x = CancelExecutionRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[15]
+	mi := &file_skerry_v1_execution_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1290,7 @@ func (x *CancelExecutionRequest) String() string {
 func (*CancelExecutionRequest) ProtoMessage() {}
 
 func (x *CancelExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[15]
+	mi := &file_skerry_v1_execution_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1303,7 @@ func (x *CancelExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelExecutionRequest.ProtoReflect.Descriptor instead.
 func (*CancelExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CancelExecutionRequest) GetExecutionId() string {
@@ -1262,7 +1336,7 @@ type CancelExecutionResponse struct {
 
 func (x *CancelExecutionResponse) Reset() {
 	*x = CancelExecutionResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[16]
+	mi := &file_skerry_v1_execution_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1348,7 @@ func (x *CancelExecutionResponse) String() string {
 func (*CancelExecutionResponse) ProtoMessage() {}
 
 func (x *CancelExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[16]
+	mi := &file_skerry_v1_execution_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1361,7 @@ func (x *CancelExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelExecutionResponse.ProtoReflect.Descriptor instead.
 func (*CancelExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CancelExecutionResponse) GetExecution() *Execution {
@@ -1316,7 +1390,7 @@ type WriteInputRequest struct {
 
 func (x *WriteInputRequest) Reset() {
 	*x = WriteInputRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[17]
+	mi := &file_skerry_v1_execution_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +1402,7 @@ func (x *WriteInputRequest) String() string {
 func (*WriteInputRequest) ProtoMessage() {}
 
 func (x *WriteInputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[17]
+	mi := &file_skerry_v1_execution_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +1415,7 @@ func (x *WriteInputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInputRequest.ProtoReflect.Descriptor instead.
 func (*WriteInputRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WriteInputRequest) GetExecutionId() string {
@@ -1394,7 +1468,7 @@ type WriteInputResponse struct {
 
 func (x *WriteInputResponse) Reset() {
 	*x = WriteInputResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[18]
+	mi := &file_skerry_v1_execution_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1480,7 @@ func (x *WriteInputResponse) String() string {
 func (*WriteInputResponse) ProtoMessage() {}
 
 func (x *WriteInputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[18]
+	mi := &file_skerry_v1_execution_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1493,7 @@ func (x *WriteInputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInputResponse.ProtoReflect.Descriptor instead.
 func (*WriteInputResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WriteInputResponse) GetAccepted() uint64 {
@@ -1456,7 +1530,7 @@ type ResizeTerminalRequest struct {
 
 func (x *ResizeTerminalRequest) Reset() {
 	*x = ResizeTerminalRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[19]
+	mi := &file_skerry_v1_execution_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1468,7 +1542,7 @@ func (x *ResizeTerminalRequest) String() string {
 func (*ResizeTerminalRequest) ProtoMessage() {}
 
 func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[19]
+	mi := &file_skerry_v1_execution_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1481,7 +1555,7 @@ func (x *ResizeTerminalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalRequest.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ResizeTerminalRequest) GetExecutionId() string {
@@ -1513,7 +1587,7 @@ type ResizeTerminalResponse struct {
 
 func (x *ResizeTerminalResponse) Reset() {
 	*x = ResizeTerminalResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[20]
+	mi := &file_skerry_v1_execution_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1599,7 @@ func (x *ResizeTerminalResponse) String() string {
 func (*ResizeTerminalResponse) ProtoMessage() {}
 
 func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[20]
+	mi := &file_skerry_v1_execution_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1612,7 @@ func (x *ResizeTerminalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeTerminalResponse.ProtoReflect.Descriptor instead.
 func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{21}
 }
 
 type PortForwardRequest struct {
@@ -1558,7 +1632,7 @@ type PortForwardRequest struct {
 
 func (x *PortForwardRequest) Reset() {
 	*x = PortForwardRequest{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[21]
+	mi := &file_skerry_v1_execution_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1570,7 +1644,7 @@ func (x *PortForwardRequest) String() string {
 func (*PortForwardRequest) ProtoMessage() {}
 
 func (x *PortForwardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[21]
+	mi := &file_skerry_v1_execution_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1583,7 +1657,7 @@ func (x *PortForwardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortForwardRequest.ProtoReflect.Descriptor instead.
 func (*PortForwardRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PortForwardRequest) GetExecutionId() string {
@@ -1626,7 +1700,7 @@ type PortForwardResponse struct {
 
 func (x *PortForwardResponse) Reset() {
 	*x = PortForwardResponse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[22]
+	mi := &file_skerry_v1_execution_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1712,7 @@ func (x *PortForwardResponse) String() string {
 func (*PortForwardResponse) ProtoMessage() {}
 
 func (x *PortForwardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[22]
+	mi := &file_skerry_v1_execution_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1725,7 @@ func (x *PortForwardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortForwardResponse.ProtoReflect.Descriptor instead.
 func (*PortForwardResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PortForwardResponse) GetData() []byte {
@@ -1683,7 +1757,7 @@ type LogRecord struct {
 
 func (x *LogRecord) Reset() {
 	*x = LogRecord{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[23]
+	mi := &file_skerry_v1_execution_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1769,7 @@ func (x *LogRecord) String() string {
 func (*LogRecord) ProtoMessage() {}
 
 func (x *LogRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[23]
+	mi := &file_skerry_v1_execution_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1782,7 @@ func (x *LogRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRecord.ProtoReflect.Descriptor instead.
 func (*LogRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LogRecord) GetCursor() uint64 {
@@ -1798,7 +1872,7 @@ type Execution struct {
 
 func (x *Execution) Reset() {
 	*x = Execution{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[24]
+	mi := &file_skerry_v1_execution_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +1884,7 @@ func (x *Execution) String() string {
 func (*Execution) ProtoMessage() {}
 
 func (x *Execution) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[24]
+	mi := &file_skerry_v1_execution_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +1897,7 @@ func (x *Execution) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Execution.ProtoReflect.Descriptor instead.
 func (*Execution) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Execution) GetId() string {
@@ -2042,7 +2116,7 @@ type DeviceUse struct {
 
 func (x *DeviceUse) Reset() {
 	*x = DeviceUse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[25]
+	mi := &file_skerry_v1_execution_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2054,7 +2128,7 @@ func (x *DeviceUse) String() string {
 func (*DeviceUse) ProtoMessage() {}
 
 func (x *DeviceUse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[25]
+	mi := &file_skerry_v1_execution_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2067,7 +2141,7 @@ func (x *DeviceUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUse.ProtoReflect.Descriptor instead.
 func (*DeviceUse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeviceUse) GetId() string {
@@ -2105,7 +2179,7 @@ type WorkloadUse struct {
 
 func (x *WorkloadUse) Reset() {
 	*x = WorkloadUse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[26]
+	mi := &file_skerry_v1_execution_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2117,7 +2191,7 @@ func (x *WorkloadUse) String() string {
 func (*WorkloadUse) ProtoMessage() {}
 
 func (x *WorkloadUse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[26]
+	mi := &file_skerry_v1_execution_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2130,7 +2204,7 @@ func (x *WorkloadUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkloadUse.ProtoReflect.Descriptor instead.
 func (*WorkloadUse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *WorkloadUse) GetWorkloadId() string {
@@ -2177,22 +2251,23 @@ type Command struct {
 	// Full name of the image that the request selected, if any.
 	Image string `protobuf:"bytes,8,opt,name=image,proto3" json:"image,omitempty"`
 	// The options of the same names, with the agent's defaults applied.
-	Concurrent       bool     `protobuf:"varint,9,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
-	Join             string   `protobuf:"bytes,10,opt,name=join,proto3" json:"join,omitempty"`
-	CheckpointEveryS uint32   `protobuf:"varint,11,opt,name=checkpoint_every_s,json=checkpointEveryS,proto3" json:"checkpoint_every_s,omitempty"`
-	Cpus             float64  `protobuf:"fixed64,12,opt,name=cpus,proto3" json:"cpus,omitempty"`
-	MemoryBytes      uint64   `protobuf:"varint,13,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	ShmBytes         uint64   `protobuf:"varint,14,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
-	Volumes          []string `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	PersistentHome   bool     `protobuf:"varint,16,opt,name=persistent_home,json=persistentHome,proto3" json:"persistent_home,omitempty"`
-	ShellMode        string   `protobuf:"bytes,17,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
+	Concurrent       bool           `protobuf:"varint,9,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	Join             string         `protobuf:"bytes,10,opt,name=join,proto3" json:"join,omitempty"`
+	CheckpointEveryS uint32         `protobuf:"varint,11,opt,name=checkpoint_every_s,json=checkpointEveryS,proto3" json:"checkpoint_every_s,omitempty"`
+	Cpus             float64        `protobuf:"fixed64,12,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	MemoryBytes      uint64         `protobuf:"varint,13,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	ShmBytes         uint64         `protobuf:"varint,14,opt,name=shm_bytes,json=shmBytes,proto3" json:"shm_bytes,omitempty"`
+	Volumes          []string       `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	PersistentHome   bool           `protobuf:"varint,16,opt,name=persistent_home,json=persistentHome,proto3" json:"persistent_home,omitempty"`
+	ShellMode        string         `protobuf:"bytes,17,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
+	NetworkFilter    *NetworkFilter `protobuf:"bytes,30,opt,name=network_filter,json=networkFilter,proto3" json:"network_filter,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[27]
+	mi := &file_skerry_v1_execution_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2279,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[27]
+	mi := &file_skerry_v1_execution_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2292,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Command) GetShell() string {
@@ -2339,6 +2414,13 @@ func (x *Command) GetShellMode() string {
 	return ""
 }
 
+func (x *Command) GetNetworkFilter() *NetworkFilter {
+	if x != nil {
+		return x.NetworkFilter
+	}
+	return nil
+}
+
 // Verdict says how an execution ended.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2362,7 +2444,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[28]
+	mi := &file_skerry_v1_execution_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2456,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[28]
+	mi := &file_skerry_v1_execution_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2469,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Verdict) GetKind() string {
@@ -2458,7 +2540,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[29]
+	mi := &file_skerry_v1_execution_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2552,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[29]
+	mi := &file_skerry_v1_execution_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2565,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Output) GetText() string {
@@ -2550,7 +2632,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[30]
+	mi := &file_skerry_v1_execution_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2644,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[30]
+	mi := &file_skerry_v1_execution_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2657,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Usage) GetUserCpuUs() uint64 {
@@ -2632,7 +2714,7 @@ type Times struct {
 
 func (x *Times) Reset() {
 	*x = Times{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[31]
+	mi := &file_skerry_v1_execution_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2644,7 +2726,7 @@ func (x *Times) String() string {
 func (*Times) ProtoMessage() {}
 
 func (x *Times) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[31]
+	mi := &file_skerry_v1_execution_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2657,7 +2739,7 @@ func (x *Times) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Times.ProtoReflect.Descriptor instead.
 func (*Times) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Times) GetAccepted() *timestamppb.Timestamp {
@@ -2692,7 +2774,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x99\a\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x83\b\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2726,14 +2808,19 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\avolumes\x18\x1d \x03(\tR\avolumes\x12,\n" +
 	"\x0fpersistent_home\x18\x1e \x01(\bH\x02R\x0epersistentHome\x88\x01\x01\x12\x1d\n" +
 	"\n" +
-	"shell_mode\x18\x1f \x01(\tR\tshellMode\x1a6\n" +
+	"shell_mode\x18\x1f \x01(\tR\tshellMode\x12'\n" +
+	"\x0fskills_artifact\x18( \x01(\tR\x0eskillsArtifact\x12?\n" +
+	"\x0enetwork_filter\x18) \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
 	"\n" +
 	"\b_wait_msB\r\n" +
 	"\v_concurrentB\x12\n" +
-	"\x10_persistent_home\"[\n" +
+	"\x10_persistent_home\"C\n" +
+	"\rNetworkFilter\x12\x14\n" +
+	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x1c\n" +
+	"\taddresses\x18\x02 \x01(\bR\taddresses\"[\n" +
 	"\vInteractive\x12\x14\n" +
 	"\x05stdin\x18\x01 \x01(\bR\x05stdin\x126\n" +
 	"\bterminal\x18\x02 \x01(\v2\x1a.skerry.v1.TerminalOptionsR\bterminal\"M\n" +
@@ -2884,7 +2971,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\xe9\x03\n" +
+	"outputList\"\xaa\x04\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -2907,7 +2994,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\avolumes\x18\x0f \x03(\tR\avolumes\x12'\n" +
 	"\x0fpersistent_home\x18\x10 \x01(\bR\x0epersistentHome\x12\x1d\n" +
 	"\n" +
-	"shell_mode\x18\x11 \x01(\tR\tshellMode\"\xd6\x01\n" +
+	"shell_mode\x18\x11 \x01(\tR\tshellMode\x12?\n" +
+	"\x0enetwork_filter\x18\x1e \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\"\xd6\x01\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
@@ -2967,102 +3055,105 @@ func file_skerry_v1_execution_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_execution_proto_rawDescData
 }
 
-var file_skerry_v1_execution_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_skerry_v1_execution_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_skerry_v1_execution_proto_goTypes = []any{
 	(*RunOptions)(nil),                  // 0: skerry.v1.RunOptions
-	(*Interactive)(nil),                 // 1: skerry.v1.Interactive
-	(*TerminalOptions)(nil),             // 2: skerry.v1.TerminalOptions
-	(*RunShellRequest)(nil),             // 3: skerry.v1.RunShellRequest
-	(*RunShellResponse)(nil),            // 4: skerry.v1.RunShellResponse
-	(*RunCommandRequest)(nil),           // 5: skerry.v1.RunCommandRequest
-	(*RunCommandResponse)(nil),          // 6: skerry.v1.RunCommandResponse
-	(*GetExecutionRequest)(nil),         // 7: skerry.v1.GetExecutionRequest
-	(*GetExecutionResponse)(nil),        // 8: skerry.v1.GetExecutionResponse
-	(*ListExecutionsRequest)(nil),       // 9: skerry.v1.ListExecutionsRequest
-	(*ListExecutionsResponse)(nil),      // 10: skerry.v1.ListExecutionsResponse
-	(*ReadExecutionLogsRequest)(nil),    // 11: skerry.v1.ReadExecutionLogsRequest
-	(*ReadExecutionLogsResponse)(nil),   // 12: skerry.v1.ReadExecutionLogsResponse
-	(*FollowExecutionLogsRequest)(nil),  // 13: skerry.v1.FollowExecutionLogsRequest
-	(*FollowExecutionLogsResponse)(nil), // 14: skerry.v1.FollowExecutionLogsResponse
-	(*CancelExecutionRequest)(nil),      // 15: skerry.v1.CancelExecutionRequest
-	(*CancelExecutionResponse)(nil),     // 16: skerry.v1.CancelExecutionResponse
-	(*WriteInputRequest)(nil),           // 17: skerry.v1.WriteInputRequest
-	(*WriteInputResponse)(nil),          // 18: skerry.v1.WriteInputResponse
-	(*ResizeTerminalRequest)(nil),       // 19: skerry.v1.ResizeTerminalRequest
-	(*ResizeTerminalResponse)(nil),      // 20: skerry.v1.ResizeTerminalResponse
-	(*PortForwardRequest)(nil),          // 21: skerry.v1.PortForwardRequest
-	(*PortForwardResponse)(nil),         // 22: skerry.v1.PortForwardResponse
-	(*LogRecord)(nil),                   // 23: skerry.v1.LogRecord
-	(*Execution)(nil),                   // 24: skerry.v1.Execution
-	(*DeviceUse)(nil),                   // 25: skerry.v1.DeviceUse
-	(*WorkloadUse)(nil),                 // 26: skerry.v1.WorkloadUse
-	(*Command)(nil),                     // 27: skerry.v1.Command
-	(*Verdict)(nil),                     // 28: skerry.v1.Verdict
-	(*Output)(nil),                      // 29: skerry.v1.Output
-	(*Usage)(nil),                       // 30: skerry.v1.Usage
-	(*Times)(nil),                       // 31: skerry.v1.Times
-	nil,                                 // 32: skerry.v1.RunOptions.EnvEntry
-	(*timestamppb.Timestamp)(nil),       // 33: google.protobuf.Timestamp
-	(*Changes)(nil),                     // 34: skerry.v1.Changes
-	(*Snapshot)(nil),                    // 35: skerry.v1.Snapshot
-	(*EnvironmentUse)(nil),              // 36: skerry.v1.EnvironmentUse
+	(*NetworkFilter)(nil),               // 1: skerry.v1.NetworkFilter
+	(*Interactive)(nil),                 // 2: skerry.v1.Interactive
+	(*TerminalOptions)(nil),             // 3: skerry.v1.TerminalOptions
+	(*RunShellRequest)(nil),             // 4: skerry.v1.RunShellRequest
+	(*RunShellResponse)(nil),            // 5: skerry.v1.RunShellResponse
+	(*RunCommandRequest)(nil),           // 6: skerry.v1.RunCommandRequest
+	(*RunCommandResponse)(nil),          // 7: skerry.v1.RunCommandResponse
+	(*GetExecutionRequest)(nil),         // 8: skerry.v1.GetExecutionRequest
+	(*GetExecutionResponse)(nil),        // 9: skerry.v1.GetExecutionResponse
+	(*ListExecutionsRequest)(nil),       // 10: skerry.v1.ListExecutionsRequest
+	(*ListExecutionsResponse)(nil),      // 11: skerry.v1.ListExecutionsResponse
+	(*ReadExecutionLogsRequest)(nil),    // 12: skerry.v1.ReadExecutionLogsRequest
+	(*ReadExecutionLogsResponse)(nil),   // 13: skerry.v1.ReadExecutionLogsResponse
+	(*FollowExecutionLogsRequest)(nil),  // 14: skerry.v1.FollowExecutionLogsRequest
+	(*FollowExecutionLogsResponse)(nil), // 15: skerry.v1.FollowExecutionLogsResponse
+	(*CancelExecutionRequest)(nil),      // 16: skerry.v1.CancelExecutionRequest
+	(*CancelExecutionResponse)(nil),     // 17: skerry.v1.CancelExecutionResponse
+	(*WriteInputRequest)(nil),           // 18: skerry.v1.WriteInputRequest
+	(*WriteInputResponse)(nil),          // 19: skerry.v1.WriteInputResponse
+	(*ResizeTerminalRequest)(nil),       // 20: skerry.v1.ResizeTerminalRequest
+	(*ResizeTerminalResponse)(nil),      // 21: skerry.v1.ResizeTerminalResponse
+	(*PortForwardRequest)(nil),          // 22: skerry.v1.PortForwardRequest
+	(*PortForwardResponse)(nil),         // 23: skerry.v1.PortForwardResponse
+	(*LogRecord)(nil),                   // 24: skerry.v1.LogRecord
+	(*Execution)(nil),                   // 25: skerry.v1.Execution
+	(*DeviceUse)(nil),                   // 26: skerry.v1.DeviceUse
+	(*WorkloadUse)(nil),                 // 27: skerry.v1.WorkloadUse
+	(*Command)(nil),                     // 28: skerry.v1.Command
+	(*Verdict)(nil),                     // 29: skerry.v1.Verdict
+	(*Output)(nil),                      // 30: skerry.v1.Output
+	(*Usage)(nil),                       // 31: skerry.v1.Usage
+	(*Times)(nil),                       // 32: skerry.v1.Times
+	nil,                                 // 33: skerry.v1.RunOptions.EnvEntry
+	(*timestamppb.Timestamp)(nil),       // 34: google.protobuf.Timestamp
+	(*Changes)(nil),                     // 35: skerry.v1.Changes
+	(*Snapshot)(nil),                    // 36: skerry.v1.Snapshot
+	(*EnvironmentUse)(nil),              // 37: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_execution_proto_depIdxs = []int32{
-	32, // 0: skerry.v1.RunOptions.env:type_name -> skerry.v1.RunOptions.EnvEntry
-	1,  // 1: skerry.v1.RunOptions.interactive:type_name -> skerry.v1.Interactive
-	2,  // 2: skerry.v1.Interactive.terminal:type_name -> skerry.v1.TerminalOptions
-	0,  // 3: skerry.v1.RunShellRequest.options:type_name -> skerry.v1.RunOptions
-	24, // 4: skerry.v1.RunShellResponse.execution:type_name -> skerry.v1.Execution
-	0,  // 5: skerry.v1.RunCommandRequest.options:type_name -> skerry.v1.RunOptions
-	24, // 6: skerry.v1.RunCommandResponse.execution:type_name -> skerry.v1.Execution
-	24, // 7: skerry.v1.GetExecutionResponse.execution:type_name -> skerry.v1.Execution
-	24, // 8: skerry.v1.ListExecutionsResponse.executions:type_name -> skerry.v1.Execution
-	23, // 9: skerry.v1.ReadExecutionLogsResponse.records:type_name -> skerry.v1.LogRecord
-	23, // 10: skerry.v1.FollowExecutionLogsResponse.records:type_name -> skerry.v1.LogRecord
-	24, // 11: skerry.v1.FollowExecutionLogsResponse.execution:type_name -> skerry.v1.Execution
-	24, // 12: skerry.v1.CancelExecutionResponse.execution:type_name -> skerry.v1.Execution
-	33, // 13: skerry.v1.LogRecord.time:type_name -> google.protobuf.Timestamp
-	28, // 14: skerry.v1.Execution.verdict:type_name -> skerry.v1.Verdict
-	29, // 15: skerry.v1.Execution.stdout:type_name -> skerry.v1.Output
-	29, // 16: skerry.v1.Execution.stderr:type_name -> skerry.v1.Output
-	34, // 17: skerry.v1.Execution.changes:type_name -> skerry.v1.Changes
-	35, // 18: skerry.v1.Execution.snapshot:type_name -> skerry.v1.Snapshot
-	30, // 19: skerry.v1.Execution.usage:type_name -> skerry.v1.Usage
-	31, // 20: skerry.v1.Execution.times:type_name -> skerry.v1.Times
-	27, // 21: skerry.v1.Execution.command:type_name -> skerry.v1.Command
-	36, // 22: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
-	25, // 23: skerry.v1.Execution.devices:type_name -> skerry.v1.DeviceUse
-	26, // 24: skerry.v1.Execution.workload:type_name -> skerry.v1.WorkloadUse
-	35, // 25: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
-	33, // 26: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
-	33, // 27: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
-	33, // 28: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
-	33, // 29: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
-	3,  // 30: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
-	5,  // 31: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
-	7,  // 32: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
-	9,  // 33: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
-	11, // 34: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
-	13, // 35: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
-	15, // 36: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
-	17, // 37: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
-	19, // 38: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
-	21, // 39: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
-	4,  // 40: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
-	6,  // 41: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
-	8,  // 42: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
-	10, // 43: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
-	12, // 44: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
-	14, // 45: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
-	16, // 46: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
-	18, // 47: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
-	20, // 48: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
-	22, // 49: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
-	40, // [40:50] is the sub-list for method output_type
-	30, // [30:40] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	33, // 0: skerry.v1.RunOptions.env:type_name -> skerry.v1.RunOptions.EnvEntry
+	2,  // 1: skerry.v1.RunOptions.interactive:type_name -> skerry.v1.Interactive
+	1,  // 2: skerry.v1.RunOptions.network_filter:type_name -> skerry.v1.NetworkFilter
+	3,  // 3: skerry.v1.Interactive.terminal:type_name -> skerry.v1.TerminalOptions
+	0,  // 4: skerry.v1.RunShellRequest.options:type_name -> skerry.v1.RunOptions
+	25, // 5: skerry.v1.RunShellResponse.execution:type_name -> skerry.v1.Execution
+	0,  // 6: skerry.v1.RunCommandRequest.options:type_name -> skerry.v1.RunOptions
+	25, // 7: skerry.v1.RunCommandResponse.execution:type_name -> skerry.v1.Execution
+	25, // 8: skerry.v1.GetExecutionResponse.execution:type_name -> skerry.v1.Execution
+	25, // 9: skerry.v1.ListExecutionsResponse.executions:type_name -> skerry.v1.Execution
+	24, // 10: skerry.v1.ReadExecutionLogsResponse.records:type_name -> skerry.v1.LogRecord
+	24, // 11: skerry.v1.FollowExecutionLogsResponse.records:type_name -> skerry.v1.LogRecord
+	25, // 12: skerry.v1.FollowExecutionLogsResponse.execution:type_name -> skerry.v1.Execution
+	25, // 13: skerry.v1.CancelExecutionResponse.execution:type_name -> skerry.v1.Execution
+	34, // 14: skerry.v1.LogRecord.time:type_name -> google.protobuf.Timestamp
+	29, // 15: skerry.v1.Execution.verdict:type_name -> skerry.v1.Verdict
+	30, // 16: skerry.v1.Execution.stdout:type_name -> skerry.v1.Output
+	30, // 17: skerry.v1.Execution.stderr:type_name -> skerry.v1.Output
+	35, // 18: skerry.v1.Execution.changes:type_name -> skerry.v1.Changes
+	36, // 19: skerry.v1.Execution.snapshot:type_name -> skerry.v1.Snapshot
+	31, // 20: skerry.v1.Execution.usage:type_name -> skerry.v1.Usage
+	32, // 21: skerry.v1.Execution.times:type_name -> skerry.v1.Times
+	28, // 22: skerry.v1.Execution.command:type_name -> skerry.v1.Command
+	37, // 23: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
+	26, // 24: skerry.v1.Execution.devices:type_name -> skerry.v1.DeviceUse
+	27, // 25: skerry.v1.Execution.workload:type_name -> skerry.v1.WorkloadUse
+	36, // 26: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
+	1,  // 27: skerry.v1.Command.network_filter:type_name -> skerry.v1.NetworkFilter
+	34, // 28: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
+	34, // 29: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
+	34, // 30: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
+	34, // 31: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
+	4,  // 32: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
+	6,  // 33: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
+	8,  // 34: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
+	10, // 35: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
+	12, // 36: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
+	14, // 37: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
+	16, // 38: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
+	18, // 39: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
+	20, // 40: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
+	22, // 41: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
+	5,  // 42: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
+	7,  // 43: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
+	9,  // 44: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
+	11, // 45: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
+	13, // 46: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
+	15, // 47: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
+	17, // 48: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
+	19, // 49: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
+	21, // 50: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
+	23, // 51: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
+	42, // [42:52] is the sub-list for method output_type
+	32, // [32:42] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_execution_proto_init() }
@@ -3074,17 +3165,17 @@ func file_skerry_v1_execution_proto_init() {
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_execution_proto_msgTypes[0].OneofWrappers = []any{}
-	file_skerry_v1_execution_proto_msgTypes[7].OneofWrappers = []any{}
-	file_skerry_v1_execution_proto_msgTypes[11].OneofWrappers = []any{}
-	file_skerry_v1_execution_proto_msgTypes[15].OneofWrappers = []any{}
-	file_skerry_v1_execution_proto_msgTypes[28].OneofWrappers = []any{}
+	file_skerry_v1_execution_proto_msgTypes[8].OneofWrappers = []any{}
+	file_skerry_v1_execution_proto_msgTypes[12].OneofWrappers = []any{}
+	file_skerry_v1_execution_proto_msgTypes[16].OneofWrappers = []any{}
+	file_skerry_v1_execution_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_execution_proto_rawDesc), len(file_skerry_v1_execution_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -799,6 +799,16 @@ class Times(Message):
     committed: datetime.datetime | None = None
 
 
+class NetworkFilter(Message):
+    """NetworkFilter allows only what both it and the network policy allow."""
+
+    hosts: Sequence[str] = ()
+    """At most 256 rules, written like a policy's."""
+
+    addresses: bool = False
+    """Also keep the policy's rules for IP addresses, which private hosts need."""
+
+
 class Command(Message):
     """Command is what was asked for."""
 
@@ -840,6 +850,8 @@ class Command(Message):
     persistent_home: bool = False
 
     shell_mode: str = ""
+
+    network_filter: NetworkFilter = unset(NetworkFilter)
 
 
 class EnvironmentUse(Message):
@@ -1086,6 +1098,13 @@ class RunOptions(Message):
     shell_mode: str = ""
     """"strict" runs bash with -euo pipefail; "plain" runs ordinary bash. Empty uses the
     agent's default, or strict. RunCommand ignores it."""
+
+    skills_artifact: str = ""
+    """Name of an artifact to mount at /skills instead of the project's published skills:
+    a tar archive with one directory per skill."""
+
+    network_filter: NetworkFilter = unset(NetworkFilter)
+    """Narrows the network policy for this command."""
 
 
 class RunCommandResponse(Message):
@@ -2139,6 +2158,70 @@ class RemoveRunnerResponse(Message):
     lost_workspaces: Sequence[str] = ()
     """Workspaces that were on it, which can be assigned to another runner from
     their replicas."""
+
+
+class Skill(Message):
+    """Skill is a revision or a draft."""
+
+    name: str = ""
+
+    description: str = ""
+
+    revision: int = 0
+    """From 1; 0 for a draft."""
+
+    draft: bool = False
+
+    digest: str = ""
+    """Of the package."""
+
+    created: datetime.datetime | None = None
+
+
+class DraftSkillResponse(Message):
+    """DraftSkillResponse."""
+
+    skill: Skill = unset(Skill)
+
+
+class PublishSkillResponse(Message):
+    """PublishSkillResponse."""
+
+    skill: Skill = unset(Skill)
+
+
+class ListSkillsResponse(Message):
+    """ListSkillsResponse."""
+
+    skills: Sequence[Skill] = ()
+
+
+class ReadSkillResponse(Message):
+    """ReadSkillResponse."""
+
+    skill: Skill = unset(Skill)
+
+    files: Sequence[FileInfo] = ()
+
+    text: str = ""
+
+
+class SkillSelector(Message):
+    """SkillSelector names a revision or a draft."""
+
+    name: str = ""
+
+    revision: int = 0
+    """0: the latest."""
+
+    draft: bool = False
+
+    project: str = ""
+    """For admins: another project than their own."""
+
+
+class DeleteSkillResponse(Message):
+    """DeleteSkillResponse."""
 
 
 class Timer(Message):

@@ -664,7 +664,7 @@ class ExecutionService:
         """RunShell runs `bash --noprofile --norc -euo pipefail -c COMMAND`.
 
         command: Exactly one of command (at most 20000 characters) and script_path.
-        script_path: A script in the workspace. Bash runs it unless its #! line names another interpreter.
+        script_path: A script in the workspace or below /skills. Bash runs it unless its #! line names another interpreter.
         arguments: Positional arguments of the script or command, at most 32 of 512 bytes each.
         """
         return self._link.start(
@@ -1717,6 +1717,113 @@ class RunnerService:
         )
 
 
+class SkillService:
+    """SkillService manages a project's skills: immutable packages of instructions and
+    resources. Commands see the published ones, read-only, at /skills/NAME."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def draft_skill(
+        self,
+        *,
+        path: str = "",
+        project: str = "",
+        publish: bool = False,
+    ) -> m.DraftSkillResponse:
+        """DraftSkill stores a package as the inactive draft of its name, replacing an
+        earlier draft. Child agents cannot call it.
+
+        path: A committed tar archive in the caller's workspace, with regular files below NAME/.
+        project: For admins: another project than their own.
+        publish: For admins: publish the package instead, and leave any draft unchanged.
+        """
+        return self._link.call(
+            "skerry.v1.SkillService/DraftSkill",
+            {
+                "path": path or None,
+                "project": project or None,
+                "publish": publish or None,
+            },
+            m.DraftSkillResponse,
+        )
+
+    def publish_skill(
+        self,
+        *,
+        name: str = "",
+        project: str = "",
+        digest: str = "",
+    ) -> m.PublishSkillResponse:
+        """PublishSkill makes a draft the skill's next revision.
+
+        digest: If set, the draft's digest must start with it. This detects a change after a review.
+        """
+        return self._link.call(
+            "skerry.v1.SkillService/PublishSkill",
+            {
+                "name": name or None,
+                "project": project or None,
+                "digest": digest or None,
+            },
+            m.PublishSkillResponse,
+        )
+
+    def list_skills(
+        self,
+        *,
+        project: str = "",
+    ) -> m.ListSkillsResponse:
+        """ListSkills lists the latest revisions by name, and then the drafts.
+
+        project: For admins: another project than their own.
+        """
+        return self._link.call(
+            "skerry.v1.SkillService/ListSkills",
+            {
+                "project": project or None,
+            },
+            m.ListSkillsResponse,
+        )
+
+    def read_skill(
+        self,
+        *,
+        skill: m.SkillSelector | None = None,
+        path: str = "",
+    ) -> m.ReadSkillResponse:
+        """ReadSkill lists a package's files, and returns the text of one.
+
+        path: A text file of at most 1 MiB, relative to the package. Empty: the instructions.
+        """
+        return self._link.call(
+            "skerry.v1.SkillService/ReadSkill",
+            {
+                "skill": skill,
+                "path": path or None,
+            },
+            m.ReadSkillResponse,
+        )
+
+    def delete_skill(
+        self,
+        *,
+        name: str = "",
+        project: str = "",
+        draft: bool = False,
+    ) -> m.DeleteSkillResponse:
+        """DeleteSkill deletes a draft, or all revisions of a skill."""
+        return self._link.call(
+            "skerry.v1.SkillService/DeleteSkill",
+            {
+                "name": name or None,
+                "project": project or None,
+                "draft": draft or None,
+            },
+            m.DeleteSkillResponse,
+        )
+
+
 class TimerService:
     """TimerService manages reminders. A timer adds one inbox entry when it is due by the
     leader's clock, even across a failover."""
@@ -2354,6 +2461,7 @@ class Calls:
         self.npu = NPUService(link)
         self.outputs = OutputService(link)
         self.runners = RunnerService(link)
+        self.skills = SkillService(link)
         self.timers = TimerService(link)
         self.tokens = TokenService(link)
         self.tools = ToolService(link)

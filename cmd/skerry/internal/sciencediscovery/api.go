@@ -1,0 +1,175 @@
+package sciencediscovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/client"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// hold is how long a request waits for the cluster. The client gives up after 10 s.
+	hold       = 8 * time.Second
+	forever    = time.Duration(math.MaxInt64)
+	retryPause = 200 * time.Millisecond
+	longPoll   = uint32(20_000)
+)
+
+type method[In, Out any] = func(context.Context, *connect.Request[In]) (*connect.Response[Out], error)
+
+func reason(err error) string { return problem.Of(err).GetReason() }
+
+func transient(err error) bool {
+	return reason(err) == problem.OutcomeUnknown || client.Temporary(err) && reason(err) != problem.LimitExceeded && connect.CodeOf(err) != connect.CodeUnimplemented
+}
+
+// retry repeats a function that is safe to repeat, for example during an election.
+func retry(ctx context.Context, patience time.Duration, try func() error) error {
+	for start := time.Now(); ; {
+		err := try()
+		if err == nil || !transient(err) || time.Since(start) > patience {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(retryPause):
+		}
+	}
+}
+
+func callWithin[In, Out any](ctx context.Context, patience time.Duration, m method[In, Out], req *In) (out *Out, err error) {
+	err = retry(ctx, patience, func() error {
+		res, err := m(ctx, connect.NewRequest(req))
+		if err == nil {
+			out = res.Msg
+		}
+		return err
+	})
+	return out, err
+}
+
+func call[In, Out any](ctx context.Context, m method[In, Out], req *In) (*Out, error) {
+	return callWithin(ctx, hold, m, req)
+}
+
+func awaitExecution(ctx context.Context, api *client.Client, id string) (*skerryv1.Execution, error) {
+	for {
+		res, err := callWithin(ctx, forever, api.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: id, WaitMs: new(longPoll)})
+		if err != nil || skerryv1.Terminal(res.Execution.GetState()) {
+			return res.GetExecution(), err
+		}
+	}
+}
+
+// upload sends what write produces. Nothing is committed if write fails.
+func upload(ctx context.Context, api *client.Client, header *skerryv1.UploadHeader, write func(io.Writer) error) error {
+	ctx, abort := context.WithCancel(ctx)
+	defer abort()
+	out := api.Files.UploadFile(ctx)
+	err := out.Send(&skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Header{Header: header}})
+	if err == nil || errors.Is(err, io.EOF) {
+		err = write(uploadWriter(out.Send))
+	}
+	if err == nil || errors.Is(err, errResponded) {
+		_, err = out.CloseAndReceive()
+	}
+	return err
+}
+
+var errResponded = errors.New("the server has ended the upload")
+
+type uploadWriter func(*skerryv1.UploadFileRequest) error
+
+// Write implements io.Writer.
+func (send uploadWriter) Write(data []byte) (int, error) {
+	for chunk := range slices.Chunk(data, 256<<10) {
+		if err := send(&skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Data{Data: chunk}}); errors.Is(err, io.EOF) {
+			return 0, errResponded
+		} else if err != nil {
+			return 0, err
+		}
+	}
+	return len(data), nil
+}
+
+// download opens a file of a snapshot, or a live one if snapshot is empty. The
+// stream ends with ctx.
+func download(ctx context.Context, api *client.Client, snapshot, path string) (stream, error) {
+	var in *connect.ServerStreamForClient[skerryv1.DownloadFileResponse]
+	err := retry(ctx, hold, func() (err error) {
+		in, err = api.Files.DownloadFile(ctx, connect.NewRequest(&skerryv1.DownloadFileRequest{Path: "./" + path, Snapshot: snapshot, Live: new(snapshot == "")}))
+		if err == nil && !in.Receive() {
+			err = cmp.Or(in.Err(), in.Close(), io.ErrUnexpectedEOF)
+		}
+		return err
+	})
+	if err != nil {
+		return stream{}, err
+	}
+	return stream{in.Msg().GetHeader().GetSize(), func(w io.Writer) error {
+		defer func() { _ = in.Close() }()
+		for in.Receive() {
+			if _, err := w.Write(in.Msg().GetData()); err != nil {
+				return err
+			}
+		}
+		return in.Err()
+	}}, nil
+}
+
+// regularFiles returns all pages of a list, sorted by path.
+func regularFiles(ctx context.Context, api *client.Client, req *skerryv1.ListFilesRequest) (found []*skerryv1.FileInfo, err error) {
+	for {
+		res, err := call(ctx, api.Files.ListFiles, req)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, slices.DeleteFunc(res.Files, func(f *skerryv1.FileInfo) bool { return f.Type != "file" })...)
+		if req.PageToken = res.NextPageToken; req.PageToken == "" {
+			slices.SortFunc(found, func(a, b *skerryv1.FileInfo) int { return strings.Compare(a.Path, b.Path) })
+			return found, nil
+		}
+	}
+}
+
+// listing lists a snapshot, or the live files if snapshot is empty.
+func listing(snapshot, dir string, recursive bool) *skerryv1.ListFilesRequest {
+	return &skerryv1.ListFilesRequest{Snapshot: snapshot, Live: new(snapshot == ""), Path: "./" + dir, Recursive: recursive}
+}
+
+// unlistable reports that a path is missing, protected or not a directory.
+func unlistable(err error) bool {
+	return problem.Of(err).GetField() == "path" && !transient(err)
+}
+
+// statFiles returns those of paths that are regular files.
+func statFiles(ctx context.Context, api *client.Client, snapshot string, paths []string) (map[string]*skerryv1.FileInfo, error) {
+	dirs, found := map[string][]string{}, map[string]*skerryv1.FileInfo{}
+	for _, p := range paths {
+		dirs[path.Dir(p)] = append(dirs[path.Dir(p)], p)
+	}
+	for dir, wanted := range dirs {
+		entries, err := regularFiles(ctx, api, listing(snapshot, dir, false))
+		if err != nil && !unlistable(err) {
+			return nil, err
+		}
+		for _, f := range entries {
+			if slices.Contains(wanted, f.Path) {
+				found[f.Path] = f
+			}
+		}
+	}
+	return found, nil
+}

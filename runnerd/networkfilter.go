@@ -1,0 +1,70 @@
+package runnerd
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/egress"
+)
+
+// openFiltered opens the gateway for the part of a policy that the launch's filter
+// allows. A policy that has been removed allows nothing.
+func (l *launcher) openFiltered(id string, w *workspace.Workspace, launch execution.Launch) (dir string, err error) {
+	cfg, err := l.cfg.Network.gateway("", sandbox.EgressSocket, l.cfg.Name)
+	if err != nil {
+		return "", err
+	}
+	narrowed := egress.Policy{Name: launch.Network}
+	if p := cfg.Policies[launch.Network]; p != nil {
+		narrowed = *p
+		narrowed.Allow, narrowed.AnyName = filterRules(p.Allow, launch.NetworkFilter), false
+	}
+	return l.net.OpenFor(id, &narrowed, gateGroup(w))
+}
+
+// filterRules returns rules for the targets that both the policy and the filter allow.
+func filterRules(policy []egress.Rule, filter *execution.NetworkFilter) (rules []egress.Rule) {
+	for _, allowed := range policy {
+		if _, err := netip.ParseAddrPort(allowed.String()); err == nil && filter.Addresses {
+			rules = append(rules, allowed)
+			continue
+		}
+		for _, wanted := range filter.Hosts {
+			rules = append(rules, intersectRules(allowed.String(), wanted)...)
+		}
+	}
+	return rules
+}
+
+// intersectRules takes two rules in normal form.
+func intersectRules(a, b string) (rules []egress.Rule) {
+	wide, widePorts := splitRule(a)
+	narrow, narrowPorts := splitRule(b)
+	if !coversHost(wide, narrow) {
+		wide, narrow = narrow, wide
+	}
+	for _, port := range widePorts {
+		rule, err := egress.ParseRule(net.JoinHostPort(narrow, port))
+		if err == nil && coversHost(wide, narrow) && slices.Contains(narrowPorts, port) {
+			rules = append(rules, rule)
+		}
+	}
+	return rules
+}
+
+func splitRule(rule string) (host string, ports []string) {
+	if host, port, err := net.SplitHostPort(rule); err == nil {
+		return host, []string{port}
+	}
+	return rule, []string{"443", "80"}
+}
+
+func coversHost(pattern, host string) bool {
+	suffix, wild := strings.CutPrefix(pattern, "*")
+	return pattern == host || wild && net.ParseIP(host) == nil && strings.HasSuffix(host, suffix)
+}

@@ -1,0 +1,62 @@
+package rpc
+
+import (
+	"context"
+	"net/http"
+	"path"
+
+	"skerry.internal/internal/skillpack"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/skillsets"
+	"skerry.internal/runnerd/workspace"
+)
+
+// skillsDir returns the host directory of the skills that a call sees.
+func (s *Services) skillsDir(h http.Header, field string) (string, error) {
+	dir, ok := skillsets.In(s.cfg.Data).Use(h.Get(skerryv1.HeaderSkills))
+	if !ok {
+		return "", problem.Missing(field, "no published skill is available to your project")
+	}
+	return dir, nil
+}
+
+// viewAt is readView for a path that may be below /skills. It makes *p relative to the view.
+func (s files) viewAt(ctx context.Context, h http.Header, req readRequest, token string, p *string) (v fileView, err error) {
+	if *p, v.skills = skillpack.CutDir(*p); !v.skills {
+		return s.readView(ctx, h, req, token)
+	}
+	dir, err := s.skillsDir(h, "path")
+	if err != nil {
+		return v, err
+	}
+	w, err := s.workspaceOf(ctx, h)
+	if err != nil {
+		return v, err
+	}
+	v.View = w.MountView(dir)
+	v.after, _, err = parsePage(token, "")
+	return v, err
+}
+
+// locate gives files of skills the paths at which commands see them.
+func (v fileView) locate(files ...*skerryv1.FileInfo) {
+	for _, f := range files {
+		if v.skills {
+			f.Path = path.Join(skillpack.Dir, f.Path)
+		}
+	}
+}
+
+// scriptPath returns a path relative to the workspace, or an absolute one below /skills.
+func (s *Services) scriptPath(h http.Header, asked string) (string, error) {
+	rest, skill := skillpack.CutDir(asked)
+	script, err := workspace.CleanPath("scriptPath", rest)
+	if err != nil || !skill {
+		return script, err
+	}
+	if h.Get(skerryv1.HeaderOnlyKnown) == "" { // the lookup of a key comes without skills
+		_, err = s.skillsDir(h, "scriptPath")
+	}
+	return path.Join(skillpack.Dir, script), err
+}
