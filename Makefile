@@ -97,9 +97,9 @@ test: build-tests ## Install what the tests need and run them
 	@$(RUN_TESTS) $(TEST_FLAGS) -skip '$(INSTALLER_TESTS)' $(LONGEST) $(PACKAGES)
 	@echo 'make race adds the longer pip, conda and R tests; make test-long adds load and VM tests'
 
-.PHONY: test-long test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-load, test-stack, test-vm and test-packages
-	@$(MAKE) --no-print-directory -j1 test-load test-stack test-vm test-packages
+.PHONY: test-long test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-load, test-stack, test-model, test-vm and test-packages
+	@$(MAKE) --no-print-directory -j1 test-load test-stack test-model test-vm test-packages
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
@@ -109,6 +109,10 @@ test-load: build-tests ## Run the tests at full size, with the load tests (PACKA
 
 test-stack: setup build ## Build the scientific stack and the starter bases beside the bare tools (downloads packages)
 	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e
+
+test-model: setup build ## Run subagents and evolve against llama.cpp with a small model (downloads both)
+	@deploy/scripts/setup-model.sh bin/model
+	@SKERRY_BIN=$(CURDIR)/bin SKERRY_MODEL_DIR=$(CURDIR)/bin/model go test $(GOFLAGS_BUILD) -tags model -count=1 -timeout 60m -v -run '^TestRealModel' ./e2e
 
 test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" for a part)
 	@deploy/scripts/setup.sh vmtest

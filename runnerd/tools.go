@@ -17,7 +17,9 @@ import (
 type Tools struct {
 	// Maximum number of tool workers. An agent has one for each service that it used in the last five minutes. 0 means 256.
 	MaxWorkers uint16 `yaml:"max_workers"`
-	// World-readable PEM file with CAs that the web tools, the webhook, HTTP sources and downloads trust besides the host's.
+
+	Model ModelTools `yaml:"model"`
+	// World-readable PEM file with CAs that the model, the web tools, the webhook, HTTP sources and downloads trust besides the host's.
 	CAFile      string    `yaml:"ca_file"`
 	HTTPRequest WebAccess `yaml:"http_request"`
 	WebFetch    WebAccess `yaml:"web_fetch"`
@@ -29,13 +31,16 @@ type Tools struct {
 }
 
 func (c Config) validateTools() error {
-	return errors.Join(c.Tools.validateWeb(), c.Tools.validateSources())
+	return errors.Join(c.Tools.validateModel(), c.Tools.validateWeb(), c.Tools.validateSources())
 }
 
 // toolServices returns the configured keys, which tools name as their needs.
 func (c Config) toolServices() []string {
 	keys := []string{"program"}
 	keys = append(keys, c.Tools.webServices()...)
+	if c.Tools.Model.URL != "" {
+		keys = append(keys, "model")
+	}
 	return keys
 }
 
@@ -46,6 +51,8 @@ func (c Config) grant(worker string) (toolhost.Grant, error) {
 		return c.Tools.webGrant(kind)
 	case "sources", "source", "download":
 		return c.Tools.sourceGrant(worker)
+	case "agents", "evolve":
+		return c.Tools.modelGrant()
 	case "memory":
 		return toolhost.Grant{API: true}, nil
 	default:

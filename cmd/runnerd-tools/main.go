@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 
+	"skerry.internal/cmd/runnerd-tools/internal/agents"
+	"skerry.internal/cmd/runnerd-tools/internal/evolve"
 	"skerry.internal/cmd/runnerd-tools/internal/memory"
 	"skerry.internal/cmd/runnerd-tools/internal/paper"
 	"skerry.internal/cmd/runnerd-tools/internal/sources"
@@ -16,6 +18,8 @@ import (
 
 // workers are started as "serve KIND" or "serve KIND-NAME".
 var workers = map[string]func(*toolkit.Worker) error{
+	"agents":   agents.New,
+	"evolve":   evolve.New,
 	"http":     web.NewRequester,
 	"fetch":    web.NewFetcher,
 	"search":   web.NewSearcher,

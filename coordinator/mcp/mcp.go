@@ -163,5 +163,7 @@ var tools = slices.Concat(
 	skillTools,
 	mcpCallTools,
 	paperTools,
+	subagentTools,
+	evolveTools,
 	discoveryTools, shellTools, gitTools, memoryTools, peopleTools,
 )

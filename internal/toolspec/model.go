@@ -1,0 +1,18 @@
+package toolspec
+
+import "time"
+
+// ModelSettings configure the agents and evolve workers.
+type ModelSettings struct {
+	Service
+	Names           []string // the first is the default
+	RequestTimeout  time.Duration
+	MaxOutputTokens int64
+	ThinkingKwarg   string
+
+	ContextBytes    int
+	TaskTokens      int64
+	ConcurrentTasks int
+
+	EvolveWithoutApproval bool
+}
