@@ -44,7 +44,11 @@ func (d *dev) sessionUnder(t *testing.T, agent string, policy *skerryv1.ToolPoli
 
 func TestWebTools(t *testing.T) {
 	t.Parallel()
+	var notices output
 	provider := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/hook" {
+			_, _ = io.Copy(&notices, r.Body)
+		}
 		fmt.Fprintf(w, `{"results":[{"title":"Found","url":"https://a.example","content":%q}]}`, r.Header.Get("Authorization"))
 	}))
 	defer provider.Close()
@@ -61,13 +65,17 @@ func TestWebTools(t *testing.T) {
 	d := newWebDev(t, site, fmt.Sprintf(`
   http_request: {allow: [%q]}
   web_fetch: {allow: ["*", %[1]q]}
-  web_search: [{provider: tavily, url: %q, key_file: %q}]`, site.Listener.Addr(), provider.URL, keyFileWith(t, "the-search-key")))
+  web_search: [{provider: tavily, url: %q, key_file: %q}]
+  webhook: {url: "%[2]s/hook"}`, site.Listener.Addr(), provider.URL, keyFileWith(t, "the-search-key")))
 	s := d.sessionUnder(t, "ann", nil)
 
 	s.says("web_fetch", toolArgs{"url": site.URL}, "untrusted", "Some **bold** text")
 	s.says("web_search", toolArgs{"query": strings.Repeat("字", 2000)}, "1. Found", "Bearer [redacted]")
 	s.wantReason(problem.LimitExceeded, "query", "web_search", toolArgs{"query": strings.Repeat("字", 2001)})
 	s.wantReason(problem.ToolUnavailable, "", "mcp_call", toolArgs{"server": "a", "tool": "b"})
+	if s.good("notify", toolArgs{"title": "Done", "body": "Trained"}); !strings.Contains(notices.String(), `"agent":"ann","body":"Trained"`) {
+		t.Errorf("the webhook got %q", notices.String())
+	}
 
 	body := strings.Repeat("a", 1<<19) + "needle" + strings.Repeat("a", 1<<19-6)
 	text, out := s.good("http_request", toolArgs{"url": site.URL, "method": "POST", "body": body})

@@ -84,12 +84,11 @@ func extractPaper(ctx context.Context, c Clients, a paperArgs) (*result, error) 
 	if err != nil {
 		return nil, err
 	}
-	var out toolspec.PaperOutput
-	if json.Unmarshal([]byte(e.GetStdout().GetText()), &out) == nil && out.Error != nil {
-		return nil, out.Error
+	output, refusal, p := []byte(e.GetStdout().GetText()), &problem.Error{}, &toolspec.Paper{}
+	if json.Unmarshal(output, refusal) == nil && refusal.Reason != "" {
+		return nil, refusal
 	}
-	p := out.Paper
-	if p == nil || e.State != skerryv1.StateCompleted {
+	if e.State != skerryv1.StateCompleted || json.Unmarshal(output, p) != nil {
 		return nil, problem.New(connect.CodeUnavailable, problem.ToolUnavailable, "find the cause with execution_status", "the extraction %s ended as %s", e.Id, e.State)
 	}
 	record, _ := json.Marshal(map[string]any{"title": p.Title, "excerpt": p.Excerpt, "path": p.PDFPath, "textPath": p.TextPath, "pageCount": p.PageCount, "executionId": e.Id})

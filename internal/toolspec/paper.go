@@ -1,13 +1,5 @@
 package toolspec
 
-import "skerry.internal/proto/problem"
-
-// PaperOutput is what "runnerd-tools paper" prints. One field is set.
-type PaperOutput struct {
-	Paper *Paper
-	Error *problem.Error
-}
-
 // MaxPaperBytes limits a PDF that is downloaded or extracted.
 const MaxPaperBytes = 50 << 20
 

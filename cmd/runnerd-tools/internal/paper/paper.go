@@ -32,7 +32,7 @@ const (
 	splitRemedy = "split the PDF, for example with pdfseparate and pdfunite"
 )
 
-// Main extracts the PDF at args[0] into the working directory and prints a [toolspec.PaperOutput].
+// Main extracts the PDF at args[0] into the working directory. It prints a [toolspec.Paper] or a [problem.Error] as JSON.
 func Main(args []string) error {
 	if len(args) != 1 {
 		return errors.New("usage: runnerd-tools paper PATH")
@@ -44,11 +44,11 @@ func Main(args []string) error {
 	if err := errors.Join(err, os.Setenv("PATH", "/usr/local/bin:/usr/bin:/bin")); err != nil {
 		return err
 	}
-	var out toolspec.PaperOutput
-	if out.Paper, err = Extract(ctx, workspace, args[0]); err != nil && !errors.As(err, &out.Error) {
-		return err
+	result, err := Extract(ctx, workspace, args[0])
+	if err != nil {
+		return errors.Join(err, json.NewEncoder(os.Stdout).Encode(err))
 	}
-	return errors.Join(json.NewEncoder(os.Stdout).Encode(out), err)
+	return json.NewEncoder(os.Stdout).Encode(result)
 }
 
 // Extract analyzes the PDF at path in the workspace directory. It writes

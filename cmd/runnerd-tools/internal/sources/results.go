@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,23 +26,27 @@ type rawResult struct {
 
 // block has the fields that are read from a content block.
 type block struct {
-	Type, Text, URI, Name, MIMEType string
-	Size                            *int64
+	Type, Text, Data, URI, Name, MIMEType string
+	Size                                  *int64
 }
 
+func (b block) isMedia() bool { return b.Data != "" && (b.Type == "image" || b.Type == "audio") }
+
+func (b block) placeholder() string { return "[" + b.MIMEType + " in the structured result]" }
+
 func parseBlock(raw json.RawMessage) (b block) {
-	_ = json.Unmarshal(raw, &b) // the SDK has validated it
+	_ = json.Unmarshal(raw, &b) // any other value has no type
 	return b
 }
 
 func (r *rawResult) text() string {
 	var parts []string
 	for _, raw := range r.Content {
-		switch b := parseBlock(raw); b.Type {
-		case "text":
+		switch b := parseBlock(raw); {
+		case b.Type == "text":
 			parts = append(parts, b.Text)
-		case "image", "audio":
-			parts = append(parts, "["+b.MIMEType+" in the structured result]")
+		case b.isMedia():
+			parts = append(parts, b.placeholder())
 		default:
 			parts = append(parts, string(raw))
 		}
@@ -94,12 +99,24 @@ func (s *source) callForRecords(ctx context.Context, _ toolkit.Call, a toolspec.
 	if len(out.Artifacts) > 0 && s.candidates.Put(out.ID, out.Artifacts) != nil {
 		out.Warnings = append(out.Warnings, "the runner could not store the artifacts list, so artifact_download will not find it")
 	}
+	text, err := out.text()
+	head := fmt.Sprintf("invocationId %s: %d records, %d artifacts; %s", out.ID, len(out.Records), len(out.Artifacts), outbound.Untrusted)
+	return toolkit.Result{Value: out, Text: []string{head, text}}, err
+}
+
+// text is the payload as JSON, without the base64 of images and audio.
+func (p payload) text() (string, error) {
+	p.Records = slices.Clone(p.Records)
+	for i, raw := range p.Records {
+		if b := parseBlock(raw); b.isMedia() {
+			p.Records[i], _ = json.Marshal(b.placeholder())
+		}
+	}
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
-	err = encoder.Encode(out.payload)
-	head := fmt.Sprintf("invocationId %s: %d records, %d artifacts; %s", out.ID, len(out.Records), len(out.Artifacts), outbound.Untrusted)
-	return toolkit.Result{Value: out, Text: []string{head, text.String()}}, err
+	err := encoder.Encode(p)
+	return text.String(), err
 }
 
 // payload takes the server's own records if it has any. Otherwise its structured

@@ -89,6 +89,7 @@ func TestResults(t *testing.T) {
 		{"db_query", textResult(`{"records":[1,2],"license":"CC0","next":"c2"}`), `"license":"CC0","records":[1,2],"data":{"next":"c2"}`},
 		{"db_query", `{"structuredContent":{"records":7}}`, `"records":[{"records":7}]`},
 		{"db_query", `{"content":[{"type":"resource_link","uri":"https://a.example/f","name":"f","size":3}]}`, `{"id":"link-1","sourceUrl":"https://a.example/f","logicalName":"f","expectedBytes":3}`},
+		{"db_query", `{"content":[{"type":"image","mimeType":"image/png","data":"AAAA"}]}`, `"records":["[image/png in the structured result]"]`},
 		{"db_query", `{"isError":true}`, problem.UpstreamFailed},
 		{"db_query", textResult(serverKey), "[redacted]"},
 		{"db_query", textResult(largest), "1 records"},
