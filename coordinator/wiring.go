@@ -102,6 +102,7 @@ func (c *Coordinator) wireRunners() {
 		Replicator: c.replicator, Logger: c.logger}
 	c.artifacts = &artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router, ProjectBytes: c.cfg.Limits.ProjectArtifacts}
 	c.skills = &artifact.Skills{Artifacts: c.artifacts}
+	c.router.Skills = c.skills.Mount
 	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Logger: c.logger}
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.router, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}

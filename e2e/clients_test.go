@@ -2,6 +2,9 @@ package e2e
 
 import (
 	"bytes"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,6 +40,10 @@ func newOthers(t *testing.T) *others {
 	a := newApart(t, "")
 	tools := filepath.Dir(clientTools)
 	a.more = map[string]string{"one": "npu: {drivers: [fake], fake: 4}\nenvironments: {uv: " + tools + "/uv/bin/uv}\nsandbox: {read_only: [" + tools + "]}\n"}
+	unused := httptest.NewServer(http.NotFoundHandler()) // these tools are only listed
+	t.Cleanup(unused.Close)
+	a.more["one"] += fmt.Sprintf("tools: {model: {url: %[1]q, name: m}, web_search: [{provider: searxng, url: %[1]q}], sources: {s: {url: %[1]q}}, "+
+		"web_fetch: {allow: [%[2]q]}, http_request: {allow: [%[2]q]}}\n", unused.URL, unused.Listener.Addr())
 	a.node("one")
 	a.node("two")
 	a.up("one")

@@ -63,7 +63,7 @@ func TestOfficialMCPServerAsSource(t *testing.T) {
 	s := d.sessionUnder(t, "ann", nil)
 	echo := toolArgs{"server": "everything", "tool": "echo", "args": toolArgs{"message": "你好"}}
 	s.says("mcp_call", echo, "untrusted", "Echo: 你好")
-	s.says("tool_search", toolArgs{"query": "+everything sum"}, "mcp__everything__get-sum", `"required":["a","b"]`)
+	s.says("tool_search", toolArgs{"query": "get-sum papers_find"}, "mcp__everything__get-sum", "mcp__library__papers_find", `"required":["a","b"]`)
 	s.says("mcp__everything__get-sum", toolArgs{"a": 2, "b": 40}, "invocationId", "is 42")
 	s.wantReason(problem.UpstreamFailed, "", "mcp__everything__get-sum", toolArgs{"a": "two"})
 	s.wantReason(problem.NotFound, "server", "mcp_call", toolArgs{"server": "absent", "tool": "echo"})
@@ -108,4 +108,5 @@ func TestFindDownloadAndExtractAPaper(t *testing.T) {
 	other.wantReason(problem.NotFound, "artifactJobId", "paper_extract_pdf", job)
 	paper := s.says("paper_extract_pdf", job, "1 pages")
 	s.says("read_file", toolArgs{"path": paper["textPath"]}, "## Page 1", "Folding at scale", "蛋白质")
+	s.says("query_graph", toolArgs{"query": "folding at"}, "Folding at scale")
 }

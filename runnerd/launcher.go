@@ -254,6 +254,10 @@ func (l *launcher) Resume(id string, w *workspace.Workspace, launch execution.La
 	if !networked(launch) {
 		return nil
 	}
+	if launch.NetworkFilter != nil {
+		_, err := l.openFiltered(id, w, launch)
+		return err
+	}
 	return l.net.Resume(id, launch.Network, gateGroup(w))
 }
 

@@ -58,7 +58,6 @@ func schemaOf(t reflect.Type) *jsonschema.Schema {
 	if err != nil {
 		panic(err) // a bug in the tool's definition
 	}
-	s.AdditionalProperties = nil // google-genai cannot convert a boolean schema
 	if s.Properties == nil {
 		s.Properties = map[string]*jsonschema.Schema{}
 	}
@@ -66,6 +65,18 @@ func schemaOf(t reflect.Type) *jsonschema.Schema {
 		if p.constrain(s.Properties[p.name]); p.configOnly() {
 			s = without(s, p.name)
 		}
+	}
+	return opened(s)
+}
+
+// opened removes additionalProperties, because google-genai cannot convert a boolean schema.
+func opened(s *jsonschema.Schema) *jsonschema.Schema {
+	if s == nil {
+		return nil
+	}
+	s.AdditionalProperties = nil
+	for _, inner := range slices.Concat(slices.Collect(maps.Values(s.Properties)), slices.Collect(maps.Values(s.Defs)), s.AnyOf, s.OneOf, []*jsonschema.Schema{s.Items}) {
+		opened(inner)
 	}
 	return s
 }
@@ -85,7 +96,7 @@ func (p param) constrain(s *jsonschema.Schema) {
 	if s.Type == "integer" {
 		s.Minimum = new(0.0)
 	}
-	if s.AdditionalProperties = nil; p.kind() == reflect.Struct {
+	if p.kind() == reflect.Struct {
 		s.Properties = schemaOf(p.valueType()).Properties
 	}
 	if s.Items != nil && s.Items.Type == "object" {

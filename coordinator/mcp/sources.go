@@ -31,7 +31,7 @@ var mcpCallTools = []tool{{
 		toolspec.SourceCall
 	}) (*result, error) {
 		// A rule for the tool's own name must hold here too.
-		name, policy := toolspec.SourceToolName(a.Server, a.Tool), ctx.Value(finderKey{}).(interface{ policy() toolpolicy.Chain }).policy()
+		name, policy := toolspec.SourceToolName(a.Server, a.Tool), ctx.Value(finderKey{}).(finder).policy()
 		if !policy.Allows("mcp_call", name) {
 			return nil, toolpolicy.Denied("use a listed tool", name)
 		}
@@ -98,7 +98,7 @@ func newSourceTool(source string, t toolspec.SourceTool) tool {
 				if _, err := json.Marshal(s); err != nil { // it would fail the whole list
 					return &jsonschema.Schema{Type: "object"}
 				}
-				return s
+				return opened(s)
 			},
 			run: func(ctx context.Context, c Clients, raw json.RawMessage) (*result, error) {
 				return sourceWorker(source).callAbridged(ctx, c, "records", toolspec.SourceCall{Tool: t.Name, Args: raw})

@@ -11,6 +11,7 @@ description: |-
   Contains the coordinator, the runner and the skerry command.
 depends: [bubblewrap]
 recommends: [python3, ca-certificates]
+suggests: [git, poppler-utils, poppler-data]
 contents:
   - {src: usr/bin/, dst: /usr/bin}
   - {src: usr/lib/, dst: /usr/lib}

@@ -124,6 +124,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{s}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{s, keeper.New(s.store, s.workspaces)}, options...))
+	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{Services: s, kept: keeper.New(s.store, s.workspaces)}, options...))
 	if s.cfg.Environments != nil {
 		mux.Handle(skerryv1connect.NewEnvironmentServiceHandler(environmentCalls{s}, options...))
 	}

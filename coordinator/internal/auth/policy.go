@@ -86,8 +86,8 @@ func CheckCommand(ctx context.Context, req *connect.Request[skerryv1.RunCommandR
 	case !policy.LimitsCommands(), IsFromTool(ctx) && req.Header().Get(toolpolicy.OwnCommandHeader) != "":
 		return nil
 	// A tool's env comes from the policy itself.
-	case len(o.GetEnv()) > 0 && !IsFromTool(ctx), len(o.GetStdin()) > 0, o.GetInteractive() != nil, o.GetImage() != "":
-		return toolpolicy.Denied("omit them", "variables, input or an image for its commands")
+	case len(o.GetEnv()) > 0 && !IsFromTool(ctx), len(o.GetStdin()) > 0, o.GetInteractive() != nil, o.GetImage() != "", o.GetSkillsArtifact() != "":
+		return toolpolicy.Denied("omit them", "variables, input, skills or an image for its commands")
 	}
 	return policy.CheckCommand(append([]string{req.Msg.Program}, req.Msg.Args...))
 }

@@ -139,6 +139,9 @@ type mcpTurn struct {
 
 	mu         sync.Mutex
 	held, over bool
+
+	callsMu sync.Mutex
+	calls   int // API calls in flight
 }
 
 func (t *mcpTurn) take(ctx context.Context) error {
@@ -185,8 +188,17 @@ func outOfTurn(ctx context.Context, call func()) error {
 		call()
 		return nil
 	}
+	turn.callsMu.Lock()
+	turn.calls++
 	turn.give()
+	turn.callsMu.Unlock()
 	call()
+	turn.callsMu.Lock()
+	defer turn.callsMu.Unlock()
+	// Only the last of concurrent calls takes the turn, or the others would wait for it forever.
+	if turn.calls--; turn.calls > 0 {
+		return nil
+	}
 	return turn.take(ctx)
 }
 

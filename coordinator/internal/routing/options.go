@@ -65,7 +65,7 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	}
 	field := unsupportedOption(options.ProtoReflect(), t.Link.APILevel)
 	if field == nil {
-		return nil
+		return t.mountSkills(ctx, h, options)
 	}
 	e := TooOld(t.Link, prefix+field.JSONName(), "this option")
 	if slices.Contains(filled, field.TextName()) {

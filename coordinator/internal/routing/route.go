@@ -27,6 +27,7 @@ type Target struct {
 	Workspace *raftlogv1.Workspace
 	family    string // of the workspace's agent
 	project   string
+	skills    MountSkills
 	// onlyKnown, when set, is the schedule that lets the runner start nothing new.
 	onlyKnown string
 }
@@ -51,6 +52,7 @@ type Router struct {
 	Store   statestore.Store
 	Links   links.Directory
 	Placer  *Placer
+	Skills  MountSkills
 	Assigns task.KeyLock // by agent: its first workspace
 }
 
@@ -293,7 +295,7 @@ func (c *Router) Reach(ws *raftlogv1.Workspace) (Target, error) {
 		return Target{}, rpcerr.Unreachable(ws.GetRunner())
 	}
 	view := c.Store.Read()
-	return Target{Link: live, Workspace: ws, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject()}, nil
+	return Target{Link: live, Workspace: ws, skills: c.Skills, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject()}, nil
 }
 
 // UnknownRunner rejects a name and lists the runners that the caller may use.

@@ -190,7 +190,8 @@ const AllProjects = "*"
 // APILevel is the generation of request fields that this runner understands.
 // Level 1 adds images, concurrency, live reads, resources, volumes and forks.
 // Level 2 adds shell modes, encodings, media and skip_ignored.
-const APILevel = 2
+// Level 3 adds skills and network filters.
+const APILevel = 3
 
 // Values of RunOptions.ShellMode.
 const (
