@@ -113,6 +113,10 @@ func TestTasks(t *testing.T) {
 	run("completed", `say {"x":1}`, m{"brief": brief, "max_turns": 300, "timeout_seconds": 3600}, `"structured":{"x":1}`)
 	run("failed", `say {"y":1}`, m{"brief": brief}, "violates")
 
+	ada.sh(t, "rm -r agents/*; echo mine > agents/general-purpose")
+	run("failed", shellStep("touch f"), m{}, "outputs remain in snapshot", "agents/general-purpose is a file")
+	ada.wantOutput(t, "cat agents/*; rm -r agents", &skerryv1.RunOptions{}, "mine\n")
+
 	_, before := s.good("task_list", m{})
 	s.wantReason(problem.NotFound, "inputPaths[1]", "task", m{"description": "x", "prompt": "x", "inputPaths": []string{"b", "absent"}})
 	s.wantReason(problem.InvalidArgument, "tools[0]", "task", m{"description": "x", "prompt": "x", "tools": one})

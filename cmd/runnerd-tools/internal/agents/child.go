@@ -101,10 +101,11 @@ func (c *child) collect(ctx context.Context, aborted bool) error {
 		return err
 	}
 	dir := "agents/" + t.AgentID + "/outputs/" + t.ID
-	if len(t.Inputs) == 0 || !c.copyChanged(ctx, dir) {
-		if err := c.own.Copy(ctx, "", c.home, dir); err != nil {
-			return fmt.Errorf("the outputs remain in snapshot %s of workspace %s: %w", list.Snapshot, t.Workspace, err)
-		}
+	if err = c.home.CheckDir(ctx, dir); err == nil && (len(t.Inputs) == 0 || !c.copyChanged(ctx, dir)) {
+		err = c.own.Copy(ctx, "", c.home, dir)
+	}
+	if err != nil {
+		return fmt.Errorf("the outputs remain in snapshot %s of workspace %s: %w", list.Snapshot, t.Workspace, err)
 	}
 	t.OutputPath = dir
 	return nil

@@ -22,6 +22,9 @@ type publisher struct {
 // write returns the path of the full log. It leaves an index that it cannot parse unchanged.
 func (p *publisher) write(ctx context.Context, home remote.Workspace, t *task, history *transcript) (string, error) {
 	dir := "agents/" + t.AgentID + "/sessions/"
+	if err := home.CheckDir(ctx, dir); err != nil {
+		return "", err
+	}
 	log, indexPath := dir+t.AgentKey+".log.jsonl", dir+"sessions.json"
 	files := map[string][]byte{log: jsonLines(history.Entries), dir + t.AgentKey + ".jsonl": jsonLines(history.context())}
 	p.mu.Lock()

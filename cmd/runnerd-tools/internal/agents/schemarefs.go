@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 )
+
+var inPlaceKeywords = []string{"allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas", "dependencies"}
 
 // schemaGraph maps the JSON pointer of each subschema to those that apply to the same value.
 type schemaGraph map[string][]string
@@ -49,7 +52,7 @@ func (g schemaGraph) add(pointer string, value any) error {
 			g[pointer] = append(g[pointer], target)
 		case isText && (key == "$ref" || key == "$dynamicRef" || key == "$id" && pointer != "#"):
 			return fmt.Errorf("%s: only references such as #/$defs/NAME are supported", child)
-		case allApply || strings.Contains(" allOf anyOf oneOf not if then else dependentSchemas dependencies ", " "+key+" "):
+		case allApply || slices.Contains(inPlaceKeywords, key):
 			g[pointer] = append(g[pointer], child)
 		}
 		if err := g.add(child, member); err != nil {

@@ -101,6 +101,9 @@ func (d *dataset) findTarget(rows [][]string) error {
 		return problem.Invalid("targetColumn", fmt.Sprintf("the columns are %.500s", strings.Join(d.header, ", ")), "%q must name exactly one column", d.TargetColumn)
 	}
 	for i, row := range rows {
+		if row[d.target] == "" {
+			return problem.Invalid("targetColumn", "remove the row", "data row %d has no target", i+1)
+		}
 		if _, ok := number(row[d.target]); !ok && d.Metric != "accuracy" && d.Metric != "seconds" {
 			return problem.Invalid("targetColumn", "write numbers as 1234.5, remove the row, or use the metric accuracy", "data row %d has %.40q, which is not a number", i+1, row[d.target])
 		}

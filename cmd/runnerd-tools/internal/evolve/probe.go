@@ -52,7 +52,7 @@ func runProbe(ctx context.Context, s *spec, sc scorer) (probe, error) {
 	switch {
 	case p.Flat:
 		p.refusal = fmt.Sprintf("the scoring does not separate the starting point (%.4f) from a damaged copy (%s, %.4f); "+
-			"start from something that partly works, or rescale the score", p.Baseline, label, p.Worsened)
+			"start from something that partly works, or rescale the score (normalize: relative_to_baseline for a data set)", p.Baseline, label, p.Worsened)
 	case 1-start.Value < difference/4-rounding:
 		p.refusal = fmt.Sprintf("the starting point (%.4f) leaves too little headroom; use harder cases", start.Value)
 	case s.Mode == modeScript:

@@ -25,8 +25,9 @@ const (
 )
 
 const (
-	approvalTimeout = 20 * time.Hour // leaves the time budget before the worker's credential expires
-	recordLifetime  = 90 * 24 * time.Hour
+	approvalTimeout   = 20 * time.Hour // leaves the time budget before the worker's credential expires
+	recordLifetime    = 90 * 24 * time.Hour
+	maxRecordedSource = 64 << 10
 )
 
 var errNotApproved = errors.New("the run was not approved")
@@ -45,6 +46,7 @@ type summary struct {
 	Tokens            int64     `json:"tokens"`
 	BestChange        string    `json:"bestChange,omitempty"`
 	BestPath          string    `json:"bestPath,omitempty"`
+	BestSource        string    `json:"bestSource,omitempty"` // only if BestPath could not be written
 	Note              string    `json:"note,omitempty"`
 	StoppedEarly      bool      `json:"stoppedEarly,omitempty"`
 }
@@ -216,7 +218,13 @@ func (r *run) deliver(ctx context.Context, s *spec) error {
 	if err != nil {
 		return err
 	}
-	if err := r.home().Write(ctx, map[string][]byte{name: []byte(best(r.Nodes).Source), dir + "/candidates.json": nodes}); err != nil {
+	if err = r.home().CheckDir(ctx, dir); err == nil {
+		err = r.home().Write(ctx, map[string][]byte{name: []byte(best(r.Nodes).Source), dir + "/candidates.json": nodes})
+	}
+	if err != nil {
+		if quoted, _ := json.Marshal(best(r.Nodes).Source); len(quoted) <= maxRecordedSource {
+			r.BestSource = best(r.Nodes).Source
+		}
 		return fmt.Errorf("write %s: %w", dir, err)
 	}
 	r.BestPath = name

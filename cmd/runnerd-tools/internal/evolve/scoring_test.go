@@ -106,6 +106,16 @@ func TestTableForms(t *testing.T) {
 	}
 }
 
+func TestBadTargets(t *testing.T) {
+	for text, metric := range map[string]string{"x,y\n1,": "accuracy", "x;y\n1;2,5": "mae", "y,y\n1,2": "mae", "Title,\nx,y\n1,2": "mae"} {
+		s, _ := specWith("")
+		s.Input, s.Metric = []byte(text), metric
+		if _, err := newDataset(s, nil); problem.Of(err).GetField() != "targetColumn" {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
 const junit = `<testsuites><testsuite><testcase name="a"/><testcase name="b"><skipped/></testcase>
 <testcase name="c"><failure message="wrong"/></testcase><testcase name="c"/><testcase name="added"/></testsuite></testsuites>`
 

@@ -7,6 +7,9 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
+	"path"
+	"slices"
+	"strings"
 
 	"skerry.internal/client"
 	"skerry.internal/proto/problem"
@@ -89,6 +92,24 @@ func (w Workspace) Run(ctx context.Context, command string, o *skerryv1.RunOptio
 		e = res.GetExecution()
 	}
 	return e, err
+}
+
+// CheckDir refuses a directory whose creation by Write or Copy would replace a file or
+// symlink. Its names must have no wildcards.
+func (w Workspace) CheckDir(ctx context.Context, dir string) error {
+	parent := ""
+	for name := range strings.SplitSeq(path.Clean(dir), "/") {
+		list, err := Call(ctx, w.API.Files.ListFiles, &skerryv1.ListFilesRequest{Workspace: w.At, Path: parent, Glob: name, Live: new(false), SkipIgnored: new(false)})
+		parent = path.Join(parent, name)
+		i := slices.IndexFunc(list.GetFiles(), func(f *skerryv1.FileInfo) bool { return f.Path == parent })
+		if i < 0 {
+			return err
+		}
+		if list.Files[i].Type != "dir" {
+			return problem.Invalid("", "rename it", "%s is a %s, but results are stored in a directory of that name", parent, list.Files[i].Type)
+		}
+	}
+	return nil
 }
 
 // Write replaces files in one commit.
