@@ -217,8 +217,9 @@ func scienceEnvironments(l *sd.Listener, wantPrivate func(id string)) {
 	}
 	lock := l.Call("GET /environment-revisions/"+revision+"/snapshot", nil).Want(200, "probe").Body
 	l.Call("GET /environment-revisions", nil).Want(200, revision, fmt.Sprintf(`"snapshot":{"hash":%q,"size":%d}`, sd.Sum(lock), len(lock)), `"environmentId":"starter-python"`)
-	next := l.Call("POST /environments/"+id+"/uninstall", sd.Object{"packages": []string{"probe"}}).Want(201).Field("id")
-	l.Call("GET /environments", nil).Want(200, `"currentRevisionId":"`+next, `"kind":"starter"`)
+	removal := l.Call("POST /environments/"+id+"/uninstall", sd.Object{"packages": []string{"probe"}}).Want(201)
+	next := removal.Field("id")
+	l.Call("GET /environments", nil).Want(200, `"updatedAt":"`+removal.Field("createdAt"), `"currentRevisionId":"`+next, `"kind":"starter"`)
 	l.Call("POST /execute", sd.Request("pass", sd.Object{"environmentRevisionId": revision})).Want(400, "current revision")
 	l.Shell("python -c 'import probe'", sd.Object{"environmentId": id, "runnerWorkspaceKey": "p/far"}).Want(200, "ModuleNotFoundError", next)
 	l.Call("DELETE /environments/"+id, nil).Want(200, id)

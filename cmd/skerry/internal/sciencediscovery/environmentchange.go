@@ -44,7 +44,8 @@ func (s *environments) create(r *http.Request, req struct{ Name, Language, BaseE
 	if err != nil {
 		return nil, err
 	}
-	return environmentObject(done.Environment), nil
+	head, err := s.revision(ctx, done.Revision.Id)
+	return environmentObject(done.Environment, head), err
 }
 
 // changeable returns the environment that a route names.

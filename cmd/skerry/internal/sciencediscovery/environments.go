@@ -64,16 +64,13 @@ func publicID(e *skerryv1.Environment) string {
 	return ""
 }
 
-func environmentObject(e *skerryv1.Environment) object {
-	kind, updated := "task", e.Created
+func environmentObject(e *skerryv1.Environment, head revision) object {
+	kind := "task"
 	if e.Shared {
 		kind = "starter"
 	}
-	if n := len(e.Moves); n > 0 {
-		updated = e.Moves[n-1].Time
-	}
 	return object{"id": publicID(e), "name": strings.TrimPrefix(e.Name, skerryv1.InheritedPrefix), "kind": kind, "language": e.Language,
-		"currentRevisionId": e.Head, "createdAt": isoStamp(e.Created), "updatedAt": isoStamp(updated)}
+		"currentRevisionId": e.Head, "createdAt": isoStamp(e.Created), "updatedAt": head.Summary["createdAt"]}
 }
 
 // all returns the environments by public id. Of several starters, the newest that is ready counts.
@@ -96,9 +93,14 @@ func (s *environments) list(r *http.Request) (any, error) {
 	all, err := s.all(r.Context())
 	out := []object{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		if all[id].Head != "" {
-			out = append(out, environmentObject(all[id]))
+		if all[id].Head == "" {
+			continue
 		}
+		head, err := s.revision(r.Context(), all[id].Head)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, environmentObject(all[id], head))
 	}
 	return out, err
 }

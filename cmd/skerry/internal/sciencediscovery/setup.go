@@ -58,7 +58,11 @@ func (s *setup) progress(ctx context.Context) (object, error) {
 	out["startedAt"], out["message"] = isoStamp(e.Created), "Python starter: "+e.State
 	switch e.State {
 	case "ready":
-		out["state"], out["phase"], out["completedAt"] = "ready", "complete", environmentObject(e)["updatedAt"]
+		head, err := s.environments.revision(ctx, e.Head)
+		if err != nil {
+			return nil, err
+		}
+		out["state"], out["phase"], out["completedAt"] = "ready", "complete", head.Summary["createdAt"]
 	case "failed":
 		out["state"], out["phase"], out["error"] = "failed", "failed", "see skerry env history "+e.Id
 	default:
