@@ -52,6 +52,9 @@ func TestMemoryTools(t *testing.T) {
 		t.Error(names)
 	}
 	s.shows("tool_search", `{"query":"+memory search"}`, `"name":"memory_search".*"name":"memory_get"`)
+	for query, tool := range map[string]string{"plans": "update_plan", "notices": "notify", "save a note": "memory_search", "select:git_commit": "git_commit"} {
+		s.shows("tool_search", `{"query":"`+query+`"}`, `"name":"`+tool+`"`)
+	}
 	s.shows("tool_call", `{"name":"memory_search","arguments":"{\"query\":\"x\"}"}`, `{"hits":\[\]}`)
 	s.shows("write_file", `{"path":"memory/archive/2030-01-31.md","content":"# log\r\n学习率太高导致发散\r\n","encoding":"gbk"}`, "^wrote")
 	c.write(t, "MEMORY.md", "\uFEFFuse warmup\r\nthen decay\r\n")

@@ -43,7 +43,10 @@ var discoveryTools = []tool{{
 		for _, t := range searchCatalog(ctx.Value(finderKey{}).(finder).available(ctx, Selection{Toolsets: []string{"all"}}), strings.TrimSpace(a.Query)) {
 			found = append(found, &sdk.Tool{Name: t.Name, Description: t.Description, InputSchema: t.InputSchema})
 		}
-		return plain(map[string]any{"tools": found})
+		if len(found) == 0 {
+			return plain(object{"tools": found, "note": "try other words; tools that are not set up, or that your token may not use, are left out"})
+		}
+		return plain(object{"tools": found})
 	}),
 }, {
 	name: "tool_call", title: "Call an unlisted tool", toolset: "discovery", permission: skerryv1.PermissionFiles, effect: destructive,
@@ -57,7 +60,7 @@ var discoveryTools = []tool{{
 	}),
 }}
 
-// searchCatalog ranks matches in names above those in descriptions.
+// searchCatalog ranks matches in names above those in titles and descriptions.
 func searchCatalog(all []*sdk.Tool, query string) []*sdk.Tool {
 	if list, ok := strings.CutPrefix(query, "select:"); ok {
 		names := strings.Fields(strings.ReplaceAll(list, ",", " "))
@@ -66,6 +69,11 @@ func searchCatalog(all []*sdk.Tool, query string) []*sdk.Tool {
 	scores := map[*sdk.Tool]int{}
 	for word := range strings.FieldsSeq(query) {
 		word, required := strings.CutPrefix(word, "+")
+		if len(word) > 4 && !strings.Contains(word, `\`) {
+			word = strings.TrimSuffix(word, "s") // a plural
+		} else if len(word) < 3 && word != query && !required {
+			continue
+		}
 		re, err := regexp.Compile("(?i)" + word)
 		if err != nil || strings.Contains(word, "{") { // counted repeats can be very slow
 			re = regexp.MustCompile("(?i)" + regexp.QuoteMeta(word))
@@ -74,8 +82,10 @@ func searchCatalog(all []*sdk.Tool, query string) []*sdk.Tool {
 			switch {
 			case re.MatchString(t.Name):
 				scores[t] += 1000
+			case re.MatchString(t.Title), re.MatchString("data sources") && strings.HasPrefix(t.Name, "mcp_"):
+				scores[t] += 600
 			case re.MatchString(t.Description):
-				scores[t]++
+				scores[t] += 400
 			case required:
 				scores[t] = math.MinInt32
 			}

@@ -15,7 +15,7 @@ import (
 var memoryWorker = worker{name: "memory", api: true}
 
 var memoryTools = []tool{{
-	name: "memory_search", title: "Search memory", toolset: "memory", permission: skerryv1.PermissionFiles, effect: readOnly, needs: "program",
+	name: "memory_search", title: "Search saved notes", toolset: "memory", permission: skerryv1.PermissionFiles, effect: readOnly, needs: "program",
 	description: "Search MEMORY.md and memory/**/*.md for lines with all words of the query, or else with any. Returns up to 30, best first. Write memory with write_file.",
 	handler:     onWorker[toolspec.Query](memoryWorker),
 }, {
@@ -57,7 +57,7 @@ var memoryTools = []tool{{
 	handler:     typed(updatePlan),
 }, {
 	name: "query_graph", title: "Search the project's work", toolset: "memory", permission: skerryv1.PermissionFiles, effect: readOnly, needs: "program",
-	description: "Find text in the project's plans, papers, evolve runs and artifacts, and in your own commands. Hits include their provenance.",
+	description: "Find an exact phrase in the project's plans, papers, evolve runs and artifacts, and in your own commands. Hits include their provenance.",
 	handler:     onWorker[toolspec.Query](memoryWorker),
 }}
 

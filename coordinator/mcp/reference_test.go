@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -22,15 +23,7 @@ func TestReferenceTools(t *testing.T) {
 		seen[d.name] = true
 		index = append(index, []string{fmt.Sprintf("[`%s`](#%[1]s)", d.name), d.title, d.toolset, "`" + d.permission + "`", string(d.effect)})
 		fmt.Fprintf(&sections, "\n## %s\n\n%s\n", d.name, d.description)
-		var table [][]string
-		for _, p := range d.handler.params() {
-			s := d.handler.schema().Properties[p.name]
-			if p.configOnly() {
-				table = append(table, []string{"`" + p.name + "`", "", "[policy](../tool-policy.md) only", p.Tag.Get("jsonschema")})
-				continue
-			}
-			table = append(table, []string{"`" + p.name + "`", s.Type, constraints(p, s), strings.ReplaceAll(s.Description, "*", `\*`)})
-		}
+		table := paramRows("", d.handler.params(), d.handler.schema())
 		if len(table) > 0 {
 			sections.WriteString("\n" + docstest.Table([]string{"Parameter", "Type", "Constraints", "Description"}, table))
 		}
@@ -59,4 +52,21 @@ func constraints(p param, s *jsonschema.Schema) string {
 		out = append(out, fmt.Sprintf("at most %d bytes", p.limit("bytes")))
 	}
 	return strings.Join(out, "; ")
+}
+
+func paramRows(prefix string, params []param, of *jsonschema.Schema) (table [][]string) {
+	for _, p := range params {
+		name, s := prefix+p.name, of.Properties[p.name]
+		if p.configOnly() {
+			table = append(table, []string{"`" + name + "`", "", "[policy](../tool-policy.md) only", p.Tag.Get("jsonschema")})
+			continue
+		}
+		table = append(table, []string{"`" + name + "`", s.Type, constraints(p, s), strings.ReplaceAll(s.Description, "*", `\*`)})
+		if p.kind() == reflect.Struct {
+			table = append(table, paramRows(name+".", paramsOf(p.valueType()), s)...)
+		} else if s.Items != nil && s.Items.Type == "object" {
+			table = append(table, paramRows(name+"[].", paramsOf(p.Type.Elem()), s.Items)...)
+		}
+	}
+	return table
 }

@@ -74,7 +74,7 @@ func readSkill(ctx context.Context, c Clients, name, file string) (*result, erro
 	case unknown && name == skillCreator && file == "":
 		return message(&skerryv1.ReadSkillResponse{Skill: &skerryv1.Skill{Name: name}, Text: skillCreatorText}, "Built-in skill "+name, skillCreatorText)
 	case unknown:
-		e := problem.Missing("skillId", "the project has no published skill %q", name)
+		e := problem.Missing("skillId", "the project has no published skill %q; a draft needs an admin's review first", name)
 		e.Remedy = "call read_skill without skillId to list the skills"
 		return nil, e
 	case err != nil:

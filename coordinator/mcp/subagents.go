@@ -15,7 +15,7 @@ var (
 )
 
 var subagentTools = []tool{{
-	name: "task", title: "Delegate a task", toolset: "agents", needs: "model", permission: skerryv1.PermissionFiles, effect: destructive,
+	name: "task", title: "Delegate a task to a subagent", toolset: "agents", needs: "model", permission: skerryv1.PermissionFiles, effect: destructive,
 	description: "Run one task in a subagent and wait for its summary. It has its own workspace with copies of inputPaths; the files that it writes come back under outputPath. " +
 		"Calls may overlap. If the call is interrupted, the task continues: find it with task_list.",
 	handler: typed(func(ctx context.Context, c Clients, a toolspec.Task) (*result, error) {

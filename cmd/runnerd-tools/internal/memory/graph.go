@@ -62,11 +62,17 @@ func (g *graph) records(ctx context.Context, kind string) error {
 		return err
 	}
 	for _, r := range res.Msg.Records {
-		var value any
+		var value map[string]any
 		if err := json.Unmarshal(r.Value, &value); err != nil {
 			return err
 		}
-		g.add(kind, r.Name, r.Created, map[string]any{"agent": r.Agent}, flatten(value))
+		extra := map[string]any{"agent": r.Agent}
+		for _, key := range []string{"title", "path", "textPath", "executionId", "status"} {
+			if value[key] != nil {
+				extra[key] = value[key]
+			}
+		}
+		g.add(kind, r.Name, r.Created, extra, flatten(value))
 	}
 	return nil
 }

@@ -135,7 +135,11 @@ func (s sessions) list(ctx context.Context, call toolkit.Call, a toolspec.Sessio
 	slices.SortFunc(all, func(a, b summary) int {
 		return strings.Compare(fmt.Sprint(b.Updated, b.ID), fmt.Sprint(a.Updated, a.ID))
 	})
-	return toolkit.Result{Value: map[string]any{"sessions": all[:min(len(all), listedSessions)], "total": len(all)}}, err
+	out := map[string]any{"sessions": all[:min(len(all), listedSessions)], "total": len(all)}
+	if len(all) == 0 {
+		out["note"] = "agentId is a directory in agents/, such as general-purpose"
+	}
+	return toolkit.Result{Value: out}, err
 }
 
 func (s sessions) history(ctx context.Context, call toolkit.Call, a toolspec.SessionHistory) (toolkit.Result, error) {
@@ -150,7 +154,7 @@ func (s sessions) history(ctx context.Context, call toolkit.Call, a toolspec.Ses
 	}
 	text, err := at.text(ctx, f)
 	all, skipped := entries(text)
-	all = slices.DeleteFunc(all, func(e entry) bool { return !e.message })
+	all = slices.DeleteFunc(all, func(e entry) bool { return !e.message || e.Content == "" })
 	last := []entry{}
 	for _, e := range all[max(0, len(all)-cmp.Or(int(a.Last), 20)):] {
 		e.Content = fmt.Sprintf("%.500s", e.Content)

@@ -128,7 +128,8 @@ func newChecksum(c *toolspec.Checksum) (string, hash.Hash, error) {
 
 // fileName reduces the name that the server chose to one visible path component.
 func fileName(c toolspec.Candidate) string {
-	return cmp.Or(strings.TrimLeft(path.Base(strings.ReplaceAll(c.LogicalName, `\`, "/")), "./"), "download")
+	address, _, _ := strings.Cut(c.SourceURL, "?")
+	return cmp.Or(strings.TrimLeft(path.Base(strings.ReplaceAll(cmp.Or(c.LogicalName, address), `\`, "/")), "./"), "download")
 }
 
 func unsuccessful(ctx context.Context, job toolspec.DownloadJob, err error) toolkit.Result {

@@ -80,7 +80,7 @@ func (f fetcher) load(ctx context.Context, call toolkit.Call, address string) (p
 	p.URL, p.ContentType = res.Request.URL.String(), res.Header.Get("Content-Type")
 	var isText bool
 	if p.Content, isText = decodeText(body, p.ContentType); !isText {
-		return p, problem.Invalid("url", "save the file with artifact_download or a command", "is %s, not text", http.DetectContentType(body))
+		return p, problem.Invalid("url", "save the file with a command under a network policy, or with artifact_download if a source offers it", "is %s, not text", http.DetectContentType(body))
 	}
 	if strings.Contains(strings.ToLower(cmp.Or(p.ContentType, http.DetectContentType(body))), "html") {
 		if p.Title, p.Content, err = toMarkdown(p.Content, res.Request.URL); err != nil {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strconv"
 	"strings"
 	"testing"
@@ -173,5 +174,12 @@ func TestWebhook(t *testing.T) {
 	for key, want := range map[string]string{"\ufeffright\r\n": "delivered", "wrong": "HTTP 401"} {
 		t.Setenv("KEY", key)
 		expect(t, outcome(h.notify(t.Context(), toolkit.Call{Agent: "ann", Project: "lab"}, toolspec.WebhookNotice{Title: "t", Body: "b"})), want, "!secret-path")
+	}
+}
+
+func TestMarkdownKeepsNumbersApart(t *testing.T) {
+	_, got, err := toMarkdown("<p>10<sup>6</sup> 2<sub>3</sub> <del>4</del>5</p>", &url.URL{})
+	if err != nil || strings.ReplaceAll(got, `\`, "") != "10^{6} 2_{3} {deleted: 4}5" {
+		t.Error(got, err)
 	}
 }
