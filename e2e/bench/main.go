@@ -1,4 +1,4 @@
-// Command bench measures the launch budgets of docs/design.md: it starts
+// Command bench measures the launch budgets of docs/benchmarks.md: it starts
 // "skerry dev" on a fresh data directory and compares, alternating in one run,
 // executions through the API with bare bubblewrap.
 package main
@@ -12,7 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -26,9 +26,12 @@ import (
 
 func main() {
 	bin := flag.String("bin", "bin", "directory of the built programs")
-	n := flag.Int("n", 300, "executions of the latency comparison")
+	n := flag.Int("n", 150, "executions of the latency comparison")
 	seconds := flag.Int("seconds", 5, "length of each throughput measurement")
 	rounds := flag.Int("cluster", 0, "measure a cluster of three instead: fail-overs, after its idle memory")
+	rows := flag.String("rows", "latency,first,network,throughput,size", "measurements to take")
+	files := flag.String("files", "10000,100000,1000000", "workspace sizes for the size rows")
+	idle := flag.Duration("idle", 0, "after the size rows, wait this long and report the daemon's memory")
 	flag.Parse()
 	if *rounds > 0 {
 		if err := cluster(*rounds); err != nil {
@@ -37,13 +40,20 @@ func main() {
 		}
 		return
 	}
-	if err := run(*bin, *n, time.Duration(*seconds)*time.Second); err != nil {
+	measurements := map[string]func(*dev) error{
+		"latency":    func(d *dev) error { return d.latency(*n) },
+		"first":      func(d *dev) error { return d.first(*n/3 + 1) },
+		"network":    func(d *dev) error { return d.network(*n/3 + 1) },
+		"throughput": func(d *dev) error { return d.throughput(time.Duration(*seconds) * time.Second) },
+		"size":       func(d *dev) error { return d.sizes(strings.Split(*files, ","), *n/3+1, *idle) },
+	}
+	if err := run(*bin, strings.Split(*rows, ","), measurements); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 }
 
-func run(bin string, n int, each time.Duration) error {
+func run(bin string, rows []string, measurements map[string]func(*dev) error) error {
 	dir, err := os.MkdirTemp("", "skerry-bench-")
 	if err != nil {
 		return err
@@ -58,13 +68,15 @@ func run(bin string, n int, each time.Duration) error {
 		return err
 	}
 	defer d.stop()
-	if err := d.latency(n); err != nil {
-		return err
+	for _, row := range rows {
+		if measurements[row] == nil {
+			return fmt.Errorf("-rows: unknown row %q", row)
+		}
+		if err := measurements[row](d); err != nil {
+			return fmt.Errorf("%s: %w", row, err)
+		}
 	}
-	if err := d.network(n); err != nil {
-		return err
-	}
-	return d.throughput(each)
+	return nil
 }
 
 type dev struct {
@@ -74,7 +86,7 @@ type dev struct {
 
 func startDev(bin, dir string) (*dev, error) {
 	ready, config := filepath.Join(dir, "ready.json"), filepath.Join(dir, "runnerd.yaml")
-	if err := os.WriteFile(config, []byte("network: {policies: {bench: {allow: [bench.example]}}}\n"), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte("network: {policies: {bench: {allow: [bench.example]}}}\nlimits: {memory: 2GiB, workspace_entries: 2000000}\n"), 0o600); err != nil {
 		return nil, err
 	}
 	d := &dev{cmd: exec.Command(filepath.Join(bin, "skerry"), "dev", "--data", filepath.Join(dir, "data"), "--listen", "127.0.0.1:0",
@@ -133,75 +145,18 @@ var bwrapArgs = []string{"--ro-bind", "/usr", "/usr", "--symlink", "usr/lib", "/
 
 func bareBwrap() error { return exec.Command("bwrap", bwrapArgs...).Run() }
 
-// latency alternates the two, so that noise of the machine hits both.
-func (d *dev) latency(n int) error {
-	c := d.client(d.Ready.Token)
-	var ours, bare []time.Duration
-	for i := range n + 20 {
-		began := time.Now()
-		if err := bareBwrap(); err != nil {
-			return err
-		}
-		middle := time.Now()
-		if err := runTrue(context.Background(), c); err != nil {
-			return err
-		}
-		if i >= 20 { // the first ones warm caches
-			bare, ours = append(bare, middle.Sub(began)), append(ours, time.Since(middle))
-		}
-	}
-	slices.Sort(ours)
-	slices.Sort(bare)
-	at := func(d []time.Duration, q float64) time.Duration { return d[int(q*float64(len(d)-1))] }
-	fmt.Printf("latency of %d: RunShell true, durable and committed, against bare bwrap /bin/true\n", n)
-	for _, q := range []float64{0.5, 0.9, 0.99} {
-		fmt.Printf("  p%-3.0f  skerry %8.2f ms   bwrap %8.2f ms   ratio %.2f\n", q*100, ms(at(ours, q)), ms(at(bare, q)), ms(at(ours, q))/ms(at(bare, q)))
-	}
-	fmt.Printf("  budget: p50 ratio <= 3\n")
-	return nil
-}
-
-// network alternates executions without network and under a policy.
-func (d *dev) network(n int) error {
-	c := d.client(d.Ready.Token)
-	var none, policy []time.Duration
-	for i := range n + 20 {
-		began := time.Now()
-		if err := runUnder(context.Background(), c, "none"); err != nil {
-			return err
-		}
-		middle := time.Now()
-		if err := runUnder(context.Background(), c, "bench"); err != nil {
-			return err
-		}
-		if i >= 20 {
-			none, policy = append(none, middle.Sub(began)), append(policy, time.Since(middle))
-		}
-	}
-	slices.Sort(none)
-	slices.Sort(policy)
-	fmt.Printf("latency of %d: RunShell true under a network policy, against network none\n", n)
-	for _, q := range []float64{0.5, 0.9, 0.99} {
-		i := int(q * float64(n-1))
-		fmt.Printf("  p%-3.0f  policy %8.2f ms   none %8.2f ms   adds %.2f ms\n", q*100, ms(policy[i]), ms(none[i]), ms(policy[i]-none[i]))
-	}
-	fmt.Printf("  budget: p50 adds <= 10 ms\n")
-	return nil
-}
-
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 const callers = 8
 
 func (d *dev) throughput(each time.Duration) error {
-	tokens := skerryv1connect.NewTokenServiceClient(&http.Client{Transport: bearer(d.Ready.Token)}, d.Ready.Endpoint)
 	var clients []skerryv1connect.ExecutionServiceClient
 	for i := range callers {
-		res, err := tokens.CreateToken(context.Background(), connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: fmt.Sprintf("bench%d", i)}))
+		token, err := d.agent(fmt.Sprint("caller", i))
 		if err != nil {
 			return err
 		}
-		c := d.client(res.Msg.Secret)
+		c := d.client(token)
 		if err := runTrue(context.Background(), c); err != nil { // makes the workspace
 			return err
 		}
@@ -222,7 +177,7 @@ func (d *dev) throughput(each time.Duration) error {
 	fmt.Printf("executions/s with %d callers in workspaces of their own, %s each\n", callers, each)
 	fmt.Printf("  skerry %.0f/s   bare loop of bwrap %.0f/s (%.0f %%)   %d bare loops at once %.0f/s (%.0f %%)\n",
 		ours, one, 100*ours/one, callers, eight, 100*ours/eight)
-	fmt.Printf("  budget: at least 50 %% of a bare loop of bwrap\n")
+	fmt.Printf("  budget: at least 55 %% of as many bare loops\n")
 	return nil
 }
 

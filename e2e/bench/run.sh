@@ -5,7 +5,7 @@
 # where there is less.
 set -euo pipefail
 bin=${SKERRY_BIN:-bin}
-go run ./e2e/bench -bin "$bin" "$@"
+go run ./e2e/bench -bin "$bin" -idle 3m "$@"
 go test ./npu ./cas/... ./runnerd/journal ./runnerd/workspace ./sandbox ./sandbox/supervisor -run '^$' -bench . -benchtime 1s
 
 go test -tags bench ./e2e -run '^TestMeasure(MCPCalls|BesideAJob|SourceCall|MemorySearch)$' -count=1 -v | grep p50
