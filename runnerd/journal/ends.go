@@ -65,8 +65,7 @@ type End struct {
 // EndsAfter lists ends by number, at most limit. An execution whose end was
 // recorded twice has its last number alone.
 func (j *Journal) EndsAfter(ctx context.Context, after uint64, limit int) ([]End, error) {
-	rows, err := j.read.QueryContext(ctx, `SELECT end_seq, record FROM executions WHERE end_seq > ?1
-		UNION ALL SELECT end_seq, record FROM change_ends WHERE end_seq > ?1 ORDER BY end_seq LIMIT ?2`, after, limit)
+	rows, err := j.stmt.endsAfter.QueryContext(ctx, after, limit)
 	if err != nil {
 		return nil, err
 	}

@@ -35,14 +35,13 @@ func (j *Journal) Accept(ctx context.Context, a Accepted) (first string, err err
 		var key any
 		if a.Record.IdempotencyKey != "" {
 			key = a.Record.IdempotencyKey
-			first, err = findKey(tx.QueryRow, a.Record.Agent, a.Record.IdempotencyKey, a.KeyHash)
+			first, err = findKey(tx.Stmt(j.stmt.findKeyInTx).QueryRow(a.Record.Agent, key), a.KeyHash)
 			if err == nil || !errors.Is(err, ErrNotFound) {
 				return err
 			}
 			first = ""
 		}
-		_, err := tx.Exec(`INSERT INTO executions (id, agent, workspace, idem_key, idem_hash, state, record, launch)
-			VALUES (?, ?, ?, ?, ?, ?, ?, ?)`, a.Record.Id, a.Record.Agent, a.Record.Workspace, key, a.KeyHash, a.Record.State, record, a.Launch)
+		_, err := tx.Stmt(j.stmt.insert).Exec(a.Record.Id, a.Record.Agent, a.Record.Workspace, key, a.KeyHash, a.Record.State, record, a.Launch)
 		if err == nil && a.Record.Workload != nil {
 			_, err = tx.Exec("INSERT INTO jobs (agent, id) VALUES (?, ?)", a.Record.Agent, a.Record.Id)
 		}
@@ -53,13 +52,13 @@ func (j *Journal) Accept(ctx context.Context, a Accepted) (first string, err err
 
 // FindKey gives the id of the execution that used this idempotency key.
 func (j *Journal) FindKey(ctx context.Context, agent, key string, hash []byte) (string, error) {
-	return findKey(func(q string, args ...any) *sql.Row { return j.read.QueryRowContext(ctx, q, args...) }, agent, key, hash)
+	return findKey(j.stmt.findKey.QueryRowContext(ctx, agent, key), hash)
 }
 
-func findKey(query func(string, ...any) *sql.Row, agent, key string, hash []byte) (string, error) {
+func findKey(row *sql.Row, hash []byte) (string, error) {
 	var id string
 	var have []byte
-	err := query("SELECT id, idem_hash FROM executions WHERE agent = ? AND idem_key = ?", agent, key).Scan(&id, &have)
+	err := row.Scan(&id, &have)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return "", ErrNotFound
@@ -73,27 +72,26 @@ func findKey(query func(string, ...any) *sql.Row, agent, key string, hash []byte
 
 // Save overwrites the record of an execution that has not ended.
 func (j *Journal) Save(ctx context.Context, e *skerryv1.Execution) error {
-	return j.put(ctx, e, "UPDATE executions SET state = ?, record = ? WHERE id = ?")
+	return j.put(ctx, e, j.stmt.save)
 }
 
 // Finish records the end of an execution under the next number and forgets how
 // to launch it.
 func (j *Journal) Finish(ctx context.Context, e *skerryv1.Execution) error {
-	err := j.put(ctx, e, `UPDATE executions SET state = ?, record = ?, launch = NULL,
-		end_seq = `+nextEnd+` WHERE id = ?`)
+	err := j.put(ctx, e, j.stmt.finish)
 	if err == nil {
 		j.notifyEnded()
 	}
 	return err
 }
 
-func (j *Journal) put(ctx context.Context, e *skerryv1.Execution, statement string) error {
+func (j *Journal) put(ctx context.Context, e *skerryv1.Execution, statement *sql.Stmt) error {
 	record, err := proto.Marshal(e)
 	if err != nil {
 		return err
 	}
 	return j.update(ctx, func(tx *sql.Tx) error {
-		result, err := tx.Exec(statement, e.State, record, e.Id)
+		result, err := tx.Stmt(statement).Exec(e.State, record, e.Id)
 		if err != nil {
 			return err
 		}

@@ -65,6 +65,7 @@ CREATE INDEX IF NOT EXISTS executions_open ON executions (id) WHERE state IN ('q
 type Journal struct {
 	write *sql.DB // one connection, used by the writer goroutine alone
 	read  *sql.DB
+	stmt  statements
 
 	requests chan *request
 	done     chan struct{}
@@ -115,6 +116,9 @@ func Open(ctx context.Context, dir string) (*Journal, error) {
 		return nil, errors.Join(fmt.Errorf("open journal %s: %w", file, err), write.Close())
 	}
 	j := &Journal{write: write, read: read, requests: make(chan *request, 256), done: make(chan struct{})}
+	if j.stmt, err = prepare(ctx, write, read); err != nil {
+		return nil, errors.Join(fmt.Errorf("open journal %s: %w", file, err), read.Close(), write.Close())
+	}
 	j.notifyEnded()
 	go j.run()
 	return j, nil
