@@ -238,7 +238,7 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 // The parts of the store import only the parts listed before them.
 func TestStoreLayers(t *testing.T) {
 	const prefix = module + "cas/internal/"
-	layers := []string{"object", "fault", "chunking", "packindex", "packfile", "metadb"}
+	layers := []string{"object", "fault", "chunking", "packindex", "packfile", "metadb", "watch"}
 	for _, p := range packages(t) {
 		name, inside := strings.CutPrefix(p.ImportPath, prefix)
 		below := layers[:max(0, slices.Index(layers, name))]

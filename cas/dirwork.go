@@ -18,6 +18,9 @@ type dirWork struct {
 	racy   bool
 	attrs  *attrs
 
+	tracked *trackedDir // nil: changes are not tracked
+	reused  bool        // old is still right, and entries and kids are not filled in
+
 	entries []node // sorted; old's own until something differs
 	owned   bool   // entries may be written
 	kids    []*dirWork
@@ -44,7 +47,7 @@ func (d *dirWork) own() {
 }
 
 func (w *walker) scanRoot(d *dirWork, dropped bool) {
-	if !dropped {
+	if !dropped && !d.reused {
 		w.scan(d, w.tree.root)
 	}
 }
@@ -72,6 +75,7 @@ func (w *walker) scanKid(d *dirWork, held, dropped bool) {
 	}
 	d.ref.adopt(fd)
 	defer d.ref.release()
+	d.tracked.enter(fd)
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		d.cannotOpen(w, err)
@@ -102,8 +106,13 @@ func (d *dirWork) cannotOpen(w *walker, err error) {
 // scan looks at each name in d. When the directory is as it was, the names
 // are known and only each one's status is asked for.
 func (w *walker) scan(d *dirWork, fd int) {
+	if d.onlyLeadsToChanges() {
+		w.recall(d)
+		w.scheduleKids(d)
+		return
+	}
 	if d.old != nil && !d.old.racy && d.old.id.sameDir(&d.id) {
-		d.entries, d.attrs = d.old.entries, d.old.attrs
+		d.entries, d.attrs = d.old.list(), d.old.attrs
 	} else if !w.readNames(d, fd) {
 		return
 	}
@@ -140,7 +149,7 @@ func (w *walker) readNames(d *dirWork, fd int) bool {
 	d.entries = make([]node, len(names))
 	var known []node
 	if d.old != nil {
-		known = d.old.entries
+		known = d.old.list()
 	}
 	for i, name := range names {
 		for len(known) > 0 && known[0].name < name {
@@ -162,7 +171,7 @@ func (w *walker) readNames(d *dirWork, fd int) bool {
 // look asks for the status of entry i and reports whether it must be read.
 func (w *walker) look(d *dirWork, fd, i int) bool {
 	n := &d.entries[i]
-	id, err := lstatAt(fd, n.name)
+	id, err := d.tracked.lstat(fd, n)
 	if err != nil {
 		d.lost(w, i, err)
 		return false
@@ -210,10 +219,14 @@ func (w *walker) addKid(d *dirWork, i int, id *statID) {
 		d.entries[i] = node{name: n.name, id: *id, skip: SkipTooDeep}
 		return
 	}
-	d.kids = append(d.kids, &dirWork{
+	kid := &dirWork{
 		ref:    &dirRef{tree: w.tree, parent: d.ref, name: n.name, depth: d.ref.depth + 1, dev: id.dev, ino: id.ino},
 		parent: d, old: n.dir, id: *id, slot: i,
-	})
+	}
+	if d.tracked != nil {
+		kid.track(d.tracked.kid(n.name))
+	}
+	d.kids = append(d.kids, kid)
 }
 
 // lost records an entry whose status cannot be had.
@@ -280,6 +293,9 @@ func (w *walker) readEntries(d *dirWork, fd int, batch []int) {
 // scheduleKids puts the subdirectories on the stack, the first on top.
 func (w *walker) scheduleKids(d *dirWork) {
 	for _, kid := range slices.Backward(d.kids) {
+		if kid.reused {
+			continue
+		}
 		held := d.ref.retain()
 		w.push(func(dropped bool) { w.scanKid(kid, held, dropped) })
 	}

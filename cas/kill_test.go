@@ -105,7 +105,7 @@ func childCommitter() error {
 				return err
 			}
 		}
-		res, err := s.Snapshot(ctx, d, SnapshotOptions{CacheKey: "ws"})
+		res, err := s.Snapshot(ctx, d, SnapshotOptions{CacheKey: "ws", Track: true})
 		if err != nil {
 			return err
 		}

@@ -24,6 +24,10 @@ type SnapshotOptions struct {
 	TrustCache bool
 	// Writers, if set, keeps half-written files out of the snapshot.
 	Writers *Writers
+	// Track watches the directory, so that later snapshots with the same CacheKey
+	// examine only what changed. Writes through a mapping are seen once it is
+	// unmapped and closed. Track has no effect with MaxFiles or MaxBytes.
+	Track bool
 
 	MaxFiles int64 // most entries of all kinds; 0: no limit
 	MaxBytes int64 // most bytes of all files' sizes, holes included; 0: no limit
@@ -63,8 +67,14 @@ func (s *Store) snapshot(ctx context.Context, dir *os.File, o SnapshotOptions) (
 	}
 	defer unix.Close(root)
 	var res SnapshotResult
+	var tracked *trackedTree
+	if o.Track && o.CacheKey != "" && o.MaxFiles <= 0 && o.MaxBytes <= 0 && s.cfg.Tracking != TrackingOff {
+		tracked = s.tracker.lock(o.CacheKey)
+		defer tracked.mu.Unlock()
+		tracked.path = dir.Name()
+	}
 	era := s.caches.now()
-	w, old, tree, err := s.walkTree(ctx, root, o, &res)
+	w, old, tree, err := s.walkTree(ctx, root, o, tracked, &res)
 	if err != nil {
 		return SnapshotResult{}, err
 	}
@@ -73,7 +83,7 @@ func (s *Store) snapshot(ctx context.Context, dir *os.File, o SnapshotOptions) (
 		s.caches.keep(o.CacheKey, tree, true, era)
 	}
 	res.Tree, res.TreeStats = tree.digest, tree.totals.TreeStats
-	res.NewBytes, res.NewFiles = w.newBytes.Load(), w.newFiles.Load()
+	res.NewBytes, res.NewFiles, res.Examined = w.newBytes.Load(), w.newFiles.Load(), w.entries.Load()
 	w.recheck.report(&res)
 	res.dropXattrs("", tree.attrs)
 	res.Unstable, res.UnstableTotal = w.unstable, w.unstableTotal
@@ -83,12 +93,19 @@ func (s *Store) snapshot(ctx context.Context, dir *os.File, o SnapshotOptions) (
 
 // walkTree walks with the help of the stat cache, and once more without it
 // when that turns out to be false. old is the tree that was of help, or nil.
-func (s *Store) walkTree(ctx context.Context, root int, o SnapshotOptions, res *SnapshotResult) (w *walker, old, tree *dirNode, err error) {
+func (s *Store) walkTree(ctx context.Context, root int, o SnapshotOptions, tracked *trackedTree, res *SnapshotResult) (w *walker, old, tree *dirNode, err error) {
 	if o.CacheKey != "" {
-		old = s.caches.load(ctx, o.CacheKey)
+		old = s.caches.loadCompact(ctx, o.CacheKey)
 	}
-	w = newWalker(ctx, s, root, o)
-	tree, err = w.run(old)
+	walk := func(old *dirNode) {
+		w, res.FullWalk = newWalker(ctx, s, root, o), WalkOff
+		if tracked == nil {
+			tree, err = w.run(old)
+		} else {
+			tree, res.FullWalk, err = tracked.walk(ctx, w, old)
+		}
+	}
+	walk(old)
 	if !errors.Is(err, errCacheFalse) {
 		return w, old, tree, err
 	}
@@ -97,8 +114,7 @@ func (s *Store) walkTree(ctx context.Context, root int, o SnapshotOptions, res *
 	if err := s.caches.drop(o.CacheKey); err != nil {
 		return nil, nil, nil, err
 	}
-	w = newWalker(ctx, s, root, o)
-	tree, err = w.run(nil)
+	walk(nil)
 	return w, nil, tree, err
 }
 

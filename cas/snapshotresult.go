@@ -55,6 +55,11 @@ type SnapshotResult struct {
 	CacheMismatches int64
 	CacheMismatch   string
 
+	// FullWalk is empty if only the directories that changed were examined.
+	FullWalk WalkReason
+	// Examined counts the entries whose status was read.
+	Examined int64
+
 	Duration time.Duration
 }
 

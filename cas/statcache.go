@@ -31,7 +31,20 @@ type statCaches struct {
 type cachedTree struct {
 	root  *dirNode
 	dirty bool
-	used  uint64 // tick of the last use
+	used  uint64    // tick of the last use
+	saved dirTotals // of the tree that was last written
+	waits int64     // flush periods since then in which it was dirty
+}
+
+// flushEntries is how many entries are worth writing per flush period for a small change.
+const flushEntries = 50_000
+
+// due counts a flush period and reports whether to write the tree now. After a
+// crash, an older copy only means that the files changed since are read again.
+func (t *cachedTree) due() bool {
+	t.waits++
+	now := &t.root.totals
+	return t.waits*flushEntries >= now.nodes || now.nodes > t.saved.nodes+t.saved.nodes/8 || now.Bytes > t.saved.Bytes+1<<30
 }
 
 func newStatCaches(s *Store) *statCaches {
@@ -48,7 +61,7 @@ func (c *statCaches) flushLoop() {
 		case <-c.stop:
 			return
 		case <-t.C:
-			c.flush()
+			c.flushIf((*cachedTree).due)
 		}
 	}
 }
@@ -64,6 +77,17 @@ func (c *statCaches) close() {
 // Nor is one that a collection took apart, while a file with the same bytes as
 // the root keeps these.
 func (c *statCaches) load(ctx context.Context, key string) *dirNode {
+	return c.loadCompact(ctx, key).expanded()
+}
+
+func (c *statCaches) inMemory(key string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byKey[key] != nil
+}
+
+// loadCompact is load for callers that read directories with dirNode.list.
+func (c *statCaches) loadCompact(ctx context.Context, key string) *dirNode {
 	c.mu.Lock()
 	t, era := c.byKey[key], c.era
 	if t != nil {
@@ -104,11 +128,13 @@ func (c *statCaches) keep(key string, root *dirNode, dirty bool, era uint64) {
 	if era != c.era {
 		return
 	}
+	c.tick++
+	t := &cachedTree{root: root, dirty: dirty, used: c.tick}
 	if old := c.byKey[key]; old != nil {
 		c.nodes -= old.root.totals.nodes
+		t.saved, t.waits = old.saved, old.waits
 	}
-	c.tick++
-	c.byKey[key] = &cachedTree{root: root, dirty: dirty, used: c.tick}
+	c.byKey[key] = t
 	c.nodes += root.totals.nodes
 	for c.nodes > c.store.cfg.StatCacheEntries && len(c.byKey) > 1 {
 		c.evictOldest()
@@ -129,14 +155,16 @@ func (c *statCaches) evictOldest() {
 }
 
 // flush writes the trees that changed.
-func (c *statCaches) flush() {
+func (c *statCaches) flush() { c.flushIf(func(*cachedTree) bool { return true }) }
+
+func (c *statCaches) flushIf(due func(*cachedTree) bool) {
 	c.mu.Lock()
 	era := c.era
 	dirty := make(map[string]*dirNode)
 	for key, t := range c.byKey {
-		if t.dirty {
+		if t.dirty && due(t) {
 			dirty[key] = t.root
-			t.dirty = false
+			t.dirty, t.saved, t.waits = false, t.root.totals, 0
 		}
 	}
 	c.mu.Unlock()

@@ -74,9 +74,10 @@ func encodeDirNode(e *object.Encoder, n *dirNode) {
 	e.Flag(n.racy)
 	e.Digest(n.digest.sum)
 	encodeAttrs(e, n.attrs)
-	e.Uvarint(uint64(len(n.entries)))
-	for i := range n.entries {
-		encodeNode(e, &n.entries[i])
+	entries := n.list()
+	e.Uvarint(uint64(len(entries)))
+	for i := range entries {
+		encodeNode(e, &entries[i])
 	}
 }
 

@@ -114,7 +114,8 @@ type dirNode struct {
 	id      statID
 	racy    bool // the names and attributes must be read again
 	attrs   *attrs
-	entries []node
+	entries []node // without those in compact; see list
+	compact compactFiles
 	digest  Digest
 	totals  dirTotals
 }
@@ -124,6 +125,7 @@ type dirTotals struct {
 	TreeStats
 	nodes int64 // entries of any kind
 	odd   int64 // entries that a result names: skipped, unstable, bits or attributes dropped
+	links int64 // names of files that have several
 	attrs int64 // bytes of extended attributes
 }
 
@@ -135,12 +137,16 @@ func (t *dirTotals) add(o *dirTotals) {
 	t.Skipped += o.Skipped
 	t.nodes += o.nodes
 	t.odd += o.odd
+	t.links += o.links
 	t.attrs += o.attrs
 }
 
 // count adds the node itself, without what is below it.
 func (t *dirTotals) count(n *node) {
 	t.nodes++
+	if n.linked() {
+		t.links++
+	}
 	if n.skip != 0 || n.unstable() || n.droppedBits() || n.attributes().loss() != 0 {
 		t.odd++
 	}

@@ -33,13 +33,16 @@ type Config struct {
 	// together; default 2 million (about 200 bytes each).
 	StatCacheEntries int64
 	// StatCacheFlush is how long a changed stat cache may wait until it is
-	// written to disk; default 30 s.
+	// written to disk; default 30 s. A large one with few changes waits that
+	// long for every 50,000 entries.
 	StatCacheFlush time.Duration
 	// RecoverMeta lets Open rebuild a lost or damaged meta.db from the commits
 	// in the packs and from what is readable in the damaged one, which is kept
 	// as meta.db.damaged. Deleted heads come back; fences above the last
 	// commit, pins and leases are lost where they cannot be read.
 	RecoverMeta bool
+	// Tracking is TrackingAuto by default.
+	Tracking Tracking
 
 	faults      fault.Hook
 	mergeByHand bool // index runs are merged by mergeIndex only, for tests
@@ -48,6 +51,10 @@ type Config struct {
 	rememberFrom, stateEvery int64
 	// One in so many files that the stat cache vouches for is read.
 	recheckEvery int64
+	// Entries from which a tracked tree is kept compact.
+	compactFrom int64
+	// Limit of inotify watches; 0: half of the user's.
+	maxWatches int
 	// Bytes of extended attributes in one tree.
 	treeXattrBytes int64
 	// How a restore shares a file's blocks with another.
@@ -75,6 +82,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.recheckEvery <= 0 {
 		c.recheckEvery = recheckEvery
+	}
+	if c.compactFrom <= 0 {
+		c.compactFrom = compactFrom
 	}
 	if c.treeXattrBytes <= 0 {
 		c.treeXattrBytes = maxTreeXattrBytes
@@ -105,6 +115,7 @@ type Store struct {
 	reader  *packfile.Reader
 	meta    *metadb.DB
 	caches  *statCaches
+	tracker *tracker
 	riding  atomic.Int64 // commits in meta.db's pending bucket, about
 
 	mu     sync.Mutex
@@ -146,6 +157,7 @@ func Open(ctx context.Context, dir string, cfg Config) (_ *Store, err error) {
 		return nil, err
 	}
 	s.caches = newStatCaches(s)
+	s.tracker = newTracker(ctx, s)
 	if err := s.tellLost(); err != nil {
 		return nil, err
 	}
@@ -291,6 +303,9 @@ func (s *Store) Close() error {
 // release undoes as much of Open as was done.
 func (s *Store) release() error {
 	var errs []error
+	if s.tracker != nil {
+		errs = append(errs, s.tracker.close())
+	}
 	if s.merger != nil {
 		s.merger.close()
 	}

@@ -20,9 +20,10 @@ type linkName struct {
 // made of the first one's path, so that it depends on the tree alone. A file
 // whose other names lie outside the tree has none.
 func (w *walker) assignLinkGroups(root *dirWork) {
-	if w.links.Load() == 0 {
+	if w.tracked == nil && w.links.Load() == 0 || w.tracked != nil && root.sameLinks(w.tracked.node) {
 		return
 	}
+	w.recallLinks(root)
 	groups := make(map[inode][]linkName)
 	collectLinks(root, groups)
 	for _, names := range groups {
@@ -57,7 +58,7 @@ func collectLinks(d *dirWork, groups map[inode][]linkName) {
 			continue
 		}
 		n := &d.entries[i]
-		if n.name != "" && n.skip == 0 && n.id.isRegular() && n.id.nlink > 1 {
+		if n.linked() {
 			key := inode{n.id.dev, n.id.ino}
 			groups[key] = append(groups[key], linkName{d, i})
 		}
@@ -67,6 +68,21 @@ func collectLinks(d *dirWork, groups map[inode][]linkName) {
 // finish makes the objects of d and of what is below it. A directory in which
 // nothing differs is the one it was.
 func (w *walker) finish(d *dirWork) (*dirNode, error) {
+	if d.reused {
+		return d.old, nil
+	}
+	n, err := w.assemble(d)
+	if err != nil || d.tracked == nil {
+		return n, err
+	}
+	if w.compact {
+		n, d.entries = n.compacted(), nil
+	}
+	d.tracked.settle(n)
+	return n, nil
+}
+
+func (w *walker) assemble(d *dirWork) (*dirNode, error) {
 	for _, kid := range d.kids {
 		if err := w.finishKid(d, kid); err != nil {
 			return nil, err
@@ -76,6 +92,7 @@ func (w *walker) finish(d *dirWork) (*dirNode, error) {
 		return d.old, nil
 	}
 	d.own()
+	d.retryProvisional()
 	if err := w.keepStable(d); err != nil {
 		return nil, err
 	}

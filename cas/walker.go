@@ -23,6 +23,9 @@ type walker struct {
 	dev   uint64 // of the root's file system
 	self  inode  // the store's own directory
 
+	tracked *trackedDir // the root; nil: changes are not tracked
+	compact bool        // see dirNode.compacted
+
 	clock    func() object.Stamp
 	entries  atomic.Int64
 	bytes    atomic.Int64
@@ -47,6 +50,7 @@ func newWalker(ctx context.Context, s *Store, root int, o SnapshotOptions) *walk
 // run walks the tree and returns it; old is what it was the last time, or nil.
 func (w *walker) run(old *dirNode) (*dirNode, error) {
 	defer w.tree.close()
+	w.tracked.enter(w.tree.root)
 	var st unix.Stat_t
 	if err := unix.Fstat(w.tree.root, &st); err != nil {
 		return nil, fmt.Errorf("stat root: %w", err)
@@ -65,6 +69,7 @@ func (w *walker) run(old *dirNode) (*dirNode, error) {
 		w.xattrRoom.Add(-old.totals.attrs - old.attrs.bytes())
 	}
 	root := &dirWork{ref: &dirRef{tree: w.tree, dev: w.dev, ino: st.Ino}, old: old, id: statIDOf(&st)}
+	root.track(w.tracked)
 	if err := w.workPool.run(func(dropped bool) { w.scanRoot(root, dropped) }); err != nil {
 		return nil, err
 	}
@@ -77,6 +82,11 @@ func (w *walker) run(old *dirNode) (*dirNode, error) {
 		return nil, errors.Join(fmt.Errorf("root was deleted; open the directory again: %w", ErrNotFound), err)
 	}
 	w.assignLinkGroups(root)
+	size := w.entries.Load()
+	if old != nil {
+		size = max(size, old.totals.nodes)
+	}
+	w.compact = size >= w.store.cfg.compactFrom
 	return w.finish(root)
 }
 

@@ -10,10 +10,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
 
+	"skerry.internal/cas"
 	"skerry.internal/config"
 	"skerry.internal/runnerd/upkeep"
 )
@@ -152,6 +154,8 @@ type Store struct {
 	MinFree config.Bytes `yaml:"min_free"`
 	// New work is refused when that file system has fewer free inodes than this.
 	MinFreeInodes uint64 `yaml:"min_free_inodes"`
+	// How snapshots find changed files: auto (fanotify where permitted, else inotify), inotify, or off (walk the whole workspace).
+	ChangeTracking string `yaml:"change_tracking"`
 }
 
 // REAPI is the remote cache for build tools; see docs/interop.md.
@@ -195,7 +199,7 @@ func DefaultConfig() Config {
 		Limits: Limits{Processes: 4096, OpenFiles: 65536, FileBytes: 64 << 30, TmpBytes: 1 << 30, ShmBytes: 1 << 30, LogHead: 8 << 20, LogTail: 24 << 20,
 			WorkspaceQueue: 256, UploadBytes: 64 << 30, WorkspaceBytes: 1 << 40, WorkspaceEntries: 20_000_000, ProjectQuota: projectAuto},
 		Store: Store{CollectEvery: config.Duration(time.Hour), KeepSnapshots: 1000, MinSnapshots: 10,
-			ScrubEvery: config.Duration(7 * 24 * time.Hour), ScrubRate: 16 << 20, MinFree: 256 << 20, MinFreeInodes: 1000},
+			ScrubEvery: config.Duration(7 * 24 * time.Hour), ScrubRate: 16 << 20, MinFree: 256 << 20, MinFreeInodes: 1000, ChangeTracking: string(cas.TrackingAuto)},
 		Network: Network{Default: "none", Policies: map[string]NetworkPolicy{}, UpstreamProxy: UpstreamProxy{NoProxy: []string{}}, DenyAddresses: []netip.Prefix{}, NAT64Prefixes: []netip.Prefix{}},
 		REAPI:   REAPI{MaxBytes: 64 << 30, MaxBlobs: 1_000_000},
 		Sandbox: defaultSandbox(), Environments: defaultEnvironments(), NPU: defaultNPU(),
@@ -240,6 +244,8 @@ func (c Config) Validate() error {
 		return &config.FieldError{Field: "store.min_snapshots", Problem: "must be at least 2", Remedy: "use the default, 10"}
 	case c.Store.CollectEvery < 0 || c.Store.ScrubEvery < 0:
 		return &config.FieldError{Field: "store.collect_every", Problem: "store.collect_every and store.scrub_every must not be negative", Remedy: "use 0 to turn one off"}
+	case !slices.Contains([]cas.Tracking{"", cas.TrackingAuto, cas.TrackingInotify, cas.TrackingOff}, cas.Tracking(c.Store.ChangeTracking)):
+		return &config.FieldError{Field: "store.change_tracking", Problem: "is not auto, inotify or off", Remedy: "use the default, auto"}
 	case c.REAPI.Listen != "" && c.REAPI.TokenFile == "":
 		return &config.FieldError{Field: "reapi.token_file", Problem: "is needed to serve the remote cache", Remedy: "name a file with a random token, mode 0600"}
 	case c.ForwardIdle <= 0:

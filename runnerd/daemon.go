@@ -181,7 +181,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 func (d *Daemon) openState(ctx context.Context) (err error) {
 	dir := d.cfg.DataDir
 	// The store's lock comes first: two daemons on one directory do no harm.
-	if d.store, err = cas.Open(ctx, filepath.Join(dir, "cas"), cas.Config{Logger: d.deps.Logger}); err != nil {
+	if d.store, err = cas.Open(ctx, filepath.Join(dir, "cas"), cas.Config{Logger: d.deps.Logger, Tracking: cas.Tracking(d.cfg.Store.ChangeTracking)}); err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}
 	if d.journal, err = journal.Open(ctx, dir); err != nil {

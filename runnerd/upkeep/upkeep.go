@@ -80,6 +80,7 @@ func (k *Keeper) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	k.cancel = cancel
 	k.done.Go(func() { k.collectLoop(ctx) })
+	k.done.Go(func() { releaseMemory(ctx) })
 	if k.cfg.ScrubEvery > 0 {
 		k.done.Go(func() { k.scrubLoop(ctx) })
 	}

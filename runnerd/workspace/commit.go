@@ -128,7 +128,7 @@ func (w *Workspace) record(ctx context.Context, dir *os.File, req cas.CommitRequ
 		if err != nil {
 			return shot, cas.Head{}, err
 		}
-		w.manager.metrics.mismatches.Add(float64(shot.CacheMismatches))
+		w.manager.metrics.observe(shot)
 		if shot.UnstableTotal > 0 && !options.Writers.Active() {
 			return shot, cas.Head{}, &unstableError{shot.UnstableTotal, shot.Unstable}
 		}
@@ -151,7 +151,7 @@ func (w *Workspace) snapshotOptions(source string) cas.SnapshotOptions {
 	defer w.mu.Unlock()
 	writers := &cas.Writers{Base: w.head.Tree, Complete: w.complete, Active: func() bool { return len(w.Running.besides(source)) > 0 }}
 	w.complete = nil
-	return cas.SnapshotOptions{CacheKey: w.ID, Writers: writers}
+	return cas.SnapshotOptions{CacheKey: w.ID, Writers: writers, Track: !w.manager.cfg.Scratch}
 }
 
 // Settle commits what a crash left between a write and its commit, as a
@@ -170,6 +170,7 @@ func (w *Workspace) Settle(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.manager.metrics.observe(shot)
 	if head := w.Head(); shot.Tree == head.Tree || (head.Seq == 0 && shot.TreeStats == cas.TreeStats{}) {
 		return nil
 	}

@@ -81,7 +81,7 @@ func NewManager(dir string, store *cas.Store, j *journal.Journal, cfg Config, lo
 	if cfg.Kind == "" {
 		cfg.Kind = ids.Workspace
 	}
-	return &Manager{dir: dir, store: store, journal: j, cfg: cfg, log: log, metrics: newMetrics(reg),
+	return &Manager{dir: dir, store: store, journal: j, cfg: cfg, log: log, metrics: newMetrics(reg, store),
 		searching: make(chan struct{}, runtime.GOMAXPROCS(0)), skimmers: sync.Pool{New: func() any { return store.Skimmer() }},
 		open: map[string]*Workspace{}, watchers: map[chan *Workspace]struct{}{}, stopped: make(chan struct{})}, nil
 }

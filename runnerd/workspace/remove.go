@@ -56,6 +56,7 @@ func (m *Manager) Remove(ctx context.Context, id string) error {
 	m.mu.Lock()
 	delete(m.open, id)
 	m.mu.Unlock()
+	m.store.Untrack(ctx, id)
 	if err := cas.RemoveTree(m.dir + "/" + id); err != nil {
 		return fmt.Errorf("remove workspace %s: %w", id, err)
 	}
