@@ -20,6 +20,7 @@ type opener func(t testing.TB, change func(*Config)) *world
 // user's machine has bubblewrap alone: containerd is for a daemon that is root.
 func perBackend(t *testing.T, test func(t *testing.T, open opener)) {
 	t.Run(Bubblewrap, func(t *testing.T) { test(t, newWorld) })
+	t.Run("prepared", func(t *testing.T) { test(t, onPool) })
 	t.Run(Containerd, func(t *testing.T) { test(t, onContainerd(sandboxtest.StartContainerd(t))) })
 }
 
@@ -60,7 +61,7 @@ func (w *world) begin(t testing.TB, policy Policy, change func(dir string, spec 
 	if change != nil {
 		change(dir, &spec)
 	}
-	h, err := supervisor.Start(t.Context(), shimBinary, dir, spec)
+	h, err := w.start(t, dir, spec)
 	if err != nil {
 		t.Fatal(err)
 	}

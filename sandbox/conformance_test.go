@@ -283,7 +283,7 @@ func (w *world) traces(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	groups, _ := filepath.Glob(fmt.Sprintf("/sys/fs/cgroup/*/skerry*/ex_%d_*", os.Getpid()))
+	groups, _ := filepath.Glob(fmt.Sprintf("/sys/fs/cgroup/*/skerry*/*_%d_*", os.Getpid()))
 	sockets, _ := filepath.Glob(filepath.Join(filepath.Dir(filepath.Dir(t.TempDir())), "*", "private", "state", "exec", "control", "*"))
 	out := []string{count("mounts", strings.Count(string(mounts), "\n")), count("groups", len(groups)), count("sockets", len(sockets)),
 		count("supervisors", processesOf(shimBinary))}

@@ -182,6 +182,9 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	triggerAutomounts(p.ReadOnly)
 	spec.Forward, spec.Secrets = p.forward(), p.secrets()
 	spec.CPUs = p.CPUSet
+	if len(p.Devices) > 0 {
+		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)
+	}
 	if p.Join != "" {
 		h.joinSpec(&spec, p.Join)
 	}

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -109,6 +110,10 @@ func writeBelowBinds(t *testing.T, dir string) {
 		mustWork(t, err)
 		break
 	}
+	pool, pooled := newPool(t, privateDir(t), time.Hour), w.containerd == nil
+	if pooled {
+		pool.prepare(t, w.shellSpec(t, "true"))
+	}
 	_, err := unix.Write(3, []byte{1})
 	mustWork(t, err)
 	_, _ = os.Stdin.Read(make([]byte, 1)) // EOF: the parent has mounted
@@ -117,6 +122,11 @@ func writeBelowBinds(t *testing.T, dir string) {
 	const want = "mounted\nwrote /workspace\n"
 	if r := running.end(t); r.stdout != want {
 		t.Errorf("mounted during the command: %q, %s", r.stdout, r.Detail)
+	}
+	if pooled {
+		if r := pool.shell(t, w, "cat /data/late/marker; "+try, supervisor.PathCold); r.stdout != want {
+			t.Errorf("prepared before the mount: %q, %s", r.stdout, r.Detail)
+		}
 	}
 	if r := w.shell(t, "cat /data/late/marker; "+try); r.stdout != want {
 		t.Errorf("the next command: %q, %s", r.stdout, r.Detail)

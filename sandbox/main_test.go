@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 
 // The same as an ordinary user, whose agents share its uid.
 func TestAsOrdinaryUser(t *testing.T) {
-	sandboxtest.AsOrdinaryUser(t, shimBinary, "Conformance|I7Sealed|I7Escape|SystemCalls|F15|F16|F21|F22|Granted|Probe|ProcessLimit|OldBwrap|WritablePrefix|GrantedDevices|Try|NeverRoot|Rootfs|Allowlist")
+	sandboxtest.AsOrdinaryUser(t, shimBinary, "Conformance|PoolRuns|I7Sealed|I7Escape|SystemCalls|F15|F16|F21|F22|Granted|Probe|ProcessLimit|OldBwrap|WritablePrefix|GrantedDevices|Try|NeverRoot|Rootfs|Allowlist")
 }
 
 const (
@@ -74,6 +74,7 @@ type world struct {
 	host      *Host
 	workspace string
 	policy    Policy
+	pooled    bool // see onPool
 	// containerd is the one that makes the sandboxes, nil for bubblewrap.
 	containerd *sandboxtest.Containerd
 }

@@ -30,6 +30,12 @@ import (
 // warmShims is how many supervisors wait for work, some 3 MiB each.
 const warmShims = 2
 
+// The pool has a sandbox for each of the workspaces that ran a command most recently.
+const (
+	poolSize = 16
+	poolIdle = 2 * time.Minute
+)
+
 // Config of an Engine.
 type Config struct {
 	// Dir has one directory an execution.
@@ -74,6 +80,7 @@ type Engine struct {
 	// settling limits the recovery commits in flight.
 	settling chan struct{}
 	shims    *supervisor.Launcher
+	pool     *supervisor.Pool
 
 	// ctx ends with Close; waiting stops then, executions go on.
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below
@@ -97,6 +104,7 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	}
 	e := &Engine{cfg: cfg, journal: j, workspaces: workspaces, launcher: launcher, log: log,
 		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warmShims), live: map[string]*live{}}
+	e.pool = supervisor.NewPool(e.shims, cfg.Dir, poolSize, poolIdle)
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	e.metrics = newMetrics(reg, e)
 	return e, nil
@@ -115,6 +123,7 @@ func (e *Engine) Stop() {
 func (e *Engine) Close() {
 	e.Stop()
 	e.wg.Wait()
+	e.pool.Close()
 	e.shims.Close()
 }
 

@@ -15,6 +15,9 @@ import (
 
 // live is an execution that has not ended.
 type live struct {
+	// spec is what this daemon launched. Only the goroutine in run uses it.
+	spec supervisor.Spec
+
 	w      *workspace.Workspace
 	ticket *workspace.Ticket
 	launch Launch

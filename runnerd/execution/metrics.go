@@ -4,10 +4,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/sandbox/supervisor"
 )
 
 type metrics struct {
 	total          *prometheus.CounterVec
+	launches       *prometheus.CounterVec
 	launch         prometheus.Histogram
 	duration       prometheus.Histogram
 	wait           prometheus.Histogram
@@ -18,6 +20,8 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 	m := &metrics{
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_executions_total",
 			Help: "Executions that ended, by state and verdict."}, []string{"state", "verdict"}),
+		launches: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_launches_total",
+			Help: "Launches by path: prepared (ahead of time), cold (built on demand) or unpooled (cannot be prepared)."}, []string{"path"}),
 		launch: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "skerry_runner_launch_seconds",
 			Help: "Time to start the supervisor of an execution.", Buckets: prometheus.ExponentialBuckets(0.0005, 2, 14)}),
 		duration: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "skerry_runner_execution_seconds",
@@ -27,7 +31,9 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 		commitFailures: prometheus.NewCounter(prometheus.CounterOpts{Name: "skerry_runner_commit_failures_total",
 			Help: "Failed workspace commits."}),
 	}
-	reg.MustRegister(m.total, m.launch, m.duration, m.wait, m.commitFailures,
+	reg.MustRegister(m.total, m.launch, m.duration, m.wait, m.commitFailures, m.launches,
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_prepared_sandboxes", Help: "Sandboxes that wait for a command."},
+			func() float64 { return float64(e.pool.Ready()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_running", Help: "Running executions."},
 			func() float64 { running, _ := e.Load(); return float64(running) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_queued", Help: "Queued executions."},
@@ -36,6 +42,9 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 			func() float64 { return float64(e.cfg.Slots) }))
 	for verdict, state := range troubles {
 		m.total.WithLabelValues(state, verdict) // a rate does not see the first event of a series that begins with it
+	}
+	for _, path := range []supervisor.LaunchPath{supervisor.PathPrepared, supervisor.PathCold, supervisor.PathUnpooled} {
+		m.launches.WithLabelValues(string(path))
 	}
 	return m
 }

@@ -201,18 +201,23 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 	}
 	e.cfg.step("sandbox made")
 	dir := e.dir(id)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
-	e.cfg.step("directory made")
 	if len(x.launch.Stdin) > 0 {
-		if err := os.WriteFile(dir+"/"+stdinFile, x.launch.Stdin, 0o600); err != nil {
+		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(dir+"/"+stdinFile, x.launch.Stdin, 0o600)); err != nil {
 			return nil, err
 		}
 		spec.Stdin = stdinFile
 	}
+	e.cfg.step("directory made")
 	spec.Input = x.launch.Input
-	return e.shims.Start(e.ctx, dir, spec)
+	if l := x.launch; l.Build != nil || l.Job != nil || l.Devices != nil {
+		spec.Parts = nil // the next command needs other mounts
+	}
+	h, path, err := e.pool.Start(e.ctx, x.w.ID, dir, spec)
+	if err == nil {
+		x.spec = spec
+		e.metrics.launches.WithLabelValues(string(path)).Inc()
+	}
+	return h, err
 }
 
 const stdinFile = "stdin"
@@ -247,6 +252,9 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	delete(e.live, record.Id)
 	e.mu.Unlock()
 	x.w.Announce() // the commit was told while this one was still counted
+	if !x.w.Fenced() {
+		e.pool.Prepare(e.ctx, x.w.ID, x.spec)
+	}
 	x.ticket.Release()
 	close(x.done)
 	e.forgetInputs(x)

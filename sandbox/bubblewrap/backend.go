@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
+	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
@@ -85,12 +87,26 @@ func (b *Backend) Command(spec *specs.Spec, daemonUID int) (supervisor.Spec, err
 		out.Argv = append(out.Argv, "--check-binds", "{path:binds}")
 	}
 	out.Argv = append(out.Argv, "{fd:control}", "--")
+	out.Parts = t.parts(out.Argv, options)
 	for _, arg := range spec.Process.Args {
 		out.Argv = append(out.Argv, supervisor.Literal(arg))
 	}
 	out.Files = append(t.files, supervisor.FileArg{Name: "args", Args: options})
 	out.Limits, out.Tmpfs = document.Limits(spec), t.unsized
 	return out, t.setCredential(&out, daemonUID)
+}
+
+// parts separates the sandbox from its command. argv ends before the command.
+func (t *translation) parts(argv, options []string) *supervisor.Parts {
+	p := t.spec.Process
+	env := slices.DeleteFunc(slices.Clone(p.Env), func(pair string) bool { return strings.HasPrefix(pair, "PWD=") })
+	options = slices.Concat(options[:t.envStart], options[t.envEnd:t.cwd], []string{"/"}, options[t.cwd+1:])
+	return &supervisor.Parts{
+		Argv:    append(slices.Clone(argv), ""), // no program yet
+		Files:   append(slices.Clone(t.files), supervisor.FileArg{Name: "args", Args: options}),
+		Sources: t.named,
+		Process: supervisor.Process{Args: p.Args, Env: append(env, "PWD="+p.Cwd), Cwd: p.Cwd}, // bubblewrap sets PWD too
+	}
 }
 
 // setCredential makes the command run as the mapped host user.

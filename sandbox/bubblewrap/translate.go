@@ -18,6 +18,8 @@ type translation struct {
 	named     []string // sources named by path
 	unsized   []supervisor.Tmpfs
 	unchecked []uncheckedBind
+	// Positions in the options of the variables and the working directory.
+	envStart, envEnd, cwd int
 }
 
 // uncheckedBind is a descriptor that bubblewrap mounts by its path.
@@ -46,6 +48,7 @@ func (t *translation) options() ([]string, error) {
 	} else {
 		out = append(out, "--clearenv")
 	}
+	t.envStart = len(out)
 	for _, pair := range t.spec.Process.Env {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || name == "" {
@@ -53,6 +56,7 @@ func (t *translation) options() ([]string, error) {
 		}
 		out = append(out, "--setenv", supervisor.Literal(name), supervisor.Literal(value))
 	}
+	t.envEnd = len(out)
 	out = append(out, t.bind(true, t.spec.Root.Path, "/")...)
 	mounts, err := t.mounts()
 	if err != nil {
@@ -60,6 +64,7 @@ func (t *translation) options() ([]string, error) {
 	}
 	out = append(out, mounts...)
 	out = append(out, masks(t.spec)...)
+	t.cwd = len(out) + 1
 	return append(out, "--chdir", supervisor.Literal(t.spec.Process.Cwd)), nil
 }
 

@@ -51,6 +51,7 @@ type initConfig struct {
 	input   *Input
 	files   []string // names of the descriptors that come with it, after 0, 1 and 2
 	secrets int      // messages that follow, see Secret
+	image   int      // descriptor from which the leader reads its command; 0 if init has it
 }
 
 type rlimit struct {
@@ -68,7 +69,7 @@ func (s *Spec) initConfig() initConfig {
 }
 
 // encode gives "drain=NANOS", "rlimit=RESOURCE:VALUE", "forward=PORT:SOCKET",
-// "file=NAME", "secrets=NUMBER" and "input=..." lines.
+// "file=NAME", "image=FD", "secrets=NUMBER" and "input=..." lines.
 func (c initConfig) encode() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "drain=%d\n", c.drain.Nanoseconds())
@@ -83,6 +84,9 @@ func (c initConfig) encode() []byte {
 	}
 	for _, name := range c.files {
 		fmt.Fprintf(&b, "file=%s\n", name)
+	}
+	if c.image > 0 {
+		fmt.Fprintf(&b, "image=%d\n", c.image)
 	}
 	if c.secrets > 0 {
 		fmt.Fprintf(&b, "secrets=%d\n", c.secrets)
@@ -108,6 +112,8 @@ func parseInitConfig(b []byte) (initConfig, error) {
 			c.input, err = parseInput(value)
 		case "file":
 			c.files = append(c.files, value)
+		case "image":
+			c.image, err = strconv.Atoi(value)
 		case "secrets":
 			c.secrets, err = strconv.Atoi(value)
 		default:

@@ -7,12 +7,15 @@
 //     ReadExit. It needs no connection to a supervisor that already ended.
 //   - The supervisor ("shim"), Supervise: one process an execution. It owns the
 //     output pipes, the log, the time-out, the control groups and exit.json,
-//     which it writes only when no process of the sandbox is alive.
+//     which it writes only when no process of the command is alive.
 //     The sandbox is started by the shim, or by another who is told to let its
 //     init connect (LaunchConnect); all the rest is the same.
 //   - The init inside the sandbox, Init: pid 1 of the pid namespace. It starts
 //     the command, reaps every orphan and reports the exact wait status over a
 //     socket that the command cannot reach.
+//
+// A Pool starts shim and init ahead of time, in a directory that the shim renames
+// to the execution's when it receives a command.
 //
 // Files of an execution's directory:
 //
@@ -23,7 +26,7 @@
 //	cancel     a durable wish to cancel, with its reason
 //	abort      why the sandbox that should connect will not come
 //	void       the execution was never started and never may be
-//	exit.json  the verdict; its presence means nothing of the sandbox is alive
+//	exit.json  the verdict; its presence means nothing of the command is alive
 //	log/       segments of the output, see LogReader
 //	control/   what a sandbox that connects shows to its init
 //	sock       the shim's socket, for status and cancel

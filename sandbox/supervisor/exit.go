@@ -26,7 +26,7 @@ const (
 )
 
 // Exit is the verdict of an execution. When one exists, no process of the
-// sandbox is alive.
+// command is alive.
 type Exit struct {
 	Kind Kind `json:"kind"`
 	// Code is the leader's exit status, where it exited by itself; for

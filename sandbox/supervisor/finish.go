@@ -6,14 +6,19 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // pipeLimit bounds the wait for the pipes' end once every process is dead. It
 // only ever passes if something outside the sandbox got hold of a pipe.
 const pipeLimit = 2 * time.Second
 
-// finish writes the verdict. By now no process of the sandbox is alive.
+// finish writes the verdict. By now no process of the command is alive.
 func (r *run) finish(broken string) error {
+	if r.standby != nil && r.standby.assigned == nil {
+		return r.discard()
+	}
 	if r.out.broken == "" {
 		r.out.broken = broken
 	}
@@ -25,9 +30,11 @@ func (r *run) finish(broken string) error {
 	r.out.oomKills = r.cgroups.oomKills()
 	r.noteFullProject()
 	usage := r.usage()
-	r.cgroups.kill()
-	if err := r.cgroups.remove(); err != nil {
-		notes = append(notes, err.Error())
+	if !r.endsEarly() {
+		r.cgroups.kill()
+		if err := r.cgroups.remove(); err != nil {
+			notes = append(notes, err.Error())
+		}
 	}
 	exit := r.out.verdict()
 	exit.Started, exit.Ended = r.started, r.ended
@@ -64,6 +71,9 @@ func (r *run) publish(exit Exit) error {
 // what bwrap has to say about a sandbox that it could not set up.
 func (r *run) closePipes(notes *[]string) {
 	if r.pump != nil {
+		if r.endsEarly() { // init and bubblewrap still hold the pipes
+			_, _ = unix.Write(r.pump.stop, []byte{1, 0, 0, 0, 0, 0, 0, 0})
+		}
 		if !r.pump.wait(pipeLimit) {
 			*notes = append(*notes, "an output pipe was still held open after the end of all processes")
 		}

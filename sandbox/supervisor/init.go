@@ -51,7 +51,7 @@ func Init(args []string) error {
 	if err != nil {
 		return errors.Join(err, send(control, asStartFailure(err).encode()))
 	}
-	leader, err := startLeader(control, argv, config.limits, input)
+	leader, err := startLeader(control, argv, config, input)
 	if err != nil {
 		return errors.Join(err, send(control, asStartFailure(err).encode()))
 	}
@@ -205,12 +205,12 @@ func send(fd int, msg []byte) error {
 }
 
 // lookPath gives what execve should try for program, in order.
-func lookPath(program string) []string {
+func lookPath(program, search string) []string {
 	if strings.Contains(program, "/") {
 		return []string{program}
 	}
 	var paths []string
-	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+	for _, dir := range filepath.SplitList(search) {
 		if dir != "" {
 			paths = append(paths, filepath.Join(dir, program))
 		}

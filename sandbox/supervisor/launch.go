@@ -16,6 +16,7 @@ type launched struct {
 	control int
 	out     int
 	err     int
+	image   *os.File // receives a prepared sandbox's command
 }
 
 // launch starts the host command of the execution in dir, an absolute path. It must be called on a locked thread that
@@ -135,10 +136,28 @@ func addControl(t *fdTable, spec *Spec, l *launched) error {
 	}
 	l.control = ours
 	t.add(controlName, os.NewFile(uintptr(theirs), controlName))
-	if err := send(ours, spec.initConfig().encode()); err != nil {
+	config := spec.initConfig()
+	if spec.Prepared {
+		if config.image, err = addImage(t, l); err != nil {
+			return err
+		}
+	}
+	if err := send(ours, config.encode()); err != nil {
 		return err
 	}
 	return sendSecrets(ours, spec.Secrets)
+}
+
+// addImage shares an empty file with init and returns its descriptor there.
+func addImage(t *fdTable, l *launched) (fd int, err error) {
+	if l.image, err = anonymousFile("command", nil); err != nil {
+		return 0, err
+	}
+	if fd, err = unix.FcntlInt(l.image.Fd(), unix.F_DUPFD_CLOEXEC, 0); err != nil {
+		return 0, fmt.Errorf("share the command file: %w", err)
+	}
+	t.add("", os.NewFile(uintptr(fd), "command"))
+	return len(t.files) - 1, nil
 }
 
 // close closes the shim's ends after a failed launch.

@@ -1,8 +1,10 @@
 package supervisor
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -75,6 +77,17 @@ func (l *Launcher) takeWarm(dir string) *shimEnd {
 	}
 }
 
+// take returns a waiting shim, or else a new one.
+func (l *Launcher) take() (*warmShim, error) {
+	select {
+	case s := <-l.warm:
+		l.refill(s.end)
+		return s, nil
+	default:
+		return startWarm(l.shimPath)
+	}
+}
+
 // refillDelay bounds how long a taken shim is not replaced.
 const refillDelay = 50 * time.Millisecond
 
@@ -118,10 +131,12 @@ func (l *Launcher) pause(after *shimEnd) bool {
 }
 
 func startWarm(shimPath string) (*warmShim, error) {
-	theirs, ours, err := os.Pipe()
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("start shim: %w", err)
 	}
+	_ = unix.SetNonblock(fds[0], true) // for deadlines; the descriptor is valid
+	ours, theirs := os.NewFile(uintptr(fds[0]), "shim"), os.NewFile(uintptr(fds[1]), "daemon")
 	defer theirs.Close()
 	end, err := startShim(shimPath, warmDir, theirs)
 	if err != nil {
@@ -156,25 +171,17 @@ func (l *Launcher) Close() {
 const warmDir = "-"
 
 // awaitDir gets ready and waits for the directory; it is empty if there is no
-// work, which isn't an error. Standard input is /dev/null afterwards.
+// work, which isn't an error.
 func awaitDir() (string, error) {
 	// What is used here for the first time is then fast in earnest.
 	var spec Spec
 	_ = json.Unmarshal([]byte(`{"files":[{"name":"a"}],"log":{},"limits":{}}`), &spec)
 	_, _ = json.Marshal(Exit{})
-	line, err := io.ReadAll(io.LimitReader(os.Stdin, unix.PathMax+1))
-	if err != nil {
+	line, err := bufio.NewReader(io.LimitReader(os.Stdin, unix.PathMax+1)).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
 		return "", fmt.Errorf("wait for work: %w", err)
 	}
-	null, err := os.Open(os.DevNull)
-	if err != nil {
-		return "", fmt.Errorf("wait for work: %w", err)
-	}
-	defer null.Close()
-	if err := unix.Dup3(int(null.Fd()), unix.Stdin, 0); err != nil {
-		return "", fmt.Errorf("wait for work: %w", err)
-	}
-	dir, complete := strings.CutSuffix(string(line), "\n")
+	dir, complete := strings.CutSuffix(line, "\n")
 	if !complete {
 		return "", nil // the daemon died, or has no work
 	}

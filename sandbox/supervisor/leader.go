@@ -33,6 +33,8 @@ type leaderPlan struct {
 	paths    []*byte
 	argv     **byte
 	envv     **byte
+	imageFD  uintptr
+	image    *[maxImageBytes / wordBytes]uintptr // if set, it replaces paths, argv and envv
 	message  [1]byte
 	answer   [16]byte
 	action   [64]byte // an all-zero struct sigaction: SIG_DFL
@@ -53,14 +55,18 @@ const (
 	stageExec
 	stageInput
 	stageCapabilities
+	stageChdir
 )
 
 // startLeader forks the leader into a session of its own and returns when it
 // executes argv or failed to. A fork of our own, not os/exec, because resource
 // limits and the handshake with the shim have to happen in the child alone:
 // init itself must never run into the limits of the code that it watches.
-func startLeader(control int, argv []string, limits []rlimit, in leaderInput) (int, error) {
-	plan, err := newLeaderPlan(control, argv, limits)
+func startLeader(control int, argv []string, config initConfig, in leaderInput) (int, error) {
+	plan, err := newLeaderPlan(control, argv, config.limits)
+	if err == nil && config.image > 0 {
+		err = plan.expectImage(config.image)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -90,7 +96,7 @@ func newLeaderPlan(control int, argv []string, limits []rlimit) (*leaderPlan, er
 		}
 		plan.limits = append(plan.limits, rlimitArg{uintptr(l.resource), [2]uint64{v, v}})
 	}
-	for _, path := range lookPath(argv[0]) {
+	for _, path := range lookPath(argv[0], os.Getenv("PATH")) {
 		p, err := unix.BytePtrFromString(path)
 		if err != nil {
 			return nil, &startError{syscall.EINVAL, "program name"}
@@ -133,8 +139,11 @@ func awaitExec(pipe, pid int, program string) error {
 	_, _ = syscall.Wait4(pid, nil, 0, nil)
 	report := (*[2]uint32)(unsafe.Pointer(&b[0]))
 	what := fmt.Sprintf("set up the process (step %d)", report[0])
-	if report[0] == stageExec {
-		what = "execute " + program
+	switch report[0] {
+	case stageExec:
+		what = failedExec + program
+	case stageChdir:
+		what = failedChdir
 	}
 	return &startError{syscall.Errno(report[1]), what}
 }
@@ -197,6 +206,10 @@ func becomeLeader(p *leaderPlan) {
 		giveUp(p, stageHandshake, errno)
 	}
 	syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&p.noMask)), 0, 8, 0, 0)
+	if p.image != nil {
+		stage, errno := execImage(p)
+		giveUp(p, stage, errno)
+	}
 	giveUp(p, stageExec, execFirst(p))
 }
 

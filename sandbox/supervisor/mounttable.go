@@ -19,8 +19,14 @@ func (m mountEntry) has(option string) bool { return slices.Contains(m.options, 
 
 type mountTable []mountEntry
 
+func unescapeMountPoint(point string) string {
+	if !strings.Contains(point, `\`) {
+		return point
+	}
+	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(point)
+}
+
 func parseMountTable(text string) (mountTable, error) {
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	var table mountTable
 	for line := range strings.Lines(text) {
 		fields := strings.Split(line, " ")
@@ -29,7 +35,7 @@ func parseMountTable(text string) (mountTable, error) {
 			return nil, fmt.Errorf("malformed mountinfo line %q", line)
 		}
 		table = append(table, mountEntry{
-			id: fields[0], parent: fields[1], point: unescape.Replace(fields[4]),
+			id: fields[0], parent: fields[1], point: unescapeMountPoint(fields[4]),
 			options: strings.Split(fields[5], ","), propagated: end > 6,
 		})
 	}

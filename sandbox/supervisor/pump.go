@@ -12,22 +12,29 @@ type pump struct {
 	log  *logWriter
 	out  int // read ends; the pump closes them
 	err  int
+	stop int // eventfd, or -1: return once the pipes are empty
 	done chan struct{}
 }
 
 func newPump(log *logWriter, out, err int) *pump {
-	return &pump{log: log, out: out, err: err, done: make(chan struct{})}
+	return &pump{log: log, out: out, err: err, stop: -1, done: make(chan struct{})}
 }
 
 func (p *pump) run() {
 	defer close(p.done)
-	fds := []unix.PollFd{{Fd: int32(p.out), Events: unix.POLLIN}, {Fd: int32(p.err), Events: unix.POLLIN}}
+	fds := []unix.PollFd{{Fd: int32(p.out), Events: unix.POLLIN}, {Fd: int32(p.err), Events: unix.POLLIN}, {Fd: int32(p.stop), Events: unix.POLLIN}}
 	streams := []Stream{Stdout, Stderr}
-	for open := len(fds); open > 0; {
+	stopping := false
+	for open := len(streams); open > 0; {
 		if _, err := unix.Poll(fds, -1); err != nil {
 			continue // EINTR: nothing else can go wrong with valid arguments
 		}
-		for i := range fds {
+		// Only a poll that began after the stop proves that the pipes are empty.
+		if stopping && fds[0].Revents|fds[1].Revents == 0 {
+			return
+		}
+		stopping = fds[2].Revents != 0
+		for i := range streams {
 			if fds[i].Revents != 0 && !p.forward(int(fds[i].Fd), streams[i]) {
 				unix.Close(int(fds[i].Fd))
 				fds[i].Fd = -1 // poll ignores it from now on

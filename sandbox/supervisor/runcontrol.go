@@ -47,7 +47,7 @@ func (r *run) handle(msg []byte, pid, file int) {
 		r.ready(pid)
 	case msgFail:
 		if f, ok := parseStartFailure(msg); ok && pid == r.identity.Init.PID {
-			r.out.failure = &f
+			r.startFailed(f)
 		}
 	case msgUsage:
 		if u, ok := parseUsage(msg); ok && pid == r.identity.Init.PID {
@@ -116,6 +116,9 @@ func (r *run) startPump(out int) {
 	}
 	r.pump = newPump(r.log, out, r.child.err)
 	r.child.out, r.child.err = -1, -1
+	if r.standby != nil {
+		r.pump.stop, _ = unix.Eventfd(0, unix.EFD_CLOEXEC) // without one, it waits for the pipes to close
+	}
 	go r.pump.run()
 }
 
@@ -168,6 +171,9 @@ func (r *run) ready(pid int) {
 	}
 	if err == nil && r.spec.SealMounts {
 		err = sealMounts(pid, r.deadline)
+	}
+	if err == nil && r.standby != nil {
+		err = r.awaitAssignment()
 	}
 	if err == nil {
 		err = r.identity.publish(r.shimFile)

@@ -83,6 +83,10 @@ type Spec struct {
 	Input *Input `json:"input,omitempty"`
 	// Secrets that init gives to the command.
 	Secrets []Secret `json:"secrets,omitempty"`
+	// Parts, if set, lets a Pool prepare the sandbox.
+	Parts *Parts `json:"-"`
+	// Prepared is set by a Pool: the shim receives the command later.
+	Prepared bool `json:"prepared,omitempty"`
 }
 
 // FileArg is one descriptor that the host command inherits. Exactly one of

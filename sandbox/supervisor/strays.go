@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 )
 
@@ -80,6 +81,25 @@ func hasMark(pid int, dir string) bool {
 		if string(pair) == mark(dir) {
 			return true
 		}
+		if bytes.HasPrefix(pair, []byte(mark(filepath.Join(filepath.Dir(dir), preparedPrefix)))) {
+			return parentAssigned(pid, dir)
+		}
 	}
 	return false
+}
+
+// assignedMark names a memory file that a prepared sandbox's shim holds open, because
+// MarkEnv was set before the execution's directory was known.
+func assignedMark(dir string) string { return "execution:" + filepath.Base(dir) }
+
+func parentAssigned(pid int, dir string) bool {
+	_, parent, err := identify(pid)
+	if err != nil {
+		return false
+	}
+	fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", parent))
+	return slices.ContainsFunc(fds, func(fd string) bool {
+		target, _ := os.Readlink(fd)
+		return target == "/memfd:"+assignedMark(dir)+" (deleted)"
+	})
 }

@@ -45,7 +45,9 @@ func Supervise(dir string) error {
 	if err := refuseIfDone("."); err != nil {
 		return fmt.Errorf("supervise %s: %w", dir, err)
 	}
-	if err := newRun().supervise(dir); err != nil {
+	r := newRun()
+	defer r.tearDown()
+	if err := r.supervise(dir); err != nil {
 		return fmt.Errorf("supervise %s: %w", dir, err)
 	}
 	lock.Close()
@@ -82,7 +84,8 @@ type run struct {
 	door    *door  // of a sandbox that connects, else nil
 	guest   procID // the init that connected
 	reaper  *reaper
-	input   *input // nil unless it is interactive
+	input   *input   // nil unless it is interactive
+	standby *standby // nil unless a Pool started it
 
 	connects connects
 
@@ -119,6 +122,11 @@ func (r *run) supervise(dir string) error {
 		return r.finish(err.Error())
 	}
 	r.spec, r.cgroups = spec, spec.Cgroups
+	if spec.Prepared {
+		if r.standby, err = newStandby(dir); err != nil {
+			return err
+		}
+	}
 	r.input = newInput(spec.Input, r.hangUp)
 	if r.reaper, err = newReaper(); err != nil {
 		return r.finish(err.Error())
@@ -191,10 +199,10 @@ const (
 	pollCount
 )
 
-// loop serves everything that happens until no process of the sandbox is left.
+// loop serves everything that happens until no process of the command is left.
 func (r *run) loop() {
 	fds := r.pollList()
-	for !r.deserted() {
+	for !r.deserted() && !r.endsEarly() {
 		fds[pollInput] = r.input.pollFd()
 		_, err := unix.Ppoll(fds, r.untilNextDeadline(), nil)
 		if err != nil && err != unix.EINTR {

@@ -1,0 +1,117 @@
+package supervisor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// preparedPrefix starts the names of a prepared sandbox's directory and cgroups.
+	preparedPrefix = "prepared_"
+	// prepareLimit limits the wait for a sandbox, during which an execution cannot be
+	// cancelled. The ordinary launch then takes over and reports the cause.
+	prepareLimit = 15 * time.Second
+)
+
+// prepared is the daemon's side of a prepared sandbox.
+type prepared struct {
+	dir      string
+	template Spec
+	built    chan struct{} // closed when the fields below are final
+	host     string        // see hostState
+	shim     *warmShim
+	ready    bool
+}
+
+func newPrepared(parent string, spec *Spec) *prepared {
+	name := fmt.Sprintf("%s%d_%016x", preparedPrefix, os.Getpid(), rand.Uint64())
+	return &prepared{dir: filepath.Join(parent, name), template: spec.template(name), built: make(chan struct{})}
+}
+
+// build returns when the sandbox waits for its command or has failed.
+func (s *prepared) build(ctx context.Context, start func() (*warmShim, error)) {
+	defer close(s.built)
+	var err error
+	if s.host, err = hostState(&s.template); err != nil {
+		return
+	}
+	if s.shim, err = start(); err != nil {
+		return
+	}
+	if os.Mkdir(s.dir, 0o700) != nil || prepareDir(ctx, s.dir, s.template) != nil {
+		return
+	}
+	socket := s.shim.stdin
+	_ = socket.SetDeadline(time.Now().Add(prepareLimit))
+	_, err = socket.WriteString(s.dir + "\n")
+	s.ready = err == nil && s.receive() && socket.SetDeadline(time.Time{}) == nil
+}
+
+func (s *prepared) receive() bool {
+	n, _ := s.shim.stdin.Read(make([]byte, 1))
+	return n == 1
+}
+
+// matches reports whether a sandbox built for spec now would be the same.
+func (s *prepared) matches(spec *Spec) bool {
+	if !reflect.DeepEqual(s.template, spec.template(s.template.ID)) {
+		return false
+	}
+	<-s.built
+	host, err := hostState(&s.template)
+	return err == nil && host == s.host
+}
+
+// assign starts the command. It returns nil if the sandbox will never run it.
+func (s *prepared) assign(dir string, spec *Spec) *Handle {
+	if !s.ready {
+		return nil
+	}
+	defer s.shim.stdin.Close()
+	err := json.NewEncoder(s.shim.stdin).Encode(assignment{dir, spec.Parts.Process, spec.Timeout, spec.Quota})
+	if err != nil || !s.receive() {
+		// The shim has exited, possibly after its rename.
+		if renamed, err := exists(dir, specFile); !renamed && err == nil {
+			return nil
+		}
+	}
+	return &Handle{dir: dir, end: s.shim.end}
+}
+
+// discard ends an unused sandbox.
+func (s *prepared) discard() {
+	if <-s.built; s.shim == nil {
+		return
+	}
+	s.shim.stdin.Close()
+	select {
+	case <-s.shim.end.reaped:
+		removePrepared(s.dir)
+	case <-time.After(prepareLimit): // a hung file system; the shim cleans up later
+	}
+}
+
+// removePrepared removes what a killed shim left. It does not kill by cgroup,
+// because dir may be a copy whose original is in use.
+func removePrepared(dir string) {
+	if _, err := os.Lstat(dir); err != nil || errors.Is(probeLock(dir), errLocked) {
+		return
+	}
+	_ = killStrays(dir)
+	spec, _ := readSpec(filepath.Join(dir, specFile))
+	for _, c := range spec.Cgroups {
+		for try := 0; errors.Is(unix.Rmdir(c.Path), unix.EBUSY) && try < 500; try++ {
+			time.Sleep(10 * time.Millisecond) // the leader is still exiting
+		}
+	}
+	_ = os.RemoveAll(dir)
+}
