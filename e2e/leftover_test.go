@@ -28,14 +28,7 @@ type traces struct {
 func (d *dev) count(ids []string) (n traces) {
 	d.t.Helper()
 	data := filepath.Join(d.dir, "data")
-	procs, _ := filepath.Glob("/proc/[0-9]*")
-	for _, p := range procs {
-		environ, _ := os.ReadFile(p + "/environ")
-		cwd, _ := os.Readlink(p + "/cwd")
-		if filepath.Base(p) != fmt.Sprint(d.ready.PID) && (bytes.Contains(environ, []byte(data)) || strings.HasPrefix(cwd, data)) {
-			n.processes++
-		}
-	}
+	n.processes = d.processes()
 	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", d.ready.PID))
 	if err != nil {
 		d.t.Fatal(err)
@@ -47,17 +40,38 @@ func (d *dev) count(ids []string) (n traces) {
 	n.sockets = bytes.Count(unix, []byte(data))
 	egress, _ := os.ReadDir(filepath.Join(data, "runner", "egress"))
 	n.egress = len(egress)
+	n.cgroups = countCgroups(d.ready.PID, ids)
+	return n
+}
+
+func (d *dev) processes() (n int) {
+	data := filepath.Join(d.dir, "data")
+	procs, _ := filepath.Glob("/proc/[0-9]*")
+	for _, p := range procs {
+		environ, _ := os.ReadFile(p + "/environ")
+		cwd, _ := os.Readlink(p + "/cwd")
+		if filepath.Base(p) != fmt.Sprint(d.ready.PID) && (bytes.Contains(environ, []byte(data)) || strings.HasPrefix(cwd, data)) {
+			n++
+		}
+	}
+	return n
+}
+
+// countCgroups counts those of the executions and of the daemon's pooled sandboxes.
+// A name counts once, in however many hierarchies.
+func countCgroups(daemon int, ids []string) int {
+	found := map[string]bool{}
 	known := map[string]bool{}
 	for _, id := range ids {
 		known[id] = true
 	}
 	_ = filepath.WalkDir("/sys/fs/cgroup", func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && entry.IsDir() && known[entry.Name()] {
-			n.cgroups++
+		if err == nil && entry.IsDir() && (known[entry.Name()] || strings.HasPrefix(entry.Name(), fmt.Sprintf("prepared_%d_", daemon))) {
+			found[entry.Name()] = true
 		}
 		return nil
 	})
-	return n
+	return len(found)
 }
 
 // Many short executions, of four agents at a time, under limits and a network
@@ -74,16 +88,18 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 	d.runShort(agents, 40) // what is opened once is not a leak
 	d.fillPool(agents[0])
 	d.runShort(agents, 8)
+	d.awaitPrepared(len(agents))
 	before := d.count(nil)
 	n := suitetest.Size(60, 1000)
 	ids := d.runShort(agents, n)
 	if len(ids) != n {
 		t.Fatalf("%d executions ended", len(ids))
 	}
+	d.awaitPrepared(len(agents))
 	var after traces
 	d.eventually("all is gone", func() bool {
 		after = d.count(ids)
-		return after.cgroups == 0 && after.egress == 0 && after.processes <= before.processes && after.sockets <= before.sockets &&
+		return after.cgroups <= len(agents) && after.egress == 0 && after.processes <= before.processes && after.sockets <= before.sockets &&
 			after.mounts <= before.mounts && after.descriptors <= before.descriptors+2
 	})
 	t.Logf("before %+v, after %+v", before, after)

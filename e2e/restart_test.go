@@ -23,7 +23,7 @@ func TestI2ExecutionSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	c := d.admin()
-	e := c.start(t, `for i in $(seq 5); do echo line $i; done; until [ -e go ]; do sleep 0.05; done; for i in $(seq 6 50); do echo line $i; done; exit 7`, nil)
+	e := d.startPrepared(t, c, `for i in $(seq 5); do echo line $i; done; until [ -e go ]; do sleep 0.05; done; for i in $(seq 6 50); do echo line $i; done; exit 7`)
 	d.eventually("five lines", func() bool { return strings.Contains(c.log(t, e.Id, ""), "line 5\n") })
 	for range 2 {
 		d.kill()
@@ -54,7 +54,7 @@ func TestI2LimitsSurviveKill9(t *testing.T) {
 	d := newDev(t, "SKERRY_RUNNERD_LIMITS_MEMORY=64MiB")
 	d.requireCgroups()
 	c := d.admin()
-	e := c.start(t, `echo up; until [ -e go ]; do sleep 0.05; done; exec python3 -c 'x = bytearray(1 << 30)'`, nil)
+	e := d.startPrepared(t, c, `echo up; until [ -e go ]; do sleep 0.05; done; exec python3 -c 'x = bytearray(1 << 30)'`)
 	d.eventually("it runs", func() bool { return c.log(t, e.Id, "") == "up\n" })
 	d.kill()
 	d.start()
@@ -220,7 +220,7 @@ func TestI3RemovedDirectoryIsNoSecondRun(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	c, secret := d.agent("a")
-	id := c.start(t, "echo run >> /workspace/runs; sleep 300", nil).Id
+	id := d.startPrepared(t, c, "echo run >> /workspace/runs; sleep 300").Id
 	d.eventually("the command has written", func() bool {
 		found, err := filepath.Glob(filepath.Join(d.dir, "data", "runner", "workspaces", "*", "tree", "runs"))
 		return err == nil && len(found) == 1

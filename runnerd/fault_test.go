@@ -74,6 +74,8 @@ type faultReport struct {
 	Executions []*skerryv1.Execution
 	Ran        string
 	Head       string
+	Prepared   float64 // launches
+	metrics    *prometheus.Registry
 	// Of an environment.
 	Revisions []envmgr.Revision
 	Kept      []string // directories of revisions
@@ -89,9 +91,9 @@ func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport
 	if address := os.Getenv(faultCtrdEnv); address != "" {
 		cfg.Sandbox.Backends, cfg.Sandbox.Containerd.Address = []string{"containerd"}, address
 	}
-	var report faultReport
+	report := faultReport{metrics: prometheus.NewRegistry()}
 	var mu sync.Mutex
-	deps := Deps{managers: managers, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)), Metrics: prometheus.NewRegistry(), Step: func(step string) {
+	deps := Deps{managers: managers, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)), Metrics: report.metrics, Step: func(step string) {
 		mu.Lock() // of two at a time one dies
 		defer mu.Unlock()
 		report.Steps = append(report.Steps, step)
@@ -135,6 +137,11 @@ func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 	for n := range faultCommands {
 		record := &skerryv1.Execution{Agent: agent, Command: &skerryv1.Command{}, IdempotencyKey: fmt.Sprint("key ", n)}
 		launch := execution.Launch{Argv: []string{"sh", "-c", fmt.Sprintf("echo %d >> ran; exit %d", n, n)}, Cwd: ".", Timeout: time.Minute}
+		// Before the first crash, the second command uses a prepared sandbox.
+		pooled := n > 0 && len(known) == 0 && r.metric("launches_total", "cold") > 0
+		for pooled && r.metric("prepared_sandboxes", "") == 0 && ctx.Err() == nil {
+			time.Sleep(time.Millisecond)
+		}
 		id, err := d.engine.Submit(ctx, w, record, launch, wrapperspb.Int64(int64(n)))
 		if err != nil {
 			return err
@@ -145,6 +152,7 @@ func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 		}
 		r.Executions = append(r.Executions, e)
 	}
+	r.Prepared = r.metric("launches_total", "prepared")
 	all, err := d.engine.List(ctx, agent, "", "", 10)
 	if err != nil || len(all) != faultCommands {
 		return fmt.Errorf("%d executions: %w", len(all), err)
@@ -152,6 +160,18 @@ func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 	b, err := os.ReadFile(filepath.Join(w.Tree(), "ran"))
 	r.Ran, r.Head = string(b), w.Head().Tree.String()
 	return err
+}
+
+func (r *faultReport) metric(name, label string) float64 {
+	families, _ := r.metrics.Gather()
+	for _, f := range families {
+		for _, m := range f.Metric {
+			if f.GetName() == "skerry_runner_"+name && (label == "" || m.Label[0].GetValue() == label) {
+				return m.GetCounter().GetValue() + m.GetGauge().GetValue()
+			}
+		}
+	}
+	return 0
 }
 
 // faultyDaemon is what the daemon has in its environment, beside the defaults.
@@ -193,15 +213,15 @@ func readReport(t *testing.T, dir string) faultReport {
 func TestI3KilledAtEveryStep(t *testing.T) {
 	t.Parallel()
 	sandboxtest.RequireBwrap(t)
-	want := []string{"accepted", "turn", "sandbox made", "directory made", "started", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
-	faultyDaemon{}.killAtEach(t, want, 1, suitetest.Size(1, faultCommands)*len(want))
+	want := []string{"accepted", "turn", "sandbox made", "input written", "started", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
+	faultyDaemon{}.killAtEach(t, want, 1, suitetest.Size(len(want)+slices.Index(want, "ended")+1, faultCommands*len(want)))
 }
 
 // The same with containerd, whose sandboxes are made in a step of their own.
 func TestI3KilledAtEveryStepOnContainerd(t *testing.T) {
 	t.Parallel()
 	c := sandboxtest.StartContainerd(t)
-	want := []string{"accepted", "turn", "sandbox made", "directory made", "started", "begun", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
+	want := []string{"accepted", "turn", "sandbox made", "input written", "started", "begun", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
 	// Only the steps from "started" to "released" involve a container.
 	from, to := slices.Index(want, "started")+1, slices.Index(want, "released")+1
 	faultyDaemon{faultCtrdEnv + "=" + c.Address}.killAtEach(t, want, suitetest.Size(from, 1), suitetest.Size(to, len(want)))
@@ -219,6 +239,9 @@ func (f faultyDaemon) killAtEach(t *testing.T, want []string, from, to int) {
 	f.at(t, whole, 0)
 	steps := readReport(t, whole).Steps
 	checkSteps(t, steps, want)
+	if n := readReport(t, whole).Prepared; !slices.Contains(want, "begun") && n != faultCommands-1 {
+		t.Fatalf("%v commands ran in a prepared sandbox", n)
+	}
 	eachStep(t, to, func(step int) bool { return step >= from }, func(t *testing.T, first int) {
 		// The second crash comes at a step that varies with the first.
 		r, when := f.killAt(t, first, 1+first*7%11)

@@ -221,6 +221,10 @@ func TestProcessorsAreSpread(t *testing.T) {
 func assertNoGroups(t *testing.T, h *Host) {
 	t.Helper()
 	for _, dir := range h.layout.V1 {
+		await(t, "the teardown of pooled sandboxes", func() bool {
+			left, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("prepared_%d_*", os.Getpid())))
+			return len(left) == 0
+		})
 		left, err := filepath.Glob(filepath.Join(dir, fmt.Sprintf("ex_%d_*", os.Getpid())))
 		if err != nil {
 			t.Fatal(err)

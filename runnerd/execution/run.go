@@ -207,7 +207,7 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 		}
 		spec.Stdin = stdinFile
 	}
-	e.cfg.step("directory made")
+	e.cfg.step("input written")
 	spec.Input = x.launch.Input
 	if l := x.launch; l.Build != nil || l.Job != nil || l.Devices != nil {
 		spec.Parts = nil // the next command needs other mounts

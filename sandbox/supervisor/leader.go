@@ -38,6 +38,7 @@ type leaderPlan struct {
 	message  [1]byte
 	answer   [16]byte
 	action   [64]byte // an all-zero struct sigaction: SIG_DFL
+	cwd      [unix.PathMax]byte
 	noMask   uint64
 	report   [2]uint32 // stage and errno
 }
@@ -209,6 +210,9 @@ func becomeLeader(p *leaderPlan) {
 	if p.image != nil {
 		stage, errno := execImage(p)
 		giveUp(p, stage, errno)
+	}
+	if errno = checkCwd(p); errno != 0 {
+		giveUp(p, stageChdir, errno)
 	}
 	giveUp(p, stageExec, execFirst(p))
 }

@@ -96,6 +96,20 @@ func (p *leaderPlan) expectImage(fd int) error {
 	return nil
 }
 
+// checkCwd refuses a working directory outside the sandbox's root, to which a link
+// into /proc/self/fd could lead. The kernel reports one as "(unreachable)/...".
+//
+//go:norace
+//go:nosplit
+//go:nocheckptr
+func checkCwd(p *leaderPlan) syscall.Errno {
+	_, _, errno := syscall.RawSyscall(unix.SYS_GETCWD, uintptr(unsafe.Pointer(&p.cwd[0])), unix.PathMax, 0)
+	if errno == 0 && p.cwd[0] != '/' {
+		return syscall.EACCES
+	}
+	return errno
+}
+
 // execImage runs in the forked leader and returns only on failure. It tries the
 // paths as execFirst does.
 //
@@ -112,7 +126,10 @@ func execImage(p *leaderPlan) (stage uint32, errno syscall.Errno) {
 			table[i] += base
 		}
 	}
-	if _, _, errno = syscall.RawSyscall(unix.SYS_CHDIR, table[imageCwd], 0, 0); errno != 0 {
+	if _, _, errno = syscall.RawSyscall(unix.SYS_CHDIR, table[imageCwd], 0, 0); errno == 0 {
+		errno = checkCwd(p)
+	}
+	if errno != 0 {
 		return stageChdir, errno
 	}
 	worst := syscall.ENOENT
