@@ -25,6 +25,7 @@ func TestLimitsOfToolsAtTheirEdges(t *testing.T) {
 		return out
 	}
 	type args = map[string]any
+	s.good("write_file", args{"path": "f", "content": "f"})
 	for _, c := range []struct {
 		tool, field string
 		at          int
@@ -53,7 +54,11 @@ func TestLimitsOfToolsAtTheirEdges(t *testing.T) {
 		if reason := fmt.Sprint(e["error"]); failed && !strings.Contains(reason, "NOT_FOUND") {
 			t.Errorf("%s with %s at its limit of %d: %.300s", c.tool, c.field, c.at, out)
 		}
-		s.wantReason("LIMIT_EXCEEDED", c.field, c.tool, c.args(c.at+1))
+		if c.field != "wait_ms" && c.field != "limit" {
+			s.wantReason("LIMIT_EXCEEDED", c.field, c.tool, c.args(c.at+1))
+		} else if over, _ := s.good(c.tool, c.args(c.at+1)); strings.Contains(out, "reduced") || !strings.Contains(over, fmt.Sprint(c.field, " was reduced to its maximum, ", c.at)) {
+			t.Errorf("%s with %s at and over its limit: %.200s; %.200s", c.tool, c.field, out, over)
+		}
 	}
 	// What a page has at most is no refusal: the next one goes on.
 	for name, content := range map[string][2]string{

@@ -137,3 +137,33 @@ func TestPeopleTools(t *testing.T) {
 	}
 	s.shows("read_inbox", `{}`, "notice  dev  -t: <b>")
 }
+
+func TestWorkersMakeRoomAndRebuildTheirIndex(t *testing.T) {
+	config := filepath.Join(t.TempDir(), "runnerd.yaml")
+	writeFile(t, config, "tools: {max_workers: 1}\n")
+	d := newDevWith(t, []string{"--runner-config", config})
+	c, token := d.agent("ann")
+	ann, other := d.mcpHTTP(t, token), d.mcpHTTP(t, d.ready.Token)
+	c.write(t, "MEMORY.md", "needle")
+	ann.shows("memory_search", `{"query":"needle"}`, "MEMORY.md")
+	indexes, err := filepath.Glob(filepath.Join(d.dir, "data/*/workers/state/*/*.db"))
+	if err != nil || len(indexes) != 1 {
+		t.Fatal(indexes, err)
+	}
+	writeFile(t, indexes[0], strings.Repeat("damaged", 1000))
+	for _, s := range []mcpSession{other, ann} {
+		s.shows("memory_search", `{"query":"needle"}`, "^LIMIT_EXCEEDED.*max_workers")
+		d.eventually("the idle worker exits", func() bool { return !strings.HasPrefix(s.shows("memory_search", `{"query":"needle"}`, ".*"), "LIMIT") })
+	}
+	ann.shows("memory_search", `{"query":"needle"}`, `"MEMORY.md".*"rank":-`)
+}
+
+func TestContainerdRunsWorkers(t *testing.T) {
+	t.Parallel()
+	d, ctrd := newContainerdDev(t, "")
+	d.admin().write(t, "MEMORY.md", "needle")
+	d.mcpHTTP(t, d.ready.Token).shows("memory_search", `{"query":"needle"}`, "MEMORY.md")
+	d.kill()
+	d.start()
+	noContainers(d, ctrd)
+}

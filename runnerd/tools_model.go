@@ -17,7 +17,7 @@ type ModelTools struct {
 	// Name of the default model.
 	Name string `yaml:"name"`
 	// Other models of the endpoint that agents may choose.
-	OtherNames []string `yaml:"other_names"`
+	OtherNames []string `yaml:"other_names,omitempty"`
 	// File with the API key, if the endpoint needs one.
 	KeyFile string `yaml:"key_file"`
 	// Time limit of one request. 0 means 10m.
