@@ -3,6 +3,7 @@ package cas
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 )
 
@@ -61,25 +62,36 @@ func (s *Store) diff(ctx context.Context, a, b Digest, at string, fn func(Change
 	if err != nil {
 		return err
 	}
-	for len(olds) > 0 || len(news) > 0 {
-		var o, n *Entry
-		if len(news) == 0 || len(olds) > 0 && olds[0].Name <= news[0].Name {
-			o = &olds[0]
-		}
-		if len(olds) == 0 || len(news) > 0 && news[0].Name <= olds[0].Name {
-			n = &news[0]
-		}
-		if o != nil {
-			olds = olds[1:]
-		}
-		if n != nil {
-			news = news[1:]
-		}
+	for o, n := range pairs(olds, news) {
 		if err := s.diffEntry(ctx, o, n, at, fn); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// pairs yields the entries of two sorted lists by name, with nil for a missing one.
+func pairs(olds, news []Entry) iter.Seq2[*Entry, *Entry] {
+	return func(yield func(o, n *Entry) bool) {
+		for len(olds) > 0 || len(news) > 0 {
+			var o, n *Entry
+			if len(news) == 0 || len(olds) > 0 && olds[0].Name <= news[0].Name {
+				o = &olds[0]
+			}
+			if len(olds) == 0 || len(news) > 0 && news[0].Name <= olds[0].Name {
+				n = &news[0]
+			}
+			if o != nil {
+				olds = olds[1:]
+			}
+			if n != nil {
+				news = news[1:]
+			}
+			if !yield(o, n) {
+				return
+			}
+		}
+	}
 }
 
 func (s *Store) entriesOf(ctx context.Context, tree Digest) ([]Entry, error) {
@@ -95,6 +107,9 @@ func (s *Store) entriesOf(ctx context.Context, tree Digest) ([]Entry, error) {
 
 // diffEntry compares two entries of one name, either of which may be missing.
 func (s *Store) diffEntry(ctx context.Context, o, n *Entry, at string, fn func(Change) error) error {
+	if o != nil && n != nil && sameEntry(o, n) && subtree(o) == subtree(n) {
+		return nil
+	}
 	c := Change{Old: o, New: n}
 	switch {
 	case o == nil:

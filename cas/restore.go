@@ -180,7 +180,8 @@ func exchange(temp, dest string) error {
 
 // EndRestores removes what restores to dest left beside it when they were
 // interrupted. Where the exchange took two steps and a crash hit between them,
-// dest gets its old content back. Nothing may be restored to dest meanwhile.
+// or hit RestoreChanges, dest gets its old content back.
+// Nothing may be restored to dest meanwhile.
 func EndRestores(dest string) error {
 	dest = filepath.Clean(dest)
 	parent := filepath.Dir(dest)
@@ -200,6 +201,11 @@ func EndRestores(dest string) error {
 			}
 			if err != nil && !errors.Is(err, unix.EEXIST) {
 				return fmt.Errorf("put %s back: %w", dest, err)
+			}
+		}
+		if filepath.Ext(name) == stageSuffix {
+			if err := undoStage(name, dest); err != nil {
+				return fmt.Errorf("undo the restore to %s: %w", dest, err)
 			}
 		}
 		if err := RemoveTree(name); err != nil {

@@ -1,6 +1,7 @@
 package cas
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"sync"
@@ -91,7 +92,8 @@ func (r *restorer) cloneFile(fd int, d *restoreDir, x *Entry) (wrote, kept int64
 	if x.Chunks.IsZero() || x.Sparse || r.source.root == nil || r.source.off.Load() {
 		return 0, 0, nil
 	}
-	have := r.source.into(fd, d.path(x.Name))
+	path := d.path(x.Name)
+	have := r.source.into(fd, cmp.Or(r.origins[path], path))
 	if have == 0 {
 		return 0, 0, nil
 	}

@@ -22,8 +22,9 @@ type restorer struct {
 	tree  *dirTree
 	links map[linkKey]linkSource
 
-	source *cloneSource
-	era    uint64 // of the stat caches, at the start
+	source  *cloneSource
+	origins map[string]string // paths in source, where they differ from those in the tree
+	era     uint64            // of the stat caches, at the start
 
 	sum  sync.Mutex // guards what follows
 	res  RestoreResult

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/internal/atomicfile"
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Restore makes the directory, or the path p in it, what the snapshot with this
@@ -44,12 +45,46 @@ func (w *Workspace) Restore(ctx context.Context, snapshot, p string) (Committed,
 }
 
 func (w *Workspace) restoreAll(ctx context.Context, tree cas.Digest) error {
+	if w.restoreChanges(ctx, tree, "") {
+		return nil
+	}
 	uid, gid := w.Owner()
 	res, err := w.manager.store.Restore(ctx, tree, w.Tree(), cas.RestoreOptions{UID: uid, GID: gid, CacheKey: w.ID, Replace: true})
 	if res.NotRemoved != nil { // the next start does
 		w.manager.log.Warn("files before a restore not removed", "workspace", w.ID, "err", res.NotRemoved)
 	}
 	return err
+}
+
+// restoreChanges restores the directory p by writing only what differs. If it
+// returns false, the caller must replace all of p.
+func (w *Workspace) restoreChanges(ctx context.Context, tree cas.Digest, p string) bool {
+	if !w.Shown() || w.owner().Partial {
+		return false
+	}
+	have, err := w.liveTree(ctx)
+	if err != nil || have.Files == 0 {
+		return false
+	}
+	uid, gid := w.Owner()
+	err = w.manager.store.RestoreChanges(ctx, have, tree, w.Tree(), cas.ChangeOptions{UID: uid, GID: gid, Path: p})
+	if errors.Is(err, cas.ErrPartlyRestored) && w.Writable() == nil { // until the caller commits
+		w.setState(ctx, skerryv1.WorkspaceNeedsRepair, "a restore replaced only some files; restore again after the repair")
+	}
+	if err != nil {
+		w.manager.log.Info("restore rewrites all files", "workspace", w.ID, "reason", err)
+	}
+	return err == nil
+}
+
+// liveTree snapshots the directory, which can differ from the head.
+func (w *Workspace) liveTree(ctx context.Context) (cas.SnapshotResult, error) {
+	dir, err := w.openTree()
+	if err != nil {
+		return cas.SnapshotResult{}, err
+	}
+	defer func() { _ = dir.Close() }()
+	return w.manager.store.Snapshot(ctx, dir, w.snapshotOptions(""))
 }
 
 // restorePath makes the one entry beside the workspace and puts it in.
@@ -66,6 +101,9 @@ func (w *Workspace) restorePath(ctx context.Context, v *View, asked string) erro
 	}
 	if err := w.roomForPath(ctx, v.Tree, p); err != nil {
 		return err
+	}
+	if x, err := w.manager.store.Lookup(ctx, v.Tree, p); err == nil && x.Type == cas.TypeDir && w.restoreChanges(ctx, v.Tree, p) {
+		return nil
 	}
 	stage, err := os.MkdirTemp(w.dir+"/tmp", "restore-*")
 	if err != nil {
