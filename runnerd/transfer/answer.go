@@ -120,6 +120,9 @@ func (m *Manager) Files(ctx context.Context, req *skerryv1.ListTransferFilesRequ
 		state = skerryv1.FilePending
 	}
 	files, err := m.journal.TransferFiles(ctx, req.GetTransferId(), int64(req.GetAfter()), state, limit+1)
+	if err == nil {
+		files, err = unpack(files, int64(req.GetAfter()), limit+1)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -35,20 +35,21 @@ const busyPause = time.Second
 // apply puts what has no outcome yet into the workspace, a batch at a time.
 func (j *job) apply(root cas.Digest) error {
 	tree := newTreeReader(j.m.store, root)
-	for {
-		batch, err := j.next()
+	for after := int64(0); ; {
+		batch, err := j.next(after)
 		if err != nil || len(batch) == 0 || j.stopped() {
 			return err
 		}
 		if err := j.write(tree, batch); err != nil {
 			return err
 		}
+		after = batch[len(batch)-1].Seq
 	}
 }
 
 // next gives the files of the next batch.
-func (j *job) next() ([]journal.TransferFile, error) {
-	files, err := j.m.journal.TransferFiles(j.m.ctx, j.id, 0, skerryv1.FilePending, j.m.cfg.Batch.Files)
+func (j *job) next(after int64) ([]journal.TransferFile, error) {
+	files, err := j.m.journal.TransferFiles(j.m.ctx, j.id, after, skerryv1.FilePending, j.m.cfg.Batch.Files)
 	if err != nil {
 		return nil, j.orStopping(err)
 	}
@@ -181,7 +182,7 @@ func (j *job) write(tree *treeReader, files []journal.TransferFile) error {
 	if err := j.m.journal.BeginBatch(ctx, j.id, b); err != nil {
 		return err
 	}
-	j.setBatch(b)
+	j.setBatch(b, len(files))
 	errs, err := w.Place(ctx, items, j.spec.GetConflict() == skerryv1.ConflictOverwrite)
 	if err != nil {
 		errs = all(len(items), err)
@@ -200,16 +201,24 @@ func all(n int, err error) []error {
 	return errs
 }
 
-func (j *job) setBatch(b journal.Batch) {
+func (j *job) setBatch(b journal.Batch, files int) {
 	j.mu.Lock()
-	j.batch = b
+	j.batch, j.copying = b, files
 	j.mu.Unlock()
+}
+
+// entry returns what the source has for a file.
+func (j *job) entry(ctx context.Context, tree *treeReader, f journal.TransferFile) (cas.Entry, bool, error) {
+	if x, ok := j.entries[f.Seq]; ok {
+		return x, true, nil
+	}
+	return tree.find(ctx, j.place(f))
 }
 
 func (j *job) placements(tree *treeReader, files []journal.TransferFile) ([]workspace.Placement, error) {
 	items := make([]workspace.Placement, len(files))
 	for i, f := range files {
-		x, ok, err := tree.find(j.m.ctx, j.place(f))
+		x, ok, err := j.entry(j.m.ctx, tree, f)
 		if err != nil {
 			return nil, j.orStopping(err)
 		}
@@ -283,7 +292,7 @@ func (j *job) contains(ctx context.Context, head, tree *treeReader, f journal.Tr
 	if err != nil || !ok {
 		return false, err
 	}
-	want, ok, err := tree.find(ctx, j.place(f))
+	want, ok, err := j.entry(ctx, tree, f)
 	if err != nil || !ok || have.Type != want.Type {
 		return false, err
 	}

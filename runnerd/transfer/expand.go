@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -17,9 +18,15 @@ import (
 // expandRun is how many files are recorded in one step.
 const expandRun = 5000
 
-// expand records every file of the tree with where it goes.
+// expand records every file of the tree with where it goes. Those that the target
+// already has are completed.
 func (j *job) expand(root cas.Digest) error {
+	if err := j.m.journal.ResetTransferFiles(j.m.ctx, j.id); err != nil {
+		return j.orStopping(err)
+	}
 	x := &expansion{job: j, counts: &skerryv1.TransferCounts{}}
+	x.target, x.head = j.idleTarget()
+	j.entries = map[int64]cas.Entry{}
 	for _, f := range j.failedMappings() {
 		x.add(f)
 	}
@@ -31,11 +38,14 @@ func (j *job) expand(root cas.Digest) error {
 			return err
 		}
 	}
-	status := j.update(func(s *skerryv1.TransferStatus) { s.Counts, s.Bytes = x.counts, x.bytes })
+	status := j.update(func(s *skerryv1.TransferStatus) {
+		s.Counts, s.Bytes, s.BytesCompleted = x.counts, x.bytes+x.unchangedBytes, x.unchangedBytes
+	})
 	if err := x.flush(status); err != nil {
 		return err
 	}
 	j.expanded = true
+	j.m.metrics.files.WithLabelValues(skerryv1.StateCompleted).Add(float64(status.GetCounts().GetCompleted()))
 	return nil
 }
 
@@ -62,6 +72,29 @@ type expansion struct {
 	counts *skerryv1.TransferCounts
 	bytes  uint64
 	n      int64
+
+	target         *workspace.Workspace // nil: nothing counts as unchanged
+	head           *treeReader
+	unchanged      run
+	unchangedBytes uint64
+}
+
+// has reports whether the target needs no write for e. A batch reports any error.
+func (x *expansion) has(p string, e cas.Entry) bool {
+	if x.target == nil {
+		return false
+	}
+	have, ok, err := x.head.find(x.job.m.ctx, p)
+	return err == nil && ok && x.target.Placed(workspace.Placement{Path: p, Entry: e}, have, x.job.spec.GetConflict() == skerryv1.ConflictOverwrite)
+}
+
+func (x *expansion) addUnchanged(f journal.TransferFile, kind cas.EntryType) {
+	if x.unchanged.seq != f.Seq-1 || len(x.unchanged.data) >= runBytes {
+		x.files = x.unchanged.end(x.files)
+	}
+	x.unchanged.add(f, kind)
+	x.counts.Completed++
+	x.unchangedBytes += uint64(f.Size)
 }
 
 func (x *expansion) add(f journal.TransferFile) {
@@ -89,7 +122,14 @@ func (x *expansion) visit(p string, e cas.Entry) error {
 	if e.Type == cas.TypeFile {
 		f.Size = e.Size
 	}
-	x.add(f)
+	if x.has(target, e) {
+		x.addUnchanged(f, e.Type)
+	} else {
+		x.add(f)
+		if len(x.job.entries) < expandRun {
+			x.job.entries[f.Seq] = e
+		}
+	}
 	if len(x.files) < expandRun {
 		return nil
 	}
@@ -97,7 +137,7 @@ func (x *expansion) visit(p string, e cas.Entry) error {
 }
 
 func (x *expansion) flush(last *skerryv1.TransferStatus) error {
-	err := x.job.m.journal.AddTransferFiles(context.WithoutCancel(x.job.m.ctx), x.job.id, x.files, last)
+	err := x.job.m.journal.AddTransferFiles(context.WithoutCancel(x.job.m.ctx), x.job.id, x.unchanged.end(x.files), last)
 	x.files = x.files[:0]
 	return err
 }
@@ -137,31 +177,34 @@ func (j *job) place(f journal.TransferFile) string {
 type treeReader struct {
 	store *cas.Store
 	root  cas.Digest
-	dirs  map[string]map[string]cas.Entry
+	dirs  map[string][]cas.Entry
 }
 
 const cachedDirs = 64
 
 func newTreeReader(store *cas.Store, root cas.Digest) *treeReader {
-	return &treeReader{store: store, root: root, dirs: map[string]map[string]cas.Entry{}}
+	return &treeReader{store: store, root: root, dirs: map[string][]cas.Entry{}}
 }
 
 // find gives the entry at p; false: there is none. Links are not followed.
 func (r *treeReader) find(ctx context.Context, p string) (cas.Entry, bool, error) {
-	entries, err := r.dir(ctx, path.Dir(p))
+	dir, name := path.Split(p)
+	entries, err := r.dir(ctx, strings.TrimSuffix(dir, "/"))
 	if err != nil {
 		return cas.Entry{}, false, err
 	}
-	x, ok := entries[path.Base(p)]
-	return x, ok, nil
+	if i, ok := sort.Find(len(entries), func(i int) int { return strings.Compare(name, entries[i].Name) }); ok {
+		return entries[i], true, nil
+	}
+	return cas.Entry{}, false, nil
 }
 
-func (r *treeReader) dir(ctx context.Context, p string) (map[string]cas.Entry, error) {
+func (r *treeReader) dir(ctx context.Context, p string) ([]cas.Entry, error) {
 	if entries, ok := r.dirs[p]; ok {
 		return entries, nil
 	}
 	tree := r.root
-	if p != "." {
+	if p != "" {
 		x, ok, err := r.find(ctx, p)
 		if err != nil || !ok || x.Type != cas.TypeDir {
 			return nil, err
@@ -175,10 +218,7 @@ func (r *treeReader) dir(ctx context.Context, p string) (map[string]cas.Entry, e
 	if err != nil {
 		return nil, err
 	}
-	entries := make(map[string]cas.Entry, len(dir.Entries))
-	for _, x := range dir.Entries {
-		entries[x.Name] = x
-	}
+	entries := dir.Entries
 	if len(r.dirs) >= cachedDirs {
 		clear(r.dirs)
 	}

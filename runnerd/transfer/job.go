@@ -39,11 +39,13 @@ type job struct {
 	spec    *skerryv1.RunTransferRequest
 	status  *skerryv1.TransferStatus
 	batch   journal.Batch
+	copying int           // files in batch
 	renewed chan struct{} // closed and renewed when the source or grant is told anew
 	changed chan struct{} // likewise when the status changes
 
 	expanded bool
-	left     journal.Batch // what was under way when the daemon stopped; To 0: nothing
+	entries  map[int64]cas.Entry // of the first pending files by Seq, to save reading their directories again
+	left     journal.Batch       // what was under way when the daemon stopped; To 0: nothing
 }
 
 func newJob(m *Manager, t journal.Transfer) *job {
@@ -92,7 +94,7 @@ func (j *job) look() (*skerryv1.TransferStatus, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	s := proto.CloneOf(j.status)
-	if n := uint64(max(0, j.batch.To-j.batch.From+1)); j.batch.To > 0 && s.GetCounts().GetPending() >= n {
+	if n := uint64(j.copying); j.batch.To > 0 && s.GetCounts().GetPending() >= n {
 		s.Counts.Pending -= n
 		s.Counts.Copying += n
 	}

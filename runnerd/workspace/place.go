@@ -50,6 +50,9 @@ func (w *Workspace) Place(ctx context.Context, items []Placement, overwrite bool
 	p.now, _ = w.usage()
 	p.next = p.now
 	p.decide(items)
+	if len(p.put) == 0 {
+		return p.errs, nil
+	}
 	p.makeAll(items)
 	p.putAll(items)
 	if err := unix.Syncfs(int(root.Fd())); err != nil {
@@ -86,22 +89,32 @@ func (p *placer) decide(items []Placement) {
 	}
 }
 
-func (p *placer) decideOne(item Placement) (todo bool, err error) {
-	clean, err := CleanPath("path", item.Path)
+// Placed reports whether Place would accept item without writing, if have is at its path.
+func (w *Workspace) Placed(item Placement, have cas.Entry, overwrite bool) bool {
+	return same(have, item.Entry, overwrite) && w.checkPlacement(item.Path) == nil
+}
+
+func (w *Workspace) checkPlacement(p string) error {
+	clean, err := CleanPath("path", p)
 	if err == nil {
-		err = p.w.manager.cfg.Floor.CheckWrite("path", clean)
+		err = w.manager.cfg.Floor.CheckWrite("path", clean)
 	}
-	if err != nil {
+	if err == nil && (clean == "" || clean != p) {
+		return problem.Invalid("path", "name a file below the workspace", "%q is not a clean path", clip(p))
+	}
+	return err
+}
+
+func (p *placer) decideOne(item Placement) (todo bool, err error) {
+	clean := item.Path
+	if err := p.w.checkPlacement(clean); err != nil {
 		return false, err
-	}
-	if clean == "" || clean != item.Path {
-		return false, problem.Invalid("path", "name a file below the workspace", "%q is not a clean path", clip(item.Path))
 	}
 	parent, missing, err := p.seen.dir(path.Dir(clean))
 	if err != nil {
 		return false, err
 	}
-	have, exists := parent[path.Base(clean)]
+	have, exists := parent.find(path.Base(clean))
 	if exists {
 		if same(have, item.Entry, p.overwrite) {
 			return false, nil
@@ -327,7 +340,11 @@ func symlinkInPath() *problem.Error {
 func (p *placer) mkdir(parent *os.File, name string, mode uint32) error {
 	err := unix.Mkdirat(int(parent.Fd()), name, 0o700)
 	if errors.Is(err, fs.ErrExist) {
-		return nil // the next step says so if it is no directory
+		var st unix.Stat_t
+		if err = unix.Fstatat(int(parent.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); err == nil && st.Mode&unix.S_IFMT != unix.S_IFDIR {
+			return notDirectory(int(parent.Fd()), name, unix.ENOTDIR)
+		}
+		return err
 	}
 	if err != nil {
 		return err
@@ -344,80 +361,4 @@ func (p *placer) mkdir(parent *os.File, name string, mode uint32) error {
 		}
 	}
 	return unix.Fchmod(fd, mode&0o777|0o700) // what comes into it needs the right
-}
-
-// treeView is the head's tree with what is going to be put into it.
-type treeView struct {
-	ctx  context.Context //nolint:containedctx // lives as long as the placer
-	w    *Workspace
-	tree cas.Digest
-	dirs map[string]map[string]cas.Entry
-}
-
-func newTreeView(ctx context.Context, w *Workspace) *treeView {
-	_, tree := w.usage()
-	return &treeView{ctx: ctx, w: w, tree: tree, dirs: map[string]map[string]cas.Entry{}}
-}
-
-// dir gives what a directory has, and how many of it and its parents are missing.
-func (v *treeView) dir(p string) (map[string]cas.Entry, int64, error) {
-	if p == "." || p == "" {
-		entries, err := v.load("", v.tree)
-		return entries, 0, err
-	}
-	above, missing, err := v.dir(path.Dir(p))
-	if err != nil {
-		return nil, 0, err
-	}
-	have, exists := above[path.Base(p)]
-	switch {
-	case !exists:
-		return nil, missing + 1, nil
-	case have.Type == cas.TypeSymlink:
-		return nil, 0, symlinkInPath()
-	case have.Type != cas.TypeDir:
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "choose another target", "a parent of the path is a file")
-		e.Field = "path"
-		return nil, 0, e
-	}
-	entries, err := v.load(p, have.Digest)
-	return entries, missing, err
-}
-
-func (v *treeView) load(p string, tree cas.Digest) (map[string]cas.Entry, error) {
-	if entries, ok := v.dirs[p]; ok {
-		return entries, nil
-	}
-	entries := map[string]cas.Entry{}
-	if !tree.IsZero() {
-		dir, err := v.w.manager.store.ReadDir(v.ctx, tree)
-		if err != nil {
-			return nil, err
-		}
-		for _, x := range dir.Entries {
-			entries[x.Name] = x
-		}
-	}
-	v.dirs[p] = entries
-	return entries, nil
-}
-
-// set notes an entry that is going to be there, with its parents.
-func (v *treeView) set(p string, x cas.Entry) {
-	made := ""
-	for name := range strings.SplitSeq(path.Dir(p), "/") {
-		if name == "." {
-			break
-		}
-		above := v.dirs[made]
-		made = strings.TrimPrefix(made+"/"+name, "/")
-		if _, ok := above[name]; !ok {
-			above[name] = cas.Entry{Name: name, Type: cas.TypeDir}
-			v.dirs[made] = map[string]cas.Entry{}
-		}
-	}
-	v.dirs[made][path.Base(p)] = x
-	if x.Type == cas.TypeDir {
-		v.dirs[p] = map[string]cas.Entry{}
-	}
 }
