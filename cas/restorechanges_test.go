@@ -56,6 +56,16 @@ func scramble(r *rand.Rand, dir string, changes int) {
 	}
 }
 
+// snapshotWatched uses the change tracker, as a workspace does.
+func snapshotWatched(t *testing.T, s *Store, path string) (SnapshotResult, error) {
+	dir, err := os.Open(path)
+	if err != nil {
+		return SnapshotResult{}, err
+	}
+	defer dir.Close()
+	return s.Snapshot(t.Context(), dir, SnapshotOptions{CacheKey: path, Track: true})
+}
+
 func TestRestoreChangesEqualsAFullRestore(t *testing.T) {
 	s := openStore(t, filepath.Join(memoryDir(t), "store"), Config{})
 	for seed := range suitetest.Size(40, 2000) {
@@ -75,9 +85,9 @@ func checkRestoreChanges(t *testing.T, s *Store, r *rand.Rand) {
 		}
 	}
 	scramble(r, work, 40)
-	first, firstErr := snapshotPath(s, work, base)
+	first, firstErr := snapshotWatched(t, s, work)
 	scramble(r, work, 1+r.IntN(20))
-	have, haveErr := snapshotPath(s, work, base)
+	have, haveErr := snapshotWatched(t, s, work)
 	before, err := describe(work, nil)
 	expect("at first", before, errors.Join(firstErr, haveErr, err))
 	restore(t, s, first.Tree, full, RestoreOptions{UID: -1, GID: -1})
@@ -89,7 +99,7 @@ func checkRestoreChanges(t *testing.T, s *Store, r *rand.Rand) {
 	}
 	want, listErr := describe(full, nil)
 	expect("after the restore", want, errors.Join(err, listErr))
-	a, errA := snapshotPath(s, work, base)
+	a, errA := snapshotWatched(t, s, work)
 	b, errB := snapshotPath(s, full, "")
 	if err := errors.Join(errA, errB); err != nil || a.Tree != b.Tree {
 		t.Fatalf("tree %s, want %s: %v", a.Tree, b.Tree, err)

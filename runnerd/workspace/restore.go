@@ -84,7 +84,11 @@ func (w *Workspace) liveTree(ctx context.Context) (cas.SnapshotResult, error) {
 		return cas.SnapshotResult{}, err
 	}
 	defer func() { _ = dir.Close() }()
-	return w.manager.store.Snapshot(ctx, dir, w.snapshotOptions(""))
+	shot, err := w.manager.store.Snapshot(ctx, dir, w.snapshotOptions(""))
+	if err == nil {
+		w.manager.metrics.observe(shot)
+	}
+	return shot, err
 }
 
 // restorePath makes the one entry beside the workspace and puts it in.

@@ -2,6 +2,7 @@ package workspace
 
 import (
 	"archive/tar"
+	"errors"
 	"os"
 	"testing"
 )
@@ -56,5 +57,28 @@ func TestImportKeepsAFileWhereItNeedsADirectory(t *testing.T) {
 				t.Errorf("%s: %v, %v, file kept: %t", h.Name, got, err, kept)
 			}
 		}
+	}
+}
+
+func TestReturningWorkspaceKeepsUnchangedFiles(t *testing.T) {
+	ctx, w := t.Context(), newBed(t).workspace(t)
+	shell(t, w, scene)
+	commit(t, w, "execution:1")
+	from, want, epoch := w.last, listing(t, w), w.Epoch()+2
+	shell(t, w, `echo branch | tee top >d/new`)
+	commit(t, w, "execution:2")
+	before, statErr := os.Stat(w.Tree() + "/d/sub/b")
+	_, err := w.Fence(ctx, epoch)
+	if err := errors.Join(statErr, err, w.manager.SetAside(ctx, w, epoch)); err != nil {
+		t.Fatal(err)
+	}
+	if w, err = w.manager.Get(ctx, w.ID, w.Agent, epoch); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Adopt(ctx, from); err != nil || w.Head().Tree != from.Tree || listing(t, w) != want {
+		t.Fatalf("%v\n%s\nwant\n%s", err, listing(t, w), want)
+	}
+	if after, err := os.Stat(w.Tree() + "/d/sub/b"); err != nil || !os.SameFile(before, after) {
+		t.Errorf("an unchanged file was rewritten: %v", err)
 	}
 }
