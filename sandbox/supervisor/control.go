@@ -52,6 +52,7 @@ type initConfig struct {
 	files   []string // names of the descriptors that come with it, after 0, 1 and 2
 	secrets int      // messages that follow, see Secret
 	image   int      // descriptor from which the leader reads its command; 0 if init has it
+	tasks   []int    // descriptors, see entersItself
 }
 
 type rlimit struct {
@@ -69,7 +70,7 @@ func (s *Spec) initConfig() initConfig {
 }
 
 // encode gives "drain=NANOS", "rlimit=RESOURCE:VALUE", "forward=PORT:SOCKET",
-// "file=NAME", "image=FD", "secrets=NUMBER" and "input=..." lines.
+// "file=NAME", "image=FD", "tasks=FD", "secrets=NUMBER" and "input=..." lines.
 func (c initConfig) encode() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "drain=%d\n", c.drain.Nanoseconds())
@@ -84,6 +85,9 @@ func (c initConfig) encode() []byte {
 	}
 	for _, name := range c.files {
 		fmt.Fprintf(&b, "file=%s\n", name)
+	}
+	for _, fd := range c.tasks {
+		fmt.Fprintf(&b, "tasks=%d\n", fd)
 	}
 	if c.image > 0 {
 		fmt.Fprintf(&b, "image=%d\n", c.image)
@@ -112,6 +116,10 @@ func parseInitConfig(b []byte) (initConfig, error) {
 			c.input, err = parseInput(value)
 		case "file":
 			c.files = append(c.files, value)
+		case "tasks":
+			var fd int
+			fd, err = strconv.Atoi(value)
+			c.tasks = append(c.tasks, fd)
 		case "image":
 			c.image, err = strconv.Atoi(value)
 		case "secrets":

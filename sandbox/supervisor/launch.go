@@ -142,6 +142,11 @@ func addControl(t *fdTable, spec *Spec, l *launched) error {
 			return err
 		}
 	}
+	if spec.entersItself() {
+		if config.tasks, err = addTasks(t, spec.Cgroups); err != nil {
+			return err
+		}
+	}
 	if err := send(ours, config.encode()); err != nil {
 		return err
 	}

@@ -33,6 +33,7 @@ type leaderPlan struct {
 	paths    []*byte
 	argv     **byte
 	envv     **byte
+	tasks    []int
 	imageFD  uintptr
 	image    *[maxImageBytes / wordBytes]uintptr // if set, it replaces paths, argv and envv
 	message  [1]byte
@@ -71,6 +72,7 @@ func startLeader(control int, argv []string, config initConfig, in leaderInput) 
 	if err != nil {
 		return 0, err
 	}
+	plan.tasks = config.tasks
 	plan.setInput(in)
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {
@@ -81,6 +83,9 @@ func startLeader(control int, argv []string, config initConfig, in leaderInput) 
 	pid, errno := fork(plan)
 	runtime.KeepAlive(plan)
 	unix.Close(pipe[1])
+	for _, fd := range config.tasks {
+		unix.Close(fd)
+	}
 	if errno != 0 {
 		return 0, &startError{errno, "fork"}
 	}
@@ -177,6 +182,9 @@ func fork(plan *leaderPlan) (int, syscall.Errno) {
 //go:nocheckptr
 func becomeLeader(p *leaderPlan) {
 	_, _, errno := syscall.RawSyscall(unix.SYS_SETSID, 0, 0, 0)
+	if errno == 0 {
+		errno = enterCgroups(p)
+	}
 	if errno != 0 {
 		giveUp(p, stageSetup, errno)
 	}

@@ -159,7 +159,7 @@ func (r *run) ready(pid int) {
 		r.breakOff("init gave no input for an interactive command")
 		return
 	}
-	err := r.cgroups.enter(pid)
+	err := r.toEnter().enter(pid)
 	if err := setAffinity(pid, r.spec.CPUs); err != nil {
 		r.notes = append(r.notes, err.Error())
 	}

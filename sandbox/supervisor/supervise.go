@@ -141,7 +141,7 @@ func (r *run) supervise(dir string) error {
 		return r.finish(err.Error())
 	}
 	r.reaper.start(r.child.pid)
-	go r.cgroups.warm(r.child.pid)
+	go r.toEnter().warm(r.child.pid)
 	// bwrap takes milliseconds to build the sandbox, in which no command runs
 	// before this process says so: time for all the rest.
 	if err := r.prepare(); err != nil {
@@ -173,7 +173,7 @@ func (r *run) prepare() (err error) {
 	if r.identity.Shim, _, err = identify(os.Getpid()); err != nil {
 		return err
 	}
-	if err := r.cgroups.create(); err != nil {
+	if err := r.toEnter().create(); err != nil {
 		return err
 	}
 	if r.quota, err = openQuota(r.spec.Quota); err != nil {

@@ -1,0 +1,62 @@
+package supervisor
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// entersItself reports whether the leader moves itself into its cgroups. Moving another
+// process takes a host-wide lock, which waits for an RCU grace period and stalls forks.
+// Since Linux 6.0, a thread that writes 0 to a v1 tasks file does not take it.
+func (s *Spec) entersItself() bool {
+	var u unix.Utsname
+	if !s.Prepared || slices.ContainsFunc(s.Cgroups, func(c CgroupDir) bool { return c.V2 }) || unix.Uname(&u) != nil {
+		return false
+	}
+	return u.Release[0] >= '6' || u.Release[1] != '.'
+}
+
+// toEnter returns the cgroups into which the shim must move the leader.
+func (r *run) toEnter() cgroups {
+	if r.spec.entersItself() {
+		return nil
+	}
+	return r.cgroups
+}
+
+// addTasks creates the cgroups and returns init's descriptors of their tasks files.
+func addTasks(t *fdTable, groups cgroups) (fds []int, err error) {
+	if err := groups.create(); err != nil {
+		return nil, err
+	}
+	for _, dir := range groups {
+		f, err := os.OpenFile(filepath.Join(dir.Path, "tasks"), os.O_WRONLY, 0)
+		if err != nil {
+			return nil, fmt.Errorf("enter cgroup: %w", err)
+		}
+		fds = append(fds, len(t.files))
+		t.add("", f)
+	}
+	return fds, nil
+}
+
+// enterCgroups runs in the forked leader, which has one thread.
+//
+//go:norace
+//go:nosplit
+//go:nocheckptr
+func enterCgroups(p *leaderPlan) syscall.Errno {
+	self := byte('0')
+	for _, fd := range p.tasks {
+		if _, _, errno := syscall.RawSyscall(unix.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(&self)), 1); errno != 0 {
+			return errno
+		}
+	}
+	return 0
+}
