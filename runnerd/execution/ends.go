@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"skerry.internal/internal/mask"
 	"skerry.internal/proto/ids"
@@ -14,6 +15,8 @@ import (
 const (
 	// endsPage is how many ends one message may have.
 	endsPage = 256
+	// endsDelay batches completions, and lets the response to the caller go first.
+	endsDelay = 20 * time.Millisecond
 	// commandBytes of what ran are told with its end.
 	commandBytes = 200
 )
@@ -42,10 +45,13 @@ func (e *Engine) WatchEnds(ctx context.Context, log string, after uint64, send f
 		}
 		if n := len(page); n > 0 {
 			after = page[n-1].Seq
+		}
+		if len(page) == endsPage {
 			continue
 		}
 		select {
 		case <-more:
+			time.Sleep(endsDelay)
 		case <-e.ctx.Done():
 			return nil
 		case <-ctx.Done():
