@@ -122,8 +122,9 @@ func (t *translation) setCredential(out *supervisor.Spec, daemonUID int) error {
 		return nil
 	}
 	out.Credential = &supervisor.Credential{UID: uid, GID: gid}
+	open := openDirs{}
 	for _, f := range t.files {
-		if f.Path == "" || reachable(f.Path, uid, gid) {
+		if f.Path == "" || open.reachable(f.Path, uid, gid) {
 			continue
 		}
 		dir, err := t.stageDir()

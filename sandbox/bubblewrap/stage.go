@@ -24,6 +24,23 @@ func reachable(path string, uid, gid uint32) bool {
 	}
 }
 
+// openDirs remembers directories that a user can enter from the root, without links.
+type openDirs map[string]bool
+
+// reachable is like the function, but examines shared parents once.
+func (o openDirs) reachable(path string, uid, gid uint32) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode()&os.ModeSymlink == 0 && path == filepath.Clean(path) && o.enter(filepath.Dir(path), uid, gid) || reachable(path, uid, gid)
+}
+
+func (o openDirs) enter(dir string, uid, gid uint32) bool {
+	if !o[dir] && filepath.IsAbs(dir) {
+		info, err := os.Lstat(dir)
+		o[dir] = err == nil && info.IsDir() && mayTraverse(info, uid, gid) && (dir == "/" || o.enter(filepath.Dir(dir), uid, gid))
+	}
+	return o[dir]
+}
+
 func mayTraverse(info os.FileInfo, uid, gid uint32) bool {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {

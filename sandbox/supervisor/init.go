@@ -57,7 +57,14 @@ func Init(args []string) error {
 	}
 	input.leaderHasIt()
 	go obeyControl(control)
-	return reap(control, leader, config.drain)
+	if err := reap(control, leader, config.drain); err != nil {
+		return err
+	}
+	if config.image > 0 {
+		select {} // until the shim tears the sandbox down or dies
+	}
+	os.Exit(0)
+	return nil
 }
 
 func parseInitArgs(args []string) (control int, argv []string, err error) {
@@ -161,10 +168,7 @@ func reap(control, leader int, drain time.Duration) error {
 			continue
 		}
 		if err != nil { // ECHILD: the namespace is empty
-			if err := send(control, sum.encode()); err != nil {
-				return err
-			}
-			os.Exit(0)
+			return send(control, sum.encode())
 		}
 		if status.Stopped() { // a child called PTRACE_TRACEME; its usage is not final
 			continue
@@ -175,6 +179,9 @@ func reap(control, leader int, drain time.Duration) error {
 		}
 		if err := send(control, leaderEnd{status, usage.Maxrss << 10}.encode()); err != nil {
 			return err
+		}
+		if errors.Is(unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil), unix.ECHILD) {
+			continue // nothing to drain, and a process's first timer is expensive
 		}
 		time.AfterFunc(drain, func() {
 			reportLeftovers(control)

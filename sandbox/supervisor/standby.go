@@ -99,9 +99,14 @@ func (r *run) startFailed(f startFailure) {
 // usage only when it has no child left, so no process of the command is alive (I1).
 func (r *run) endsEarly() bool { return r.standby != nil && r.out.usage != nil }
 
+// teardownDelay leaves the CPUs to the commit and the response.
+const teardownDelay = 5 * time.Millisecond
+
 // tearDown removes what an early verdict has left.
 func (r *run) tearDown() {
 	if r.endsEarly() {
+		time.Sleep(teardownDelay)
+		r.reaper.kill()
 		_ = waitReadable(r.reaper.event)
 		_ = r.cgroups.remove() // the verdict is final, and they are empty
 	}
