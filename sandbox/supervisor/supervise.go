@@ -204,6 +204,9 @@ func (r *run) loop() {
 	fds := r.pollList()
 	for !r.deserted() && !r.endsEarly() {
 		fds[pollInput] = r.input.pollFd()
+		if r.quota != nil { // a prepared sandbox gets it with its command
+			fds[pollQuota].Fd = int32(r.quota.event)
+		}
 		_, err := unix.Ppoll(fds, r.untilNextDeadline(), nil)
 		if err != nil && err != unix.EINTR {
 			r.breakOff("poll: " + err.Error())
@@ -243,9 +246,6 @@ func (r *run) pollList() []unix.PollFd {
 	}
 	if r.door.open() {
 		fds[pollDoor].Fd = int32(r.door.fd)
-	}
-	if r.quota != nil {
-		fds[pollQuota].Fd = int32(r.quota.event)
 	}
 	return fds
 }
