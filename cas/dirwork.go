@@ -41,9 +41,10 @@ func (d *dirWork) path(name string) string {
 
 // own makes entries writable without touching the published cache.
 func (d *dirWork) own() {
-	if !d.owned {
-		d.entries, d.owned = slices.Clone(d.entries), true
+	if !d.owned && (d.old == nil || d.old.compact.count == 0) { // otherwise list made a copy
+		d.entries = slices.Clone(d.entries)
 	}
+	d.owned = true
 }
 
 func (w *walker) scanRoot(d *dirWork, dropped bool) {
@@ -115,6 +116,9 @@ func (w *walker) scan(d *dirWork, fd int) {
 		d.entries, d.attrs = d.old.list(), d.old.attrs
 	} else if !w.readNames(d, fd) {
 		return
+	}
+	if d.tracked != nil {
+		d.tracked.beginScan(d.old, w.clock())
 	}
 	var reads []int
 	for i := range d.entries {

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/watch"
 )
 
@@ -125,6 +126,11 @@ type trackedDir struct {
 	self   watch.Key
 	node   *dirNode // as of the last snapshot
 
+	// Entries of node with a ctime before watched are watched already. A later one
+	// may have taken its name between the watch and the status.
+	watched object.Stamp
+	scanned object.Stamp // the next scan's watched
+
 	changed bool // its entries must be examined
 	visit   bool // it or a directory below it has changed
 }
@@ -151,7 +157,7 @@ func (d *trackedDir) clear() {
 	for _, kid := range d.kids {
 		kid.clear()
 	}
-	d.kids, d.changed, d.visit = nil, true, true
+	d.kids, d.changed, d.visit, d.scanned = nil, true, true, object.Stamp{}
 }
 
 // add watches an entry. If it cannot, the next snapshot examines d again.
@@ -162,6 +168,7 @@ func (d *trackedDir) add(fd int, name string) watch.Key {
 	key, err := d.inodes.Add(fd, name)
 	if err != nil {
 		d.inodes.Mark()
+		d.scanned = object.Stamp{}
 	}
 	if errors.Is(err, watch.ErrLimit) {
 		d.tree.limited.Store(true)
@@ -176,6 +183,7 @@ func (d *trackedDir) enter(fd int) {
 	}
 	if d.changed && d.node != nil && d.inodes.Len() > 2*d.node.len()+16 {
 		d.inodes.Clear() // most were deleted; the scan adds the others again
+		d.scanned = object.Stamp{}
 	}
 	key := d.add(fd, "")
 	if d.node != nil && (key != d.self || key == 0) { // possibly another directory
@@ -185,10 +193,21 @@ func (d *trackedDir) enter(fd int) {
 	d.self = key
 }
 
+// beginScan precedes the lstat calls for all entries, whose last status old has.
+func (d *trackedDir) beginScan(old *dirNode, now object.Stamp) {
+	d.watched, d.scanned = d.scanned, now
+	if old != d.node {
+		d.watched = object.Stamp{}
+	}
+}
+
 // lstat returns the status of an entry, and watches it first. d may be nil.
 func (d *trackedDir) lstat(fd int, n *node) (statID, error) {
-	if d == nil || !n.id.isRegular() {
-		if id, err := lstatAt(fd, n.name); d == nil || err != nil || id.isDir() {
+	if d == nil {
+		return lstatAt(fd, n.name)
+	}
+	if watched := n.id.ctime.Before(d.watched); watched || !n.id.isRegular() {
+		if id, err := lstatAt(fd, n.name); err != nil || id.isDir() || watched && id == n.id {
 			return id, err
 		}
 	}

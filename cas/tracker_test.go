@@ -164,13 +164,17 @@ func TestUnknownFileSystemIsNotTracked(t *testing.T) {
 
 func TestWatchLimit(t *testing.T) {
 	f := newTracked(t, Config{Tracking: TrackingInotify, maxWatches: 120})
+	writeFile(t, f.dir+"/old", "")
 	for range 100 { // deleted files and directories release their watches
 		writeFile(t, f.dir+"/dir/file", "")
 		writeFile(t, f.dir+"/file", "")
 		f.expect("")
 		must(t, firstError(os.RemoveAll(f.dir+"/dir"), os.Remove(f.dir+"/file")))
 	}
-	for i := range 100 {
+	f.expect("")
+	writeFile(t, f.dir+"/old", "is still watched")
+	f.expect("")
+	for i := range 120 {
 		writeFile(t, fmt.Sprint(f.dir, "/many/", i), "")
 	}
 	f.expect(WalkWatchLimit)
@@ -219,6 +223,16 @@ func TestAudit(t *testing.T) {
 		f.s.tracker.trees["k"].events.Take()
 		audit(2, 1)
 		f.expect(WalkAudit)
+	}
+}
+
+func TestAuditReadsFiles(t *testing.T) {
+	f := newTracked(t, Config{Tracking: TrackingInotify, recheckEvery: 1})
+	n := &f.s.caches.load(t.Context(), "k").subdir("1").subdir("1").entries[0]
+	n.digest, n.racy = DigestOf([]byte("other content")), false
+	f.s.tracker.auditAll(t.Context())
+	if res := f.check("after the audit"); res.FullWalk != WalkAudit || res.NewFiles != 64 {
+		t.Errorf("full walk for %q read %d files", res.FullWalk, res.NewFiles)
 	}
 }
 
