@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -23,7 +24,7 @@ const onCommit = "replication: {policy: on_commit}\n"
 // onHost runs a shell script in the directory that holds the data directories.
 func (a *apart) onHost(script string) {
 	a.t.Helper()
-	cmd := exec.Command("bash", "-ec", script)
+	cmd := exec.Command("bash", "-ec", suitetest.DataDirPrelude+script)
 	cmd.Dir = a.dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		a.t.Fatalf("%s: %v\n%s", script, err, out)

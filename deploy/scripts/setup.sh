@@ -28,6 +28,7 @@ for_test() {
 	command -v qpdf >/dev/null || need+=(qpdf)
 	command -v skopeo >/dev/null || need+=(skopeo)
 	command -v rg >/dev/null || need+=(ripgrep)
+	command -v rsync >/dev/null || need+=(rsync)
 	command -v containerd >/dev/null || need+=(containerd)
 	PATH=$PATH:/usr/sbin command -v runc >/dev/null || need+=(runc)
 	command -v umoci >/dev/null || need+=(umoci)

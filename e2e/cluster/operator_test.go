@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // Operators crash, reimage, restore, copy and replace runners in a seeded order.
@@ -96,7 +98,7 @@ func (o *operator) write() {
 }
 
 func (o *operator) shell(runner, script string) ([]byte, error) {
-	cmd := exec.Command("bash", "-ec", script)
+	cmd := exec.Command("bash", "-ec", suitetest.DataDirPrelude+script)
 	cmd.Dir = o.b.nodeDir(runner)
 	return cmd.CombinedOutput()
 }

@@ -94,8 +94,8 @@ func (w Workspace) Run(ctx context.Context, command string, o *skerryv1.RunOptio
 	return e, err
 }
 
-// CheckDir refuses a directory whose creation by Write or Copy would replace a file or
-// symlink. Its names must have no wildcards.
+// CheckDir refuses a directory that Write or Copy would skip because a file or symlink
+// is in its way. Its names must have no wildcards.
 func (w Workspace) CheckDir(ctx context.Context, dir string) error {
 	parent := ""
 	for name := range strings.SplitSeq(path.Clean(dir), "/") {
