@@ -119,6 +119,8 @@ func TestProfiles(t *testing.T) {
 	s.shows("read_file", `{"path":"a/*.txt","glob":true}`, `4999.*a/o.txt <==\\nhi`)
 	s.shows("read_file", `{"path":"a/b"}`, `"content":"media://sha256-`)
 	s.shows("run_command", `{"command":"echo","args":["$HOME"]}`, `"exitCode":0,"stderr":"","stdout":"\$HOME\\n"`)
+	s.shows("run_command", `{"command":"nosuch"}`, `"stderr":"runnerd-shim: execute nosuch: no such file.*not found: execute nosuch\b`)
+	s.shows("execute", `{"command":"pwd","working_directory":"nodir"}`, "/workspace/nodir: chdir: no such file.*can't chdir to /workspace/nodir")
 	s.shows("run_command", `{"command":"env","env":{"A":"b"}}`, "^INVALID_ARGUMENT: env")
 }
 

@@ -89,7 +89,7 @@ func startLeader(control int, argv []string, config initConfig, in leaderInput) 
 	if errno != 0 {
 		return 0, &startError{errno, "fork"}
 	}
-	return pid, awaitExec(pipe[0], pid, argv[0])
+	return pid, nameFromImage(awaitExec(pipe[0], pid, argv[0]), config.image)
 }
 
 func newLeaderPlan(control int, argv []string, limits []rlimit) (*leaderPlan, error) {

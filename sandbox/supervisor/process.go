@@ -2,6 +2,8 @@ package supervisor
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -33,7 +35,7 @@ const (
 	imagePaths
 )
 
-// What init reports as failed. It does not know a prepared sandbox's command.
+// What init reports as failed.
 const (
 	failedExec  = "execute "
 	failedChdir = "chdir"
@@ -94,6 +96,24 @@ func (p *leaderPlan) expectImage(fd int) error {
 	}
 	p.imageFD, p.image = uintptr(fd), (*[maxImageBytes / wordBytes]uintptr)(unsafe.Pointer(&b[0]))
 	return nil
+}
+
+// nameFromImage adds the program or directory to the error of a prepared leader.
+func nameFromImage(err error, fd int) error {
+	e, ok := errors.AsType[*startError](err)
+	if !ok || fd <= 0 {
+		return err
+	}
+	image := make([]byte, maxImageBytes)
+	_, _ = unix.Pread(fd, image, 0) // without it, the names are empty
+	word := func(offset uint64) uint64 { return binary.NativeEndian.Uint64(image[offset:]) }
+	switch e.what {
+	case failedExec:
+		e.what += unix.ByteSliceToString(image[word(word(imageArgs*wordBytes)):])
+	case failedChdir:
+		return fmt.Errorf("%s: %w", unix.ByteSliceToString(image[word(imageCwd*wordBytes):]), err)
+	}
+	return err
 }
 
 // checkCwd refuses a working directory outside the sandbox's root, to which a link

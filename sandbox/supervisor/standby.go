@@ -81,16 +81,12 @@ func (r *run) accept(a *assignment) (err error) {
 	return nil
 }
 
-// startFailed records init's report, with the names that a prepared init lacks.
+// startFailed records init's report. A bad working directory gets the same verdict as
+// when bubblewrap reports it.
 func (r *run) startFailed(f startFailure) {
-	if s := r.standby; s != nil && s.assigned != nil {
-		switch p := s.assigned.Process; f.what {
-		case failedExec:
-			f.what += p.Args[0]
-		case failedChdir:
-			r.out.broken = fmt.Sprintf("the sandbox could not be set up: can't chdir to %s: %v", p.Cwd, f.errno)
-			return
-		}
+	if s := r.standby; s != nil && s.assigned != nil && f.what == failedChdir {
+		r.out.broken = fmt.Sprintf("the sandbox could not be set up: can't chdir to %s: %v", s.assigned.Process.Cwd, f.errno)
+		return
 	}
 	r.out.failure = &f
 }
