@@ -45,3 +45,11 @@ func TestWorkerCredentials(t *testing.T) {
 	want(e.token("admin", "other"), "TokenService/RevokeToken", own, "")
 	want(credential, "ToolService/ListRecords", `{}`, problem.Unauthenticated)
 }
+
+// A runner that has just connected has not reported its services yet.
+func TestUnreportedToolServicesAreAssumed(t *testing.T) {
+	e := newEstate(t)
+	if reported := e.links.Get("near").Inventory().Serves; len(reported) > 0 || !e.placer.Serves(e.identityOf(e.secret), "model") {
+		t.Errorf("a runner that reported %q counts as lacking a service", reported)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -163,8 +164,20 @@ func (s *Placer) served(id auth.Identity, permission string) bool {
 // Serves reports whether the agent's runner has a tool service. Before the agent has
 // a connected runner, any that it may use counts.
 func (s *Placer) Serves(id auth.Identity, service string) bool {
-	if l := s.Links.Get(usualRunner(s.Store.Read(), id)); l != nil {
-		return slices.Contains(l.Inventory().Serves, service)
+	runners := []*links.Link{s.Links.Get(usualRunner(s.Store.Read(), id))}
+	if runners[0] == nil {
+		runners = slices.DeleteFunc(slices.Clone(s.Links.All()), func(l *links.Link) bool { return !id.Allows(l.Name) })
 	}
-	return s.served(id, service)
+	deadline := time.Now().Add(inventoryWait)
+	return len(runners) == 0 || slices.ContainsFunc(runners, func(l *links.Link) bool {
+		for len(l.Inventory().Serves) == 0 && time.Now().Before(deadline) {
+			time.Sleep(5 * time.Millisecond)
+		}
+		serves := l.Inventory().Serves
+		return len(serves) == 0 || slices.Contains(serves, service)
+	})
 }
+
+// inventoryWait is how long a runner that has just connected may take to report its
+// services. After that it is assumed to have all.
+const inventoryWait = time.Second
