@@ -107,7 +107,13 @@ func TestI6PartitionedRunnerCannotCommitAfterTheMove(t *testing.T) {
 	if got.State != "cancelled" || !strings.Contains(got.GetVerdict().GetDetail(), "fenced") {
 		t.Errorf("second: %v", got)
 	}
-	wantState(t, m.wait(t, first.Id), "completed", "exited")
+	last := m.wait(t, first.Id)
+	wantState(t, last, "completed", "exited")
+	// The fence cancels the second in the queue, possibly before the first has
+	// committed, or after it has started. The branch ends with the later snapshot.
+	if got.GetSnapshot().GetSeq() > last.GetSnapshot().GetSeq() {
+		last = got
+	}
 	listed := map[string]bool{}
 	list, err := m.ex.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{}))
 	if err != nil {
@@ -126,7 +132,7 @@ func TestI6PartitionedRunnerCannotCommitAfterTheMove(t *testing.T) {
 			return false
 		}
 		branch = res.Msg.Branches[0]
-		return branch.State == "kept" && branch.GetHead().GetSeq() >= w.Head.Seq+1 && branch.GetHead().GetDigest() == got.GetSnapshot().GetDigest()
+		return branch.State == "kept" && branch.GetHead().GetSeq() >= w.Head.Seq+1 && branch.GetHead().GetDigest() == last.GetSnapshot().GetDigest()
 	})
 	at := &skerryv1.WorkspaceSelector{Branch: branch.Id}
 	if text := m.cat(t, at, "only-there") + m.cat(t, at, "both"); text != "new\nend\npartitioned\n" {
