@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -46,10 +47,14 @@ func openIndex(ctx context.Context, path string) (index, error) {
 	return index{db}, err
 }
 
+func unspaced(r rune) bool {
+	return r >= 0xe00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai)
+}
+
 func spaced(text string) string {
 	var out strings.Builder
 	for _, r := range text {
-		if r >= 0xe00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai) {
+		if unspaced(r) {
 			out.WriteString(gap + string(r) + gap)
 		} else {
 			out.WriteRune(r)
@@ -100,27 +105,50 @@ func (x index) replace(ctx context.Context, path, digest, text string) error {
 	return tx.Commit()
 }
 
-// search returns the lines with all words, or else those with any.
+// parts splits a word that has characters of scripts without spaces, and may therefore be a
+// whole sentence, into overlapping pairs of those characters and the text between them.
+func parts(word string) []string {
+	var out []string
+	pieces := strings.FieldsFunc(spaced(word), func(r rune) bool { return string(r) == gap })
+	for i, piece := range pieces {
+		if !strings.ContainsFunc(piece, unspaced) {
+			out = append(out, piece)
+		} else if i > 0 && strings.ContainsFunc(pieces[i-1], unspaced) {
+			out = append(out, pieces[i-1]+piece)
+		}
+	}
+	return out
+}
+
+// search returns the lines with all words, or else those with any word or part of one.
 func (x index) search(ctx context.Context, query string) ([]hit, error) {
 	words := strings.Fields(strings.ReplaceAll(query, "\x00", " "))
 	if len(words) == 0 {
 		return nil, nil
 	}
-	var phrases []string
+	hits, err := x.match(ctx, words, " ")
+	terms := slices.Clone(words)
 	for _, word := range words {
-		phrases = append(phrases, `"`+strings.ReplaceAll(spaced(word), `"`, `""`)+`"`)
+		for _, part := range parts(word) {
+			if !slices.Contains(terms, part) {
+				terms = append(terms, part)
+			}
+		}
 	}
-	hits, err := x.match(ctx, strings.Join(phrases, " "), words[0])
-	if err == nil && len(hits) == 0 && len(words) > 1 {
-		return x.match(ctx, strings.Join(phrases, " OR "), words[0])
+	if err == nil && len(hits) == 0 && len(terms) > 1 {
+		return x.match(ctx, terms, " OR ")
 	}
 	return hits, err
 }
 
-func (x index) match(ctx context.Context, expression, word string) ([]hit, error) {
+func (x index) match(ctx context.Context, terms []string, operator string) ([]hit, error) {
+	var phrases []string
+	for _, term := range terms {
+		phrases = append(phrases, `"`+strings.ReplaceAll(spaced(term), `"`, `""`)+`"`)
+	}
 	rows, err := x.QueryContext(ctx, `SELECT path, n & 0xffffffff, (SELECT text FROM lines WHERE rowid = n), score FROM (
 		SELECT * FROM (SELECT rowid AS n, rank AS score FROM lines WHERE lines MATCH ? ORDER BY rowid DESC LIMIT ?) ORDER BY score LIMIT ?
-	) JOIN files ON id = n >> 32 ORDER BY score, n`, expression, ranked, maxHits)
+	) JOIN files ON id = n >> 32 ORDER BY score, n`, strings.Join(phrases, operator), ranked, maxHits)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +159,10 @@ func (x index) match(ctx context.Context, expression, word string) ([]hit, error
 		if err := rows.Scan(&h.Path, &h.Line, &h.Content, &h.Rank); err != nil {
 			return nil, err
 		}
-		h.Content, _ = excerpt(strings.ReplaceAll(h.Content, gap, ""), word, hitChars)
+		line := strings.ReplaceAll(h.Content, gap, "")
+		lower := strings.ToLower(line)
+		first := slices.IndexFunc(terms, func(term string) bool { return strings.Contains(lower, strings.ToLower(term)) })
+		h.Content, _ = excerpt(line, terms[max(first, 0)], hitChars)
 		hits = append(hits, h)
 	}
 	return hits, rows.Err()

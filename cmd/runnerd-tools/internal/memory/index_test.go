@@ -53,8 +53,26 @@ func TestIndexFollowsChanges(t *testing.T) {
 	}
 }
 
+func TestSentenceWithoutSpaces(t *testing.T) {
+	x, update := indexOf(t)
+	update(map[string]string{"a": "突变体已测序\n溶菌酶的热稳定性提高了，A42V突变体最好\n今天的天气\n学习率太高\nuse warmup\n" + strings.Repeat("无", 900) + "缓冲液"})
+	for query, want := range map[string]string{"哪个突变体的热稳定性最好？": "[2 1]", "热稳定性": "[2]", "为什么要warmup？": "[5]", "别的问题": "[]", "用哪种缓冲液": "[6]"} {
+		hits, err := x.search(t.Context(), query)
+		var lines []uint64
+		for _, h := range hits {
+			if lines = append(lines, h.Line); h.Line == 6 && !strings.Contains(h.Content, "缓冲液") {
+				t.Errorf("%s: the excerpt lacks the match", query)
+			}
+		}
+		if fmt.Sprint(lines) != want || err != nil {
+			t.Errorf("%s: lines %v, %v", query, lines, err)
+		}
+	}
+}
+
 func FuzzQueriesAndTranscripts(f *testing.F) {
 	x, _ := indexOf(f)
+	f.Add(`模型，"训练"？`)
 	f.Add(`* ( " - text:`)
 	f.Add(`{"type":"message","content":[{"text":"İİİİİx"}]}`)
 	f.Fuzz(func(t *testing.T, text string) {
