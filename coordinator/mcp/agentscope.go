@@ -5,7 +5,8 @@ import "context"
 var agentScopeTools = []tool{
 	alias("sessions_spawn", "agent_spawn"), alias("sessions_send", "agent_send"), alias("sessions_list", "agent_list"),
 	narrowed("list_files", "List the entries of one directory.", "path"),
-	narrowed("write_file", "Create a file and its parent directories. Fails if the file exists.", "path", "content"),
+	withRemedy("set if_exists", "change the file with edit_file, or choose another path",
+		narrowed("write_file", "Create a file and its parent directories. Fails if the file exists.", "path", "content")),
 	narrowed("edit_file", "", "path", "old_string", "new_string", "replace_all"),
 	narrowed("grep_files", "Search files for literal text.", "pattern", "path", "glob", "limit"),
 	narrowed("glob_files", "Find files by path pattern.", "pattern", "path", "limit"),

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"connectrpc.com/connect"
 	"github.com/google/jsonschema-go/jsonschema"
 
 	"skerry.internal/coordinator/internal/toolpolicy"
@@ -58,6 +59,20 @@ func narrowed(name, description string, shown ...string) tool {
 		return s
 	})
 	return adapter(name, description, h)
+}
+
+// withRemedy replaces a remedy that mentions a tool or parameter which the profile hides.
+func withRemedy(hidden, remedy string, t tool) tool {
+	h := t.handler
+	t.handler.run = func(ctx context.Context, c Clients, raw json.RawMessage) (*result, error) {
+		r, err := h.run(ctx, c, raw)
+		if p := problem.Of(err); p != nil && strings.Contains(inToolTerms(p.Remedy), hidden) {
+			f := describe(err, h.params())
+			return nil, &problem.Error{Code: connect.CodeOf(err), Reason: f.Reason, Field: f.Field, Limit: f.Limit, Message: f.Message, Remedy: remedy, Retryable: f.Retryable}
+		}
+		return r, err
+	}
+	return t
 }
 
 // alias gives a tool a second name.

@@ -17,7 +17,7 @@ const globbedFiles = 100
 
 var relaviumTools = []tool{
 	narrowed("read_media", "Return the image or audio file of a handle from read_file.", "handle"),
-	adapter("read_file", "Read a text file, or all that match a glob, up to 1 MiB. For a binary file, the content is a media handle.", typed(func(ctx context.Context, c Clients, a struct {
+	withRemedy("list it with list_files", "list it with list_directory", adapter("read_file", "Read a text file, or all that match a glob, up to 1 MiB. For a binary file, the content is a media handle.", typed(func(ctx context.Context, c Clients, a struct {
 		Path string `json:"path" jsonschema:"File path, relative to the workspace."`
 		Glob bool   `json:"glob,omitempty" jsonschema:"Treat path as a pattern."`
 	}) (*result, error) {
@@ -30,7 +30,7 @@ var relaviumTools = []tool{
 		}
 		kind, _, _ := strings.Cut(f.MediaType, ";")
 		return plain(object{"content": textOrHandle(f), "mimeType": kind, "sizeBytes": f.File.GetSize(), "lastModified": stamp(f.File.GetMtime())})
-	})),
+	}))),
 	adapter("write_file", "Replace a file, or append to it.", typed(func(ctx context.Context, c Clients, a struct {
 		Path       string `json:"path" jsonschema:"File path, relative to the workspace."`
 		Content    string `json:"content" bytes:"8388608" jsonschema:"Text to write."`
