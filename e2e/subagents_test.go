@@ -198,3 +198,24 @@ func TestSubagentSessionsSurviveARestart(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestCancelledTaskStopsCommandsOfAnyTool(t *testing.T) {
+	t.Parallel()
+	type m = map[string]any
+	d := newModelDev(t, modelConfig(t, "", obey))
+	ada, token := d.agent("ada")
+	s := d.mcpAt(t, token, "?profile=agentscope")
+	for i, call := range []string{
+		`execute {"command":"touch %d; sleep 3000","timeout":3000}`,
+		`tool_call {"name":"run_shell","arguments":{"command":"touch %d; sleep 3000","wait_ms":30000}}`,
+	} {
+		out := s.wantTask("running", "sessions_spawn", m{"agent_id": "general-purpose", "timeout_seconds": 0, "task": fmt.Sprintf("call "+call+"\nhang", i)})
+		ada.wantOutput(t, fmt.Sprintf("until [ -e %d ]; do sleep 0.1; done", i), &skerryv1.RunOptions{Concurrent: new(true)}, "")
+		s.wantTask("cancelled", "task_cancel", m{"task_id": out["task_id"]})
+		d.eventually("the subagent's command ends", func() bool {
+			text, _ := s.good("execution_status", m{"state": "running"})
+			return !strings.Contains(text, "sleep 3000")
+		})
+		ada.wantOutput(t, "echo free", &skerryv1.RunOptions{}, "free\n")
+	}
+}

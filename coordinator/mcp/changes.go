@@ -22,7 +22,7 @@ type changeArgs struct {
 
 // start begins a change and waits for its completion.
 func (a changeArgs) start(ctx context.Context, c Clients, begin func(key string, ms *uint32) (change, error)) (*result, error) {
-	key := keyOrNew(a.Key)
+	key := keyOrNew(ctx, a.Key)
 	var warnings []string
 	now, err := waiting[change]{given: a.Wait, usual: usualWaitMS, again: lookAtChange(ctx, c), say: buildingText,
 		begin: func(ms *uint32) (change, error) {

@@ -84,7 +84,7 @@ func workloadText(w *skerryv1.Workload) string {
 }
 
 func submitJob(ctx context.Context, c NPU, a jobArgs) (*result, error) {
-	key := keyOrNew(a.Key)
+	key := keyOrNew(ctx, a.Key)
 	r, err := followJob(ctx, c, waiting[*skerryv1.Job]{given: &a.Wait, begin: func(ms *uint32) (*skerryv1.Job, error) {
 		res, err := invoke(ctx, c.SubmitJob, &skerryv1.SubmitJobRequest{WorkloadId: a.Workload, EnvironmentId: a.Environment, ConfigPath: a.Config, IdempotencyKey: key, WaitMs: ms, Devices: a.Devices,
 			Concurrent: a.Concurrent, CheckpointEvery: a.CheckpointEvery, Cpus: a.CPUs, Memory: a.Memory, Shm: a.Shm, Volumes: a.Volumes, PersistentHome: a.PersistentHome})

@@ -58,11 +58,16 @@ var runTools = []tool{{
 }}
 
 // keyOrNew returns the agent's idempotency key, or generates one.
-func keyOrNew(key string) string { return cmp.Or(key, "mcp-"+rand.Text()) }
+func keyOrNew(ctx context.Context, key string) string {
+	prefix, _ := ctx.Value(keyPrefixKey{}).(string)
+	return cmp.Or(key, cmp.Or(prefix, "mcp")+"-"+rand.Text())
+}
+
+type keyPrefixKey struct{}
 
 // start starts an execution and waits for its completion.
 func (a runArgs) start(ctx context.Context, c Executions, begin func(*skerryv1.RunOptions) (*skerryv1.Execution, error)) (*result, error) {
-	key := keyOrNew(a.Key)
+	key := keyOrNew(ctx, a.Key)
 	w := waiting[*skerryv1.Execution]{given: a.Wait, usual: usualWaitMS, again: look(ctx, c), say: runningText}
 	if a.Background {
 		w.usual = 0

@@ -26,7 +26,7 @@ var shellTools = []tool{{
 			return nil, err
 		}
 		res, err := invoke(ctx, c.Starter.RunShell, &skerryv1.RunShellRequest{Command: "exec 2>&1; " + a.Command,
-			Options: &skerryv1.RunOptions{Cwd: dir, TimeoutS: cmp.Or(a.Timeout, 30), ShellMode: skerryv1.ShellPlain}})
+			Options: &skerryv1.RunOptions{Cwd: dir, TimeoutS: cmp.Or(a.Timeout, 30), ShellMode: skerryv1.ShellPlain, IdempotencyKey: keyOrNew(ctx, ""), FirstUse: true}})
 		if err != nil {
 			return nil, err
 		}

@@ -14,6 +14,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/problem"
 	"skerry.internal/proto/wire"
 )
@@ -148,6 +149,9 @@ func (t tool) serve(c Clients, redact *redactor, cfg Config) sdk.ToolHandler {
 		ctx, err := withProgress(ctx, req, redact)
 		if err != nil {
 			return failure(t, err, redact), nil
+		}
+		if prefix, ok := req.Params.Meta[toolspec.KeyPrefixMeta].(string); ok {
+			ctx = context.WithValue(ctx, keyPrefixKey{}, prefix)
 		}
 		r, err := t.handler.run(context.WithValue(ctx, cancelledKey{}, cfg.Cancelled), c, req.Params.Arguments)
 		if err != nil {

@@ -53,7 +53,7 @@ func (c Clients) runTool(ctx context.Context, o *skerryv1.RunOptions, args ...st
 
 // runOwn is runTool for any program.
 func (c Clients) runOwn(ctx context.Context, o *skerryv1.RunOptions, program string, args []string) (*skerryv1.Execution, error) {
-	o.IdempotencyKey, o.FirstUse, o.Network = keyOrNew(""), true, cmp.Or(o.Network, skerryv1.NetworkNone)
+	o.IdempotencyKey, o.FirstUse, o.Network = keyOrNew(ctx, ""), true, cmp.Or(o.Network, skerryv1.NetworkNone)
 	req := connect.NewRequest(&skerryv1.RunCommandRequest{Program: program, Args: args, Options: o})
 	req.Header().Set(toolpolicy.OwnCommandHeader, "1")
 	res, err := c.Starter.RunCommand(ctx, req)

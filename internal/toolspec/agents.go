@@ -2,6 +2,10 @@ package toolspec
 
 import "encoding/json"
 
+// KeyPrefixMeta is the entry of a call's _meta that starts the idempotency keys which the
+// server generates. A subagent sets it to find all commands of its task.
+const KeyPrefixMeta = "skerry/keyPrefix"
+
 // Task has the arguments of task.
 type Task struct {
 	Description  string   `json:"description" max:"80" jsonschema:"Short title of the task."`

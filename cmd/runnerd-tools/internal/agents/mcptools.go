@@ -16,6 +16,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/runnerd-tools/internal/model"
 	"skerry.internal/cmd/runnerd-tools/internal/remote"
+	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -82,7 +83,7 @@ func (m *mcpTools) call(ctx context.Context, use entry) (output string, err erro
 		arguments[keyParameter] = fmt.Appendf(nil, `"%s.%s"`, m.task, use.ID)
 	}
 	err = m.connected(ctx, func(s *sdk.ClientSession) error {
-		res, err := s.CallTool(ctx, &sdk.CallToolParams{Name: use.Name, Arguments: arguments})
+		res, err := s.CallTool(ctx, &sdk.CallToolParams{Meta: sdk.Meta{toolspec.KeyPrefixMeta: m.task}, Name: use.Name, Arguments: arguments})
 		refusal, _ := errors.AsType[*jsonrpc.Error](err)
 		switch {
 		case err == nil:
