@@ -28,7 +28,7 @@ func TestCompactResultsAreSmall(t *testing.T) {
 		t.Error(got)
 	}
 	for range 39 {
-		c.sh(t, "exit 3 # "+strings.Repeat("long ", 100))
+		c.sh(t, "exit 3 # "+strings.Repeat(`a && b > "c" `, 40))
 	}
 	if got := encoded("execution_status", nil); len(got) > 5000 || strings.Count(got, "exit 3 #") != 39 {
 		t.Error(got)

@@ -1,8 +1,8 @@
 package mcp
 
 import (
+	"encoding/json"
 	"fmt"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -36,10 +36,17 @@ func compactExecutions(all []*skerryv1.Execution) string {
 		} else if e.State == skerryv1.StateFailed {
 			row += " " + v.GetKind()
 		}
-		command := asked(e.Command)
-		if free := max(compactListBytes/len(all)-len(row)-6, 0); len(command) > free {
-			command = strings.ToValidUTF8(command[:free], "") + "..."
-		}
-		return row + "  " + command + "\n"
+		return row + "  " + clipEncoded(asked(e.Command), compactListBytes/len(all)-len(row)-6) + "\n"
 	})
+}
+
+// clipEncoded shortens text to size bytes of JSON, where & and > take six each.
+func clipEncoded(text string, size int) string {
+	for i, r := range text {
+		encoded, _ := json.Marshal(string(r))
+		if size -= len(encoded) - len(`""`); size < 0 {
+			return text[:i] + "..."
+		}
+	}
+	return text
 }
