@@ -72,6 +72,15 @@ func TestMediaAndLegacyText(t *testing.T) {
 			t.Errorf("%s: %s", tool, text)
 		}
 	}
+	ann.good("write_file", args{"path": "new/bom.py", "content": "\uFEFF#!/usr/bin/env python3\nprint(1)\n"})
+	for want, a := range map[string]args{
+		"byte order mark": {"command": "chmod +x bom.py && ./bom.py", "cwd": "new", "wait_ms": 30000},
+		"not to cwd":      {"scriptPath": "bom.py", "cwd": "new", "wait_ms": 30000},
+	} {
+		if text, _ := ann.good("run_shell", a); !strings.Contains(text, want) {
+			t.Errorf("%v: %s", a, text)
+		}
+	}
 	if text, _ := ann.good("grep_files", args{"pattern": "ÕÅ", "encoding": "latin1"}); !strings.Contains(text, "ÕÅÈý") {
 		t.Error(text)
 	}

@@ -31,7 +31,7 @@ var runTools = []tool{{
 		"Standard input is empty. Background processes are killed when the command exits. " + homeNote,
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Command   string   `json:"command,omitempty" max:"20000" jsonschema:"Bash command, at most 20000 characters."`
-		Script    string   `json:"scriptPath,omitempty" jsonschema:"Path of a script in the workspace. Bash runs it unless its #! line names another interpreter."`
+		Script    string   `json:"scriptPath,omitempty" jsonschema:"Path of a script from the workspace root, not from cwd. Bash runs it unless its #! line names another interpreter."`
 		Arguments []string `json:"arguments,omitempty" max:"32" jsonschema:"Positional arguments ($1, $2, ...), at most 512 bytes each."`
 		shellArgs
 		runArgs

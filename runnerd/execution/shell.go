@@ -54,7 +54,9 @@ func (x *live) strictHint(ctx context.Context, v *skerryv1.Verdict, stderr strin
 	c := x.snapshot().GetCommand()
 	switch {
 	case shell.SuggestsCRLF(stderr):
-		return "a script may have CRLF line endings; run it with scriptPath, which accepts them"
+		return "a script may have CRLF line endings or a byte order mark; run it with scriptPath, which accepts them"
+	case c.GetScriptPath() != "" && strings.HasSuffix(stderr, sandbox.WorkspaceDir+"/"+c.ScriptPath+": No such file or directory\n"):
+		return "the script does not exist; scriptPath is relative to the workspace root, not to cwd"
 	case c.GetShellMode() == skerryv1.ShellPlain:
 		return ""
 	case c.GetScriptPath() != "":

@@ -151,6 +151,21 @@ func TestPrintedPaths(t *testing.T) {
 	}
 }
 
+func TestSuggestsPathsPrintedInASubdirectory(t *testing.T) {
+	w, committed := namedTree(t, "proj/src/an.py proj/twice other/twice .venv/src/an.py gcloud/key", map[string]string{})
+	for _, v := range []*View{committed, {w: w, live: true}} {
+		for asked, want := range map[string]string{"src/an.py": "proj/src/an.py", "./src/an.py:7:1": "proj/src/an.py", "twice": "", "key": ""} {
+			_, _, err := v.Lookup(t.Context(), asked, true)
+			if problem.Of(err).GetReason() != problem.NotFound {
+				t.Fatalf("%q: %v", asked, err)
+			}
+			if _, got, _ := strings.Cut(err.Error(), "did you mean "); !strings.Contains(got, want) || (got == "") != (want == "") {
+				t.Errorf("%q: %v", asked, err)
+			}
+		}
+	}
+}
+
 func FuzzGlobNegation(f *testing.F) {
 	f.Add("**/{a,[!b]{1..3}}*", "a")
 	f.Fuzz(func(t *testing.T, pattern, name string) {

@@ -18,6 +18,9 @@ import (
 // maxRespelled limits the components of a path that is searched for by spelling.
 const maxRespelled = 64
 
+// maxProbed limits the top-level directories that are searched for a missing path.
+const maxProbed = 64
+
 // resolvePrinted resolves p literally, or else as a printed form of a path. If
 // neither exists, the error suggests a similar path.
 func resolvePrinted(ctx context.Context, s fileSource, p string, follow bool) (cas.Entry, string, error) {
@@ -127,7 +130,38 @@ func suggest(ctx context.Context, s fileSource, p string) string {
 			return near
 		}
 	}
-	return ""
+	return belowTopLevel(ctx, s, bare)
+}
+
+// belowTopLevel finds p in a top-level directory, because commands print paths
+// relative to their working directory. It returns "" unless exactly one has it.
+func belowTopLevel(ctx context.Context, s fileSource, p string) (found string) {
+	root, _, err := s.resolveExact(ctx, "", true)
+	if err != nil || p == "" {
+		return ""
+	}
+	entries, err := s.readDir(ctx, located{"", root})
+	if err != nil {
+		return ""
+	}
+	probed := 0
+	for _, e := range entries {
+		if e.Type != cas.TypeDir || strings.HasPrefix(e.Name, ".") {
+			continue
+		}
+		if probed++; probed > maxProbed {
+			return ""
+		}
+		near := path.Join(e.Name, p)
+		if _, at, err := s.resolveExact(ctx, near, false); err != nil || (Floor{}).CheckRead("", at) != nil {
+			continue
+		}
+		if found != "" {
+			return ""
+		}
+		found = near
+	}
+	return found
 }
 
 // nearName allows another case or Unicode form, and one typo or a missing extension.

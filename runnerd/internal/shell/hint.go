@@ -12,7 +12,7 @@ const (
 )
 
 var (
-	crlfError    = regexp.MustCompile(`(\r|\\r['’]|\^M): |\.sh: cannot execute: required file not found`)
+	crlfError    = regexp.MustCompile(`(\r|\\r['’]|\^M): |\.sh: cannot execute: required file not found|: line 1: (\$'\\357\\273\\277|\x{FEFF})`)
 	explicitExit = regexp.MustCompile(`\bexit +(\d+)`)
 	conditional  = regexp.MustCompile(`(&&|\|\|)\s*`)
 )
@@ -48,5 +48,5 @@ func Hint(text string, status int, stderr string) string {
 	return ""
 }
 
-// SuggestsCRLF reports whether stderr has one of bash's errors for a CRLF script.
+// SuggestsCRLF reports whether stderr has one of bash's errors for a script with CRLF or a BOM.
 func SuggestsCRLF(stderr string) bool { return crlfError.MatchString(stderr) }
