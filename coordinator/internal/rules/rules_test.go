@@ -20,8 +20,8 @@ type access struct {
 var expected = map[access]string{
 	{"admin", "", false}: `ArchiveAgent CordonRunner CreateJoinToken DenyMember DrainDevice DrainRunner
 		ReassignWorkspace RemoveMember RemoveRunner RestoreSnapshot RevokeJoinToken DeleteSkill PublishSkill
-		RotateAuthority TransferLeadership UncordonRunner DecideApproval`,
-	{"admin", "", true}: `GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
+		RotateAuthority SetQuota TransferLeadership UncordonRunner DecideApproval`,
+	{"admin", "", true}: `ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput DraftSkill
 		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval`,
@@ -29,7 +29,7 @@ var expected = map[access]string{
 		GetArtifact GetExecution GetFileProvenance GetOwnToken GlobFiles GrepFiles History ListSkills ReadSkill
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
-		GetAgentDefaults ListVolumes WatchInbox ListRecords`,
+		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords`,
 	{"agent admin", "environments", false}: `CancelChange CreateEnvironment DeleteEnvironment InstallPackages PinRevision
 		RebuildEnvironment RollbackEnvironment ShipEnvironment UninstallPackages`,
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,
@@ -38,7 +38,7 @@ var expected = map[access]string{
 	{"agent admin", "shell", false}:       `CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput`,
 	{"agent admin", "transfer", false}:    `CancelTransfer StartTransfer`,
 	{"agent admin", "transfer", true}:     `GetTransfer ListTransferWorkspaces ListTransfers`,
-	{"coordinator", "", true}:             `GetMemberStats`,
+	{"coordinator", "", true}:             `ReadMemberAudit VerifyMemberAudit GetMemberStats`,
 	{"open", "", false}:                   `AnnounceMember Join Renew`,
 	{"runner", "", true}:                  `Fetch`,
 }

@@ -2552,6 +2552,102 @@ class ListTransferWorkspacesResponse(Message):
     workspaces: Sequence[TransferWorkspace] = ()
 
 
+class UsageAmounts(Message):
+    """UsageAmounts are quantities of resources."""
+
+    cpu_hours: float = 0.0
+
+    memory_gib_hours: float = 0.0
+
+    device_hours: float = 0.0
+
+    storage_bytes: int = 0
+    """Workspaces and artifacts. For a period, the highest daily value."""
+
+    executions: int = 0
+    """Executions that ended."""
+
+
+class UsageRow(Message):
+    """UsageRow is the usage of a day, a project or an agent."""
+
+    day: str = ""
+    """YYYY-MM-DD in UTC. Empty in totals."""
+
+    project: str = ""
+
+    agent: str = ""
+    """Empty if rows are by project."""
+
+    used: UsageAmounts = unset(UsageAmounts)
+
+
+class GetUsageResponse(Message):
+    """GetUsageResponse."""
+
+    first_day: str = ""
+
+    last_day: str = ""
+
+    rows: Sequence[UsageRow] = ()
+    """One per project or agent, sorted by day, project and agent."""
+
+    days: Sequence[UsageRow] = ()
+    """The sum over all rows for each day of the period, oldest first, without gaps."""
+
+    total: UsageAmounts = unset(UsageAmounts)
+
+    unreachable_runners: Sequence[str] = ()
+    """Runners that are down. They report the rest of their usage when they return."""
+
+
+class Quota(Message):
+    """Quota limits a project, or an agent together with its descendants. An unset limit
+    means unlimited."""
+
+    project: str = ""
+    """Exactly one of project and agent."""
+
+    agent: str = ""
+
+    period: str = ""
+    """When the hours start again: "day", "week" or "month", in UTC. The default is "month"."""
+
+    cpu_hours: float | None = None
+
+    memory_gib_hours: float | None = None
+
+    device_hours: float | None = None
+
+    storage_bytes: int | None = None
+
+
+class QuotaStatus(Message):
+    """QuotaStatus is a quota and its use."""
+
+    quota: Quota = unset(Quota)
+
+    used: UsageAmounts = unset(UsageAmounts)
+    """Hours in the current period, and current storage."""
+
+    resets: datetime.datetime | None = None
+
+    exceeded: Sequence[str] = ()
+    """The limits that are used up, by field name, such as "cpu_hours"."""
+
+
+class ListQuotasResponse(Message):
+    """ListQuotasResponse."""
+
+    quotas: Sequence[QuotaStatus] = ()
+
+
+class SetQuotaResponse(Message):
+    """SetQuotaResponse."""
+
+    status: QuotaStatus = unset(QuotaStatus)
+
+
 class Volume(Message):
     """Volume is a directory of one runner. A command sees it at /data/NAME."""
 

@@ -77,6 +77,7 @@ type Command struct {
 	//	*Command_DeclareArtifact
 	//	*Command_DeleteArtifact
 	//	*Command_UpdateArtifactCopies
+	//	*Command_RecordUsage
 	//	*Command_PutRecord
 	//	*Command_PostNotice
 	Op            isCommand_Op `protobuf_oneof:"op"`
@@ -520,6 +521,15 @@ func (x *Command) GetUpdateArtifactCopies() *UpdateArtifactCopies {
 	return nil
 }
 
+func (x *Command) GetRecordUsage() *RecordUsage {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RecordUsage); ok {
+			return x.RecordUsage
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetPutRecord() *PutRecord {
 	if x != nil {
 		if x, ok := x.Op.(*Command_PutRecord); ok {
@@ -710,6 +720,10 @@ type Command_UpdateArtifactCopies struct {
 	UpdateArtifactCopies *UpdateArtifactCopies `protobuf:"bytes,62,opt,name=update_artifact_copies,json=updateArtifactCopies,proto3,oneof"`
 }
 
+type Command_RecordUsage struct {
+	RecordUsage *RecordUsage `protobuf:"bytes,220,opt,name=record_usage,json=recordUsage,proto3,oneof"`
+}
+
 type Command_PutRecord struct {
 	PutRecord *PutRecord `protobuf:"bytes,70,opt,name=put_record,json=putRecord,proto3,oneof"`
 }
@@ -801,6 +815,8 @@ func (*Command_DeclareArtifact) isCommand_Op() {}
 func (*Command_DeleteArtifact) isCommand_Op() {}
 
 func (*Command_UpdateArtifactCopies) isCommand_Op() {}
+
+func (*Command_RecordUsage) isCommand_Op() {}
 
 func (*Command_PutRecord) isCommand_Op() {}
 
@@ -4367,7 +4383,9 @@ type Runner struct {
 	EndLog string `protobuf:"bytes,23,opt,name=end_log,json=endLog,proto3" json:"end_log,omitempty"`
 	EndSeq uint64 `protobuf:"varint,24,opt,name=end_seq,json=endSeq,proto3" json:"end_seq,omitempty"`
 	// Identity of its content store.
-	StoreId       string `protobuf:"bytes,25,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	StoreId string `protobuf:"bytes,25,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
+	// An encoded skerry.v1.UsageCursor. Since version 6.
+	UsageCursor   []byte `protobuf:"bytes,220,opt,name=usage_cursor,json=usageCursor,proto3" json:"usage_cursor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4500,6 +4518,197 @@ func (x *Runner) GetStoreId() string {
 	return ""
 }
 
+func (x *Runner) GetUsageCursor() []byte {
+	if x != nil {
+		return x.UsageCursor
+	}
+	return nil
+}
+
+// RecordUsage adds to the daily usage, and removes days past the retention.
+type RecordUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for a sample of storage.
+	Runner string `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
+	// The command is refused unless the runner's cursor is still from_cursor.
+	FromCursor []byte `protobuf:"bytes,2,opt,name=from_cursor,json=fromCursor,proto3" json:"from_cursor,omitempty"`
+	Cursor     []byte `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	// A runner's rows have no project and no ancestors; the state finds them.
+	Rows          []*DailyUsage `protobuf:"bytes,4,rep,name=rows,proto3" json:"rows,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordUsage) Reset() {
+	*x = RecordUsage{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordUsage) ProtoMessage() {}
+
+func (x *RecordUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordUsage.ProtoReflect.Descriptor instead.
+func (*RecordUsage) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *RecordUsage) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *RecordUsage) GetFromCursor() []byte {
+	if x != nil {
+		return x.FromCursor
+	}
+	return nil
+}
+
+func (x *RecordUsage) GetCursor() []byte {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *RecordUsage) GetRows() []*DailyUsage {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+// DailyUsage is what an agent used on one day.
+type DailyUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// YYYY-MM-DD in UTC.
+	Day     string `protobuf:"bytes,1,opt,name=day,proto3" json:"day,omitempty"`
+	Project string `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Agent   string `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Kept here so that usage still counts for them after the agent is gone.
+	Ancestors      []string `protobuf:"bytes,4,rep,name=ancestors,proto3" json:"ancestors,omitempty"`
+	CpuHours       float64  `protobuf:"fixed64,5,opt,name=cpu_hours,json=cpuHours,proto3" json:"cpu_hours,omitempty"`
+	MemoryGibHours float64  `protobuf:"fixed64,6,opt,name=memory_gib_hours,json=memoryGibHours,proto3" json:"memory_gib_hours,omitempty"`
+	DeviceHours    float64  `protobuf:"fixed64,7,opt,name=device_hours,json=deviceHours,proto3" json:"device_hours,omitempty"`
+	// The day's largest sample.
+	StorageBytes  uint64 `protobuf:"varint,8,opt,name=storage_bytes,json=storageBytes,proto3" json:"storage_bytes,omitempty"`
+	Executions    uint64 `protobuf:"varint,9,opt,name=executions,proto3" json:"executions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DailyUsage) Reset() {
+	*x = DailyUsage{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DailyUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DailyUsage) ProtoMessage() {}
+
+func (x *DailyUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
+func (*DailyUsage) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *DailyUsage) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *DailyUsage) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *DailyUsage) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *DailyUsage) GetAncestors() []string {
+	if x != nil {
+		return x.Ancestors
+	}
+	return nil
+}
+
+func (x *DailyUsage) GetCpuHours() float64 {
+	if x != nil {
+		return x.CpuHours
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetMemoryGibHours() float64 {
+	if x != nil {
+		return x.MemoryGibHours
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetDeviceHours() float64 {
+	if x != nil {
+		return x.DeviceHours
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetStorageBytes() uint64 {
+	if x != nil {
+		return x.StorageBytes
+	}
+	return 0
+}
+
+func (x *DailyUsage) GetExecutions() uint64 {
+	if x != nil {
+		return x.Executions
+	}
+	return 0
+}
+
 // Drain is the emptying of a runner and what came of it.
 type Drain struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -4519,7 +4728,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4531,7 +4740,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4544,7 +4753,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Drain) GetId() string {
@@ -4623,7 +4832,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4844,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4857,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Agent) GetName() string {
@@ -4723,7 +4932,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4735,7 +4944,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4748,7 +4957,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Timer) GetId() string {
@@ -4810,7 +5019,7 @@ type Inbox struct {
 
 func (x *Inbox) Reset() {
 	*x = Inbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4822,7 +5031,7 @@ func (x *Inbox) String() string {
 func (*Inbox) ProtoMessage() {}
 
 func (x *Inbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4835,7 +5044,7 @@ func (x *Inbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbox.ProtoReflect.Descriptor instead.
 func (*Inbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Inbox) GetAgent() string {
@@ -4889,7 +5098,7 @@ type InboxEntry struct {
 
 func (x *InboxEntry) Reset() {
 	*x = InboxEntry{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4901,7 +5110,7 @@ func (x *InboxEntry) String() string {
 func (*InboxEntry) ProtoMessage() {}
 
 func (x *InboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4914,7 +5123,7 @@ func (x *InboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InboxEntry.ProtoReflect.Descriptor instead.
 func (*InboxEntry) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *InboxEntry) GetAgent() string {
@@ -4989,7 +5198,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5001,7 +5210,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5014,7 +5223,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Token) GetId() string {
@@ -5152,7 +5361,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5373,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5386,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Workspace) GetId() string {
@@ -5303,7 +5512,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5524,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5537,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Loss) GetFound() *Replica {
@@ -5359,7 +5568,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5371,7 +5580,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5384,7 +5593,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Replica) GetRunner() string {
@@ -5472,7 +5681,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5484,7 +5693,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5497,7 +5706,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Branch) GetId() string {
@@ -5590,7 +5799,7 @@ type GrantKey struct {
 
 func (x *GrantKey) Reset() {
 	*x = GrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5602,7 +5811,7 @@ func (x *GrantKey) String() string {
 func (*GrantKey) ProtoMessage() {}
 
 func (x *GrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5615,7 +5824,7 @@ func (x *GrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantKey.ProtoReflect.Descriptor instead.
 func (*GrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GrantKey) GetSeed() []byte {
@@ -5673,7 +5882,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5685,7 +5894,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5698,7 +5907,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Transfer) GetId() string {
@@ -5886,7 +6095,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5898,7 +6107,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5911,7 +6120,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Mapping) GetSource() string {
@@ -5942,7 +6151,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5954,7 +6163,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5967,7 +6176,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Counts) GetPending() uint64 {
@@ -6025,7 +6234,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6037,7 +6246,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6050,7 +6259,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Applied) GetId() string {
@@ -6110,7 +6319,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6122,7 +6331,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6135,7 +6344,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Answer) GetResult() isAnswer_Result {
@@ -6416,7 +6625,7 @@ type ArtifactDeclared struct {
 
 func (x *ArtifactDeclared) Reset() {
 	*x = ArtifactDeclared{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6428,7 +6637,7 @@ func (x *ArtifactDeclared) String() string {
 func (*ArtifactDeclared) ProtoMessage() {}
 
 func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6441,7 +6650,7 @@ func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactDeclared.ProtoReflect.Descriptor instead.
 func (*ArtifactDeclared) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ArtifactDeclared) GetArtifact() *Artifact {
@@ -6468,7 +6677,7 @@ type Counted struct {
 
 func (x *Counted) Reset() {
 	*x = Counted{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6480,7 +6689,7 @@ func (x *Counted) String() string {
 func (*Counted) ProtoMessage() {}
 
 func (x *Counted) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6493,7 +6702,7 @@ func (x *Counted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counted.ProtoReflect.Descriptor instead.
 func (*Counted) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Counted) GetChanged() uint32 {
@@ -6518,7 +6727,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6530,7 +6739,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6543,7 +6752,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Failure) GetReason() string {
@@ -6585,7 +6794,7 @@ type HeadsUpdated struct {
 
 func (x *HeadsUpdated) Reset() {
 	*x = HeadsUpdated{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6597,7 +6806,7 @@ func (x *HeadsUpdated) String() string {
 func (*HeadsUpdated) ProtoMessage() {}
 
 func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6610,7 +6819,7 @@ func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadsUpdated.ProtoReflect.Descriptor instead.
 func (*HeadsUpdated) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *HeadsUpdated) GetChanged() uint32 {
@@ -6650,6 +6859,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Artifact
 	//	*SnapshotRecord_ArtifactVersion
 	//	*SnapshotRecord_ArtifactUsage
+	//	*SnapshotRecord_DailyUsage
 	//	*SnapshotRecord_Stored
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
@@ -6658,7 +6868,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6670,7 +6880,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6683,7 +6893,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -6855,6 +7065,15 @@ func (x *SnapshotRecord) GetArtifactUsage() *ArtifactUsage {
 	return nil
 }
 
+func (x *SnapshotRecord) GetDailyUsage() *DailyUsage {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_DailyUsage); ok {
+			return x.DailyUsage
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetStored() *Record {
 	if x != nil {
 		if x, ok := x.Record.(*SnapshotRecord_Stored); ok {
@@ -6940,6 +7159,10 @@ type SnapshotRecord_ArtifactUsage struct {
 	ArtifactUsage *ArtifactUsage `protobuf:"bytes,62,opt,name=artifact_usage,json=artifactUsage,proto3,oneof"`
 }
 
+type SnapshotRecord_DailyUsage struct {
+	DailyUsage *DailyUsage `protobuf:"bytes,220,opt,name=daily_usage,json=dailyUsage,proto3,oneof"`
+}
+
 type SnapshotRecord_Stored struct {
 	Stored *Record `protobuf:"bytes,70,opt,name=stored,proto3,oneof"`
 }
@@ -6980,6 +7203,8 @@ func (*SnapshotRecord_ArtifactVersion) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_ArtifactUsage) isSnapshotRecord_Record() {}
 
+func (*SnapshotRecord_DailyUsage) isSnapshotRecord_Record() {}
+
 func (*SnapshotRecord_Stored) isSnapshotRecord_Record() {}
 
 type SnapshotHeader struct {
@@ -6999,7 +7224,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7011,7 +7236,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7024,7 +7249,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -7088,7 +7313,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7100,7 +7325,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7113,7 +7338,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Record) GetScope() string {
@@ -7191,7 +7416,7 @@ type PutRecord struct {
 
 func (x *PutRecord) Reset() {
 	*x = PutRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7203,7 +7428,7 @@ func (x *PutRecord) String() string {
 func (*PutRecord) ProtoMessage() {}
 
 func (x *PutRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7216,7 +7441,7 @@ func (x *PutRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRecord.ProtoReflect.Descriptor instead.
 func (*PutRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PutRecord) GetRecord() *Record {
@@ -7237,7 +7462,7 @@ var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa2\x1a\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x1a\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -7292,7 +7517,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"fork_agent\x184 \x01(\v2\x1c.skerry.raftlog.v1.ForkAgentH\x00R\tforkAgent\x12O\n" +
 	"\x10declare_artifact\x18< \x01(\v2\".skerry.raftlog.v1.DeclareArtifactH\x00R\x0fdeclareArtifact\x12L\n" +
 	"\x0fdelete_artifact\x18= \x01(\v2!.skerry.raftlog.v1.DeleteArtifactH\x00R\x0edeleteArtifact\x12_\n" +
-	"\x16update_artifact_copies\x18> \x01(\v2'.skerry.raftlog.v1.UpdateArtifactCopiesH\x00R\x14updateArtifactCopies\x12=\n" +
+	"\x16update_artifact_copies\x18> \x01(\v2'.skerry.raftlog.v1.UpdateArtifactCopiesH\x00R\x14updateArtifactCopies\x12D\n" +
+	"\frecord_usage\x18\xdc\x01 \x01(\v2\x1e.skerry.raftlog.v1.RecordUsageH\x00R\vrecordUsage\x12=\n" +
 	"\n" +
 	"put_record\x18F \x01(\v2\x1c.skerry.raftlog.v1.PutRecordH\x00R\tputRecord\x12@\n" +
 	"\vpost_notice\x18G \x01(\v2\x1d.skerry.raftlog.v1.InboxEntryH\x00R\n" +
@@ -7573,7 +7799,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\a \x01(\fR\x03key\x122\n" +
-	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\x80\x04\n" +
+	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\xa4\x04\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -7588,10 +7814,30 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05drain\x18\x16 \x01(\v2\x18.skerry.raftlog.v1.DrainR\x05drain\x12\x17\n" +
 	"\aend_log\x18\x17 \x01(\tR\x06endLog\x12\x17\n" +
 	"\aend_seq\x18\x18 \x01(\x04R\x06endSeq\x12\x19\n" +
-	"\bstore_id\x18\x19 \x01(\tR\astoreId\x1a9\n" +
+	"\bstore_id\x18\x19 \x01(\tR\astoreId\x12\"\n" +
+	"\fusage_cursor\x18\xdc\x01 \x01(\fR\vusageCursor\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa6\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x01\n" +
+	"\vRecordUsage\x12\x16\n" +
+	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1f\n" +
+	"\vfrom_cursor\x18\x02 \x01(\fR\n" +
+	"fromCursor\x12\x16\n" +
+	"\x06cursor\x18\x03 \x01(\fR\x06cursor\x121\n" +
+	"\x04rows\x18\x04 \x03(\v2\x1d.skerry.raftlog.v1.DailyUsageR\x04rows\"\x9b\x02\n" +
+	"\n" +
+	"DailyUsage\x12\x10\n" +
+	"\x03day\x18\x01 \x01(\tR\x03day\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x14\n" +
+	"\x05agent\x18\x03 \x01(\tR\x05agent\x12\x1c\n" +
+	"\tancestors\x18\x04 \x03(\tR\tancestors\x12\x1b\n" +
+	"\tcpu_hours\x18\x05 \x01(\x01R\bcpuHours\x12(\n" +
+	"\x10memory_gib_hours\x18\x06 \x01(\x01R\x0ememoryGibHours\x12!\n" +
+	"\fdevice_hours\x18\a \x01(\x01R\vdeviceHours\x12#\n" +
+	"\rstorage_bytes\x18\b \x01(\x04R\fstorageBytes\x12\x1e\n" +
+	"\n" +
+	"executions\x18\t \x01(\x04R\n" +
+	"executions\"\xa6\x02\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\astarted\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x126\n" +
@@ -7773,7 +8019,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bexpected\x18\x04 \x01(\tR\bexpected\"B\n" +
 	"\fHeadsUpdated\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x18\n" +
-	"\aignored\x18\x02 \x01(\rR\aignored\"\xfa\b\n" +
+	"\aignored\x18\x02 \x01(\rR\aignored\"\xbd\t\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.skerry.raftlog.v1.SnapshotHeaderH\x00R\x06header\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -7795,7 +8041,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06branch\x18\x1f \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\x06branch\x129\n" +
 	"\bartifact\x18< \x01(\v2\x1b.skerry.raftlog.v1.ArtifactH\x00R\bartifact\x12O\n" +
 	"\x10artifact_version\x18= \x01(\v2\".skerry.raftlog.v1.ArtifactVersionH\x00R\x0fartifactVersion\x12I\n" +
-	"\x0eartifact_usage\x18> \x01(\v2 .skerry.raftlog.v1.ArtifactUsageH\x00R\rartifactUsage\x123\n" +
+	"\x0eartifact_usage\x18> \x01(\v2 .skerry.raftlog.v1.ArtifactUsageH\x00R\rartifactUsage\x12A\n" +
+	"\vdaily_usage\x18\xdc\x01 \x01(\v2\x1d.skerry.raftlog.v1.DailyUsageH\x00R\n" +
+	"dailyUsage\x123\n" +
 	"\x06stored\x18F \x01(\v2\x19.skerry.raftlog.v1.RecordH\x00R\x06storedB\b\n" +
 	"\x06record\"\xf6\x01\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
@@ -7836,7 +8084,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -7893,38 +8141,40 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*JoinToken)(nil),             // 52: skerry.raftlog.v1.JoinToken
 	(*CertificateHolder)(nil),     // 53: skerry.raftlog.v1.CertificateHolder
 	(*Runner)(nil),                // 54: skerry.raftlog.v1.Runner
-	(*Drain)(nil),                 // 55: skerry.raftlog.v1.Drain
-	(*Agent)(nil),                 // 56: skerry.raftlog.v1.Agent
-	(*Timer)(nil),                 // 57: skerry.raftlog.v1.Timer
-	(*Inbox)(nil),                 // 58: skerry.raftlog.v1.Inbox
-	(*InboxEntry)(nil),            // 59: skerry.raftlog.v1.InboxEntry
-	(*Token)(nil),                 // 60: skerry.raftlog.v1.Token
-	(*Workspace)(nil),             // 61: skerry.raftlog.v1.Workspace
-	(*Loss)(nil),                  // 62: skerry.raftlog.v1.Loss
-	(*Replica)(nil),               // 63: skerry.raftlog.v1.Replica
-	(*Branch)(nil),                // 64: skerry.raftlog.v1.Branch
-	(*GrantKey)(nil),              // 65: skerry.raftlog.v1.GrantKey
-	(*Transfer)(nil),              // 66: skerry.raftlog.v1.Transfer
-	(*Mapping)(nil),               // 67: skerry.raftlog.v1.Mapping
-	(*Counts)(nil),                // 68: skerry.raftlog.v1.Counts
-	(*Applied)(nil),               // 69: skerry.raftlog.v1.Applied
-	(*Answer)(nil),                // 70: skerry.raftlog.v1.Answer
-	(*ArtifactDeclared)(nil),      // 71: skerry.raftlog.v1.ArtifactDeclared
-	(*Counted)(nil),               // 72: skerry.raftlog.v1.Counted
-	(*Failure)(nil),               // 73: skerry.raftlog.v1.Failure
-	(*HeadsUpdated)(nil),          // 74: skerry.raftlog.v1.HeadsUpdated
-	(*SnapshotRecord)(nil),        // 75: skerry.raftlog.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),        // 76: skerry.raftlog.v1.SnapshotHeader
-	(*Record)(nil),                // 77: skerry.raftlog.v1.Record
-	(*PutRecord)(nil),             // 78: skerry.raftlog.v1.PutRecord
-	nil,                           // 79: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 80: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 81: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 82: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 83: google.protobuf.Timestamp
+	(*RecordUsage)(nil),           // 55: skerry.raftlog.v1.RecordUsage
+	(*DailyUsage)(nil),            // 56: skerry.raftlog.v1.DailyUsage
+	(*Drain)(nil),                 // 57: skerry.raftlog.v1.Drain
+	(*Agent)(nil),                 // 58: skerry.raftlog.v1.Agent
+	(*Timer)(nil),                 // 59: skerry.raftlog.v1.Timer
+	(*Inbox)(nil),                 // 60: skerry.raftlog.v1.Inbox
+	(*InboxEntry)(nil),            // 61: skerry.raftlog.v1.InboxEntry
+	(*Token)(nil),                 // 62: skerry.raftlog.v1.Token
+	(*Workspace)(nil),             // 63: skerry.raftlog.v1.Workspace
+	(*Loss)(nil),                  // 64: skerry.raftlog.v1.Loss
+	(*Replica)(nil),               // 65: skerry.raftlog.v1.Replica
+	(*Branch)(nil),                // 66: skerry.raftlog.v1.Branch
+	(*GrantKey)(nil),              // 67: skerry.raftlog.v1.GrantKey
+	(*Transfer)(nil),              // 68: skerry.raftlog.v1.Transfer
+	(*Mapping)(nil),               // 69: skerry.raftlog.v1.Mapping
+	(*Counts)(nil),                // 70: skerry.raftlog.v1.Counts
+	(*Applied)(nil),               // 71: skerry.raftlog.v1.Applied
+	(*Answer)(nil),                // 72: skerry.raftlog.v1.Answer
+	(*ArtifactDeclared)(nil),      // 73: skerry.raftlog.v1.ArtifactDeclared
+	(*Counted)(nil),               // 74: skerry.raftlog.v1.Counted
+	(*Failure)(nil),               // 75: skerry.raftlog.v1.Failure
+	(*HeadsUpdated)(nil),          // 76: skerry.raftlog.v1.HeadsUpdated
+	(*SnapshotRecord)(nil),        // 77: skerry.raftlog.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),        // 78: skerry.raftlog.v1.SnapshotHeader
+	(*Record)(nil),                // 79: skerry.raftlog.v1.Record
+	(*PutRecord)(nil),             // 80: skerry.raftlog.v1.PutRecord
+	nil,                           // 81: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 82: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 83: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 84: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 85: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	83,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	85,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -7967,125 +8217,128 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	44,  // 40: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
 	45,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
 	46,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
-	78,  // 43: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
-	59,  // 44: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
-	4,   // 45: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	83,  // 46: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	83,  // 47: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	79,  // 48: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	60,  // 49: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 50: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	50,  // 51: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	50,  // 52: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	52,  // 53: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	53,  // 54: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	60,  // 55: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	83,  // 56: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 57: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	61,  // 58: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	80,  // 59: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	55,  // 60: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	57,  // 61: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 62: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	66,  // 63: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	68,  // 64: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	65,  // 65: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	63,  // 66: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 67: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 68: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 69: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	63,  // 70: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	48,  // 71: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	83,  // 72: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	83,  // 73: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	50,  // 74: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	83,  // 75: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	83,  // 76: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	83,  // 77: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	83,  // 78: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	83,  // 79: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	83,  // 80: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	83,  // 81: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	83,  // 82: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	81,  // 83: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	83,  // 84: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	55,  // 85: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	83,  // 86: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	83,  // 87: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	83,  // 88: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	83,  // 89: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	83,  // 90: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	82,  // 91: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	83,  // 92: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	83,  // 93: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	83,  // 94: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	83,  // 95: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	83,  // 96: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	83,  // 97: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 98: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	83,  // 99: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	63,  // 100: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	63,  // 101: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	62,  // 102: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	63,  // 103: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	63,  // 104: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	83,  // 105: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	83,  // 106: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	83,  // 107: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	67,  // 108: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	68,  // 109: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	83,  // 110: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	83,  // 111: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	83,  // 112: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	83,  // 113: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	73,  // 114: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	54,  // 115: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	60,  // 116: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	61,  // 117: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	76,  // 118: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	74,  // 119: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 120: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 121: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 122: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 123: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	56,  // 124: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	57,  // 125: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	72,  // 126: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	66,  // 127: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	64,  // 128: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	71,  // 129: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	47,  // 130: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	47,  // 131: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 132: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	76,  // 133: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	54,  // 134: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	56,  // 135: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	60,  // 136: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	61,  // 137: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	69,  // 138: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 139: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 140: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 141: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 142: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	57,  // 143: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	58,  // 144: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	59,  // 145: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	66,  // 146: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	64,  // 147: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	47,  // 148: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 149: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 150: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	77,  // 151: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	65,  // 152: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	83,  // 153: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	83,  // 154: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	83,  // 155: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	77,  // 156: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	157, // [157:157] is the sub-list for method output_type
-	157, // [157:157] is the sub-list for method input_type
-	157, // [157:157] is the sub-list for extension type_name
-	157, // [157:157] is the sub-list for extension extendee
-	0,   // [0:157] is the sub-list for field type_name
+	55,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
+	80,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
+	61,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
+	4,   // 46: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	85,  // 47: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	85,  // 48: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	81,  // 49: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	62,  // 50: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 51: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	50,  // 52: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	50,  // 53: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	52,  // 54: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	53,  // 55: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	62,  // 56: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	85,  // 57: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 58: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	63,  // 59: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	82,  // 60: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	57,  // 61: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	59,  // 62: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 63: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	68,  // 64: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	70,  // 65: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	67,  // 66: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	65,  // 67: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 68: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 69: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 70: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	65,  // 71: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	48,  // 72: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	85,  // 73: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	85,  // 74: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	50,  // 75: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	85,  // 76: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	85,  // 77: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	85,  // 78: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	85,  // 79: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	85,  // 80: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	85,  // 81: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	85,  // 82: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	85,  // 83: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	83,  // 84: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	85,  // 85: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	57,  // 86: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	56,  // 87: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	85,  // 88: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	85,  // 89: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	85,  // 90: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	85,  // 91: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	85,  // 92: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	84,  // 93: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	85,  // 94: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	85,  // 95: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	85,  // 96: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	85,  // 97: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	85,  // 98: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	85,  // 99: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 100: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	85,  // 101: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	65,  // 102: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	65,  // 103: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	64,  // 104: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	65,  // 105: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	65,  // 106: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	85,  // 107: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	85,  // 108: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	85,  // 109: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	69,  // 110: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	70,  // 111: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	85,  // 112: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	85,  // 113: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	85,  // 114: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	85,  // 115: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	75,  // 116: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	54,  // 117: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	62,  // 118: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	63,  // 119: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	78,  // 120: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	76,  // 121: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 122: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 123: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 124: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 125: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	58,  // 126: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	59,  // 127: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	74,  // 128: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	68,  // 129: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	66,  // 130: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	73,  // 131: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	47,  // 132: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	47,  // 133: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 134: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	78,  // 135: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	54,  // 136: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	58,  // 137: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	62,  // 138: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	63,  // 139: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	71,  // 140: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 141: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 142: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 143: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 144: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	59,  // 145: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	60,  // 146: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	61,  // 147: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	68,  // 148: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	66,  // 149: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	47,  // 150: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 151: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 152: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	56,  // 153: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	79,  // 154: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	67,  // 155: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	85,  // 156: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	85,  // 157: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	85,  // 158: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	79,  // 159: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	160, // [160:160] is the sub-list for method output_type
+	160, // [160:160] is the sub-list for method input_type
+	160, // [160:160] is the sub-list for extension type_name
+	160, // [160:160] is the sub-list for extension extendee
+	0,   // [0:160] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -8136,10 +8389,11 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_DeclareArtifact)(nil),
 		(*Command_DeleteArtifact)(nil),
 		(*Command_UpdateArtifactCopies)(nil),
+		(*Command_RecordUsage)(nil),
 		(*Command_PutRecord)(nil),
 		(*Command_PostNotice)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[70].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[72].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
 		(*Answer_Token)(nil),
@@ -8158,7 +8412,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_ArtifactDeclared)(nil),
 		(*Answer_Artifact)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[75].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[77].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Runner)(nil),
 		(*SnapshotRecord_Agent)(nil),
@@ -8177,16 +8431,17 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_Artifact)(nil),
 		(*SnapshotRecord_ArtifactVersion)(nil),
 		(*SnapshotRecord_ArtifactUsage)(nil),
+		(*SnapshotRecord_DailyUsage)(nil),
 		(*SnapshotRecord_Stored)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[78].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[80].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   83,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

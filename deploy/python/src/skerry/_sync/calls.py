@@ -2232,6 +2232,77 @@ class TransferService:
         )
 
 
+class UsageService:
+    """UsageService reports what projects and agents used, and manages their quotas."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def get_usage(
+        self,
+        *,
+        first_day: str = "",
+        last_day: str = "",
+        by: str = "",
+        project: str = "",
+        agent: str = "",
+        daily: bool = False,
+    ) -> m.GetUsageResponse:
+        """GetUsage returns daily usage and totals for a period. An agent sees itself and
+        its descendants.
+
+        first_day: First day, as YYYY-MM-DD in UTC. Empty means the first of the last day's month.
+        last_day: Last day, inclusive. Empty means today.
+        by: "project" or "agent". Empty means "agent".
+        project: Only this project.
+        agent: Only this agent and its descendants.
+        daily: Return one row per day and project or agent, instead of one for the period.
+        """
+        return self._link.call(
+            "skerry.v1.UsageService/GetUsage",
+            {
+                "firstDay": first_day or None,
+                "lastDay": last_day or None,
+                "by": by or None,
+                "project": project or None,
+                "agent": agent or None,
+                "daily": daily or None,
+            },
+            m.GetUsageResponse,
+        )
+
+    def list_quotas(
+        self,
+    ) -> m.ListQuotasResponse:
+        """ListQuotas lists quotas with their use. An agent sees those that apply to it or
+        to its descendants."""
+        return self._link.call(
+            "skerry.v1.UsageService/ListQuotas",
+            {},
+            m.ListQuotasResponse,
+        )
+
+    def set_quota(
+        self,
+        *,
+        quota: m.Quota | None = None,
+        unset: Sequence[str] = (),
+    ) -> m.SetQuotaResponse:
+        """SetQuota changes the given limits of a quota and keeps the others.
+
+        quota: Fields that are set replace the stored ones.
+        unset: Limits to remove first, by field name, or "all". A quota without limits is deleted.
+        """
+        return self._link.call(
+            "skerry.v1.UsageService/SetQuota",
+            {
+                "quota": quota,
+                "unset": unset or None,
+            },
+            m.SetQuotaResponse,
+        )
+
+
 class VolumeService:
     """VolumeService lists the host directories that commands can mount."""
 
@@ -2466,5 +2537,6 @@ class Calls:
         self.tokens = TokenService(link)
         self.tools = ToolService(link)
         self.transfers = TransferService(link)
+        self.usages = UsageService(link)
         self.volumes = VolumeService(link)
         self.workspaces = WorkspaceService(link)
