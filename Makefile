@@ -56,8 +56,9 @@ bin/tools/nfpm: deploy/tools/nfpm/go.mod
 	@cd deploy/tools/nfpm && go build -ldflags '-s -w' -o '$(CURDIR)/$@' github.com/goreleaser/nfpm/v2/cmd/nfpm
 
 .PHONY: gen
-gen: bin/tools/buf ## Generate code from proto/
+gen: bin/tools/buf ## Generate code from proto/, and the Grafana dashboards
 	@bin/tools/buf lint && bin/tools/buf generate && python3 deploy/python/unasync.py
+	@cd deploy/tools/dashboards && go run $(GOFLAGS_BUILD) . ../../grafana
 
 .PHONY: docs
 docs: build ## Regenerate docs/reference from the code

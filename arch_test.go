@@ -67,7 +67,7 @@ var mayImport = map[string][]string{
 	"npu":         {},
 	"config":      {},
 	"internal":    {},
-	"daemon":      {},
+	"daemon":      {"proto", "config"},
 	"proto":       {},
 	"envmgr":      {"cas"},
 	"runnerd":     {"sandbox", "npu", "cas", "envmgr", "proto", "config"},
@@ -115,6 +115,7 @@ var coordinatorParts = map[string][]string{
 	"inbox":       {"auth", "links", "routing"},
 	"records":     {"auth"},
 	"toolservice": {"auth", "records", "routing"},
+	"daemons":     {"links"},
 	"mcphttp":     {"auth", "inbox"},
 }
 

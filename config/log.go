@@ -34,6 +34,11 @@ func (l Log) Validate(prefix string) error {
 // New makes the logger; l must be valid.
 func (l Log) New(w io.Writer) *slog.Logger {
 	level, _ := l.level()
+	return l.NewAt(w, level)
+}
+
+// NewAt is New with a level that the caller can change later.
+func (l Log) NewAt(w io.Writer, level slog.Leveler) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: mask.Attr}
 	if l.Format == "json" {
 		return slog.New(slog.NewJSONHandler(w, opts))

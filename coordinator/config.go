@@ -38,6 +38,7 @@ type Config struct {
 	RunnerGrace config.Duration `yaml:"runner_grace"`
 	Placement   Placement       `yaml:"placement"`
 	Replication Replication     `yaml:"replication"`
+	Snapshots   Snapshots       `yaml:"snapshots"`
 	Log         config.Log      `yaml:"log"`
 }
 
@@ -128,6 +129,7 @@ func DefaultConfig() Config {
 		RunnerGrace: config.Duration(2 * time.Second),
 		Placement:   Placement{Policy: placement.Spread},
 		Replication: defaultReplication(),
+		Snapshots:   defaultSnapshots(),
 		Log:         config.DefaultLog(),
 	}
 }
@@ -135,7 +137,7 @@ func DefaultConfig() Config {
 // Validate gives the first value that cannot be used, as a *config.FieldError.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
-		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, func() error { return c.Log.Validate("log") },
+		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, c.validateSnapshots, func() error { return c.Log.Validate("log") },
 	} {
 		if err := check(); err != nil {
 			return err

@@ -37,6 +37,8 @@ type Deps struct {
 	Version string
 	// Clock gives the time of day; nil: time.Now. It may jump.
 	Clock func() time.Time
+	// Report describes the process to admins, given the configuration in effect. It may be nil.
+	Report func(ctx context.Context, req *skerryv1.ReportDaemonRequest, cfg any) *skerryv1.ReportDaemonResponse
 
 	hooks hooks
 }
@@ -86,7 +88,8 @@ func (h hooks) highestCommand() uint32 {
 
 // Coordinator is one running coordinator.
 type Coordinator struct {
-	cfg      Config
+	cfg      Config // as at startup; settings has the reloadable keys
+	settings settings
 	logger   *slog.Logger
 	metrics  *metrics
 	clock    func() time.Time
@@ -118,6 +121,8 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Coordinator, error) {
 	}
 	c := &Coordinator{cfg: cfg.withDefaults(), logger: deps.Logger, metrics: newMetrics(deps.Registerer), clock: deps.clock(), version: deps.Version, hooks: deps.hooks,
 		state: state.NewReplicating(cfg.Replication.Policy != skerryv1.ReplicateNone), links: links.NewSet()}
+	c.settings.cfg.Store(&cfg)
+	c.reporter = reporter{report: deps.Report, settings: &c.settings}
 	var err error
 	if c.identity, err = pki.Open(filepath.Join(cfg.DataDir, membership.IdentityDir)); err != nil {
 		return nil, err
@@ -176,6 +181,7 @@ func (c *Coordinator) start() {
 	c.wireCluster()
 	c.wireRunners()
 	c.wireLeader()
+	c.setLimits(c.cfg.Limits)
 	c.handler = c.routes()
 	c.metrics.watch(c)
 	c.serveAdminSocket(c.background)

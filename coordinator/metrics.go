@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"math"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,8 +23,6 @@ type metrics struct {
 	oldest prometheus.Gauge
 	// By result: ok, error.
 	replications *prometheus.CounterVec
-	// End of the operator's certificate in Unix seconds; 0: none is used.
-	apiExpires atomic.Int64
 	// Takes the metrics of Raft, which have a prefix of their own.
 	registerer prometheus.Registerer
 }
@@ -87,9 +84,13 @@ func (m *metrics) watch(c *Coordinator) {
 	gauge("artifact_versions", "Stored artifact versions across all projects.", nil, func() float64 { return float64(c.state.Read().ArtifactTotals().GetVersions()) })
 	gauge("artifact_bytes", "Total size of stored artifact versions, excluding replicas.", nil, func() float64 { return float64(c.state.Read().ArtifactTotals().GetBytes()) })
 	gauge("disk_free_bytes", "Free space on the file system of data_dir.", nil, func() float64 { return diskFree(c.cfg.DataDir) })
+	gauge("snapshot_last_timestamp_seconds", "Time of the newest scheduled snapshot in this coordinator's snapshots.dir; 0 if there is none.", nil,
+		func() float64 { return float64(c.snapshots.Latest().Unix()) })
+	gauge("snapshot_interval_seconds", "Configured time between scheduled snapshots; 0 if they are disabled.", nil,
+		func() float64 { return c.snapshots.Policy().Interval.Seconds() })
 	m.watchRaft(c)
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
-		pki.ExpiryMetric("api", m.apiExpiry))
+		pki.ExpiryMetric("api", c.settings.certificateExpiry))
 }
 
 func (c *Coordinator) countRunners() (up, down float64) {
@@ -113,11 +114,4 @@ func diskFree(dir string) float64 {
 		return math.NaN()
 	}
 	return float64(fs.Bavail) * float64(fs.Bsize)
-}
-
-func (m *metrics) apiExpiry() time.Time {
-	if at := m.apiExpires.Load(); at != 0 {
-		return time.Unix(at, 0)
-	}
-	return time.Time{}
 }

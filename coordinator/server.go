@@ -35,7 +35,7 @@ func (c *Coordinator) routes() http.Handler {
 
 	mux := http.NewServeMux()
 	mux.Handle("/", auth.WithRequest(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(calls))), maxRequest)))
-	mux.HandleFunc("/healthz", c.serveHealth)
+	mux.HandleFunc("/healthz", serveHealth)
 	mux.HandleFunc("/readyz", c.serveReady)
 	return mux
 }
@@ -43,13 +43,13 @@ func (c *Coordinator) routes() http.Handler {
 // HealthHandler answers /healthz and /readyz for a port without tokens.
 func (c *Coordinator) HealthHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("/healthz", c.serveHealth)
+	mux.HandleFunc("/healthz", serveHealth)
 	mux.HandleFunc("/readyz", c.serveReady)
 	return mux
 }
 
 // serveHealth says that the process answers.
-func (c *Coordinator) serveHealth(w http.ResponseWriter, _ *http.Request) {
+func serveHealth(w http.ResponseWriter, _ *http.Request) {
 	_, _ = io.WriteString(w, "ok\n")
 }
 
@@ -69,7 +69,7 @@ func (c *Coordinator) serveReady(w http.ResponseWriter, _ *http.Request) {
 // calls get Limits.ShutdownGrace to end. It owns ln. It does not Close c.
 func (c *Coordinator) Serve(ctx context.Context, ln net.Listener) error {
 	server := gateway.NewServer(c.handler, int(c.cfg.Limits.MaxHeader), c.logger)
-	secure, err := c.tlsConfig()
+	secure, err := c.settings.tlsConfig(c.identity)
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"time"
 
 	pki "skerry.internal/proto/identity"
 )
@@ -35,26 +36,51 @@ func (c *Config) hosts() []string {
 	return out
 }
 
+// loadCertificate reads the operator's certificate. After an error the old one stays in use.
+func (s *settings) loadCertificate(t TLS) error {
+	if !t.Enabled() {
+		s.certificate.Store(nil)
+		return nil
+	}
+	cert, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+	if err != nil {
+		return fmt.Errorf("tls.cert_file, tls.key_file: %w", err)
+	}
+	s.certificate.Store(&cert)
+	return nil
+}
+
+// certificateExpiry is zero without an operator's certificate.
+func (s *settings) certificateExpiry() time.Time {
+	if cert := s.certificate.Load(); cert != nil {
+		return cert.Leaf.NotAfter
+	}
+	return time.Time{}
+}
+
 // tlsConfig is what the API is served with; nil: clear text. Members of the
 // cluster, who ask for identity.ServerName, are shown the cluster's certificate
 // and asked for theirs; others see the operator's where there is one.
-func (c *Coordinator) tlsConfig() (*tls.Config, error) {
-	if !c.cfg.servesTLS() {
+func (s *settings) tlsConfig(identity *pki.Identity) (*tls.Config, error) {
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	cfg := s.cfg.Load()
+	if !cfg.servesTLS() {
 		return nil, nil
 	}
-	protocols := []string{"h2", "http/1.1"}
-	members := c.identity.ServerTLS()
-	members.NextProtos = protocols
-	agents := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protocols, GetCertificate: members.GetCertificate}
-	if c.cfg.TLS.Enabled() {
-		cert, err := tls.LoadX509KeyPair(c.cfg.TLS.CertFile, c.cfg.TLS.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("tls.cert_file, tls.key_file: %w", err)
-		}
-		c.metrics.apiExpires.Store(cert.Leaf.NotAfter.Unix())
-		agents.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &cert, nil }
+	if err := s.loadCertificate(cfg.TLS); err != nil {
+		return nil, err
 	}
-	out := agents.Clone()
+	protocols := []string{"h2", "http/1.1"}
+	members := identity.ServerTLS()
+	members.NextProtos = protocols
+	out := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protocols}
+	out.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if cert := s.certificate.Load(); cert != nil {
+			return cert, nil
+		}
+		return members.GetCertificate(hello)
+	}
 	out.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if hello.ServerName == pki.ServerName {
 			return members, nil

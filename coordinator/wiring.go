@@ -11,6 +11,7 @@ import (
 	"skerry.internal/coordinator/internal/artifact"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/daemons"
 	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/inbox"
@@ -20,6 +21,7 @@ import (
 	"skerry.internal/coordinator/internal/replication"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/runners"
+	"skerry.internal/coordinator/internal/snapshots"
 	"skerry.internal/coordinator/internal/toolservice"
 	"skerry.internal/coordinator/internal/transfer"
 	"skerry.internal/coordinator/mcp"
@@ -33,6 +35,8 @@ type parts struct {
 	observer    *gateway.Observer
 	leadership  *consensus.Leadership
 	backups     *consensus.Backups
+	snapshots   *snapshots.Schedule
+	reporter    reporter
 	proxy       *gateway.Proxy
 	limiter     *gateway.Limiter
 	authorizer  *auth.Authorizer
@@ -67,11 +71,14 @@ func (c *Coordinator) wireCluster() {
 	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Panics: c.metrics.panics, Refused: c.metrics.refused}
 	c.leadership = &consensus.Leadership{Node: c.node, Logger: c.logger, Advertise: c.cfg.Advertise}
 	c.backups = &consensus.Backups{Node: c.node, Logger: c.logger, Version: c.version, DataDir: c.cfg.DataDir, Restoring: c.hooks.restoring}
+	c.snapshots = &snapshots.Schedule{Open: c.backups.Open, ClusterID: c.ClusterID, Now: c.clock, Logger: c.logger,
+		Policy: func() snapshots.Policy { return c.settings.cfg.Load().snapshotPolicy() }}
+	c.reporter.snapshots = c.snapshots
 	c.proxy = &gateway.Proxy{Node: c.node, Leadership: c.leadership, PeersHTTP1: c.peersHTTP1, Peers: c.peers,
 		Refuse: c.observer.Refuser(), Logger: c.logger, Background: c.background,
 		LeaderWait: c.hooks.leaderWait()}
-	c.limiter = &gateway.Limiter{Refuse: c.observer.Refuser(), MaxInFlight: c.cfg.Limits.MaxInFlight}
-	c.authorizer = &auth.Authorizer{Store: c.node, Refuse: c.observer.Refuser(), MaxInFlight: c.cfg.Limits.MaxInFlight}
+	c.limiter = &gateway.Limiter{Refuse: c.observer.Refuser()}
+	c.authorizer = &auth.Authorizer{Store: c.node, Refuse: c.observer.Refuser()}
 	c.issuer = &auth.Issuer{Store: c.node, Authorizer: c.authorizer, Quota: c.quota, CheckTools: mcp.CheckPolicy, Logger: c.logger, Background: c.background}
 	c.recovery = &gateway.AdminRecovery{Store: c.node, Issuer: c.issuer, Proxy: c.proxy, Logger: c.logger, Name: c.cfg.Name}
 	c.health = &membership.Health{Node: c.node, Peers: c.peers, Logger: c.logger, Name: c.cfg.Name}
@@ -100,7 +107,7 @@ func (c *Coordinator) wireRunners() {
 	c.restorer = &replication.Restorer{Store: c.node, Links: c.links, Replicator: c.replicator, Router: c.router, Logger: c.logger}
 	c.copies = &artifact.Copies{Store: c.node, Links: c.links, Grants: c.grants, Leadership: c.leadership, Placer: c.placer,
 		Replicator: c.replicator, Logger: c.logger}
-	c.artifacts = &artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router, ProjectBytes: c.cfg.Limits.ProjectArtifacts}
+	c.artifacts = &artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router}
 	c.skills = &artifact.Skills{Artifacts: c.artifacts}
 	c.router.Skills = c.skills.Mount
 	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Logger: c.logger}
@@ -119,6 +126,7 @@ func (c *Coordinator) wireLeader() {
 		c.members.ReconcileMembers, c.members.RaiseVersion, c.authority.InitAuthority, c.firstAdmin}
 	c.leadership.Gained, c.leadership.Lost = c.acceptor.ExpectRunners, c.links.Drop
 	c.leadership.Tasks = []func(context.Context){
+		c.snapshots.Run,
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
@@ -145,6 +153,8 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewJoinServiceHandler(&membership.JoinService{Store: c.node, Links: c.links, Authority: c.authority, Authorizer: c.authorizer, Logger: c.logger}, opts...))
 	calls.Handle(rpc.NewClusterServiceHandler(&membership.ClusterService{Backups: c.backups, Node: c.node, Authorizer: c.authorizer, Health: c.health, Members: c.members,
 		Name: c.cfg.Name}, opts...))
+	calls.Handle(rpc.NewDaemonServiceHandler(&daemons.Service{Store: c.node, Links: c.links, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name, Self: c.reporter}, opts...))
+	calls.Handle(rpc.NewDaemonControlServiceHandler(c.reporter, opts...))
 	calls.Handle(rpc.NewMemberServiceHandler(&membership.MemberService{Health: c.health}, opts...))
 	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger}, opts...))
 	tools := &toolservice.Service{Records: records.Table{Store: c.node, Quota: c.quota}, Router: c.router}

@@ -1,5 +1,5 @@
-// Package daemon has what the mains of all daemons do alike: serving metrics
-// and health on a port of its own.
+// Package daemon has what the mains of all daemons do alike: metrics, health,
+// reloading, systemd's watchdog and diagnostics.
 package daemon
 
 import (

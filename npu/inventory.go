@@ -203,6 +203,16 @@ func (k *Keeper) Queued() int {
 	return len(k.queue.requests)
 }
 
+// LongestWait returns how long the oldest queued request has waited, or 0.
+func (k *Keeper) LongestWait() (longest time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, r := range k.queue.requests {
+		longest = max(longest, time.Since(r.Queued))
+	}
+	return longest
+}
+
 // Drain keeps a device back from now on, or no longer. What holds it goes on. The
 // choice is durable. False where there is no such device.
 func (k *Keeper) Drain(id DeviceID, drained bool) (bool, error) {

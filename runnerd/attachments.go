@@ -18,12 +18,12 @@ import (
 
 // attach adds volumes, skills, the home and a shared loopback. It checks access again,
 // because the configuration may have changed while the execution was queued.
-func (l *launcher) attach(w *workspace.Workspace, a execution.Attachments, policy *sandbox.Policy) (err error) {
+func (l *launcher) attach(s *settings, w *workspace.Workspace, a execution.Attachments, policy *sandbox.Policy) (err error) {
 	if uid, gid := l.accounts.owner(a.Project, w); len(a.Volumes) > 0 && uid >= 0 && (uint32(uid) != policy.HostUID || uint32(gid) != policy.HostGID) {
 		return &execution.RefusedError{Detail: "the project's host user changed while the command was queued; repeat the call"}
 	}
 	for _, name := range a.Volumes {
-		v := l.cfg.Volumes[name]
+		v := s.Volumes[name]
 		if !v.admits(a.Project) {
 			return &execution.RefusedError{Detail: fmt.Sprintf("the volume %q is no longer available to your project", name)}
 		}

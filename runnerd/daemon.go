@@ -6,31 +6,25 @@ package runnerd
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
-	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/reapi"
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/endpoint"
-	"skerry.internal/internal/textfile"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
-	"skerry.internal/proto/link"
-	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
@@ -43,7 +37,6 @@ import (
 	"skerry.internal/runnerd/transfer"
 	"skerry.internal/runnerd/upkeep"
 	"skerry.internal/runnerd/workspace"
-	"skerry.internal/sandbox"
 )
 
 // Deps are what the daemon gets from its main.
@@ -54,6 +47,9 @@ type Deps struct {
 	// Step is told of each step of an execution after which the daemon may crash.
 	// It is for tests, which crash there; nil: nobody is.
 	Step func(step string)
+
+	// Report describes the process to admins, given the configuration in effect. It may be nil.
+	Report func(ctx context.Context, req *skerryv1.ReportDaemonRequest, cfg any) *skerryv1.ReportDaemonResponse
 
 	managers []envmgr.Manager // for tests; nil: those of the configuration
 }
@@ -75,6 +71,7 @@ type Daemon struct {
 	prefixes     *environments.Prefixes
 	environments *envmgr.Service // nil: not enabled
 	wheels       *environments.Wheels
+	services     *rpc.Services
 	handler      http.Handler
 	transfers    *transfer.Manager
 	peers        *http.Server // nil: other runners go by a coordinator alone
@@ -87,6 +84,11 @@ type Daemon struct {
 	suspect      atomic.Bool // see rpc.Config
 	// refresh asks for the next certificate.
 	refresh chan struct{}
+
+	// trust has the CAs of tls.ca_file while a runner without a certificate runs, and token its token.
+	trust     atomic.Pointer[tls.Config]
+	token     func() (string, error)
+	reloading sync.Mutex
 
 	mu       sync.Mutex
 	attached bool
@@ -107,15 +109,18 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Daemon, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg.Sandbox.ReadOnly = cfg.Sandbox.readOnly()
-	d := &Daemon{cfg: cfg, deps: deps, changed: make(chan struct{}), refresh: make(chan struct{}, 1)}
-	if err := d.open(ctx); err != nil {
+	s, err := newSettings(cfg)
+	if err != nil {
+		return nil, err
+	}
+	d := &Daemon{cfg: s.Config, deps: deps, changed: make(chan struct{}), refresh: make(chan struct{}, 1)}
+	if err := d.open(ctx, s); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
 }
 
-func (d *Daemon) open(ctx context.Context) (err error) {
+func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 	cfg := d.cfg
 	if err := os.MkdirAll(cfg.DataDir, 0o711); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
@@ -123,7 +128,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	for _, warning := range cfg.warnings() {
 		d.deps.Logger.Warn("doubtful configuration", "detail", warning)
 	}
-	launcher, err := newLauncher(ctx, cfg, d.deps.Logger, d.deps.Metrics)
+	launcher, err := newLauncher(ctx, s, d.deps.Logger, d.deps.Metrics)
 	if err != nil {
 		return err
 	}
@@ -200,12 +205,18 @@ func (d *Daemon) openCalls() error {
 	if err != nil {
 		return err
 	}
-	d.handler = rpc.New(rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), MaxResources: d.maxResources(), Tier: launcher.Tier(),
-		TierAtLeast: launcher.atLeast, Networks: launcher.networks(), ResolveImage: launcher.images.Resolve, DefaultTimeout: cfg.DefaultTimeout.D(), MaxTimeout: cfg.MaxTimeout.D(), ForwardIdle: cfg.ForwardIdle.D(),
+	calls := rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: launcher.Tier(),
+		TierAtLeast: launcher.atLeast, ResolveImage: launcher.images.Resolve,
 		Workers: d.workers, ToolServices: cfg.toolServices(),
-		Volumes: cfg.volumeList(), Owner: launcher.accounts.owner,
+		Owner:    launcher.accounts.owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
-		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.setAttached(true) }, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}, d.engine, d.workspaces, d.store, d.deps.Logger).Handler()
+		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.setAttached(true) }, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}
+	if d.deps.Report != nil {
+		calls.Report = d.report
+	}
+	d.applySettings(&calls)
+	d.services = rpc.New(calls, d.engine, d.workspaces, d.store, d.deps.Logger)
+	d.handler = d.services.Handler()
 	return nil
 }
 
@@ -231,9 +242,8 @@ func (d *Daemon) serveCache(ctx context.Context) (err error) {
 
 func (d *Daemon) workspaceConfig() workspace.Config {
 	c := workspace.Config{MaxQueue: d.cfg.Limits.WorkspaceQueue, MaxChangedPaths: maxChangedPaths,
-		MaxFileBytes: int64(d.cfg.Limits.UploadBytes), Admit: d.keeper.Admit,
-		Quota: workspace.Quota{Bytes: int64(d.cfg.Limits.WorkspaceBytes), Entries: int64(d.cfg.Limits.WorkspaceEntries),
-			Project: d.launcher.host.Report().Has(sandbox.ProjectQuota)}, Floor: workspace.Floor{AllowSecrets: d.cfg.AllowSecretPaths}, Step: d.deps.Step}
+		Admit: d.keeper.Admit, Floor: workspace.Floor{AllowSecrets: d.cfg.AllowSecretPaths}, Step: d.deps.Step}
+	c.MaxFileBytes, c.Quota = d.workspaceLimits(d.cfg.Limits)
 	if os.Geteuid() == 0 {
 		agents := d.cfg.agents()
 		c.FirstUID, c.UIDs = agents.First, agents.Count
@@ -275,107 +285,6 @@ func (d *Daemon) recover(ctx context.Context) error {
 	return d.launcher.sweep(func(id string) bool { return d.engine.Live(id) || d.workers != nil && d.workers.Live(id) })
 }
 
-// attach is called by the coordinator before any other call of a link. A runner
-// belongs to one cluster for ever, or to one that goes on with the state of a
-// former one: its ids carry the number that it got there.
-func (d *Daemon) attach(ctx context.Context, cluster string, number uint32, former ...string) error {
-	if number == 0 || number > ids.MaxRunner {
-		return problem.Invalid("runnerNumber", "send a number from 1 to 16777215", "%d is out of range", number)
-	}
-	// The number first: a cluster that gives another one is not taken for the former.
-	for _, meta := range [][2]string{{metaNumber, strconv.FormatUint(uint64(number), 10)}, {metaCluster, cluster}} {
-		key, value := meta[0], meta[1]
-		have, err := d.journal.Meta(ctx, key)
-		if err != nil {
-			return err
-		}
-		goesOn := key == metaCluster && slices.Contains(former, have)
-		if have != "" && have != value && !goesOn {
-			return problem.New(connect.CodeFailedPrecondition, problem.InvalidArgument, "give the runner a new data_dir, or its old coordinator",
-				"this runner's %s is %s, not %s", key, have, value)
-		}
-		if have != value {
-			if err := d.journal.SetMeta(ctx, map[string]string{key: value}); err != nil {
-				return err
-			}
-		}
-	}
-	d.engine.SetNumber(number)
-	return nil
-}
-
-func (d *Daemon) setAttached(attached bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.attached = attached
-	close(d.changed)
-	d.changed = make(chan struct{})
-}
-
-// AwaitAttached returns when a coordinator is attached, or with ctx's error.
-func (d *Daemon) AwaitAttached(ctx context.Context) error {
-	for {
-		d.mu.Lock()
-		attached, changed := d.attached, d.changed
-		d.mu.Unlock()
-		if attached {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
-
-// Ready reports whether a coordinator is attached.
-func (d *Daemon) Ready() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.attached
-}
-
-// Run serves the coordinators until ctx ends. Calls that wait are answered then,
-// so that the link can close in order. token is for a runner without a certificate.
-func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
-	defer context.AfterFunc(ctx, func() {
-		d.engine.Stop()
-		d.workspaces.StopWatching()
-	})()
-	cfg, keep, err := d.membership.enter(ctx, token)
-	if err != nil || ctx.Err() != nil {
-		return err
-	}
-	d.relay.prepare(cfg.TLS, cfg.Token, cfg.Proxy)
-	defer d.relay.close()
-	cfg.Name, cfg.OnLink = d.cfg.Name, d.onLink
-	var kept sync.WaitGroup
-	defer kept.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	kept.Go(func() { keep(ctx) })
-	kept.Go(func() { d.health.Run(ctx) })
-	return link.Run(ctx, cfg, d.handler, d.deps.Logger)
-}
-
-func (d *Daemon) onLink(endpoint string, up bool) {
-	d.relay.onLink(endpoint, up)
-	if !up {
-		d.setAttached(false)
-	}
-}
-
-// Token reads the configured token file; each dial calls it, so that a new
-// token is used without a restart.
-func (c Config) Token() (string, error) {
-	b, err := textfile.Read(c.TokenFile)
-	if err != nil {
-		return "", fmt.Errorf("token_file: %w", err)
-	}
-	return strings.TrimSpace(string(b)), nil
-}
-
 // Close releases everything. Running executions go on under their supervisors.
 func (d *Daemon) Close() error {
 	errs := []error{d.closeTransfers()}
@@ -413,20 +322,4 @@ func (d *Daemon) Close() error {
 		errs = append(errs, d.store.Close())
 	}
 	return errors.Join(errs...)
-}
-
-func (t TLS) config() (*tls.Config, error) {
-	c := &tls.Config{MinVersion: tls.VersionTLS13}
-	if t.CAFile == "" {
-		return c, nil
-	}
-	pem, err := textfile.Read(t.CAFile)
-	if err != nil {
-		return nil, fmt.Errorf("tls.ca_file: %w", err)
-	}
-	c.RootCAs = x509.NewCertPool()
-	if !c.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("tls.ca_file: %s has no PEM certificate", t.CAFile)
-	}
-	return c, nil
 }

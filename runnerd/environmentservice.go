@@ -49,7 +49,7 @@ func (d *Daemon) openEnvironments(ctx context.Context) (err error) {
 		managers = d.cfg.Environments.managers(d.cfg.Sandbox.ReadOnly, uv, condaTool)
 	}
 	cfg := envmgr.Config{Managers: managers, MaxEnvironments: d.cfg.Environments.PerAgent, MaxQueue: d.cfg.Environments.Queue,
-		KeepRevisions: d.cfg.Environments.KeepRevisions, NewID: func(kind string) string { return d.engine.NewID(ids.Kind(kind)) }, Kept: d.wheels.Keep, Changed: d.workspaces.AnnounceAgent, Fetcher: environments.Fetch{Transfers: d.transfers}, Ended: environmentMetrics(d.deps.Metrics), Step: d.deps.Step}
+		KeepRevisions: d.cfg.Environments.KeepRevisions, NewID: func(kind string) string { return d.engine.NewID(ids.Kind(kind)) }, Kept: d.wheels.Keep, Changed: d.workspaces.AnnounceAgent, Fetcher: environments.Fetch{Transfers: d.transfers}, Ended: environmentMetrics(d.deps.Metrics, managers), Step: d.deps.Step}
 	d.environments = envmgr.New(cfg, environments.Records{Journal: d.journal}, d.prefixes, steps, d.deps.Logger)
 	return d.environments.Recover(ctx)
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -29,7 +30,9 @@ import (
 
 // launcher turns what an agent asked for into a sandbox of this host.
 type launcher struct {
+	// cfg is the configuration at startup, and settings has the reloadable keys.
 	cfg      Config
+	settings atomic.Pointer[settings]
 	accounts accounts
 	// prefixes of environments; set before anything is launched.
 	prefixes *environments.Prefixes
@@ -49,7 +52,8 @@ type launcher struct {
 
 // newLauncher probes the host. A host that cannot make sandboxes at all, or not
 // as strong ones as the configuration requires, is an error that says why.
-func newLauncher(ctx context.Context, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*launcher, error) {
+func newLauncher(ctx context.Context, s *settings, log *slog.Logger, reg prometheus.Registerer) (*launcher, error) {
+	cfg := s.Config
 	shim, err := findShim(cfg.Sandbox.Shim)
 	if err != nil {
 		return nil, err
@@ -71,6 +75,7 @@ func newLauncher(ctx context.Context, cfg Config, log *slog.Logger, reg promethe
 		return nil, err
 	}
 	l := &launcher{cfg: cfg, accounts: users, drivers: drivers, jobs: devices.JobFiles{Dir: filepath.Join(cfg.DataDir, "jobs"), Log: log}, host: host, shim: shim, ends: newEnds(host.End, log)}
+	l.settings.Store(s)
 	l.images, l.log = cfg.Sandbox.allowedImages(host), log
 	l.net, err = openGateway(cfg, log, reg)
 	if err == nil {
@@ -140,8 +145,8 @@ func (c Config) basePolicy() sandbox.Policy {
 
 // policy is what an execution may see and use. Its way to the gateway is made
 // once and found again when asked for again.
-func (l *launcher) policy(id string, w *workspace.Workspace, launch execution.Launch) (sandbox.Policy, error) {
-	policy := l.cfg.basePolicy()
+func (l *launcher) policy(s *settings, id string, w *workspace.Workspace, launch execution.Launch) (sandbox.Policy, error) {
+	policy := s.basePolicy()
 	policy.Workspace, policy.Cwd = w.Tree(), path.Join(sandbox.WorkspaceDir, launch.Cwd)
 	policy.Args, policy.Env, policy.Image = launch.Argv, launch.Env, launch.Image
 	giveResources(&policy, launch.Resources)
@@ -165,10 +170,10 @@ func (l *launcher) policy(id string, w *workspace.Workspace, launch execution.La
 	if err := l.identify(w, launch.Attachments.Project, &policy); err != nil {
 		return policy, err
 	}
-	if err := l.attach(w, launch.Attachments, &policy); err != nil {
+	if err := l.attach(s, w, launch.Attachments, &policy); err != nil {
 		return policy, err
 	}
-	return policy, l.openNetwork(id, w, launch, &policy)
+	return policy, l.openNetwork(s, id, w, launch, &policy)
 }
 
 // environment adds the prefix that the execution sees, or builds.
@@ -216,11 +221,11 @@ func (l *launcher) shown(ctx context.Context, launch execution.Launch) error {
 
 // Spec implements execution.Launcher.
 func (l *launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch) (supervisor.Spec, error) {
-	limits := l.cfg.Limits
 	if err := l.shown(ctx, launch); err != nil {
 		return supervisor.Spec{}, err
 	}
-	grace := l.cfg.Grace.D()
+	s := l.settings.Load()
+	limits, grace := s.Limits, s.Grace.D()
 	if j := launch.Job; j != nil {
 		uid, gid := w.Owner()
 		if err := l.jobs.Write(id, j, uid, gid); err != nil {
@@ -228,7 +233,7 @@ func (l *launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 		}
 		grace = cmp.Or(j.Grace, grace)
 	}
-	policy, err := l.policy(id, w, launch)
+	policy, err := l.policy(s, id, w, launch)
 	if err == nil && policy.Join != "" {
 		err = supervisor.AwaitSandbox(ctx, policy.Join)
 	}
@@ -255,7 +260,7 @@ func (l *launcher) Resume(id string, w *workspace.Workspace, launch execution.La
 		return nil
 	}
 	if launch.NetworkFilter != nil {
-		_, err := l.openFiltered(id, w, launch)
+		_, err := l.openFiltered(l.settings.Load(), id, w, launch)
 		return err
 	}
 	return l.net.Resume(id, launch.Network, gateGroup(w))
@@ -266,7 +271,7 @@ func (l *launcher) Begin(ctx context.Context, id string, w *workspace.Workspace,
 	if !h.Connects() || found && h.Begun() {
 		return nil
 	}
-	policy, err := l.policy(id, w, launch)
+	policy, err := l.policy(l.settings.Load(), id, w, launch)
 	if err != nil {
 		_, aborted := h.Abort(ctx, err.Error())
 		return errors.Join(err, aborted)

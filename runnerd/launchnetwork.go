@@ -29,34 +29,38 @@ func openGateway(cfg Config, log *slog.Logger, reg prometheus.Registerer) (*egre
 
 // networks is what calls may choose from.
 func (l *launcher) networks() rpc.Networks {
-	n := l.cfg.Network
+	n := l.settings.Load().Network
 	return rpc.Networks{Default: n.Default, All: slices.Sorted(maps.Keys(n.Policies)), Public: n.public(), Missing: l.host.Report().Require(sandbox.NetworkAllowed)}
 }
 
 // openNetwork makes the execution's way to the gateway, if its policy has one.
-func (l *launcher) openNetwork(id string, w *workspace.Workspace, launch execution.Launch, policy *sandbox.Policy) error {
+func (l *launcher) openNetwork(s *settings, id string, w *workspace.Workspace, launch execution.Launch, policy *sandbox.Policy) error {
 	if hosts, some := ownHosts(launch); some {
 		return l.openHosts(id, w, launch, hosts, policy)
 	}
 	if !networked(launch) {
 		return nil
 	}
-	dir, err := l.openPolicy(id, w, launch)
+	dir, err := l.openPolicy(s, id, w, launch)
 	if errors.Is(err, egress.ErrNoPolicy) {
 		return &execution.RefusedError{Detail: fmt.Sprintf("the network policy %q is no longer in the runner's configuration", launch.Network)}
 	}
 	policy.Network, policy.Egress = sandbox.NetworkAllowlist, dir
-	for _, s := range l.cfg.Network.Policies[launch.Network].Secrets {
-		policy.Secrets = append(policy.Secrets, sandbox.Secret{Path: s.ValueFile, Env: s.Env, File: s.File})
+	for _, secret := range s.Network.Policies[launch.Network].Secrets {
+		policy.Secrets = append(policy.Secrets, sandbox.Secret{Path: secret.ValueFile, Env: secret.Env, File: secret.File})
 	}
 	return err
 }
 
-func (l *launcher) openPolicy(id string, w *workspace.Workspace, launch execution.Launch) (dir string, err error) {
+func (l *launcher) openPolicy(s *settings, id string, w *workspace.Workspace, launch execution.Launch) (dir string, err error) {
 	if launch.NetworkFilter != nil {
-		return l.openFiltered(id, w, launch)
+		return l.openFiltered(s, id, w, launch)
 	}
-	return l.net.Open(id, launch.Network, gateGroup(w))
+	p := s.policies[launch.Network]
+	if p == nil {
+		return "", egress.ErrNoPolicy
+	}
+	return l.net.OpenFor(id, p, gateGroup(w))
 }
 
 // ownHosts are those that an execution may reach which is not under a network

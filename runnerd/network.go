@@ -19,7 +19,7 @@ type Network struct {
 	Default string `yaml:"default"`
 	// Maximum concurrent connections of all executions together. 0 means 1024.
 	MaxConnections int `yaml:"max_connections"`
-	// Network policies by name; "none" is built in. Changes need a restart and then also apply to running executions.
+	// Network policies by name; "none" is built in. A reload applies changes to new executions, and a restart also to running ones.
 	Policies      map[string]NetworkPolicy `yaml:"policies"`
 	UpstreamProxy UpstreamProxy            `yaml:"upstream_proxy"`
 	// Public ranges that allowed names must not resolve to, such as this host's floating IPs or the site's networks.
@@ -130,31 +130,38 @@ func (u UpstreamProxy) validate() error {
 	return nil
 }
 
-// gateway is the egress gateway's configuration.
-func (n Network) gateway(dir, socket, runner string) (egress.Config, error) {
-	c := egress.Config{Dir: dir, SocketName: socket, Runner: runner, MaxConnections: n.MaxConnections, Policies: map[string]*egress.Policy{},
-		Site: egress.Site{Deny: n.DenyAddresses, NAT64: n.NAT64Prefixes}}
+// policies returns the policies in the gateway's form.
+func (n Network) policies() (map[string]*egress.Policy, error) {
+	policies := map[string]*egress.Policy{}
 	for name, p := range n.Policies {
-		policy := &egress.Policy{MaxConnections: p.MaxConnections, IdleTimeout: p.IdleTimeout.D(), MaxDuration: p.MaxDuration.D(),
+		policy := &egress.Policy{Name: name, MaxConnections: p.MaxConnections, IdleTimeout: p.IdleTimeout.D(), MaxDuration: p.MaxDuration.D(),
 			MaxBytesDown: orDefault(p.MaxBytesDown, defaultBytesDown), MaxBytesUp: orDefault(p.MaxBytesUp, defaultBytesUp)}
 		for _, text := range p.Allow {
 			r, err := egress.ParseRule(text)
 			if err != nil {
-				return c, fmt.Errorf("network.policies.%s: %w", name, err)
+				return nil, fmt.Errorf("network.policies.%s: %w", name, err)
 			}
 			policy.Allow = append(policy.Allow, r)
 		}
 		for _, h := range p.Headers {
 			r, err := egress.ParseRule(h.Host)
 			if err != nil {
-				return c, fmt.Errorf("network.policies.%s: %w", name, err)
+				return nil, fmt.Errorf("network.policies.%s: %w", name, err)
 			}
 			policy.Headers = append(policy.Headers, egress.Header{Rule: r, Name: h.Name, Prefix: h.Prefix, File: h.ValueFile})
 		}
-		c.Policies[name] = policy
+		policies[name] = policy
 	}
-	if n.UpstreamProxy.URL == "" {
-		return c, nil
+	return policies, nil
+}
+
+// gateway is the egress gateway's configuration.
+func (n Network) gateway(dir, socket, runner string) (egress.Config, error) {
+	policies, err := n.policies()
+	c := egress.Config{Dir: dir, SocketName: socket, Runner: runner, MaxConnections: n.MaxConnections, Policies: policies,
+		Site: egress.Site{Deny: n.DenyAddresses, NAT64: n.NAT64Prefixes}}
+	if err != nil || n.UpstreamProxy.URL == "" {
+		return c, err
 	}
 	var auth string
 	if file := n.UpstreamProxy.AuthFile; file != "" {
@@ -164,7 +171,6 @@ func (n Network) gateway(dir, socket, runner string) (egress.Config, error) {
 		}
 		auth = strings.TrimSpace(string(b))
 	}
-	var err error
 	c.Upstream, err = egress.ParseUpstream(n.UpstreamProxy.URL, n.UpstreamProxy.NoProxy, auth)
 	return c, err
 }

@@ -8,19 +8,14 @@ import (
 
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"
-	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
 )
 
 // openFiltered opens the gateway for the part of a policy that the launch's filter
 // allows. A policy that has been removed allows nothing.
-func (l *launcher) openFiltered(id string, w *workspace.Workspace, launch execution.Launch) (dir string, err error) {
-	cfg, err := l.cfg.Network.gateway("", sandbox.EgressSocket, l.cfg.Name)
-	if err != nil {
-		return "", err
-	}
+func (l *launcher) openFiltered(s *settings, id string, w *workspace.Workspace, launch execution.Launch) (dir string, err error) {
 	narrowed := egress.Policy{Name: launch.Network}
-	if p := cfg.Policies[launch.Network]; p != nil {
+	if p := s.policies[launch.Network]; p != nil {
 		narrowed = *p
 		narrowed.Allow, narrowed.AnyName = filterRules(p.Allow, launch.NetworkFilter), false
 	}

@@ -159,7 +159,7 @@ type relayWay struct {
 
 var errNoLink = errors.New("no coordinator is linked")
 
-// prepare sets what calls are made with, before the first link.
+// prepare sets what calls are made with, before the first link and after a reload.
 func (w *relayWay) prepare(trust *tls.Config, token func() (string, error), proxy func(*url.URL) (*url.URL, error)) {
 	transport := peerrpc.NewTransport(trust)
 	transport.Protocols.SetUnencryptedHTTP2(true) // for a coordinator on loopback
@@ -168,6 +168,10 @@ func (w *relayWay) prepare(trust *tls.Config, token func() (string, error), prox
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.transport != nil { // after a reload
+		w.transport.CloseIdleConnections()
+		w.anonymous.CloseIdleConnections()
+	}
 	w.token, w.transport = token, transport
 	w.anonymous = transport.Clone()
 	if c := w.anonymous.TLSClientConfig; c != nil {

@@ -56,7 +56,8 @@ func (r Resources) capacity(host int64) (execution.Resources, error) {
 
 // maxResources is the most that one command may request.
 func (d *Daemon) maxResources() execution.Resources {
-	r, limits := d.cfg.Resources, d.cfg.Limits
+	s := d.launcher.settings.Load()
+	r, limits := s.Resources, s.Limits
 	total, _ := d.engine.Capacity()
 	memory := min(cmp.Or(int64(r.MaxMemory), int64(limits.Memory), total.Memory), total.Memory)
 	return execution.Resources{CPUs: min(cmp.Or(r.MaxCPUs, limits.CPUs, total.CPUs), total.CPUs), Memory: memory, Shm: min(cmp.Or(int64(r.MaxShm), memory), total.Memory)}

@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/sandbox"
 )
 
 // Tools configures the services behind the optional toolsets; see docs/toolsets.md.
@@ -69,7 +70,7 @@ func (l *launcher) toolProgram() string {
 func (d *Daemon) openWorkers(ctx context.Context) (err error) {
 	if l := d.launcher; l.toolProgram() != "" {
 		d.workers, err = toolhost.Open(ctx, toolhost.Config{Dir: filepath.Join(d.cfg.DataDir, "workers"), Program: l.toolProgram(), Shim: l.shim,
-			Base: d.cfg.basePolicy(), Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: d.cfg.grant, Sandboxes: l.host, Gateway: l.net, API: &d.relay, Log: d.deps.Logger})
+			Base: func() sandbox.Policy { return l.settings.Load().basePolicy() }, Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: d.cfg.grant, Sandboxes: l.host, Gateway: l.net, API: &d.relay, Log: d.deps.Logger})
 	}
 	return err
 }

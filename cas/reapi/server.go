@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -32,6 +33,9 @@ type Server struct {
 	svc    *Service
 	grpc   *grpc.Server
 	listen net.Listener
+
+	certFile, keyFile string
+	certificate       atomic.Pointer[tls.Certificate]
 }
 
 // Listen opens the cache of the store and begins to listen. The owner calls
@@ -47,12 +51,13 @@ func Listen(ctx context.Context, store *cas.Store, cfg ServerConfig, log *slog.L
 	}
 	options = append(options, grpc.ConnectionTimeout(20*time.Second),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: 10 * time.Minute, Time: time.Minute, Timeout: 20 * time.Second}))
-	if cfg.CertFile != "" || cfg.KeyFile != "" {
-		pair, err := tls.LoadX509KeyPair(cfg.CertFile, cfg.KeyFile)
-		if err != nil {
-			return nil, fmt.Errorf("cert_file and key_file: %w", err)
-		}
-		options = append(options, grpc.Creds(credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}})))
+	s := &Server{certFile: cfg.CertFile, keyFile: cfg.KeyFile}
+	if err := s.ReloadCertificate(); err != nil {
+		return nil, err
+	}
+	if s.certificate.Load() != nil {
+		options = append(options, grpc.Creds(credentials.NewTLS(&tls.Config{MinVersion: tls.VersionTLS13,
+			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.certificate.Load(), nil }})))
 	}
 	ln, err := (&net.ListenConfig{}).Listen(ctx, "tcp", cfg.Listen)
 	if err != nil {
@@ -65,9 +70,23 @@ func Listen(ctx context.Context, store *cas.Store, cfg ServerConfig, log *slog.L
 	if err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
-	s := &Server{svc: svc, grpc: grpc.NewServer(options...), listen: ln}
+	s.svc, s.grpc, s.listen = svc, grpc.NewServer(options...), ln
 	svc.Register(s.grpc)
 	return s, nil
+}
+
+// ReloadCertificate reads CertFile and KeyFile again, if they are set. After an error
+// the old certificate stays in use.
+func (s *Server) ReloadCertificate() error {
+	if s.certFile == "" && s.keyFile == "" {
+		return nil
+	}
+	pair, err := tls.LoadX509KeyPair(s.certFile, s.keyFile)
+	if err != nil {
+		return fmt.Errorf("cert_file and key_file: %w", err)
+	}
+	s.certificate.Store(&pair)
+	return nil
 }
 
 // Addr is where it listens.

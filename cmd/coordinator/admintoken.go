@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"skerry.internal/config"
 	"skerry.internal/coordinator"
 )
 
@@ -21,8 +22,8 @@ func adminTokenCommand(environ []string) *cobra.Command {
 		Example: "  sudo coordinator admin-token\n  coordinator admin-token --data-dir ./data/coordinator --agent dev",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dataDir == "" {
-				cfg, err := load(cmd.Root(), path, environ)
-				if err != nil {
+				cfg := coordinator.DefaultConfig()
+				if err := config.Load(&cfg, source(cmd.Root(), path, environ)); err != nil {
 					return err
 				}
 				dataDir = cfg.DataDir

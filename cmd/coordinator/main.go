@@ -15,7 +15,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
@@ -74,14 +73,14 @@ func command(environ []string) *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := load(cmd, path, environ)
-			if err != nil {
+			cfg, src := coordinator.DefaultConfig(), source(cmd, path, environ)
+			if err := config.Load(&cfg, src); err != nil {
 				return err
 			}
 			if printConfig {
 				return config.Print(cmd.OutOrStdout(), cfg)
 			}
-			return run(cmd.Context(), cfg, cmd.ErrOrStderr())
+			return run(cmd.Context(), cfg, src.Again(), cmd.ErrOrStderr())
 		},
 	}
 	cmd.Flags().StringVar(&path, "config", "", "YAML file (default "+coordinator.DefaultConfigPath+", when it exists)")
@@ -94,8 +93,7 @@ func command(environ []string) *cobra.Command {
 	return cmd
 }
 
-func load(cmd *cobra.Command, path string, environ []string) (coordinator.Config, error) {
-	cfg := coordinator.DefaultConfig()
+func source(cmd *cobra.Command, path string, environ []string) config.Source {
 	src := config.Source{Path: path, EnvPrefix: coordinator.EnvPrefix, Environ: environ, Flags: map[string]string{}}
 	if path == "" {
 		src.Path, src.Optional = coordinator.DefaultConfigPath, true
@@ -105,14 +103,14 @@ func load(cmd *cobra.Command, path string, environ []string) (coordinator.Config
 			src.Flags[f.key] = flag.Value.String()
 		}
 	}
-	return cfg, config.Load(&cfg, src)
+	return src
 }
 
 // run serves until ctx ends, then stops in order.
-func run(ctx context.Context, cfg coordinator.Config, stderr io.Writer) (err error) {
-	logger := cfg.Log.New(stderr)
+func run(ctx context.Context, cfg coordinator.Config, src config.Source, stderr io.Writer) (err error) {
+	process := daemon.NewProcess("coordinator", version, cfg.Log, stderr)
+	logger := process.Logger
 	slog.SetDefault(logger)
-	registry := daemon.NewRegistry("coordinator", version)
 
 	ln, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
@@ -120,7 +118,7 @@ func run(ctx context.Context, cfg coordinator.Config, stderr io.Writer) (err err
 	}
 	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	c, err := coordinator.New(starting, cfg, coordinator.Deps{Logger: logger, Registerer: registry, Version: version, Clock: testClock(logger)})
+	c, err := coordinator.New(starting, cfg, coordinator.Deps{Logger: logger, Registerer: process.Registry, Report: process.Report, Version: version, Clock: testClock(logger)})
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}
@@ -128,24 +126,32 @@ func run(ctx context.Context, cfg coordinator.Config, stderr io.Writer) (err err
 	if err := firstToken(starting, cfg, c, logger); err != nil {
 		return errors.Join(err, ln.Close())
 	}
-	return serve(ctx, cfg, c, ln, registry, logger)
+	process.Manage(daemon.Service{Probe: c.Probe, Reload: func(context.Context) (changes config.Changes, err error) {
+		next := coordinator.DefaultConfig()
+		if err := config.Load(&next, src); err != nil {
+			return changes, err
+		}
+		if changes, err = c.Reload(next); err == nil {
+			process.SetLogLevel(next.Log)
+		}
+		return changes, err
+	}})
+	return serve(ctx, cfg, c, ln, process)
 }
 
 // serve answers on all ports until ctx ends or one fails.
-func serve(ctx context.Context, cfg coordinator.Config, c *coordinator.Coordinator, ln net.Listener, registry *prometheus.Registry, logger *slog.Logger) error {
+func serve(ctx context.Context, cfg coordinator.Config, c *coordinator.Coordinator, ln net.Listener, process *daemon.Process) error {
 	group, ctx := errgroup.WithContext(ctx)
 	if cfg.MetricsListen != "" {
 		metrics, err := net.Listen("tcp", cfg.MetricsListen)
 		if err != nil {
 			return errors.Join(fmt.Errorf("metrics_listen: %w", err), ln.Close())
 		}
-		group.Go(func() error { return daemon.ServeMetrics(ctx, metrics, registry, c.HealthHandler()) })
+		group.Go(func() error { return daemon.ServeMetrics(ctx, metrics, process.Registry, c.HealthHandler()) })
 	}
 	group.Go(func() error { return c.Serve(ctx, ln) })
-	logger.InfoContext(ctx, "serving", "listen", ln.Addr().String(), "version", version)
-	if err := daemon.NotifyReady(); err != nil {
-		logger.WarnContext(ctx, "systemd not told", "error", err)
-	}
+	process.Logger.InfoContext(ctx, "serving", "listen", ln.Addr().String(), "version", version)
+	group.Go(func() error { return process.Run(ctx) })
 	return group.Wait()
 }
 

@@ -55,15 +55,16 @@ func command() *cobra.Command {
 					flags[flag] = *value
 				}
 			}
+			src := config.Source{Path: path, Optional: !cmd.Flags().Changed("config"), EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ(), Flags: flags}
 			cfg := runnerd.DefaultConfig()
-			err := config.Load(&cfg, config.Source{Path: path, Optional: !cmd.Flags().Changed("config"), EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ(), Flags: flags})
+			err := config.Load(&cfg, src)
 			if err != nil {
 				return err
 			}
 			if printConfig {
 				return config.Print(cmd.OutOrStdout(), cfg)
 			}
-			return serve(cmd.Context(), cfg)
+			return serve(cmd.Context(), cfg, src.Again())
 		},
 	}
 	c.Flags().StringVar(&path, "config", defaultConfig, "YAML configuration file; SKERRY_RUNNERD_<KEY> variables and flags override it")
@@ -78,27 +79,34 @@ func command() *cobra.Command {
 	return c
 }
 
-func serve(ctx context.Context, cfg runnerd.Config) error {
-	log := cfg.Log.New(os.Stderr)
-	registry := daemon.NewRegistry("runnerd", version)
+func serve(ctx context.Context, cfg runnerd.Config, src config.Source) error {
+	process := daemon.NewProcess("runnerd", version, cfg.Log, os.Stderr)
 	if len(cfg.Coordinators) == 0 {
 		return &config.FieldError{Field: "coordinators", Problem: "is empty", Remedy: "run runnerd join, or list at least one endpoint, such as https://head:7420"}
 	}
-	d, err := runnerd.New(ctx, cfg, runnerd.Deps{Logger: log, Metrics: registry, Version: version})
+	d, err := runnerd.New(ctx, cfg, runnerd.Deps{Logger: process.Logger, Metrics: process.Registry, Version: version, Report: process.Report})
 	if err != nil {
 		return err
 	}
-	if err := daemon.NotifyReady(); err != nil {
-		log.Warn("cannot notify systemd", "err", err)
-	}
+	process.Manage(daemon.Service{Probe: d.Probe, Reload: func(ctx context.Context) (changes config.Changes, err error) {
+		next := runnerd.DefaultConfig()
+		if err := config.Load(&next, src); err != nil {
+			return changes, err
+		}
+		if changes, err = d.Reload(ctx, next); err == nil {
+			process.SetLogLevel(next.Log)
+		}
+		return changes, err
+	}})
 	group, ctx := errgroup.WithContext(ctx)
 	if cfg.MetricsListen != "" {
 		ln, err := net.Listen("tcp", cfg.MetricsListen)
 		if err != nil {
 			return errors.Join(fmt.Errorf("metrics_listen: %w", err), d.Close())
 		}
-		group.Go(func() error { return daemon.ServeMetrics(ctx, ln, registry, daemon.Health(d.Ready)) })
+		group.Go(func() error { return daemon.ServeMetrics(ctx, ln, process.Registry, daemon.Health(d.Ready)) })
 	}
+	group.Go(func() error { return process.Run(ctx) })
 	group.Go(func() error { return d.Run(ctx, cfg.Token) })
 	return errors.Join(group.Wait(), d.Close())
 }

@@ -29,7 +29,7 @@ done
 
 put 644 share/skerry/examples deploy/examples/*.yaml
 put 644 share/skerry/apparmor deploy/apparmor/skerry
-put 644 share/skerry/monitoring deploy/prometheus/rules/skerry.yml deploy/grafana/skerry.json
+put 644 share/skerry/monitoring deploy/prometheus/rules/skerry.yml deploy/grafana/*.json
 put 644 share/skerry/demo deploy/demo/{analyse.py,proteins.fasta}
 put 755 share/skerry/demo deploy/demo/run.sh
 put 644 share/doc/skerry README.md LICENSE

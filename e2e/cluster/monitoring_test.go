@@ -13,23 +13,28 @@ import (
 )
 
 const (
-	dashboardFile = "../../deploy/grafana/skerry.json"
-	rulesFile     = "../../deploy/prometheus/rules/skerry.yml"
-	metricsDoc    = "../../docs/reference/metrics.md"
+	dashboardDir = "../../deploy/grafana/"
+	rulesFile    = "../../deploy/prometheus/rules/skerry.yml"
+	metricsDoc   = "../../docs/reference/metrics.md"
 )
 
-// quiet are the queries that have nothing to show in a cluster this young.
-var quiet = []string{"skerry_runner_store_last_scrub_timestamp_seconds"}
+// dashboardVariables has the variables of each dashboard, by uid.
+var dashboardVariables = map[string][]string{
+	"skerry":         {"datasource", "cluster", "coordinator", "runner"},
+	"skerry-npu":     {"datasource", "cluster", "runner"},
+	"skerry-storage": {"datasource", "cluster", "coordinator", "runner"},
+}
 
 // What the dashboard and the rules ask for is what the daemons tell, and the
 // documentation has all of it.
 func TestMonitoringOfARealCluster(t *testing.T) {
 	t.Parallel()
-	b := up(t, "--runners", "2", "--runner-yaml", "network: {policies: {web: {allow: ['localhost:8080'], public: true}}}\nenvironments: {offline: true}\nstore: {collect_every: 1s}\nnpu: {drivers: [fake, ascend], fake: 2}\n")
+	b := up(t, "--runners", "2", "--runner-yaml", "network: {policies: {web: {allow: ['localhost:8080'], public: true}}}\nenvironments: {offline: true}\nstore: {collect_every: 1s, scrub_every: 2s}\nnpu: {drivers: [fake, ascend], fake: 2}\n"+secretSettings)
+	b.scheduleSnapshots()
 	p := b.newProm()
 	w := b.newWork()
-	panels := readDashboard(t).panels()
-	if len(panels) < 30 {
+	panels := allDashboards(t).panels()
+	if len(panels) < 60 {
 		t.Fatalf("only %d panels were read", len(panels))
 	}
 	missing := map[string]string{}
@@ -47,7 +52,7 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%s: %s: %v", panel.Title, q.Expr, err)
 				}
-				if len(values) == 0 && !slices.ContainsFunc(quiet, func(name string) bool { return strings.Contains(q.Expr, name) }) {
+				if len(values) == 0 {
 					missing[q.Expr] = panel.Title
 				}
 			}
@@ -67,6 +72,8 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 	exposed := b.exposed()
 	t.Run("names", func(t *testing.T) { checkNames(t, exposed) })
 	t.Run("documentation", func(t *testing.T) { checkDocumentation(t, exposed) })
+	t.Run("scheduled snapshot", func(t *testing.T) { b.checkScheduledRestore(t, w.agent) })
+	t.Run("debug bundle", func(t *testing.T) { b.checkBundle(t, w.agent) })
 }
 
 // work gives every metric something to tell.
@@ -158,7 +165,7 @@ func namesIn(text string) (out []string) {
 
 // checkNames finds names in the dashboard and the rules that nobody tells.
 func checkNames(t *testing.T, exposed map[string]string) {
-	dashboard := readDashboard(t)
+	dashboard := allDashboards(t)
 	text := dashboard.variables()
 	for _, panel := range dashboard.panels() {
 		for _, q := range panel.Targets {
@@ -242,9 +249,18 @@ type dashboard struct {
 	}
 }
 
-func readDashboard(t *testing.T) (d dashboard) {
+// allDashboards has the panels and variables of every dashboard.
+func allDashboards(t *testing.T) (all dashboard) {
+	for uid := range dashboardVariables {
+		d := readDashboard(t, uid)
+		all.Panels, all.Templating.List = append(all.Panels, d.Panels...), append(all.Templating.List, d.Templating.List...)
+	}
+	return all
+}
+
+func readDashboard(t *testing.T, uid string) (d dashboard) {
 	t.Helper()
-	if err := json.Unmarshal([]byte(readFile(t, dashboardFile)), &d); err != nil {
+	if err := json.Unmarshal([]byte(readFile(t, dashboardDir+uid+".json")), &d); err != nil {
 		t.Fatal(err)
 	}
 	return d
@@ -284,15 +300,24 @@ func plainQuery(expr string) string { return variable.Replace(expr) }
 
 // The dashboard is one that Grafana 10 and newer show as it is meant.
 func TestDashboardIsSound(t *testing.T) {
-	d := readDashboard(t)
-	if d.UID == "" || d.Title == "" || d.SchemaVersion < 38 {
+	if files, err := os.ReadDir(dashboardDir); err != nil || len(files) != len(dashboardVariables) {
+		t.Errorf("dashboards %v, %v; want %v", files, err, dashboardVariables)
+	}
+	for uid := range dashboardVariables {
+		t.Run(uid, func(t *testing.T) { checkDashboard(t, uid) })
+	}
+}
+
+func checkDashboard(t *testing.T, uid string) {
+	d := readDashboard(t, uid)
+	if d.UID != uid || d.Title == "" || d.SchemaVersion < 38 {
 		t.Errorf("uid %q, title %q, schema %d", d.UID, d.Title, d.SchemaVersion)
 	}
 	var names []string
 	for _, v := range d.Templating.List {
 		names = append(names, v.Name)
 	}
-	if want := []string{"datasource", "cluster", "coordinator", "runner"}; !slices.Equal(names, want) {
+	if want := dashboardVariables[uid]; !slices.Equal(names, want) {
 		t.Errorf("variables %v, want %v", names, want)
 	}
 	ids, titles, taken := map[int]bool{}, map[string]bool{}, map[[2]int]string{}
@@ -320,6 +345,9 @@ func TestDashboardIsSound(t *testing.T) {
 				t.Errorf("%q: query %q: %s", p.Title, q.RefID, q.Expr)
 			}
 			refs[q.RefID] = true
+			if strings.Contains(q.Expr, "$coordinator") && !slices.Contains(names, "coordinator") {
+				t.Errorf("%q uses a variable that the dashboard lacks", p.Title)
+			}
 		}
 	}
 }

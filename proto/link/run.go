@@ -23,6 +23,8 @@ type RunConfig struct {
 	Token func() (string, error)
 	TLS   *tls.Config
 	Name  string
+	// CurrentTLS, when set, replaces TLS for each dial, so that reloaded CAs are used.
+	CurrentTLS func() *tls.Config
 	// Proxy as in DialConfig.
 	Proxy func(*url.URL) (*url.URL, error)
 	// OnLink, when set, is told of each link that opens and of its end. endpoint
@@ -135,6 +137,9 @@ func (r *redialer) endpoints() []string {
 // once dials and serves until the link ends; lasted is 0 when there was none.
 func (r *redialer) once(ctx context.Context, endpoint string) (lasted time.Duration, err error) {
 	cfg := DialConfig{Endpoint: endpoint, TLS: r.cfg.TLS, Name: r.cfg.Name, Proxy: r.cfg.Proxy}
+	if r.cfg.CurrentTLS != nil {
+		cfg.TLS = r.cfg.CurrentTLS()
+	}
 	if r.cfg.Token != nil {
 		if cfg.Token, err = r.cfg.Token(); err != nil {
 			return 0, err

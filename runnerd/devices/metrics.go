@@ -27,6 +27,7 @@ var (
 	deviceLabels = []string{"device", "kind", "model"}
 	byState      = prometheus.NewDesc("skerry_npu_devices", "Accelerator devices by state: free, held, reclaiming, withdrawn or drained.", []string{"kind", "state"}, nil)
 	queued       = prometheus.NewDesc("skerry_npu_queued_requests", "Requests waiting for devices.", nil, nil)
+	longestWait  = prometheus.NewDesc("skerry_npu_longest_wait_seconds", "How long the oldest queued request has waited for devices; 0 if none is queued.", nil, nil)
 	held         = prometheus.NewDesc("skerry_npu_held", "1 for each leased device. The agent label is empty unless npu.metrics_agents is set.", []string{"device", "workload", "agent"}, nil)
 	unread       = prometheus.NewDesc("skerry_npu_scan_failed", "1 while the driver's management tool fails or its output cannot be parsed.", []string{"driver", "reason"}, nil)
 	machine      = prometheus.NewDesc("machine_npu_nums", "Number of Ascend devices, named as in the vendor's exporter.", nil, nil)
@@ -79,7 +80,7 @@ func oneIf(yes bool) float64 {
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{byState, queued, held, unread, machine} {
+	for _, d := range []*prometheus.Desc{byState, queued, longestWait, held, unread, machine} {
 		ch <- d
 	}
 	for _, r := range readings {
@@ -94,6 +95,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	tell(queued, float64(c.devices.Queued()))
+	tell(longestWait, c.devices.LongestWait().Seconds())
 	for driver, fault := range c.devices.Faults() {
 		tell(unread, 1, driver, string(fault.Reason))
 	}

@@ -46,7 +46,7 @@ func (s *Services) applyAttachments(ctx context.Context, sub submission) error {
 // checkVolumes treats another project's volume like one that does not exist.
 func (s *Services) checkVolumes(field string, a execution.Attachments) error {
 	var allowed []string
-	for _, v := range s.cfg.Volumes {
+	for _, v := range s.current().Volumes {
 		if slices.Contains(v.Projects, a.Project) || slices.Contains(v.Projects, skerryv1.AllProjects) {
 			allowed = append(allowed, v.Name)
 		}

@@ -72,7 +72,7 @@ func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) er
 	running, queued := t.services.engine.Load()
 	out.Running, out.Queued = uint32(running), uint32(queued)
 	now := &skerryv1.WatchWorkspacesResponse{Environments: t.services.bases(), Devices: t.services.deviceCounts(), Serves: t.services.serves(), Room: t.room.get(t.services.cfg.Data), Inventory: true}
-	now.Volumes = t.services.cfg.Volumes
+	now.Volumes = t.services.current().Volumes
 	if check := t.services.cfg.LaunchProblem; check != nil {
 		now.LaunchProblem = check()
 	}

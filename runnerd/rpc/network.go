@@ -27,7 +27,7 @@ type Networks struct {
 // network gives the policy that a call runs under. One that exists but that the
 // caller's token may not name is answered like one that doesn't exist.
 func (s *Services) network(h http.Header, name string) (string, error) {
-	n := s.cfg.Networks
+	n := s.current().Networks
 	if name == "" {
 		name = n.Default
 	}

@@ -38,7 +38,7 @@ func (s executions) PortForward(ctx context.Context, stream *forwardStream) erro
 	if err != nil {
 		return err
 	}
-	f := &forwarding{stream: stream, conn: conn, patience: s.cfg.ForwardIdle, gone: make(chan struct{})}
+	f := &forwarding{stream: stream, conn: conn, patience: s.current().ForwardIdle, gone: make(chan struct{})}
 	return f.run(ctx, first)
 }
 

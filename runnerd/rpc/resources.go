@@ -21,7 +21,7 @@ func (s *Services) applyResources(sub submission) error {
 
 func (s *Services) capacity() *skerryv1.Capacity {
 	total, free := s.engine.Capacity()
-	most := s.cfg.MaxResources
+	most := s.current().MaxResources
 	return &skerryv1.Capacity{Cpus: total.CPUs, CpusFree: free.CPUs, Memory: uint64(total.Memory), MemoryFree: uint64(free.Memory),
 		MaxCpus: most.CPUs, MaxMemory: uint64(most.Memory), MaxShm: uint64(most.Shm)}
 }

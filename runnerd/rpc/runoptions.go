@@ -60,8 +60,8 @@ func (s *Services) applyConcurrency(sub submission) error {
 	if err != nil {
 		return problem.Invalid(sub.prefix+"checkpointEvery", "use a duration such as 10m", "%v", err)
 	}
-	if every != 0 && (every < time.Second || every > s.cfg.MaxTimeout) {
-		return problem.Invalid(sub.prefix+"checkpointEvery", fmt.Sprintf("use 1s to %v", s.cfg.MaxTimeout), "%v is out of range", every)
+	if every != 0 && (every < time.Second || every > s.current().MaxTimeout) {
+		return problem.Invalid(sub.prefix+"checkpointEvery", fmt.Sprintf("use 1s to %v", s.current().MaxTimeout), "%v is out of range", every)
 	}
 	sub.launch.Concurrent, sub.launch.CheckpointEvery = sub.options.GetConcurrent() || sub.join != "", every
 	sub.command.Concurrent, sub.command.CheckpointEveryS = sub.launch.Concurrent, uint32(every/time.Second)

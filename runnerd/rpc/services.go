@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -90,11 +91,14 @@ type Config struct {
 	Suspect func() bool
 	// LaunchProblem returns why commands cannot start, or "". It may be nil.
 	LaunchProblem func() string
+	// Report serves DaemonControlService. It may be nil.
+	Report func(context.Context, *skerryv1.ReportDaemonRequest) *skerryv1.ReportDaemonResponse
 }
 
 // Services implements the runner's side of the API.
 type Services struct {
 	cfg        Config
+	reloaded   atomic.Pointer[Config]
 	engine     *execution.Engine
 	workspaces *workspace.Manager
 	store      *cas.Store
@@ -125,6 +129,9 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{s, keeper.New(s.store, s.workspaces)}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{Services: s, kept: keeper.New(s.store, s.workspaces)}, options...))
+	if s.cfg.Report != nil {
+		mux.Handle(skerryv1connect.NewDaemonControlServiceHandler(control{s}, options...))
+	}
 	if s.cfg.Environments != nil {
 		mux.Handle(skerryv1connect.NewEnvironmentServiceHandler(environmentCalls{s}, options...))
 	}

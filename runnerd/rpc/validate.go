@@ -205,11 +205,11 @@ func (s *Services) checkTier(want string) error {
 
 func (s *Services) timeout(seconds uint32) (time.Duration, error) {
 	if seconds == 0 {
-		return s.cfg.DefaultTimeout, nil
+		return s.current().DefaultTimeout, nil
 	}
 	d := time.Duration(seconds) * time.Second
-	if d > s.cfg.MaxTimeout {
-		return 0, problem.Limit("options.timeoutS", fmt.Sprintf("%d seconds", s.cfg.MaxTimeout/time.Second), "use a shorter time-out or split the work")
+	if d > s.current().MaxTimeout {
+		return 0, problem.Limit("options.timeoutS", fmt.Sprintf("%d seconds", s.current().MaxTimeout/time.Second), "use a shorter time-out or split the work")
 	}
 	return d, nil
 }

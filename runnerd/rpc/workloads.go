@@ -35,7 +35,7 @@ func (s npuCalls) ListWorkloads(_ context.Context, req *connect.Request[skerryv1
 func (s npuCalls) apiWorkload(w *manifest.Workload) *skerryv1.Workload {
 	out := &skerryv1.Workload{Id: w.ID, Label: w.Label, Description: w.Description, ConfigSchema: string(w.Schema), ConfigRequired: w.ConfigRequired,
 		EnvironmentRequired: w.Environment.Required, MinDevices: uint32(w.Chips.Min), MaxDevices: uint32(w.Chips.Max), DefaultDevices: uint32(w.Chips.Default),
-		TimeoutS: uint32(min(w.TimeLimit, s.cfg.MaxTimeout) / time.Second), Unavailable: unavailable(w)}
+		TimeoutS: uint32(min(w.TimeLimit, s.current().MaxTimeout) / time.Second), Unavailable: unavailable(w)}
 	if total, _ := s.cfg.Devices.Free(); out.Unavailable == "" && total < w.Chips.Min {
 		out.Unavailable = "the runner offers fewer chips than it needs"
 	}

@@ -107,7 +107,7 @@ func (w *Workspace) commit(ctx context.Context, source string) (Committed, error
 	w.head, w.last = head, last
 	w.mu.Unlock()
 	w.manager.metrics.commits.Observe(time.Since(began).Seconds())
-	over := w.manager.cfg.Quota.over(last.Stats)
+	over := w.manager.limits().Quota.over(last.Stats)
 	_, taken, err := w.measure(dir)
 	if err != nil { // no reason to refuse writers
 		w.manager.log.Warn("workspace not measured", "workspace", w.ID, "err", err)

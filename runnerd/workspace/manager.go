@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
+	"sync/atomic"
 
 	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
@@ -63,6 +64,7 @@ type Manager struct {
 	searching chan struct{}
 	skimmers  sync.Pool
 	owners    owners
+	reloaded  atomic.Pointer[limits]
 
 	mu       sync.Mutex
 	open     map[string]*Workspace

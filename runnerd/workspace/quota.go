@@ -42,7 +42,7 @@ func (o *Over) Detail() string {
 // setProject puts the workspace's directory under a project quota. The commands
 // that run while the daemon starts were under it from their start.
 func (w *Workspace) setProject() error {
-	q := w.manager.cfg.Quota
+	q := w.manager.limits().Quota
 	if !q.Project || w.UID <= 0 || q.Bytes <= 0 && q.Entries <= 0 {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (q Quota) usage(s cas.TreeStats, taken *Over) *skerryv1.WorkspaceUsage {
 
 // WatchedQuota is what a command is held to while it runs; nil: no quota.
 func (w *Workspace) WatchedQuota() *supervisor.Quota {
-	q := w.manager.cfg.Quota
+	q := w.manager.limits().Quota
 	if q.Bytes <= 0 && q.Entries <= 0 {
 		return nil
 	}
@@ -106,7 +106,7 @@ func (w *Workspace) WatchedQuota() *supervisor.Quota {
 // passes thereby, which the sizes in a snapshot may not show. It is approximate
 // while executions run.
 func (w *Workspace) measure(dir *os.File) (diskquota.Count, *Over, error) {
-	q := w.manager.cfg.Quota
+	q := w.manager.limits().Quota
 	limits := diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries}
 	if limits == (diskquota.Limits{}) {
 		return diskquota.Count{}, nil, nil
@@ -158,7 +158,7 @@ func (w *Workspace) room(ctx context.Context, p string, size int64, appends bool
 // roomForPath refuses to put the path p of the snapshot in, likewise.
 func (w *Workspace) roomForPath(ctx context.Context, snapshot cas.Digest, p string) error {
 	now, tree := w.usage()
-	if q := w.manager.cfg.Quota; q.Bytes <= 0 && q.Entries <= 0 {
+	if q := w.manager.limits().Quota; q.Bytes <= 0 && q.Entries <= 0 {
 		return nil
 	}
 	next := now
@@ -244,7 +244,7 @@ func (w *Workspace) count(ctx context.Context, tree cas.Digest, p string, x cas.
 // grow refuses a step from one content to another that leaves the workspace
 // over a quota and larger than it is.
 func (w *Workspace) grow(field string, now, next cas.TreeStats) error {
-	o := w.manager.cfg.Quota.over(next)
+	o := w.manager.limits().Quota.over(next)
 	if o == nil {
 		w.mu.Lock()
 		o = w.over

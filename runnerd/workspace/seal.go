@@ -33,5 +33,5 @@ func (w *Workspace) Seal(ctx context.Context, tree cas.Digest) error {
 func (w *Workspace) Unchanged() Committed {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return Committed{Snapshot: headProto(w.last), Changes: &skerryv1.Changes{}, Over: w.manager.cfg.Quota.over(w.last.Stats)}
+	return Committed{Snapshot: headProto(w.last), Changes: &skerryv1.Changes{}, Over: w.manager.limits().Quota.over(w.last.Stats)}
 }

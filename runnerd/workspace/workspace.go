@@ -127,7 +127,7 @@ func (w *Workspace) Status() *skerryv1.Workspace {
 	defer w.mu.Unlock()
 	s := &skerryv1.Workspace{Id: w.ID, Agent: w.Agent, Epoch: w.epoch, State: w.state, Detail: w.detail}
 	s.Head = headProto(w.last)
-	s.Usage = w.manager.cfg.Quota.usage(w.last.Stats, w.over)
+	s.Usage = w.manager.limits().Quota.usage(w.last.Stats, w.over)
 	return s
 }
 

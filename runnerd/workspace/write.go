@@ -86,7 +86,7 @@ func (w *Workspace) Stage() (*Staged, error) {
 
 // Write adds content.
 func (s *Staged) Write(p []byte) (int, error) {
-	if most := s.w.manager.cfg.MaxFileBytes; s.Bytes+int64(len(p)) > most {
+	if most := s.w.manager.limits().MaxFileBytes; s.Bytes+int64(len(p)) > most {
 		return 0, tooLarge(most)
 	}
 	n, err := s.file.Write(p)

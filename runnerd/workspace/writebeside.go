@@ -32,7 +32,7 @@ func (w *Workspace) markComplete(dir int, name string) {
 
 // appendInPlace keeps the inode, to which a running command may also be appending.
 func (s *Staged) appendInPlace(dir int, name string, old *unix.Stat_t) error {
-	if most := s.w.manager.cfg.MaxFileBytes; old.Size+s.Bytes > most {
+	if most := s.w.manager.limits().MaxFileBytes; old.Size+s.Bytes > most {
 		return tooLarge(most)
 	}
 	out, err := openSame(dir, name, unix.O_WRONLY|unix.O_APPEND, old)
@@ -75,7 +75,7 @@ func chmodDir(parent *os.File, name string, mode uint32) error {
 // lacks: the persistent home, and the files of commands that would be stopped for it.
 func (s *Staged) checkRoom(growth int64) error {
 	w := s.w
-	most, home := w.manager.cfg.Quota.Bytes, w.hasHome()
+	most, home := w.manager.limits().Quota.Bytes, w.hasHome()
 	if most <= 0 || growth <= 0 || len(w.Running.IDs()) == 0 && !home {
 		return nil
 	}

@@ -8,12 +8,12 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/config"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
@@ -40,7 +40,7 @@ type Service struct {
 	Copies       *Copies
 	Quota        quota
 	Router       router
-	ProjectBytes config.Bytes
+	ProjectBytes atomic.Uint64
 }
 
 // DeclareArtifacts implements ArtifactServiceHandler. The workspace's runner keeps
@@ -166,7 +166,7 @@ func isUnknown(err error) bool {
 func (s *Service) recordVersion(ctx context.Context, d declaration, kept *skerryv1.KeptArtifact) (*raftlogv1.ArtifactDeclared, error) {
 	id, info := auth.Caller(ctx), kept.GetFile()
 	op := &raftlogv1.DeclareArtifact{ArtifactId: ids.New(ids.Artifact, 0, s.Store.Now()).String(), Name: d.req.GetName(), DefaultName: s.defaultName(id.Subject, d, info.GetPath()),
-		Description: strings.ToValidUTF8(d.req.GetDescription(), "\uFFFD"), MostBytes: uint64(s.ProjectBytes)}
+		Description: strings.ToValidUTF8(d.req.GetDescription(), "\uFFFD"), MostBytes: s.ProjectBytes.Load()}
 	op.Version = &raftlogv1.ArtifactVersion{Id: d.version, Digest: input.Clip(info.GetDigest(), input.MaxDigest), Size: info.GetSize(), MediaType: input.Clip(kept.GetMediaType(), input.MaxDigest),
 		Preview: input.Clip(kept.GetPreview(), input.MaxDigest), Agent: id.Subject, Workspace: d.to.Workspace.GetId(), Runner: d.to.Link.Name, Path: input.Clip(info.GetPath(), input.MaxPath),
 		Snapshot: input.Clip(d.snapshot, input.MaxDigest), Base: d.req.GetBaseVersionId(), Tree: input.Clip(kept.GetTree(), input.MaxDigest)}

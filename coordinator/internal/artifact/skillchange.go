@@ -130,7 +130,7 @@ func (s *Skills) add(ctx context.Context, at routing.Target, project, prefix str
 		return nil, problem.Invalid("project", "check the name, or create one of its agents first", "project %.64q has no agents", project)
 	}
 	given, err = s.Artifacts.commitVersion(ctx, &raftlogv1.DeclareArtifact{ArtifactId: ids.New(ids.Artifact, 0, store.Now()).String(), Name: name,
-		Description: content.GetSkill().GetDescription(), MostBytes: uint64(s.Artifacts.ProjectBytes), Version: v})
+		Description: content.GetSkill().GetDescription(), MostBytes: s.Artifacts.ProjectBytes.Load(), Version: v})
 	if err == nil && prefix == draftSkills && v.Base != "" && given.GetVersion().GetId() == id {
 		err = s.remove(ctx, given.GetArtifact().GetId(), v.Base)
 	}

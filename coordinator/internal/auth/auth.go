@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -78,7 +79,7 @@ func Caller(ctx context.Context) Identity {
 type Authorizer struct {
 	Store       statestore.Store
 	Refuse      rpcerr.Writer
-	MaxInFlight uint32
+	MaxInFlight atomic.Uint32
 	Calls       callSet
 	Shares      task.Counter
 }

@@ -21,7 +21,7 @@ const (
 // enterShare counts a call of one caller until leave. It is asked where the
 // caller is known, so on the leader: a follower's calls end with its refusal.
 func (a *Authorizer) enterShare(key, who string) (leave func(), refusal *problem.Error) {
-	all := a.MaxInFlight
+	all := a.MaxInFlight.Load()
 	most := max(min(all, LeastShare), all/shareOfCalls)
 	if !a.Shares.Take(key, most) {
 		return nil, problem.Limit("", fmt.Sprintf("%d concurrent calls for %s", most, who), "retry after other calls have finished").Retry()

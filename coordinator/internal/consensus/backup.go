@@ -44,11 +44,7 @@ type Backups struct {
 
 // SaveSnapshot implements ClusterServiceHandler.
 func (b *Backups) SaveSnapshot(ctx context.Context, _ *connect.Request[skerryv1.SaveSnapshotRequest], out *connect.ServerStream[skerryv1.SaveSnapshotResponse]) error {
-	id, err := b.takeSnapshot(ctx)
-	if err != nil {
-		return err
-	}
-	info, data, err := b.describe(id)
+	info, data, err := b.Open(ctx)
 	if err != nil {
 		return err
 	}
@@ -71,6 +67,15 @@ func (b *Backups) SaveSnapshot(ctx context.Context, _ *connect.Request[skerryv1.
 			return fmt.Errorf("read snapshot: %w", err)
 		}
 	}
+}
+
+// Open takes a snapshot of all acknowledged changes. The caller closes data.
+func (b *Backups) Open(ctx context.Context) (info *skerryv1.SnapshotInfo, data io.ReadCloser, err error) {
+	id, err := b.takeSnapshot(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return b.describe(id)
 }
 
 // takeSnapshot makes a snapshot of all that is applied, or finds it made, and

@@ -53,20 +53,19 @@ func NewServer(handler http.Handler, maxHeader int, logger *slog.Logger) *http.S
 // Limiter limits the size and number of calls.
 type Limiter struct {
 	Refuse      rpcerr.Writer
-	MaxInFlight uint32
+	MaxInFlight atomic.Uint32
 	InFlight    atomic.Int64
 }
 
 // Bound limits the body of each unary call and the number of calls at once.
 func (l *Limiter) Bound(next http.Handler, maxRequest int) http.Handler {
-	most := int64(l.MaxInFlight)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == link.Path {
 			next.ServeHTTP(w, r)
 			return
 		}
 		defer l.InFlight.Add(-1)
-		if l.InFlight.Add(1) > most {
+		if most := int64(l.MaxInFlight.Load()); l.InFlight.Add(1) > most {
 			l.Refuse(w, r, problem.Limit("", fmt.Sprintf("%d concurrent calls", most), "repeat the call a little later").Retry())
 			return
 		}

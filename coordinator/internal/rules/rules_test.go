@@ -18,10 +18,12 @@ type access struct {
 
 // expected is maintained by hand, so that a wrong option in a proto file fails.
 var expected = map[access]string{
-	{"admin", "", false}: `ArchiveAgent CordonRunner CreateJoinToken DenyMember DrainDevice DrainRunner
+	{"admin", "", false}: `ReloadDaemons
+		ArchiveAgent CordonRunner CreateJoinToken DenyMember DrainDevice DrainRunner
 		ReassignWorkspace RemoveMember RemoveRunner RestoreSnapshot RevokeJoinToken DeleteSkill PublishSkill
 		RotateAuthority SetQuota TransferLeadership UncordonRunner DecideApproval`,
-	{"admin", "", true}: `ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
+	{"admin", "", true}: `GetDiagnostics ListDaemons ListScheduledSnapshots
+		ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput DraftSkill
 		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval`,
@@ -39,6 +41,7 @@ var expected = map[access]string{
 	{"agent admin", "transfer", false}:    `CancelTransfer StartTransfer`,
 	{"agent admin", "transfer", true}:     `GetTransfer ListTransferWorkspaces ListTransfers`,
 	{"coordinator", "", true}:             `ReadMemberAudit VerifyMemberAudit GetMemberStats`,
+	{"coordinator", "", false}:            `ReportDaemon`,
 	{"open", "", false}:                   `AnnounceMember Join Renew`,
 	{"runner", "", true}:                  `Fetch`,
 }

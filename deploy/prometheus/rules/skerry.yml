@@ -88,6 +88,16 @@ groups:
           summary: A handler of coordinator {{ $labels.instance }} panicked
           description: The call failed and the daemon goes on; its log has the stack.
           runbook: docs/monitoring.md#skerrypanics
+      - alert: SkerrySnapshotOld
+        expr: >-
+          time() - max by (cluster) (skerry_coordinator_snapshot_last_timestamp_seconds)
+          > 2 * max by (cluster) (skerry_coordinator_snapshot_interval_seconds > 0)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has no recent snapshot"
+          description: No coordinator has a scheduled snapshot from the last two intervals.
+          runbook: docs/monitoring.md#skerrysnapshotold
 
   - name: skerry-runners
     rules:
@@ -160,6 +170,60 @@ groups:
           summary: Runner {{ $labels.instance }} can't collect garbage
           description: What no snapshot needs stays on its disk. The log says why.
           runbook: docs/monitoring.md#skerryupkeepfails
+      - alert: SkerryInstallsFail
+        expr: >-
+          sum by (cluster, job, instance, manager) (increase(skerry_runner_environment_changes_total{state="failed"}[1h])) >= 5
+          and sum by (cluster, job, instance, manager) (increase(skerry_runner_environment_changes_total{state="failed"}[1h]))
+          > sum by (cluster, job, instance, manager) (increase(skerry_runner_environment_changes_total{state="ready"}[1h]))
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Most {{ $labels.manager }} environment changes on {{ $labels.instance }} fail"
+          description: At least five failed in the last hour, and fewer succeeded. A package source may be unreachable.
+          runbook: docs/monitoring.md#skerryinstallsfail
+
+  - name: skerry-devices
+    rules:
+      - alert: SkerryDeviceWithdrawn
+        expr: skerry_npu_devices{state="withdrawn"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} devices of {{ $labels.instance }} are withdrawn"
+          description: They failed a health check or a probe, and are not allocated.
+          runbook: docs/monitoring.md#skerrydevicewithdrawn
+      - alert: SkerryDeviceHot
+        expr: skerry_npu_temperature_celsius > 85
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Device {{ $labels.device }} of {{ $labels.instance }} is at {{ $value }} degrees Celsius"
+          description: The device may throttle or shut down.
+          runbook: docs/monitoring.md#skerrydevicehot
+      - alert: SkerryDeviceIdle
+        expr: skerry_npu_held and on (cluster, instance, device) skerry_npu_utilization_ratio < 0.02
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Device {{ $labels.device }} of {{ $labels.instance }} is leased but idle"
+          description: Its utilization has been under 2% for an hour, and nobody else can use it.
+          runbook: docs/monitoring.md#skerrydeviceidle
+      - alert: SkerryDeviceScanFails
+        expr: max without (reason) (skerry_npu_scan_failed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.driver }} device scan fails on {{ $labels.instance }}"
+          description: The management tool fails or its output cannot be parsed, so device health is unknown.
+          runbook: docs/monitoring.md#skerrydevicescanfails
+      - alert: SkerryDeviceQueueLong
+        expr: skerry_npu_longest_wait_seconds > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A request on {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for devices"
+          description: Demand exceeds the available devices.
+          runbook: docs/monitoring.md#skerrydevicequeuelong
 
   - name: skerry-moves
     rules:
@@ -198,6 +262,14 @@ groups:
           summary: "{{ $labels.job }} {{ $labels.instance }} starts again and again"
           description: It started {{ $value }} times within an hour.
           runbook: docs/monitoring.md#skerrydaemonrestarts
+      - alert: SkerryReloadFailed
+        expr: skerry_config_last_reload_successful == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} {{ $labels.instance }} rejected its configuration"
+          description: The daemon continues with the previous one, but may fail at its next start.
+          runbook: docs/monitoring.md#skerryreloadfailed
       - alert: SkerryCertificateExpires
         # Members' certificates live a day and are renewed after two thirds of it.
         expr: >-

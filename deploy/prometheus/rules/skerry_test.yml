@@ -481,3 +481,126 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="SkerryCertificateExpires"}', value: 2}
+
+  - name: a device is withdrawn, and a drained one is no fault
+    interval: 1m
+    input_series:
+      - {series: 'skerry_npu_devices{state="withdrawn", cluster="m", instance="r1", job="skerry-runner"}', values: '1x30'}
+      - {series: 'skerry_npu_devices{state="withdrawn", cluster="m", instance="r2", job="skerry-runner"}', values: '0x30'}
+      - {series: 'skerry_npu_devices{state="drained", cluster="m", instance="r2", job="skerry-runner"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SkerryDeviceWithdrawn"}', value: 1}
+
+  - name: one device is hot
+    interval: 1m
+    input_series:
+      - {series: 'skerry_npu_temperature_celsius{device="a0", cluster="m", instance="r1", job="skerry-runner"}', values: '92x30'}
+      - {series: 'skerry_npu_temperature_celsius{device="a1", cluster="m", instance="r1", job="skerry-runner"}', values: '80x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SkerryDeviceHot"}', value: 1}
+
+  - name: one leased device is idle, one works in bursts, and one is free
+    interval: 1m
+    input_series:
+      - {series: 'skerry_npu_held{device="a0", cluster="m", instance="r1", job="skerry-runner"}', values: '1x90'}
+      - {series: 'skerry_npu_utilization_ratio{device="a0", cluster="m", instance="r1", job="skerry-runner"}', values: '0x90'}
+      - {series: 'skerry_npu_held{device="a1", cluster="m", instance="r1", job="skerry-runner"}', values: '1x90'}
+      - {series: 'skerry_npu_utilization_ratio{device="a1", cluster="m", instance="r1", job="skerry-runner"}', values: '0x40 0.9 0x48'}
+      - {series: 'skerry_npu_utilization_ratio{device="a2", cluster="m", instance="r1", job="skerry-runner"}', values: '0x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="SkerryDeviceIdle"}', value: 1}
+
+  - name: a scan fails for changing reasons
+    interval: 1m
+    input_series:
+      - {series: 'skerry_npu_scan_failed{driver="ascend", reason="a", cluster="m", instance="r1", job="skerry-runner"}', values: '1x3 stale'}
+      - {series: 'skerry_npu_scan_failed{driver="ascend", reason="b", cluster="m", instance="r1", job="skerry-runner"}', values: '_x4 1x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="SkerryDeviceScanFails"}', value: 1}
+
+  - name: a request waits long for devices
+    interval: 1m
+    input_series:
+      - {series: 'skerry_npu_longest_wait_seconds{cluster="m", instance="r1", job="skerry-runner"}', values: '0+60x90'}
+      - {series: 'skerry_npu_longest_wait_seconds{cluster="m", instance="r2", job="skerry-runner"}', values: '120x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 55m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="SkerryDeviceQueueLong"}', value: 1}
+
+  - name: conda fails, and pip mostly works
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_environment_changes_total{manager="conda", state="failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0+1x40'}
+      - {series: 'skerry_runner_environment_changes_total{manager="conda", state="ready", cluster="m", instance="r1", job="skerry-runner"}', values: '0x40'}
+      - {series: 'skerry_runner_environment_changes_total{manager="pip", state="failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0+1x40'}
+      - {series: 'skerry_runner_environment_changes_total{manager="pip", state="ready", cluster="m", instance="r1", job="skerry-runner"}', values: '0+3x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="SkerryInstallsFail"}', value: 1}
+
+  - name: snapshots stop in one cluster, are current in another, and are disabled in a third
+    interval: 1m
+    input_series:
+      - {series: 'skerry_coordinator_snapshot_last_timestamp_seconds{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x90'}
+      - {series: 'skerry_coordinator_snapshot_interval_seconds{cluster="m", instance="c1", job="skerry-coordinator"}', values: '600x90'}
+      - {series: 'skerry_coordinator_snapshot_last_timestamp_seconds{cluster="n", instance="c1", job="skerry-coordinator"}', values: '0x90'}
+      - {series: 'skerry_coordinator_snapshot_last_timestamp_seconds{cluster="n", instance="c2", job="skerry-coordinator"}', values: '0+60x90'}
+      - {series: 'skerry_coordinator_snapshot_interval_seconds{cluster="n", instance="c1", job="skerry-coordinator"}', values: '600x90'}
+      - {series: 'skerry_coordinator_snapshot_last_timestamp_seconds{cluster="o", instance="c1", job="skerry-coordinator"}', values: '0x90'}
+      - {series: 'skerry_coordinator_snapshot_interval_seconds{cluster="o", instance="c1", job="skerry-coordinator"}', values: '0x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples:
+          - {labels: '{alertname="SkerrySnapshotOld"}', value: 1}
+
+  - name: a reload is rejected
+    interval: 1m
+    input_series:
+      - {series: 'skerry_config_last_reload_successful{cluster="m", instance="r1", job="skerry-runner"}', values: '1x5 0x20'}
+      - {series: 'skerry_config_last_reload_successful{cluster="m", instance="c1", job="skerry-coordinator"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SkerryReloadFailed"}', value: 1}

@@ -41,7 +41,7 @@ type Grant struct {
 // Config of a Host.
 type Config struct {
 	Dir, Program, Shim string
-	Base               sandbox.Policy
+	Base               func() sandbox.Policy
 	Max                int
 	Grant              func(worker string) (Grant, error)
 	Sandboxes          *sandbox.Host

@@ -30,7 +30,7 @@ func (h *Host) runDir(id string) string { return filepath.Join(h.cfg.Dir, "run",
 // policy also opens the worker's gateway socket.
 func (h *Host) policy(key Key, grant Grant) (sandbox.Policy, error) {
 	settings, err := json.Marshal(grant.Settings)
-	p, gid := h.cfg.Base, os.Getgid()
+	p, gid := h.cfg.Base(), os.Getgid()
 	p.Workspace = filepath.Join(h.cfg.Dir, "state", key.id())
 	p.Args, p.Env = []string{toolspec.Program, "serve", key.Worker}, map[string]string{toolspec.SettingsEnv: string(settings)}
 	p.Secrets, p.DenyPtrace = grant.Secrets, true

@@ -17,7 +17,7 @@ import (
 
 func clusterCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Manage the coordinator cluster (admin only)", Example: "  skerry cluster status"}
-	c.AddCommand(clusterStatus(a), clusterMembers(a), clusterRemove(a), clusterTransfer(a), clusterSnapshot(a), clusterRestore(a),
+	c.AddCommand(clusterStatus(a), clusterMembers(a), clusterRemove(a), clusterTransfer(a), clusterSnapshot(a), clusterSnapshots(a), clusterRestore(a),
 		clusterJoinToken(a), clusterDeny(a), clusterCA(a), clusterRotateCA(a))
 	return group(c)
 }

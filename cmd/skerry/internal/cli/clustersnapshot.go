@@ -12,16 +12,12 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/encoding/protodelim"
 
 	"skerry.internal/client"
 	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/snapshotfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// snapshotMagic begins a file that holds a saved state: then its SnapshotInfo,
-// length-delimited, and the data.
-const snapshotMagic = "skerry-snapshot-1\n"
 
 const snapshotChunk = 256 << 10
 
@@ -63,10 +59,7 @@ func writeSnapshot(out io.Writer, stream *connect.ServerStreamForClient[skerryv1
 	for stream.Receive() {
 		if header := stream.Msg().GetInfo(); header != nil && info == nil {
 			info = header
-			if _, err := io.WriteString(out, snapshotMagic); err != nil {
-				return nil, err
-			}
-			if _, err := protodelim.MarshalTo(out, info); err != nil {
+			if err := snapshotfile.WriteHeader(out, info); err != nil {
 				return nil, err
 			}
 			continue
@@ -115,8 +108,8 @@ func restoreSnapshot(ctx context.Context, c *client.Client, path string, force b
 	}
 	defer func() { _ = file.Close() }()
 	in := bufio.NewReaderSize(file, snapshotChunk)
-	info, err := readSnapshotInfo(in)
-	if err != nil {
+	info := &skerryv1.SnapshotInfo{}
+	if err := snapshotfile.ReadHeader(in, info); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	stream := c.Cluster.RestoreSnapshot(ctx)
@@ -139,16 +132,4 @@ func restoreSnapshot(ctx context.Context, c *client.Client, path string, force b
 		return nil, err
 	}
 	return res.Msg, nil
-}
-
-func readSnapshotInfo(in *bufio.Reader) (*skerryv1.SnapshotInfo, error) {
-	magic := make([]byte, len(snapshotMagic))
-	if _, err := io.ReadFull(in, magic); err != nil || string(magic) != snapshotMagic {
-		return nil, errors.New("is not a snapshot from \"skerry cluster snapshot\"")
-	}
-	info := &skerryv1.SnapshotInfo{}
-	if err := (protodelim.UnmarshalOptions{MaxSize: 64 << 10}).UnmarshalFrom(in, info); err != nil {
-		return nil, fmt.Errorf("its header is damaged: %w", err)
-	}
-	return info, nil
 }

@@ -42,7 +42,8 @@ func devCommand(a *app) *cobra.Command {
 		Use: "dev", Short: "Run a coordinator and a runner in one process on loopback (Linux only)",
 		Long: "Run a coordinator and a runner in one process on loopback (Linux only), and save its endpoint and token in the context file.\n" +
 			"The data directory holds workspaces, snapshots, executions and tokens. Executions survive a restart.\n" +
-			"Configure the runner with variables such as SKERRY_RUNNERD_LIMITS_MEMORY=2GiB, or with --runner-config, which network policies need.",
+			"Configure the runner with variables such as SKERRY_RUNNERD_LIMITS_MEMORY=2GiB, or with --runner-config, which network policies need.\n" +
+			"SIGHUP reloads that file.",
 		Example: "  skerry dev --data ./data --listen 127.0.0.1:7420", Args: cobra.NoArgs,
 		PreRunE: a.needHost,
 		RunE: func(cmd *cobra.Command, _ []string) error {

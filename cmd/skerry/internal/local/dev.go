@@ -15,7 +15,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/client"
@@ -44,10 +43,10 @@ type ready struct {
 
 // devServer is the coordinator and the runner of one data directory.
 type devServer struct {
-	log      *slog.Logger
-	registry *prometheus.Registry
-	coord    *coordinator.Coordinator
-	runner   *runnerd.Daemon
+	log     *slog.Logger
+	process *daemon.Process
+	coord   *coordinator.Coordinator
+	runner  *runnerd.Daemon
 }
 
 // Host implements cli.Host.
@@ -80,7 +79,8 @@ func (Host) Dev(ctx context.Context, f cli.DevOptions) error {
 			return err
 		}
 	}
-	s := &devServer{log: f.Log.New(f.Stderr), registry: daemon.NewRegistry("dev", f.Version)}
+	process := daemon.NewProcess("dev", f.Version, f.Log, f.Stderr)
+	s := &devServer{log: process.Logger, process: process}
 	api, err := net.Listen("tcp", f.Listen)
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
@@ -100,25 +100,58 @@ func (Host) Dev(ctx context.Context, f cli.DevOptions) error {
 func (s *devServer) open(ctx context.Context, data string, f cli.DevOptions, endpoint string) (err error) {
 	cc := coordinator.DefaultConfig()
 	cc.DataDir, cc.Listen, cc.MetricsListen = filepath.Join(data, "coordinator"), f.Listen, ""
-	if s.coord, err = coordinator.New(ctx, cc, coordinator.Deps{Logger: s.log, Registerer: s.registry, Version: f.Version}); err != nil {
+	if s.coord, err = coordinator.New(ctx, cc, coordinator.Deps{Logger: s.log, Registerer: s.process.Registry, Version: f.Version, Report: s.reportCoordinator}); err != nil {
 		return fmt.Errorf("coordinator: %w", err)
 	}
+	rc, err := runnerConfig(data, f, endpoint)
+	if err == nil {
+		s.process.SetLogLevel(rc.Log)
+		s.runner, err = runnerd.New(ctx, rc, runnerd.Deps{Logger: s.log, Metrics: s.process.Registry, Version: f.Version, Report: s.process.Report})
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("runner: %w", err), s.close())
+	}
+	s.process.Manage(daemon.Service{
+		Probe: func(ctx context.Context) {
+			s.coord.Probe(ctx)
+			s.runner.Probe(ctx)
+		},
+		Reload: func(ctx context.Context) (changes config.Changes, err error) {
+			next, err := runnerConfig(data, f, endpoint)
+			if err != nil {
+				return changes, err
+			}
+			if changes, err = s.runner.Reload(ctx, next); err == nil {
+				s.process.SetLogLevel(next.Log)
+			}
+			return changes, err
+		}})
+	return nil
+}
+
+// reportCoordinator leaves reloads to the runner, which has the only configuration file.
+func (s *devServer) reportCoordinator(ctx context.Context, req *skerryv1.ReportDaemonRequest, cfg any) *skerryv1.ReportDaemonResponse {
+	out := s.process.Report(ctx, &skerryv1.ReportDaemonRequest{Diagnostics: req.GetDiagnostics()}, cfg)
+	out.Daemon.LastReload = nil
+	return out
+}
+
+// runnerConfig reads the runner's configuration and sets the keys that skerry dev decides.
+func runnerConfig(data string, f cli.DevOptions, endpoint string) (runnerd.Config, error) {
 	rc := runnerd.DefaultConfig()
 	fix := func() {
 		rc.DataDir, rc.Name, rc.Coordinators, rc.MetricsListen = filepath.Join(data, "runner"), devRunner, []string{endpoint}, ""
 	}
 	fix() // a host's name need not be a runner's, and Load checks it
-	if err := config.Load(&rc, config.Source{Path: f.RunnerConfig, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}); err != nil {
-		return errors.Join(fmt.Errorf("runner: %w", err), s.close())
-	}
+	err := config.Load(&rc, config.Source{Path: f.RunnerConfig, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()})
 	fix()
 	if f.FakeNPUs > 0 {
 		rc.NPU.Drivers, rc.NPU.Fake = []string{"fake"}, f.FakeNPUs
 	}
-	if s.runner, err = runnerd.New(ctx, rc, runnerd.Deps{Logger: s.log, Metrics: s.registry, Version: f.Version}); err != nil {
-		return errors.Join(fmt.Errorf("runner: %w", err), s.close())
+	if f.Log.Level != config.DefaultLog().Level {
+		rc.Log.Level = f.Log.Level
 	}
-	return nil
+	return rc, err
 }
 
 func (s *devServer) close() error {
@@ -147,8 +180,9 @@ func (s *devServer) serve(ctx context.Context, f cli.DevOptions, api, metrics ne
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return s.process.Run(ctx) })
 	group.Go(func() error { return s.coord.Serve(ctx, api) })
-	group.Go(func() error { return daemon.ServeMetrics(ctx, metrics, s.registry, s.coord.HealthHandler()) })
+	group.Go(func() error { return daemon.ServeMetrics(ctx, metrics, s.process.Registry, s.coord.HealthHandler()) })
 	group.Go(func() error {
 		return s.runner.Run(ctx, func() (string, error) { return runnerToken, nil })
 	})

@@ -1,0 +1,46 @@
+package main
+
+var npu = board{uid: "skerry-npu", title: "Skerry NPUs",
+	description: "Accelerator allocation, load and health.",
+	rows: []row{
+		{"Allocation", []panel{
+			{number, "Devices", "short", "",
+				[]query{{`sum(skerry_npu_devices{RUNNERS})`, "total"}}},
+			{number, "Free", "short", "",
+				[]query{{`sum(skerry_npu_devices{RUNNERS, state="free"})`, "free"}}},
+			{number, "Leased", "short", "",
+				[]query{{`sum(skerry_npu_devices{RUNNERS, state="held"})`, "leased"}}},
+			{number, "Unavailable", "short", "Withdrawn after a fault, or drained by an admin.",
+				[]query{{`sum by (state) (skerry_npu_devices{RUNNERS, state=~"withdrawn|drained"})`, "{{state}}"}}},
+			{number, "Queued requests", "short", "",
+				[]query{{`sum(skerry_npu_queued_requests{RUNNERS})`, "queued"}}},
+			{number, "Mean utilization", "percentunit", "",
+				[]query{{`avg(skerry_npu_utilization_ratio{RUNNERS})`, "mean"}}},
+			{graph, "Devices by state", "short", "",
+				[]query{{`sum by (state) (skerry_npu_devices{RUNNERS})`, "{{state}}"}}},
+			{graph, "Queue by runner", "short", "",
+				[]query{{`topk(10, skerry_npu_queued_requests{RUNNERS})`, "{{instance}}"}}},
+			{graph, "Longest wait", "s", "Age of the oldest request that waits for devices.",
+				[]query{{`topk(10, skerry_npu_longest_wait_seconds{RUNNERS})`, "{{instance}}"}}},
+		}},
+		{"Load", []panel{
+			{graph, "Utilization", "percentunit", "The 16 busiest devices.",
+				[]query{{`topk(16, skerry_npu_utilization_ratio{RUNNERS})`, "{{instance}} {{device}}"}}},
+			{graph, "Memory in use", "percentunit", "The 16 fullest devices.",
+				[]query{{`topk(16, skerry_npu_memory_used_bytes{RUNNERS} / skerry_npu_memory_bytes{RUNNERS})`, "{{instance}} {{device}}"}}},
+			{list, "Leases by utilization", "percentunit", "Mean of 15 minutes, idle leases first. Agents are shown if npu.metrics_agents is set.",
+				[]query{{`sort(sum by (instance, device, workload, agent) (skerry_npu_held{RUNNERS} * on (instance, device) group_left () max by (instance, device) (avg_over_time(skerry_npu_utilization_ratio{RUNNERS}[15m]))))`, ""}}},
+		}},
+		{"Health", []panel{
+			{graph, "Temperature", "celsius", "The 16 hottest devices.",
+				[]query{{`topk(16, skerry_npu_temperature_celsius{RUNNERS})`, "{{instance}} {{device}}"}}},
+			{graph, "Power by runner", "watt", "",
+				[]query{{`topk(10, sum by (instance) (skerry_npu_power_watts{RUNNERS}))`, "{{instance}}"}}},
+			{graph, "Unhealthy devices, failed scans", "short", "Normally 0. skerry npu devices shows the cause.",
+				[]query{
+					{`sum(1 - skerry_npu_healthy{RUNNERS})`, "unhealthy devices"},
+					{`sum by (driver, reason) (skerry_npu_scan_failed{RUNNERS})`, "{{driver}} scan: {{reason}}"},
+				}},
+		}},
+	},
+}

@@ -1,0 +1,104 @@
+package runnerd
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+
+	"skerry.internal/config"
+	"skerry.internal/runnerd/rpc"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/egress"
+)
+
+// reloadable are the keys that Reload applies; docs/reload.md lists them. Code must
+// read them from launcher.settings. The daemon's main applies log.level.
+var reloadable = []string{
+	"log.level", "tls.ca_file", "network.default", "network.policies", "volumes", "default_timeout", "max_timeout", "grace", "forward_idle",
+	"limits.memory", "limits.processes", "limits.cpus", "limits.threads_hint", "limits.open_files", "limits.file_bytes", "limits.tmp_bytes",
+	"limits.shm_bytes", "limits.log_head", "limits.log_tail", "limits.upload_bytes", "limits.workspace_bytes", "limits.workspace_entries",
+	"resources.max_cpus", "resources.max_memory", "resources.max_shm",
+}
+
+// settings are the configuration in effect. A reload replaces them as a whole.
+type settings struct {
+	Config
+	// loaded is Config as the operator wrote it, without derived values.
+	loaded   Config
+	policies map[string]*egress.Policy
+}
+
+func newSettings(loaded Config) (*settings, error) {
+	policies, err := loaded.Network.policies()
+	s := &settings{Config: loaded, loaded: loaded, policies: policies}
+	s.Sandbox.ReadOnly = loaded.Sandbox.readOnly()
+	return s, err
+}
+
+// Reload applies the reloadable keys of next and reads the certificate files again.
+// After an error nothing has changed. Running executions keep their sandboxes and
+// network policies. A prepared sandbox is used only if it equals the one that the new
+// settings would build.
+func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error) {
+	d.reloading.Lock()
+	defer d.reloading.Unlock()
+	old := d.launcher.settings.Load()
+	merged, changes := config.Merge(old.loaded, next, reloadable)
+	if err := merged.Validate(); err != nil {
+		return config.Changes{}, err
+	}
+	s, err := newSettings(merged)
+	if err != nil {
+		return config.Changes{}, err
+	}
+	s.Sandbox = old.Sandbox
+	if s.Limits != old.Limits {
+		if err := s.tryLaunch(ctx, d.launcher.host); err != nil {
+			return config.Changes{}, fmt.Errorf("limits: a sandbox does not start with them: %w", err)
+		}
+	}
+	if err := d.reloadCertificates(s.TLS); err != nil {
+		return config.Changes{}, err
+	}
+	d.launcher.settings.Store(s)
+	d.services.Reconfigure(d.applySettings)
+	if err := d.workspaces.SetLimits(d.workspaceLimits(s.Limits)); err != nil {
+		d.deps.Logger.WarnContext(ctx, "some workspaces keep their old file system quota", "err", err)
+	}
+	for _, warning := range s.warnings() {
+		d.deps.Logger.WarnContext(ctx, "doubtful configuration", "detail", warning)
+	}
+	return changes, nil
+}
+
+// reloadCertificates changes nothing if it fails.
+func (d *Daemon) reloadCertificates(t TLS) (err error) {
+	var trust *tls.Config
+	if d.trust.Load() != nil {
+		if trust, err = t.config(); err != nil {
+			return err
+		}
+	}
+	if d.cache != nil {
+		if err := d.cache.ReloadCertificate(); err != nil {
+			return fmt.Errorf("reapi: %w", err)
+		}
+	}
+	if trust != nil {
+		d.trust.Store(trust)
+		d.relay.prepare(trust, d.token, d.membership.proxy)
+	}
+	return nil
+}
+
+// applySettings sets the fields of c that a reload can change.
+func (d *Daemon) applySettings(c *rpc.Config) {
+	s := d.launcher.settings.Load()
+	c.DefaultTimeout, c.MaxTimeout, c.ForwardIdle = s.DefaultTimeout.D(), s.MaxTimeout.D(), s.ForwardIdle.D()
+	c.MaxResources, c.Networks, c.Volumes = d.maxResources(), d.launcher.networks(), s.volumeList()
+}
+
+func (d *Daemon) workspaceLimits(l Limits) (maxFileBytes int64, quota workspace.Quota) {
+	return int64(l.UploadBytes), workspace.Quota{Bytes: int64(l.WorkspaceBytes), Entries: int64(l.WorkspaceEntries), Project: d.launcher.host.Report().Has(sandbox.ProjectQuota)}
+}

@@ -1,0 +1,26 @@
+package runnerd
+
+import (
+	"context"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Probe returns once the journal's writer, the execution engine and admission have
+// each responded. It blocks if one is stuck. A full disk or an unreachable
+// coordinator does not block it, because a restart would not help.
+func (d *Daemon) Probe(ctx context.Context) {
+	_ = d.journal.SetMeta(ctx, nil) // an empty transaction
+	d.engine.Load()
+	d.engine.Capacity()
+}
+
+// report adds the result of the host's probes at startup to the process's report.
+func (d *Daemon) report(ctx context.Context, req *skerryv1.ReportDaemonRequest) *skerryv1.ReportDaemonResponse {
+	s := d.launcher.settings.Load()
+	out := d.deps.Report(ctx, req, s.loaded)
+	if out.Files != nil {
+		out.Files["doctor.txt"] = Diagnosis{Report: d.launcher.host.Report(), Warnings: s.warnings()}.String()
+	}
+	return out
+}
