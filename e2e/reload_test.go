@@ -42,7 +42,7 @@ func TestReloadRunner(t *testing.T) {
 	d := newDevWith(t, []string{"--runner-config", file})
 	c := d.admin()
 	const limits = "echo $(ulimit -n) $(df -k --output=size /tmp | tail -1); "
-	running := c.start(t, "echo started; until [ -e stop ]; do sleep 0.05; done; "+limits+fetch(address), &skerryv1.RunOptions{Network: "old", Concurrent: true})
+	running := c.start(t, "echo started; until [ -e stop ]; do sleep 0.05; done; "+limits+fetch(address), &skerryv1.RunOptions{Network: "old", Concurrent: new(true)})
 	d.eventually("the command runs", func() bool { return c.log(t, running.Id, "stdout") != "" })
 	ann, token := d.agent("ann")
 	asAnn := []string{"SKERRY_TOKEN=" + token}

@@ -17,6 +17,12 @@ func (d *Daemon) tryLaunch(ctx context.Context) error {
 }
 
 func (c Config) tryLaunch(ctx context.Context, host *sandbox.Host) error {
+	_, err := c.trial(ctx, host)
+	return err
+}
+
+// trial returns the exit code of an empty command.
+func (c Config) trial(ctx context.Context, host *sandbox.Host) (int, error) {
 	limits := c.Limits
 	policy := sandbox.Policy{Args: []string{"bash", "-c", ":"}, TmpBytes: int64(limits.TmpBytes), ShmBytes: int64(limits.ShmBytes),
 		Limits: sandbox.Limits{CPUs: limits.CPUs, MemoryBytes: int64(limits.Memory), MaxProcs: int64(limits.Processes), NoFile: limits.OpenFiles}}
@@ -27,7 +33,7 @@ func (c Config) tryLaunch(ctx context.Context, host *sandbox.Host) error {
 	if err == nil && exit.Kind != supervisor.KindExited {
 		err = fmt.Errorf("%s: %s", exit.Kind, exit.Detail)
 	}
-	return err
+	return exit.Code, err
 }
 
 // launchProblem returns why new work cannot start, or "". Agents see the text, so

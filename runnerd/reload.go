@@ -53,10 +53,8 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 		return config.Changes{}, err
 	}
 	s.Sandbox = old.Sandbox
-	if s.Limits != old.Limits {
-		if err := s.tryLaunch(ctx, d.launcher.host); err != nil {
-			return config.Changes{}, fmt.Errorf("limits: a sandbox does not start with them: %w", err)
-		}
+	if err := d.tryLimits(ctx, old, s); err != nil {
+		return config.Changes{}, err
 	}
 	if err := d.reloadCertificates(s.TLS); err != nil {
 		return config.Changes{}, err
@@ -70,6 +68,25 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 		d.deps.Logger.WarnContext(ctx, "doubtful configuration", "detail", warning)
 	}
 	return changes, nil
+}
+
+// tryLimits rejects new limits under which an empty command fails, unless it also fails
+// under the old ones.
+func (d *Daemon) tryLimits(ctx context.Context, old, next *settings) error {
+	try := func(s *settings) error {
+		code, err := s.trial(ctx, d.launcher.host)
+		if err == nil && code != 0 {
+			return fmt.Errorf("an empty command exits with status %d", code)
+		}
+		return err
+	}
+	if next.Limits == old.Limits {
+		return nil
+	}
+	if err := try(next); err != nil && try(old) == nil {
+		return &config.FieldError{Field: "limits", Problem: "a sandbox does not start with them: " + err.Error(), Remedy: "raise the changed limit, or see runnerd doctor"}
+	}
+	return nil
 }
 
 // reloadCertificates changes nothing if it fails.

@@ -32,6 +32,10 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 	b := up(t, "--runners", "2", "--runner-yaml", "network: {policies: {web: {allow: ['localhost:8080'], public: true}}}\nenvironments: {offline: true}\nstore: {collect_every: 1s, scrub_every: 2s}\nnpu: {drivers: [fake, ascend], fake: 2}\n"+secretSettings)
 	b.scheduleSnapshots()
 	p := b.newProm()
+	b.until("a scrape of both runners", func() bool { // an increase needs a sample from before the work
+		got, err := p.values("skerry_runner_environment_change_seconds_count")
+		return err == nil && len(got) == 2
+	})
 	w := b.newWork()
 	panels := allDashboards(t).panels()
 	if len(panels) < 60 {

@@ -14,8 +14,7 @@ import (
 )
 
 // secretSettings has credentials where operators put them. No call uses these services.
-const secretSettings = `proxy: "http://ann:s3cr3t-password@localhost:3128"
-tools:
+const secretSettings = `tools:
   webhook: {url: "https://localhost:1/hooks/s3cr3t-path"}
   sources: {lab: {command: [/bin/false, -k, s3cr3t-argument], env: {DSN: s3cr3t-variable}}}
 `
@@ -78,13 +77,21 @@ var privateKey = regexp.MustCompile(`PRIVATE KEY-----\n(.{40})`)
 
 // checkBundle collects a bundle while a coordinator and a runner are down.
 func (b *testbed) checkBundle(t *testing.T, agent string) {
-	b.until("r1 after the restore", func() bool { _, err := b.asAdmin().run("daemon", "reload", "r1"); return err == nil })
+	behind := b.add("runner", "--via", b.add("proxy"))
+	withPassword := func(text string) string {
+		return strings.Replace(text, "proxy: http://", "proxy: http://ann:s3cr3t-password@", 1)
+	}
+	if out := b.editConfig(withPassword, behind); !strings.Contains(out, "restart to apply proxy") {
+		t.Errorf("reload: %s", out)
+	}
+	b.run("stop", behind)
+	b.run("start", "--same-config", behind)
 	secrets := []string{"s3cr3t", agent, b.AdminToken, strings.TrimSpace(readFile(t, filepath.Join(b.nodeDir("r1"), "join.token")))}
-	for _, n := range b.Nodes {
-		secrets = append(secrets, privateKey.FindStringSubmatch(readFile(t, filepath.Join(n.Dir, "data", "tls", "identity.pem")))[1])
+	for _, name := range append(b.withRole("coordinator"), b.withRole("runner")...) {
+		secrets = append(secrets, privateKey.FindStringSubmatch(readFile(t, filepath.Join(b.nodeDir(name), "data", "tls", "identity.pem")))[1])
 	}
 	b.awaitLeader()
-	down := b.followers()[0]
+	down, alive := b.followers()[0], b.followers()[1]
 	b.run("kill", down, "r2")
 	file := filepath.Join(t.TempDir(), "bundle.tar.gz")
 	var summary struct{ Missing []struct{ Name string } }
@@ -97,8 +104,8 @@ func (b *testbed) checkBundle(t *testing.T, agent string) {
 	}
 	files := readArchive(t, file)
 	for name, want := range map[string]string{"summary.json": "runner/r2", "cluster.json": "members", "runners.json": "r2", "daemons.json": "lastReload", "snapshots.json": ".snapshot",
-		"runner/r1/config.yaml": "@localhost:3128", "runner/r1/log.txt": "link open", "runner/r1/doctor.txt": "bubblewrap", "runner/r1/metrics.txt": "skerry_npu_devices",
-		"runner/r1/goroutines.txt": "runnerd", "coordinator/" + b.followers()[1] + "/log.txt": "configuration reloaded", "coordinator/" + b.Leader + "/config.yaml": "raft:"} {
+		"runner/" + behind + "/config.yaml": "proxy: http://[redacted]@", "runner/r1/log.txt": "link open", "runner/r1/doctor.txt": "bubblewrap", "runner/r1/metrics.txt": "skerry_npu_devices",
+		"runner/r1/goroutines.txt": "runnerd", "coordinator/" + alive + "/log.txt": "configuration reloaded", "coordinator/" + alive + "/config.yaml": "raft:"} {
 		if !strings.Contains(files[name], want) {
 			t.Errorf("%s lacks %q:\n%.2000s", name, want, files[name])
 		}
