@@ -33,7 +33,10 @@ func (c Config) trial(ctx context.Context, host *sandbox.Host) (int, error) {
 	if err == nil && exit.Kind != supervisor.KindExited {
 		err = fmt.Errorf("%s: %s", exit.Kind, exit.Detail)
 	}
-	return exit.Code, err
+	if exit.Code == nil {
+		return 0, err
+	}
+	return *exit.Code, err
 }
 
 // launchProblem returns why new work cannot start, or "". Agents see the text, so

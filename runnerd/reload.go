@@ -56,6 +56,11 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 	if err := d.tryLimits(ctx, old, s); err != nil {
 		return config.Changes{}, err
 	}
+	if len(s.Volumes) > 0 { // a runner that started without volumes has no mount point for them
+		if err := d.launcher.host.MakePlaces([]sandbox.Bind{{Source: s.DataDir, Target: sandbox.DataDir}}); err != nil {
+			return config.Changes{}, fmt.Errorf("volumes: %w", err)
+		}
+	}
 	if err := d.reloadCertificates(s.TLS); err != nil {
 		return config.Changes{}, err
 	}
