@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -117,7 +118,7 @@ func writeSelfSigned(t *testing.T, paths ...string) {
 // The runner can connect only after both daemons have read the new certificate.
 func TestReloadCertificates(t *testing.T) {
 	t.Parallel()
-	dir, address := t.TempDir(), suitetest.FreeAddress(t)
+	dir, address, cache := t.TempDir(), suitetest.FreeAddress(t), suitetest.FreeAddress(t)
 	in := func(name string) string { return filepath.Join(dir, name) }
 	start := func(program, yaml string) *dev {
 		file := writeFile(t, in(program+".yaml"), fmt.Sprintf("metrics_listen: ''\ndata_dir: %q\n%s", in(program), yaml))
@@ -146,7 +147,11 @@ func TestReloadCertificates(t *testing.T) {
 	}
 	admin := []string{"SKERRY_ENDPOINT=https://" + address, "SKERRY_TOKEN=" + strings.TrimSpace(string(token)), "SKERRY_CA_FILE=" + in("client.pem")}
 	writeFile(t, in("token"), head.command(admin, "token", "create", "--runner", "r1"))
-	runner := start("runnerd", fmt.Sprintf("name: r1\ncoordinators: [https://%s]\ntoken_file: %q\ntls: {ca_file: %q}\n", address, in("token"), in("runner.pem")))
+	if err := os.Chmod(in("token"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	runner := start("runnerd", fmt.Sprintf("name: r1\ncoordinators: [https://%s]\ntoken_file: %q\ntls: {ca_file: %q}\n", address, in("token"), in("runner.pem"))+
+		fmt.Sprintf("reapi: {listen: %q, token_file: %q, cert_file: %[3]q, key_file: %[3]q}\n", cache, in("token"), in("runner.pem")))
 	runner.said("x509")
 
 	writeFile(t, in("server.pem"), "half written")
@@ -157,4 +162,13 @@ func TestReloadCertificates(t *testing.T) {
 	hangUp(head, "configuration reloaded")
 	hangUp(runner, "configuration reloaded")
 	runner.eventually("the runner connects", func() bool { return head.command(admin, "sh", "echo hello") == "hello" })
+	roots := x509.NewCertPool()
+	if text, err := os.ReadFile(in("client.pem")); err != nil || !roots.AppendCertsFromPEM(text) {
+		t.Fatal(err)
+	}
+	conn, err := tls.Dial("tcp", cache, &tls.Config{RootCAs: roots, NextProtos: []string{"h2"}})
+	if err != nil {
+		t.Fatalf("the remote cache: %v", err)
+	}
+	conn.Close()
 }

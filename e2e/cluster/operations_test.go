@@ -88,7 +88,7 @@ func (b *testbed) checkBundle(t *testing.T, agent string) {
 	b.run("start", "--same-config", behind)
 	secrets := []string{"s3cr3t", agent, b.AdminToken, strings.TrimSpace(readFile(t, filepath.Join(b.nodeDir("r1"), "join.token")))}
 	for _, name := range append(b.withRole("coordinator"), b.withRole("runner")...) {
-		secrets = append(secrets, privateKey.FindStringSubmatch(readFile(t, filepath.Join(b.nodeDir(name), "data", "tls", "identity.pem")))[1])
+		secrets = append(secrets, privateKey.FindStringSubmatch(readFile(t, filepath.Join(b.nodeDir(name), "data", "tls", "key.pem")))[1])
 	}
 	b.awaitLeader()
 	down, alive := b.followers()[0], b.followers()[1]
