@@ -38,6 +38,7 @@ var toolTerms = [][2]string{
 	{askAdmin + "check the devices", `(skerry runner list, )?skerry npu devices`},
 	{askAdmin + "check the runners", `skerry runner (list|explain)|(skerry|runnerd) doctor[^;)]*`},
 	{askAdmin + "check the runner's store", `(check the source with .)?runnerd cas [^;)]*`},
+	{"the list of daemons", `skerry daemon list`},
 	{askAdmin + "start a runner", `start a runnerd`},
 	{askAdmin + "uncordon the runner", `skerry runner uncordon`},
 	{"ask an admin for a token", `ask an admin for a token \(skerry token create\)`},
