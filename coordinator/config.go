@@ -28,6 +28,8 @@ type Config struct {
 	Listen string `yaml:"listen"`
 	// Address (host:port) of /metrics, /healthz and /readyz, which need no token. Empty disables it.
 	MetricsListen string `yaml:"metrics_listen"`
+	// Do not serve the web console at /ui.
+	DisableConsole bool `yaml:"disable_console"`
 	// URL (https://host:port) at which other members reach this coordinator's API. Required with cluster.listen.
 	Advertise string  `yaml:"advertise"`
 	Cluster   Cluster `yaml:"cluster"`

@@ -169,6 +169,7 @@ var matrix = map[string]cell{
 	"ToolService/PostNotice":                 forbidden,
 	"ToolService/PutRecord":                  forbidden,
 	"ToolService/RequestApproval":            forbidden,
+	"ProgressService/GetProgress":            {body: `{}`},
 	"ApprovalService/DecideApproval":         forbidden,
 	"ApprovalService/ListApprovals":          forbidden,
 	"TransferService/CancelTransfer":         {body: `{"transferId":"$TR"}`, want: problem.NotFound},

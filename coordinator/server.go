@@ -11,7 +11,9 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/console"
 	"skerry.internal/coordinator/internal/gateway"
+	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/link"
@@ -33,8 +35,12 @@ func (c *Coordinator) routes() http.Handler {
 	calls.Handle(link.Path, c.acceptor.ServeLink())
 	calls.Handle(rules.MCPPath, c.mcp.ServeMCP(c.authorizer.Authorize(calls)))
 
+	api := inbox.IgnoreObservers(auth.WithRequest(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(calls))), maxRequest)))
 	mux := http.NewServeMux()
-	mux.Handle("/", auth.WithRequest(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(calls))), maxRequest)))
+	mux.Handle("/", api)
+	if !c.cfg.DisableConsole {
+		mux.Handle(console.Path, console.New(api, c.logger))
+	}
 	mux.HandleFunc("/healthz", serveHealth)
 	mux.HandleFunc("/readyz", c.serveReady)
 	return mux

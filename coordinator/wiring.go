@@ -160,6 +160,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	tools := &toolservice.Service{Records: records.Table{Store: c.node, Quota: c.quota}, Router: c.router}
 	calls.Handle(rpc.NewToolServiceHandler(tools, append(slices.Clip(opts), connect.WithInterceptors(toolservice.ToolsOnly()))...))
 	calls.Handle(rpc.NewApprovalServiceHandler(tools, opts...))
+	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
 	return calls

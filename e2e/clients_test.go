@@ -134,15 +134,21 @@ func TestClients(t *testing.T) {
 	})
 	t.Run("MCPTypeScript", func(t *testing.T) {
 		t.Parallel()
-		script, err := os.ReadFile("clients/session.mjs")
-		if err != nil {
-			t.Fatal(err)
-		}
-		dir := t.TempDir() // a program finds its packages beside itself
-		writeFile(t, filepath.Join(dir, "session.mjs"), string(script))
-		if err := os.Symlink(filepath.Join(clientTools, "node_modules"), filepath.Join(dir, "node_modules")); err != nil {
-			t.Fatal(err)
-		}
-		o.run(t, dir, agent("mcp-typescript"), "node", "session.mjs", o.ready.Endpoint+"/mcp", o.wheel)
+		o.run(t, nodeScript(t, "session.mjs"), agent("mcp-typescript"), "node", "session.mjs", o.ready.Endpoint+"/mcp", o.wheel)
 	})
+}
+
+// nodeScript returns a directory with a script of e2e/clients and its packages.
+func nodeScript(t *testing.T, name string) (dir string) {
+	t.Helper()
+	script, err := os.ReadFile(filepath.Join("clients", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir = t.TempDir()
+	writeFile(t, filepath.Join(dir, name), string(script))
+	if err := os.Symlink(filepath.Join(clientTools, "node_modules"), filepath.Join(dir, "node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	return dir
 }

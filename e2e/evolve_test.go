@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
 	"os/exec"
 	"strings"
 	"sync/atomic"
@@ -101,6 +102,10 @@ raise SystemExit("labels: %d" % sum(p.read_bytes().count(w) for p in pathlib.Pat
 	list, err := rpc.NewWorkspaceServiceClient(a.connection(token)).ListWorkspaces(t.Context(), connect.NewRequest(&skerryv1.ListWorkspacesRequest{Descendants: true}))
 	if err != nil || !strings.Contains(list.Msg.String(), `"two"`) {
 		t.Errorf("no candidate ran on the other runner: %v, %v", list, err)
+	}
+	a.visitor(t, token).want("progress", http.StatusOK, "succeeded", "Use other columns.", fmt.Sprintf("%.3f <small>from %.3f", run["bestTestScore"], run["baselineTestScore"]))
+	if shown := a.command([]string{"SKERRY_ENDPOINT=" + a.ready.Endpoint, "SKERRY_TOKEN=" + token}, "agent", "progress"); !strings.Contains(shown, run["id"].(string)) {
+		t.Errorf("skerry agent progress: %s", shown)
 	}
 	_, bob := a.agent("bob")
 	a.mcpAt(t, bob, "").wantReason(problem.NotFound, "runId", "get_evolve_run", map[string]any{"runId": run["id"]})

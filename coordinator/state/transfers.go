@@ -84,6 +84,11 @@ func (r Reader) TransfersOfAgent(agent string) []*raftlogv1.Transfer {
 	return out
 }
 
+// AllTransfers lists the transfers of all agents, oldest first.
+func (r Reader) AllTransfers() []*raftlogv1.Transfer {
+	return all[raftlogv1.Transfer](r.txn, tableTransfers, indexID)
+}
+
 // OpenTransfers lists the transfers that have not ended, and those whose
 // outcome is unknown.
 func (r Reader) OpenTransfers() []*raftlogv1.Transfer {

@@ -25,6 +25,7 @@ for_test() {
 	command -v npm >/dev/null || need+=(nodejs npm)
 	command -v git >/dev/null || need+=(git)
 	command -v pdftotext >/dev/null && [ -d /usr/share/poppler/cMap ] || need+=(poppler-utils poppler-data)
+	command -v chromium >/dev/null || need+=(chromium)
 	command -v qpdf >/dev/null || need+=(qpdf)
 	command -v skopeo >/dev/null || need+=(skopeo)
 	command -v rg >/dev/null || need+=(ripgrep)

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"skerry.internal/internal/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/termtext"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"skerry.internal/internal/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/termtext"
 	"skerry.internal/sandbox/supervisor"
 )
 

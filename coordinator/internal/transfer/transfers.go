@@ -319,18 +319,31 @@ func (s *Service) ListTransfers(ctx context.Context, req *connect.Request[skerry
 	default:
 		return nil, problem.Invalid("state", "use queued, running, completed, partial, failed, cancelled or unknown", "unknown state")
 	}
+	id, everybody := auth.Caller(ctx), req.Msg.GetEverybody()
+	all := s.Store.Read().TransfersOfAgent(id.Subject)
+	if everybody {
+		if id.Role != skerryv1.RoleAdmin {
+			return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit everybody, or use an admin token", "only an admin can list the transfers of all agents")
+		}
+		all = s.Store.Read().AllTransfers()
+	}
 	out := &skerryv1.ListTransfersResponse{}
-	all := s.Store.Read().TransfersOfAgent(auth.Caller(ctx).Subject)
-	slices.Reverse(all)
-	for _, t := range all {
-		if !ownsTransfer(auth.Caller(ctx), t) || (req.Msg.GetPageToken() != "" && t.GetId() >= req.Msg.GetPageToken()) || (req.Msg.GetState() != "" && t.GetState() != req.Msg.GetState()) {
+	for _, t := range slices.Backward(all) {
+		if (!everybody && !ownsTransfer(id, t)) || (req.Msg.GetPageToken() != "" && t.GetId() >= req.Msg.GetPageToken()) || (req.Msg.GetState() != "" && t.GetState() != req.Msg.GetState()) {
 			continue
 		}
 		if len(out.Transfers) == limit {
 			out.NextPageToken = out.GetTransfers()[limit-1].GetId()
 			break
 		}
-		out.Transfers = append(out.Transfers, apiTransfer(t))
+		listed := apiTransfer(t)
+		if !ownsTransfer(id, t) {
+			listed.Mappings, listed.Snapshot = nil, ""
+			if listed.Problem != nil {
+				listed.Problem.Message = "" // it may name a file
+			}
+		}
+		out.Transfers = append(out.Transfers, listed)
 	}
 	return connect.NewResponse(out), nil
 }

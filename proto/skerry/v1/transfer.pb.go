@@ -375,7 +375,9 @@ type ListTransfersRequest struct {
 	Limit     uint32 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only transfers in this state; empty: all.
-	State         string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	// List the transfers of all agents, without paths and problem messages. For admins.
+	Everybody     bool `protobuf:"varint,4,opt,name=everybody,proto3" json:"everybody,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -429,6 +431,13 @@ func (x *ListTransfersRequest) GetState() string {
 		return x.State
 	}
 	return ""
+}
+
+func (x *ListTransfersRequest) GetEverybody() bool {
+	if x != nil {
+		return x.Everybody
+	}
+	return false
 }
 
 type ListTransfersResponse struct {
@@ -1246,12 +1255,13 @@ const file_skerry_v1_transfer_proto_rawDesc = "" +
 	"\btransfer\x18\x01 \x01(\v2\x13.skerry.v1.TransferR\btransfer\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.skerry.v1.TransferFileR\x05files\x12&\n" +
 	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\x12+\n" +
-	"\x11files_unavailable\x18\x04 \x01(\tR\x10filesUnavailable\"a\n" +
+	"\x11files_unavailable\x18\x04 \x01(\tR\x10filesUnavailable\"\x7f\n" +
 	"\x14ListTransfersRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state\"r\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x1c\n" +
+	"\teverybody\x18\x04 \x01(\bR\teverybody\"r\n" +
 	"\x15ListTransfersResponse\x121\n" +
 	"\ttransfers\x18\x01 \x03(\v2\x13.skerry.v1.TransferR\ttransfers\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"8\n" +

@@ -174,7 +174,7 @@ func Terminal(state string) bool {
 // since when and with which chips, and nothing that tells what it does.
 func Outline(e *Execution) *Execution {
 	return &Execution{Id: e.GetId(), Agent: e.GetAgent(), Runner: e.GetRunner(), Workspace: e.GetWorkspace(), State: e.GetState(), Tier: e.GetTier(), Backend: e.GetBackend(),
-		Times: e.GetTimes(), QueuePosition: e.GetQueuePosition(), Devices: e.GetDevices()}
+		Times: e.GetTimes(), QueuePosition: e.GetQueuePosition(), WaitingFor: e.GetWaitingFor(), Devices: e.GetDevices()}
 }
 
 // Kinds of ExpectedCopy.
@@ -198,6 +198,10 @@ const (
 	ShellStrict = "strict"
 	ShellPlain  = "plain"
 )
+
+// HeaderObserver, set by a caller, says that a person is watching and the agent will not
+// see the response. A completion in that response still reaches the agent's inbox.
+const HeaderObserver = "Skerry-Observer"
 
 // HeaderDefaulted lists, separated by commas, the options that the coordinator took
 // from the agent's defaults. They are not part of a request's identity.

@@ -10,7 +10,7 @@ import (
 
 func agentCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "agent", Short: "List, fork, configure and archive agents", Example: "  skerry agent list"}
-	c.AddCommand(agentList(a), agentFork(a), agentDefaults(a), agentArchive(a))
+	c.AddCommand(agentList(a), agentProgress(a), agentFork(a), agentDefaults(a), agentArchive(a))
 	return group(c)
 }
 

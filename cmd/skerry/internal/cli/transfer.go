@@ -159,16 +159,17 @@ func transferList(a *app) *cobra.Command {
 		Use: "list", Short: "List transfers, newest first", Example: "  skerry transfer list --state running", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Transfers.ListTransfers, req, func(res *skerryv1.ListTransfersResponse) error {
-				rows := [][]string{{"ID", "STATE", "FROM", "TO", "COMPLETED", "FAILED", "CREATED"}}
+				rows := [][]string{{"ID", "STATE", "FROM", "TO", "COMPLETED", "FAILED", "CREATED", "AGENT"}}
 				for _, t := range res.Transfers {
 					rows = append(rows, []string{t.Id, t.State, t.GetSource().GetRunner(), t.GetTarget().GetRunner(), fmt.Sprint(t.GetCounts().GetCompleted()),
-						fmt.Sprint(t.GetCounts().GetFailed()), display.Stamp(t.Created)})
+						fmt.Sprint(t.GetCounts().GetFailed()), display.Stamp(t.Created), t.Agent})
 				}
 				return a.page(rows, res.NextPageToken)
 			})
 		}),
 	}
 	c.Flags().StringVar(&req.State, "state", "", "filter by state")
+	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the transfers of all agents (admin only)")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 50, at most 200)")
 	pageFlag(c, &req.PageToken)
 	choices(c, "state", skerryv1.StateQueued, skerryv1.StateRunning, skerryv1.StateCompleted, skerryv1.StatePartial, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown)

@@ -208,5 +208,6 @@ func (s *devServer) announce(ctx context.Context, f cli.DevOptions, r ready) err
 		context.AfterFunc(ctx, func() { _ = os.Remove(f.ReadyFile) }) // from now on it would be a lie
 	}
 	s.log.Info("ready", "endpoint", r.Endpoint, "metrics", r.MetricsURL, "context", path)
+	s.log.Info("open the web console and sign in with the token in token_file", "url", r.Endpoint+"/ui", "token_file", filepath.Join(f.Data, "dev.token"))
 	return nil
 }

@@ -1972,6 +1972,74 @@ class ReadOutputResponse(Message):
     """Bytes of an execution's output that log retention dropped. They were not searched."""
 
 
+class PlanStep(Message):
+    """PlanStep."""
+
+    step: str = ""
+
+    status: str = ""
+    """"pending", "in_progress" or "completed"."""
+
+
+class AgentPlan(Message):
+    """AgentPlan is what an agent last passed to the tool update_plan."""
+
+    agent: str = ""
+
+    updated: datetime.datetime | None = None
+
+    plan: Sequence[PlanStep] = ()
+
+    explanation: str = ""
+
+
+class EvolveRun(Message):
+    """EvolveRun has the fields of the tool get_evolve_run. Scores are from 0 to 1."""
+
+    id: str = ""
+
+    agent: str = ""
+
+    updated: datetime.datetime | None = None
+
+    status: str = ""
+    """"pending", "running", "succeeded", "failed", "stopped" or "budget_exhausted"."""
+
+    statement: str = ""
+
+    candidates: int = 0
+
+    baseline_score: float = 0.0
+
+    best_score: float = 0.0
+
+    baseline_test_score: float | None = None
+    """Scores on the held-out cases, once the run has ended."""
+
+    best_test_score: float | None = None
+
+    tokens: int = 0
+
+    best_change: str = ""
+
+    best_path: str = ""
+
+    note: str = ""
+
+
+class GetProgressResponse(Message):
+    """GetProgressResponse."""
+
+    plans: Sequence[AgentPlan] = ()
+    """The caller's plan, then the most recently updated ones; at most 50."""
+
+    evolve_runs: Sequence[EvolveRun] = ()
+    """The caller's runs, then the most recently updated ones; at most 50."""
+
+    truncated: bool = False
+    """Older plans or runs were left out."""
+
+
 class RunnerDrain(Message):
     """RunnerDrain is the emptying of a runner and what came of it."""
 

@@ -1580,6 +1580,23 @@ class OutputService:
         )
 
 
+class ProgressService:
+    """ProgressService reports what a project's agents are working on."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def get_progress(
+        self,
+    ) -> m.GetProgressResponse:
+        """GetProgress returns the plans and evolve runs of the caller's project."""
+        return await self._link.call(
+            "skerry.v1.ProgressService/GetProgress",
+            {},
+            m.GetProgressResponse,
+        )
+
+
 class RunnerService:
     """RunnerService lists runners and controls what is scheduled on them."""
 
@@ -2191,11 +2208,13 @@ class TransferService:
         limit: int = 0,
         page_token: str = "",
         state: str = "",
+        everybody: bool = False,
     ) -> m.ListTransfersResponse:
         """ListTransfers lists the agent's transfers, newest first.
 
         limit: 1..200; 0: 50.
         state: Only transfers in this state; empty: all.
+        everybody: List the transfers of all agents, without paths and problem messages. For admins.
         """
         return await self._link.call(
             "skerry.v1.TransferService/ListTransfers",
@@ -2203,6 +2222,7 @@ class TransferService:
                 "limit": limit or None,
                 "pageToken": page_token or None,
                 "state": state or None,
+                "everybody": everybody or None,
             },
             m.ListTransfersResponse,
         )
@@ -2531,6 +2551,7 @@ class AsyncCalls:
         self.inbox = InboxService(link)
         self.npu = NPUService(link)
         self.outputs = OutputService(link)
+        self.progress = ProgressService(link)
         self.runners = RunnerService(link)
         self.skills = SkillService(link)
         self.timers = TimerService(link)

@@ -50,6 +50,14 @@ func (s *Screen) Add(b []byte) []byte {
 	return s.out
 }
 
+// Pending returns the text that later output may still redraw.
+func (s *Screen) Pending() (text []byte) {
+	for _, r := range s.rows {
+		text = append(append(text, r.text...), r.end...)
+	}
+	return text
+}
+
 // Flush returns the remaining text and empties the screen.
 func (s *Screen) Flush() []byte {
 	s.out = s.out[:0]

@@ -1,0 +1,120 @@
+package console
+
+import (
+	"fmt"
+	"html/template"
+	"net/url"
+	"path"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/dustin/go-humanize"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/internal/mask"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// functions return plain strings, never template.HTML, so that templates escape all of them.
+var functions = template.FuncMap{
+	"link": link, "text": visible, "clip": clip, "message": message, "tone": tone, "base": path.Base, "segment": url.PathEscape,
+	"size": humanize.IBytes, "join": strings.Join, "ended": skerryv1.Terminal, "hasPrefix": strings.HasPrefix,
+	"stamp": stamp, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours,
+	"list":    func(items ...any) []any { return items },
+	"command": func(c *skerryv1.Command) string { return mask.Command(c) },
+	"words":   func(s string) string { return strings.ReplaceAll(s, "_", " ") },
+	"minus":   func(a, b uint64) uint64 { return a - min(a, b) },
+}
+
+// link returns the URL of a page. params are pairs of name and value; empty values are left out.
+func link(page string, params ...any) string {
+	q := url.Values{}
+	for i := 0; i+1 < len(params); i += 2 {
+		set(q, fmt.Sprint(params[i]), params[i+1])
+	}
+	return strings.TrimSuffix(Path+page+"?"+q.Encode(), "?")
+}
+
+func set(q url.Values, name string, value any) {
+	if q.Set(name, fmt.Sprint(value)); q.Get(name) == "" {
+		q.Del(name)
+	}
+}
+
+// visible spells out the characters with which agents' text could hide or reorder itself.
+func visible(text string) string {
+	var out strings.Builder
+	for _, r := range text {
+		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
+			fmt.Fprintf(&out, "<%U>", r)
+		} else {
+			out.WriteRune(r)
+		}
+	}
+	return out.String()
+}
+
+// clip is visible for the first characters of text.
+func clip(most int, text string) string {
+	for i := range text {
+		if most--; most < 0 {
+			return visible(text[:i]) + "…"
+		}
+	}
+	return visible(text)
+}
+
+// tone returns the CSS class of a state.
+func tone(state string) string {
+	switch state {
+	case "up", "ok", "ready", "completed", "succeeded", "available", "approved", "free", "healthy", "created":
+		return "good"
+	case "running", "building", "held", "in_progress", "restoring", "modified":
+		return "busy"
+	case "queued", "cordoned", "draining", "drained", "reclaiming", "warning", "partial", "unreachable", "budget_exhausted":
+		return "warn"
+	case "down", "failed", "lost", "unknown", "withdrawn", "alarm", "critical", "denied", "refused", "unhealthy", "needs_repair", "deleted":
+		return "bad"
+	}
+	return "plain"
+}
+
+func stamp(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return ""
+	}
+	return t.AsTime().Format(time.DateTime + " UTC")
+}
+
+func ago(t *timestamppb.Timestamp) string { return humanize.Time(t.AsTime()) }
+
+// elapsed returns the time between two events, or until now if the second has not happened.
+func elapsed(from, to *timestamppb.Timestamp) string {
+	if from == nil {
+		return "–"
+	}
+	d := time.Since(from.AsTime())
+	if to != nil {
+		d = to.AsTime().Sub(from.AsTime())
+	}
+	if d < time.Second {
+		return max(d, 0).Round(time.Millisecond).String()
+	}
+	return d.Round(time.Second).String()
+}
+
+func verdict(v *skerryv1.Verdict) string {
+	if v != nil && v.ExitCode != nil {
+		return fmt.Sprintf("exit code %d", *v.ExitCode)
+	}
+	return strings.TrimSpace(strings.ReplaceAll(v.GetKind(), "_", " ") + " " + v.GetSignal())
+}
+
+// reading formats a measurement that may be missing.
+func reading(format string, value *float64) string {
+	if value == nil {
+		return "–"
+	}
+	return fmt.Sprintf(format, *value)
+}

@@ -1,0 +1,32 @@
+//go:build bench
+
+package e2e
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+)
+
+// TestMeasureLiveLog times a line from the command's write to the console's event.
+func TestMeasureLiveLog(t *testing.T) {
+	d := newDev(t)
+	ann, token := d.agent("ann")
+	v := d.visitor(t, token)
+	events := v.events(ann.start(t, `sleep 1; for i in {1..100}; do printf '%s\n' ${EPOCHREALTIME/./}; sleep 0.05; done`, nil).Id)
+	stamps := regexp.MustCompile(`\d{16}`)
+	var delays []time.Duration
+	for newest := int64(0); events.Scan(); {
+		for _, stamp := range stamps.FindAllString(events.Text(), -1) {
+			if written, _ := strconv.ParseInt(stamp, 10, 64); written > newest {
+				newest, delays = written, append(delays, time.Since(time.UnixMicro(written)))
+			}
+		}
+	}
+	if slices.Sort(delays); len(delays) != 100 {
+		t.Fatalf("%d lines arrived", len(delays))
+	}
+	t.Logf("live log latency: p50 %v, longest %v (budget 300 ms)", delays[50], delays[99])
+}
