@@ -113,6 +113,8 @@ var coordinatorParts = map[string][]string{
 	"replication": {"auth", "links", "routing"},
 	"artifact":    {"auth", "links", "routing"},
 	"inbox":       {"auth", "links", "routing"},
+	"audit":       {"auth"},
+	"usage":       {"auth", "links", "routing"},
 	"records":     {"auth"},
 	"toolservice": {"auth", "records", "routing"},
 	"daemons":     {"links"},

@@ -9,7 +9,9 @@ import (
 	"sync/atomic"
 
 	"skerry.internal/client/internal/failover"
+	"skerry.internal/internal/origin"
 	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/traceparent"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -51,6 +53,8 @@ func newTransport(cfg Config) (*transport, error) {
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", "Bearer "+t.token)
+	origin.Of(r.Context()).Write(r.Header)
+	traceparent.Write(r.Context(), r.Header)
 	next := t.calls
 	if strings.HasSuffix(r.URL.Path, skerryv1connect.ExecutionServicePortForwardProcedure) {
 		next = t.duplex

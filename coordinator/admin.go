@@ -55,7 +55,7 @@ func (c *Coordinator) serveAdminSocket(ctx context.Context) {
 		c.logger.WarnContext(ctx, "no admin socket: coordinator admin-token is unavailable until a restart", "error", err)
 		return
 	}
-	server := gateway.NewServer(connect.NewUnaryHandler(rules.RecoveryPath, c.recovery.FromSocket, connect.WithInterceptors(c.observer)), int(c.cfg.Limits.MaxHeader), c.logger)
+	server := gateway.NewServer(connect.NewUnaryHandler(rules.RecoveryPath, c.recovery.FromSocket, connect.WithInterceptors(c.auditor, c.observer)), int(c.cfg.Limits.MaxHeader), c.logger)
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	c.work.Go(func() { _ = server.Serve(ln) })
 }

@@ -41,6 +41,8 @@ type Config struct {
 	Placement   Placement       `yaml:"placement"`
 	Replication Replication     `yaml:"replication"`
 	Snapshots   Snapshots       `yaml:"snapshots"`
+	Audit       Audit           `yaml:"audit"`
+	Tracing     config.Tracing  `yaml:"tracing"`
 	Log         config.Log      `yaml:"log"`
 }
 
@@ -132,6 +134,7 @@ func DefaultConfig() Config {
 		Placement:   Placement{Policy: placement.Spread},
 		Replication: defaultReplication(),
 		Snapshots:   defaultSnapshots(),
+		Audit:       defaultAudit(),
 		Log:         config.DefaultLog(),
 	}
 }
@@ -139,7 +142,7 @@ func DefaultConfig() Config {
 // Validate gives the first value that cannot be used, as a *config.FieldError.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
-		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, c.validateSnapshots, func() error { return c.Log.Validate("log") },
+		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, c.validateSnapshots, c.validateObservation, func() error { return c.Log.Validate("log") },
 	} {
 		if err := check(); err != nil {
 			return err

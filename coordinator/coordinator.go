@@ -134,6 +134,9 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Coordinator, error) {
 	if err := c.open(); err != nil {
 		return nil, err
 	}
+	if err := c.openObservers(ctx); err != nil {
+		return nil, errors.Join(err, c.node.Close())
+	}
 	c.start()
 	if c.node.Lone {
 		if err := c.leadership.AwaitTenure(ctx); err != nil {
@@ -184,6 +187,7 @@ func (c *Coordinator) start() {
 	c.setLimits(c.cfg.Limits)
 	c.handler = c.routes()
 	c.metrics.watch(c)
+	c.work.Go(func() { c.auditLogs.Run(c.background) })
 	c.serveAdminSocket(c.background)
 	c.work.Go(func() { c.leadership.FollowLeadership(c.background) })
 	if !c.node.Lone {
@@ -224,6 +228,7 @@ func (c *Coordinator) shut(ctx context.Context) error {
 	c.stop()
 	err := c.links.Close(ctx)
 	c.work.Wait()
+	c.tracer.Close()
 	err = errors.Join(err, c.node.Close())
 	c.peers.CloseIdleConnections()
 	c.peersHTTP1.CloseIdleConnections()

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/usage"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"
 	"skerry.internal/proto/wire"
@@ -25,9 +26,10 @@ import (
 func (c *Coordinator) routes() http.Handler {
 	maxRequest := int(c.cfg.Limits.MaxRequest)
 	opts := append([]connect.HandlerOption{
-		connect.WithInterceptors(c.observer),
+		connect.WithInterceptors(gateway.Traces{Tracer: c.tracer}, c.auditor, c.observer),
 		connect.WithRecover(c.observer.Recovered),
 	}, wire.HandlerOptions(maxRequest)...)
+	opts = append(opts, connect.WithInterceptors(&usage.Guard{Store: c.node, Collector: c.collector}))
 	calls := c.services(opts)
 	routing.ForwardByRule(calls, c.router, c.seen, opts...)
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.relay.ServeFetch())
@@ -35,7 +37,7 @@ func (c *Coordinator) routes() http.Handler {
 	calls.Handle(link.Path, c.acceptor.ServeLink())
 	calls.Handle(rules.MCPPath, c.mcp.ServeMCP(c.authorizer.Authorize(calls)))
 
-	api := inbox.IgnoreObservers(auth.WithRequest(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(calls))), maxRequest)))
+	api := inbox.IgnoreObservers(auth.WithRequest(c.observed(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(calls))), maxRequest))))
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
 	if !c.cfg.DisableConsole {

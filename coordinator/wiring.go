@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/artifact"
+	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/daemons"
@@ -24,7 +25,9 @@ import (
 	"skerry.internal/coordinator/internal/snapshots"
 	"skerry.internal/coordinator/internal/toolservice"
 	"skerry.internal/coordinator/internal/transfer"
+	"skerry.internal/coordinator/internal/usage"
 	"skerry.internal/coordinator/mcp"
+	"skerry.internal/internal/tracing"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -32,6 +35,10 @@ import (
 type parts struct {
 	quota       *auth.Quota
 	seen        *inbox.Seen
+	auditLogs   *audit.Logs
+	auditor     *audit.Recorder
+	tracer      *tracing.Tracer
+	collector   *usage.Collector
 	observer    *gateway.Observer
 	leadership  *consensus.Leadership
 	backups     *consensus.Backups
@@ -68,7 +75,7 @@ type parts struct {
 // wireCluster builds the parts that manage coordinators and callers.
 func (c *Coordinator) wireCluster() {
 	c.quota = &auth.Quota{Store: c.node, Since: time.Since, Most: auth.FamilyBytes}
-	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Panics: c.metrics.panics, Refused: c.metrics.refused}
+	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Panics: c.metrics.panics, Refused: c.metrics.refused, OnRefusal: c.auditor.Refused}
 	c.leadership = &consensus.Leadership{Node: c.node, Logger: c.logger, Advertise: c.cfg.Advertise}
 	c.backups = &consensus.Backups{Node: c.node, Logger: c.logger, Version: c.version, DataDir: c.cfg.DataDir, Restoring: c.hooks.restoring}
 	c.snapshots = &snapshots.Schedule{Open: c.backups.Open, ClusterID: c.ClusterID, Now: c.clock, Logger: c.logger,
@@ -112,6 +119,7 @@ func (c *Coordinator) wireRunners() {
 	c.router.Skills = c.skills.Mount
 	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Logger: c.logger}
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.router, Logger: c.logger}
+	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Completions: c.completions, Grants: c.grants, Heads: c.heads,
@@ -127,6 +135,7 @@ func (c *Coordinator) wireLeader() {
 	c.leadership.Gained, c.leadership.Lost = c.acceptor.ExpectRunners, c.links.Drop
 	c.leadership.Tasks = []func(context.Context){
 		c.snapshots.Run,
+		c.collector.CollectUsage, c.collector.SampleStorage,
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
@@ -142,6 +151,10 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Seen: c.seen}, opts...))
 	workspaces := &replication.WorkspaceService{Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
 	calls.Handle(rpc.NewForkServiceHandler(&replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}, opts...))
+	audits := &audit.Service{Store: c.node, Logs: c.auditLogs, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name}
+	calls.Handle(rpc.NewAuditServiceHandler(audits, opts...))
+	calls.Handle(rpc.NewMemberAuditServiceHandler(audits, opts...))
+	calls.Handle(rpc.NewUsageServiceHandler(&usage.Service{Store: c.node}, opts...))
 	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))

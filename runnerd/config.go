@@ -43,8 +43,9 @@ type Config struct {
 	Proxy string `yaml:"proxy"`
 	TLS   TLS    `yaml:"tls"`
 	// Address (host:port) of /metrics, /healthz and /readyz. Empty disables it.
-	MetricsListen string     `yaml:"metrics_listen"`
-	Log           config.Log `yaml:"log"`
+	MetricsListen string         `yaml:"metrics_listen"`
+	Tracing       config.Tracing `yaml:"tracing"`
+	Log           config.Log     `yaml:"log"`
 	// Maximum number of concurrent executions. 0 means four per CPU, but at least 8, with resources.lend_slots.
 	Slots int `yaml:"slots"`
 	// Wall-clock limit of an execution that sets none.
@@ -213,6 +214,9 @@ var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 // Validate implements config.Validator.
 func (c Config) Validate() error {
+	if err := c.Tracing.Validate("tracing"); err != nil {
+		return err
+	}
 	switch {
 	case !filepath.IsAbs(c.DataDir):
 		return &config.FieldError{Field: "data_dir", Problem: "is not an absolute path", Remedy: "give one, such as /var/lib/skerry/runnerd"}

@@ -22,6 +22,7 @@ import (
 	"skerry.internal/cas/reapi"
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/endpoint"
+	"skerry.internal/internal/tracing"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -81,7 +82,8 @@ type Daemon struct {
 	membership   *membership
 	owner        owner.Owner
 	health       *health.Monitor
-	suspect      atomic.Bool // see rpc.Config
+	tracer       *tracing.Tracer // nil: tracing is off
+	suspect      atomic.Bool     // see rpc.Config
 	// refresh asks for the next certificate.
 	refresh chan struct{}
 
@@ -151,6 +153,9 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 	if err != nil {
 		return err
 	}
+	if d.tracer, err = tracing.New(ctx, cfg.Tracing.Endpoint, tracing.Service{Name: "skerry-runnerd", Instance: cfg.Name, Version: d.deps.Version}, d.deps.Logger); err != nil {
+		return err
+	}
 	d.health = health.New(d.tryLaunch, d.deps.Logger)
 	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: launcher.shim, Slots: cfg.slots(), Capacity: capacity,
 		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step},
@@ -158,6 +163,7 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 	if err != nil {
 		return err
 	}
+	d.engine.SetTracer(d.tracer)
 	d.engine.SetStrictSlots(cfg.Slots > 0 && !cfg.Resources.LendSlots)
 	if err := d.openPrefixes(); err != nil {
 		return err
@@ -216,7 +222,7 @@ func (d *Daemon) openCalls() error {
 	}
 	d.applySettings(&calls)
 	d.services = rpc.New(calls, d.engine, d.workspaces, d.store, d.deps.Logger)
-	d.handler = d.services.Handler()
+	d.handler = d.tracer.Handler(d.services.Handler())
 	return nil
 }
 
@@ -297,6 +303,7 @@ func (d *Daemon) Close() error {
 	if d.engine != nil {
 		d.engine.Close()
 	}
+	d.tracer.Close()
 	if d.workers != nil {
 		d.workers.Close()
 	}

@@ -12,6 +12,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"skerry.internal/coordinator/internal/toolpolicy"
+	"skerry.internal/internal/origin"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -53,10 +54,14 @@ func (c catalog) handle(ctx context.Context, method string, req sdk.Request, nex
 	if apply, ok := ctx.Value(requestKey{}).(func(*catalog)); ok {
 		apply(&c)
 	}
+	ctx = origin.With(ctx, origin.Origin{Via: origin.MCP})
 	switch req := req.(type) {
 	case *sdk.CallToolRequest:
 		serve := c.handlerOf(req.Params.Name)
 		if serve == nil {
+			if t := named(tools, req.Params.Name); t != nil {
+				_ = origin.Refused(origin.With(ctx, origin.Origin{Via: origin.MCP, Tool: t.name}), toolpolicy.Denied("use a listed tool", t.name+", or no runner offers it"))
+			}
 			return nil, &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: fmt.Sprintf("unknown tool %.128q", req.Params.Name)}
 		}
 		req.Params.Name, ctx = dispatcher, context.WithValue(ctx, handlerKey{}, serve)
@@ -65,7 +70,7 @@ func (c catalog) handle(ctx context.Context, method string, req sdk.Request, nex
 			return remote[sdk.ReadResourceResult](ctx, c, method, map[string]string{"uri": req.Params.URI})
 		}
 		if err := c.checkResource(req.Params.URI); err != nil {
-			return nil, err
+			return nil, origin.Refused(ctx, err)
 		}
 	}
 	res, err := next(context.WithValue(ctx, finderKey{}, c), method, req)

@@ -14,6 +14,7 @@ import (
 	"github.com/google/jsonschema-go/jsonschema"
 
 	"skerry.internal/coordinator/internal/toolpolicy"
+	"skerry.internal/internal/origin"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -37,9 +38,10 @@ func (c catalog) guarded(t tool) tool {
 		return s
 	}
 	out.handler.run = func(ctx context.Context, clients Clients, raw json.RawMessage) (*result, error) {
+		ctx = origin.With(ctx, origin.Origin{Via: origin.MCP, Tool: t.name})
 		switch {
 		case !c.allows(t):
-			return nil, toolpolicy.Denied("use a listed tool", t.name)
+			return nil, origin.Refused(ctx, toolpolicy.Denied("use a listed tool", t.name))
 		case !c.configured(t):
 			return nil, c.unavailable(t)
 		}
@@ -109,9 +111,9 @@ func approved(ctx context.Context, c Clients, t tool, raw json.RawMessage) error
 	case err != nil, a.State == "approved":
 		return err
 	case a.State == "denied":
-		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "do not repeat it", "a person denied this call: %s", cmp.Or(a.Reason, "no reason was given"))
+		return origin.Refused(ctx, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "do not repeat it", "a person denied this call: %s", cmp.Or(a.Reason, "no reason was given")))
 	default:
-		return problem.New(connect.CodeFailedPrecondition, problem.ApprovalPending, "repeat the same call after the decision, which arrives in your inbox", "a person must approve request %s", a.Id).Retry()
+		return origin.Refused(ctx, problem.New(connect.CodeFailedPrecondition, problem.ApprovalPending, "repeat the same call after the decision, which arrives in your inbox", "a person must approve request %s", a.Id).Retry())
 	}
 }
 

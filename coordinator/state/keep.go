@@ -40,6 +40,9 @@ func (s *State) KeepCluster(from Reader, lineage string) error {
 		}
 	}
 	if same {
+		if err := p.keepUsage(from); err != nil {
+			return err
+		}
 		if err := p.keepPlaces(from); err != nil {
 			return err
 		}

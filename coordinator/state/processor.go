@@ -158,6 +158,8 @@ func (p processor) dispatchTransfer(cmd *raftlogv1.Command) *raftlogv1.Answer {
 		return p.deleteArtifact(op.DeleteArtifact)
 	case *raftlogv1.Command_UpdateArtifactCopies:
 		return p.updateCopies(op.UpdateArtifactCopies)
+	case *raftlogv1.Command_RecordUsage:
+		return p.recordUsage(cmd, op.RecordUsage)
 	case *raftlogv1.Command_PutRecord:
 		return p.putRecord(cmd, op.PutRecord)
 	case *raftlogv1.Command_PostNotice:

@@ -72,6 +72,7 @@ func newDB(replicates bool) *memdb.MemDB {
 		tableEntries:    entriesTable(),
 		tableTransfers:  transferTable(),
 		tableBranches:   branchTable(),
+		tableUsage:      usageTable(),
 		tableRecords:    recordsTable(),
 	}}
 	for _, t := range append(authoritySchema(), artifactSchema()...) {

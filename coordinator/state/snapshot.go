@@ -60,6 +60,9 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	s.writeInboxes(out)
 	s.writeTransfers(out)
 	s.writeArtifacts(out)
+	each(s.txn, tableUsage, indexID, func(v *raftlogv1.DailyUsage) {
+		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_DailyUsage{DailyUsage: v}})
+	})
 	each(s.txn, tableRecords, indexID, func(v *raftlogv1.Record) {
 		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Stored{Stored: v}})
 	})
@@ -193,6 +196,8 @@ func load(txn *memdb.Txn, remembered *memory, record *raftlogv1.SnapshotRecord, 
 		return insertNew(txn, tableArtifacts, v.Artifact, v.Artifact.GetId())
 	case *raftlogv1.SnapshotRecord_ArtifactVersion:
 		return insertNew(txn, tableArtifactVersions, v.ArtifactVersion, v.ArtifactVersion.GetId())
+	case *raftlogv1.SnapshotRecord_DailyUsage:
+		return insertNew(txn, tableUsage, v.DailyUsage, v.DailyUsage.GetDay(), v.DailyUsage.GetProject(), v.DailyUsage.GetAgent())
 	case *raftlogv1.SnapshotRecord_ArtifactUsage:
 		return insertNew(txn, tableArtifactUsage, v.ArtifactUsage, v.ArtifactUsage.GetProject())
 	case *raftlogv1.SnapshotRecord_Stored:

@@ -56,6 +56,8 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 		return scopedVersion
 	case *raftlogv1.Command_DeclareArtifact, *raftlogv1.Command_DeleteArtifact, *raftlogv1.Command_UpdateArtifactCopies:
 		return artifactVersion
+	case *raftlogv1.Command_RecordUsage:
+		return UsageVersion
 	case *raftlogv1.Command_RecordStore, *raftlogv1.Command_RemoveWorkspace:
 		return recoveryVersion
 	case *raftlogv1.Command_ForkAgent, *raftlogv1.Command_SetAgentDefaults:

@@ -29,7 +29,7 @@ func main() {
 	n := flag.Int("n", 150, "executions of the latency comparison")
 	seconds := flag.Int("seconds", 5, "length of each throughput measurement")
 	rounds := flag.Int("cluster", 0, "measure a cluster of three instead: fail-overs, after its idle memory")
-	rows := flag.String("rows", "latency,first,network,throughput,size", "measurements to take")
+	rows := flag.String("rows", "latency,audit,first,network,throughput,size", "measurements to take")
 	files := flag.String("files", "10000,100000,1000000", "workspace sizes for the size rows")
 	idle := flag.Duration("idle", 0, "after the size rows, wait this long and report the daemon's memory")
 	flag.Parse()
@@ -42,6 +42,7 @@ func main() {
 	}
 	measurements := map[string]func(*dev) error{
 		"latency":    func(d *dev) error { return d.latency(*n) },
+		"audit":      func(d *dev) error { return d.audit(*bin, *n) },
 		"first":      func(d *dev) error { return d.first(*n/3 + 1) },
 		"network":    func(d *dev) error { return d.network(*n/3 + 1) },
 		"throughput": func(d *dev) error { return d.throughput(time.Duration(*seconds) * time.Second) },
@@ -80,18 +81,20 @@ func run(bin string, rows []string, measurements map[string]func(*dev) error) er
 }
 
 type dev struct {
+	dir   string
 	cmd   *exec.Cmd
 	Ready struct{ Endpoint, Token string }
 }
 
-func startDev(bin, dir string) (*dev, error) {
+func startDev(bin, dir string, env ...string) (*dev, error) {
 	ready, config := filepath.Join(dir, "ready.json"), filepath.Join(dir, "runnerd.yaml")
 	if err := os.WriteFile(config, []byte("network: {policies: {bench: {allow: [bench.example]}}}\nlimits: {memory: 2GiB, workspace_entries: 2000000}\n"), 0o600); err != nil {
 		return nil, err
 	}
-	d := &dev{cmd: exec.Command(filepath.Join(bin, "skerry"), "dev", "--data", filepath.Join(dir, "data"), "--listen", "127.0.0.1:0",
+	d := &dev{dir: dir, cmd: exec.Command(filepath.Join(bin, "skerry"), "dev", "--data", filepath.Join(dir, "data"), "--listen", "127.0.0.1:0",
 		"--ready-file", ready, "--runner-config", config, "--log-level", "warn")}
 	d.cmd.Env = append(os.Environ(), "SKERRY_CONTEXT="+filepath.Join(dir, "context.json"))
+	d.cmd.Env = append(d.cmd.Env, env...)
 	d.cmd.Stderr = os.Stderr
 	if err := d.cmd.Start(); err != nil {
 		return nil, err

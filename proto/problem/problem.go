@@ -158,6 +158,9 @@ const (
 	// UpstreamFailed (unavailable): A web site, search provider, webhook or MCP server failed or rejected the request. Remedy: Check
 	// the request, or retry if the error is retryable.
 	UpstreamFailed = "UPSTREAM_FAILED"
+	// QuotaExceeded (resource_exhausted): The hours or storage of a project or agent are used up; `limit` names the quota. Remedy:
+	// Wait for the next period, delete files or artifacts, or raise the quota with `skerry quota set`.
+	QuotaExceeded = "QUOTA_EXCEEDED"
 	// Internal (internal): A daemon failed unexpectedly. Remedy: Find the cause in its log.
 	Internal = "INTERNAL"
 )

@@ -19,6 +19,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/traceparent"
+	"skerry.internal/internal/tracing"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -76,6 +78,7 @@ type Engine struct {
 	launcher   Launcher
 	log        *slog.Logger
 	metrics    *metrics
+	tracer     *tracing.Tracer // nil: tracing is off
 	slots      slots
 	// settling limits the recovery commits in flight.
 	settling chan struct{}
@@ -148,6 +151,7 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if err := w.Admit(ctx); err != nil {
 		return "", err
 	}
+	l.Trace = traceparent.Of(ctx)
 	launch, err := json.Marshal(l)
 	if err != nil {
 		return "", fmt.Errorf("accept execution: %w", err)

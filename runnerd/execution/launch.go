@@ -40,6 +40,8 @@ type Launch struct {
 	CheckpointEvery time.Duration `json:"checkpoint_every,omitempty"`
 	// Resources are what it reserves on the runner.
 	Resources Resources `json:"resources,omitzero"`
+	// Trace is the W3C traceparent of the call that started it, if tracing is on.
+	Trace string `json:"trace,omitempty"`
 	// Attachments are what its sandbox gets besides the workspace.
 	Attachments Attachments `json:"attachments,omitzero"`
 }

@@ -17,6 +17,8 @@ import (
 type live struct {
 	// spec is what this daemon launched. Only the goroutine in run uses it.
 	spec supervisor.Spec
+	// launching is when its launch began. The same applies.
+	launching time.Time
 
 	w      *workspace.Workspace
 	ticket *workspace.Ticket

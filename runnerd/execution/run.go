@@ -145,6 +145,7 @@ func (e *Engine) supervise(x *live, h *supervisor.Handle) (exit supervisor.Exit,
 			return cancelledBeforeStart(x), true
 		}
 		began := time.Now()
+		x.launching = began
 		var err error
 		if h, err = e.launch(x); err != nil {
 			e.log.Error("execution not started", "execution", id, "err", err)
@@ -257,6 +258,7 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	}
 	x.ticket.Release()
 	close(x.done)
+	e.trace(x, record)
 	e.forgetInputs(x)
 	e.cfg.step("forgotten")
 	e.log.Info("execution ended", "execution", record.Id, "agent", record.Agent, "state", record.State, "verdict", record.Verdict.Kind, "detail", exit.Detail)

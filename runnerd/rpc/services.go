@@ -125,6 +125,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewOutputServiceHandler(outputCalls{s}, options...))
 	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{Services: s}, options...))
 	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(control{s}, options...))
+	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(control{s}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{s}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{s, keeper.New(s.store, s.workspaces)}, options...))

@@ -25,6 +25,8 @@ type Observer struct {
 	Durations *prometheus.HistogramVec
 	Panics    prometheus.Counter
 	Refused   *prometheus.CounterVec
+	// OnRefusal sees each call that is refused before it reaches a handler.
+	OnRefusal func(*http.Request, *problem.Error)
 }
 
 // WrapUnary implements connect.Interceptor.
@@ -91,6 +93,7 @@ func (o *Observer) Recovered(ctx context.Context, spec connect.Spec, _ http.Head
 func (o *Observer) Refuser() rpcerr.Writer {
 	writer := connect.NewErrorWriter()
 	return func(w http.ResponseWriter, r *http.Request, e *problem.Error) {
+		o.OnRefusal(r, e)
 		o.Refused.WithLabelValues(strings.ToLower(e.Reason)).Inc()
 		if err := writer.Write(w, r, problem.Connect(e)); err != nil {
 			o.Logger.DebugContext(r.Context(), "answer refusal", "error", err)

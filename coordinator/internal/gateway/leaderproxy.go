@@ -160,6 +160,7 @@ func (s *Proxy) newLeaderProxy() http.Handler {
 		Rewrite: func(p *httputil.ProxyRequest) {
 			p.Out.URL.Scheme, p.Out.URL.Host = "https", pki.ServerName
 			auth.Vouch(p.Out.Header, p.In)
+			p.Out.Header.Set(headerAddress, CallerAddress(p.In))
 		},
 		Transport:     &leaderTransport{s},
 		FlushInterval: -1,

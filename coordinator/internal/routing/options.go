@@ -51,6 +51,9 @@ func optionsOf(req any) (options proto.Message, prefix string) {
 
 // prepare sets the headers of a call and applies the caller's defaults to req.
 func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
+	if why, ok := ctx.Value(onlyKnownKey{}).(string); ok {
+		t.onlyKnown = why
+	}
 	t.address(ctx, h)
 	if t.onlyKnown != "" { // the runner only looks up a key, which ignores defaults
 		return nil

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/traceparent"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -39,6 +40,7 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	if t.onlyKnown != "" {
 		h.Set(skerryv1.HeaderOnlyKnown, t.onlyKnown)
 	}
+	traceparent.Write(ctx, h)
 	h.Set(skerryv1.HeaderRole, auth.Caller(ctx).Role)
 	h.Set(skerryv1.HeaderAgent, t.Workspace.GetAgent())
 	h.Set(skerryv1.HeaderFamily, t.family)

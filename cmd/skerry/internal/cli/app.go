@@ -13,6 +13,8 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/cliflag"
+	"skerry.internal/internal/origin"
+	"skerry.internal/internal/traceparent"
 )
 
 // exitError ends the program with a code and, unless err is nil, a message.
@@ -50,6 +52,7 @@ func (p Program) Run(ctx context.Context, args []string, stdin *os.File, stdout,
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
+	ctx = traceparent.With(origin.With(ctx, origin.Origin{Via: origin.CLI}), os.Getenv("TRACEPARENT"))
 	cmd, err := cliflag.Adapt(root).ExecuteContextC(ctx)
 	if err == nil {
 		return 0
@@ -102,6 +105,7 @@ func (a *app) command() *cobra.Command {
 		runnerCommand(a), tokenCommand(a), approvalCommand(a), agentCommand(a), volumeCommand(a), envCommand(a), npuCommand(a), timerCommand(a), inboxCommand(a), clusterCommand(a), devCommand(a), outputCommand(a), mcpCommand(a), doctorCommand(a), versionCommand(a))
 	root.AddCommand(skillCommand(a), scienceDiscoveryCommand(a))
 	root.AddCommand(daemonCommand(a), debugCommand(a))
+	root.AddCommand(auditCommand(a), usageCommand(a), quotaCommand(a))
 	completeFrom(a, root)
 	return group(root)
 }

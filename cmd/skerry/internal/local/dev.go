@@ -13,6 +13,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -100,6 +102,13 @@ func (Host) Dev(ctx context.Context, f cli.DevOptions) error {
 func (s *devServer) open(ctx context.Context, data string, f cli.DevOptions, endpoint string) (err error) {
 	cc := coordinator.DefaultConfig()
 	cc.DataDir, cc.Listen, cc.MetricsListen = filepath.Join(data, "coordinator"), f.Listen, ""
+	fromEnv := coordinator.DefaultConfig()
+	if err := config.Load(&fromEnv, config.Source{EnvPrefix: coordinator.EnvPrefix, Environ: slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return !strings.HasPrefix(v, coordinator.EnvPrefix+"AUDIT_") && !strings.HasPrefix(v, coordinator.EnvPrefix+"TRACING_")
+	})}); err != nil {
+		return fmt.Errorf("coordinator: %w", err)
+	}
+	cc.Audit, cc.Tracing = fromEnv.Audit, fromEnv.Tracing
 	if s.coord, err = coordinator.New(ctx, cc, coordinator.Deps{Logger: s.log, Registerer: s.process.Registry, Version: f.Version, Report: s.reportCoordinator}); err != nil {
 		return fmt.Errorf("coordinator: %w", err)
 	}

@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"encoding/csv"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func usages(c *client.Client) skerryv1connect.UsageServiceClient {
+	return skerryv1connect.NewUsageServiceClient(c.Connection())
+}
+
+func usageCommand(a *app) *cobra.Command {
+	req, asCSV := &skerryv1.GetUsageRequest{}, false
+	c := &cobra.Command{
+		Use: "usage", Short: "Show CPU, memory and device hours and storage", Args: cobra.NoArgs,
+		Long:    "Show CPU, memory and device hours and storage for a period of days in UTC. An agent sees itself and its descendants.",
+		Example: "  skerry usage --by project\n  skerry usage --from 2026-03-01 --through 2026-03-31 --daily --csv > march.csv",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, usages(c).GetUsage, req, func(res *skerryv1.GetUsageResponse) error {
+				if len(res.UnreachableRunners) > 0 {
+					a.fail(fmt.Errorf("the latest usage on these runners is missing until they are up again: %s", clip(strings.Join(res.UnreachableRunners, ", "))))
+				}
+				if asCSV {
+					return writeUsageCSV(a.stdout, res)
+				}
+				return a.table(usageRows(res))
+			})
+		}),
+	}
+	flags := c.Flags()
+	flags.StringVar(&req.FirstDay, "from", "", "first day, as YYYY-MM-DD (default: the first of the month)")
+	flags.StringVar(&req.LastDay, "through", "", "last day, inclusive (default: today)")
+	flags.StringVar(&req.By, "by", "agent", "one row per agent or project")
+	flags.StringVar(&req.Project, "project", "", "only this project")
+	flags.StringVar(&req.Agent, "agent", "", "only this agent and its descendants")
+	flags.BoolVar(&req.Daily, "daily", false, "separate rows for each day")
+	flags.BoolVar(&asCSV, "csv", false, "print CSV")
+	choices(c, "by", "agent", "project")
+	return c
+}
+
+func hours(h float64) string { return strconv.FormatFloat(h, 'f', 3, 64) }
+
+func usageRows(res *skerryv1.GetUsageResponse) [][]string {
+	rows := [][]string{{"PERIOD", "PROJECT", "AGENT", "CPU HOURS", "MEMORY GiB HOURS", "DEVICE HOURS", "STORAGE", "EXECUTIONS"}}
+	for _, r := range append(res.Rows, &skerryv1.UsageRow{Project: "TOTAL", Used: res.Total}) {
+		period, u := r.Day, r.GetUsed()
+		if period == "" {
+			period = res.FirstDay + ".." + res.LastDay
+		}
+		rows = append(rows, []string{period, r.Project, display.OrDash(r.Agent), hours(u.GetCpuHours()), hours(u.GetMemoryGibHours()), hours(u.GetDeviceHours()),
+			display.Size(u.GetStorageBytes()), fmt.Sprint(u.GetExecutions())})
+	}
+	return rows
+}
+
+func writeUsageCSV(w io.Writer, res *skerryv1.GetUsageResponse) error {
+	number := func(h float64) string { return strconv.FormatFloat(h, 'f', 6, 64) }
+	rows := [][]string{{"first_day", "last_day", "project", "agent", "cpu_hours", "memory_gib_hours", "device_hours", "storage_bytes", "executions"}}
+	for _, r := range res.Rows {
+		first, last, u := res.FirstDay, res.LastDay, r.GetUsed()
+		if r.Day != "" {
+			first, last = r.Day, r.Day
+		}
+		rows = append(rows, []string{first, last, textCell(r.Project), textCell(r.Agent), number(u.GetCpuHours()), number(u.GetMemoryGibHours()),
+			number(u.GetDeviceHours()), fmt.Sprint(u.GetStorageBytes()), fmt.Sprint(u.GetExecutions())})
+	}
+	return csv.NewWriter(w).WriteAll(rows)
+}
+
+// textCell marks text with an apostrophe if a spreadsheet could read it as a formula, a
+// number or a date.
+func textCell(text string) string {
+	text = display.OneLine(text)
+	if text == "" || text[0] == '(' || text[0] >= 'a' && text[0] <= 'z' {
+		return text
+	}
+	return "'" + text
+}

@@ -1,0 +1,77 @@
+package coordinator
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/rules"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func TestAuditCoversEveryChangeAndRefusal(t *testing.T) {
+	e := newEstate(t)
+	bob := e.token("agent", "bob")
+	audits := rpc.NewAuditServiceClient(bearer{e.h2, e.token("admin", "root")}, e.url)
+	for _, procedure := range procedures() {
+		rule, c := rules.For(procedure), matrix[procedure[len("/skerry.v1."):]]
+		if rule.Open() {
+			continue
+		}
+		reason, _ := e.call(procedure, bob, e.fill(c.body), c.limit())
+		records := must[skerryv1.ListAuditRecordsResponse](t)(audits.ListAuditRecords(t.Context(),
+			connect.NewRequest(&skerryv1.ListAuditRecordsRequest{Agent: "bob", Action: string(rule.Method.Name())}))).GetRecords()
+		if want := !rule.Reads() || reason == "PERMISSION_DENIED"; want != (len(records) > 0) || want && reason != "" && records[0].GetReason() != reason {
+			t.Errorf("%s ended with %q, and has the records %v", procedure, reason, records)
+		}
+	}
+}
+
+func TestAuditIsCompleteAcrossLeaders(t *testing.T) {
+	f := startFleet(t, 3)
+	var want []string
+	create := func() {
+		for range 3 {
+			name := fmt.Sprint("agent", len(want))
+			f.until("a token through a follower", func() bool { _, err := f.followers()[0].token("agent", name); return err == nil })
+			want = slices.Insert(want, 0, name)
+		}
+	}
+	list := func() (got, missing []string) {
+		n := f.leader()
+		req := &skerryv1.ListAuditRecordsRequest{Action: "createtoken", Result: "ok", Limit: 2}
+		for audits := rpc.NewAuditServiceClient(bearer{n.client(true), f.admin}, n.cfg.Advertise); ; {
+			res, err := audits.ListAuditRecords(t.Context(), connect.NewRequest(req))
+			if err != nil {
+				return nil, nil
+			}
+			for _, r := range res.Msg.GetRecords() {
+				if r.GetAddress() == "" || r.GetAgent() != "admin" {
+					t.Fatal(r)
+				}
+				got = append(got, r.GetDetails()["subject"])
+			}
+			if req.PageToken = res.Msg.GetNextPageToken(); req.PageToken == "" {
+				return slices.Compact(got), res.Msg.GetUnreachableCoordinators()
+			}
+		}
+	}
+	create()
+	old := f.leader()
+	old.stop()
+	create()
+	f.until("a list that names the stopped coordinator", func() bool {
+		got, missing := list()
+		return slices.Equal(missing, []string{old.name}) && len(got) >= 3 && slices.Equal(got[:3], want[:3])
+	})
+	old.start()
+	f.until("all records, newest first", func() bool { got, missing := list(); return len(missing) == 0 && slices.Equal(got, want) })
+	f.until("six intact logs", func() bool {
+		n := f.leader()
+		res, err := rpc.NewAuditServiceClient(bearer{n.client(true), f.admin}, n.cfg.Advertise).VerifyAudit(t.Context(), connect.NewRequest(&skerryv1.VerifyAuditRequest{}))
+		return err == nil && res.Msg.GetIntact() && len(res.Msg.GetLogs()) == 6
+	})
+}

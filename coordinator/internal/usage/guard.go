@@ -1,0 +1,185 @@
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// statusTTL is how long a quota's use is reused, so that launches do not each sum it.
+const statusTTL = time.Second
+
+// Guard is the interceptor that refuses calls over a quota.
+type Guard struct {
+	Store     statestore.Store
+	Collector *Collector
+
+	mu       sync.Mutex
+	statuses map[*raftlogv1.Record]*skerryv1.QuotaStatus
+	filled   time.Time
+}
+
+// WrapUnary implements connect.Interceptor.
+func (g *Guard) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+		if removal, ok := req.Any().(*skerryv1.RemoveRunnerRequest); ok {
+			_ = g.Collector.Collect(ctx, removal.GetRunner()) // its last chance; a failure must not prevent the removal
+		}
+		procedure, message := req.Spec().Procedure, routing.Unwrap(req.Any())
+		refusal := g.check(ctx, procedure, message)
+		if refusal == nil {
+			return next(ctx, req)
+		}
+		if !mayBeRepeat(procedure, message) {
+			return nil, refusal
+		}
+		// The key may have started work before the quota was used up (I3).
+		res, err := next(routing.OnlyKnown(ctx, "over quota"), req)
+		if problem.Of(err).GetReason() == problem.RunnerDraining {
+			return nil, refusal
+		}
+		return res, err
+	}
+}
+
+// WrapStreamingHandler implements connect.Interceptor.
+func (g *Guard) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
+		if refusal := g.check(ctx, conn.Spec().Procedure, nil); refusal != nil {
+			return refusal
+		}
+		return next(ctx, conn)
+	}
+}
+
+// WrapStreamingClient implements connect.Interceptor.
+func (g *Guard) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+	return next
+}
+
+func (g *Guard) check(ctx context.Context, procedure string, req any) *problem.Error {
+	agent, needs := auth.Caller(ctx).Agent, limitsOf(procedure, req)
+	if agent == nil || len(needs) == 0 {
+		return nil
+	}
+	view := g.Store.Read()
+	for _, record := range applicable(view, agent) {
+		status := g.status(view, record)
+		for _, field := range status.GetExceeded() {
+			if slices.Contains(needs, field) && !freesSpace(req) {
+				return exceeded(status, field)
+			}
+		}
+	}
+	return nil
+}
+
+// status caches by record. A changed quota is another record, so it applies immediately.
+func (g *Guard) status(view state.Reader, record *raftlogv1.Record) *skerryv1.QuotaStatus {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.filled) > statusTTL {
+		g.statuses, g.filled = map[*raftlogv1.Record]*skerryv1.QuotaStatus{}, time.Now()
+	}
+	if g.statuses[record] == nil {
+		g.statuses[record] = statusOf(view, quotaOf(record), g.Store.Now())
+	}
+	return g.statuses[record]
+}
+
+// copying are the RPCs that add storage although their rules do not say so.
+var copying = []string{rpc.ForkServiceForkAgentProcedure, rpc.ArtifactServiceDeclareArtifactsProcedure, rpc.ArtifactServiceCopyArtifactProcedure,
+	rpc.FileServiceEditFileProcedure, rpc.SkillServiceDraftSkillProcedure}
+
+type runRequest interface{ GetOptions() *skerryv1.RunOptions }
+
+// limitsOf returns the limits that a call needs to be within.
+func limitsOf(procedure string, req any) []string {
+	rule := rules.For(procedure)
+	starts := rule.GetEffect() == skerryv1.Effect_EFFECT_START
+	run, _ := req.(runRequest)
+	switch {
+	case starts && (rule.GetPermission() == skerryv1.PermissionNPU || run != nil && run.GetOptions().GetNpu() > 0):
+		return limitFields
+	case starts && rule.GetPermission() != skerryv1.PermissionTransfer:
+		return []string{cpuHours, memoryHours, storageBytes}
+	case starts, rule.GetEffect() == skerryv1.Effect_EFFECT_WRITE_FILE, slices.Contains(copying, procedure):
+		return []string{storageBytes}
+	}
+	return nil
+}
+
+var (
+	cleanupPrograms = []string{"rm", "rmdir", "du", "ls"}
+	// plainWords has no redirection, substitution or second command.
+	plainWords = regexp.MustCompile(`^[\pL\pN _./*?@%+=,:'"-]+$`)
+)
+
+// freesSpace reports whether a request only finds or removes files. Agents that use
+// MCP have no other way to delete them.
+func freesSpace(req any) bool {
+	run, ok := req.(runRequest)
+	if !ok {
+		return false
+	}
+	if o := run.GetOptions(); len(o.GetEnv()) > 0 || o.GetEnvironmentId() != "" || o.GetImage() != "" || o.GetNpu() > 0 {
+		return false // these could replace the program, or hold devices
+	}
+	switch req := req.(type) {
+	case *skerryv1.RunCommandRequest:
+		return slices.Contains(cleanupPrograms, req.GetProgram())
+	case *skerryv1.RunShellRequest:
+		command := strings.TrimSpace(req.GetCommand())
+		program, _, _ := strings.Cut(command, " ")
+		return slices.Contains(cleanupPrograms, program) && plainWords.MatchString(command)
+	}
+	return false
+}
+
+// mayBeRepeat reports whether the runner can look up the request's idempotency key
+// without starting anything.
+func mayBeRepeat(procedure string, req any) bool {
+	if run, ok := req.(runRequest); ok {
+		return run.GetOptions().GetIdempotencyKey() != "" && !run.GetOptions().GetFirstUse()
+	}
+	keyed, ok := req.(interface{ GetIdempotencyKey() string })
+	rule := rules.For(procedure)
+	return ok && keyed.GetIdempotencyKey() != "" && rule.GetEffect() == skerryv1.Effect_EFFECT_START &&
+		rule.GetPermission() != skerryv1.PermissionTransfer && procedure != rpc.EnvironmentServiceShipEnvironmentProcedure
+}
+
+func exceeded(status *skerryv1.QuotaStatus, field string) *problem.Error {
+	q := status.GetQuota()
+	owner := "project " + q.GetProject()
+	if q.GetAgent() != "" {
+		owner = "agent " + q.GetAgent()
+	}
+	limit, used := fmt.Sprintf("%d bytes of storage", q.GetStorageBytes()), fmt.Sprint(status.GetUsed().GetStorageBytes())
+	remedy := "delete files (a plain rm command still runs) or artifacts"
+	for _, l := range hourLimits {
+		if l.field == field {
+			limit, used = fmt.Sprintf("%g %s per %s", l.most(q), l.unit, cmp.Or(q.GetPeriod(), "month")), fmt.Sprintf("%.4g", l.used(status.GetUsed()))
+			remedy = "wait until " + status.GetResets().AsTime().Format("2006-01-02 15:04 MST")
+		}
+	}
+	e := problem.New(connect.CodeResourceExhausted, problem.QuotaExceeded, remedy+", or ask an admin to raise the quota", "%s has used %s of its quota of %s", owner, used, limit)
+	e.Limit = owner + ": " + limit
+	return e
+}

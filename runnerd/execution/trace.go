@@ -1,0 +1,50 @@
+package execution
+
+import (
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/internal/traceparent"
+	"skerry.internal/internal/tracing"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// SetTracer turns tracing on, unless t is nil. Call it before Recover.
+func (e *Engine) SetTracer(t *tracing.Tracer) { e.tracer = t }
+
+// trace emits the spans of an execution that has ended. They derive from its recorded
+// times, so they cost the launch nothing and survive a restart of the daemon.
+func (e *Engine) trace(x *live, r *skerryv1.Execution) {
+	if e.tracer == nil || x.launch.Trace == "" {
+		return
+	}
+	at, end := r.GetTimes().GetAccepted().AsTime(), e.cfg.Now()
+	ctx, whole := e.tracer.Start(traceparent.With(e.ctx, x.launch.Trace), "execution", at)
+	phase := func(name string, until *timestamppb.Timestamp) {
+		_, span := e.tracer.Start(ctx, name, at)
+		if until.AsTime().After(at) {
+			at = until.AsTime()
+		}
+		span.End(at, "")
+	}
+	switch started := r.GetTimes().GetStarted(); {
+	case started == nil:
+		phase("queue", r.GetTimes().GetEnded())
+	case x.launching.IsZero(): // an earlier daemon launched it
+		phase("queue", started)
+		phase("run", r.GetTimes().GetEnded())
+	default:
+		phase("queue", timestamppb.New(x.launching))
+		phase("launch", started)
+		phase("run", r.GetTimes().GetEnded())
+	}
+	phase("commit", timestamppb.New(end))
+	whole.Set("skerry.execution", r.GetId())
+	whole.Set("skerry.agent", r.GetAgent())
+	whole.Set("skerry.workspace", r.GetWorkspace())
+	whole.Set("skerry.state", r.GetState())
+	failure := ""
+	if r.GetState() != skerryv1.StateCompleted {
+		failure = r.GetVerdict().GetKind()
+	}
+	whole.End(at, failure)
+}

@@ -1,0 +1,84 @@
+package execution
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/meter"
+	"skerry.internal/sandbox/supervisor"
+)
+
+const (
+	// usagePage is the number of completions in one report.
+	usagePage = 1024
+	// youngest is the age below which an execution is not read while it runs.
+	youngest = time.Second
+	// readingsWait limits the time for asking all supervisors.
+	readingsWait = 3 * time.Second
+)
+
+// ReportUsage returns what was used since a cursor, and the next cursor. The runner keeps
+// no account of its own, so a report that is lost or repeated changes nothing.
+func (e *Engine) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (*skerryv1.ReportUsageResponse, error) {
+	log, err := e.journal.EndLog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if log != from.GetLog() {
+		from = nil
+	}
+	// An execution leaves this list after its end is in the journal, so it is in one of the two.
+	e.mu.Lock()
+	open := maps.Clone(e.live)
+	e.mu.Unlock()
+	readings := e.readings(ctx, slices.Collect(maps.Values(open)))
+	ends, err := e.journal.EndsAfter(ctx, from.GetAfter(), usagePage)
+	if err != nil {
+		return nil, err
+	}
+	next, more := &skerryv1.UsageCursor{Log: log, After: from.GetAfter(), Running: map[string]*skerryv1.UsageMark{}}, len(ends) == usagePage
+	for id, mark := range from.GetRunning() {
+		if more || open[id] != nil {
+			next.Running[id] = mark
+		}
+	}
+	sheet := meter.Sheet{}
+	for _, end := range ends {
+		id := end.Record.GetId()
+		if end.Record.GetTimes().GetEnded() != nil && end.Record.GetWorkspace() != "" { // not the end of an environment change
+			sheet.AddEnded(end.Record, from.GetRunning()[id])
+		}
+		next.After = end.Seq
+		delete(next.Running, id)
+		delete(readings, id)
+	}
+	for id, reading := range readings {
+		next.Running[id] = sheet.Add(open[id].snapshot(), next.Running[id], reading)
+	}
+	return &skerryv1.ReportUsageResponse{Rows: sheet.Rows(), Cursor: next, More: more}, nil
+}
+
+// readings measures the executions whose commands are running, by id.
+func (e *Engine) readings(ctx context.Context, all []*live) map[string]meter.Reading {
+	ctx, cancel := context.WithTimeout(ctx, readingsWait)
+	defer cancel()
+	out, processes := map[string]meter.Reading{}, sync.OnceValue(meter.ScanProcesses)
+	for _, x := range all {
+		h, record, now := x.supervisor(), x.snapshot(), e.cfg.Now()
+		if h == nil || record.State != skerryv1.StateRunning || now.Sub(record.GetTimes().GetStarted().AsTime()) < youngest {
+			continue
+		}
+		status, err := h.Status(ctx)
+		if err != nil || status.State != supervisor.StateRunning || status.Started.IsZero() {
+			continue // a later report has this time
+		}
+		reading := meter.Reading{Started: status.Started, At: now}
+		reading.CPU, reading.Memory = processes().Sandbox(status.LeaderPID)
+		out[record.Id] = reading
+	}
+	return out
+}

@@ -1,0 +1,53 @@
+package meter
+
+import (
+	"time"
+
+	"github.com/prometheus/procfs"
+)
+
+// tick is the unit of CPU times in /proc on the supported architectures.
+const tick = 10 * time.Millisecond
+
+// Processes are the host's processes at one time.
+type Processes struct {
+	byPID    map[int]procfs.ProcStat
+	children map[int][]int
+}
+
+// ScanProcesses reads /proc in the order of PIDs. Parents usually come first, so a child
+// that is reaped meanwhile is missed rather than counted twice. Processes that cannot be read
+// are left out; their CPU time counts when their execution ends.
+func ScanProcesses() Processes {
+	p := Processes{map[int]procfs.ProcStat{}, map[int][]int{}}
+	all, _ := procfs.AllProcs()
+	for _, proc := range all {
+		if stat, err := proc.Stat(); err == nil {
+			p.byPID[stat.PID] = stat
+			p.children[stat.PPID] = append(p.children[stat.PPID], stat.PID)
+		}
+	}
+	return p
+}
+
+// Sandbox returns the CPU time and resident bytes of the sandbox whose main process is leader.
+func (p Processes) Sandbox(leader int) (cpu time.Duration, memory uint64) {
+	main, ok := p.byPID[leader]
+	if !ok {
+		return 0, 0
+	}
+	// The parent is the sandbox's init. It adopts orphans, and has the time of those that ended.
+	parent := p.byPID[main.PPID]
+	cpu = time.Duration(parent.CUTime+parent.CSTime) * tick
+	seen := map[int]bool{main.PPID: true}
+	for todo := []int{main.PPID}; len(todo) > 0; todo = todo[1:] {
+		for _, pid := range p.children[todo[0]] {
+			if stat := p.byPID[pid]; !seen[pid] {
+				seen[pid], todo = true, append(todo, pid)
+				cpu += time.Duration(int(stat.UTime+stat.STime)+stat.CUTime+stat.CSTime) * tick
+				memory += uint64(stat.ResidentMemory())
+			}
+		}
+	}
+	return cpu, memory
+}

@@ -1,0 +1,15 @@
+package rpc
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// ReportUsage implements UsageControlService.
+func (s control) ReportUsage(ctx context.Context, req *connect.Request[skerryv1.ReportUsageRequest]) (*connect.Response[skerryv1.ReportUsageResponse], error) {
+	res, err := s.engine.ReportUsage(ctx, req.Msg.GetCursor())
+	return connect.NewResponse(res), err
+}
