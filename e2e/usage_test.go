@@ -52,6 +52,10 @@ func TestUsageCountsOnceAcrossARestart(t *testing.T) {
 	d.prints(bob, `^PERIOD[^\n]*\n\S+ +TOTAL +- +0.000[^\n]* 0$`, "usage")
 	d.prints(bob, "NOT_FOUND", "usage", "--agent", "ann")
 	d.prints(bob, "firstDay: .* use a date", "usage", "--from", "yesterday")
+
+	c.sh(t, "true")
+	d.prints(d.ready.Token, "", "runner", "remove", "--force", "local")
+	d.prints(ann, `"total":{[^}]*"executions":"2"`, "usage", "--from", d.firstDay(), "--json")
 }
 
 func TestQuotasOfHoursAndStorage(t *testing.T) {
@@ -89,6 +93,7 @@ func TestQuotasOfHoursAndStorage(t *testing.T) {
 	d.prints(root, "device_hours,storage_bytes$", "quota", "set", "--project", "default", "--storage", "1MiB")
 	d.mcpHTTP(t, bob).shows("write_file", `{"path":"a","content":"a"}`, "^QUOTA_EXCEEDED.*project default")
 	d.prints(child, "bytes of storage; delete files", "sh", "cp big third")
+	d.prints(child, "QUOTA_EXCEEDED", "file", "put", "usage_test.go", "upload")
 	d.prints(child, "", "file", "rm", "big")
 	d.mcpHTTP(t, child).good("run_shell", map[string]any{"command": "rm other"})
 	d.eventually("commands run again", func() bool {

@@ -97,6 +97,9 @@ func (r *Recorder) toolRefused(ctx context.Context, err error) {
 // covers reports whether calls are recorded even if they are not refused: changes,
 // and bulk exports to admins.
 func (r *Recorder) covers(rule rules.Rule) bool {
+	if rule.GetRole() == skerryv1.Role_ROLE_COORDINATOR && rule.Method != nil {
+		return false // the leader records the call that caused it
+	}
 	if !rule.Reads() {
 		return true
 	}

@@ -33,7 +33,7 @@ func ScanProcesses() Processes {
 // Sandbox returns the CPU time and resident bytes of the sandbox whose main process is leader.
 func (p Processes) Sandbox(leader int) (cpu time.Duration, memory uint64) {
 	main, ok := p.byPID[leader]
-	if !ok {
+	if !ok || main.PPID <= 1 { // the host's init adopted it
 		return 0, 0
 	}
 	// The parent is the sandbox's init. It adopts orphans, and has the time of those that ended.
