@@ -23,6 +23,7 @@ type Client struct {
 	Artifacts    skerryv1connect.ArtifactServiceClient
 	Cluster      skerryv1connect.ClusterServiceClient
 	Defaults     skerryv1connect.DefaultsServiceClient
+	Deletions    skerryv1connect.DeletionServiceClient
 	Environments skerryv1connect.EnvironmentServiceClient
 	Executions   skerryv1connect.ExecutionServiceClient
 	Files        skerryv1connect.FileServiceClient
@@ -36,6 +37,7 @@ type Client struct {
 	Tokens       skerryv1connect.TokenServiceClient
 	Transfers    skerryv1connect.TransferServiceClient
 	Volumes      skerryv1connect.VolumeServiceClient
+	Work         skerryv1connect.WorkServiceClient
 	Workspaces   skerryv1connect.WorkspaceServiceClient
 
 	transport *transport
@@ -66,6 +68,7 @@ func New(cfg Config) (*Client, error) {
 		Artifacts:    skerryv1connect.NewArtifactServiceClient(doer, endpoints[0], retry),
 		Cluster:      skerryv1connect.NewClusterServiceClient(doer, endpoints[0], retry),
 		Defaults:     skerryv1connect.NewDefaultsServiceClient(doer, endpoints[0], retry),
+		Deletions:    skerryv1connect.NewDeletionServiceClient(doer, endpoints[0], retry),
 		Environments: skerryv1connect.NewEnvironmentServiceClient(doer, endpoints[0], retry),
 		Executions:   skerryv1connect.NewExecutionServiceClient(doer, endpoints[0], retry),
 		Files:        skerryv1connect.NewFileServiceClient(doer, endpoints[0], retry),
@@ -79,6 +82,7 @@ func New(cfg Config) (*Client, error) {
 		Tokens:       skerryv1connect.NewTokenServiceClient(doer, endpoints[0], retry),
 		Transfers:    skerryv1connect.NewTransferServiceClient(doer, endpoints[0], retry),
 		Volumes:      skerryv1connect.NewVolumeServiceClient(doer, endpoints[0], retry),
+		Work:         skerryv1connect.NewWorkServiceClient(doer, endpoints[0], retry),
 		Workspaces:   skerryv1connect.NewWorkspaceServiceClient(doer, endpoints[0], retry),
 		transport:    t, doer: doer, baseURL: endpoints[0], retry: retry,
 	}, nil

@@ -36,6 +36,8 @@ type Config struct {
 	TLS       TLS     `yaml:"tls"`
 	Raft      Raft    `yaml:"raft"`
 	Limits    Limits  `yaml:"limits"`
+	// How long the deletion of a workspace, branch or agent can be undone, at most 2160h. A request can choose another period.
+	UndoPeriod config.Duration `yaml:"undo_period"`
 	// How long a disconnected runner still counts as up, so that it can reconnect.
 	RunnerGrace config.Duration `yaml:"runner_grace"`
 	Placement   Placement       `yaml:"placement"`
@@ -130,6 +132,7 @@ func DefaultConfig() Config {
 			ShutdownGrace:    config.Duration(5 * time.Second),
 		},
 		TLS:         TLS{Names: []string{}},
+		UndoPeriod:  config.Duration(24 * time.Hour),
 		RunnerGrace: config.Duration(2 * time.Second),
 		Placement:   Placement{Policy: placement.Spread},
 		Replication: defaultReplication(),
@@ -142,7 +145,7 @@ func DefaultConfig() Config {
 // Validate gives the first value that cannot be used, as a *config.FieldError.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
-		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, c.validateSnapshots, c.validateObservation, func() error { return c.Log.Validate("log") },
+		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, c.validateSnapshots, c.validateUndoPeriod, c.validateObservation, func() error { return c.Log.Validate("log") },
 	} {
 		if err := check(); err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
+	"skerry.internal/coordinator/internal/reclaim"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -34,6 +35,13 @@ func (c *Config) validateReplication() error {
 		return bad("replication.reassign_after", "is negative", "use 0 for never")
 	case r.ReassignAfter > 0 && r.ReassignAfter.D() < least:
 		return bad("replication.reassign_after", "is under 10s, so that a restart would move workspaces", "use 10m")
+	}
+	return nil
+}
+
+func (c *Config) validateUndoPeriod() error {
+	if c.UndoPeriod < 0 || c.UndoPeriod.D() > reclaim.MaxUndoPeriod {
+		return bad("undo_period", "is negative or over 2160h", "use 24h")
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/mcphttp"
 	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/coordinator/internal/reclaim"
 	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/replication"
 	"skerry.internal/coordinator/internal/routing"
@@ -70,6 +71,8 @@ type parts struct {
 	mcp         *mcphttp.Adapter
 	acceptor    *runners.Acceptor
 	drainer     *runners.Drainer
+	stopper     *reclaim.Stopper
+	eraser      *reclaim.Eraser
 }
 
 // wireCluster builds the parts that manage coordinators and callers.
@@ -122,10 +125,13 @@ func (c *Coordinator) wireRunners() {
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
+	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger}
+	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Completions: c.completions, Grants: c.grants, Heads: c.heads,
-		Leadership: c.leadership, Mover: c.mover, Refuse: c.observer.Refuser(), Logger: c.logger,
+		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D()}
-	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger}
+	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger,
+		Migrator: &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}}
 }
 
 // wireLeader lists what a leader does.
@@ -139,6 +145,7 @@ func (c *Coordinator) wireLeader() {
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
+		c.stopper.StopArchived, c.eraser.Erase,
 	}
 }
 
@@ -160,7 +167,9 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))
 	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Placer: c.placer, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
 	calls.Handle(rpc.NewTokenServiceHandler(&auth.TokenService{Store: c.node, CutLinks: c.links.CutToken, Issuer: c.issuer, Placer: c.placer}, opts...))
-	calls.Handle(rpc.NewAgentServiceHandler(&auth.AgentService{Store: c.node, Issuer: c.issuer}, opts...))
+	calls.Handle(rpc.NewAgentServiceHandler(&auth.AgentService{Store: c.node, Issuer: c.issuer, Archived: c.stopper.Archived}, opts...))
+	calls.Handle(rpc.NewWorkServiceHandler(c.stopper, opts...))
+	calls.Handle(rpc.NewDeletionServiceHandler(&reclaim.Service{Store: c.node, Links: c.links, UndoPeriod: c.cfg.UndoPeriod.D()}, opts...))
 	calls.Handle(rpc.NewTimerServiceHandler(c.timers, opts...))
 	calls.Handle(rpc.NewInboxServiceHandler(c.inboxes, opts...))
 	calls.Handle(rpc.NewJoinServiceHandler(&membership.JoinService{Store: c.node, Links: c.links, Authority: c.authority, Authorizer: c.authorizer, Logger: c.logger}, opts...))

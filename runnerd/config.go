@@ -143,6 +143,8 @@ type Store struct {
 	// Replaces keep_snapshots when space is low: free space is under 1.5 times min_free, or the store is over 90% of max_bytes or
 	// max_objects. The runner then collects garbage immediately, at most once a minute. At least 2.
 	MinSnapshots int `yaml:"min_snapshots"`
+	// Remove the directory of a workspace that was unused for this long, at least 1s. Its next use restores it from the store. 0 never does.
+	DropIdleAfter config.Duration `yaml:"drop_idle_after"`
 	// Time between scrubs, which read and verify every record. 0 disables them.
 	ScrubEvery config.Duration `yaml:"scrub_every"`
 	// Maximum bytes per second that a scrub reads.
@@ -244,6 +246,8 @@ func (c Config) Validate() error {
 		return &config.FieldError{Field: "limits.upload_bytes", Problem: "must be over 0", Remedy: "use the default, 64GiB"}
 	case c.Store.KeepSnapshots < 0 || c.Store.KeepSnapshots == 1:
 		return &config.FieldError{Field: "store.keep_snapshots", Problem: "must be 0 (all) or at least 2", Remedy: "use the default, 1000"}
+	case c.Store.DropIdleAfter != 0 && c.Store.DropIdleAfter.D() < time.Second:
+		return &config.FieldError{Field: "store.drop_idle_after", Problem: "must be 0 (never) or at least 1s", Remedy: "use 24h"}
 	case c.Store.MinSnapshots < 2:
 		return &config.FieldError{Field: "store.min_snapshots", Problem: "must be at least 2", Remedy: "use the default, 10"}
 	case c.Store.CollectEvery < 0 || c.Store.ScrubEvery < 0:

@@ -84,6 +84,7 @@ type Daemon struct {
 	health       *health.Monitor
 	tracer       *tracing.Tracer // nil: tracing is off
 	suspect      atomic.Bool     // see rpc.Config
+	releaseQueue func()          // see Engine.HoldRecovered
 	// refresh asks for the next certificate.
 	refresh chan struct{}
 
@@ -165,6 +166,7 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 	}
 	d.engine.SetTracer(d.tracer)
 	d.engine.SetStrictSlots(cfg.Slots > 0 && !cfg.Resources.LendSlots)
+	d.releaseQueue = d.engine.HoldRecovered()
 	if err := d.openPrefixes(); err != nil {
 		return err
 	}
@@ -181,6 +183,7 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 		return err
 	}
 	d.engine.StartRetention()
+	d.keeper.DropIdle(cfg.Store.DropIdleAfter.D(), d.workspaces.DropIdle)
 	d.keeper.Start()
 	if err := d.serveCache(ctx); err != nil {
 		return err
@@ -216,7 +219,7 @@ func (d *Daemon) openCalls() error {
 		Workers: d.workers, ToolServices: cfg.toolServices(),
 		Owner:    launcher.accounts.owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
-		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.setAttached(true) }, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}
+		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.releaseQueue(); d.setAttached(true) }, Collect: d.keeper.CollectSoon, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}
 	if d.deps.Report != nil {
 		calls.Report = d.report
 	}

@@ -43,7 +43,7 @@ var toolTerms = [][2]string{
 	{askAdmin + "uncordon the runner", `skerry runner uncordon`},
 	{"ask an admin for a token", `ask an admin for a token \(skerry token create\)`},
 	{askAdmin + "create the token", `skerry token create( --[^)]*)?`},
-	{askAdmin + "do this", `skerry (artifact delete|runner drain|port-forward|cluster [\w-]+)`},
+	{askAdmin + "do this", `skerry (artifact delete|runner drain|deletion \w+|port-forward|cluster [\w-]+)`},
 	{"cursor", `pageToken`}, {"next cursor", `nextPageToken`},
 }
 

@@ -31,6 +31,8 @@ func (p processor) forkAgent(cmd *raftlogv1.Command, op *raftlogv1.ForkAgent) *r
 		return refuse(problem.InvalidArgument, "workspace", "a fork needs a new workspace id and an agent token")
 	case runner == nil:
 		return refuse(problem.NoRunner, "runner", "no runner %q", ws.GetRunner())
+	case p.Erasing(name, ws.GetRunner()):
+		return stillErasing("runner", ws.GetRunner())
 	case runner.GetSchedule() != "":
 		return refuse(problem.RunnerCordoned, "runner", "runner %q is %s and takes no new workspaces", runner.GetName(), runner.GetSchedule())
 	}

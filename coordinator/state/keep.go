@@ -24,6 +24,7 @@ func (s *State) KeepCluster(from Reader, lineage string) error {
 	same := header.GetClusterId() == present.GetClusterId()
 	header.Lineage = descend(lineage, header, present)
 	header.ClusterId = present.GetClusterId()
+	header.LastDeletion = present.GetLastDeletion()
 	header.CommandVersion = present.GetCommandVersion()
 	header.NextRunnerNumber = max(header.GetNextRunnerNumber(), present.GetNextRunnerNumber())
 	p.putCluster(proto.CloneOf(header))
@@ -47,6 +48,7 @@ func (s *State) KeepCluster(from Reader, lineage string) error {
 			return err
 		}
 	}
+	p.keepDeletions(from, same)
 	txn.Commit()
 	return nil
 }
@@ -100,7 +102,7 @@ func (p processor) keepPlaces(from Reader) error {
 	for _, w := range saved {
 		known[w.GetId()] = true
 		now := p.Workspace(w.GetId())
-		if p.foundAgain(from, now) && !w.GetLost() && now.GetEpoch() == w.GetEpoch() || now == nil && p.WorkspaceOf(w.GetAgent(), w.GetRunner()) == nil {
+		if p.foundAgain(from, now) && !w.GetLost() && now.GetEpoch() == w.GetEpoch() || now == nil && !from.deletedSince(w) && p.WorkspaceOf(w.GetAgent(), w.GetRunner()) == nil {
 			p.put(tableWorkspaces, w)
 		}
 	}

@@ -157,6 +157,8 @@ func (p processor) checkChild(token *raftlogv1.Token, parent string) *raftlogv1.
 	switch {
 	case above == nil || above.GetArchived() != nil:
 		return refuse(problem.NotFound, "parent", "no agent %q", parent)
+	case above.GetDeletion() != "":
+		return beingPurged("parent", above)
 	case agent != nil && agent.GetParent() != parent:
 		return refuse(problem.PermissionDenied, "subject", "the name belongs to an agent that is not a child of %q", parent)
 	case agent != nil:

@@ -176,6 +176,7 @@ func (p processor) setReplica(cmd *raftlogv1.Command, op *raftlogv1.SetReplica) 
 		(w.GetReplica().GetEpoch() == replica.GetEpoch() && w.GetReplica().GetSeq() > replica.GetSeq())
 	if !stale {
 		w = proto.CloneOf(w)
+		p.noteFormerReplica(w, replica.GetRunner())
 		w.Replica, w.MissingReplica = proto.CloneOf(replica), nil
 		w.Replica.Time = cmd.GetTime()
 		p.put(tableWorkspaces, w)
@@ -205,7 +206,7 @@ func (p processor) updateBranch(runner string, head *raftlogv1.Head) bool {
 		return false
 	}
 	b = proto.CloneOf(b)
-	b.Seq, b.Digest, b.Commit = head.GetSeq(), head.GetDigest(), head.GetCommit()
+	b.Seq, b.Digest, b.Commit, b.Bytes = head.GetSeq(), head.GetDigest(), head.GetCommit(), head.GetBytes()
 	if head.GetState() == skerryv1.WorkspaceFenced {
 		b.State = skerryv1.BranchKept
 	}

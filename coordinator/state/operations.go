@@ -102,6 +102,9 @@ func (p processor) joinAgent(cmd *raftlogv1.Command, token *raftlogv1.Token, par
 	if agent.GetArchived() != nil {
 		return refuse(problem.AgentArchived, "subject", "agent %q was archived", agent.GetName())
 	}
+	if agent.GetDeletion() != "" {
+		return beingPurged("subject", agent)
+	}
 	if agent == nil {
 		if token.GetProject() == "" {
 			token.Project = DefaultProject
@@ -133,6 +136,12 @@ func (p processor) assignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.AssignW
 	if ws == nil {
 		if runner.GetSchedule() != "" {
 			return refuse(problem.RunnerCordoned, "runner", "runner %q is %s and takes no new workspaces", op.GetRunner(), runner.GetSchedule())
+		}
+		if agent.GetDeletion() != "" {
+			return beingPurged("agent", agent)
+		}
+		if p.Erasing(op.GetAgent(), op.GetRunner()) {
+			return stillErasing("runner", op.GetRunner())
 		}
 		if op.GetId() == "" {
 			return refuse(problem.InvalidArgument, "id", "workspace id is empty")
@@ -186,5 +195,6 @@ func Advances(ws *raftlogv1.Workspace, head *raftlogv1.Head) bool {
 		return head.GetSeq() > old.GetSeq()
 	}
 	sameCommit := head.GetDigest() == old.GetDigest() && head.GetCommit() == old.GetCommit()
-	return sameCommit && (head.GetState() != old.GetState() || head.GetDetail() != old.GetDetail() || head.GetEnvironments() != old.GetEnvironments())
+	return sameCommit && (head.GetState() != old.GetState() || head.GetDetail() != old.GetDetail() || head.GetEnvironments() != old.GetEnvironments() ||
+		head.GetEntries() > old.GetEntries())
 }

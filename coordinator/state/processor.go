@@ -150,6 +150,14 @@ func (p processor) dispatchTransfer(cmd *raftlogv1.Command) *raftlogv1.Answer {
 		return p.recordStore(cmd, op.RecordStore)
 	case *raftlogv1.Command_RemoveWorkspace:
 		return p.removeWorkspace(op.RemoveWorkspace)
+	case *raftlogv1.Command_ScheduleDeletion:
+		return p.scheduleDeletion(op.ScheduleDeletion)
+	case *raftlogv1.Command_UndoDeletion:
+		return p.undoDeletion(op.UndoDeletion)
+	case *raftlogv1.Command_ExecuteDeletion:
+		return p.executeDeletion(cmd, op.ExecuteDeletion)
+	case *raftlogv1.Command_ConfirmErasure:
+		return p.confirmErasure(op.ConfirmErasure)
 	case *raftlogv1.Command_UpdateBranches:
 		return p.updateBranches(op.UpdateBranches)
 	case *raftlogv1.Command_DeclareArtifact:

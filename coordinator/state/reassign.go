@@ -81,7 +81,8 @@ func (p processor) leaveBranch(cmd *raftlogv1.Command, w *raftlogv1.Workspace, i
 		}
 	}
 	p.put(tableBranches, &raftlogv1.Branch{Id: id, Workspace: w.GetId(), Agent: w.GetAgent(), Runner: w.GetRunner(), Epoch: has.GetEpoch(),
-		Fence: has.GetEpoch() + 1, Seq: has.GetSeq(), Digest: has.GetDigest(), Commit: has.GetCommit(), State: skerryv1.BranchAway, Created: cmd.GetTime()})
+		Fence: has.GetEpoch() + 1, Seq: has.GetSeq(), Digest: has.GetDigest(), Commit: has.GetCommit(), State: skerryv1.BranchAway, Created: cmd.GetTime(),
+		Bytes: head.GetBytes()})
 }
 
 // source returns the best copy for a workspace to continue from: its replica, the
@@ -122,6 +123,8 @@ func (p processor) mayMove(w *raftlogv1.Workspace, op *raftlogv1.ReassignWorkspa
 		return refuse(problem.InvalidArgument, "to", "the workspace is on runner %q", op.GetTo())
 	case !inPlace && p.WorkspaceOf(w.GetAgent(), op.GetTo()) != nil:
 		return refuse(problem.AlreadyExists, "to", "the agent has another workspace on runner %q", op.GetTo())
+	case !inPlace && p.Erasing(w.GetAgent(), op.GetTo()):
+		return stillErasing("to", op.GetTo())
 	case len(branches) >= MaxBranches && w.GetLoss() == nil:
 		return refuse(problem.LimitExceeded, "workspace", "the workspace has %d branches", len(branches))
 	}

@@ -73,6 +73,7 @@ func newDB(replicates bool) *memdb.MemDB {
 		tableTransfers:  transferTable(),
 		tableBranches:   branchTable(),
 		tableUsage:      usageTable(),
+		tableDeletions:  table(tableDeletions, byID((*raftlogv1.Deletion).GetId)),
 		tableRecords:    recordsTable(),
 	}}
 	for _, t := range append(authoritySchema(), artifactSchema()...) {

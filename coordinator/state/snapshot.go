@@ -60,6 +60,9 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	s.writeInboxes(out)
 	s.writeTransfers(out)
 	s.writeArtifacts(out)
+	each(s.txn, tableDeletions, indexID, func(v *raftlogv1.Deletion) {
+		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Deletion{Deletion: v}})
+	})
 	each(s.txn, tableUsage, indexID, func(v *raftlogv1.DailyUsage) {
 		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_DailyUsage{DailyUsage: v}})
 	})
@@ -192,6 +195,8 @@ func load(txn *memdb.Txn, remembered *memory, record *raftlogv1.SnapshotRecord, 
 		return insertNew(txn, tableTransfers, v.Transfer, v.Transfer.GetId())
 	case *raftlogv1.SnapshotRecord_Branch:
 		return insertNew(txn, tableBranches, v.Branch, v.Branch.GetId())
+	case *raftlogv1.SnapshotRecord_Deletion:
+		return insertNew(txn, tableDeletions, v.Deletion, v.Deletion.GetId())
 	case *raftlogv1.SnapshotRecord_Artifact:
 		return insertNew(txn, tableArtifacts, v.Artifact, v.Artifact.GetId())
 	case *raftlogv1.SnapshotRecord_ArtifactVersion:

@@ -28,6 +28,8 @@ const (
 	EnvironmentEndVersion = 5
 	// toolVersion has records, notices and tool policies.
 	toolVersion = 6
+	// reclaimVersion has deletions, sizes of heads and drains that migrate.
+	reclaimVersion = 6
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -39,6 +41,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	}
 	if len(cmp.Or(cmd.GetMintToken(), cmd.GetForkAgent().GetMint()).GetToken().GetPolicy()) > 0 {
 		return toolVersion
+	}
+	if cmd.GetScheduleRunner().GetDrain().GetMigration() != nil {
+		return reclaimVersion
 	}
 	switch cmd.GetOp().(type) {
 	case *raftlogv1.Command_InitCluster, *raftlogv1.Command_RegisterRunner, *raftlogv1.Command_SetRunnerState,
@@ -64,6 +69,8 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 		return forkVersion
 	case *raftlogv1.Command_PutRecord, *raftlogv1.Command_PostNotice:
 		return toolVersion
+	case *raftlogv1.Command_ScheduleDeletion, *raftlogv1.Command_UndoDeletion, *raftlogv1.Command_ExecuteDeletion, *raftlogv1.Command_ConfirmErasure:
+		return reclaimVersion
 	default:
 		return HighestCommand
 	}

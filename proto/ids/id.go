@@ -28,6 +28,7 @@ const (
 	Drain     Kind = "dr"
 	Transfer  Kind = "tr"
 	Branch    Kind = "br"
+	Deletion  Kind = "del"
 	// Environments and their revisions live on one runner.
 	Environment Kind = "env"
 	Revision    Kind = "rev"

@@ -134,6 +134,9 @@ const (
 	// FileConflict (already_exists): A different file exists at the destination of a transfer or artifact copy. Transfers report
 	// this per file. Remedy: Overwrite it or choose another destination.
 	FileConflict = "FILE_CONFLICT"
+	// DeletionPending (failed_precondition): The workspace or agent is being deleted, or a runner has not yet erased it. Remedy: See
+	// `skerry deletion list`; undo the deletion or wait for it.
+	DeletionPending = "DELETION_PENDING"
 	// WorkspaceMoving (unavailable): The workspace is being restored on its new runner. Remedy: Retry.
 	WorkspaceMoving = "WORKSPACE_MOVING"
 	// ReplicaBehind (failed_precondition): Some commits exist only on the old runner. Remedy: Bring that runner back, or reassign

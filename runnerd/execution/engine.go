@@ -84,6 +84,7 @@ type Engine struct {
 	settling chan struct{}
 	shims    *supervisor.Launcher
 	pool     *supervisor.Pool
+	held     <-chan struct{} // see HoldRecovered
 
 	// ctx ends with Close; waiting stops then, executions go on.
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below

@@ -221,7 +221,13 @@ func (e *Engine) resume(r *recovered) (run func(), err error) {
 	if r.lost {
 		return func() { e.runLost(x) }, nil
 	}
-	return func() { e.run(x, r.handle) }, nil
+	return func() {
+		if r.handle == nil && !e.awaitRelease(x) {
+			x.ticket.Release()
+			return
+		}
+		e.run(x, r.handle)
+	}, nil
 }
 
 // runLost ends an execution of before a restart of the host.

@@ -148,3 +148,18 @@ func (s *Store) load(agent, ref string) (string, error) {
 	e.Remedy = "make the call that gave it again"
 	return "", e
 }
+
+// Dir returns the directory of an agent's outputs, or "" for an invalid name.
+func (s *Store) Dir(agent string) string {
+	if !agentName.MatchString(agent) {
+		return ""
+	}
+	return filepath.Join(s.dir, agent)
+}
+
+// Erase removes all outputs of an agent.
+func (s *Store) Erase(agent string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return os.RemoveAll(s.Dir(agent))
+}

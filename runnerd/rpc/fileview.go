@@ -39,7 +39,11 @@ func (s files) readView(ctx context.Context, h http.Header, req readRequest, tok
 	if token != "" {
 		live = snapshot == livePage
 	}
-	w, err := s.workspaceOf(ctx, h)
+	open := s.committedOf
+	if live {
+		open = s.workspaceOf
+	}
+	w, err := open(ctx, h)
 	if err != nil {
 		return v, err
 	}

@@ -24,6 +24,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/erase"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
@@ -80,6 +81,8 @@ type Config struct {
 	// Watched is called when a coordinator begins to watch the runner: from now
 	// on it routes calls here.
 	Watched func()
+	// Collect requests a garbage collection. It may be nil.
+	Collect func()
 	// Refresh asks for the runner's next certificate; it does not block.
 	Refresh func()
 	// Coordinators is told the endpoints of all coordinators when they change.
@@ -128,6 +131,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(control{s}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{s}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
+	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: s.cfg.Outputs, Workers: s.cfg.Workers, Collect: s.cfg.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{s, keeper.New(s.store, s.workspaces)}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{Services: s, kept: keeper.New(s.store, s.workspaces)}, options...))
 	if s.cfg.Report != nil {
@@ -160,6 +164,15 @@ func agentOf(h http.Header) (string, error) {
 
 // workspaceOf opens the workspace that the coordinator routed the call to.
 func (s *Services) workspaceOf(ctx context.Context, h http.Header) (*workspace.Workspace, error) {
+	return routedTo(ctx, h, s.workspaces.Get)
+}
+
+// committedOf is workspaceOf for a call that reads only snapshots.
+func (s *Services) committedOf(ctx context.Context, h http.Header) (*workspace.Workspace, error) {
+	return routedTo(ctx, h, s.workspaces.Committed)
+}
+
+func routedTo(ctx context.Context, h http.Header, open func(ctx context.Context, id, agent string, epoch uint64) (*workspace.Workspace, error)) (*workspace.Workspace, error) {
 	agent, err := agentOf(h)
 	if err != nil {
 		return nil, err
@@ -168,7 +181,7 @@ func (s *Services) workspaceOf(ctx context.Context, h http.Header) (*workspace.W
 	if err != nil || epoch == 0 {
 		return nil, problem.New(connect.CodeInvalidArgument, problem.InvalidArgument, "call through a coordinator", "no epoch in the call")
 	}
-	return s.workspaces.Get(ctx, h.Get(skerryv1.HeaderWorkspace), agent, epoch)
+	return open(ctx, h.Get(skerryv1.HeaderWorkspace), agent, epoch)
 }
 
 // errorMapper turns domain errors into wire errors, and logs those that are

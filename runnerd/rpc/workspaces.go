@@ -20,7 +20,7 @@ type workspaces struct {
 
 // ListWorkspaces implements WorkspaceService: the one that the call is routed to.
 func (s workspaces) ListWorkspaces(ctx context.Context, req *connect.Request[skerryv1.ListWorkspacesRequest]) (*connect.Response[skerryv1.ListWorkspacesResponse], error) {
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := s.committedOf(ctx, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (s workspaces) Diff(ctx context.Context, req *connect.Request[skerryv1.Diff
 	if err != nil {
 		return nil, err
 	}
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := s.committedOf(ctx, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (s workspaces) History(ctx context.Context, req *connect.Request[skerryv1.H
 	if err != nil {
 		return nil, err
 	}
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := s.committedOf(ctx, req.Header())
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -51,6 +52,8 @@ const (
 	// pressureEvery bounds how often a full disk starts a collection: one that
 	// freed nothing frees nothing a moment later.
 	pressureEvery = time.Minute
+	// rewriteAfterErasure frees packs that deleted data shares with live data.
+	rewriteAfterErasure = 90
 )
 
 // Keeper does the upkeep of one store, which it does not own.
@@ -62,9 +65,14 @@ type Keeper struct {
 	log     *slog.Logger
 	metrics *metrics
 
+	dropAfter time.Duration
+	drop      func(context.Context, time.Duration)
+
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 	space  spaceWatch
+	// erased: data was deleted since the last collection began.
+	erased atomic.Bool
 }
 
 // New makes a keeper of the store that lies on dir's file system. Nothing
@@ -81,8 +89,32 @@ func (k *Keeper) Start() {
 	k.cancel = cancel
 	k.done.Go(func() { k.collectLoop(ctx) })
 	k.done.Go(func() { releaseMemory(ctx) })
+	if k.dropAfter > 0 {
+		k.done.Go(func() { k.idleLoop(ctx) })
+	}
 	if k.cfg.ScrubEvery > 0 {
 		k.done.Go(func() { k.scrubLoop(ctx) })
+	}
+}
+
+// CollectSoon requests a garbage collection that frees deleted data. It does not wait.
+func (k *Keeper) CollectSoon() { k.erased.Store(true) }
+
+// DropIdle calls drop regularly until Close, unless after is 0. Call it before Start.
+func (k *Keeper) DropIdle(after time.Duration, drop func(context.Context, time.Duration)) {
+	k.dropAfter, k.drop = after, drop
+}
+
+func (k *Keeper) idleLoop(ctx context.Context) {
+	tick := time.NewTicker(min(k.dropAfter, time.Minute))
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			k.drop(ctx, k.dropAfter)
+		}
 	}
 }
 
@@ -106,7 +138,7 @@ func (k *Keeper) collectLoop(ctx context.Context) {
 	for {
 		tight := k.space.tight(ctx)
 		due := k.cfg.CollectEvery > 0 && time.Since(last) >= k.cfg.CollectEvery
-		if (due || tight) && time.Since(tried) >= k.cfg.pause() {
+		if (due || tight || k.erased.Load()) && time.Since(tried) >= k.cfg.pause() {
 			tried = time.Now()
 			if k.collect(ctx, tight) {
 				last = tried
@@ -146,8 +178,12 @@ func (k *Keeper) collect(ctx context.Context, tight bool) bool {
 	if tight {
 		keep, passes = k.cfg.MinSnapshots, 3
 	}
+	options := cas.GCOptions{Keep: func(string) int { return keep }}
+	if k.erased.Swap(false) {
+		passes, options.RewriteBelow = 3, rewriteAfterErasure
+	}
 	for range passes {
-		rep, err := k.store.GC(ctx, cas.GCOptions{Keep: func(string) int { return keep }})
+		rep, err := k.store.GC(ctx, options)
 		if ctx.Err() != nil {
 			return false
 		}

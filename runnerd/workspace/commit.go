@@ -158,7 +158,7 @@ func (w *Workspace) snapshotOptions(source string) cas.SnapshotOptions {
 // revision of its own; it does nothing when the directory is as the head has it.
 // The caller holds the lane. A workspace that waits for a repair is left to it.
 func (w *Workspace) Settle(ctx context.Context) error {
-	if w.Writable() != nil {
+	if w.Writable() != nil || w.idle.dormant.Load() {
 		return nil //nolint:nilerr // left to Repair
 	}
 	dir, err := w.openTree()

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
@@ -64,6 +65,7 @@ type Manager struct {
 	searching chan struct{}
 	skimmers  sync.Pool
 	owners    owners
+	erased    sync.Map // workspace id to the last epoch that this process erased
 	reloaded  atomic.Pointer[limits]
 
 	mu       sync.Mutex
@@ -89,7 +91,20 @@ func NewManager(dir string, store *cas.Store, j *journal.Journal, cfg Config, lo
 }
 
 // Get opens the workspace that the coordinator assigned, creating it when new.
+// It restores a directory that was dropped while idle.
 func (m *Manager) Get(ctx context.Context, id, agent string, epoch uint64) (*Workspace, error) {
+	w, err := m.Committed(ctx, id, agent, epoch)
+	if err == nil {
+		err = w.wake(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return w, nil
+}
+
+// Committed is Get for a caller that reads only snapshots. The directory may be missing.
+func (m *Manager) Committed(ctx context.Context, id, agent string, epoch uint64) (*Workspace, error) {
 	if _, err := ids.Parse(m.cfg.Kind, id); err != nil {
 		return nil, problem.Missing("workspace", "no workspace %q", id)
 	}
@@ -104,7 +119,7 @@ func (m *Manager) Get(ctx context.Context, id, agent string, epoch uint64) (*Wor
 			return branch, err
 		}
 	}
-	record, err := m.journal.EnsureWorkspace(ctx, id, agent, epoch)
+	record, err := m.ensure(ctx, id, agent, epoch)
 	switch {
 	case errors.Is(err, journal.ErrFenced):
 		return nil, problem.New(connect.CodeAborted, problem.Fenced, "ask the coordinator again: the workspace was reassigned",
@@ -152,6 +167,7 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 	}
 	w := &Workspace{ID: r.ID, Agent: r.Agent, UID: -1, GID: -1, dir: filepath.Join(m.dir, r.ID), manager: m,
 		lane: lane{most: m.cfg.MaxQueue}, repair: make(chan (<-chan struct{})), tried: make(chan struct{}), epoch: r.Epoch, state: r.State, detail: r.Detail}
+	w.idle.used = time.Now()
 	if m.cfg.UIDs > 0 {
 		uid, err := m.journal.AgentUID(ctx, r.Agent, m.cfg.FirstUID, m.cfg.UIDs)
 		if err != nil {
@@ -212,6 +228,9 @@ func (w *Workspace) makeDirs(ctx context.Context) error {
 	}
 	if err := cas.EndRestores(w.Tree()); err != nil || w.manager.cfg.Scratch {
 		return err // a tree that is not shown has no directory
+	}
+	if w.resumeDormancy() {
+		return nil
 	}
 	// No agent can remove the directory itself. An empty one would be committed.
 	if !w.Shown() && w.head.Seq > 0 && !w.Fenced() {

@@ -41,6 +41,7 @@ type Workspace struct {
 	tally diskquota.Tally
 	// aside: the directory, head and record now belong to a later epoch.
 	aside atomic.Bool
+	idle  dormancy
 
 	mu       sync.Mutex
 	tried    chan struct{} // closed and renewed at the end of each Commit
@@ -69,13 +70,18 @@ func (w *Workspace) Enqueue(c Claim) (*Ticket, error) {
 		return nil, problem.New(connect.CodeResourceExhausted, problem.WorkspaceQueueFull, "wait for some to end, or cancel them",
 			"%d executions and writes wait for this workspace already (limit workspace_queue)", w.lane.most).Retry()
 	}
-	return t, err
+	// After the ticket, which keeps the directory from being dropped.
+	if err := w.wake(context.Background()); err != nil {
+		t.Release()
+		return nil, err
+	}
+	return t, nil
 }
 
 // Requeue takes a place for what was accepted before a restart, also when the
-// bound has been lowered since.
+// bound has been lowered since. It does not restore a dropped directory.
 func (w *Workspace) Requeue() (*Ticket, error) {
-	return w.Enqueue(Claim{Owner: exclusiveOwner, Force: true})
+	return w.lane.take(Claim{Owner: exclusiveOwner, Force: true})
 }
 
 // Head gives the latest committed snapshot; zero before the first.
@@ -125,7 +131,7 @@ func (w *Workspace) Admit(ctx context.Context) error {
 func (w *Workspace) Status() *skerryv1.Workspace {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s := &skerryv1.Workspace{Id: w.ID, Agent: w.Agent, Epoch: w.epoch, State: w.state, Detail: w.detail}
+	s := &skerryv1.Workspace{Id: w.ID, Agent: w.Agent, Epoch: w.epoch, State: w.state, Detail: w.detail, Dormant: w.idle.dormant.Load()}
 	s.Head = headProto(w.last)
 	s.Usage = w.manager.limits().Quota.usage(w.last.Stats, w.over)
 	return s

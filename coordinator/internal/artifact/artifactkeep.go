@@ -277,7 +277,7 @@ func (k *artifactKeeper) copyAll(ctx context.Context) {
 			continue
 		}
 		_, full := k.pool.Go(v.GetId(), func() error {
-			err := k.c.copyVersion(ctx, v)
+			err := k.c.CopyTo(ctx, v, k.c.copyRunner(v))
 			if err != nil && ctx.Err() == nil {
 				k.c.Logger.DebugContext(ctx, "artifact not copied", "version", v.GetId(), "error", err)
 			}
@@ -290,11 +290,11 @@ func (k *artifactKeeper) copyAll(ctx context.Context) {
 	}
 }
 
-// copyVersion has another runner keep a version, too, and records that.
-func (s *Copies) copyVersion(ctx context.Context, v *raftlogv1.ArtifactVersion) error {
+// CopyTo has another runner keep a version, too, and records that.
+func (s *Copies) CopyTo(ctx context.Context, v *raftlogv1.ArtifactVersion, runner string) error {
 	ctx, cancel := context.WithTimeout(ctx, links.ReplicaTimeout)
 	defer cancel()
-	l := s.Links.Get(s.copyRunner(v))
+	l := s.Links.Get(runner)
 	if l == nil {
 		return problem.New(connect.CodeUnavailable, problem.NoRunner, "start another runner", "no runner is up to take a copy").Retry()
 	}

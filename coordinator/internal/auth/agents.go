@@ -16,6 +16,8 @@ import (
 type AgentService struct {
 	Store  statestore.Store
 	Issuer *Issuer
+	// Archived cancels the agent's queued work.
+	Archived func(ctx context.Context, agent string)
 }
 
 // ListAgents implements AgentServiceHandler.
@@ -43,10 +45,11 @@ func (s *AgentService) ArchiveAgent(ctx context.Context, req *connect.Request[sk
 	if err != nil {
 		return nil, err
 	}
+	s.Archived(ctx, name)
 	return connect.NewResponse(&skerryv1.ArchiveAgentResponse{Agent: apiAgent(answer.GetAgent())}), nil
 }
 
 func apiAgent(a *raftlogv1.Agent) *skerryv1.Agent {
 	return &skerryv1.Agent{Name: a.GetName(), Project: a.GetProject(), Parent: a.GetParent(), Runner: a.GetDefaultRunner(),
-		Created: a.GetCreated(), Archived: a.GetArchived()}
+		Created: a.GetCreated(), Archived: a.GetArchived(), DeletionId: a.GetDeletion()}
 }

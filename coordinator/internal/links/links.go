@@ -58,6 +58,7 @@ type Link struct {
 	Transfers    rpc.TransferControlServiceClient
 	Artifacts    rpc.ArtifactControlServiceClient
 	Store        rpc.StoreControlServiceClient
+	Reclaim      rpc.ReclaimControlServiceClient
 	// Grant keys that it was told, as one text.
 	KeysTold atomic.Pointer[string]
 	// Branches of which it was told that they are.
@@ -133,6 +134,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		NPU:          rpc.NewNPUServiceClient(conn, link.BaseURL, opts...),
 		Workspaces:   rpc.NewWorkspaceServiceClient(conn, link.BaseURL, opts...),
 		Transfers:    rpc.NewTransferControlServiceClient(conn, link.BaseURL, opts...),
+		Reclaim:      rpc.NewReclaimControlServiceClient(conn, link.BaseURL, opts...),
 		Store:        rpc.NewStoreControlServiceClient(conn, link.BaseURL, opts...),
 		Artifacts:    rpc.NewArtifactControlServiceClient(conn, link.BaseURL, opts...),
 	}

@@ -45,9 +45,9 @@ func apiBranch(b *raftlogv1.Branch) *skerryv1.Branch {
 		return nil
 	}
 	out := &skerryv1.Branch{Id: b.GetId(), Workspace: b.GetWorkspace(), Agent: b.GetAgent(), Runner: b.GetRunner(), Epoch: b.GetEpoch(),
-		State: b.GetState(), Created: b.GetCreated()}
+		State: b.GetState(), Created: b.GetCreated(), DeletionId: b.GetDeletion()}
 	if b.GetSeq() > 0 {
-		out.Head = &skerryv1.Snapshot{Digest: b.GetDigest(), Commit: b.GetCommit(), Seq: b.GetSeq()}
+		out.Head = &skerryv1.Snapshot{Digest: b.GetDigest(), Commit: b.GetCommit(), Seq: b.GetSeq(), Bytes: b.GetBytes()}
 	}
 	return out
 }

@@ -205,6 +205,9 @@ func recordable(view state.Reader, ws *skerryv1.Workspace) *raftlogv1.Head {
 	if !view.Recovers() {
 		head.Environments = ""
 	}
+	if view.Reclaims() {
+		head.Bytes, head.Entries = ws.GetUsage().GetBytes(), ws.GetUsage().GetEntries()
+	}
 	return head
 }
 

@@ -50,7 +50,7 @@ func (m *Mover) newHome(ws *raftlogv1.Workspace, to string) (*links.Link, error)
 // mayTake reports whether a workspace could move to a runner now.
 func (s *Replicator) mayTake(view state.Reader, ws *raftlogv1.Workspace, runner string) bool {
 	l := s.Links.Get(runner)
-	if l == nil || runner == ws.GetRunner() || blockedByBranch(view, ws, l) || dropsEnvironments(ws, l) {
+	if l == nil || runner == ws.GetRunner() || blockedByBranch(view, ws, l) || dropsEnvironments(ws, l) || view.Erasing(ws.GetAgent(), runner) {
 		return false
 	}
 	other := view.WorkspaceOf(ws.GetAgent(), runner)
@@ -70,7 +70,7 @@ func dropsEnvironments(ws *raftlogv1.Workspace, l *links.Link) bool {
 
 // replaceable reports whether a workspace can give way to another if it is unused.
 func replaceable(view state.Reader, ws *raftlogv1.Workspace, l *links.Link) bool {
-	return movesBundles(view, l, l) && routing.Usable(ws) == nil && len(view.BranchesOfWorkspace(ws.GetId())) == 0
+	return movesBundles(view, l, l) && routing.Usable(ws) == nil && ws.GetDeletion() == "" && len(view.BranchesOfWorkspace(ws.GetId())) == 0
 }
 
 // vacate removes the agent's other workspace on a runner if it never held a file.

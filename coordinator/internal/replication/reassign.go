@@ -185,7 +185,7 @@ func (m *Mover) FenceRunner(ctx context.Context, l *links.Link) error {
 	}
 	update := &raftlogv1.UpdateBranches{Runner: l.Name}
 	for _, ws := range res.Msg.GetWorkspaces() {
-		update.Heads = append(update.Heads, raftHead(ws))
+		update.Heads = append(update.Heads, recordable(m.Store.Read(), ws))
 	}
 	if len(update.GetHeads()) == 0 { // it never had any of them
 		return nil

@@ -145,6 +145,9 @@ func (s *Replicator) replicateTo(ctx context.Context, ws *raftlogv1.Workspace, t
 		Environments: input.Clip(offered.GetEnvironmentsDigest(), input.MaxDigest)}
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetReplica{SetReplica: &raftlogv1.SetReplica{Workspace: ws.GetId(), Replica: replica}}})
 	if err != nil {
+		if s.Store.Read().Workspace(ws.GetId()) == nil { // deleted during the copy
+			s.dropReplica(ctx, ws.GetId(), to, "")
+		}
 		return err
 	}
 	if old := ws.GetReplica().GetRunner(); superseded(answer.GetWorkspace(), old, replica) {

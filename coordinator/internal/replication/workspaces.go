@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -78,7 +79,7 @@ func (s *WorkspaceService) current(ctx context.Context, ws *raftlogv1.Workspace)
 	if live.GetId() != ws.GetId() {
 		return known
 	}
-	live.Replication = known.GetReplication()
+	live.Replication, live.DeletionId = known.GetReplication(), known.GetDeletionId()
 	return live
 }
 
@@ -100,13 +101,15 @@ func (s *WorkspaceService) apiWorkspace(ws *raftlogv1.Workspace) *skerryv1.Works
 	out := &skerryv1.Workspace{Id: ws.GetId(), Agent: ws.GetAgent(), Runner: ws.GetRunner(), Epoch: ws.GetEpoch(),
 		State: skerryv1.WorkspaceReady}
 	out.Replication = s.Replicator.replicationOf(ws)
+	out.DeletionId = cmp.Or(ws.GetDeletion(), s.Store.Read().Agent(ws.GetAgent()).GetDeletion())
 	head := ws.GetHead()
 	if head == nil {
 		return out
 	}
 	out.State, out.Detail, out.EnvironmentsDigest = head.GetState(), head.GetDetail(), head.GetEnvironments()
 	if head.GetSeq() > 0 {
-		out.Head = &skerryv1.Snapshot{Digest: head.GetDigest(), Parent: head.GetParent(), Commit: head.GetCommit(), Seq: head.GetSeq()}
+		out.Head = &skerryv1.Snapshot{Digest: head.GetDigest(), Parent: head.GetParent(), Commit: head.GetCommit(), Seq: head.GetSeq(), Bytes: head.GetBytes()}
+		out.Usage = &skerryv1.WorkspaceUsage{Bytes: head.GetBytes(), Entries: head.GetEntries()}
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 
 	"skerry.internal/coordinator/internal/auth"
@@ -46,7 +47,8 @@ func (c *Router) environmentHome(ctx context.Context, id, origin string) (string
 		ws = movedFrom(view, agent, origin)
 	}
 	if ws.GetAgent() == agent {
-		if err := Usable(c.AwaitRestore(ctx, ws, restoreWait)); err != nil {
+		ws, err := c.Admit(ctx, ws)
+		if err = cmp.Or(err, Usable(ws)); err != nil {
 			return "", err
 		}
 	}

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -50,8 +51,12 @@ func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.
 }
 
 func (c *Router) listEnvironments(ctx context.Context, runner string) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
-	if err := Usable(c.AwaitRestore(ctx, c.Store.Read().WorkspaceOf(auth.Caller(ctx).Subject, runner), restoreWait)); err != nil {
-		return nil, err
+	if ws := c.Store.Read().WorkspaceOf(auth.Caller(ctx).Subject, runner); ws != nil {
+		ws, err := c.Admit(ctx, ws)
+		if err = cmp.Or(err, Usable(ws)); err != nil {
+			return nil, err
+		}
+		runner = ws.GetRunner()
 	}
 	to, err := c.reachRunner(ctx, runner)
 	if err != nil {

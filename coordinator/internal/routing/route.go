@@ -55,6 +55,7 @@ type Router struct {
 	Links   links.Directory
 	Placer  *Placer
 	Skills  MountSkills
+	Gate    Gate
 	Assigns task.KeyLock // by agent: its first workspace
 }
 
@@ -170,7 +171,7 @@ func (c *Router) RouteSelector(ctx context.Context, sel *skerryv1.WorkspaceSelec
 	if sel.GetRunner() != "" && sel.GetRunner() != ws.GetRunner() {
 		return Target{}, problem.Invalid("workspace.runner", "name only one of id and runner", "the workspace is on another runner")
 	}
-	return c.Reach(c.AwaitRestore(ctx, ws, restoreWait))
+	return c.enter(ctx, ws)
 }
 
 // Request is which runner a call asks for.
@@ -200,7 +201,7 @@ func (c *Router) routeRunner(ctx context.Context, w Request) (Target, error) {
 	}
 	if name != "" {
 		if ws := view.WorkspaceOf(id.Subject, name); ws != nil {
-			return c.Reach(c.AwaitRestore(ctx, ws, restoreWait))
+			return c.enter(ctx, ws)
 		}
 		if view.Runner(name) == nil {
 			return Target{}, UnknownRunner(view, id, name, w.field)
@@ -241,13 +242,14 @@ func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Targe
 		}
 	}
 	if ws := view.WorkspaceOf(id.Subject, runner); ws != nil {
-		return c.Reach(ws)
+		return c.enter(ctx, ws)
 	}
 	// A runner that is down gets no workspaces: the call would fail anyway.
 	live := c.Links.Open(runner)
 	if live == nil {
 		return Target{}, rpcerr.Unreachable(runner)
 	}
+	c.awaitErasure(ctx, id.Subject, runner)
 	live.Assigned.Add(1) // before the commit, so that concurrent arrivals spread too
 	ws, err := c.CommitWorkspace(ctx, id.Subject, runner, live.Number)
 	if err != nil {

@@ -144,8 +144,8 @@ func (c *Router) beginStart(to *Target, keyed bool) (end func(), err error) {
 	name := to.Workspace.GetRunner()
 	to.Link.Starting.Add(1)
 	end = func() { to.Link.Starting.Add(-1) }
-	switch s := c.Store.Read().Runner(name).GetSchedule(); s {
-	case skerryv1.RunnerDraining, skerryv1.RunnerDrained:
+	runner := c.Store.Read().Runner(name)
+	if s := runner.GetSchedule(); (s == skerryv1.RunnerDraining || s == skerryv1.RunnerDrained) && !Migrating(runner) {
 		end()
 		if !keyed {
 			return nil, problem.Draining(name, s)

@@ -64,13 +64,18 @@ func Refusal(f *raftlogv1.Failure) *problem.Error {
 		problem.MemberRemoved:    connect.CodeFailedPrecondition,
 		problem.AgentArchived:    connect.CodeFailedPrecondition,
 		problem.RunnerCordoned:   connect.CodeFailedPrecondition,
+		problem.DeletionPending:  connect.CodeFailedPrecondition,
 		problem.RunnerInUse:      connect.CodeFailedPrecondition,
 	}
 	code, ok := codes[f.GetReason()]
 	if !ok {
 		code = connect.CodeInternal
 	}
-	return &problem.Error{Code: code, Reason: f.GetReason(), Field: f.GetField(), Message: f.GetMessage(), Expected: f.GetExpected()}
+	e := &problem.Error{Code: code, Reason: f.GetReason(), Field: f.GetField(), Message: f.GetMessage(), Expected: f.GetExpected()}
+	if e.Reason == problem.DeletionPending {
+		e.Remedy = "wait for the deletion, or run: skerry deletion list"
+	}
+	return e
 }
 
 // NotLeader reports that a call had no effect and needs a leader.

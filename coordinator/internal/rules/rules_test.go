@@ -18,11 +18,11 @@ type access struct {
 
 // expected is maintained by hand, so that a wrong option in a proto file fails.
 var expected = map[access]string{
-	{"admin", "", false}: `ReloadDaemons
+	{"admin", "", false}: `ReloadDaemons DeleteWorkspace DeleteBranch PurgeAgent UndoDeletion
 		ArchiveAgent CordonRunner CreateJoinToken DenyMember DrainDevice DrainRunner
 		ReassignWorkspace RemoveMember RemoveRunner RestoreSnapshot RevokeJoinToken DeleteSkill PublishSkill
 		RotateAuthority SetQuota TransferLeadership UncordonRunner DecideApproval`,
-	{"admin", "", true}: `GetDiagnostics ListDaemons ListScheduledSnapshots
+	{"admin", "", true}: `ListDeletions GetDiagnostics ListDaemons ListScheduledSnapshots
 		ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput DraftSkill
@@ -37,7 +37,7 @@ var expected = map[access]string{
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,
 	{"agent admin", "npu", false}:         `CancelJob SubmitJob`,
 	{"agent admin", "npu", true}:          `GetDeviceUsage GetJob GetJobResult ListDevices ListJobs ListWorkloads`,
-	{"agent admin", "shell", false}:       `CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput`,
+	{"agent admin", "shell", false}:       `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput`,
 	{"agent admin", "transfer", false}:    `CancelTransfer StartTransfer`,
 	{"agent admin", "transfer", true}:     `GetTransfer ListTransferWorkspaces ListTransfers`,
 	{"coordinator", "", true}:             `ReadMemberAudit VerifyMemberAudit GetMemberStats`,

@@ -59,6 +59,9 @@ func (s *Service) DrainRunner(ctx context.Context, req *connect.Request[skerryv1
 	if err != nil {
 		return nil, err
 	}
+	if drain.Migration, err = s.newMigration(ctx, req.Msg); err != nil {
+		return nil, err
+	}
 	r, err := s.schedule(ctx, &raftlogv1.ScheduleRunner{Name: req.Msg.GetRunner(), Schedule: skerryv1.RunnerDraining, Reason: req.Msg.GetReason(), Drain: drain})
 	if err != nil {
 		return nil, err
@@ -135,7 +138,7 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 func removalRefused(err error) error {
 	e := rpcerr.From(err)
 	if e.Reason == problem.RunnerInUse {
-		e.Remedy = "drain it and replicate its workspaces first (skerry runner drain), or use --force and lose the data that has no other copy"
+		e.Remedy = "drain it with --migrate first (skerry runner drain), or use --force and lose the data that has no other copy"
 	}
 	return e
 }
@@ -150,14 +153,16 @@ const (
 
 // Drainer completes the drains of runners.
 type Drainer struct {
-	Store  statestore.Store
-	Links  links.Directory
-	Logger *slog.Logger
+	Store    statestore.Store
+	Links    links.Directory
+	Migrator migrator
+	Logger   *slog.Logger
 }
 
 // DrainRunners is a leader task: it brings every drain to its end. What it has
 // come to is in the state, so that the next leader goes on.
 func (d *Drainer) DrainRunners(ctx context.Context) {
+	defer d.Migrator.Retain(nil)
 	for {
 		changed := d.Store.ChangedIn(state.Fleet)
 		busy := d.advanceDrains(ctx)
@@ -175,10 +180,12 @@ func (d *Drainer) DrainRunners(ctx context.Context) {
 
 func (d *Drainer) advanceDrains(ctx context.Context) (busy bool) {
 	var all sync.WaitGroup
+	draining := map[string]bool{}
+	defer d.Migrator.Retain(draining)
 	defer all.Wait()
 	for _, r := range d.Store.Read().Runners() {
 		if r.GetSchedule() == skerryv1.RunnerDraining {
-			busy = true
+			busy, draining[r.GetDrain().GetId()] = true, true
 			all.Go(func() { d.advanceDrain(ctx, r, d.Store.Now()) })
 		}
 	}
@@ -190,6 +197,10 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 	drain := proto.CloneOf(r.GetDrain())
 	deadline := drain.GetDeadline().AsTime()
 	past := !now.Before(deadline)
+	if routing.Migrating(r) {
+		d.advanceMigration(ctx, r, past)
+		return
+	}
 	cancel := past && !drain.GetLeaveRunning()
 	left, cancelled, err := d.countLive(ctx, r.GetName(), cancel)
 	asked := drain.GetCancelled() > 0
@@ -216,7 +227,7 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 	default:
 		return
 	}
-	drain.Ended = timestamppb.New(now)
+	drain.Ended, drain.Detail = timestamppb.New(now), migrationDetail(drain.GetMigration())+drain.GetDetail()
 	d.commitDrain(ctx, r, skerryv1.RunnerDrained, drain)
 }
 

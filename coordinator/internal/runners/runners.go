@@ -47,6 +47,10 @@ type mover interface {
 	FenceRunner(ctx context.Context, l *links.Link) error
 }
 
+type stopper interface {
+	Introduce(ctx context.Context, l *links.Link) error
+}
+
 type placer interface {
 	RunnersFor(view state.Reader, agent string) []placement.Runner
 }
@@ -67,6 +71,7 @@ type Acceptor struct {
 	Heads       heads
 	Leadership  leadership
 	Mover       mover
+	Stopper     stopper
 	Refuse      rpcerr.Writer
 	Logger      *slog.Logger
 	Version     string
@@ -299,6 +304,9 @@ func (a *Acceptor) introduce(ctx context.Context, l *links.Link) error {
 	}
 	if err := a.Mover.FenceRunner(ctx, l); err != nil {
 		return fmt.Errorf("fence workspaces: %w", err)
+	}
+	if err := a.Stopper.Introduce(ctx, l); err != nil {
+		return fmt.Errorf("stop archived agents: %w", err)
 	}
 	return nil
 }

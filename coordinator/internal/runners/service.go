@@ -60,7 +60,7 @@ func apiDrain(r *raftlogv1.Runner, live *links.Link) *skerryv1.RunnerDrain {
 		return nil
 	}
 	out := &skerryv1.RunnerDrain{Started: d.GetStarted(), Deadline: d.GetDeadline(), LeaveRunning: d.GetLeaveRunning(), Ended: d.GetEnded(),
-		Cancelled: d.GetCancelled(), Left: d.GetLeft(), Detail: d.GetDetail()}
+		Cancelled: d.GetCancelled(), Left: d.GetLeft(), Detail: d.GetDetail(), Migration: apiMigration(d.GetMigration())}
 	if live != nil && d.GetEnded() == nil {
 		out.Remaining = live.Live.Load()
 	}

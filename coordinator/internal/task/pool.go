@@ -48,3 +48,10 @@ func (p *Pool) Go(id string, job func() error) (started, full bool) {
 
 // Wait waits for all running jobs.
 func (p *Pool) Wait() { p.wg.Wait() }
+
+// Idle reports whether no job is running.
+func (p *Pool) Idle() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.busy) == 0
+}

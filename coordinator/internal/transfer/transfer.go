@@ -17,5 +17,6 @@ type quota interface {
 }
 
 type router interface {
+	Admit(ctx context.Context, ws *raftlogv1.Workspace) (*raftlogv1.Workspace, error)
 	LiveWorkspace(ctx context.Context, ws *raftlogv1.Workspace, timeout time.Duration) *skerryv1.Workspace
 }

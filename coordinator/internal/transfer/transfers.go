@@ -1,6 +1,7 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"log/slog"
@@ -134,7 +135,9 @@ func (s *Service) setEnds(ctx context.Context, t *raftlogv1.Transfer, req *skerr
 	if !id.MayUse(s.Store.Read(), target) {
 		return problem.Missing("target", "no such workspace")
 	}
-	if err := routing.Usable(target); err != nil {
+	source, sourceErr := s.Router.Admit(ctx, source)
+	target, targetErr := s.Router.Admit(ctx, target)
+	if err := cmp.Or(sourceErr, targetErr, routing.Usable(target)); err != nil {
 		return err
 	}
 	t.TargetRunner, t.TargetEpoch = target.GetRunner(), target.GetEpoch()

@@ -206,9 +206,11 @@ type Agent struct {
 	// The agent that this one is a child of.
 	Parent string `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"`
 	// Runner that calls without a runner go to.
-	Runner        string                 `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
-	Created       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created,proto3" json:"created,omitempty"`
-	Archived      *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=archived,proto3" json:"archived,omitempty"`
+	Runner   string                 `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
+	Created  *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=created,proto3" json:"created,omitempty"`
+	Archived *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=archived,proto3" json:"archived,omitempty"`
+	// The deletion that purges it.
+	DeletionId    string `protobuf:"bytes,7,opt,name=deletion_id,json=deletionId,proto3" json:"deletion_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -285,6 +287,13 @@ func (x *Agent) GetArchived() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Agent) GetDeletionId() string {
+	if x != nil {
+		return x.DeletionId
+	}
+	return ""
+}
+
 var File_skerry_v1_agent_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_agent_proto_rawDesc = "" +
@@ -297,14 +306,16 @@ const file_skerry_v1_agent_proto_rawDesc = "" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\">\n" +
 	"\x14ArchiveAgentResponse\x12&\n" +
-	"\x05agent\x18\x01 \x01(\v2\x10.skerry.v1.AgentR\x05agent\"\xd3\x01\n" +
+	"\x05agent\x18\x01 \x01(\v2\x10.skerry.v1.AgentR\x05agent\"\xf4\x01\n" +
 	"\x05Agent\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x16\n" +
 	"\x06parent\x18\x03 \x01(\tR\x06parent\x12\x16\n" +
 	"\x06runner\x18\x04 \x01(\tR\x06runner\x124\n" +
 	"\acreated\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x126\n" +
-	"\barchived\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\barchived2\xc2\x01\n" +
+	"\barchived\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\barchived\x12\x1f\n" +
+	"\vdeletion_id\x18\a \x01(\tR\n" +
+	"deletionId2\xc2\x01\n" +
 	"\fAgentService\x12U\n" +
 	"\n" +
 	"ListAgents\x12\x1c.skerry.v1.ListAgentsRequest\x1a\x1d.skerry.v1.ListAgentsResponse\"\n" +

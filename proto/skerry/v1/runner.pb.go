@@ -507,7 +507,11 @@ type DrainRunnerRequest struct {
 	// At the deadline leave what runs alone, instead of cancelling it.
 	LeaveRunning bool `protobuf:"varint,4,opt,name=leave_running,json=leaveRunning,proto3" json:"leave_running,omitempty"`
 	// 0..30000; 0: answer at once.
-	WaitMs        uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// Move workspaces, environments and artifacts to other runners. Agents keep working.
+	Migrate bool `protobuf:"varint,6,opt,name=migrate,proto3" json:"migrate,omitempty"`
+	// With migrate: the runners that may receive them, at most 64. Empty: any.
+	MigrateTo     []string `protobuf:"bytes,7,rep,name=migrate_to,json=migrateTo,proto3" json:"migrate_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -575,6 +579,20 @@ func (x *DrainRunnerRequest) GetWaitMs() uint32 {
 		return x.WaitMs
 	}
 	return 0
+}
+
+func (x *DrainRunnerRequest) GetMigrate() bool {
+	if x != nil {
+		return x.Migrate
+	}
+	return false
+}
+
+func (x *DrainRunnerRequest) GetMigrateTo() []string {
+	if x != nil {
+		return x.MigrateTo
+	}
+	return nil
 }
 
 type DrainRunnerResponse struct {
@@ -1247,8 +1265,10 @@ type RunnerDrain struct {
 	// Executions that the deadline cancelled.
 	Cancelled uint32 `protobuf:"varint,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
 	// Executions that were left, or could not be asked about.
-	Left          uint32 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
-	Detail        string `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
+	Left   uint32 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
+	Detail string `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Set if the drain migrates.
+	Migration     *RunnerMigration `protobuf:"bytes,9,opt,name=migration,proto3" json:"migration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1337,6 +1357,13 @@ func (x *RunnerDrain) GetDetail() string {
 		return x.Detail
 	}
 	return ""
+}
+
+func (x *RunnerDrain) GetMigration() *RunnerMigration {
+	if x != nil {
+		return x.Migration
+	}
+	return nil
 }
 
 type WatchEndsRequest struct {
@@ -2213,6 +2240,148 @@ func (x *WatchWorkspacesResponse) GetCapacity() *Capacity {
 	return nil
 }
 
+type RunnerMigration struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Workspaces at the start.
+	Workspaces     uint32 `protobuf:"varint,1,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
+	WorkspacesLeft uint32 `protobuf:"varint,2,opt,name=workspaces_left,json=workspacesLeft,proto3" json:"workspaces_left,omitempty"`
+	// Artifact versions that have no copy on a runner that stays.
+	ArtifactsLeft uint32 `protobuf:"varint,3,opt,name=artifacts_left,json=artifactsLeft,proto3" json:"artifacts_left,omitempty"`
+	// At most 50.
+	Obstacles     []*MigrationObstacle `protobuf:"bytes,4,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunnerMigration) Reset() {
+	*x = RunnerMigration{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunnerMigration) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunnerMigration) ProtoMessage() {}
+
+func (x *RunnerMigration) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunnerMigration.ProtoReflect.Descriptor instead.
+func (*RunnerMigration) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *RunnerMigration) GetWorkspaces() uint32 {
+	if x != nil {
+		return x.Workspaces
+	}
+	return 0
+}
+
+func (x *RunnerMigration) GetWorkspacesLeft() uint32 {
+	if x != nil {
+		return x.WorkspacesLeft
+	}
+	return 0
+}
+
+func (x *RunnerMigration) GetArtifactsLeft() uint32 {
+	if x != nil {
+		return x.ArtifactsLeft
+	}
+	return 0
+}
+
+func (x *RunnerMigration) GetObstacles() []*MigrationObstacle {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
+// MigrationObstacle says why something has not moved.
+type MigrationObstacle struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A workspace or an artifact version.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// As in Problem.
+	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Remedy        string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MigrationObstacle) Reset() {
+	*x = MigrationObstacle{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MigrationObstacle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MigrationObstacle) ProtoMessage() {}
+
+func (x *MigrationObstacle) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MigrationObstacle.ProtoReflect.Descriptor instead.
+func (*MigrationObstacle) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *MigrationObstacle) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *MigrationObstacle) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *MigrationObstacle) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *MigrationObstacle) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
 var File_skerry_v1_runner_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runner_proto_rawDesc = "" +
@@ -2249,14 +2418,17 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x15UncordonRunnerRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"C\n" +
 	"\x16UncordonRunnerResponse\x12)\n" +
-	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\"\xb5\x01\n" +
+	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\"\xee\x01\n" +
 	"\x12DrainRunnerRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\"\n" +
 	"\n" +
 	"deadline_s\x18\x03 \x01(\rH\x00R\tdeadlineS\x88\x01\x01\x12#\n" +
 	"\rleave_running\x18\x04 \x01(\bR\fleaveRunning\x12\x17\n" +
-	"\await_ms\x18\x05 \x01(\rR\x06waitMsB\r\n" +
+	"\await_ms\x18\x05 \x01(\rR\x06waitMs\x12\x18\n" +
+	"\amigrate\x18\x06 \x01(\bR\amigrate\x12\x1d\n" +
+	"\n" +
+	"migrate_to\x18\a \x03(\tR\tmigrateToB\r\n" +
 	"\v_deadline_s\"@\n" +
 	"\x13DrainRunnerResponse\x12)\n" +
 	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\"C\n" +
@@ -2312,7 +2484,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\vDeviceCount\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x12\n" +
-	"\x04free\x18\x03 \x01(\rR\x04free\"\xba\x02\n" +
+	"\x04free\x18\x03 \x01(\rR\x04free\"\xf4\x02\n" +
 	"\vRunnerDrain\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x126\n" +
 	"\bdeadline\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12#\n" +
@@ -2321,7 +2493,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x05ended\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12\x1c\n" +
 	"\tcancelled\x18\x06 \x01(\rR\tcancelled\x12\x12\n" +
 	"\x04left\x18\a \x01(\rR\x04left\x12\x16\n" +
-	"\x06detail\x18\b \x01(\tR\x06detail\":\n" +
+	"\x06detail\x18\b \x01(\tR\x06detail\x128\n" +
+	"\tmigration\x18\t \x01(\v2\x1a.skerry.v1.RunnerMigrationR\tmigration\":\n" +
 	"\x10WatchEndsRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"R\n" +
@@ -2382,7 +2555,19 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x04room\x18\x18 \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x12%\n" +
 	"\x0elaunch_problem\x18\x19 \x01(\tR\rlaunchProblem\x12+\n" +
 	"\avolumes\x18\x1a \x03(\v2\x11.skerry.v1.VolumeR\avolumes\x12/\n" +
-	"\bcapacity\x18\x1b \x01(\v2\x13.skerry.v1.CapacityR\bcapacity2\xc9\x04\n" +
+	"\bcapacity\x18\x1b \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\"\xbd\x01\n" +
+	"\x0fRunnerMigration\x12\x1e\n" +
+	"\n" +
+	"workspaces\x18\x01 \x01(\rR\n" +
+	"workspaces\x12'\n" +
+	"\x0fworkspaces_left\x18\x02 \x01(\rR\x0eworkspacesLeft\x12%\n" +
+	"\x0eartifacts_left\x18\x03 \x01(\rR\rartifactsLeft\x12:\n" +
+	"\tobstacles\x18\x04 \x03(\v2\x1c.skerry.v1.MigrationObstacleR\tobstacles\"m\n" +
+	"\x11MigrationObstacle\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy2\xc9\x04\n" +
 	"\rRunnerService\x12X\n" +
 	"\vListRunners\x12\x1d.skerry.v1.ListRunnersRequest\x1a\x1e.skerry.v1.ListRunnersResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12g\n" +
@@ -2417,7 +2602,7 @@ func file_skerry_v1_runner_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runner_proto_rawDescData
 }
 
-var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_skerry_v1_runner_proto_goTypes = []any{
 	(*ExplainPlacementRequest)(nil),    // 0: skerry.v1.ExplainPlacementRequest
 	(*ExplainPlacementResponse)(nil),   // 1: skerry.v1.ExplainPlacementResponse
@@ -2453,10 +2638,12 @@ var file_skerry_v1_runner_proto_goTypes = []any{
 	(*AttachResponse)(nil),             // 31: skerry.v1.AttachResponse
 	(*WatchWorkspacesRequest)(nil),     // 32: skerry.v1.WatchWorkspacesRequest
 	(*WatchWorkspacesResponse)(nil),    // 33: skerry.v1.WatchWorkspacesResponse
-	nil,                                // 34: skerry.v1.Runner.LabelsEntry
-	(*timestamppb.Timestamp)(nil),      // 35: google.protobuf.Timestamp
-	(*Workspace)(nil),                  // 36: skerry.v1.Workspace
-	(*Volume)(nil),                     // 37: skerry.v1.Volume
+	(*RunnerMigration)(nil),            // 34: skerry.v1.RunnerMigration
+	(*MigrationObstacle)(nil),          // 35: skerry.v1.MigrationObstacle
+	nil,                                // 36: skerry.v1.Runner.LabelsEntry
+	(*timestamppb.Timestamp)(nil),      // 37: google.protobuf.Timestamp
+	(*Workspace)(nil),                  // 38: skerry.v1.Workspace
+	(*Volume)(nil),                     // 39: skerry.v1.Volume
 }
 var file_skerry_v1_runner_proto_depIdxs = []int32{
 	2,  // 0: skerry.v1.ExplainPlacementResponse.candidates:type_name -> skerry.v1.PlacementCandidate
@@ -2466,54 +2653,56 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	14, // 4: skerry.v1.DrainRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 5: skerry.v1.RemoveRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 6: skerry.v1.ListRunnersResponse.runners:type_name -> skerry.v1.Runner
-	34, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
-	35, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
+	36, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
+	37, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
 	18, // 9: skerry.v1.Runner.drain:type_name -> skerry.v1.RunnerDrain
 	17, // 10: skerry.v1.Runner.devices:type_name -> skerry.v1.DeviceCount
 	16, // 11: skerry.v1.Runner.room:type_name -> skerry.v1.HostRoom
 	15, // 12: skerry.v1.Runner.capacity:type_name -> skerry.v1.Capacity
-	35, // 13: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
-	35, // 14: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
-	35, // 15: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
-	21, // 16: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
-	35, // 17: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
-	14, // 18: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
-	36, // 19: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
-	17, // 20: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
-	16, // 21: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
-	37, // 22: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
-	15, // 23: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
-	12, // 24: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
-	0,  // 25: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
-	4,  // 26: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
-	6,  // 27: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
-	8,  // 28: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
-	10, // 29: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
-	30, // 30: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
-	32, // 31: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
-	26, // 32: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
-	28, // 33: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
-	19, // 34: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
-	22, // 35: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
-	24, // 36: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
-	13, // 37: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
-	1,  // 38: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
-	5,  // 39: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
-	7,  // 40: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
-	9,  // 41: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
-	11, // 42: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
-	31, // 43: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
-	33, // 44: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
-	27, // 45: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
-	29, // 46: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
-	20, // 47: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
-	23, // 48: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
-	25, // 49: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
-	37, // [37:50] is the sub-list for method output_type
-	24, // [24:37] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	37, // 13: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
+	37, // 14: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
+	37, // 15: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
+	34, // 16: skerry.v1.RunnerDrain.migration:type_name -> skerry.v1.RunnerMigration
+	21, // 17: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
+	37, // 18: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
+	14, // 19: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
+	38, // 20: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	17, // 21: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
+	16, // 22: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
+	39, // 23: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
+	15, // 24: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
+	35, // 25: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
+	12, // 26: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
+	0,  // 27: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
+	4,  // 28: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
+	6,  // 29: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
+	8,  // 30: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
+	10, // 31: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
+	30, // 32: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
+	32, // 33: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
+	26, // 34: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
+	28, // 35: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
+	19, // 36: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
+	22, // 37: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
+	24, // 38: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
+	13, // 39: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
+	1,  // 40: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
+	5,  // 41: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
+	7,  // 42: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
+	9,  // 43: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
+	11, // 44: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
+	31, // 45: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
+	33, // 46: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
+	27, // 47: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
+	29, // 48: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
+	20, // 49: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
+	23, // 50: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
+	25, // 51: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
+	39, // [39:52] is the sub-list for method output_type
+	26, // [26:39] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runner_proto_init() }
@@ -2532,7 +2721,7 @@ func file_skerry_v1_runner_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runner_proto_rawDesc), len(file_skerry_v1_runner_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

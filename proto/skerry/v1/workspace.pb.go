@@ -125,8 +125,10 @@ type Branch struct {
 	Head *Snapshot `protobuf:"bytes,6,opt,name=head,proto3" json:"head,omitempty"`
 	// "away" until the runner has returned and kept it, then "kept". "lost" if the
 	// runner no longer has it.
-	State         string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
-	Created       *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created,proto3" json:"created,omitempty"`
+	State   string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
+	Created *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created,proto3" json:"created,omitempty"`
+	// The deletion that will remove it, during the undo period.
+	DeletionId    string `protobuf:"bytes,20,opt,name=deletion_id,json=deletionId,proto3" json:"deletion_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -215,6 +217,13 @@ func (x *Branch) GetCreated() *timestamppb.Timestamp {
 		return x.Created
 	}
 	return nil
+}
+
+func (x *Branch) GetDeletionId() string {
+	if x != nil {
+		return x.DeletionId
+	}
+	return ""
 }
 
 type SetReplicationRequest struct {
@@ -1294,13 +1303,17 @@ type Workspace struct {
 	State string `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
 	// Why it is not ready.
 	Detail string `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Unset where the runner was not asked.
+	// Where the runner was not asked, it has only bytes and entries, as last reported.
 	Usage       *WorkspaceUsage `protobuf:"bytes,8,opt,name=usage,proto3" json:"usage,omitempty"`
 	Replication *Replication    `protobuf:"bytes,40,opt,name=replication,proto3" json:"replication,omitempty"`
 	// Changes whenever the workspace's environments change. Empty if it has none.
 	EnvironmentsDigest string `protobuf:"bytes,41,opt,name=environments_digest,json=environmentsDigest,proto3" json:"environments_digest,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The deletion that will remove it, during the undo period.
+	DeletionId string `protobuf:"bytes,42,opt,name=deletion_id,json=deletionId,proto3" json:"deletion_id,omitempty"`
+	// Its directory was dropped while idle, and is restored on the next use. Unset where the runner was not asked.
+	Dormant       bool `protobuf:"varint,43,opt,name=dormant,proto3" json:"dormant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Workspace) Reset() {
@@ -1401,6 +1414,20 @@ func (x *Workspace) GetEnvironmentsDigest() string {
 		return x.EnvironmentsDigest
 	}
 	return ""
+}
+
+func (x *Workspace) GetDeletionId() string {
+	if x != nil {
+		return x.DeletionId
+	}
+	return ""
+}
+
+func (x *Workspace) GetDormant() bool {
+	if x != nil {
+		return x.Dormant
+	}
+	return false
 }
 
 // Snapshot is a committed Merkle tree.
@@ -1843,7 +1870,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x13ListBranchesRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"E\n" +
 	"\x14ListBranchesResponse\x12-\n" +
-	"\bbranches\x18\x01 \x03(\v2\x11.skerry.v1.BranchR\bbranches\"\xef\x01\n" +
+	"\bbranches\x18\x01 \x03(\v2\x11.skerry.v1.BranchR\bbranches\"\x90\x02\n" +
 	"\x06Branch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
@@ -1852,7 +1879,9 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12'\n" +
 	"\x04head\x18\x06 \x01(\v2\x13.skerry.v1.SnapshotR\x04head\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x124\n" +
-	"\acreated\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\acreated\"\x84\x01\n" +
+	"\acreated\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x1f\n" +
+	"\vdeletion_id\x18\x14 \x01(\tR\n" +
+	"deletionId\"\x84\x01\n" +
 	"\x15SetReplicationRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x16\n" +
 	"\x06policy\x18\x02 \x01(\tR\x06policy\x12\x1d\n" +
@@ -1929,7 +1958,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x03 \x01(\x04R\bmaxBytes\x12\x1f\n" +
 	"\vmax_entries\x18\x04 \x01(\x04R\n" +
 	"maxEntries\x12\x12\n" +
-	"\x04over\x18\x05 \x01(\tR\x04over\"\xd2\x02\n" +
+	"\x04over\x18\x05 \x01(\tR\x04over\"\x8d\x03\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -1940,7 +1969,10 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x06detail\x18\a \x01(\tR\x06detail\x12/\n" +
 	"\x05usage\x18\b \x01(\v2\x19.skerry.v1.WorkspaceUsageR\x05usage\x128\n" +
 	"\vreplication\x18( \x01(\v2\x16.skerry.v1.ReplicationR\vreplication\x12/\n" +
-	"\x13environments_digest\x18) \x01(\tR\x12environmentsDigest\"\xf9\x02\n" +
+	"\x13environments_digest\x18) \x01(\tR\x12environmentsDigest\x12\x1f\n" +
+	"\vdeletion_id\x18* \x01(\tR\n" +
+	"deletionId\x12\x18\n" +
+	"\adormant\x18+ \x01(\bR\adormant\"\xf9\x02\n" +
 	"\bSnapshot\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\tR\x06parent\x12\x16\n" +

@@ -22,7 +22,7 @@ func (m Mover) Adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) (
 		}
 	}
 	if old := m.Workspaces.Open(req.GetWorkspace()); old != nil && old.Epoch() < req.GetEpoch() {
-		if err := m.drain(ctx, old); err != nil {
+		if err := m.Drain(ctx, old); err != nil {
 			return nil, err
 		}
 		if err := m.Workspaces.SetAside(ctx, old, req.GetEpoch()); err != nil {

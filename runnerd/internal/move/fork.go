@@ -18,7 +18,7 @@ const forkCollections = 1000
 // offerFork prepares a fork's bundle, offers it again or releases it.
 func (m Mover) offerFork(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*skerryv1.OfferReplicaResponse, error) {
 	fork := req.GetFork()
-	lease, out := "fork-out:"+fork.GetWorkspace(), &skerryv1.OfferReplicaResponse{Peer: m.Transfers.Address()}
+	lease, out := forkLease(fork.GetWorkspace()), &skerryv1.OfferReplicaResponse{Peer: m.Transfers.Address()}
 	if fork.GetRelease() {
 		return out, m.endLease(ctx, lease)
 	}
@@ -40,6 +40,14 @@ func (m Mover) offerFork(ctx context.Context, req *skerryv1.OfferReplicaRequest)
 	out.Bundle = root.String()
 	return out, err
 }
+
+// Release drops what keeps a deleted workspace in the store: its replica, or the
+// bundle that it was to be forked from.
+func (m Mover) Release(ctx context.Context, id string) error {
+	return errors.Join(m.Transfers.DropReplica(ctx, id), m.endLease(ctx, forkLease(id)))
+}
+
+func forkLease(id string) string { return "fork-out:" + id }
 
 func (m Mover) endLease(ctx context.Context, lease string) error {
 	if err := m.Store.EndLease(ctx, lease); !errors.Is(err, cas.ErrNotFound) {

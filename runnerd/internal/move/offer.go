@@ -31,12 +31,12 @@ func (m Mover) Offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*s
 	case req.GetReplica():
 		return m.offerReplica(ctx, req, commit)
 	}
-	w, err := m.Workspaces.Get(ctx, req.GetWorkspace(), req.GetAgent(), req.GetEpoch())
+	w, err := m.Workspaces.Committed(ctx, req.GetWorkspace(), req.GetAgent(), req.GetEpoch())
 	if err != nil {
 		return nil, err
 	}
 	if req.GetFinal() {
-		if err := m.drain(ctx, w); err != nil {
+		if err := m.Drain(ctx, w); err != nil {
 			return nil, err
 		}
 		commit = w.Head().Commit
@@ -44,8 +44,8 @@ func (m Mover) Offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*s
 	return m.offerWorkspace(ctx, w, commit)
 }
 
-// drain fences a workspace and waits until everything that ran in it is committed.
-func (m Mover) drain(ctx context.Context, w *workspace.Workspace) error {
+// Drain fences a workspace and waits until everything that ran in it is committed.
+func (m Mover) Drain(ctx context.Context, w *workspace.Workspace) error {
 	if _, err := m.Fence(ctx, w, w.Epoch()+1); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (h *Host) policy(key Key, grant Grant) (sandbox.Policy, error) {
 func (h *Host) start(ctx context.Context, key Key, grant Grant) (*supervisor.Handle, error) {
 	id := key.id()
 	p, err := h.policy(key, grant)
-	err = errors.Join(err, os.Mkdir(h.runDir(id), 0o700), os.MkdirAll(p.Workspace, 0o700), os.Chtimes(p.Workspace, time.Time{}, time.Now()), h.cfg.Sandboxes.MakePlaces(grant.ReadOnly))
+	err = errors.Join(err, h.recordOwner(key), os.Mkdir(h.runDir(id), 0o700), os.MkdirAll(p.Workspace, 0o700), os.Chtimes(p.Workspace, time.Time{}, time.Now()), h.cfg.Sandboxes.MakePlaces(grant.ReadOnly))
 	if key.UID >= 0 {
 		err = errors.Join(err, os.Chown(p.Workspace, key.UID, key.GID))
 	}

@@ -27,6 +27,7 @@ var errExited = errors.New("the worker exited")
 
 // worker is the daemon's connection to one running worker.
 type worker struct {
+	handle *supervisor.Handle
 	http   *http.Client
 	calls  *connect.Client[skerryv1.CallWorkerRequest, skerryv1.CallWorkerResponse]
 	exited chan struct{}
@@ -49,7 +50,7 @@ func newWorker(handle *supervisor.Handle) *worker {
 		defer func() { _ = file.Close() }()
 		return net.FileConn(file)
 	}}}
-	return &worker{http: doer, exited: make(chan struct{}), calls: connect.NewClient[skerryv1.CallWorkerRequest, skerryv1.CallWorkerResponse](
+	return &worker{handle: handle, http: doer, exited: make(chan struct{}), calls: connect.NewClient[skerryv1.CallWorkerRequest, skerryv1.CallWorkerResponse](
 		doer, workerURL+skerryv1connect.ToolServiceCallWorkerProcedure, connect.WithReadMaxBytes(15<<20), connect.WithAcceptCompression("gzip", nil, nil))}
 }
 

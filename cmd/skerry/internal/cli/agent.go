@@ -9,8 +9,8 @@ import (
 )
 
 func agentCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "agent", Short: "List, fork, configure and archive agents", Example: "  skerry agent list"}
-	c.AddCommand(agentList(a), agentProgress(a), agentFork(a), agentDefaults(a), agentArchive(a))
+	c := &cobra.Command{Use: "agent", Short: "List, fork, configure, stop, archive and purge agents", Example: "  skerry agent list"}
+	c.AddCommand(agentList(a), agentProgress(a), agentFork(a), agentDefaults(a), agentCancel(a), agentArchive(a), agentPurge(a))
 	return group(c)
 }
 
@@ -32,7 +32,7 @@ func agentList(a *app) *cobra.Command {
 func agentArchive(a *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
-		Use: "archive NAME", Short: "Permanently revoke an agent's tokens, cancel its timers and empty its inbox (admin only)", Args: cobra.ExactArgs(1),
+		Use: "archive NAME", Short: "Permanently revoke an agent's tokens, cancel its timers and queued work, and empty its inbox (admin only)", Args: cobra.ExactArgs(1),
 		Example: "  skerry agent archive alice",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Agents.ArchiveAgent, &skerryv1.ArchiveAgentRequest{Agent: args[0], Force: force}, func(res *skerryv1.ArchiveAgentResponse) error {

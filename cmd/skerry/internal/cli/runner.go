@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -120,8 +121,9 @@ func runnerDrain(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "drain NAME", Short: "Stop new work on a runner and wait for its executions", Args: cobra.ExactArgs(1),
 		Long: "Stop new workspaces and executions on a runner. Executions still running at the deadline are cancelled, unless you use\n" +
-			"--leave-running. The drain continues if you interrupt this command; skerry runner list shows its progress.",
-		Example: "  skerry runner drain node17 --deadline 30m --reason 'kernel update'\n  skerry runner drain node17 --background",
+			"--leave-running. The drain continues if you interrupt this command; skerry runner list shows its progress.\n" +
+			"With --migrate, agents keep working while their workspaces, environments and artifacts move to other runners.",
+		Example: "  skerry runner drain node17 --deadline 30m --reason 'kernel update'\n  skerry runner drain node17 --migrate --background",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if deadline < 0 {
 				return fmt.Errorf("deadline: %s is negative", deadline)
@@ -139,6 +141,8 @@ func runnerDrain(a *app) *cobra.Command {
 	}
 	c.Flags().DurationVar(&deadline, "deadline", time.Hour, "time that executions get to finish, at most 168h")
 	c.Flags().BoolVar(&req.LeaveRunning, "leave-running", false, "do not cancel executions at the deadline")
+	c.Flags().BoolVar(&req.Migrate, "migrate", false, "move workspaces, environments and artifacts to other runners")
+	c.Flags().StringSliceVar(&req.MigrateTo, "to", nil, "with --migrate, a runner that may receive them (repeatable; default: any)")
 	c.Flags().BoolVar(&background, "background", false, "do not wait for the drain to finish")
 	c.Flags().StringVar(&req.Reason, "reason", "", "reason to show in skerry runner list")
 	return c
@@ -148,9 +152,14 @@ func runnerDrain(a *app) *cobra.Command {
 func awaitDrain(ctx context.Context, a *app, c *client.Client, name string) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for {
+	report := migrationReport{a, map[string]bool{}}
+	for seen := time.Now(); ; {
 		res, err := c.Runners.ListRunners(ctx, connect.NewRequest(&skerryv1.ListRunnersRequest{}))
-		if err != nil {
+		if connect.CodeOf(err) == connect.CodeUnavailable && time.Since(seen) < time.Minute { // a leader change
+			<-tick.C
+			continue
+		}
+		if seen = time.Now(); err != nil {
 			return err
 		}
 		var found *skerryv1.Runner
@@ -162,8 +171,9 @@ func awaitDrain(ctx context.Context, a *app, c *client.Client, name string) erro
 		if found == nil {
 			return fmt.Errorf("runner %q was removed during the drain", name)
 		}
+		report.update(found)
 		if found.GetSchedule() != skerryv1.RunnerDraining {
-			return printRunner(a, &skerryv1.DrainRunnerResponse{Runner: found}, found)
+			return cmp.Or(printRunner(a, &skerryv1.DrainRunnerResponse{Runner: found}, found), unmoved(found))
 		}
 		select {
 		case <-tick.C:

@@ -14,10 +14,10 @@ import (
 )
 
 func workspaceCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "workspace", Short: "Inspect, restore, replicate and move workspaces", Example: "  skerry workspace history"}
+	c := &cobra.Command{Use: "workspace", Short: "Inspect, restore, replicate, move and delete workspaces", Example: "  skerry workspace history"}
 	of := workspaceFlags(c)
 	c.AddCommand(workspaceList(a), workspaceHistory(a, of), workspaceDiff(a, of), workspaceRestore(a, of), workspaceRepair(a, of),
-		workspaceReplicate(a), workspaceReassign(a), workspaceBranches(a))
+		workspaceReplicate(a), workspaceReassign(a), workspaceBranches(a), workspaceDelete(a), workspaceDeleteBranch(a))
 	return group(c)
 }
 
@@ -43,7 +43,9 @@ func workspaceList(a *app) *cobra.Command {
 				if req.All {
 					rows[i+1] = append(rows[i+1], w.Agent)
 				}
+				rows[i+1] = append(rows[i+1], display.Size(w.GetUsage().GetBytes()), display.OrDash(w.DeletionId))
 			}
+			rows[0] = append(rows[0], "SIZE", "DELETION")
 			return a.table(rows)
 		}),
 	}

@@ -84,9 +84,10 @@ func workspaceBranches(a *app) *cobra.Command {
 				req.Workspace = args[0]
 			}
 			return call(cmd, a, c.Workspaces.ListBranches, req, func(res *skerryv1.ListBranchesResponse) error {
-				rows := [][]string{{"ID", "WORKSPACE", "RUNNER", "STATE", "EPOCH", "COMMITS", "HEAD", "SINCE"}}
+				rows := [][]string{{"ID", "WORKSPACE", "RUNNER", "STATE", "EPOCH", "COMMITS", "HEAD", "SINCE", "SIZE", "DELETION"}}
 				for _, b := range res.Branches {
-					rows = append(rows, []string{b.Id, b.Workspace, b.Runner, b.State, fmt.Sprint(b.Epoch), fmt.Sprint(b.GetHead().GetSeq()), short(b.GetHead().GetDigest()), display.Stamp(b.Created)})
+					rows = append(rows, []string{b.Id, b.Workspace, b.Runner, b.State, fmt.Sprint(b.Epoch), fmt.Sprint(b.GetHead().GetSeq()), short(b.GetHead().GetDigest()), display.Stamp(b.Created),
+						display.Size(b.GetHead().GetBytes()), display.OrDash(b.DeletionId)})
 				}
 				return a.table(rows)
 			})

@@ -57,6 +57,9 @@ func RunnerWarning(r *skerryv1.Runner) string {
 	case d == nil:
 	case d.GetEnded() != nil:
 		notes = append(notes, d.GetDetail())
+	case d.GetMigration() != nil:
+		m := d.GetMigration()
+		notes = append(notes, fmt.Sprintf("%d of %d workspaces and %d artifact versions left to move", m.GetWorkspacesLeft(), m.GetWorkspaces(), m.GetArtifactsLeft()))
 	default:
 		notes = append(notes, fmt.Sprintf("%d executions until %s", d.GetRemaining(), Stamp(d.GetDeadline())))
 	}

@@ -32,6 +32,9 @@ class Agent(Message):
 
     archived: datetime.datetime | None = None
 
+    deletion_id: str = ""
+    """The deletion that purges it."""
+
 
 class ListAgentsResponse(Message):
     """ListAgentsResponse."""
@@ -1576,12 +1579,18 @@ class Workspace(Message):
     """Why it is not ready."""
 
     usage: WorkspaceUsage = unset(WorkspaceUsage)
-    """Unset where the runner was not asked."""
+    """Where the runner was not asked, it has only bytes and entries, as last reported."""
 
     replication: Replication = unset(Replication)
 
     environments_digest: str = ""
     """Changes whenever the workspace's environments change. Empty if it has none."""
+
+    deletion_id: str = ""
+    """The deletion that will remove it, during the undo period."""
+
+    dormant: bool = False
+    """Its directory was dropped while idle, and is restored on the next use. Unset where the runner was not asked."""
 
 
 class AllowedCommand(Message):
@@ -2040,6 +2049,35 @@ class GetProgressResponse(Message):
     """Older plans or runs were left out."""
 
 
+class MigrationObstacle(Message):
+    """MigrationObstacle says why something has not moved."""
+
+    id: str = ""
+    """A workspace or an artifact version."""
+
+    reason: str = ""
+    """As in Problem."""
+
+    message: str = ""
+
+    remedy: str = ""
+
+
+class RunnerMigration(Message):
+    """RunnerMigration."""
+
+    workspaces: int = 0
+    """Workspaces at the start."""
+
+    workspaces_left: int = 0
+
+    artifacts_left: int = 0
+    """Artifact versions that have no copy on a runner that stays."""
+
+    obstacles: Sequence[MigrationObstacle] = ()
+    """At most 50."""
+
+
 class RunnerDrain(Message):
     """RunnerDrain is the emptying of a runner and what came of it."""
 
@@ -2062,6 +2100,9 @@ class RunnerDrain(Message):
     """Executions that were left, or could not be asked about."""
 
     detail: str = ""
+
+    migration: RunnerMigration = unset(RunnerMigration)
+    """Set if the drain migrates."""
 
 
 class DeviceCount(Message):
@@ -2742,6 +2783,15 @@ class ListVolumesResponse(Message):
     """Runners whose volumes are unknown because they are down."""
 
 
+class CancelWorkResponse(Message):
+    """CancelWorkResponse."""
+
+    cancelled: int = 0
+
+    unreachable_runners: Sequence[str] = ()
+    """Runners that are down or need an upgrade. Their executions were not cancelled."""
+
+
 class ListWorkspacesResponse(Message):
     """ListWorkspacesResponse."""
 
@@ -2806,6 +2856,9 @@ class Branch(Message):
     runner no longer has it."""
 
     created: datetime.datetime | None = None
+
+    deletion_id: str = ""
+    """The deletion that will remove it, during the undo period."""
 
 
 class ListBranchesResponse(Message):

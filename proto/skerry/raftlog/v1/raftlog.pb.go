@@ -80,6 +80,10 @@ type Command struct {
 	//	*Command_RecordUsage
 	//	*Command_PutRecord
 	//	*Command_PostNotice
+	//	*Command_ScheduleDeletion
+	//	*Command_UndoDeletion
+	//	*Command_ExecuteDeletion
+	//	*Command_ConfirmErasure
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -548,6 +552,42 @@ func (x *Command) GetPostNotice() *InboxEntry {
 	return nil
 }
 
+func (x *Command) GetScheduleDeletion() *Deletion {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ScheduleDeletion); ok {
+			return x.ScheduleDeletion
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetUndoDeletion() *DeletionStep {
+	if x != nil {
+		if x, ok := x.Op.(*Command_UndoDeletion); ok {
+			return x.UndoDeletion
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetExecuteDeletion() *DeletionStep {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ExecuteDeletion); ok {
+			return x.ExecuteDeletion
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetConfirmErasure() *DeletionStep {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ConfirmErasure); ok {
+			return x.ConfirmErasure
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -732,6 +772,22 @@ type Command_PostNotice struct {
 	PostNotice *InboxEntry `protobuf:"bytes,71,opt,name=post_notice,json=postNotice,proto3,oneof"`
 }
 
+type Command_ScheduleDeletion struct {
+	ScheduleDeletion *Deletion `protobuf:"bytes,200,opt,name=schedule_deletion,json=scheduleDeletion,proto3,oneof"`
+}
+
+type Command_UndoDeletion struct {
+	UndoDeletion *DeletionStep `protobuf:"bytes,201,opt,name=undo_deletion,json=undoDeletion,proto3,oneof"`
+}
+
+type Command_ExecuteDeletion struct {
+	ExecuteDeletion *DeletionStep `protobuf:"bytes,202,opt,name=execute_deletion,json=executeDeletion,proto3,oneof"`
+}
+
+type Command_ConfirmErasure struct {
+	ConfirmErasure *DeletionStep `protobuf:"bytes,203,opt,name=confirm_erasure,json=confirmErasure,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -821,6 +877,14 @@ func (*Command_RecordUsage) isCommand_Op() {}
 func (*Command_PutRecord) isCommand_Op() {}
 
 func (*Command_PostNotice) isCommand_Op() {}
+
+func (*Command_ScheduleDeletion) isCommand_Op() {}
+
+func (*Command_UndoDeletion) isCommand_Op() {}
+
+func (*Command_ExecuteDeletion) isCommand_Op() {}
+
+func (*Command_ConfirmErasure) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -1451,7 +1515,10 @@ type Head struct {
 	State       string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	Detail      string                 `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Digest of the workspace's environments. Since version 5.
-	Environments  string `protobuf:"bytes,9,opt,name=environments,proto3" json:"environments,omitempty"`
+	Environments string `protobuf:"bytes,9,opt,name=environments,proto3" json:"environments,omitempty"`
+	// Size of the snapshot. Since version 6.
+	Bytes         uint64 `protobuf:"varint,200,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Entries       uint64 `protobuf:"varint,201,opt,name=entries,proto3" json:"entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,6 +1614,20 @@ func (x *Head) GetEnvironments() string {
 		return x.Environments
 	}
 	return ""
+}
+
+func (x *Head) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Head) GetEntries() uint64 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
 }
 
 // InitAuthority gives the cluster its authority, once.
@@ -4718,10 +4799,12 @@ type Drain struct {
 	// At the deadline: leave what runs alone, instead of cancelling it.
 	LeaveRunning bool `protobuf:"varint,4,opt,name=leave_running,json=leaveRunning,proto3" json:"leave_running,omitempty"`
 	// Set at the end.
-	Ended         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended,proto3" json:"ended,omitempty"`
-	Cancelled     uint32                 `protobuf:"varint,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	Left          uint32                 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
-	Detail        string                 `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
+	Ended     *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=ended,proto3" json:"ended,omitempty"`
+	Cancelled uint32                 `protobuf:"varint,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	Left      uint32                 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
+	Detail    string                 `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Set if the drain moves data to other runners. Since version 6.
+	Migration     *Migration `protobuf:"bytes,200,opt,name=migration,proto3" json:"migration,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4812,6 +4895,13 @@ func (x *Drain) GetDetail() string {
 	return ""
 }
 
+func (x *Drain) GetMigration() *Migration {
+	if x != nil {
+		return x.Migration
+	}
+	return nil
+}
+
 type Agent struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -4826,8 +4916,10 @@ type Agent struct {
 	Defaults []byte `protobuf:"bytes,22,opt,name=defaults,proto3" json:"defaults,omitempty"`
 	// For a fork: the ids of its environments, by the ids of the originals.
 	EnvironmentCopies map[string]string `protobuf:"bytes,23,rep,name=environment_copies,json=environmentCopies,proto3" json:"environment_copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The deletion that purges it.
+	Deletion      string `protobuf:"bytes,200,opt,name=deletion,proto3" json:"deletion,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Agent) Reset() {
@@ -4916,6 +5008,405 @@ func (x *Agent) GetEnvironmentCopies() map[string]string {
 	return nil
 }
 
+func (x *Agent) GetDeletion() string {
+	if x != nil {
+		return x.Deletion
+	}
+	return ""
+}
+
+// Migration is the progress of moving a draining runner's data.
+type Migration struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Allowed destinations. Empty: any.
+	To []string `protobuf:"bytes,1,rep,name=to,proto3" json:"to,omitempty"`
+	// Workspaces at the start.
+	Workspaces     uint32      `protobuf:"varint,2,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
+	WorkspacesLeft uint32      `protobuf:"varint,3,opt,name=workspaces_left,json=workspacesLeft,proto3" json:"workspaces_left,omitempty"`
+	ArtifactsLeft  uint32      `protobuf:"varint,4,opt,name=artifacts_left,json=artifactsLeft,proto3" json:"artifacts_left,omitempty"`
+	Obstacles      []*Obstacle `protobuf:"bytes,5,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
+	// Nothing more will be moved.
+	Ended         bool `protobuf:"varint,6,opt,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Migration) Reset() {
+	*x = Migration{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Migration) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Migration) ProtoMessage() {}
+
+func (x *Migration) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Migration.ProtoReflect.Descriptor instead.
+func (*Migration) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *Migration) GetTo() []string {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *Migration) GetWorkspaces() uint32 {
+	if x != nil {
+		return x.Workspaces
+	}
+	return 0
+}
+
+func (x *Migration) GetWorkspacesLeft() uint32 {
+	if x != nil {
+		return x.WorkspacesLeft
+	}
+	return 0
+}
+
+func (x *Migration) GetArtifactsLeft() uint32 {
+	if x != nil {
+		return x.ArtifactsLeft
+	}
+	return 0
+}
+
+func (x *Migration) GetObstacles() []*Obstacle {
+	if x != nil {
+		return x.Obstacles
+	}
+	return nil
+}
+
+func (x *Migration) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+// Obstacle says why a workspace or an artifact version has not moved.
+type Obstacle struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Remedy        string                 `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Obstacle) Reset() {
+	*x = Obstacle{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Obstacle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Obstacle) ProtoMessage() {}
+
+func (x *Obstacle) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Obstacle.ProtoReflect.Descriptor instead.
+func (*Obstacle) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *Obstacle) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Obstacle) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Obstacle) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *Obstacle) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+// Deletion exists from its request until all runners have erased their part.
+type Deletion struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// "workspace", "branch" or "agent".
+	Kind   string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Target string `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
+	// For a purge: the target and the descendants that the request included.
+	Agents      []string               `protobuf:"bytes,4,rep,name=agents,proto3" json:"agents,omitempty"`
+	Due         *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=due,proto3" json:"due,omitempty"`
+	Bytes       uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	RequestedBy string                 `protobuf:"bytes,7,opt,name=requested_by,json=requestedBy,proto3" json:"requested_by,omitempty"`
+	// The records are gone, and it cannot be undone.
+	Executed      bool       `protobuf:"varint,8,opt,name=executed,proto3" json:"executed,omitempty"`
+	Erasures      []*Erasure `protobuf:"bytes,9,rep,name=erasures,proto3" json:"erasures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deletion) Reset() {
+	*x = Deletion{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deletion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deletion) ProtoMessage() {}
+
+func (x *Deletion) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deletion.ProtoReflect.Descriptor instead.
+func (*Deletion) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *Deletion) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Deletion) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Deletion) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *Deletion) GetAgents() []string {
+	if x != nil {
+		return x.Agents
+	}
+	return nil
+}
+
+func (x *Deletion) GetDue() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Due
+	}
+	return nil
+}
+
+func (x *Deletion) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Deletion) GetRequestedBy() string {
+	if x != nil {
+		return x.RequestedBy
+	}
+	return ""
+}
+
+func (x *Deletion) GetExecuted() bool {
+	if x != nil {
+		return x.Executed
+	}
+	return false
+}
+
+func (x *Deletion) GetErasures() []*Erasure {
+	if x != nil {
+		return x.Erasures
+	}
+	return nil
+}
+
+// Erasure is what one runner must still remove of a workspace.
+type Erasure struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Runner    string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
+	Workspace string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Agent     string                 `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Only the branch of this epoch. 0: everything.
+	Epoch         uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Erasure) Reset() {
+	*x = Erasure{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Erasure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Erasure) ProtoMessage() {}
+
+func (x *Erasure) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
+func (*Erasure) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *Erasure) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *Erasure) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *Erasure) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *Erasure) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+// DeletionStep names a deletion and, for confirm_erasure, the runner that is done.
+type DeletionStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Runner        string                 `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletionStep) Reset() {
+	*x = DeletionStep{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletionStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletionStep) ProtoMessage() {}
+
+func (x *DeletionStep) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletionStep.ProtoReflect.Descriptor instead.
+func (*DeletionStep) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *DeletionStep) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DeletionStep) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
 // Timer is one pending reminder.
 type Timer struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -4932,7 +5423,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4944,7 +5435,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4957,7 +5448,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Timer) GetId() string {
@@ -5019,7 +5510,7 @@ type Inbox struct {
 
 func (x *Inbox) Reset() {
 	*x = Inbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5522,7 @@ func (x *Inbox) String() string {
 func (*Inbox) ProtoMessage() {}
 
 func (x *Inbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5535,7 @@ func (x *Inbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbox.ProtoReflect.Descriptor instead.
 func (*Inbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Inbox) GetAgent() string {
@@ -5098,7 +5589,7 @@ type InboxEntry struct {
 
 func (x *InboxEntry) Reset() {
 	*x = InboxEntry{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5110,7 +5601,7 @@ func (x *InboxEntry) String() string {
 func (*InboxEntry) ProtoMessage() {}
 
 func (x *InboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5123,7 +5614,7 @@ func (x *InboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InboxEntry.ProtoReflect.Descriptor instead.
 func (*InboxEntry) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *InboxEntry) GetAgent() string {
@@ -5198,7 +5689,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +5701,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +5714,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Token) GetId() string {
@@ -5355,13 +5846,17 @@ type Workspace struct {
 	Handover string `protobuf:"bytes,47,opt,name=handover,proto3" json:"handover,omitempty"`
 	// Environments and revisions that moved here. Their ids name another runner.
 	EnvironmentIds []string `protobuf:"bytes,48,rep,name=environment_ids,json=environmentIds,proto3" json:"environment_ids,omitempty"`
+	// Its pending deletion.
+	Deletion string `protobuf:"bytes,200,opt,name=deletion,proto3" json:"deletion,omitempty"`
+	// Runners that had its replica before, and may have missed the request to drop it.
+	FormerReplicas []string `protobuf:"bytes,201,rep,name=former_replicas,json=formerReplicas,proto3" json:"former_replicas,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5373,7 +5868,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5386,7 +5881,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Workspace) GetId() string {
@@ -5501,6 +5996,20 @@ func (x *Workspace) GetEnvironmentIds() []string {
 	return nil
 }
 
+func (x *Workspace) GetDeletion() string {
+	if x != nil {
+		return x.Deletion
+	}
+	return ""
+}
+
+func (x *Workspace) GetFormerReplicas() []string {
+	if x != nil {
+		return x.FormerReplicas
+	}
+	return nil
+}
+
 // Loss records that a runner does not have the recorded head of a workspace.
 type Loss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5512,7 +6021,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5524,7 +6033,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5537,7 +6046,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Loss) GetFound() *Replica {
@@ -5568,7 +6077,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5580,7 +6089,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5593,7 +6102,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Replica) GetRunner() string {
@@ -5673,15 +6182,19 @@ type Branch struct {
 	Digest string `protobuf:"bytes,8,opt,name=digest,proto3" json:"digest,omitempty"`
 	Commit string `protobuf:"bytes,9,opt,name=commit,proto3" json:"commit,omitempty"`
 	// "away", "kept" or "lost".
-	State         string                 `protobuf:"bytes,10,opt,name=state,proto3" json:"state,omitempty"`
-	Created       *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=created,proto3" json:"created,omitempty"`
+	State   string                 `protobuf:"bytes,10,opt,name=state,proto3" json:"state,omitempty"`
+	Created *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=created,proto3" json:"created,omitempty"`
+	// Its pending deletion.
+	Deletion string `protobuf:"bytes,200,opt,name=deletion,proto3" json:"deletion,omitempty"`
+	// As in Head.
+	Bytes         uint64 `protobuf:"varint,201,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5693,7 +6206,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5706,7 +6219,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Branch) GetId() string {
@@ -5786,6 +6299,20 @@ func (x *Branch) GetCreated() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Branch) GetDeletion() string {
+	if x != nil {
+		return x.Deletion
+	}
+	return ""
+}
+
+func (x *Branch) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 // GrantKey signs grants to read from runners.
 type GrantKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -5799,7 +6326,7 @@ type GrantKey struct {
 
 func (x *GrantKey) Reset() {
 	*x = GrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5811,7 +6338,7 @@ func (x *GrantKey) String() string {
 func (*GrantKey) ProtoMessage() {}
 
 func (x *GrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5824,7 +6351,7 @@ func (x *GrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantKey.ProtoReflect.Descriptor instead.
 func (*GrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GrantKey) GetSeed() []byte {
@@ -5882,7 +6409,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5894,7 +6421,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5907,7 +6434,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Transfer) GetId() string {
@@ -6095,7 +6622,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6107,7 +6634,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6120,7 +6647,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Mapping) GetSource() string {
@@ -6151,7 +6678,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6163,7 +6690,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6176,7 +6703,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Counts) GetPending() uint64 {
@@ -6234,7 +6761,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6246,7 +6773,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6259,7 +6786,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Applied) GetId() string {
@@ -6312,6 +6839,7 @@ type Answer struct {
 	//	*Answer_Branch
 	//	*Answer_ArtifactDeclared
 	//	*Answer_Artifact
+	//	*Answer_Deletion
 	Result        isAnswer_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6319,7 +6847,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6331,7 +6859,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6344,7 +6872,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Answer) GetResult() isAnswer_Result {
@@ -6507,6 +7035,15 @@ func (x *Answer) GetArtifact() *Artifact {
 	return nil
 }
 
+func (x *Answer) GetDeletion() *Deletion {
+	if x != nil {
+		if x, ok := x.Result.(*Answer_Deletion); ok {
+			return x.Deletion
+		}
+	}
+	return nil
+}
+
 type isAnswer_Result interface {
 	isAnswer_Result()
 }
@@ -6580,6 +7117,10 @@ type Answer_Artifact struct {
 	Artifact *Artifact `protobuf:"bytes,61,opt,name=artifact,proto3,oneof"`
 }
 
+type Answer_Deletion struct {
+	Deletion *Deletion `protobuf:"bytes,200,opt,name=deletion,proto3,oneof"`
+}
+
 func (*Answer_Failure) isAnswer_Result() {}
 
 func (*Answer_Runner) isAnswer_Result() {}
@@ -6614,6 +7155,8 @@ func (*Answer_ArtifactDeclared) isAnswer_Result() {}
 
 func (*Answer_Artifact) isAnswer_Result() {}
 
+func (*Answer_Deletion) isAnswer_Result() {}
+
 // ArtifactDeclared is an artifact and the version that a declaration gave.
 type ArtifactDeclared struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6625,7 +7168,7 @@ type ArtifactDeclared struct {
 
 func (x *ArtifactDeclared) Reset() {
 	*x = ArtifactDeclared{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6637,7 +7180,7 @@ func (x *ArtifactDeclared) String() string {
 func (*ArtifactDeclared) ProtoMessage() {}
 
 func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6650,7 +7193,7 @@ func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactDeclared.ProtoReflect.Descriptor instead.
 func (*ArtifactDeclared) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ArtifactDeclared) GetArtifact() *Artifact {
@@ -6677,7 +7220,7 @@ type Counted struct {
 
 func (x *Counted) Reset() {
 	*x = Counted{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6689,7 +7232,7 @@ func (x *Counted) String() string {
 func (*Counted) ProtoMessage() {}
 
 func (x *Counted) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6702,7 +7245,7 @@ func (x *Counted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counted.ProtoReflect.Descriptor instead.
 func (*Counted) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Counted) GetChanged() uint32 {
@@ -6727,7 +7270,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6739,7 +7282,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6752,7 +7295,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Failure) GetReason() string {
@@ -6794,7 +7337,7 @@ type HeadsUpdated struct {
 
 func (x *HeadsUpdated) Reset() {
 	*x = HeadsUpdated{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6806,7 +7349,7 @@ func (x *HeadsUpdated) String() string {
 func (*HeadsUpdated) ProtoMessage() {}
 
 func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6819,7 +7362,7 @@ func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadsUpdated.ProtoReflect.Descriptor instead.
 func (*HeadsUpdated) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *HeadsUpdated) GetChanged() uint32 {
@@ -6861,6 +7404,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_ArtifactUsage
 	//	*SnapshotRecord_DailyUsage
 	//	*SnapshotRecord_Stored
+	//	*SnapshotRecord_Deletion
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6868,7 +7412,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6880,7 +7424,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6893,7 +7437,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -7083,6 +7627,15 @@ func (x *SnapshotRecord) GetStored() *Record {
 	return nil
 }
 
+func (x *SnapshotRecord) GetDeletion() *Deletion {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_Deletion); ok {
+			return x.Deletion
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Record interface {
 	isSnapshotRecord_Record()
 }
@@ -7167,6 +7720,10 @@ type SnapshotRecord_Stored struct {
 	Stored *Record `protobuf:"bytes,70,opt,name=stored,proto3,oneof"`
 }
 
+type SnapshotRecord_Deletion struct {
+	Deletion *Deletion `protobuf:"bytes,200,opt,name=deletion,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Runner) isSnapshotRecord_Record() {}
@@ -7207,6 +7764,8 @@ func (*SnapshotRecord_DailyUsage) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Stored) isSnapshotRecord_Record() {}
 
+func (*SnapshotRecord_Deletion) isSnapshotRecord_Record() {}
+
 type SnapshotHeader struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Version          uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
@@ -7217,14 +7776,16 @@ type SnapshotHeader struct {
 	// Newest first, at most 3.
 	GrantKeys []*GrantKey `protobuf:"bytes,30,rep,name=grant_keys,json=grantKeys,proto3" json:"grant_keys,omitempty"`
 	// Random for each state that a command restored; empty before the first.
-	Lineage       string `protobuf:"bytes,31,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	Lineage string `protobuf:"bytes,31,opt,name=lineage,proto3" json:"lineage,omitempty"`
+	// When a deletion last removed records.
+	LastDeletion  *timestamppb.Timestamp `protobuf:"bytes,200,opt,name=last_deletion,json=lastDeletion,proto3" json:"last_deletion,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7797,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7810,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -7294,6 +7855,13 @@ func (x *SnapshotHeader) GetLineage() string {
 	return ""
 }
 
+func (x *SnapshotHeader) GetLastDeletion() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastDeletion
+	}
+	return nil
+}
+
 // Record is a small value that the state does not interpret.
 type Record struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7313,7 +7881,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7325,7 +7893,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7338,7 +7906,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Record) GetScope() string {
@@ -7416,7 +7984,7 @@ type PutRecord struct {
 
 func (x *PutRecord) Reset() {
 	*x = PutRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7428,7 +7996,7 @@ func (x *PutRecord) String() string {
 func (*PutRecord) ProtoMessage() {}
 
 func (x *PutRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7441,7 +8009,7 @@ func (x *PutRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRecord.ProtoReflect.Descriptor instead.
 func (*PutRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PutRecord) GetRecord() *Record {
@@ -7462,7 +8030,7 @@ var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe8\x1a\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x1d\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -7522,7 +8090,11 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"put_record\x18F \x01(\v2\x1c.skerry.raftlog.v1.PutRecordH\x00R\tputRecord\x12@\n" +
 	"\vpost_notice\x18G \x01(\v2\x1d.skerry.raftlog.v1.InboxEntryH\x00R\n" +
-	"postNoticeB\x04\n" +
+	"postNotice\x12K\n" +
+	"\x11schedule_deletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\x10scheduleDeletion\x12G\n" +
+	"\rundo_deletion\x18\xc9\x01 \x01(\v2\x1f.skerry.raftlog.v1.DeletionStepH\x00R\fundoDeletion\x12M\n" +
+	"\x10execute_deletion\x18\xca\x01 \x01(\v2\x1f.skerry.raftlog.v1.DeletionStepH\x00R\x0fexecuteDeletion\x12K\n" +
+	"\x0fconfirm_erasure\x18\xcb\x01 \x01(\v2\x1f.skerry.raftlog.v1.DeletionStepH\x00R\x0econfirmErasureB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -7566,7 +8138,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06runner\x18\x03 \x01(\tR\x06runner\"T\n" +
 	"\vUpdateHeads\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12-\n" +
-	"\x05heads\x18\x02 \x03(\v2\x17.skerry.raftlog.v1.HeadR\x05heads\"\xeb\x01\n" +
+	"\x05heads\x18\x02 \x03(\v2\x17.skerry.raftlog.v1.HeadR\x05heads\"\x9d\x02\n" +
 	"\x04Head\x12!\n" +
 	"\fworkspace_id\x18\x01 \x01(\tR\vworkspaceId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
@@ -7576,7 +8148,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06commit\x18\x06 \x01(\tR\x06commit\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\x16\n" +
 	"\x06detail\x18\b \x01(\tR\x06detail\x12\"\n" +
-	"\fenvironments\x18\t \x01(\tR\fenvironments\"a\n" +
+	"\fenvironments\x18\t \x01(\tR\fenvironments\x12\x15\n" +
+	"\x05bytes\x18\xc8\x01 \x01(\x04R\x05bytes\x12\x19\n" +
+	"\aentries\x18\xc9\x01 \x01(\x04R\aentries\"a\n" +
 	"\rInitAuthority\x121\n" +
 	"\x03key\x18\x01 \x01(\v2\x1f.skerry.raftlog.v1.AuthorityKeyR\x03key\x12\x1d\n" +
 	"\n" +
@@ -7837,7 +8411,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\rstorage_bytes\x18\b \x01(\x04R\fstorageBytes\x12\x1e\n" +
 	"\n" +
 	"executions\x18\t \x01(\x04R\n" +
-	"executions\"\xa6\x02\n" +
+	"executions\"\xe3\x02\n" +
 	"\x05Drain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\astarted\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x126\n" +
@@ -7846,7 +8420,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05ended\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12\x1c\n" +
 	"\tcancelled\x18\x06 \x01(\rR\tcancelled\x12\x12\n" +
 	"\x04left\x18\a \x01(\rR\x04left\x12\x16\n" +
-	"\x06detail\x18\b \x01(\tR\x06detail\"\xa4\x03\n" +
+	"\x06detail\x18\b \x01(\tR\x06detail\x12;\n" +
+	"\tmigration\x18\xc8\x01 \x01(\v2\x1c.skerry.raftlog.v1.MigrationR\tmigration\"\xc1\x03\n" +
 	"\x05Agent\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x124\n" +
@@ -7855,10 +8430,43 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06parent\x18\x14 \x01(\tR\x06parent\x126\n" +
 	"\barchived\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\barchived\x12\x1a\n" +
 	"\bdefaults\x18\x16 \x01(\fR\bdefaults\x12^\n" +
-	"\x12environment_copies\x18\x17 \x03(\v2/.skerry.raftlog.v1.Agent.EnvironmentCopiesEntryR\x11environmentCopies\x1aD\n" +
+	"\x12environment_copies\x18\x17 \x03(\v2/.skerry.raftlog.v1.Agent.EnvironmentCopiesEntryR\x11environmentCopies\x12\x1b\n" +
+	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xce\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x01\n" +
+	"\tMigration\x12\x0e\n" +
+	"\x02to\x18\x01 \x03(\tR\x02to\x12\x1e\n" +
+	"\n" +
+	"workspaces\x18\x02 \x01(\rR\n" +
+	"workspaces\x12'\n" +
+	"\x0fworkspaces_left\x18\x03 \x01(\rR\x0eworkspacesLeft\x12%\n" +
+	"\x0eartifacts_left\x18\x04 \x01(\rR\rartifactsLeft\x129\n" +
+	"\tobstacles\x18\x05 \x03(\v2\x1b.skerry.raftlog.v1.ObstacleR\tobstacles\x12\x14\n" +
+	"\x05ended\x18\x06 \x01(\bR\x05ended\"d\n" +
+	"\bObstacle\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x16\n" +
+	"\x06remedy\x18\x04 \x01(\tR\x06remedy\"\x99\x02\n" +
+	"\bDeletion\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
+	"\x06target\x18\x03 \x01(\tR\x06target\x12\x16\n" +
+	"\x06agents\x18\x04 \x03(\tR\x06agents\x12,\n" +
+	"\x03due\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x14\n" +
+	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12!\n" +
+	"\frequested_by\x18\a \x01(\tR\vrequestedBy\x12\x1a\n" +
+	"\bexecuted\x18\b \x01(\bR\bexecuted\x126\n" +
+	"\berasures\x18\t \x03(\v2\x1a.skerry.raftlog.v1.ErasureR\berasures\"k\n" +
+	"\aErasure\x12\x16\n" +
+	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
+	"\x05agent\x18\x03 \x01(\tR\x05agent\x12\x14\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"6\n" +
+	"\fDeletionStep\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06runner\x18\x02 \x01(\tR\x06runner\"\xce\x01\n" +
 	"\x05Timer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12,\n" +
@@ -7896,7 +8504,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
 	"\x06parent\x18\x16 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05depth\x18\x17 \x01(\rR\x05depth\x12\x16\n" +
-	"\x06policy\x18\x18 \x01(\fR\x06policy\"\x8d\x05\n" +
+	"\x06policy\x18\x18 \x01(\fR\x06policy\"\xd4\x05\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -7913,7 +8521,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04loss\x18- \x01(\v2\x17.skerry.raftlog.v1.LossR\x04loss\x12C\n" +
 	"\x0fmissing_replica\x18. \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x0emissingReplica\x12\x1a\n" +
 	"\bhandover\x18/ \x01(\tR\bhandover\x12'\n" +
-	"\x0fenvironment_ids\x180 \x03(\tR\x0eenvironmentIds\"8\n" +
+	"\x0fenvironment_ids\x180 \x03(\tR\x0eenvironmentIds\x12\x1b\n" +
+	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x12(\n" +
+	"\x0fformer_replicas\x18\xc9\x01 \x03(\tR\x0eformerReplicas\"8\n" +
 	"\x04Loss\x120\n" +
 	"\x05found\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x05found\"\x87\x02\n" +
 	"\aReplica\x12\x16\n" +
@@ -7926,7 +8536,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fenvironments\x18\a \x01(\tR\fenvironments\x12\x17\n" +
 	"\afork_of\x18\b \x01(\tR\x06forkOf\x12\x1f\n" +
 	"\vfork_bundle\x18\t \x01(\tR\n" +
-	"forkBundle\"\x9e\x02\n" +
+	"forkBundle\"\xd2\x02\n" +
 	"\x06Branch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
@@ -7939,7 +8549,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06commit\x18\t \x01(\tR\x06commit\x12\x14\n" +
 	"\x05state\x18\n" +
 	" \x01(\tR\x05state\x124\n" +
-	"\acreated\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\acreated\"l\n" +
+	"\acreated\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x1b\n" +
+	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x12\x15\n" +
+	"\x05bytes\x18\xc9\x01 \x01(\x04R\x05bytes\"l\n" +
 	"\bGrantKey\x12\x12\n" +
 	"\x04seed\x18\x01 \x01(\fR\x04seed\x12\x16\n" +
 	"\x06public\x18\x02 \x01(\fR\x06public\x124\n" +
@@ -7985,7 +8597,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
 	"\x06answer\x18\x03 \x01(\fR\x06answer\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"\xf4\a\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"\xb0\b\n" +
 	"\x06Answer\x126\n" +
 	"\afailure\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.FailureH\x00R\afailure\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -8005,7 +8617,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\btransfer\x18\x1e \x01(\v2\x1b.skerry.raftlog.v1.TransferH\x00R\btransfer\x123\n" +
 	"\x06branch\x18\x1f \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\x06branch\x12R\n" +
 	"\x11artifact_declared\x18< \x01(\v2#.skerry.raftlog.v1.ArtifactDeclaredH\x00R\x10artifactDeclared\x129\n" +
-	"\bartifact\x18= \x01(\v2\x1b.skerry.raftlog.v1.ArtifactH\x00R\bartifactB\b\n" +
+	"\bartifact\x18= \x01(\v2\x1b.skerry.raftlog.v1.ArtifactH\x00R\bartifact\x12:\n" +
+	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletionB\b\n" +
 	"\x06result\"\x89\x01\n" +
 	"\x10ArtifactDeclared\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.raftlog.v1.ArtifactR\bartifact\x12<\n" +
@@ -8019,7 +8632,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bexpected\x18\x04 \x01(\tR\bexpected\"B\n" +
 	"\fHeadsUpdated\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x18\n" +
-	"\aignored\x18\x02 \x01(\rR\aignored\"\xbd\t\n" +
+	"\aignored\x18\x02 \x01(\rR\aignored\"\xf9\t\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.skerry.raftlog.v1.SnapshotHeaderH\x00R\x06header\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -8044,8 +8657,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eartifact_usage\x18> \x01(\v2 .skerry.raftlog.v1.ArtifactUsageH\x00R\rartifactUsage\x12A\n" +
 	"\vdaily_usage\x18\xdc\x01 \x01(\v2\x1d.skerry.raftlog.v1.DailyUsageH\x00R\n" +
 	"dailyUsage\x123\n" +
-	"\x06stored\x18F \x01(\v2\x19.skerry.raftlog.v1.RecordH\x00R\x06storedB\b\n" +
-	"\x06record\"\xf6\x01\n" +
+	"\x06stored\x18F \x01(\v2\x19.skerry.raftlog.v1.RecordH\x00R\x06stored\x12:\n" +
+	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletionB\b\n" +
+	"\x06record\"\xb8\x02\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -8055,7 +8669,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	" \x01(\rR\x0ecommandVersion\x12:\n" +
 	"\n" +
 	"grant_keys\x18\x1e \x03(\v2\x1b.skerry.raftlog.v1.GrantKeyR\tgrantKeys\x12\x18\n" +
-	"\alineage\x18\x1f \x01(\tR\alineage\"\xae\x02\n" +
+	"\alineage\x18\x1f \x01(\tR\alineage\x12@\n" +
+	"\rlast_deletion\x18\xc8\x01 \x01(\v2\x1a.google.protobuf.TimestampR\flastDeletion\"\xae\x02\n" +
 	"\x06Record\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -8084,7 +8699,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -8145,36 +8760,41 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*DailyUsage)(nil),            // 56: skerry.raftlog.v1.DailyUsage
 	(*Drain)(nil),                 // 57: skerry.raftlog.v1.Drain
 	(*Agent)(nil),                 // 58: skerry.raftlog.v1.Agent
-	(*Timer)(nil),                 // 59: skerry.raftlog.v1.Timer
-	(*Inbox)(nil),                 // 60: skerry.raftlog.v1.Inbox
-	(*InboxEntry)(nil),            // 61: skerry.raftlog.v1.InboxEntry
-	(*Token)(nil),                 // 62: skerry.raftlog.v1.Token
-	(*Workspace)(nil),             // 63: skerry.raftlog.v1.Workspace
-	(*Loss)(nil),                  // 64: skerry.raftlog.v1.Loss
-	(*Replica)(nil),               // 65: skerry.raftlog.v1.Replica
-	(*Branch)(nil),                // 66: skerry.raftlog.v1.Branch
-	(*GrantKey)(nil),              // 67: skerry.raftlog.v1.GrantKey
-	(*Transfer)(nil),              // 68: skerry.raftlog.v1.Transfer
-	(*Mapping)(nil),               // 69: skerry.raftlog.v1.Mapping
-	(*Counts)(nil),                // 70: skerry.raftlog.v1.Counts
-	(*Applied)(nil),               // 71: skerry.raftlog.v1.Applied
-	(*Answer)(nil),                // 72: skerry.raftlog.v1.Answer
-	(*ArtifactDeclared)(nil),      // 73: skerry.raftlog.v1.ArtifactDeclared
-	(*Counted)(nil),               // 74: skerry.raftlog.v1.Counted
-	(*Failure)(nil),               // 75: skerry.raftlog.v1.Failure
-	(*HeadsUpdated)(nil),          // 76: skerry.raftlog.v1.HeadsUpdated
-	(*SnapshotRecord)(nil),        // 77: skerry.raftlog.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),        // 78: skerry.raftlog.v1.SnapshotHeader
-	(*Record)(nil),                // 79: skerry.raftlog.v1.Record
-	(*PutRecord)(nil),             // 80: skerry.raftlog.v1.PutRecord
-	nil,                           // 81: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 82: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 83: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 84: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 85: google.protobuf.Timestamp
+	(*Migration)(nil),             // 59: skerry.raftlog.v1.Migration
+	(*Obstacle)(nil),              // 60: skerry.raftlog.v1.Obstacle
+	(*Deletion)(nil),              // 61: skerry.raftlog.v1.Deletion
+	(*Erasure)(nil),               // 62: skerry.raftlog.v1.Erasure
+	(*DeletionStep)(nil),          // 63: skerry.raftlog.v1.DeletionStep
+	(*Timer)(nil),                 // 64: skerry.raftlog.v1.Timer
+	(*Inbox)(nil),                 // 65: skerry.raftlog.v1.Inbox
+	(*InboxEntry)(nil),            // 66: skerry.raftlog.v1.InboxEntry
+	(*Token)(nil),                 // 67: skerry.raftlog.v1.Token
+	(*Workspace)(nil),             // 68: skerry.raftlog.v1.Workspace
+	(*Loss)(nil),                  // 69: skerry.raftlog.v1.Loss
+	(*Replica)(nil),               // 70: skerry.raftlog.v1.Replica
+	(*Branch)(nil),                // 71: skerry.raftlog.v1.Branch
+	(*GrantKey)(nil),              // 72: skerry.raftlog.v1.GrantKey
+	(*Transfer)(nil),              // 73: skerry.raftlog.v1.Transfer
+	(*Mapping)(nil),               // 74: skerry.raftlog.v1.Mapping
+	(*Counts)(nil),                // 75: skerry.raftlog.v1.Counts
+	(*Applied)(nil),               // 76: skerry.raftlog.v1.Applied
+	(*Answer)(nil),                // 77: skerry.raftlog.v1.Answer
+	(*ArtifactDeclared)(nil),      // 78: skerry.raftlog.v1.ArtifactDeclared
+	(*Counted)(nil),               // 79: skerry.raftlog.v1.Counted
+	(*Failure)(nil),               // 80: skerry.raftlog.v1.Failure
+	(*HeadsUpdated)(nil),          // 81: skerry.raftlog.v1.HeadsUpdated
+	(*SnapshotRecord)(nil),        // 82: skerry.raftlog.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),        // 83: skerry.raftlog.v1.SnapshotHeader
+	(*Record)(nil),                // 84: skerry.raftlog.v1.Record
+	(*PutRecord)(nil),             // 85: skerry.raftlog.v1.PutRecord
+	nil,                           // 86: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 87: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 88: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 89: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 90: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	85,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	90,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -8218,127 +8838,138 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	45,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
 	46,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
 	55,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
-	80,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
-	61,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
-	4,   // 46: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	85,  // 47: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	85,  // 48: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	81,  // 49: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	62,  // 50: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 51: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	50,  // 52: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	50,  // 53: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	52,  // 54: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	53,  // 55: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	62,  // 56: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	85,  // 57: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 58: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	63,  // 59: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	82,  // 60: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	57,  // 61: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	59,  // 62: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 63: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	68,  // 64: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	70,  // 65: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	67,  // 66: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	65,  // 67: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 68: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 69: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 70: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	65,  // 71: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	48,  // 72: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	85,  // 73: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	85,  // 74: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	50,  // 75: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	85,  // 76: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	85,  // 77: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	85,  // 78: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	85,  // 79: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	85,  // 80: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	85,  // 81: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	85,  // 82: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	85,  // 83: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	83,  // 84: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	85,  // 85: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	57,  // 86: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	56,  // 87: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	85,  // 88: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	85,  // 89: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	85,  // 90: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	85,  // 91: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	85,  // 92: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	84,  // 93: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	85,  // 94: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	85,  // 95: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	85,  // 96: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	85,  // 97: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	85,  // 98: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	85,  // 99: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 100: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	85,  // 101: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	65,  // 102: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	65,  // 103: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	64,  // 104: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	65,  // 105: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	65,  // 106: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	85,  // 107: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	85,  // 108: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	85,  // 109: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	69,  // 110: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	70,  // 111: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	85,  // 112: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	85,  // 113: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	85,  // 114: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	85,  // 115: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	75,  // 116: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	54,  // 117: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	62,  // 118: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	63,  // 119: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	78,  // 120: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	76,  // 121: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 122: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 123: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 124: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 125: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	58,  // 126: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	59,  // 127: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	74,  // 128: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	68,  // 129: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	66,  // 130: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	73,  // 131: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	47,  // 132: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	47,  // 133: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 134: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	78,  // 135: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	54,  // 136: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	58,  // 137: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	62,  // 138: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	63,  // 139: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	71,  // 140: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 141: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 142: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 143: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 144: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	59,  // 145: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	60,  // 146: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	61,  // 147: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	68,  // 148: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	66,  // 149: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	47,  // 150: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 151: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 152: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	56,  // 153: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	79,  // 154: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	67,  // 155: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	85,  // 156: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	85,  // 157: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	85,  // 158: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	79,  // 159: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	160, // [160:160] is the sub-list for method output_type
-	160, // [160:160] is the sub-list for method input_type
-	160, // [160:160] is the sub-list for extension type_name
-	160, // [160:160] is the sub-list for extension extendee
-	0,   // [0:160] is the sub-list for field type_name
+	85,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
+	66,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
+	61,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
+	63,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	63,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	63,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
+	4,   // 50: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	90,  // 51: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	90,  // 52: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	86,  // 53: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	67,  // 54: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 55: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	50,  // 56: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	50,  // 57: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	52,  // 58: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	53,  // 59: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	67,  // 60: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	90,  // 61: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 62: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	68,  // 63: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	87,  // 64: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	57,  // 65: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	64,  // 66: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 67: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	73,  // 68: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	75,  // 69: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	72,  // 70: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	70,  // 71: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 72: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 73: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 74: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	70,  // 75: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	48,  // 76: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	90,  // 77: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	90,  // 78: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	50,  // 79: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	90,  // 80: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	90,  // 81: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	90,  // 82: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	90,  // 83: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	90,  // 84: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	90,  // 85: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	90,  // 86: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	90,  // 87: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	88,  // 88: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	90,  // 89: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	57,  // 90: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	56,  // 91: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	90,  // 92: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	90,  // 93: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	90,  // 94: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	59,  // 95: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	90,  // 96: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	90,  // 97: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	89,  // 98: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	60,  // 99: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	90,  // 100: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	62,  // 101: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	90,  // 102: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	90,  // 103: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	90,  // 104: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	90,  // 105: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	90,  // 106: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	90,  // 107: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 108: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	90,  // 109: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	70,  // 110: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	70,  // 111: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	69,  // 112: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	70,  // 113: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	70,  // 114: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	90,  // 115: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	90,  // 116: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	90,  // 117: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	74,  // 118: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	75,  // 119: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	90,  // 120: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	90,  // 121: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	90,  // 122: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	90,  // 123: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	80,  // 124: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	54,  // 125: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	67,  // 126: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	68,  // 127: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	83,  // 128: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	81,  // 129: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 130: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 131: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 132: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 133: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	58,  // 134: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	64,  // 135: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	79,  // 136: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	73,  // 137: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	71,  // 138: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	78,  // 139: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	47,  // 140: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	61,  // 141: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	47,  // 142: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 143: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	83,  // 144: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	54,  // 145: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	58,  // 146: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	67,  // 147: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	68,  // 148: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	76,  // 149: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 150: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 151: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 152: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 153: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	64,  // 154: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	65,  // 155: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	66,  // 156: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	73,  // 157: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	71,  // 158: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	47,  // 159: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 160: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 161: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	56,  // 162: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	84,  // 163: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	61,  // 164: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	72,  // 165: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	90,  // 166: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	90,  // 167: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	90,  // 168: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	90,  // 169: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	84,  // 170: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	171, // [171:171] is the sub-list for method output_type
+	171, // [171:171] is the sub-list for method input_type
+	171, // [171:171] is the sub-list for extension type_name
+	171, // [171:171] is the sub-list for extension extendee
+	0,   // [0:171] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -8392,8 +9023,12 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_RecordUsage)(nil),
 		(*Command_PutRecord)(nil),
 		(*Command_PostNotice)(nil),
+		(*Command_ScheduleDeletion)(nil),
+		(*Command_UndoDeletion)(nil),
+		(*Command_ExecuteDeletion)(nil),
+		(*Command_ConfirmErasure)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[72].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[77].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
 		(*Answer_Token)(nil),
@@ -8411,8 +9046,9 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_Branch)(nil),
 		(*Answer_ArtifactDeclared)(nil),
 		(*Answer_Artifact)(nil),
+		(*Answer_Deletion)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[77].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[82].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Runner)(nil),
 		(*SnapshotRecord_Agent)(nil),
@@ -8433,15 +9069,16 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_ArtifactUsage)(nil),
 		(*SnapshotRecord_DailyUsage)(nil),
 		(*SnapshotRecord_Stored)(nil),
+		(*SnapshotRecord_Deletion)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[80].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[85].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   85,
+			NumMessages:   90,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -45,8 +45,8 @@ type AgentServiceClient interface {
 	// ListAgents lists the caller's agent and its descendants. Admins see all agents.
 	ListAgents(context.Context, *connect.Request[v1.ListAgentsRequest]) (*connect.Response[v1.ListAgentsResponse], error)
 	// ArchiveAgent revokes an agent's tokens and the tokens created with them, cancels
-	// its timers and permanently empties its inbox. Its executions, workspaces and
-	// files remain.
+	// its timers and permanently empties its inbox. Its queued executions are
+	// cancelled. Running ones, workspaces and files remain.
 	ArchiveAgent(context.Context, *connect.Request[v1.ArchiveAgentRequest]) (*connect.Response[v1.ArchiveAgentResponse], error)
 }
 
@@ -97,8 +97,8 @@ type AgentServiceHandler interface {
 	// ListAgents lists the caller's agent and its descendants. Admins see all agents.
 	ListAgents(context.Context, *connect.Request[v1.ListAgentsRequest]) (*connect.Response[v1.ListAgentsResponse], error)
 	// ArchiveAgent revokes an agent's tokens and the tokens created with them, cancels
-	// its timers and permanently empties its inbox. Its executions, workspaces and
-	// files remain.
+	// its timers and permanently empties its inbox. Its queued executions are
+	// cancelled. Running ones, workspaces and files remain.
 	ArchiveAgent(context.Context, *connect.Request[v1.ArchiveAgentRequest]) (*connect.Response[v1.ArchiveAgentResponse], error)
 }
 

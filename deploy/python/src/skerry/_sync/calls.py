@@ -33,8 +33,8 @@ class AgentService:
         force: bool = False,
     ) -> m.ArchiveAgentResponse:
         """ArchiveAgent revokes an agent's tokens and the tokens created with them, cancels
-        its timers and permanently empties its inbox. Its executions, workspaces and
-        files remain.
+        its timers and permanently empties its inbox. Its queued executions are
+        cancelled. Running ones, workspaces and files remain.
 
         force: Allow archiving the agent that has the last valid admin token.
         """
@@ -1691,6 +1691,8 @@ class RunnerService:
         deadline_s: int | None = None,
         leave_running: bool = False,
         wait_ms: int = 0,
+        migrate: bool = False,
+        migrate_to: Sequence[str] = (),
     ) -> m.DrainRunnerResponse:
         """DrainRunner stops new workspaces and executions on a runner. At the deadline,
         remaining executions are cancelled or left running. The call returns within
@@ -1700,6 +1702,8 @@ class RunnerService:
         deadline_s: How long to wait for what runs, 0..604800 s. Unset: 3600.
         leave_running: At the deadline leave what runs alone, instead of cancelling it.
         wait_ms: 0..30000; 0: answer at once.
+        migrate: Move workspaces, environments and artifacts to other runners. Agents keep working.
+        migrate_to: With migrate: the runners that may receive them, at most 64. Empty: any.
         """
         return self._link.call(
             "skerry.v1.RunnerService/DrainRunner",
@@ -1709,6 +1713,8 @@ class RunnerService:
                 "deadlineS": deadline_s,
                 "leaveRunning": leave_running or None,
                 "waitMs": wait_ms or None,
+                "migrate": migrate or None,
+                "migrateTo": migrate_to or None,
             },
             m.DrainRunnerResponse,
         )
@@ -2348,6 +2354,40 @@ class VolumeService:
         )
 
 
+class WorkService:
+    """WorkService acts on all executions of agents."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def cancel_work(
+        self,
+        *,
+        agent: str = "",
+        descendants: bool = False,
+        project: str = "",
+        queued_only: bool = False,
+    ) -> m.CancelWorkResponse:
+        """CancelWork cancels the queued and running executions of an agent, a family or a
+        project. It does not wait for them to end.
+
+        agent: The caller's agent or a descendant. An admin can name any.
+        descendants: Include the agent's descendants.
+        project: Instead of agent: all agents of a project. Only for admins.
+        queued_only: Let running executions continue.
+        """
+        return self._link.call(
+            "skerry.v1.WorkService/CancelWork",
+            {
+                "agent": agent or None,
+                "descendants": descendants or None,
+                "project": project or None,
+                "queuedOnly": queued_only or None,
+            },
+            m.CancelWorkResponse,
+        )
+
+
 class WorkspaceService:
     """WorkspaceService manages workspaces and their committed history."""
 
@@ -2560,4 +2600,5 @@ class Calls:
         self.transfers = TransferService(link)
         self.usages = UsageService(link)
         self.volumes = VolumeService(link)
+        self.works = WorkService(link)
         self.workspaces = WorkspaceService(link)

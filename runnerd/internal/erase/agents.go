@@ -1,0 +1,41 @@
+package erase
+
+import (
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// idlePoll is short enough to see the pause between an agent's commands.
+const idlePoll = 10 * time.Millisecond
+
+// StopAgents implements ReclaimControlService.
+func (e Eraser) StopAgents(_ context.Context, req *connect.Request[skerryv1.StopAgentsRequest]) (*connect.Response[skerryv1.StopAgentsResponse], error) {
+	n := e.Mover.Engine.CancelAgents(req.Msg.GetAgents(), req.Msg.GetQueuedOnly(), req.Msg.GetReason())
+	return connect.NewResponse(&skerryv1.StopAgentsResponse{Cancelled: uint32(n)}), nil
+}
+
+// AwaitAgentIdle implements ReclaimControlService.
+func (e Eraser) AwaitAgentIdle(ctx context.Context, req *connect.Request[skerryv1.AwaitAgentIdleRequest]) (*connect.Response[skerryv1.AwaitAgentIdleResponse], error) {
+	until := time.Now().Add(time.Duration(req.Msg.GetWaitMs()) * time.Millisecond)
+	for {
+		age, busy := e.Mover.Engine.Oldest(req.Msg.GetAgent())
+		if envs := e.Mover.Environments; !busy && envs != nil {
+			var err error
+			if busy, err = envs.Changing(ctx, req.Msg.GetAgent()); err != nil {
+				return nil, err
+			}
+		}
+		if !busy || time.Now().After(until) {
+			return connect.NewResponse(&skerryv1.AwaitAgentIdleResponse{Idle: !busy, OldestMs: uint64(age.Milliseconds())}), nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(idlePoll):
+		}
+	}
+}
