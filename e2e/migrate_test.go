@@ -20,7 +20,7 @@ func keepWorking(ctx context.Context, t *testing.T, c *client, env string, round
 		if _, err := c.files.WriteFile(t.Context(), connect.NewRequest(&skerryv1.WriteFileRequest{Path: name, Content: &skerryv1.WriteFileRequest_Text{Text: name}})); err != nil {
 			return err
 		}
-		res, err := c.exec.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "echo " + name + " >> count",
+		res, err := c.ex.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "echo " + name + " >> count",
 			Options: &skerryv1.RunOptions{EnvironmentId: env, WaitMs: ms(30 * time.Second)}}))
 		if err != nil {
 			return err

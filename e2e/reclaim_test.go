@@ -111,7 +111,7 @@ func (k *keeper) makeEnvironment(t *testing.T) string {
 
 func TestDeletedWorkspaceFreesEveryRunner(t *testing.T) {
 	t.Parallel()
-	a := newApartWith(t, onCommit, collectOften, "one", "two")
+	a := newApart(t, onCommit, "one", "two") // no scheduled collection falls into the test
 	k, bob := a.keeper("ada"), a.mover("bob")
 	m := &mover{client: k.client}
 	first := m.on(t, "one", makePayload+"; echo logged")
@@ -229,7 +229,7 @@ func TestStopAgents(t *testing.T) {
 		return filepath.Join(a.dir, "one/workspaces", running.Workspace, "tree"), running, m.start(t, "touch ran", &skerryv1.RunOptions{Background: true})
 	}
 	live := func() (ids []string) {
-		list, err := a.ca.exec.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true}))
+		list, err := a.ca.ex.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true}))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -119,6 +119,18 @@ func (c *reaches) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
+	c.forgetUnused()
+}
+
+// ForgetIdle drops the cached trees that no pull is reading. Each keeps garbage
+// collection from removing what it reaches.
+func (s *Server) ForgetIdle() {
+	s.reaches.mu.Lock()
+	defer s.reaches.mu.Unlock()
+	s.reaches.forgetUnused()
+}
+
+func (c *reaches) forgetUnused() {
 	for _, r := range c.roots {
 		if r.users == 0 {
 			c.forget(r)

@@ -215,3 +215,6 @@ func (m *Manager) Adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest
 
 // Wait is how long RunTransfer may be asked to wait.
 const Wait = 30 * time.Second
+
+// ForgetServed lets garbage collection remove what other runners have finished pulling.
+func (m *Manager) ForgetServed() { m.server.ForgetIdle() }

@@ -54,6 +54,8 @@ const (
 	pressureEvery = time.Minute
 	// rewriteAfterErasure frees packs that deleted data shares with live data.
 	rewriteAfterErasure = 90
+	// followUpAfter: a second collection frees what work in flight protected from the first.
+	followUpAfter = 15 * time.Minute
 )
 
 // Keeper does the upkeep of one store, which it does not own.
@@ -71,8 +73,9 @@ type Keeper struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 	space  spaceWatch
-	// erased: data was deleted since the last collection began.
-	erased atomic.Bool
+	// requested passes CollectSoon to collectLoop, which alone uses erased.
+	requested atomic.Bool
+	erased    bool
 }
 
 // New makes a keeper of the store that lies on dir's file system. Nothing
@@ -98,7 +101,7 @@ func (k *Keeper) Start() {
 }
 
 // CollectSoon requests a garbage collection that frees deleted data. It does not wait.
-func (k *Keeper) CollectSoon() { k.erased.Store(true) }
+func (k *Keeper) CollectSoon() { k.requested.Store(true) }
 
 // DropIdle calls drop regularly until Close, unless after is 0. Call it before Start.
 func (k *Keeper) DropIdle(after time.Duration, drop func(context.Context, time.Duration)) {
@@ -134,11 +137,16 @@ func (k *Keeper) collectLoop(ctx context.Context) {
 	}
 	tick := time.NewTicker(k.tick())
 	defer tick.Stop()
-	var tried time.Time
+	var tried, followUp time.Time
 	for {
+		if k.requested.Swap(false) {
+			k.erased, followUp = true, time.Now().Add(followUpAfter)
+		} else if !followUp.IsZero() && time.Now().After(followUp) {
+			k.erased, followUp = true, time.Time{}
+		}
 		tight := k.space.tight(ctx)
 		due := k.cfg.CollectEvery > 0 && time.Since(last) >= k.cfg.CollectEvery
-		if (due || tight || k.erased.Load()) && time.Since(tried) >= k.cfg.pause() {
+		if (due || tight || k.erased) && time.Since(tried) >= k.cfg.pause() {
 			tried = time.Now()
 			if k.collect(ctx, tight) {
 				last = tried
@@ -179,8 +187,8 @@ func (k *Keeper) collect(ctx context.Context, tight bool) bool {
 		keep, passes = k.cfg.MinSnapshots, 3
 	}
 	options := cas.GCOptions{Keep: func(string) int { return keep }}
-	if k.erased.Swap(false) {
-		passes, options.RewriteBelow = 3, rewriteAfterErasure
+	if k.erased {
+		passes, options.RewriteBelow, k.erased = 3, rewriteAfterErasure, false
 	}
 	for range passes {
 		rep, err := k.store.GC(ctx, options)

@@ -68,6 +68,7 @@ func (e Eraser) EraseWorkspace(ctx context.Context, req *connect.Request[skerryv
 			return nil, err
 		}
 	}
+	e.Mover.Transfers.ForgetServed()
 	if e.Collect != nil {
 		e.Collect()
 	}
