@@ -15,6 +15,11 @@ const storageEvery = 10 * time.Minute
 
 // storageOf returns the bytes of an agent's workspaces and artifacts.
 func storageOf(view state.Reader, agent string) (bytes uint64) {
+	for _, ws := range view.WorkspacesOfAgent(agent) {
+		if !ws.GetLost() && ws.GetDeletion() == "" {
+			bytes += ws.GetHead().GetBytes()
+		}
+	}
 	for _, version := range view.ArtifactsBy(agent) {
 		bytes += version.GetSize()
 	}
