@@ -126,7 +126,7 @@ func (c *Coordinator) wireRunners() {
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
 	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger}
-	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger}
+	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D()}

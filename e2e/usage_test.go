@@ -53,6 +53,8 @@ func TestUsageCountsOnceAcrossARestart(t *testing.T) {
 	d.prints(bob, "NOT_FOUND", "usage", "--agent", "ann")
 	d.prints(bob, "firstDay: .* use a date", "usage", "--from", "yesterday")
 
+	d.prints(d.ready.Token, "", "workspace", "delete", d.client(bob).sh(t, "true").Workspace, "--yes", "--undo-period", "0")
+	d.awaitUsage(bob, "the usage of a deleted workspace", func(u *skerryv1.UsageAmounts) bool { return u.Executions == 1 })
 	c.sh(t, "true")
 	d.prints(d.ready.Token, "", "runner", "remove", "--force", "local")
 	d.prints(ann, `"total":{[^}]*"executions":"2"`, "usage", "--from", d.firstDay(), "--json")

@@ -26,6 +26,8 @@ type Eraser struct {
 	Store  statestore.Store
 	Links  links.Directory
 	Logger *slog.Logger
+	// CollectUsage records a runner's usage, which an erased execution could no longer report.
+	CollectUsage func(ctx context.Context, runner string) error
 }
 
 // Erase is a leader's task. Its progress is in the state, so the next leader continues.
@@ -79,6 +81,7 @@ func (e *Eraser) eraseOn(ctx context.Context, d *raftlogv1.Deletion, runner stri
 	ctx, cancel := context.WithTimeout(ctx, eraseTimeout)
 	defer cancel()
 	if l := e.Links.Get(runner); l != nil {
+		_ = e.CollectUsage(ctx, runner) // it logs failures, which must not prevent a deletion
 		// Read again: once the deletion has finished, a purged name can have a new owner.
 		for _, part := range e.Store.Read().Deletion(d.GetId()).GetErasures() {
 			if part.GetRunner() != runner {
