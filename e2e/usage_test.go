@@ -36,7 +36,9 @@ func TestUsageCountsOnceAcrossARestart(t *testing.T) {
 	c, ann := d.agent("ann")
 	_, bob := d.agent("bob")
 	job := c.start(t, "for ((i = 0; i < 100000; i++)); do :; done; sleep 600", &skerryv1.RunOptions{Npu: 2, Background: true})
-	early := d.awaitUsage(ann, "usage of the running job", func(u *skerryv1.UsageAmounts) bool { return u.DeviceHours > 0 && u.CpuHours > 0 && u.MemoryGibHours > 0 })
+	early := d.awaitUsage(ann, "usage of the running job", func(u *skerryv1.UsageAmounts) bool {
+		return u.DeviceHours > 0 && u.CpuHours > 0 && u.MemoryGibHours > 0
+	})
 	d.kill()
 	d.start()
 	d.awaitUsage(ann, "more usage after the restart", func(u *skerryv1.UsageAmounts) bool { return u.DeviceHours > early.DeviceHours })
