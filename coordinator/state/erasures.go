@@ -148,6 +148,9 @@ func (p processor) forgetAgent(a *raftlogv1.Agent) {
 
 // disown removes an agent's private records, and detaches its name from what stays.
 func (p processor) disown(name string) {
+	for _, quota := range all[raftlogv1.Record](p.txn, tableRecords, indexID, QuotaScope, QuotaKind, AgentQuota(name)) {
+		p.remove(tableRecords, quota)
+	}
 	for _, r := range all[raftlogv1.Record](p.txn, tableRecords, indexAgent, name) {
 		p.remove(tableRecords, r)
 		if r = proto.CloneOf(r); r.GetScope() != "agent/"+name {

@@ -54,6 +54,9 @@ const (
 	pressureEvery = time.Minute
 	// rewriteAfterErasure frees packs that deleted data shares with live data.
 	rewriteAfterErasure = 90
+	// passesAfterErasure: a recent use protects an object for two passes, the third
+	// moves its pack to the trash, and the fourth empties that.
+	passesAfterErasure = 4
 	// followUpAfter: a second collection frees what work in flight protected from the first.
 	followUpAfter = 15 * time.Minute
 )
@@ -188,7 +191,7 @@ func (k *Keeper) collect(ctx context.Context, tight bool) bool {
 	}
 	options := cas.GCOptions{Keep: func(string) int { return keep }}
 	if k.erased {
-		passes, options.RewriteBelow, k.erased = 3, rewriteAfterErasure, false
+		passes, options.RewriteBelow, k.erased = passesAfterErasure, rewriteAfterErasure, false
 	}
 	for range passes {
 		rep, err := k.store.GC(ctx, options)
