@@ -165,7 +165,9 @@ async function admin() {
   await press(page, "button", "Drain");
   await see(page, "action-failed", "use a duration such as 30m");
   await page.goto(ui + "runners/npu-2");
+  await page.getByLabel("Move workspaces").check();
   await press(page, "button", "Drain");
+  await see(page, "migration", "of 1 workspaces");
   assert.match(skerry(given.admin, "runner", "list"), /npu-2.*drain/);
   await press(page, "button", "Uncordon");
   assert.doesNotMatch(skerry(given.admin, "runner", "list"), /npu-2.*(drain|cordon)/);

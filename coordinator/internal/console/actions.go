@@ -46,5 +46,5 @@ func drain(v *visit) (any, error) {
 		return nil, problem.Invalid("deadline", "use a duration such as 30m or 12h", "is not a duration of up to 7 days")
 	}
 	return call(v, v.api.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: v.PathValue("name"), Reason: v.PostFormValue("reason"),
-		DeadlineS: new(uint32(deadline.Seconds())), LeaveRunning: v.PostFormValue("leave") != ""})
+		DeadlineS: new(uint32(deadline.Seconds())), LeaveRunning: v.PostFormValue("leave") != "", Migrate: v.PostFormValue("migrate") != ""})
 }

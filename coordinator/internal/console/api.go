@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"skerry.internal/internal/origin"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -69,9 +68,7 @@ func (p inProcess) Do(r *http.Request) (*http.Response, error) {
 	who, _ := r.Context().Value(callerKey{}).(caller)
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", "Bearer "+who.secret)
-	r.Header.Set("User-Agent", "skerry-console")
 	r.Header.Set(origin.Header, origin.Console)
-	r.Header.Set(skerryv1.HeaderObserver, "1")
 	r.Header.Del("Accept-Encoding")
 	r.Header.Del("Connect-Accept-Encoding")
 	r.RequestURI, r.RemoteAddr = r.URL.RequestURI(), who.address

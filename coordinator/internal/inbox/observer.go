@@ -3,13 +3,14 @@ package inbox
 import (
 	"net/http"
 
-	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/internal/origin"
 )
 
-// IgnoreObservers keeps calls with HeaderObserver from marking completions as seen.
+// IgnoreObservers keeps the console's calls from marking completions as seen. A person
+// reads those responses, so the agent still needs its inbox entry.
 func IgnoreObservers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get(skerryv1.HeaderObserver) != "" {
+		if origin.Read(r.Header).Via == origin.Console {
 			r = r.WithContext(DeferSeen(r.Context(), func(string) {}))
 		}
 		next.ServeHTTP(w, r)

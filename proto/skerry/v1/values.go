@@ -199,10 +199,6 @@ const (
 	ShellPlain  = "plain"
 )
 
-// HeaderObserver, set by a caller, says that a person is watching and the agent will not
-// see the response. A completion in that response still reaches the agent's inbox.
-const HeaderObserver = "Skerry-Observer"
-
 // HeaderDefaulted lists, separated by commas, the options that the coordinator took
 // from the agent's defaults. They are not part of a request's identity.
 const HeaderDefaulted = "Skerry-Defaulted"
