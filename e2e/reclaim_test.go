@@ -118,7 +118,7 @@ func TestDeletedWorkspaceFreesEveryRunner(t *testing.T) {
 	id := first.Workspace
 	k.makeEnvironment(t)
 	wantState(t, m.wait(t, m.start(t, "echo x > ~/kept", &skerryv1.RunOptions{PersistentHome: new(true)}).Id), "completed", "exited")
-	bob.on(t, "one", "echo mine > f")
+	a.replicated(bob, bob.on(t, "one", "echo mine > f").Workspace) // a pull in flight would delay the collection
 	a.replicated(m, id)
 	a.crash("two")
 

@@ -82,7 +82,7 @@ type Config struct {
 	// on it routes calls here.
 	Watched func()
 	// Collect requests a garbage collection. It may be nil.
-	Collect func()
+	Collect func(release func())
 	// Refresh asks for the runner's next certificate; it does not block.
 	Refresh func()
 	// Coordinators is told the endpoints of all coordinators when they change.

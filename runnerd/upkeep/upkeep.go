@@ -76,8 +76,9 @@ type Keeper struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 	space  spaceWatch
-	// requested passes CollectSoon to collectLoop, which alone uses erased.
-	requested atomic.Bool
+	// requested passes CollectSoon to collectLoop, which alone uses release and erased.
+	requested atomic.Pointer[func()]
+	release   func()
 	erased    bool
 }
 
@@ -104,7 +105,8 @@ func (k *Keeper) Start() {
 }
 
 // CollectSoon requests a garbage collection that frees deleted data. It does not wait.
-func (k *Keeper) CollectSoon() { k.requested.Store(true) }
+// release is called before each pass, to drop caches that would protect the data.
+func (k *Keeper) CollectSoon(release func()) { k.requested.Store(&release) }
 
 // DropIdle calls drop regularly until Close, unless after is 0. Call it before Start.
 func (k *Keeper) DropIdle(after time.Duration, drop func(context.Context, time.Duration)) {
@@ -142,8 +144,8 @@ func (k *Keeper) collectLoop(ctx context.Context) {
 	defer tick.Stop()
 	var tried, followUp time.Time
 	for {
-		if k.requested.Swap(false) {
-			k.erased, followUp = true, time.Now().Add(followUpAfter)
+		if release := k.requested.Swap(nil); release != nil {
+			k.release, k.erased, followUp = *release, true, time.Now().Add(followUpAfter)
 		} else if !followUp.IsZero() && time.Now().After(followUp) {
 			k.erased, followUp = true, time.Time{}
 		}
@@ -190,10 +192,12 @@ func (k *Keeper) collect(ctx context.Context, tight bool) bool {
 		keep, passes = k.cfg.MinSnapshots, 3
 	}
 	options := cas.GCOptions{Keep: func(string) int { return keep }}
+	release := func() {}
 	if k.erased {
-		passes, options.RewriteBelow, k.erased = passesAfterErasure, rewriteAfterErasure, false
+		passes, options.RewriteBelow, release, k.erased = passesAfterErasure, rewriteAfterErasure, k.release, false
 	}
 	for range passes {
+		release()
 		rep, err := k.store.GC(ctx, options)
 		if ctx.Err() != nil {
 			return false

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -143,7 +142,7 @@ func (w *Workspace) takeTree(used time.Time, reason string) (gone string, err er
 	if gone, err = os.MkdirTemp(w.dir+"/tmp", "idle-*"); err != nil {
 		return "", err
 	}
-	if err = atomicfile.Write(w.marker(), nil, fs.FileMode(0o600)); err == nil {
+	if err = atomicfile.Write(w.marker(), nil, 0o600); err == nil {
 		err = os.Rename(w.Tree(), gone+"/tree")
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
@@ -144,12 +145,12 @@ func notDeleted(view state.Reader, ws *raftlogv1.Workspace) error {
 }
 
 // awaitErasure waits a limited time until the agent can get a new workspace on a runner.
-func (c *Router) awaitErasure(ctx context.Context, agent, runner string) {
+func awaitErasure(ctx context.Context, store statestore.Store, agent, runner string) {
 	ctx, cancel := context.WithTimeout(ctx, restoreWait)
 	defer cancel()
 	for {
-		changed := c.Store.Changed()
-		if !c.Store.Read().Erasing(agent, runner) || !task.AwaitChange(ctx, changed, task.Debounce) {
+		changed := store.Changed()
+		if !store.Read().Erasing(agent, runner) || !task.AwaitChange(ctx, changed, task.Debounce) {
 			return
 		}
 	}

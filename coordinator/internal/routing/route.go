@@ -249,7 +249,7 @@ func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Targe
 	if live == nil {
 		return Target{}, rpcerr.Unreachable(runner)
 	}
-	c.awaitErasure(ctx, id.Subject, runner)
+	awaitErasure(ctx, c.Store, id.Subject, runner)
 	live.Assigned.Add(1) // before the commit, so that concurrent arrivals spread too
 	ws, err := c.CommitWorkspace(ctx, id.Subject, runner, live.Number)
 	if err != nil {

@@ -24,7 +24,7 @@ type Eraser struct {
 	Outputs *outputs.Store
 	// Workers and Collect, which requests a garbage collection, may be nil.
 	Workers *toolhost.Host
-	Collect func()
+	Collect func(release func())
 }
 
 // scope is what one request removes.
@@ -68,9 +68,8 @@ func (e Eraser) EraseWorkspace(ctx context.Context, req *connect.Request[skerryv
 			return nil, err
 		}
 	}
-	e.Mover.Transfers.ForgetServed()
 	if e.Collect != nil {
-		e.Collect()
+		e.Collect(e.Mover.Transfers.ForgetServed)
 	}
 	return connect.NewResponse(&skerryv1.EraseWorkspaceResponse{}), nil
 }

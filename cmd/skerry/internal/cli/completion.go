@@ -40,6 +40,7 @@ var argumentSources = map[string][]source{
 	"artifact declare": {workspacePaths}, "artifact show": {artifactNames}, "artifact read": {artifactNames}, "artifact get": {artifactNames}, "artifact copy": {artifactNames}, "artifact delete": {artifactNames},
 	"daemon list": {runnerNames}, "daemon reload": {runnerNames}, "debug bundle": {runnerNames},
 	"approval approve": {approvalIDs}, "approval deny": {approvalIDs},
+	"workspace delete": {workspaceIDs}, "workspace delete-branch": {nothing}, "deletion undo": {deletionIDs}, "agent purge": {agentNames}, "agent cancel": {agentNames},
 	"timer cancel":  {timerIDs},
 	"agent archive": {agentNames}, "agent defaults": {agentNames}, "agent fork": {nothing},
 }

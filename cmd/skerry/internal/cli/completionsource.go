@@ -199,3 +199,11 @@ func artifactNames(ctx context.Context, c *client.Client, _ completing) ([]cobra
 		}
 	})
 }
+
+func deletionIDs(ctx context.Context, c *client.Client, _ completing) ([]cobra.Completion, error) {
+	return offered(ctx, c.Deletions.ListDeletions, &skerryv1.ListDeletionsRequest{}, func(res *skerryv1.ListDeletionsResponse, add func(string, ...string)) {
+		for _, d := range res.Deletions {
+			add(d.Id, d.Kind, d.Target)
+		}
+	})
+}
