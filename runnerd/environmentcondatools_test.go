@@ -39,6 +39,7 @@ func openCondaTool(t *testing.T, dir, tool string, c *envmgrtest.Channel, x *ind
 	if err != nil {
 		t.Fatal(err)
 	}
+	d.releaseQueue() // as a coordinator does when it connects
 	h := &condaHost{&environmentHost{d, x, t, map[string]string{}}, c}
 	t.Cleanup(func() {
 		if h.Daemon != nil {

@@ -147,6 +147,7 @@ func openEnvironmentHost(t *testing.T, dir string, x *index, change func(*Config
 	if err != nil {
 		t.Fatal(err)
 	}
+	d.releaseQueue() // as a coordinator does when it connects
 	t.Cleanup(func() { _ = d.Close() })
 	if err := d.attach(t.Context(), "cl_test", 7); err != nil {
 		t.Fatal(err)

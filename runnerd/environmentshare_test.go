@@ -52,6 +52,7 @@ func openScriptHost(t *testing.T, change func(*Environments)) scriptHost {
 	if err != nil {
 		t.Fatal(err)
 	}
+	d.releaseQueue() // as a coordinator does when it connects
 	t.Cleanup(func() { _ = d.Close() })
 	if err := d.attach(t.Context(), "cl_test", 7); err != nil {
 		t.Fatal(err)

@@ -107,6 +107,7 @@ func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport
 	if err != nil {
 		return err
 	}
+	d.releaseQueue() // as a coordinator does when it connects
 	if err := ask(&report, ctx, d); err != nil {
 		return errors.Join(err, d.Close())
 	}
