@@ -29,6 +29,9 @@ type Source struct {
 	// Flags override all else: key is the path of YAML keys joined by dots
 	// ("raft.heartbeat_timeout"), value its text.
 	Flags map[string]string
+
+	// hadContent makes an empty file an error; see Again.
+	hadContent bool
 }
 
 // FieldError is a value that cannot be used. Every Validate returns it.
@@ -106,6 +109,9 @@ func loadFile(doc *document, into any, src Source) error {
 	}
 	if err != nil {
 		return fmt.Errorf("read configuration: %w", err)
+	}
+	if src.hadContent && blank(data) {
+		return fmt.Errorf("configuration %s is empty; restore its content, or write {} to use the defaults", src.Path)
 	}
 	if err := doc.decode(data, into); err != nil {
 		return fmt.Errorf("configuration %s: %s", src.Path, yamlText(err))

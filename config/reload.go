@@ -1,10 +1,13 @@
 package config
 
 import (
+	"bytes"
 	"os"
 	"reflect"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/textfile"
 )
 
 // Changes lists the keys in which a new configuration differs from the running one.
@@ -16,13 +19,18 @@ type Changes struct {
 }
 
 // Again returns the source for later reloads. An optional file that exists now becomes
-// required, so that its removal is an error and not a return to the defaults.
+// required, so that its removal is an error and not a return to the defaults. The same
+// holds for a file that has content now and is empty later, as after a failed write.
 func (src Source) Again() Source {
 	if _, err := os.Stat(src.Path); err == nil {
 		src.Optional = false
 	}
+	data, err := textfile.Read(src.Path)
+	src.hadContent = err == nil && !blank(data)
 	return src
 }
+
+func blank(data []byte) bool { return len(bytes.TrimSpace(data)) == 0 }
 
 // Merge returns running with next's values for the reloadable keys. An entry that
 // ends in a dot covers every key below it. Any other key needs a restart, so a new

@@ -1,7 +1,10 @@
 package config
 
 import (
+	"os"
+	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 )
 
@@ -25,5 +28,31 @@ func TestMergeAppliesOnlyReloadableKeys(t *testing.T) {
 	}
 	if running.Volumes["a"] != "/a" || len(running.Volumes) != 1 {
 		t.Errorf("the running configuration changed: %+v", running)
+	}
+}
+
+func TestReloadRejectsAnEmptiedFile(t *testing.T) {
+	for _, c := range []struct {
+		before, after string
+		rejected      bool
+	}{
+		{"level: warn\n", "", true},
+		{"level: warn\n", "\uFEFF\r\n", true},
+		{"level: warn\n", "{}\n", false},
+		{"", "", false},
+	} {
+		src := Source{Path: filepath.Join(t.TempDir(), "daemon.yaml")}
+		write := func(text string) {
+			if err := os.WriteFile(src.Path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		write(c.before)
+		src = src.Again()
+		write(c.after)
+		err := Load(&Log{"info", "text"}, src)
+		if c.rejected != (err != nil) || c.rejected && !strings.Contains(err.Error(), "is empty") {
+			t.Errorf("%q, then %q: %v", c.before, c.after, err)
+		}
 	}
 }
