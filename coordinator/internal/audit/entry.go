@@ -2,6 +2,7 @@ package audit
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -58,7 +59,7 @@ func clean(text string, most int) string {
 // variables and secrets, is never recorded.
 func naming(name protoreflect.Name) bool {
 	switch name {
-	case "id", "name", "agent", "subject", "project", "role", "runner", "workspace", "branch", "path", "snapshot", "source", "target", "to",
+	case "id", "name", "names", "agent", "subject", "project", "role", "runner", "workspace", "branch", "path", "snapshot", "source", "target", "to",
 		"network", "image", "period", "policy", "tool", "service", "kind", "paths", "permissions", "runners", "unset":
 		return true
 	}
@@ -95,7 +96,7 @@ func textOf(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 	return strings.TrimSpace(text.String())
 }
 
-// outcome returns the id, runner and state of each object in a response.
+// outcome returns the id, runner and state of each object in a response, and what the call affected.
 func outcome(m protoreflect.Message) map[string]string {
 	details := map[string]string{}
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
@@ -109,7 +110,34 @@ func outcome(m protoreflect.Message) map[string]string {
 		}
 		return true
 	})
+	for key, names := range affected(m.Interface()) {
+		if slices.Sort(names); len(names) > 0 {
+			details[key] = input.Clip(strings.Join(slices.Compact(names), " "), maxRawText)
+		}
+	}
 	return details
+}
+
+// affected lists the objects of a response that its request does not name: what a
+// deletion removes, and the daemons that a successful reload call did not reload.
+func affected(res proto.Message) map[string][]string {
+	lists := map[string][]string{}
+	switch res := res.(type) {
+	case interface{ GetDeletion() *skerryv1.Deletion }:
+		lists["deletion.agents"] = slices.Clone(res.GetDeletion().GetAgents())
+		for _, item := range res.GetDeletion().GetItems() {
+			if res.GetDeletion().GetKind() == "agent" && item.GetWorkspace() != "" {
+				lists["deletion.workspaces"] = append(lists["deletion.workspaces"], item.GetWorkspace())
+			}
+		}
+	case *skerryv1.ReloadDaemonsResponse:
+		for _, d := range res.GetDaemons() {
+			if d.GetProblem() != "" || d.GetLastReload().GetError() != "" {
+				lists["notReloaded"] = append(lists["notReloaded"], d.GetKind()+"/"+d.GetName())
+			}
+		}
+	}
+	return lists
 }
 
 // commandOf returns the command that a request starts, or nil.

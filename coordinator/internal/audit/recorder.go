@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"connectrpc.com/connect"
 	"golang.org/x/time/rate"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
@@ -29,6 +32,9 @@ const (
 	unauthenticatedPerSecond, unauthenticatedBurst = 10, 100
 
 	viaAPI, viaWorker, viaSocket = "api", "worker", "socket"
+
+	// Actions of calls that are not RPCs.
+	actionCallTool, actionAdminToken, actionConnect, actionUnknown = "CallTool", "IssueAdminToken", "ConnectRunner", "Unknown"
 )
 
 // Options say what is recorded.
@@ -91,7 +97,7 @@ func (r *Recorder) Refused(req *http.Request, e *problem.Error) {
 const maxTokenID = 40
 
 func (r *Recorder) toolRefused(ctx context.Context, err error) {
-	r.finish(newEntry(ctx, auth.Caller(ctx), "CallTool"), err)
+	r.finish(newEntry(ctx, auth.Caller(ctx), actionCallTool), err)
 }
 
 // covers reports whether calls are recorded even if they are not refused: changes,
@@ -118,13 +124,28 @@ func actionOf(path string) string {
 	}
 	switch path {
 	case rules.MCPPath:
-		return "CallTool"
+		return actionCallTool
 	case rules.RecoveryPath:
-		return "IssueAdminToken"
+		return actionAdminToken
 	case runnerlink.Path:
-		return "ConnectRunner"
+		return actionConnect
 	}
-	return "Unknown"
+	return actionUnknown
+}
+
+// knownAction reports whether a record can have the action, ignoring case.
+func knownAction(action string) bool {
+	names := []string{actionCallTool, actionAdminToken, actionConnect, actionUnknown, actionPrune, actionRecover, actionDrop}
+	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.v1", func(file protoreflect.FileDescriptor) bool {
+		for i := range file.Services().Len() {
+			methods := file.Services().Get(i).Methods()
+			for j := range methods.Len() {
+				names = append(names, string(methods.Get(j).Name()))
+			}
+		}
+		return true
+	})
+	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, action) })
 }
 
 func newEntry(ctx context.Context, id auth.Identity, action string) entry {

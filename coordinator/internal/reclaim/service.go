@@ -88,10 +88,18 @@ func (s *Service) schedule(ctx context.Context, d *raftlogv1.Deletion, opts *ske
 	return out, nil
 }
 
+// listedBy has the remedy for each field that names a missing object.
+var listedBy = map[string]string{
+	"workspace":  "use an id from skerry workspace list --all",
+	"branch":     "use an id from skerry workspace branches WORKSPACE",
+	"agent":      "use a name from skerry agent list",
+	"deletionId": "use the id of a pending deletion from skerry deletion list",
+}
+
 func withRemedy(e *problem.Error) *problem.Error {
 	switch {
 	case e.Reason == problem.NotFound:
-		e.Remedy = "check the " + e.Field + " in the list of all"
+		e.Remedy = cmp.Or(listedBy[e.Field], e.Remedy)
 	case e.Field == "descendants":
 		e.Remedy = "set descendants (--descendants) to purge them too"
 	case e.Reason == problem.InvalidArgument:

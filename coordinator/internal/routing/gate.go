@@ -140,7 +140,7 @@ func notDeleted(view state.Reader, ws *raftlogv1.Workspace) error {
 	if id == "" {
 		return nil
 	}
-	return problem.New(connect.CodeFailedPrecondition, problem.DeletionPending, "use another runner, or run: skerry deletion undo",
+	return problem.New(connect.CodeFailedPrecondition, problem.DeletionPending, "use another runner, or ask an admin to run: skerry deletion undo "+id,
 		"workspace %s will be removed by deletion %s at %s", ws.GetId(), id, view.Deletion(id).GetDue().AsTime().Format(time.RFC3339))
 }
 
