@@ -3,10 +3,7 @@ package console
 import (
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/rogpeppe/go-internal/diff"
-
-	"skerry.internal/proto/problem"
 )
 
 const (
@@ -23,6 +20,8 @@ type diffData struct {
 	// Before and After report which snapshots have the file.
 	Before, After bool
 	Binary        bool
+	// Directory is the URL of the listing, if either snapshot has a directory at the path.
+	Directory string
 	// Partial is set if the files or their differences are too long to show whole.
 	Partial bool
 }
@@ -55,7 +54,10 @@ func (d *diffData) read(v *visit, p place) ([]byte, error) {
 	text, line := []byte{}, uint64(1)
 	for page := 0; line != 0 && page < maxDiffPages; page++ {
 		res, err := readFile(v, p, line)
-		if connect.CodeOf(err) == connect.CodeNotFound && problem.Of(err).GetField() == "path" {
+		if isDirectory(err) {
+			d.Directory = p.Link("files", p.Path)
+		}
+		if isDirectory(err) || isAbsent(err) {
 			return nil, nil
 		}
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/termtext"
+	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -21,6 +22,13 @@ type executionData struct {
 	LogErr    error
 	// Cursor is where Log starts in the output.
 	Cursor uint64
+	// Build is the environment revision that the execution is a step of, if it still exists.
+	Build *skerryv1.EnvironmentRevision
+}
+
+// isBuildStep reports whether an execution builds an environment. It then has a revision in place of a workspace.
+func isBuildStep(e *skerryv1.Execution) bool {
+	return strings.HasPrefix(e.Workspace, string(ids.Revision)+"_")
 }
 
 func executionPage(v *visit) (any, error) {
@@ -29,6 +37,10 @@ func executionPage(v *visit) (any, error) {
 		return nil, err
 	}
 	d := executionData{Execution: res.Execution}
+	if isBuildStep(d.Execution) {
+		build, _ := call(v, v.api.environments.GetRevision, &skerryv1.GetRevisionRequest{RevisionId: d.Execution.Workspace}) // the log is useful without it
+		d.Build = build.GetRevision()
+	}
 	var tail *skerryv1.ReadExecutionLogsResponse
 	if tail, d.LogErr = readTail(v); len(tail.GetRecords()) > 0 {
 		d.Cursor = tail.Records[0].Cursor

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"connectrpc.com/connect"
+
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -83,21 +85,13 @@ func historyPage(v *visit) (any, error) {
 	})
 }
 
-// changesPage lists the paths that differ between the snapshots from and snapshot.
-func changesPage(v *visit) (any, error) {
-	p, err := placeOf(v)
-	if err != nil {
-		return nil, err
-	}
-	res, err := call(v, v.api.workspaces.Diff, &skerryv1.DiffRequest{Workspace: p.selector(), From: v.Query("from"), To: p.Snapshot, Limit: 300})
-	return listing[skerryv1.DiffResponse]{place: p, List: res}, err
-}
-
 type fileData struct {
 	place
-	File    *skerryv1.ReadFileResponse
-	Preview preview
-	History *skerryv1.FileHistoryResponse
+	// File is nil if the snapshot has a directory or nothing at the path.
+	File      *skerryv1.ReadFileResponse
+	Directory bool
+	Preview   preview
+	History   *skerryv1.FileHistoryResponse
 }
 
 func filePage(v *visit) (any, error) {
@@ -110,12 +104,29 @@ func filePage(v *visit) (any, error) {
 		return nil, err
 	}
 	d := fileData{place: p}
-	if d.File, err = readFile(v, p, uint64(line)); err != nil {
-		return nil, err
+	file, readErr := readFile(v, p, uint64(line))
+	switch {
+	case isDirectory(readErr):
+		d.Directory = true
+		return d, nil
+	case readErr == nil:
+		d.File, d.Preview = file, previewOf(v, p.Path, p.Link("raw", p.Path), file)
+	case !isAbsent(readErr):
+		return nil, readErr
 	}
-	d.Preview = previewOf(v, p.Path, p.Link("raw", p.Path), d.File)
 	d.History, err = call(v, v.api.files.FileHistory, &skerryv1.FileHistoryRequest{Workspace: p.selector(), Path: p.Path, Limit: 20, PageToken: v.Query("page")})
+	if readErr != nil && len(d.History.GetRevisions()) == 0 {
+		return nil, readErr
+	}
 	return d, err
+}
+
+func isDirectory(readErr error) bool {
+	return readErr != nil && problem.Of(readErr).GetReason() == problem.NotAFile
+}
+
+func isAbsent(readErr error) bool {
+	return connect.CodeOf(readErr) == connect.CodeNotFound && problem.Of(readErr).GetField() == "path"
 }
 
 func readFile(v *visit, p place, line uint64) (*skerryv1.ReadFileResponse, error) {
