@@ -22,12 +22,15 @@ const (
 	UsageDays = 400
 	// MaxUsageRows is the number of rows of one day from which further agents share rows.
 	MaxUsageRows = 2000
-	// OtherAgents is the agent of a shared row, and UnknownProject the project of an
-	// agent that was deleted before its usage arrived. Neither is a valid name.
-	OtherAgents, UnknownProject = "(other)", "(unknown)"
+	// OtherAgents is the agent of a shared row. It is not a valid name.
+	OtherAgents = "(other)"
+	// UnknownProject is the project of an agent that was deleted before its usage arrived.
+	UnknownProject = "(unknown)"
 
-	// QuotaScope and QuotaKind locate the records that hold quotas.
-	QuotaScope, QuotaKind = "cluster", "quota"
+	// QuotaScope is the scope of the records that hold quotas.
+	QuotaScope = "cluster"
+	// QuotaKind is their kind.
+	QuotaKind = "quota"
 )
 
 // AgentQuota returns the name of the record with an agent's quota.

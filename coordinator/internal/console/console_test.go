@@ -54,7 +54,7 @@ func TestRedirectStaysInTheConsole(t *testing.T) {
 		"":                      Path,
 		"//other.example/ui/":   Path,
 		"https://other.example": Path,
-		"/ui/../\\other":        Path,
+		"/ui/../\\host":         Path,
 		"/ui/..//other.example": Path,
 	} {
 		w := httptest.NewRecorder()
