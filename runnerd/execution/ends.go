@@ -51,7 +51,9 @@ func (e *Engine) WatchEnds(ctx context.Context, log string, after uint64, send f
 		}
 		select {
 		case <-more:
-			time.Sleep(endsDelay)
+			if time.Sleep(endsDelay); e.Stopped() {
+				return nil
+			}
 		case <-e.ctx.Done():
 			return nil
 		case <-ctx.Done():
