@@ -32,6 +32,9 @@ type Config struct {
 	Name string `yaml:"name"`
 	// Labels that placement selectors match.
 	Labels map[string]string `yaml:"labels"`
+	// Store workspaces, artifacts and the executions of pools, and execute nothing. The host needs no sandbox.
+	StorageOnly bool  `yaml:"storage_only"`
+	Pilot       Pilot `yaml:"pilot"`
 	// Coordinator URLs, tried in turn. At least one is required.
 	Coordinators []string `yaml:"coordinators"`
 	// File with a join token, which the runner exchanges for a certificate; the file can then be deleted. With a join token or
@@ -209,6 +212,7 @@ func DefaultConfig() Config {
 		Volumes: map[string]Volume{}, Projects: map[string]Project{},
 		KeepLogs: config.Duration(30 * 24 * time.Hour), KeepExecutions: 20_000,
 		ForwardIdle: config.Duration(time.Hour), Transfers: Transfers{MaxRunning: 4}, Resources: Resources{EnforceMemory: true},
+		Pilot: Pilot{Handover: config.Duration(time.Minute)},
 	}
 }
 
@@ -272,6 +276,9 @@ func (c Config) Validate() error {
 		return err
 	}
 	if err := c.Resources.validate(); err != nil {
+		return err
+	}
+	if _, err := c.Pilot.expires(); err != nil {
 		return err
 	}
 	if _, err := c.proxy(); err != nil {

@@ -29,6 +29,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/allocation"
 	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -82,6 +83,7 @@ type Daemon struct {
 	membership   *membership
 	owner        owner.Owner
 	health       *health.Monitor
+	allocation   *allocation.Clock
 	tracer       *tracing.Tracer // nil: tracing is off
 	suspect      atomic.Bool     // see rpc.Config
 	releaseQueue func()          // see Engine.HoldRecovered
@@ -117,6 +119,8 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Daemon, error) {
 		return nil, err
 	}
 	d := &Daemon{cfg: s.Config, deps: deps, changed: make(chan struct{}), refresh: make(chan struct{}, 1)}
+	expires, _ := cfg.Pilot.expires() // Validate has checked it
+	d.allocation = allocation.New(expires, cfg.Pilot.Handover.D())
 	if err := d.open(ctx, s); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}

@@ -98,6 +98,8 @@ func serve(ctx context.Context, cfg runnerd.Config, src config.Source) error {
 		}
 		return changes, err
 	}})
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	group, ctx := errgroup.WithContext(ctx)
 	if cfg.MetricsListen != "" {
 		ln, err := net.Listen("tcp", cfg.MetricsListen)
@@ -107,6 +109,9 @@ func serve(ctx context.Context, cfg runnerd.Config, src config.Source) error {
 		group.Go(func() error { return daemon.ServeMetrics(ctx, ln, process.Registry, daemon.Health(d.Ready)) })
 	}
 	group.Go(func() error { return process.Run(ctx) })
-	group.Go(func() error { return d.Run(ctx, cfg.Token) })
+	group.Go(func() error {
+		defer stop() // a pilot returns after its handover
+		return d.Run(ctx, cfg.Token)
+	})
 	return errors.Join(group.Wait(), d.Close())
 }

@@ -164,6 +164,15 @@ const (
 	// QuotaExceeded (resource_exhausted): The hours or storage of a project or agent are used up; `limit` names the quota. Remedy:
 	// Wait for the next period, delete files or artifacts, or raise the quota with `skerry quota set`.
 	QuotaExceeded = "QUOTA_EXCEEDED"
+	// WaitingForPilot (unavailable): The call needs a pilot, and one was requested; the message says what it waits for. Remedy:
+	// Retry later.
+	WaitingForPilot = "WAITING_FOR_PILOT"
+	// AllocationEnded (unavailable): A pilot's allocation ends before the work could finish. As a verdict's reason, it cut the
+	// execution off. Remedy: Repeat the call, with a time limit to get a pilot that has enough time.
+	AllocationEnded = "ALLOCATION_ENDED"
+	// PilotLost (not_found): A pilot vanished before it reported the execution. Remedy: Check the workspace, then repeat the command
+	// with a new idempotency key.
+	PilotLost = "PILOT_LOST"
 	// Internal (internal): A daemon failed unexpectedly. Remedy: Find the cause in its log.
 	Internal = "INTERNAL"
 )

@@ -2437,7 +2437,12 @@ type Verdict struct {
 	// Background processes that outlived the command and were killed.
 	LeftoverProcesses uint32 `protobuf:"varint,6,opt,name=leftover_processes,json=leftoverProcesses,proto3" json:"leftover_processes,omitempty"`
 	// Set if the strict shell mode may have caused the failure.
-	Hint          string `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`
+	Hint string `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`
+	// Set if a pool ended it: "ALLOCATION_ENDED", "PILOT_LOST", or the reason of the
+	// error that kept it from starting.
+	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED".
+	PilotEnd      string `protobuf:"bytes,9,opt,name=pilot_end,json=pilotEnd,proto3" json:"pilot_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2517,6 +2522,20 @@ func (x *Verdict) GetLeftoverProcesses() uint32 {
 func (x *Verdict) GetHint() string {
 	if x != nil {
 		return x.Hint
+	}
+	return ""
+}
+
+func (x *Verdict) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Verdict) GetPilotEnd() string {
+	if x != nil {
+		return x.PilotEnd
 	}
 	return ""
 }
@@ -2995,7 +3014,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x0fpersistent_home\x18\x10 \x01(\bR\x0epersistentHome\x12\x1d\n" +
 	"\n" +
 	"shell_mode\x18\x11 \x01(\tR\tshellMode\x12?\n" +
-	"\x0enetwork_filter\x18\x1e \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\"\xd6\x01\n" +
+	"\x0enetwork_filter\x18\x1e \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\"\x8b\x02\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
@@ -3003,7 +3022,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\tR\x05limit\x12-\n" +
 	"\x12leftover_processes\x18\x06 \x01(\rR\x11leftoverProcesses\x12\x12\n" +
-	"\x04hint\x18\a \x01(\tR\x04hintB\f\n" +
+	"\x04hint\x18\a \x01(\tR\x04hint\x12\x16\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1b\n" +
+	"\tpilot_end\x18\t \x01(\tR\bpilotEndB\f\n" +
 	"\n" +
 	"_exit_code\"\xc8\x01\n" +
 	"\x06Output\x12\x12\n" +

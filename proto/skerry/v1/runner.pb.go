@@ -254,7 +254,7 @@ func (x *PlacementCandidate) GetReasons() []string {
 type PlacementRejection struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Runner string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
-	// "down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "resources", "environment" or "workspace".
+	// "down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "resources", "environment", "workspace", "storage" or "pilot".
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -857,7 +857,11 @@ type Runner struct {
 	// Why the runner cannot start commands. It gets no new agents while this is set.
 	LaunchProblem string `protobuf:"bytes,27,opt,name=launch_problem,json=launchProblem,proto3" json:"launch_problem,omitempty"`
 	// Unset while the runner is down.
-	Capacity      *Capacity `protobuf:"bytes,28,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	Capacity *Capacity `protobuf:"bytes,28,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	// It stores data and executes nothing.
+	StorageOnly bool `protobuf:"varint,29,opt,name=storage_only,json=storageOnly,proto3" json:"storage_only,omitempty"`
+	// The pool of a pilot.
+	Pool          string `protobuf:"bytes,30,opt,name=pool,proto3" json:"pool,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1023,6 +1027,20 @@ func (x *Runner) GetCapacity() *Capacity {
 		return x.Capacity
 	}
 	return nil
+}
+
+func (x *Runner) GetStorageOnly() bool {
+	if x != nil {
+		return x.StorageOnly
+	}
+	return false
+}
+
+func (x *Runner) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
 }
 
 // Capacity is what commands can reserve on a runner. Memory is in bytes.
@@ -2440,7 +2458,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\"\x14\n" +
 	"\x12ListRunnersRequest\"B\n" +
 	"\x13ListRunnersResponse\x12+\n" +
-	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\xd8\x05\n" +
+	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\x8f\x06\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -2461,7 +2479,9 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\fversion_skew\x18\x19 \x01(\tR\vversionSkew\x12'\n" +
 	"\x04room\x18\x1a \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x12%\n" +
 	"\x0elaunch_problem\x18\x1b \x01(\tR\rlaunchProblem\x12/\n" +
-	"\bcapacity\x18\x1c \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x1a9\n" +
+	"\bcapacity\x18\x1c \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x12!\n" +
+	"\fstorage_only\x18\x1d \x01(\bR\vstorageOnly\x12\x12\n" +
+	"\x04pool\x18\x1e \x01(\tR\x04pool\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc7\x01\n" +

@@ -30,9 +30,11 @@ type EraseWorkspaceRequest struct {
 	// The agent is purged, so everything else under its name is removed too.
 	Purge bool `protobuf:"varint,4,opt,name=purge,proto3" json:"purge,omitempty"`
 	// Only measure.
-	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// With epoch: the workspace continues elsewhere, so its executions stay.
+	KeepExecutions bool `protobuf:"varint,6,opt,name=keep_executions,json=keepExecutions,proto3" json:"keep_executions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *EraseWorkspaceRequest) Reset() {
@@ -96,6 +98,13 @@ func (x *EraseWorkspaceRequest) GetPurge() bool {
 func (x *EraseWorkspaceRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *EraseWorkspaceRequest) GetKeepExecutions() bool {
+	if x != nil {
+		return x.KeepExecutions
 	}
 	return false
 }
@@ -359,13 +368,14 @@ var File_skerry_v1_runnerreclaim_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerreclaim_proto_rawDesc = "" +
 	"\n" +
-	"\x1dskerry/v1/runnerreclaim.proto\x12\tskerry.v1\"\x90\x01\n" +
+	"\x1dskerry/v1/runnerreclaim.proto\x12\tskerry.v1\"\xb9\x01\n" +
 	"\x15EraseWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05purge\x18\x04 \x01(\bR\x05purge\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\x96\x01\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12'\n" +
+	"\x0fkeep_executions\x18\x06 \x01(\bR\x0ekeepExecutions\"\x96\x01\n" +
 	"\x16EraseWorkspaceResponse\x12B\n" +
 	"\x05bytes\x18\x01 \x03(\v2,.skerry.v1.EraseWorkspaceResponse.BytesEntryR\x05bytes\x1a8\n" +
 	"\n" +

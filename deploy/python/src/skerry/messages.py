@@ -670,6 +670,13 @@ class Verdict(Message):
     hint: str = ""
     """Set if the strict shell mode may have caused the failure."""
 
+    reason: str = ""
+    """Set if a pool ended it: "ALLOCATION_ENDED", "PILOT_LOST", or the reason of the
+    error that kept it from starting."""
+
+    pilot_end: str = ""
+    """With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED"."""
+
 
 class Output(Message):
     """Output is the bounded text view of one stream; the log holds the raw bytes."""
@@ -2200,6 +2207,12 @@ class Runner(Message):
     capacity: Capacity = unset(Capacity)
     """Unset while the runner is down."""
 
+    storage_only: bool = False
+    """It stores data and executes nothing."""
+
+    pool: str = ""
+    """The pool of a pilot."""
+
 
 class ListRunnersResponse(Message):
     """ListRunnersResponse."""
@@ -2222,7 +2235,7 @@ class PlacementRejection(Message):
     runner: str = ""
 
     reason: str = ""
-    """"down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "resources", "environment" or "workspace"."""
+    """"down", "cordoned", "draining", "unhealthy", "out_of_scope", "label", "tier", "npu", "resources", "environment", "workspace", "storage" or "pilot"."""
 
     message: str = ""
 

@@ -84,6 +84,12 @@ type Command struct {
 	//	*Command_UndoDeletion
 	//	*Command_ExecuteDeletion
 	//	*Command_ConfirmErasure
+	//	*Command_PutPool
+	//	*Command_DeletePool
+	//	*Command_CreatePilot
+	//	*Command_EndPilot
+	//	*Command_RemovePilot
+	//	*Command_DropBranch
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -588,6 +594,60 @@ func (x *Command) GetConfirmErasure() *DeletionStep {
 	return nil
 }
 
+func (x *Command) GetPutPool() *Pool {
+	if x != nil {
+		if x, ok := x.Op.(*Command_PutPool); ok {
+			return x.PutPool
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeletePool() *Pool {
+	if x != nil {
+		if x, ok := x.Op.(*Command_DeletePool); ok {
+			return x.DeletePool
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetCreatePilot() *CreatePilot {
+	if x != nil {
+		if x, ok := x.Op.(*Command_CreatePilot); ok {
+			return x.CreatePilot
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetEndPilot() *Pilot {
+	if x != nil {
+		if x, ok := x.Op.(*Command_EndPilot); ok {
+			return x.EndPilot
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRemovePilot() *Pilot {
+	if x != nil {
+		if x, ok := x.Op.(*Command_RemovePilot); ok {
+			return x.RemovePilot
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDropBranch() *Branch {
+	if x != nil {
+		if x, ok := x.Op.(*Command_DropBranch); ok {
+			return x.DropBranch
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -788,6 +848,30 @@ type Command_ConfirmErasure struct {
 	ConfirmErasure *DeletionStep `protobuf:"bytes,203,opt,name=confirm_erasure,json=confirmErasure,proto3,oneof"`
 }
 
+type Command_PutPool struct {
+	PutPool *Pool `protobuf:"bytes,260,opt,name=put_pool,json=putPool,proto3,oneof"`
+}
+
+type Command_DeletePool struct {
+	DeletePool *Pool `protobuf:"bytes,261,opt,name=delete_pool,json=deletePool,proto3,oneof"`
+}
+
+type Command_CreatePilot struct {
+	CreatePilot *CreatePilot `protobuf:"bytes,262,opt,name=create_pilot,json=createPilot,proto3,oneof"`
+}
+
+type Command_EndPilot struct {
+	EndPilot *Pilot `protobuf:"bytes,263,opt,name=end_pilot,json=endPilot,proto3,oneof"`
+}
+
+type Command_RemovePilot struct {
+	RemovePilot *Pilot `protobuf:"bytes,264,opt,name=remove_pilot,json=removePilot,proto3,oneof"`
+}
+
+type Command_DropBranch struct {
+	DropBranch *Branch `protobuf:"bytes,265,opt,name=drop_branch,json=dropBranch,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -885,6 +969,18 @@ func (*Command_UndoDeletion) isCommand_Op() {}
 func (*Command_ExecuteDeletion) isCommand_Op() {}
 
 func (*Command_ConfirmErasure) isCommand_Op() {}
+
+func (*Command_PutPool) isCommand_Op() {}
+
+func (*Command_DeletePool) isCommand_Op() {}
+
+func (*Command_CreatePilot) isCommand_Op() {}
+
+func (*Command_EndPilot) isCommand_Op() {}
+
+func (*Command_RemovePilot) isCommand_Op() {}
+
+func (*Command_DropBranch) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -1175,12 +1271,14 @@ func (x *InitCluster) GetClusterId() string {
 }
 
 type RegisterRunner struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Version       string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
-	Tier          string                 `protobuf:"bytes,3,opt,name=tier,proto3" json:"tier,omitempty"`
-	Labels        map[string]string      `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	Slots         uint32                 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Version string                 `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	Tier    string                 `protobuf:"bytes,3,opt,name=tier,proto3" json:"tier,omitempty"`
+	Labels  map[string]string      `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Slots   uint32                 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
+	// Since version 6.
+	StorageOnly   bool `protobuf:"varint,260,opt,name=storage_only,json=storageOnly,proto3" json:"storage_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1248,6 +1346,13 @@ func (x *RegisterRunner) GetSlots() uint32 {
 		return x.Slots
 	}
 	return 0
+}
+
+func (x *RegisterRunner) GetStorageOnly() bool {
+	if x != nil {
+		return x.StorageOnly
+	}
+	return false
 }
 
 type SetRunnerState struct {
@@ -4466,7 +4571,9 @@ type Runner struct {
 	// Identity of its content store.
 	StoreId string `protobuf:"bytes,25,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
 	// An encoded skerry.v1.UsageCursor. Since version 6.
-	UsageCursor   []byte `protobuf:"bytes,220,opt,name=usage_cursor,json=usageCursor,proto3" json:"usage_cursor,omitempty"`
+	UsageCursor []byte `protobuf:"bytes,220,opt,name=usage_cursor,json=usageCursor,proto3" json:"usage_cursor,omitempty"`
+	// Since version 6.
+	StorageOnly   bool `protobuf:"varint,260,opt,name=storage_only,json=storageOnly,proto3" json:"storage_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4604,6 +4711,13 @@ func (x *Runner) GetUsageCursor() []byte {
 		return x.UsageCursor
 	}
 	return nil
+}
+
+func (x *Runner) GetStorageOnly() bool {
+	if x != nil {
+		return x.StorageOnly
+	}
+	return false
 }
 
 // RecordUsage adds to the daily usage, and removes days past the retention.
@@ -5850,8 +5964,10 @@ type Workspace struct {
 	Deletion string `protobuf:"bytes,200,opt,name=deletion,proto3" json:"deletion,omitempty"`
 	// Runners that had its replica before, and may have missed the request to drop it.
 	FormerReplicas []string `protobuf:"bytes,201,rep,name=former_replicas,json=formerReplicas,proto3" json:"former_replicas,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The storage runner that it returns to from pilots, and that has its executions.
+	Home          string `protobuf:"bytes,260,opt,name=home,proto3" json:"home,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Workspace) Reset() {
@@ -6008,6 +6124,13 @@ func (x *Workspace) GetFormerReplicas() []string {
 		return x.FormerReplicas
 	}
 	return nil
+}
+
+func (x *Workspace) GetHome() string {
+	if x != nil {
+		return x.Home
+	}
+	return ""
 }
 
 // Loss records that a runner does not have the recorded head of a workspace.
@@ -7404,6 +7527,8 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_ArtifactUsage
 	//	*SnapshotRecord_DailyUsage
 	//	*SnapshotRecord_Stored
+	//	*SnapshotRecord_Pool
+	//	*SnapshotRecord_Pilot
 	//	*SnapshotRecord_Deletion
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
@@ -7627,6 +7752,24 @@ func (x *SnapshotRecord) GetStored() *Record {
 	return nil
 }
 
+func (x *SnapshotRecord) GetPool() *Pool {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_Pool); ok {
+			return x.Pool
+		}
+	}
+	return nil
+}
+
+func (x *SnapshotRecord) GetPilot() *Pilot {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_Pilot); ok {
+			return x.Pilot
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetDeletion() *Deletion {
 	if x != nil {
 		if x, ok := x.Record.(*SnapshotRecord_Deletion); ok {
@@ -7720,6 +7863,14 @@ type SnapshotRecord_Stored struct {
 	Stored *Record `protobuf:"bytes,70,opt,name=stored,proto3,oneof"`
 }
 
+type SnapshotRecord_Pool struct {
+	Pool *Pool `protobuf:"bytes,260,opt,name=pool,proto3,oneof"`
+}
+
+type SnapshotRecord_Pilot struct {
+	Pilot *Pilot `protobuf:"bytes,261,opt,name=pilot,proto3,oneof"`
+}
+
 type SnapshotRecord_Deletion struct {
 	Deletion *Deletion `protobuf:"bytes,200,opt,name=deletion,proto3,oneof"`
 }
@@ -7763,6 +7914,10 @@ func (*SnapshotRecord_ArtifactUsage) isSnapshotRecord_Record() {}
 func (*SnapshotRecord_DailyUsage) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Stored) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_Pool) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_Pilot) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Deletion) isSnapshotRecord_Record() {}
 
@@ -8026,11 +8181,238 @@ func (x *PutRecord) GetIfVersion() uint64 {
 	return 0
 }
 
+// Pool is a set of pilots that a provisioner starts.
+type Pool struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// An encoded skerry.v1.PoolSpec.
+	Spec []byte `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// The last pilots that were removed, newest first.
+	Ended         []*Pilot `protobuf:"bytes,3,rep,name=ended,proto3" json:"ended,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pool) Reset() {
+	*x = Pool{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pool) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pool) ProtoMessage() {}
+
+func (x *Pool) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pool.ProtoReflect.Descriptor instead.
+func (*Pool) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
+}
+
+func (x *Pool) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Pool) GetSpec() []byte {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *Pool) GetEnded() []*Pilot {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+// Pilot exists from before its job is submitted until its data is handed over.
+type Pilot struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Pool        string                 `protobuf:"bytes,2,opt,name=pool,proto3" json:"pool,omitempty"`
+	Created     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=created,proto3" json:"created,omitempty"`
+	JoinTokenId string                 `protobuf:"bytes,4,opt,name=join_token_id,json=joinTokenId,proto3" json:"join_token_id,omitempty"`
+	// Why it is leaving.
+	Reason  string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	Message string `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
+	// Its job has ended.
+	Gone bool `protobuf:"varint,7,opt,name=gone,proto3" json:"gone,omitempty"`
+	// Set at its removal. job is an encoded skerry.v1.PilotJob.
+	Ended         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended,proto3" json:"ended,omitempty"`
+	Job           []byte                 `protobuf:"bytes,9,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pilot) Reset() {
+	*x = Pilot{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pilot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pilot) ProtoMessage() {}
+
+func (x *Pilot) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pilot.ProtoReflect.Descriptor instead.
+func (*Pilot) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
+}
+
+func (x *Pilot) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Pilot) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *Pilot) GetCreated() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Created
+	}
+	return nil
+}
+
+func (x *Pilot) GetJoinTokenId() string {
+	if x != nil {
+		return x.JoinTokenId
+	}
+	return ""
+}
+
+func (x *Pilot) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Pilot) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *Pilot) GetGone() bool {
+	if x != nil {
+		return x.Gone
+	}
+	return false
+}
+
+func (x *Pilot) GetEnded() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+func (x *Pilot) GetJob() []byte {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+type CreatePilot struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pilot         *Pilot                 `protobuf:"bytes,1,opt,name=pilot,proto3" json:"pilot,omitempty"`
+	Token         *JoinToken             `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreatePilot) Reset() {
+	*x = CreatePilot{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreatePilot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreatePilot) ProtoMessage() {}
+
+func (x *CreatePilot) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreatePilot.ProtoReflect.Descriptor instead.
+func (*CreatePilot) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
+}
+
+func (x *CreatePilot) GetPilot() *Pilot {
+	if x != nil {
+		return x.Pilot
+	}
+	return nil
+}
+
+func (x *CreatePilot) GetToken() *JoinToken {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
 var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x1d\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d \n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -8094,7 +8476,15 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x11schedule_deletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\x10scheduleDeletion\x12G\n" +
 	"\rundo_deletion\x18\xc9\x01 \x01(\v2\x1f.skerry.raftlog.v1.DeletionStepH\x00R\fundoDeletion\x12M\n" +
 	"\x10execute_deletion\x18\xca\x01 \x01(\v2\x1f.skerry.raftlog.v1.DeletionStepH\x00R\x0fexecuteDeletion\x12K\n" +
-	"\x0fconfirm_erasure\x18\xcb\x01 \x01(\v2\x1f.skerry.raftlog.v1.DeletionStepH\x00R\x0econfirmErasureB\x04\n" +
+	"\x0fconfirm_erasure\x18\xcb\x01 \x01(\v2\x1f.skerry.raftlog.v1.DeletionStepH\x00R\x0econfirmErasure\x125\n" +
+	"\bput_pool\x18\x84\x02 \x01(\v2\x17.skerry.raftlog.v1.PoolH\x00R\aputPool\x12;\n" +
+	"\vdelete_pool\x18\x85\x02 \x01(\v2\x17.skerry.raftlog.v1.PoolH\x00R\n" +
+	"deletePool\x12D\n" +
+	"\fcreate_pilot\x18\x86\x02 \x01(\v2\x1e.skerry.raftlog.v1.CreatePilotH\x00R\vcreatePilot\x128\n" +
+	"\tend_pilot\x18\x87\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\bendPilot\x12>\n" +
+	"\fremove_pilot\x18\x88\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\vremovePilot\x12=\n" +
+	"\vdrop_branch\x18\x89\x02 \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\n" +
+	"dropBranchB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -8115,13 +8505,14 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\aremoved\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\aremoved\",\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\xea\x01\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x8e\x02\n" +
 	"\x0eRegisterRunner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x12\n" +
 	"\x04tier\x18\x03 \x01(\tR\x04tier\x12E\n" +
 	"\x06labels\x18\x04 \x03(\v2-.skerry.raftlog.v1.RegisterRunner.LabelsEntryR\x06labels\x12\x14\n" +
-	"\x05slots\x18\x05 \x01(\rR\x05slots\x1a9\n" +
+	"\x05slots\x18\x05 \x01(\rR\x05slots\x12\"\n" +
+	"\fstorage_only\x18\x84\x02 \x01(\bR\vstorageOnly\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\":\n" +
@@ -8373,7 +8764,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\a \x01(\fR\x03key\x122\n" +
-	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\xa4\x04\n" +
+	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\xc8\x04\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -8389,7 +8780,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\aend_log\x18\x17 \x01(\tR\x06endLog\x12\x17\n" +
 	"\aend_seq\x18\x18 \x01(\x04R\x06endSeq\x12\x19\n" +
 	"\bstore_id\x18\x19 \x01(\tR\astoreId\x12\"\n" +
-	"\fusage_cursor\x18\xdc\x01 \x01(\fR\vusageCursor\x1a9\n" +
+	"\fusage_cursor\x18\xdc\x01 \x01(\fR\vusageCursor\x12\"\n" +
+	"\fstorage_only\x18\x84\x02 \x01(\bR\vstorageOnly\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x91\x01\n" +
@@ -8504,7 +8896,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
 	"\x06parent\x18\x16 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05depth\x18\x17 \x01(\rR\x05depth\x12\x16\n" +
-	"\x06policy\x18\x18 \x01(\fR\x06policy\"\xd4\x05\n" +
+	"\x06policy\x18\x18 \x01(\fR\x06policy\"\xe9\x05\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -8523,7 +8915,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bhandover\x18/ \x01(\tR\bhandover\x12'\n" +
 	"\x0fenvironment_ids\x180 \x03(\tR\x0eenvironmentIds\x12\x1b\n" +
 	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x12(\n" +
-	"\x0fformer_replicas\x18\xc9\x01 \x03(\tR\x0eformerReplicas\"8\n" +
+	"\x0fformer_replicas\x18\xc9\x01 \x03(\tR\x0eformerReplicas\x12\x13\n" +
+	"\x04home\x18\x84\x02 \x01(\tR\x04home\"8\n" +
 	"\x04Loss\x120\n" +
 	"\x05found\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x05found\"\x87\x02\n" +
 	"\aReplica\x12\x16\n" +
@@ -8632,7 +9025,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bexpected\x18\x04 \x01(\tR\bexpected\"B\n" +
 	"\fHeadsUpdated\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x18\n" +
-	"\aignored\x18\x02 \x01(\rR\aignored\"\xf9\t\n" +
+	"\aignored\x18\x02 \x01(\rR\aignored\"\xdc\n" +
+	"\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.skerry.raftlog.v1.SnapshotHeaderH\x00R\x06header\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -8657,7 +9051,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0eartifact_usage\x18> \x01(\v2 .skerry.raftlog.v1.ArtifactUsageH\x00R\rartifactUsage\x12A\n" +
 	"\vdaily_usage\x18\xdc\x01 \x01(\v2\x1d.skerry.raftlog.v1.DailyUsageH\x00R\n" +
 	"dailyUsage\x123\n" +
-	"\x06stored\x18F \x01(\v2\x19.skerry.raftlog.v1.RecordH\x00R\x06stored\x12:\n" +
+	"\x06stored\x18F \x01(\v2\x19.skerry.raftlog.v1.RecordH\x00R\x06stored\x12.\n" +
+	"\x04pool\x18\x84\x02 \x01(\v2\x17.skerry.raftlog.v1.PoolH\x00R\x04pool\x121\n" +
+	"\x05pilot\x18\x85\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\x05pilot\x12:\n" +
 	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletionB\b\n" +
 	"\x06record\"\xb8\x02\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
@@ -8685,7 +9081,24 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06record\x18\x01 \x01(\v2\x19.skerry.raftlog.v1.RecordR\x06record\x12\"\n" +
 	"\n" +
 	"if_version\x18\x02 \x01(\x04H\x00R\tifVersion\x88\x01\x01B\r\n" +
-	"\v_if_versionB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
+	"\v_if_version\"^\n" +
+	"\x04Pool\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\fR\x04spec\x12.\n" +
+	"\x05ended\x18\x03 \x03(\v2\x18.skerry.raftlog.v1.PilotR\x05ended\"\x93\x02\n" +
+	"\x05Pilot\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04pool\x18\x02 \x01(\tR\x04pool\x124\n" +
+	"\acreated\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\"\n" +
+	"\rjoin_token_id\x18\x04 \x01(\tR\vjoinTokenId\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x18\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\x12\x12\n" +
+	"\x04gone\x18\a \x01(\bR\x04gone\x120\n" +
+	"\x05ended\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12\x10\n" +
+	"\x03job\x18\t \x01(\fR\x03job\"q\n" +
+	"\vCreatePilot\x12.\n" +
+	"\x05pilot\x18\x01 \x01(\v2\x18.skerry.raftlog.v1.PilotR\x05pilot\x122\n" +
+	"\x05token\x18\x02 \x01(\v2\x1c.skerry.raftlog.v1.JoinTokenR\x05tokenB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_skerry_raftlog_v1_raftlog_proto_rawDescOnce sync.Once
@@ -8699,7 +9112,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -8787,14 +9200,17 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),        // 83: skerry.raftlog.v1.SnapshotHeader
 	(*Record)(nil),                // 84: skerry.raftlog.v1.Record
 	(*PutRecord)(nil),             // 85: skerry.raftlog.v1.PutRecord
-	nil,                           // 86: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 87: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 88: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 89: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 90: google.protobuf.Timestamp
+	(*Pool)(nil),                  // 86: skerry.raftlog.v1.Pool
+	(*Pilot)(nil),                 // 87: skerry.raftlog.v1.Pilot
+	(*CreatePilot)(nil),           // 88: skerry.raftlog.v1.CreatePilot
+	nil,                           // 89: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 90: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 91: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 92: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 93: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	90,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	93,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -8844,132 +9260,145 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	63,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
 	63,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
 	63,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
-	4,   // 50: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	90,  // 51: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	90,  // 52: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	86,  // 53: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	67,  // 54: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 55: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	50,  // 56: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	50,  // 57: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	52,  // 58: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	53,  // 59: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	67,  // 60: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	90,  // 61: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 62: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	68,  // 63: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	87,  // 64: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	57,  // 65: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	64,  // 66: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 67: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	73,  // 68: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	75,  // 69: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	72,  // 70: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	70,  // 71: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 72: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 73: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 74: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	70,  // 75: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	48,  // 76: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	90,  // 77: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	90,  // 78: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	50,  // 79: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	90,  // 80: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	90,  // 81: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	90,  // 82: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	90,  // 83: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	90,  // 84: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	90,  // 85: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	90,  // 86: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	90,  // 87: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	88,  // 88: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	90,  // 89: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	57,  // 90: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	56,  // 91: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	90,  // 92: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	90,  // 93: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	90,  // 94: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	59,  // 95: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	90,  // 96: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	90,  // 97: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	89,  // 98: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	60,  // 99: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	90,  // 100: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	62,  // 101: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	90,  // 102: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	90,  // 103: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	90,  // 104: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	90,  // 105: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	90,  // 106: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	90,  // 107: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 108: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	90,  // 109: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	70,  // 110: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	70,  // 111: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	69,  // 112: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	70,  // 113: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	70,  // 114: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	90,  // 115: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	90,  // 116: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	90,  // 117: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	74,  // 118: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	75,  // 119: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	90,  // 120: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	90,  // 121: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	90,  // 122: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	90,  // 123: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	80,  // 124: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	54,  // 125: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	67,  // 126: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	68,  // 127: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	83,  // 128: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	81,  // 129: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 130: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 131: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 132: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 133: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	58,  // 134: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	64,  // 135: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	79,  // 136: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	73,  // 137: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	71,  // 138: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	78,  // 139: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	47,  // 140: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	61,  // 141: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	47,  // 142: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 143: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	83,  // 144: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	54,  // 145: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	58,  // 146: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	67,  // 147: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	68,  // 148: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	76,  // 149: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 150: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 151: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 152: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 153: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	64,  // 154: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	65,  // 155: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	66,  // 156: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	73,  // 157: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	71,  // 158: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	47,  // 159: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 160: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 161: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	56,  // 162: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	84,  // 163: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	61,  // 164: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	72,  // 165: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	90,  // 166: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	90,  // 167: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	90,  // 168: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	90,  // 169: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	84,  // 170: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	171, // [171:171] is the sub-list for method output_type
-	171, // [171:171] is the sub-list for method input_type
-	171, // [171:171] is the sub-list for extension type_name
-	171, // [171:171] is the sub-list for extension extendee
-	0,   // [0:171] is the sub-list for field type_name
+	86,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
+	86,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
+	88,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
+	87,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
+	87,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
+	71,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
+	4,   // 56: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	93,  // 57: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	93,  // 58: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	89,  // 59: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	67,  // 60: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 61: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	50,  // 62: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	50,  // 63: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	52,  // 64: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	53,  // 65: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	67,  // 66: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	93,  // 67: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 68: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	68,  // 69: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	90,  // 70: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	57,  // 71: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	64,  // 72: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 73: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	73,  // 74: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	75,  // 75: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	72,  // 76: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	70,  // 77: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 78: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 79: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 80: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	70,  // 81: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	48,  // 82: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	93,  // 83: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	93,  // 84: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	50,  // 85: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	93,  // 86: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	93,  // 87: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	93,  // 88: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	93,  // 89: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	93,  // 90: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	93,  // 91: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	93,  // 92: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	93,  // 93: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	91,  // 94: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	93,  // 95: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	57,  // 96: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	56,  // 97: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	93,  // 98: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	93,  // 99: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	93,  // 100: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	59,  // 101: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	93,  // 102: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	93,  // 103: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	92,  // 104: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	60,  // 105: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	93,  // 106: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	62,  // 107: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	93,  // 108: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	93,  // 109: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	93,  // 110: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	93,  // 111: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	93,  // 112: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	93,  // 113: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 114: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	93,  // 115: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	70,  // 116: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	70,  // 117: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	69,  // 118: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	70,  // 119: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	70,  // 120: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	93,  // 121: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	93,  // 122: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	93,  // 123: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	74,  // 124: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	75,  // 125: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	93,  // 126: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	93,  // 127: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	93,  // 128: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	93,  // 129: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	80,  // 130: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	54,  // 131: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	67,  // 132: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	68,  // 133: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	83,  // 134: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	81,  // 135: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 136: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 137: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 138: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 139: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	58,  // 140: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	64,  // 141: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	79,  // 142: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	73,  // 143: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	71,  // 144: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	78,  // 145: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	47,  // 146: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	61,  // 147: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	47,  // 148: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 149: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	83,  // 150: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	54,  // 151: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	58,  // 152: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	67,  // 153: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	68,  // 154: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	76,  // 155: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 156: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 157: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 158: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 159: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	64,  // 160: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	65,  // 161: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	66,  // 162: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	73,  // 163: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	71,  // 164: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	47,  // 165: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 166: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 167: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	56,  // 168: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	84,  // 169: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	86,  // 170: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	87,  // 171: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	61,  // 172: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	72,  // 173: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	93,  // 174: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	93,  // 175: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	93,  // 176: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	93,  // 177: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	84,  // 178: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	87,  // 179: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	93,  // 180: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	93,  // 181: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	87,  // 182: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	52,  // 183: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	184, // [184:184] is the sub-list for method output_type
+	184, // [184:184] is the sub-list for method input_type
+	184, // [184:184] is the sub-list for extension type_name
+	184, // [184:184] is the sub-list for extension extendee
+	0,   // [0:184] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -9027,6 +9456,12 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_UndoDeletion)(nil),
 		(*Command_ExecuteDeletion)(nil),
 		(*Command_ConfirmErasure)(nil),
+		(*Command_PutPool)(nil),
+		(*Command_DeletePool)(nil),
+		(*Command_CreatePilot)(nil),
+		(*Command_EndPilot)(nil),
+		(*Command_RemovePilot)(nil),
+		(*Command_DropBranch)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[77].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
@@ -9069,6 +9504,8 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_ArtifactUsage)(nil),
 		(*SnapshotRecord_DailyUsage)(nil),
 		(*SnapshotRecord_Stored)(nil),
+		(*SnapshotRecord_Pool)(nil),
+		(*SnapshotRecord_Pilot)(nil),
 		(*SnapshotRecord_Deletion)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[85].OneofWrappers = []any{}
@@ -9078,7 +9515,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   90,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
