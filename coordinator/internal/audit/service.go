@@ -145,7 +145,7 @@ func memberRequest(req *skerryv1.ListAuditRecordsRequest) (*skerryv1.ReadMemberA
 	case !slices.Contains([]string{"", resultOK, resultRefused, resultFailed, resultStarted}, req.GetResult()):
 		return nil, problem.Invalid("result", "use ok, refused, failed or started", "%.64q is not a result", req.GetResult())
 	case req.GetAction() != "" && !knownAction(req.GetAction()):
-		return nil, problem.Invalid("action", "use the full name of an RPC, such as DeleteWorkspace", "%.64q is not an action", req.GetAction())
+		return nil, problem.Invalid("action", "use the full name of an RPC from docs/reference/rpc.md", "%.64q is not an action", req.GetAction())
 	case req.GetSince() != nil && req.GetUntil() != nil && req.GetUntil().AsTime().Before(req.GetSince().AsTime()):
 		return nil, problem.Invalid("until", "choose a later time", "is before since")
 	}
