@@ -42,6 +42,8 @@ for_test() {
 	[ -e /etc/ssl/certs/ca-certificates.crt ] || need+=(ca-certificates)
 	[ -d /usr/share/zoneinfo ] || need+=(tzdata)
 	command -v promtool >/dev/null && command -v prometheus >/dev/null || programs+=(prometheus)
+	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)
+	[ -x /usr/sbin/munged ] || programs+=(munge)
 }
 
 for_lint() {
