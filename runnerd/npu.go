@@ -22,6 +22,8 @@ import (
 type NPU struct {
 	// Device drivers: ascend, nvidia, cdi, fake, or auto (ascend and nvidia, if their tools are installed). Empty disables devices.
 	Drivers []string `yaml:"drivers"`
+	// Ids of the devices to offer, such as ascend0. Empty means all.
+	Only []string `yaml:"only"`
 	// Number of devices that the fake driver simulates.
 	Fake int `yaml:"fake"`
 	// Directory of files that inject faults into fake devices.
@@ -91,7 +93,7 @@ type CDI struct {
 const driverAuto = "auto"
 
 func defaultNPU() NPU {
-	return NPU{Drivers: []string{driverAuto}, ScanEvery: config.Duration(15e9), Weights: map[string]float64{}, Assets: map[string]string{}, ReserveAfter: config.Duration(600e9), Ascend: AscendPaths{Mounts: []string{}, SetEnv: []string{}, Topology: AscendTopology{Counts: []int{}}},
+	return NPU{Drivers: []string{driverAuto}, Only: []string{}, ScanEvery: config.Duration(15e9), Weights: map[string]float64{}, Assets: map[string]string{}, ReserveAfter: config.Duration(600e9), Ascend: AscendPaths{Mounts: []string{}, SetEnv: []string{}, Topology: AscendTopology{Counts: []int{}}},
 		Nvidia: NvidiaPaths{Libraries: []string{}, Mounts: []string{}}, CDI: CDI{Dirs: []string{}, Kinds: []string{}, IgnoreHooks: []string{}}}
 }
 
@@ -117,8 +119,8 @@ func (n NPU) validate() error {
 	return n.Ascend.validate()
 }
 
-// drivers of the configuration, whether they find anything or not.
-func (n NPU) drivers(dataDir string) []npu.Driver {
+// allDrivers of the configuration, whether they find anything or not.
+func (n NPU) allDrivers(dataDir string) []npu.Driver {
 	wants := func(name string, present bool) bool {
 		return slices.Contains(n.Drivers, name) || present && slices.Contains(n.Drivers, driverAuto)
 	}

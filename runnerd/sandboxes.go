@@ -33,6 +33,8 @@ type Sandbox struct {
 	ReadOnly []string `yaml:"read_only"`
 	// Block ptrace and process_vm_readv/writev among a command's own processes. Debuggers, profilers and some MPI libraries then fail.
 	DenyPtrace bool `yaml:"deny_ptrace"`
+	// Stay in the cgroup that the daemon was started in, and create none. Memory limits are then rlimits, and CPU limits affinities.
+	NoCgroups bool `yaml:"no_cgroups"`
 }
 
 // Containerd says which containerd makes sandboxes.
@@ -172,7 +174,7 @@ func (c Config) sandboxConfig(base sandbox.Config, backend string) sandbox.Confi
 	if len(c.Volumes) > 0 {
 		base.MountPoints = append(base.MountPoints, sandbox.DataDir)
 	}
-	base.DenyPtrace = c.Sandbox.DenyPtrace
+	base.DenyPtrace, base.NoCgroups = c.Sandbox.DenyPtrace, base.NoCgroups || c.Sandbox.NoCgroups
 	ctrd := c.Sandbox.Containerd
 	base.Containerd = sandbox.ContainerdConfig{Address: ctrd.Address, Namespace: ctrd.Namespace, Runtime: ctrd.Runtime, Snapshotter: ctrd.Snapshotter}
 	if ctrd.Rootfs == rootfsImage {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"skerry.internal/cmd/runnerd/internal/pilot"
 	"skerry.internal/config"
 	"skerry.internal/daemon"
 	"skerry.internal/internal/cliflag"
@@ -33,7 +34,9 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := cliflag.Adapt(command()).ExecuteContext(ctx); err != nil {
-		fmt.Fprintln(os.Stderr, "runnerd:", err)
+		if !errors.Is(err, pilot.ErrReported) {
+			fmt.Fprintln(os.Stderr, "runnerd:", err)
+		}
 		if errors.Is(err, link.ErrDuplicate) {
 			os.Exit(exitDuplicate)
 		}
@@ -64,7 +67,7 @@ func command() *cobra.Command {
 			if printConfig {
 				return config.Print(cmd.OutOrStdout(), cfg)
 			}
-			return serve(cmd.Context(), cfg, src.Again())
+			return serve(cmd.Context(), cfg, src.Again(), nil)
 		},
 	}
 	c.Flags().StringVar(&path, "config", defaultConfig, "YAML configuration file; SKERRY_RUNNERD_<KEY> variables and flags override it")
@@ -72,14 +75,15 @@ func command() *cobra.Command {
 	c.Flags().StringVar(&name, "name", "", "overrides name")
 	c.Flags().StringVar(&metricsListen, "metrics-listen", "", "overrides metrics_listen")
 	c.Flags().BoolVar(&printConfig, "print-config", false, "print the effective configuration and exit")
-	c.AddCommand(joinCommand(), doctor(), casCommand(), &cobra.Command{
+	c.AddCommand(joinCommand(), pilotCommand(), pilotDaemonCommand(), doctor(), casCommand(), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), version) },
 	})
 	return c
 }
 
-func serve(ctx context.Context, cfg runnerd.Config, src config.Source) error {
+// serve runs the daemon, and beside it watch, which may be nil. The daemon stops when watch fails.
+func serve(ctx context.Context, cfg runnerd.Config, src config.Source, watch func(context.Context, *runnerd.Daemon) error) error {
 	process := daemon.NewProcess("runnerd", version, cfg.Log, os.Stderr)
 	if len(cfg.Coordinators) == 0 {
 		return &config.FieldError{Field: "coordinators", Problem: "is empty", Remedy: "run runnerd join, or list at least one endpoint, such as https://head:7420"}
@@ -107,6 +111,9 @@ func serve(ctx context.Context, cfg runnerd.Config, src config.Source) error {
 			return errors.Join(fmt.Errorf("metrics_listen: %w", err), d.Close())
 		}
 		group.Go(func() error { return daemon.ServeMetrics(ctx, ln, process.Registry, daemon.Health(d.Ready)) })
+	}
+	if watch != nil {
+		group.Go(func() error { return watch(ctx, d) })
 	}
 	group.Go(func() error { return process.Run(ctx) })
 	group.Go(func() error {

@@ -1,0 +1,143 @@
+package pilot
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/config"
+)
+
+const (
+	scratchPrefix = "skerry-pilot-"
+	configFile    = "runnerd.yaml"
+)
+
+// sharedFileSystems are by their statfs magic numbers.
+var sharedFileSystems = map[uint32]string{unix.NFS_SUPER_MAGIC: "NFS", unix.CEPH_SUPER_MAGIC: "CephFS", unix.SMB2_SUPER_MAGIC: "SMB",
+	0x0bd00bd0: "Lustre", 0x47504653: "GPFS", 0x19830326: "BeeGFS"}
+
+// Scratch is a pilot's private directory. It is locked while the pilot runs.
+type Scratch struct {
+	dir   *os.File
+	sweep sync.WaitGroup
+}
+
+// NewScratch creates a directory in parent, and starts to remove those that killed
+// pilots of this user left there.
+func NewScratch(parent string) (*Scratch, error) {
+	parent, err := scratchParent(parent)
+	if err != nil {
+		return nil, err
+	}
+	path, err := os.MkdirTemp(parent, scratchPrefix)
+	if err != nil {
+		return nil, err
+	}
+	s := &Scratch{}
+	if s.dir, err = lock(path); err != nil {
+		return nil, errors.Join(err, os.Remove(path))
+	}
+	s.sweep.Go(func() { sweep(parent) })
+	return s, os.Mkdir(s.DataDir(), 0o711)
+}
+
+func scratchParent(setting string) (_ string, err error) {
+	parent := os.Expand(setting, func(name string) string {
+		if os.Getenv(name) == "" {
+			err = fmt.Errorf("$%s is not set in the job", name)
+		}
+		return os.Getenv(name)
+	})
+	if err != nil {
+		return "", err
+	}
+	parent = cmp.Or(parent, os.Getenv("SLURM_TMPDIR"), os.TempDir())
+	if !filepath.IsAbs(parent) {
+		return "", fmt.Errorf("%s is not an absolute path", parent)
+	}
+	var stat unix.Statfs_t
+	if err := errors.Join(os.MkdirAll(parent, 0o700), unix.Statfs(parent, &stat)); err != nil {
+		return "", err
+	}
+	if name := sharedFileSystems[uint32(stat.Type)]; name != "" {
+		return "", fmt.Errorf("%s is on %s; set the pool's scratch to a node-local directory", parent, name)
+	}
+	return parent, nil
+}
+
+func lock(path string) (*os.File, error) {
+	dir, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), dir.Close())
+	}
+	return dir, nil
+}
+
+// sweep ignores errors, which the next pilot meets again. It skips directories without
+// a configuration, whose pilots may not have taken their locks yet.
+func sweep(parent string) {
+	found, _ := fs.Glob(os.DirFS(parent), scratchPrefix+"*/"+configFile)
+	for _, file := range found {
+		dir, err := lock(filepath.Join(parent, filepath.Dir(file)))
+		if err != nil {
+			continue
+		}
+		var stat unix.Stat_t
+		if unix.Fstat(int(dir.Fd()), &stat) == nil && int(stat.Uid) == os.Geteuid() {
+			_ = removeTree(dir.Name())
+		}
+		_ = dir.Close()
+	}
+}
+
+// DataDir is the runner's data directory.
+func (s *Scratch) DataDir() string { return filepath.Join(s.dir.Name(), "data") }
+
+// WriteConfig saves the daemon's configuration and returns its path.
+func (s *Scratch) WriteConfig(cfg any) (string, error) {
+	var text bytes.Buffer
+	if err := config.Print(&text, cfg); err != nil {
+		return "", err
+	}
+	path := filepath.Join(s.dir.Name(), configFile)
+	return path, os.WriteFile(path, text.Bytes(), 0o600)
+}
+
+// Remove deletes the directory. No process may still use it.
+func (s *Scratch) Remove() error {
+	defer s.sweep.Wait()
+	return errors.Join(removeTree(s.dir.Name()), s.dir.Close())
+}
+
+// removeTree deletes the configuration last, so that a sweep finds an interrupted removal.
+func removeTree(path string) error {
+	data := filepath.Join(path, "data")
+	if os.RemoveAll(data) != nil { // agents can make directories read-only
+		root, err := os.OpenRoot(path)
+		if err != nil {
+			return err
+		}
+		defer root.Close()
+		_ = fs.WalkDir(root.FS(), "data", func(name string, entry fs.DirEntry, err error) error {
+			if err == nil && entry.IsDir() {
+				_ = root.Chmod(name, 0o700) // RemoveAll reports what remains
+			}
+			return nil
+		})
+		if err := os.RemoveAll(data); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(path)
+}

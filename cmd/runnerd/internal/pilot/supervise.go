@@ -1,0 +1,127 @@
+package pilot
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/slurm"
+)
+
+// maxRestarts limits how often a daemon that crashed is started again. A new daemon
+// takes over the executions and can still hand their data over.
+const maxRestarts = 3
+
+// Supervise runs this program with args on the job's CPUs, and forwards Slurm's warning
+// signal. The end of ctx is forwarded as SIGTERM. When it returns, no descendant is alive.
+func Supervise(ctx context.Context, job slurm.Allocation, args ...string) error {
+	// Children inherit this thread's affinity, and its end would send their parent-death signal.
+	runtime.LockOSThread()
+	if err := errors.Join(bind(job), unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)); err != nil {
+		return fmt.Errorf("confine the daemon: %w", err)
+	}
+	defer killDescendants()
+	warnings := make(chan os.Signal, 1)
+	signal.Notify(warnings, syscall.SIGUSR1)
+	for restarts := 0; ; restarts++ {
+		status, err := runChild(ctx, args, warnings)
+		crashed := status.Signaled() || status.ExitStatus() == 2 // Go's status for a panic
+		switch {
+		case err != nil || status == 0:
+			return err
+		case !crashed:
+			return ErrReported
+		case restarts == maxRestarts || ctx.Err() != nil:
+			return fmt.Errorf("the daemon crashed with wait status %#x", int(status))
+		}
+		fmt.Fprintf(os.Stderr, "runnerd: the daemon crashed with wait status %#x; restarting it\n", int(status))
+	}
+}
+
+// ErrReported means that the daemon failed, and has printed why.
+var ErrReported = errors.New("the daemon failed")
+
+func runChild(ctx context.Context, args []string, warnings <-chan os.Signal) (status unix.WaitStatus, err error) {
+	self, err := os.Executable()
+	if err != nil {
+		return 0, err
+	}
+	child, err := os.StartProcess(self, append([]string{self}, args...),
+		&os.ProcAttr{Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}, Sys: &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}})
+	if err != nil {
+		return 0, err
+	}
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		for pid := 0; pid != child.Pid && (err == nil || errors.Is(err, unix.EINTR)); {
+			pid, err = unix.Wait4(-1, &status, 0, nil) // also reaps orphans
+		}
+	}()
+	for stop := ctx.Done(); ; {
+		select {
+		case warning := <-warnings:
+			_ = child.Signal(warning) // it may have exited
+		case <-stop:
+			stop, _ = nil, child.Signal(syscall.SIGTERM)
+		case <-exited:
+			return status, errors.Join(err, child.Release())
+		}
+	}
+}
+
+// bind restricts the thread to as many CPUs as the job has, if Slurm did not.
+// Consecutive jobs get different ones.
+func bind(job slurm.Allocation) error {
+	var allowed, chosen unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil || allowed.Count() <= job.CPUs {
+		return err
+	}
+	var cpus []int
+	for cpu := 0; len(cpus) < allowed.Count(); cpu++ {
+		if allowed.IsSet(cpu) {
+			cpus = append(cpus, cpu)
+		}
+	}
+	for i := range job.CPUs {
+		chosen.Set(cpus[(job.Job*job.CPUs+i)%len(cpus)])
+	}
+	return unix.SchedSetaffinity(0, &chosen)
+}
+
+// killDescendants kills children until none is left. A subreaper inherits their
+// children in turn, and a child's id cannot be reused before it is reaped here.
+func killDescendants() {
+	for {
+		for _, pid := range children() {
+			_ = unix.Kill(pid, unix.SIGKILL) // it may be a zombie
+		}
+		if _, err := unix.Wait4(-1, nil, 0, nil); errors.Is(err, unix.ECHILD) {
+			return
+		}
+	}
+}
+
+// children scans /proc, because not all kernels have its children files.
+func children() (pids []int) {
+	entries, _ := os.ReadDir("/proc")
+	parent := fmt.Appendf(nil, "\nPPid:\t%d\n", os.Getpid())
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue
+		}
+		if status, _ := os.ReadFile("/proc/" + entry.Name() + "/status"); bytes.Contains(status, parent) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/cmd/internal/setup"
+	"skerry.internal/cmd/runnerd/internal/pilot"
+	"skerry.internal/config"
+	"skerry.internal/internal/textfile"
+	"skerry.internal/proto/enroll"
+	"skerry.internal/proto/identity"
+	"skerry.internal/runnerd"
+)
+
+const (
+	pilotDaemon      = "pilot-daemon"
+	pilotJoinTimeout = 2 * time.Minute
+)
+
+type pilotOptions struct {
+	pilot.Options
+	config, scratch, tokenFile string
+	labels                     []string
+}
+
+func pilotCommand() *cobra.Command {
+	var o pilotOptions
+	c := &cobra.Command{
+		Use: "pilot ENDPOINT...", Short: "Run as a pilot inside a Slurm job", Args: cobra.MinimumNArgs(1), RunE: o.run,
+		Long: "Join a cluster with the job's CPUs, memory and devices, and leave before the job ends.\n" +
+			"The batch scripts of \"skerry slurm\" call this command.",
+		Example: "  runnerd pilot head --name cpu-pilot-1 --token-file cpu-pilot-1.token --time-limit 4h",
+	}
+	f := c.Flags()
+	f.StringVar(&o.Name, "name", "", "name of the pilot")
+	f.StringVar(&o.tokenFile, "token-file", "", "file with the pilot's join token; it is deleted after use")
+	f.StringVar(&o.config, "config", "", "YAML file with further settings of the runner")
+	f.StringVar(&o.scratch, "scratch", "", "node-local directory, in which $VARIABLES are expanded (default: $SLURM_TMPDIR, $TMPDIR or /tmp)")
+	f.StringArrayVar(&o.labels, "label", nil, "KEY=VALUE; can be repeated")
+	f.IntVar(&o.Devices, "devices", 0, "number of accelerators that the job requested")
+	f.IntVar(&o.Slots, "slots", 0, "overrides slots")
+	f.DurationVar(&o.TimeLimit, "time-limit", 0, "the job's time limit, in case Slurm does not report its end")
+	f.DurationVar(&o.Handover, "handover", time.Minute, "time reserved for the handover before the job ends")
+	_ = errors.Join(c.MarkFlagRequired("name"), c.MarkFlagRequired("token-file")) // the flags exist
+	return c
+}
+
+func (o *pilotOptions) run(cmd *cobra.Command, args []string) (err error) {
+	ctx := cmd.Context()
+	job, err := pilot.CurrentJob(ctx)
+	if err != nil {
+		return err
+	}
+	cfg, err := o.load(args)
+	if err != nil {
+		return err
+	}
+	scratch, err := pilot.NewScratch(o.scratch)
+	if err != nil {
+		return fmt.Errorf("scratch: %w", err)
+	}
+	defer func() { err = errors.Join(err, scratch.Remove()) }()
+	if cfg, err = o.Confine(ctx, cfg, job, scratch.DataDir()); err != nil {
+		return err
+	}
+	if err := o.join(ctx, cfg); err != nil {
+		return err
+	}
+	file, err := scratch.WriteConfig(cfg)
+	if err != nil {
+		return err
+	}
+	return pilot.Supervise(ctx, job, pilotDaemon, file)
+}
+
+func (o *pilotOptions) load(endpoints []string) (cfg runnerd.Config, err error) {
+	cfg = runnerd.DefaultConfig()
+	cfg.Name = o.Name
+	if err := config.Load(&cfg, config.Source{Path: o.config, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}); err != nil {
+		return cfg, err
+	}
+	o.Labels = map[string]string{}
+	for _, label := range o.labels {
+		key, value, ok := strings.Cut(label, "=")
+		if !ok {
+			return cfg, fmt.Errorf("--label: %q is not KEY=VALUE", label)
+		}
+		o.Labels[key] = value
+	}
+	cfg.Coordinators, err = setup.Endpoints(endpoints...)
+	return cfg, err
+}
+
+func (o *pilotOptions) join(ctx context.Context, cfg runnerd.Config) error {
+	token, err := textfile.Token(o.tokenFile)
+	if err != nil {
+		return fmt.Errorf("join token: %w; a script starts one pilot, and compute nodes must see the pool's state_dir", err)
+	}
+	id, err := identity.Open(filepath.Join(cfg.DataDir, "tls"))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, pilotJoinTimeout)
+	defer cancel()
+	err = enroll.Join(ctx, id, token, enroll.Config{Name: cfg.Name, Endpoints: func() []string { return cfg.Coordinators },
+		Proxy: joinProxy(cfg.Proxy), Logger: cfg.Log.New(os.Stderr)})
+	if err != nil {
+		return fmt.Errorf("join %s: %w", strings.Join(cfg.Coordinators, ","), err)
+	}
+	_ = os.Remove(o.tokenFile) // it is spent, and the directory may be read-only here
+	return nil
+}
+
+// pilotDaemonCommand is the child process of runnerd pilot.
+func pilotDaemonCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: pilotDaemon + " CONFIG", Hidden: true, Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg, src := runnerd.DefaultConfig(), config.Source{Path: args[0]}
+			if err := config.Load(&cfg, src); err != nil {
+				return err
+			}
+			return serve(context.WithoutCancel(cmd.Context()), cfg, src, pilot.Watch(cmd.Context(), cfg.Pilot))
+		},
+	}
+}

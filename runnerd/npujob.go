@@ -1,0 +1,49 @@
+package runnerd
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/npu"
+	"skerry.internal/runnerd/internal/gres"
+)
+
+// ForJob returns n restricted to the count devices of the batch job that this
+// process is part of. It fails if it cannot tell which they are.
+func (n NPU) ForJob(ctx context.Context, dataDir string, count int) (NPU, error) {
+	if count == 0 {
+		n.Drivers = nil
+		return n, nil
+	}
+	var host []npu.Device
+	var failures error
+	for _, driver := range n.allDrivers(dataDir) {
+		scan, err := driver.Scan(ctx)
+		host, failures = append(host, scan.Devices...), errors.Join(failures, err)
+	}
+	// access(2) consults the device cgroup without opening the device.
+	usable := func(d npu.Device) bool { return d.Node == "" || unix.Access(d.Node, unix.R_OK|unix.W_OK) == nil }
+	ids, err := gres.Job{Count: count, Getenv: os.Getenv, Usable: usable}.Select(host)
+	if err != nil {
+		return n, errors.Join(failures, err)
+	}
+	n.Only = nil
+	for _, id := range ids {
+		n.Only = append(n.Only, string(id))
+	}
+	return n, nil
+}
+
+// drivers returns the configured drivers, restricted to npu.only.
+func (n NPU) drivers(dataDir string) []npu.Driver {
+	drivers := n.allDrivers(dataDir)
+	if len(n.Only) > 0 {
+		for i, driver := range drivers {
+			drivers[i] = gres.Only(driver, n.Only)
+		}
+	}
+	return drivers
+}
