@@ -13,11 +13,16 @@ put() { mkdir -p "$to/$2" && install -m "$1" -t "$to/$2" "${@:3}"; }
 write() { mkdir -p "$to/${1%/*}" && cat >"$to/$1"; }
 
 put 755 bin "$bin"/{skerry,coordinator,runnerd,runnerd-shim,runnerd-tools}
-for daemon in coordinator runnerd; do
-	unit=$(<deploy/systemd/$daemon.service)
-	printf '%s\n' "${unit%%ExecStart=*}ExecStart=\"${prefix//%/%%}/bin/$daemon\"${unit#*"ExecStart=/usr/local/bin/$daemon"}" |
-		write lib/systemd/system/$daemon.service
-done
+# service PROGRAM UNIT installs a unit with the program's path.
+service() {
+	local unit
+	unit=$(<"deploy/systemd/${2#*/}.service")
+	printf '%s\n' "${unit%%ExecStart=*}ExecStart=\"${prefix//%/%%}/bin/$1\"${unit#*"ExecStart=/usr/local/bin/$1"}" |
+		write "lib/systemd/$2.service"
+}
+service coordinator system/coordinator
+service runnerd system/runnerd
+service skerry user/skerry-slurm
 write lib/sysusers.d/skerry-coordinator.conf <deploy/systemd/skerry-coordinator.sysusers.conf
 
 for program in skerry coordinator runnerd; do

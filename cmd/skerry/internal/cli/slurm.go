@@ -1,0 +1,144 @@
+package cli
+
+import (
+	"log/slog"
+	"os"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/provisioner"
+	"skerry.internal/internal/slurm"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func slurmCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "slurm", Short: "Start runners as Slurm jobs when agents need them", Example: "  skerry slurm run --config pools.yaml\n  skerry slurm status"}
+	c.AddCommand(slurmRun(a), slurmStatus(a), slurmScript(a), slurmStop(a), slurmDelete(a))
+	return group(c)
+}
+
+func pools(c *client.Client) skerryv1connect.PoolServiceClient {
+	return skerryv1connect.NewPoolServiceClient(c.Connection())
+}
+
+func poolsFlag(c *cobra.Command) *string {
+	return c.Flags().String("config", "pools.yaml", "YAML file that describes the pools")
+}
+
+// loadPools reads pools.yaml. Unless it lists coordinators, pilots join those of this client.
+func (a *app) loadPools(path string) (provisioner.Config, error) {
+	cfg, err := provisioner.Load(path)
+	if err != nil || len(cfg.Coordinators) > 0 {
+		return cfg, err
+	}
+	own, err := client.LoadConfig(a.config)
+	if err != nil {
+		return cfg, err
+	}
+	return cfg, cfg.UseCoordinators(strings.Split(own.Endpoint, ","))
+}
+
+func (a *app) provisioner(cfg provisioner.Config, c *client.Client) *provisioner.Provisioner {
+	var handler slog.Handler = slog.NewTextHandler(a.stderr, nil)
+	if a.json {
+		handler = slog.NewJSONHandler(a.stderr, nil)
+	}
+	return provisioner.New(cfg, pools(c), slurm.Client{Environ: os.Environ(), Timeout: cfg.CommandTimeout.D()}, slog.New(handler))
+}
+
+func slurmRun(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use: "run", Short: "Submit and retire pilots until interrupted", Example: "  skerry slurm run --config pools.yaml", Args: cobra.NoArgs,
+		Long: "Keep each pool at the size that its demand needs. Run it on a login node as an ordinary user, with an admin token.\n" +
+			"Pilots continue when it stops, and it finds them again when it starts.",
+	}
+	path := poolsFlag(c)
+	c.RunE = a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+		cfg, err := a.loadPools(*path)
+		if err != nil {
+			return err
+		}
+		return a.provisioner(cfg, c).Run(cmd.Context())
+	})
+	return c
+}
+
+func slurmScript(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use: "script [POOL]", Short: "Create a pilot and print its batch script", Args: cobra.MaximumNArgs(1),
+		Long:    "Create a pilot and print the script that starts it. The script works once. POOL is optional if the file has one pool.",
+		Example: "  skerry slurm script npu | sbatch\n  skerry slurm script npu --dry-run",
+	}
+	path, dryRun := poolsFlag(c), c.Flags().Bool("dry-run", false, "check the file and print an example script, without creating a pilot")
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		cfg, err := a.loadPools(*path)
+		if err != nil {
+			return err
+		}
+		if len(args) == 0 {
+			args = cfg.Names()
+		}
+		if len(args) != 1 || cfg.Pools[args[0]] == nil {
+			return problem.Invalid("POOL", "name one of "+strings.Join(cfg.Names(), ", "), "is not one pool of %s", *path)
+		}
+		if *dryRun {
+			pilot := args[0] + "-pilot-example"
+			return a.printScript(pilot, cfg.Script(args[0], pilot))
+		}
+		return a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			pilot, script, err := a.provisioner(cfg, c).Prepare(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.printScript(pilot, script)
+		})(cmd, args)
+	}
+	return c
+}
+
+func (a *app) printScript(pilot, script string) error {
+	if a.json {
+		return a.printJSON(map[string]string{"pilot": pilot, "script": script})
+	}
+	return a.printf("%s", script)
+}
+
+func slurmStop(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "stop PILOT", Short: "Make a pilot hand over its data and leave", Example: "  skerry slurm stop npu-pilot-4k7q", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			listed, err := pools(c).ListPools(cmd.Context(), connect.NewRequest(&skerryv1.ListPoolsRequest{}))
+			if err != nil {
+				return err
+			}
+			for _, pool := range listed.Msg.Pools {
+				for _, p := range pool.Pilots {
+					if p.Name != args[0] {
+						continue
+					}
+					req := &skerryv1.EndPilotRequest{Pilot: p.Name, Gone: p.State == skerryv1.PilotPending,
+						Reason: &skerryv1.PoolProblem{Reason: slurm.Cancelled, Message: "an admin stopped it"}}
+					return call(cmd, a, pools(c).EndPilot, req, func(*skerryv1.EndPilotResponse) error { return a.println(p.Name, "is leaving") })
+				}
+			}
+			return problem.Missing("PILOT", "no pool has a pilot %q; see skerry slurm status", args[0])
+		}),
+	}
+}
+
+func slurmDelete(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "delete POOL", Short: "Delete a pool that has no pilots", Example: "  skerry slurm delete npu", Args: cobra.ExactArgs(1),
+		Long: "Delete a pool. Commands that only it could serve fail. Remove it from a running provisioner first, which would create it again.",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, pools(c).DeletePool, &skerryv1.DeletePoolRequest{Pool: args[0]}, func(*skerryv1.DeletePoolResponse) error {
+				return a.println("deleted pool", args[0])
+			})
+		}),
+	}
+}

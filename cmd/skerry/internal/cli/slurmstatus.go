@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// shownEnded is how many ended pilots of a pool the table shows. --json has all.
+const shownEnded = 5
+
+func slurmStatus(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "Show pools, their pilots and their problems", Example: "  skerry slurm status", Args: cobra.NoArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, pools(c).ListPools, &skerryv1.ListPoolsRequest{}, func(res *skerryv1.ListPoolsResponse) error {
+				if len(res.Pools) == 0 {
+					return a.println("no pools; create them with: skerry slurm run --config pools.yaml")
+				}
+				if err := a.table(poolRows(res.Pools)); err != nil {
+					return err
+				}
+				rows := pilotRows(res.Pools)
+				if len(rows) == 1 {
+					return nil
+				}
+				_ = a.println()
+				return a.table(rows)
+			})
+		}),
+	}
+}
+
+func poolRows(pools []*skerryv1.Pool) [][]string {
+	rows := [][]string{{"POOL", "PILOTS", "MIN", "MAX", "WAITING", "PROVISIONER", "PROBLEM"}}
+	for _, p := range pools {
+		seen := "not seen"
+		if p.ProvisionerSeen != nil {
+			seen = "seen " + elapsedSince(p.ProvisionerSeen) + " ago"
+		}
+		rows = append(rows, []string{p.Spec.GetName(), fmt.Sprint(len(p.Pilots)), fmt.Sprint(p.Spec.GetMinPilots()), fmt.Sprint(p.Spec.GetMaxPilots()),
+			fmt.Sprint(p.Waiting), seen, display.OrDash(poolProblem(p.Problem))})
+	}
+	return rows
+}
+
+func pilotRows(pools []*skerryv1.Pool) [][]string {
+	rows := [][]string{{"PILOT", "STATE", "JOB", "NODE", "AGE", "LEFT", "WORKSPACES", "REASON"}}
+	for _, pool := range pools {
+		for _, p := range slices.Concat(pool.Pilots, pool.Ended[:min(len(pool.Ended), shownEnded)]) {
+			state, left, reason := p.State, "-", p.Job.GetReason()
+			if p.Ended != nil {
+				state += " " + elapsedSince(p.Ended) + " ago"
+			} else if p.Expires != nil {
+				left = display.Elapsed(max(0, time.Until(p.Expires.AsTime())))
+			}
+			if p.End != nil {
+				reason = poolProblem(p.End)
+			} else if p.IdleSince != nil {
+				state += ", idle " + elapsedSince(p.IdleSince)
+			}
+			rows = append(rows, []string{p.Name, state, display.OrDash(strings.TrimSpace(p.Job.GetId() + " " + p.Job.GetState())),
+				display.OrDash(p.Job.GetNode()), elapsedSince(p.Created), left, fmt.Sprint(p.Workspaces), display.OrDash(reason)})
+		}
+	}
+	return rows
+}
+
+func poolProblem(p *skerryv1.PoolProblem) string {
+	return strings.TrimSuffix(p.GetReason()+": "+p.GetMessage(), ": ")
+}
+
+func elapsedSince(t *timestamppb.Timestamp) string {
+	return display.Elapsed(max(0, time.Since(t.AsTime())))
+}

@@ -1,0 +1,85 @@
+package provisioner
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"skerry.internal/internal/clientfile"
+)
+
+// The extensions of a pilot's files. Its script marks its job as one of this provisioner.
+const (
+	scriptFile = ".sh"
+	tokenFile  = ".token"
+	logFile    = ".log"
+)
+
+// keepFiles is how long scripts and logs stay after their last change.
+const keepFiles = 7 * 24 * time.Hour
+
+// files is a pool's directory, which the login node shares with the compute nodes.
+type files string
+
+func (c *Config) files(pool string) files { return files(filepath.Join(c.StateDir, pool)) }
+
+func (f files) path(pilot, extension string) string {
+	return filepath.Join(string(f), filepath.Base(pilot)+extension)
+}
+
+func (f files) write(pilot, extension, text string) error {
+	return clientfile.WriteSecret(f.path(pilot, extension), func(w io.Writer) error {
+		_, err := io.WriteString(w, text)
+		return err
+	})
+}
+
+func (f files) create(pilot, script, token string) error {
+	if err := os.MkdirAll(string(f), 0o700); err != nil {
+		return err
+	}
+	// Slurm would create the log with the user's umask.
+	return errors.Join(f.write(pilot, scriptFile, script), f.write(pilot, logFile, ""), f.write(pilot, tokenFile, token+"\n"))
+}
+
+// submitted returns the pilots that have a script.
+func (f files) submitted() map[string]bool {
+	entries, _ := os.ReadDir(string(f)) // it is created with the first pilot
+	pilots := map[string]bool{}
+	for _, entry := range entries {
+		if pilot, ok := strings.CutSuffix(entry.Name(), scriptFile); ok {
+			pilots[pilot] = true
+		}
+	}
+	return pilots
+}
+
+// prune removes the old files of a pilot that has ended. Errors leave them for the next call.
+func (f files) prune(pilot string, now time.Time) {
+	_ = os.Remove(f.path(pilot, tokenFile))
+	if info, err := os.Stat(f.path(pilot, logFile)); err != nil || now.Sub(info.ModTime()) > keepFiles {
+		_, _ = os.Remove(f.path(pilot, logFile)), os.Remove(f.path(pilot, scriptFile))
+	}
+}
+
+// lastWords returns the end of a pilot's log as one line, from runnerd's error if it has one.
+func (f files) lastWords(pilot string) string {
+	log, err := os.Open(f.path(pilot, logFile))
+	if err != nil {
+		return ""
+	}
+	defer log.Close()
+	tail := make([]byte, 8<<10)
+	size, _ := log.Seek(0, io.SeekEnd)
+	n, _ := log.ReadAt(tail, max(0, size-int64(len(tail))))
+	text := "\n" + strings.TrimSpace(string(tail[:n]))
+	start := strings.LastIndex(text, "\nrunnerd: ")
+	if start < 0 {
+		start = strings.LastIndex(text, "\n")
+	}
+	text = strings.Join(strings.Fields(text[start:]), " ")
+	return strings.ToValidUTF8(text[:min(len(text), 400)], "")
+}

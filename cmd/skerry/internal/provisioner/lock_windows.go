@@ -1,0 +1,7 @@
+package provisioner
+
+import "errors"
+
+func lockDir(string) (unlock func(), err error) {
+	return nil, errors.New("the provisioner does not run on Windows; run it on a login node")
+}

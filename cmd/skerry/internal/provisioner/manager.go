@@ -1,0 +1,237 @@
+package provisioner
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/slurm"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// manager manages one pool. Losing its memory only restarts timers.
+type manager struct {
+	parent   *Provisioner
+	cfg      *Pool
+	files    files
+	log      *slog.Logger
+	scaler   scaler
+	patience patience
+
+	// pool is the coordinator's last response, and now its time.
+	pool         *skerryv1.Pool
+	now          time.Time
+	surplusSince time.Time
+	seen         map[string]sighting
+	// unconfirmed has the errors of submissions that may have succeeded, by pilot.
+	unconfirmed map[string]*skerryv1.PoolProblem
+	pruned      time.Time
+}
+
+// sighting says since when a pilot and its job have had their states.
+type sighting struct {
+	states [2]string
+	since  time.Time
+}
+
+func (p *Provisioner) newManager(name string) *manager {
+	cfg := p.cfg.Pools[name]
+	return &manager{parent: p, cfg: cfg, files: p.cfg.files(name), log: p.log.With("pool", name), unconfirmed: map[string]*skerryv1.PoolProblem{},
+		scaler:   scaler{idleTimeout: cfg.IdleTimeout.D(), lead: cfg.Handover.D() + min(10*time.Minute, cfg.maxTimeout()/4), backoff: 2 * p.cfg.Interval.D()},
+		patience: patience{submit: 4 * p.cfg.CommandTimeout.D(), start: cfg.StartTimeout.D()}}
+}
+
+// step reports the scheduler's jobs and acts on the response. Without a list of jobs it only reports.
+func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) error {
+	// The directory is read first: a pilot that somebody prepares meanwhile must not look like a stray.
+	submitted := m.files.submitted()
+	jobs := map[string]slurm.Job{}
+	for _, job := range all {
+		// If a script was submitted twice, the job that can hold the runner counts.
+		if other, twice := jobs[job.Name]; !twice || other.Ended() || other.Queued() && !job.Ended() {
+			jobs[job.Name] = job
+		}
+	}
+	if err := m.report(ctx, jobs, listErr); err != nil || listErr != nil {
+		return err
+	}
+	m.cancelStrays(ctx, jobs, submitted)
+	if ended, err := m.endLost(ctx, jobs); ended || err != nil {
+		return err // the next step plans with the new state
+	}
+	plan := m.scaler.plan(m.pool, m.surplusSince, m.now)
+	m.surplusSince = plan.surplusSince
+	var errs []error
+	for _, p := range plan.retire {
+		errs = append(errs, m.end(ctx, p.Name, false, &skerryv1.PoolProblem{Reason: reasonIdle, Message: "it had no work"}))
+	}
+	for _, p := range plan.withdraw {
+		if job := jobs[p.Name]; job.Queued() && m.cancel(ctx, job) { // one that has started retires later
+			errs = append(errs, m.end(ctx, p.Name, true, &skerryv1.PoolProblem{Reason: reasonNotNeeded, Message: "the demand ended while its job was queued"}))
+		}
+	}
+	return errors.Join(append(errs, m.submit(ctx, plan.submit))...)
+}
+
+func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr error) error {
+	req := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: m.parent.id, Jobs: map[string]*skerryv1.PilotJob{}, Problem: m.problem(jobs, listErr)}
+	if m.pool == nil { // learn the pilots first
+		res, err := m.parent.api.UpdatePool(ctx, connect.NewRequest(req))
+		if err != nil {
+			return err
+		}
+		m.pool, m.scaler.since = res.Msg.Pool, res.Msg.Pool.ProvisionerSeen.AsTime()
+		m.log.Info("managing pool", "pilots", len(m.pool.Pilots))
+	}
+	for _, p := range slices.Concat(m.pool.Pilots, m.pool.Ended) {
+		if job, ok := jobs[p.Name]; ok {
+			req.Jobs[p.Name] = &skerryv1.PilotJob{Id: job.ID, State: job.State, Reason: job.Reason, Node: job.Node}
+		}
+	}
+	res, err := m.parent.api.UpdatePool(ctx, connect.NewRequest(req))
+	if err != nil {
+		return err
+	}
+	if reason := req.Problem.GetReason(); reason != m.pool.Problem.GetReason() && reason != "" {
+		m.log.Warn("pool has a problem", "reason", reason, "message", req.Problem.Message)
+	}
+	m.pool, m.now = res.Msg.Pool, res.Msg.Pool.ProvisionerSeen.AsTime()
+	return nil
+}
+
+// problem returns why the pool cannot grow, or nil.
+func (m *manager) problem(jobs map[string]slurm.Job, listErr error) *skerryv1.PoolProblem {
+	if listErr != nil {
+		return problemOf(listErr)
+	}
+	for pilot, cause := range m.unconfirmed {
+		if _, found := jobs[pilot]; !found && m.has(pilot) {
+			return cause
+		}
+		delete(m.unconfirmed, pilot)
+	}
+	if m.pool != nil {
+		if failed := m.scaler.failures(m.pool, m.now); len(failed) > 0 {
+			return failed[0].End
+		}
+	}
+	return nil
+}
+
+func (m *manager) has(pilot string) bool {
+	return slices.ContainsFunc(m.pool.Pilots, func(p *skerryv1.Pilot) bool { return p.Name == pilot })
+}
+
+// cancelStrays cancels the jobs of pilots that have ended, and prunes their files.
+func (m *manager) cancelStrays(ctx context.Context, jobs map[string]slurm.Job, submitted map[string]bool) {
+	prune := m.now.Sub(m.pruned) > time.Hour
+	for pilot := range submitted {
+		switch job, listed := jobs[pilot]; {
+		case m.has(pilot):
+		case listed && !job.Ended():
+			// A pilot that was dismissed exits by itself, and Slurm should record that as a success.
+			if job.Queued() || job.State != "COMPLETING" && !m.exiting(pilot) {
+				m.cancel(ctx, job)
+			}
+		case prune:
+			m.files.prune(pilot, time.Now())
+		}
+	}
+	if prune {
+		m.pruned = m.now
+	}
+}
+
+func (m *manager) exiting(pilot string) bool {
+	return slices.ContainsFunc(m.pool.Ended, func(p *skerryv1.Pilot) bool {
+		return p.Name == pilot && slices.Contains(ordinaryEnds, p.End.GetReason()) && m.now.Sub(p.Ended.AsTime()) < handoverGrace
+	})
+}
+
+// endLost ends the pilots whose jobs cannot serve any more, and reports whether one was new.
+func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended bool, err error) {
+	seen := map[string]sighting{}
+	for _, p := range m.pool.Pilots {
+		job := jobs[p.Name]
+		now := sighting{[2]string{p.State, job.State}, m.now}
+		if before := m.seen[p.Name]; before.states == now.states {
+			now = before
+		}
+		seen[p.Name] = now
+		end := m.patience.fate(p, job, m.now.Sub(now.since))
+		if end == nil {
+			continue
+		}
+		if reason := end.Reason.Reason; reason == reasonStartFailed || reason == reasonFailed {
+			if words := m.files.lastWords(p.Name); words != "" {
+				end.Reason.Message += ": " + words
+			}
+		}
+		if p.End != nil {
+			end.Reason = p.End
+		}
+		ended, err = ended || p.End == nil, errors.Join(err, m.end(ctx, p.Name, end.Gone, end.Reason))
+	}
+	m.seen = seen
+	return ended, err
+}
+
+func (m *manager) end(ctx context.Context, pilot string, gone bool, why *skerryv1.PoolProblem) error {
+	m.log.Info("ending pilot", "pilot", pilot, "reason", why.Reason, "message", why.Message)
+	_, err := m.parent.api.EndPilot(ctx, connect.NewRequest(&skerryv1.EndPilotRequest{Pilot: pilot, Gone: gone, Reason: why}))
+	if problem.Of(err).GetReason() == problem.NotFound { // it has left meanwhile
+		return nil
+	}
+	return err
+}
+
+func (m *manager) cancel(ctx context.Context, job slurm.Job) bool {
+	m.log.Info("cancelling job", "pilot", job.Name, "job", job.ID)
+	err := m.parent.scheduler.Cancel(ctx, job.ID)
+	if err != nil {
+		m.log.Warn("job not cancelled", "job", job.ID, "error", err)
+	}
+	return err == nil
+}
+
+// submit starts up to n pilots, and stops at the first failure.
+func (m *manager) submit(ctx context.Context, n int) error {
+	for range n {
+		pilot, err := m.create(ctx)
+		if err != nil {
+			return err
+		}
+		// A stop waits for sbatch, so that no pilot is left without its job.
+		id, err := m.parent.scheduler.Submit(context.WithoutCancel(ctx), m.files.path(pilot, scriptFile))
+		if failure, ok := errors.AsType[*slurm.Error](err); ok && failure.Uncertain {
+			m.unconfirmed[pilot] = problemOf(err)
+			return nil
+		} else if err != nil {
+			defer m.files.prune(pilot, time.Now())
+			return m.end(ctx, pilot, true, problemOf(err))
+		}
+		m.log.Info("submitted pilot", "pilot", pilot, "job", id)
+	}
+	return nil
+}
+
+// create records a pilot and writes its files.
+func (m *manager) create(ctx context.Context) (string, error) {
+	res, err := m.parent.api.CreatePilot(ctx, connect.NewRequest(&skerryv1.CreatePilotRequest{Pool: m.cfg.name}))
+	if err != nil {
+		return "", err
+	}
+	pilot := res.Msg.Pilot
+	if err := m.files.create(pilot.Name, m.parent.cfg.Script(m.cfg.name, pilot.Name), res.Msg.JoinToken); err != nil {
+		return "", errors.Join(err, m.end(ctx, pilot.Name, true, &skerryv1.PoolProblem{Reason: reasonStateDir, Message: err.Error()}))
+	}
+	if m.pool != nil {
+		m.pool.Pilots = append(m.pool.Pilots, pilot)
+	}
+	return pilot.Name, nil
+}

@@ -1,0 +1,115 @@
+// Package provisioner keeps pools of pilots at the size that their demand needs, by
+// submitting and cancelling batch jobs. It is a client of the API.
+//
+// The coordinator records a pilot before its job is submitted, and the job has the
+// pilot's name. A provisioner that restarts, or gets no response from sbatch, therefore
+// finds the job again instead of submitting another.
+package provisioner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/client"
+	"skerry.internal/internal/slurm"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// Scheduler is a batch system. An error should be a *slurm.Error, which has a reason.
+type Scheduler interface {
+	// Submit queues the script at a path, and returns the job's id.
+	Submit(ctx context.Context, script string) (string, error)
+	// Jobs lists the user's jobs, including those that ended recently.
+	Jobs(ctx context.Context) ([]slurm.Job, error)
+	Cancel(ctx context.Context, id string) error
+}
+
+// Provisioner manages the pools of one configuration.
+type Provisioner struct {
+	cfg       Config
+	api       skerryv1connect.PoolServiceClient
+	scheduler Scheduler
+	log       *slog.Logger
+	// id survives a restart, so the coordinator does not take that for a second provisioner.
+	id string
+}
+
+// New returns a provisioner for a configuration from Load.
+func New(cfg Config, api skerryv1connect.PoolServiceClient, scheduler Scheduler, log *slog.Logger) *Provisioner {
+	host, _ := os.Hostname()
+	return &Provisioner{cfg: cfg, api: api, scheduler: scheduler, log: log, id: host + ":" + cfg.StateDir}
+}
+
+// Run manages the pools until ctx ends. Their pilots continue afterwards. It fails
+// only if the coordinator refuses a pool from the start.
+func (p *Provisioner) Run(ctx context.Context) error {
+	unlock, err := lockDir(p.cfg.StateDir)
+	if err != nil {
+		return fmt.Errorf("state_dir: %w", err)
+	}
+	defer unlock()
+	var pools []*manager
+	for _, name := range p.cfg.Names() {
+		pools = append(pools, p.newManager(name))
+	}
+	for {
+		jobs, listErr := p.scheduler.Jobs(ctx)
+		next := time.After(p.cfg.Interval.D())
+		for _, m := range pools {
+			switch err := m.step(ctx, jobs, listErr); {
+			case err == nil || ctx.Err() != nil:
+			case m.pool == nil && !client.Temporary(err):
+				return fmt.Errorf("pool %s: %w", m.cfg.name, err)
+			default:
+				m.log.Warn("pool not updated", "error", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-next:
+		}
+	}
+}
+
+// Prepare records a pilot for submission by hand, and returns its name and script.
+func (p *Provisioner) Prepare(ctx context.Context, pool string) (pilot, script string, err error) {
+	m := p.newManager(pool)
+	listed, err := p.api.ListPools(ctx, connect.NewRequest(&skerryv1.ListPoolsRequest{}))
+	if err != nil {
+		return "", "", err
+	}
+	update := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: p.id, Jobs: map[string]*skerryv1.PilotJob{}}
+	for _, known := range listed.Msg.Pools { // keep what a running provisioner reported
+		if known.Spec.GetName() == pool {
+			update.Problem = known.Problem
+			for _, pilot := range known.Pilots {
+				if pilot.Job != nil {
+					update.Jobs[pilot.Name] = pilot.Job
+				}
+			}
+		}
+	}
+	if _, err := p.api.UpdatePool(ctx, connect.NewRequest(update)); err != nil && problem.Of(err).GetReason() != problem.AlreadyExists {
+		return "", "", err
+	}
+	if pilot, err = m.create(ctx); err != nil {
+		return "", "", err
+	}
+	return pilot, p.cfg.Script(pool, pilot), nil
+}
+
+func problemOf(err error) *skerryv1.PoolProblem {
+	if e, ok := errors.AsType[*slurm.Error](err); ok {
+		return &skerryv1.PoolProblem{Reason: e.Reason, Message: e.Message}
+	}
+	return &skerryv1.PoolProblem{Reason: slurm.SchedulerError, Message: err.Error()}
+}

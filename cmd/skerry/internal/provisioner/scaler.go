@@ -1,0 +1,132 @@
+package provisioner
+
+import (
+	"slices"
+	"time"
+
+	"skerry.internal/internal/slurm"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	maxBackoff = 5 * time.Minute
+	// maxSubmissions per step spread a burst, and keep one pool from delaying the others.
+	maxSubmissions = 20
+)
+
+// scaler decides a pool's size. It has no state.
+type scaler struct {
+	idleTimeout time.Duration
+	// lead is how long before its end a pilot gets a successor.
+	lead time.Duration
+	// backoff is the delay after one failure. Each further one doubles it.
+	backoff time.Duration
+	// since hides earlier failures, which a changed configuration may have fixed.
+	since time.Time
+}
+
+type plan struct {
+	submit int
+	// retire are idle pilots, and withdraw pending ones.
+	retire, withdraw []*skerryv1.Pilot
+	// surplusSince is when more pilots became pending than are needed. It is the input of the next step.
+	surplusSince time.Time
+}
+
+// census sorts the pilots that can serve now or later.
+type census struct {
+	pending []*skerryv1.Pilot
+	// idle and lasting count only pilots that are not near their end.
+	idle    []*skerryv1.Pilot
+	lasting int
+	// Pilots near their end.
+	endingIdle []*skerryv1.Pilot
+	endingBusy int
+}
+
+func (s scaler) count(pilots []*skerryv1.Pilot, now time.Time) (c census) {
+	for _, p := range pilots {
+		ending, idle := p.Expires != nil && p.Expires.AsTime().Sub(now) < s.lead, p.IdleSince != nil
+		switch {
+		case p.State == skerryv1.PilotPending:
+			c.pending = append(c.pending, p)
+		case p.State == skerryv1.PilotLeaving:
+		case ending && idle:
+			c.endingIdle = append(c.endingIdle, p)
+		case ending:
+			c.endingBusy++
+		case idle:
+			c.idle, c.lasting = append(c.idle, p), c.lasting+1
+		default: // one that is down counts too, because it usually reconnects
+			c.lasting++
+		}
+	}
+	return c
+}
+
+// plan grows a pool immediately, and shrinks it only after idleTimeout without need.
+func (s scaler) plan(pool *skerryv1.Pool, surplusSince, now time.Time) (out plan) {
+	c := s.count(pool.Pilots, now)
+	least, most := int(pool.Spec.MinPilots), int(pool.Spec.MaxPilots)
+	needed := max(least-c.lasting, int(pool.Demand)+max(0, c.endingBusy-len(c.idle)))
+	needed = max(0, min(needed, most-c.lasting))
+	out.submit = max(0, min(needed-len(c.pending), most-len(pool.Pilots), maxSubmissions))
+	if failures := s.failures(pool, now); len(failures) > 0 {
+		out.submit = min(out.submit, 1)
+		if len(c.pending) > 0 || now.Before(failures[0].Ended.AsTime().Add(min(s.backoff<<min(len(failures)-1, 16), maxBackoff))) {
+			out.submit = 0
+		}
+	}
+	if len(c.pending) > needed {
+		if out.surplusSince = surplusSince; surplusSince.IsZero() {
+			out.surplusSince = now
+		}
+		if now.Sub(out.surplusSince) >= s.idleTimeout || c.lasting+len(c.pending) > most {
+			out.withdraw = c.pending[needed:] // the oldest keep their place in the queue
+		}
+	}
+	out.retire = s.retire(c, least, most, now)
+	return out
+}
+
+// retire keeps the minimum, and a successor for each busy pilot near its end.
+func (s scaler) retire(c census, least, most int, now time.Time) (out []*skerryv1.Pilot) {
+	expired := func(p *skerryv1.Pilot) bool { return now.Sub(p.IdleSince.AsTime()) >= s.idleTimeout }
+	for _, p := range c.endingIdle {
+		if c.lasting >= least && expired(p) {
+			out = append(out, p)
+		}
+	}
+	lasting, spare := c.lasting, len(c.idle)-c.endingBusy
+	for _, p := range c.idle {
+		if lasting > most || lasting > least && spare > 0 && expired(p) {
+			out, lasting, spare = append(out, p), lasting-1, spare-1
+		}
+	}
+	return out
+}
+
+// ordinaryEnds do not suggest that the next pilot will fail.
+var ordinaryEnds = []string{reasonIdle, reasonNotNeeded, slurm.TimeLimit, slurm.Cancelled, slurm.Preempted, slurm.Requeued, slurm.NodeFailure,
+	skerryv1.PilotReplaced, skerryv1.PilotRemoved}
+
+// failures returns the pilots that failed in a row, newest first. A later pilot that
+// came up, or a quiet period, clears them.
+func (s scaler) failures(pool *skerryv1.Pool, now time.Time) (failed []*skerryv1.Pilot) {
+	since := s.since
+	for _, p := range pool.Pilots {
+		if p.State == skerryv1.PilotUp && p.Created.AsTime().After(since) {
+			since = p.Created.AsTime()
+		}
+	}
+	for _, p := range pool.Ended {
+		if p.Ended.AsTime().Before(since) || slices.Contains(ordinaryEnds, p.End.GetReason()) {
+			break
+		}
+		failed = append(failed, p)
+	}
+	if len(failed) > 0 && now.Sub(failed[0].Ended.AsTime()) > 3*maxBackoff {
+		return nil
+	}
+	return failed
+}
