@@ -83,21 +83,7 @@ func (p *Provisioner) Run(ctx context.Context) error {
 // Prepare records a pilot for submission by hand, and returns its name and script.
 func (p *Provisioner) Prepare(ctx context.Context, pool string) (pilot, script string, err error) {
 	m := p.newManager(pool)
-	listed, err := p.api.ListPools(ctx, connect.NewRequest(&skerryv1.ListPoolsRequest{}))
-	if err != nil {
-		return "", "", err
-	}
-	update := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: p.id, Jobs: map[string]*skerryv1.PilotJob{}}
-	for _, known := range listed.Msg.Pools { // keep what a running provisioner reported
-		if known.Spec.GetName() == pool {
-			update.Problem = known.Problem
-			for _, pilot := range known.Pilots {
-				if pilot.Job != nil {
-					update.Jobs[pilot.Name] = pilot.Job
-				}
-			}
-		}
-	}
+	update := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: p.id}
 	if _, err := p.api.UpdatePool(ctx, connect.NewRequest(update)); err != nil && problem.Of(err).GetReason() != problem.AlreadyExists {
 		return "", "", err
 	}
