@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/coordinator/internal/pools"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -89,6 +90,7 @@ func (m *metrics) watch(c *Coordinator) {
 	gauge("snapshot_interval_seconds", "Configured time between scheduled snapshots; 0 if they are disabled.", nil,
 		func() float64 { return c.snapshots.Policy().Interval.Seconds() })
 	m.watchRaft(c)
+	m.registerer.MustRegister(pools.Collector{Manager: c.pools})
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
 		pki.ExpiryMetric("api", c.settings.certificateExpiry))
 }

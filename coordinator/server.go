@@ -16,7 +16,6 @@ import (
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rules"
-	"skerry.internal/coordinator/internal/usage"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"
 	"skerry.internal/proto/wire"
@@ -29,7 +28,7 @@ func (c *Coordinator) routes() http.Handler {
 		connect.WithInterceptors(gateway.Traces{Tracer: c.tracer}, c.auditor, c.observer),
 		connect.WithRecover(c.observer.Recovered),
 	}, wire.HandlerOptions(maxRequest)...)
-	opts = append(opts, connect.WithInterceptors(&usage.Guard{Store: c.node, Collector: c.collector}))
+	opts = append(opts, connect.WithInterceptors(c.guard))
 	calls := c.services(opts)
 	routing.ForwardByRule(calls, c.router, c.seen, opts...)
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.relay.ServeFetch())

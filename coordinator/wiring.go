@@ -18,6 +18,7 @@ import (
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/mcphttp"
 	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/coordinator/internal/pools"
 	"skerry.internal/coordinator/internal/reclaim"
 	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/replication"
@@ -73,6 +74,8 @@ type parts struct {
 	drainer     *runners.Drainer
 	stopper     *reclaim.Stopper
 	eraser      *reclaim.Eraser
+	guard       *usage.Guard
+	pools       *pools.Manager
 }
 
 // wireCluster builds the parts that manage coordinators and callers.
@@ -125,13 +128,17 @@ func (c *Coordinator) wireRunners() {
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
-	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger}
+	c.guard = &usage.Guard{Store: c.node, Collector: c.collector}
+	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}
+	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
+		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check})
+	c.router.Pools = c.pools
+	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.CancelAgents}
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D()}
-	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger,
-		Migrator: &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}}
+	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
 }
 
 // wireLeader lists what a leader does.
@@ -145,7 +152,7 @@ func (c *Coordinator) wireLeader() {
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
-		c.stopper.StopArchived, c.eraser.Erase,
+		c.stopper.StopArchived, c.eraser.Erase, c.pools.Run,
 	}
 }
 
@@ -172,7 +179,9 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewDeletionServiceHandler(&reclaim.Service{Store: c.node, Links: c.links, UndoPeriod: c.cfg.UndoPeriod.D()}, opts...))
 	calls.Handle(rpc.NewTimerServiceHandler(c.timers, opts...))
 	calls.Handle(rpc.NewInboxServiceHandler(c.inboxes, opts...))
-	calls.Handle(rpc.NewJoinServiceHandler(&membership.JoinService{Store: c.node, Links: c.links, Authority: c.authority, Authorizer: c.authorizer, Logger: c.logger}, opts...))
+	joins := &membership.JoinService{Store: c.node, Links: c.links, Authority: c.authority, Authorizer: c.authorizer, Logger: c.logger}
+	calls.Handle(rpc.NewJoinServiceHandler(joins, opts...))
+	calls.Handle(rpc.NewPoolServiceHandler(&pools.Service{Manager: c.pools, NewJoinToken: joins.NewRunnerToken}, opts...))
 	calls.Handle(rpc.NewClusterServiceHandler(&membership.ClusterService{Backups: c.backups, Node: c.node, Authorizer: c.authorizer, Health: c.health, Members: c.members,
 		Name: c.cfg.Name}, opts...))
 	calls.Handle(rpc.NewDaemonServiceHandler(&daemons.Service{Store: c.node, Links: c.links, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name, Self: c.reporter}, opts...))

@@ -162,7 +162,7 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 		return err
 	}
 	d.health = health.New(d.tryLaunch, d.deps.Logger)
-	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: launcher.shim, Slots: cfg.slots(), Capacity: capacity,
+	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: launcher.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly,
 		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step},
 		d.journal, d.workspaces, launcher, d.deps.Logger, d.deps.Metrics)
 	if err != nil {
@@ -220,6 +220,7 @@ func (d *Daemon) openCalls() error {
 	}
 	calls := rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: launcher.Tier(),
 		TierAtLeast: launcher.atLeast, ResolveImage: launcher.images.Resolve,
+		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, Journal: d.journal,
 		Workers: d.workers, ToolServices: cfg.toolServices(),
 		Owner:    launcher.accounts.owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,

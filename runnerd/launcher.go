@@ -69,7 +69,10 @@ func newLauncher(ctx context.Context, s *settings, log *slog.Logger, reg prometh
 	if err := os.MkdirAll(state, 0o755); err != nil {
 		return nil, err
 	}
-	drivers := cfg.NPU.drivers(cfg.DataDir)
+	var drivers []npu.Driver
+	if !cfg.StorageOnly {
+		drivers = cfg.NPU.drivers(cfg.DataDir)
+	}
 	host, err := openSandbox(ctx, cfg, sandbox.Config{Shim: shim, StateDir: state}, log)
 	if err != nil {
 		return nil, err

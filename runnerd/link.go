@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -81,7 +82,20 @@ func (d *Daemon) Ready() bool {
 
 // Run serves the coordinators until ctx ends. Calls that wait are answered then,
 // so that the link can close in order. token is for a runner without a certificate.
+// A pilot also returns at the end of its handover; see SetAllocation.
 func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan error, 1)
+	go func() {
+		ended <- d.allocation.Run(ctx, d.engine.CutOff)
+		cancel()
+	}()
+	err := d.serve(ctx, token)
+	cancel()
+	return errors.Join(err, <-ended)
+}
+
+func (d *Daemon) serve(ctx context.Context, token func() (string, error)) error {
 	defer context.AfterFunc(ctx, func() {
 		d.engine.Stop()
 		d.workspaces.StopWatching()

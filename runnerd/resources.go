@@ -70,7 +70,7 @@ func (l *launcher) reserveMemory() (execution.Resources, error) {
 		return execution.Resources{}, err
 	}
 	capacity, err := l.cfg.Resources.capacity(host)
-	if err != nil || !l.cfg.Resources.EnforceMemory {
+	if err != nil || !l.cfg.Resources.EnforceMemory || l.cfg.StorageOnly {
 		return capacity, err
 	}
 	if err := l.host.LimitMemory(capacity.Memory); err != nil {

@@ -190,6 +190,10 @@ func (c Config) sandboxConfig(base sandbox.Config, backend string) sandbox.Confi
 // is the operator's: an earlier one that is passed over is told as a warning,
 // and if none is left, all reasons are the error.
 func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog.Logger) (*sandbox.Host, error) {
+	if cfg.StorageOnly { // it makes no sandbox, so any result of the probe will do
+		base.NoCgroups = true
+		return sandbox.Open(ctx, cfg.sandboxConfig(base, sandbox.Bubblewrap))
+	}
 	required := cfg.Sandbox.requiredTier()
 	var refusals []error
 	for i, backend := range cfg.Sandbox.Backends {

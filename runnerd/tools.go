@@ -68,7 +68,7 @@ func (l *launcher) toolProgram() string {
 }
 
 func (d *Daemon) openWorkers(ctx context.Context) (err error) {
-	if l := d.launcher; l.toolProgram() != "" {
+	if l := d.launcher; l.toolProgram() != "" && !d.cfg.StorageOnly {
 		d.workers, err = toolhost.Open(ctx, toolhost.Config{Dir: filepath.Join(d.cfg.DataDir, "workers"), Program: l.toolProgram(), Shim: l.shim,
 			Base: func() sandbox.Policy { return l.settings.Load().basePolicy() }, Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: d.cfg.grant, Sandboxes: l.host, Gateway: l.net, API: &d.relay, Log: d.deps.Logger})
 	}

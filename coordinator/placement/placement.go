@@ -50,6 +50,8 @@ type Runner struct {
 	// Volumes are those that the agent may mount there.
 	Volumes  []string
 	APILevel uint32
+	// Storage runners and pilots get workspaces only through pools.
+	Storage, Pilot bool
 }
 
 // Devices are counted alike: each is as good as another.
@@ -75,6 +77,8 @@ type Reason string
 const (
 	OutOfScope  Reason = "out_of_scope"
 	Down        Reason = "down"
+	Storage     Reason = "storage"
+	Pilot       Reason = "pilot"
 	Cordoned    Reason = "cordoned"
 	Draining    Reason = "draining"
 	Unhealthy   Reason = "unhealthy"
@@ -146,6 +150,10 @@ func why(r Runner, req Request) (Reason, string) {
 		return OutOfScope, "the token allows only " + strings.Join(req.Scope, ", ")
 	case !r.Up:
 		return Down, "it is not connected"
+	case r.Storage:
+		return Storage, "it only stores data"
+	case r.Pilot:
+		return Pilot, "it gets its work from its pool's queue"
 	case r.Schedule == "cordoned":
 		return Cordoned, "it takes no new workspaces (skerry runner uncordon)"
 	case r.Schedule != "":

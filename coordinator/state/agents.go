@@ -29,7 +29,7 @@ func (p processor) forkAgent(cmd *raftlogv1.Command, op *raftlogv1.ForkAgent) *r
 		return refuse(problem.AlreadyExists, "name", "agent %q already exists", name)
 	case ws.GetId() == "" || p.Workspace(ws.GetId()) != nil || op.GetMint().GetToken().GetRole() != skerryv1.RoleAgent:
 		return refuse(problem.InvalidArgument, "workspace", "a fork needs a new workspace id and an agent token")
-	case runner == nil:
+	case runner == nil || p.Pilot(ws.GetRunner()) != nil:
 		return refuse(problem.NoRunner, "runner", "no runner %q", ws.GetRunner())
 	case p.Erasing(name, ws.GetRunner()):
 		return stillErasing("runner", ws.GetRunner())
@@ -46,6 +46,7 @@ func (p processor) forkAgent(cmd *raftlogv1.Command, op *raftlogv1.ForkAgent) *r
 	p.put(tableAgents, agent)
 	ws.Agent, ws.Epoch, ws.Created = name, 1, cmd.GetTime()
 	ws.Head = &raftlogv1.Head{WorkspaceId: ws.GetId(), Epoch: 1, State: skerryv1.WorkspaceRestoring}
+	p.setHome(ws)
 	p.put(tableWorkspaces, ws)
 	p.changes.mark(tableBranches) // wakes the task that restores workspaces
 	return answer

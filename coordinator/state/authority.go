@@ -183,7 +183,9 @@ func (p processor) issueCertificate(cmd *raftlogv1.Command, op *raftlogv1.IssueC
 	}
 	known := p.Holder(holder.GetRole(), holder.GetName())
 	var refusal *raftlogv1.Answer
-	switch {
+	switch reserved := p.refusePilotName(holder.GetName()); {
+	case known == nil && reserved != nil:
+		refusal = reserved
 	case op.GetJoinTokenId() != "":
 		refusal = p.useJoinToken(cmd, op, known)
 	case !op.GetOwn():

@@ -21,6 +21,7 @@ const (
 var partOf = map[string]Part{
 	tableTokens:  Tokens,
 	tableRunners: Fleet, tableMembers: Fleet, tableAuthority: Fleet, tableHolders: Fleet, tableJoinTokens: Fleet, tableBranches: Fleet,
+	tablePools: Fleet, tablePilots: Fleet,
 }
 
 // touched are the parts that a batch of commands changes.

@@ -31,7 +31,7 @@ func (r Reader) Erasures(d *raftlogv1.Deletion) (out []*raftlogv1.Erasure) {
 		out = append(out, &raftlogv1.Erasure{Runner: b.GetRunner(), Workspace: b.GetWorkspace(), Agent: b.GetAgent(), Epoch: b.GetEpoch()})
 	}
 	for _, w := range r.DeletedWorkspaces(d) {
-		holders := append([]string{w.GetRunner(), LastReplica(w).GetRunner(), w.GetRestore().GetRunner()}, w.GetFormerReplicas()...)
+		holders := append([]string{w.GetRunner(), w.GetHome(), LastReplica(w).GetRunner(), w.GetRestore().GetRunner()}, w.GetFormerReplicas()...)
 		for _, b := range r.BranchesOfWorkspace(w.GetId()) {
 			holders = append(holders, b.GetRunner())
 		}

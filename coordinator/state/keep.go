@@ -28,7 +28,7 @@ func (s *State) KeepCluster(from Reader, lineage string) error {
 	header.CommandVersion = present.GetCommandVersion()
 	header.NextRunnerNumber = max(header.GetNextRunnerNumber(), present.GetNextRunnerNumber())
 	p.putCluster(proto.CloneOf(header))
-	for _, table := range []string{tableMembers, tableAuthority, tableHolders, tableJoinTokens} {
+	for _, table := range []string{tableMembers, tableAuthority, tableHolders, tableJoinTokens, tablePools, tablePilots} {
 		if _, err := txn.DeleteAll(table, indexID); err != nil {
 			return fmt.Errorf("drop %s of the snapshot: %w", table, err)
 		}

@@ -32,7 +32,7 @@ func branchTable() *memdb.TableSchema {
 // of the memory of a large state for nothing.
 func behindIndex(byDefault bool) *memdb.IndexSchema {
 	return some(byText(indexBehind, true, 2, func(w *raftlogv1.Workspace) []string {
-		policy := w.GetReplicationPolicy()
+		policy := ReplicationPolicy(w)
 		switch {
 		case !Behind(w) || policy == skerryv1.ReplicateNone || (policy == "" && !byDefault):
 			return []string{""}
@@ -133,7 +133,7 @@ func (r Reader) Unreplicated(policy, after string, most int) []*raftlogv1.Worksp
 	var out []*raftlogv1.Workspace
 	for raw := it.Next(); raw != nil && len(out) < most; raw = it.Next() {
 		w := raw.(*raftlogv1.Workspace)
-		own := w.GetReplicationPolicy()
+		own := ReplicationPolicy(w)
 		if own == "" {
 			own = configured
 		}

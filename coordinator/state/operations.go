@@ -37,6 +37,9 @@ func (p processor) registerRunner(cmd *raftlogv1.Command, op *raftlogv1.Register
 	told := op.GetVersion() != "" || op.GetTier() != "" || len(op.GetLabels()) > 0 || op.GetSlots() != 0
 	switch {
 	case runner == nil:
+		if refusal := p.refusePilotName(op.GetName()); refusal != nil {
+			return refusal
+		}
 		header := p.cluster()
 		if header.GetNextRunnerNumber() > ids.MaxRunner {
 			return refuse(problem.LimitExceeded, "name", "all %d runner numbers are used", ids.MaxRunner)
@@ -51,8 +54,17 @@ func (p processor) registerRunner(cmd *raftlogv1.Command, op *raftlogv1.Register
 		runner = proto.CloneOf(runner)
 	}
 	runner.Version, runner.Tier, runner.Slots = op.GetVersion(), op.GetTier(), op.GetSlots()
-	runner.Labels = maps.Clone(op.GetLabels())
+	runner.Labels, runner.StorageOnly = maps.Clone(op.GetLabels()), op.GetStorageOnly()
 	p.put(tableRunners, runner)
+	if op.GetStorageOnly() { // it may have been an ordinary runner
+		for _, w := range p.WorkspacesOfRunner(op.GetName()) {
+			if p.Homed(w.GetAgent()) == nil {
+				w = proto.CloneOf(w)
+				p.setHome(w)
+				p.put(tableWorkspaces, w)
+			}
+		}
+	}
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Runner{Runner: runner}}
 }
 
@@ -134,6 +146,9 @@ func (p processor) assignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.AssignW
 	}
 	ws := p.WorkspaceOf(op.GetAgent(), op.GetRunner())
 	if ws == nil {
+		if p.Pilot(op.GetRunner()) != nil || runner.GetStorageOnly() && p.Homed(op.GetAgent()) != nil {
+			return refuse(problem.AlreadyExists, "runner", "an agent has one workspace for all pilots and storage runners; omit the runner")
+		}
 		if runner.GetSchedule() != "" {
 			return refuse(problem.RunnerCordoned, "runner", "runner %q is %s and takes no new workspaces", op.GetRunner(), runner.GetSchedule())
 		}
@@ -150,6 +165,7 @@ func (p processor) assignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.AssignW
 			return refuse(problem.AlreadyExists, "id", "workspace %q exists", op.GetId())
 		}
 		ws = &raftlogv1.Workspace{Id: op.GetId(), Agent: op.GetAgent(), Runner: op.GetRunner(), Epoch: 1, Created: cmd.GetTime()}
+		p.setHome(ws)
 		p.put(tableWorkspaces, ws)
 	}
 	if agent.GetDefaultRunner() == "" {

@@ -120,7 +120,7 @@ func (p processor) dispatch(cmd *raftlogv1.Command) *raftlogv1.Answer {
 	case *raftlogv1.Command_AckInbox:
 		return p.ackInbox(op.AckInbox)
 	default:
-		return p.dispatchTransfer(cmd)
+		return p.dispatchPool(cmd)
 	}
 }
 

@@ -47,8 +47,11 @@ func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.Reass
 		return refusal
 	}
 	p.leaveBranch(cmd, w, op.GetBranchId())
-	old, from := w.GetRunner(), source(w)
 	w = proto.CloneOf(w)
+	if p.Pilot(op.GetTo()) != nil {
+		p.keepAtHome(cmd, w)
+	}
+	old, from := w.GetRunner(), source(w)
 	w.Epoch++
 	w.Runner, w.Restore, w.Lost, w.Loss = op.GetTo(), from, false, nil
 	w.Head = &raftlogv1.Head{WorkspaceId: w.GetId(), Epoch: w.GetEpoch(), Seq: from.GetSeq(), Digest: from.GetDigest(), Commit: from.GetCommit(),
@@ -61,6 +64,7 @@ func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.Reass
 	if LastReplica(w).GetRunner() == op.GetTo() {
 		w.Replica, w.MissingReplica = nil, nil // what is there becomes the workspace itself
 	}
+	p.setHome(w)
 	p.put(tableWorkspaces, w)
 	if agent := p.Agent(w.GetAgent()); agent.GetDefaultRunner() == old {
 		agent = proto.CloneOf(agent)
@@ -127,6 +131,9 @@ func (p processor) mayMove(w *raftlogv1.Workspace, op *raftlogv1.ReassignWorkspa
 		return stillErasing("to", op.GetTo())
 	case len(branches) >= MaxBranches && w.GetLoss() == nil:
 		return refuse(problem.LimitExceeded, "workspace", "the workspace has %d branches", len(branches))
+	}
+	if refusal := p.mayEnterPool(w, op.GetTo()); refusal != nil && !inPlace {
+		return refusal
 	}
 	for _, b := range branches {
 		if b.GetRunner() == op.GetTo() && !p.Recovers() {

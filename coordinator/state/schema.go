@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/hashicorp/go-memdb"
 
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -62,7 +64,7 @@ func newDB(replicates bool) *memdb.MemDB {
 	runner := byText(indexRunner, false, 1, func(w *raftlogv1.Workspace) []string { return []string{w.GetRunner()} })
 	schema := &memdb.DBSchema{Tables: map[string]*memdb.TableSchema{
 		tableMeta:       table(tableMeta, byID(func(m *metaRow) string { return m.Key })),
-		tableRunners:    table(tableRunners, byID((*raftlogv1.Runner).GetName), number),
+		tableRunners:    table(tableRunners, byID((*raftlogv1.Runner).GetName), number, storageIndex()),
 		tableAgents:     agentsTable(),
 		tableTokens:     tokensTable(),
 		tableWorkspaces: table(tableWorkspaces, byID((*raftlogv1.Workspace).GetId), pair, runner, behindIndex(replicates), restoreIndex(), replicaIndex(), environmentIndex()),
@@ -76,7 +78,7 @@ func newDB(replicates bool) *memdb.MemDB {
 		tableDeletions:  table(tableDeletions, byID((*raftlogv1.Deletion).GetId)),
 		tableRecords:    recordsTable(),
 	}}
-	for _, t := range append(authoritySchema(), artifactSchema()...) {
+	for _, t := range slices.Concat(authoritySchema(), artifactSchema(), poolSchema()) {
 		schema.Tables[t.Name] = t
 	}
 	db, err := memdb.NewMemDB(schema)

@@ -60,6 +60,7 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	s.writeInboxes(out)
 	s.writeTransfers(out)
 	s.writeArtifacts(out)
+	s.writePools(out)
 	each(s.txn, tableDeletions, indexID, func(v *raftlogv1.Deletion) {
 		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Deletion{Deletion: v}})
 	})
@@ -207,6 +208,13 @@ func load(txn *memdb.Txn, remembered *memory, record *raftlogv1.SnapshotRecord, 
 		return insertNew(txn, tableArtifactUsage, v.ArtifactUsage, v.ArtifactUsage.GetProject())
 	case *raftlogv1.SnapshotRecord_Stored:
 		return insertNew(txn, tableRecords, v.Stored, v.Stored.GetScope(), v.Stored.GetKind(), v.Stored.GetName())
+	case *raftlogv1.SnapshotRecord_Pool:
+		return insertNew(txn, tablePools, v.Pool, v.Pool.GetName())
+	case *raftlogv1.SnapshotRecord_Pilot:
+		if (Reader{txn: txn}).Pool(v.Pilot.GetPool()) == nil {
+			return fmt.Errorf("pilot %q has no pool", v.Pilot.GetName())
+		}
+		return insertNew(txn, tablePilots, v.Pilot, v.Pilot.GetName())
 	case *raftlogv1.SnapshotRecord_Applied:
 		return remembered.load(v.Applied)
 	default:

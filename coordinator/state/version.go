@@ -30,6 +30,8 @@ const (
 	toolVersion = 6
 	// reclaimVersion has deletions, sizes of heads and drains that migrate.
 	reclaimVersion = 6
+	// poolVersion has pools, pilots and storage runners.
+	poolVersion = 6
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -44,6 +46,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	}
 	if cmd.GetScheduleRunner().GetDrain().GetMigration() != nil {
 		return reclaimVersion
+	}
+	if cmd.GetRegisterRunner().GetStorageOnly() {
+		return poolVersion
 	}
 	switch cmd.GetOp().(type) {
 	case *raftlogv1.Command_InitCluster, *raftlogv1.Command_RegisterRunner, *raftlogv1.Command_SetRunnerState,
@@ -71,6 +76,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 		return toolVersion
 	case *raftlogv1.Command_ScheduleDeletion, *raftlogv1.Command_UndoDeletion, *raftlogv1.Command_ExecuteDeletion, *raftlogv1.Command_ConfirmErasure:
 		return reclaimVersion
+	case *raftlogv1.Command_PutPool, *raftlogv1.Command_DeletePool, *raftlogv1.Command_CreatePilot, *raftlogv1.Command_EndPilot,
+		*raftlogv1.Command_RemovePilot, *raftlogv1.Command_DropBranch:
+		return poolVersion
 	default:
 		return HighestCommand
 	}

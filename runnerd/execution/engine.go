@@ -24,6 +24,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/allocation"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -57,6 +58,8 @@ type Config struct {
 	// LaunchFailed is called when an execution fails in a way that the host may have
 	// caused. It must not block and may be nil.
 	LaunchFailed func()
+	// StorageOnly refuses every execution that would run here.
+	StorageOnly bool
 	// Now is the clock; nil: time.Now.
 	Now func() time.Time
 	// Step is told of each step after which the daemon may crash. It is for tests,
@@ -96,6 +99,7 @@ type Engine struct {
 	lastMS int64  // of the last id given out
 	live   map[string]*live
 	closed bool
+	cutOff *skerryv1.PoolProblem // see CutOff
 }
 
 // New makes an engine that has recovered nothing yet.
@@ -106,8 +110,12 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+	warm := warmShims
+	if cfg.StorageOnly {
+		warm = 0
+	}
 	e := &Engine{cfg: cfg, journal: j, workspaces: workspaces, launcher: launcher, log: log,
-		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warmShims), live: map[string]*live{}}
+		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warm), live: map[string]*live{}}
 	e.pool = supervisor.NewPool(e.shims, cfg.Dir, poolSize, poolIdle)
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	e.metrics = newMetrics(reg, e)
@@ -216,10 +224,21 @@ func requestHash(req proto.Message) ([]byte, error) {
 func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l Launch) (*live, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.closed {
+	accepted := e.cfg.Now()
+	switch id, err := ids.Parse(ids.Execution, record.Id); {
+	case e.closed:
 		return nil, shuttingDown()
+	case e.cutOff != nil:
+		return nil, allocation.Refusal()
+	case e.cfg.StorageOnly:
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "a storage runner executes nothing")
+	case err != nil:
+		record.Id = e.newID(ids.Execution)
+	case e.live[record.Id] != nil:
+		return nil, fmt.Errorf("execution %s was sent twice", record.Id)
+	default: // a storage runner accepted it
+		accepted = id.Time()
 	}
-	record.Id = e.newID(ids.Execution)
 	ticket, err := w.Enqueue(l.claim(record.Id, false))
 	if err != nil {
 		return nil, err
@@ -227,7 +246,7 @@ func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l L
 	record.State = skerryv1.StateQueued
 	record.Tier, record.Backend = e.launcher.Tier(), e.launcher.Backend()
 	record.Workspace, record.Epoch = w.ID, w.Epoch()
-	record.Times = &skerryv1.Times{Accepted: timestamppb.New(e.cfg.Now())}
+	record.Times = &skerryv1.Times{Accepted: timestamppb.New(accepted)}
 	x := newLive(w, ticket, record, l)
 	e.live[record.Id] = x
 	return x, nil
@@ -266,6 +285,9 @@ func (e *Engine) Live(id string) bool { return e.find(id) != nil }
 // Stopped tells whether the engine was stopped: executions that have not ended
 // are left to the next one.
 func (e *Engine) Stopped() bool { return e.ctx.Err() != nil }
+
+// Done is closed when the engine stops.
+func (e *Engine) Done() <-chan struct{} { return e.ctx.Done() }
 
 // Uses tells whether an execution that has not ended needs the directory of a
 // revision of an environment.

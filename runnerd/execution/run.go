@@ -234,6 +234,7 @@ func (e *Engine) tell(x *live, h *supervisor.Handle, reason string) {
 func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Committed) {
 	stdout, stderr := e.output(x.record.Id)
 	state, verdict := outcome(exit)
+	e.markCutOff(x, verdict)
 	verdict.Hint = x.strictHint(e.ctx, verdict, stderr.Text)
 	record := x.update(func(r *skerryv1.Execution) {
 		r.State, r.Verdict = state, verdict

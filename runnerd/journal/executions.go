@@ -27,27 +27,30 @@ type Accepted struct {
 // Accept records a new execution durably. When its idempotency key is known
 // already, nothing is recorded and the first execution's id is returned.
 func (j *Journal) Accept(ctx context.Context, a Accepted) (first string, err error) {
+	err = j.update(ctx, func(tx *sql.Tx) error {
+		first, err = j.accept(tx, a)
+		return err
+	})
+	return first, err
+}
+
+func (j *Journal) accept(tx *sql.Tx, a Accepted) (first string, err error) {
 	record, err := proto.Marshal(a.Record)
 	if err != nil {
 		return "", err
 	}
-	err = j.update(ctx, func(tx *sql.Tx) error {
-		var key any
-		if a.Record.IdempotencyKey != "" {
-			key = a.Record.IdempotencyKey
-			first, err = findKey(tx.Stmt(j.stmt.findKeyInTx).QueryRow(a.Record.Agent, key), a.KeyHash)
-			if err == nil || !errors.Is(err, ErrNotFound) {
-				return err
-			}
-			first = ""
+	var key any
+	if a.Record.IdempotencyKey != "" {
+		key = a.Record.IdempotencyKey
+		if first, err = findKey(tx.Stmt(j.stmt.findKeyInTx).QueryRow(a.Record.Agent, key), a.KeyHash); !errors.Is(err, ErrNotFound) {
+			return first, err
 		}
-		_, err := tx.Stmt(j.stmt.insert).Exec(a.Record.Id, a.Record.Agent, a.Record.Workspace, key, a.KeyHash, a.Record.State, record, a.Launch)
-		if err == nil && a.Record.Workload != nil {
-			_, err = tx.Exec("INSERT INTO jobs (agent, id) VALUES (?, ?)", a.Record.Agent, a.Record.Id)
-		}
-		return err
-	})
-	return first, err
+	}
+	_, err = tx.Stmt(j.stmt.insert).Exec(a.Record.Id, a.Record.Agent, a.Record.Workspace, key, a.KeyHash, a.Record.State, record, a.Launch)
+	if err == nil && a.Record.Workload != nil {
+		_, err = tx.Exec("INSERT INTO jobs (agent, id) VALUES (?, ?)", a.Record.Agent, a.Record.Id)
+	}
+	return "", err
 }
 
 // FindKey gives the id of the execution that used this idempotency key.
@@ -139,7 +142,7 @@ type Unfinished struct {
 
 // Unfinished lists what had not ended, oldest first.
 func (j *Journal) Unfinished(ctx context.Context) ([]Unfinished, error) {
-	rows, err := j.read.QueryContext(ctx, "SELECT record, launch FROM executions WHERE state IN ('queued', 'running') ORDER BY id")
+	rows, err := j.read.QueryContext(ctx, "SELECT record, launch FROM executions WHERE state IN ('queued', 'running') AND id NOT IN (SELECT id FROM held) ORDER BY id")
 	if err != nil {
 		return nil, err
 	}

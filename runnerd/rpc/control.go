@@ -26,7 +26,7 @@ func (s control) Attach(ctx context.Context, req *connect.Request[skerryv1.Attac
 	running, queued := s.engine.Load()
 	return connect.NewResponse(&skerryv1.AttachResponse{Instance: s.cfg.Instance, ApiLevel: skerryv1.APILevel, Runner: &skerryv1.Runner{
 		Name: s.cfg.Name, Number: req.Msg.RunnerNumber, State: skerryv1.RunnerUp, Tier: s.cfg.Tier, Labels: s.cfg.Labels,
-		Version: s.cfg.Version, Slots: uint32(s.cfg.Slots), Running: uint32(running), Queued: uint32(queued),
+		StorageOnly: s.cfg.StorageOnly, Version: s.cfg.Version, Slots: uint32(s.cfg.Slots), Running: uint32(running), Queued: uint32(queued),
 	}}), nil
 }
 

@@ -79,6 +79,9 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 func (s executions) begin(ctx context.Context, req connect.AnyRequest, w *workspace.Workspace, record *skerryv1.Execution, l execution.Launch) (string, error) {
 	why := req.Header().Get(skerryv1.HeaderOnlyKnown)
 	if why == "" {
+		if err := s.admit(req, record); err != nil {
+			return "", err
+		}
 		return s.engine.Submit(ctx, w, record, l, callIdentity(req))
 	}
 	id, err := s.engine.Known(ctx, record, callIdentity(req))

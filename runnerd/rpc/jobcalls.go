@@ -18,20 +18,6 @@ import (
 	"skerry.internal/runnerd/workspace"
 )
 
-// States of a job, by that of its execution.
-var jobStates = map[string]string{
-	skerryv1.StateQueued: skerryv1.StateQueued, skerryv1.StateRunning: skerryv1.StateRunning, skerryv1.StateCompleted: skerryv1.JobSucceeded,
-	skerryv1.StateFailed: skerryv1.StateFailed, skerryv1.StateCancelled: skerryv1.StateCancelled, skerryv1.StateUnknown: skerryv1.JobInterrupted,
-}
-
-func apiJob(e *skerryv1.Execution) *skerryv1.Job {
-	job := &skerryv1.Job{WorkloadId: e.GetWorkload().GetWorkloadId(), ConfigPath: e.GetWorkload().GetConfigPath(), State: jobStates[e.State], Execution: e}
-	if id, err := ids.Parse(ids.Execution, e.Id); err == nil {
-		job.Id = id.As(ids.Job).String()
-	}
-	return job
-}
-
 // job finds the agent's own, waiting up to d for its end.
 func (s npuCalls) job(ctx context.Context, h http.Header, job string, d time.Duration) (agent string, e *skerryv1.Execution, err error) {
 	if agent, err = agentOf(h); err != nil {
@@ -60,7 +46,7 @@ func (s npuCalls) GetJob(ctx context.Context, req *connect.Request[skerryv1.GetJ
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.GetJobResponse{Job: apiJob(e)}), nil
+	return connect.NewResponse(&skerryv1.GetJobResponse{Job: skerryv1.JobOf(e)}), nil
 }
 
 // ListJobs implements NPUService.
@@ -87,7 +73,7 @@ func (s npuCalls) ListJobs(ctx context.Context, req *connect.Request[skerryv1.Li
 	}
 	out := &skerryv1.ListJobsResponse{}
 	for _, e := range all[:min(len(all), limit)] {
-		out.Jobs = append(out.Jobs, apiJob(e))
+		out.Jobs = append(out.Jobs, skerryv1.JobOf(e))
 	}
 	if len(all) > limit {
 		out.NextPageToken = out.Jobs[limit-1].Id
@@ -104,7 +90,7 @@ func (s npuCalls) CancelJob(ctx context.Context, req *connect.Request[skerryv1.C
 	if e, err = s.cancel(ctx, agent, e.Id, req.Msg.Reason, req.Msg.WaitMs); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.CancelJobResponse{Job: apiJob(e)}), nil
+	return connect.NewResponse(&skerryv1.CancelJobResponse{Job: skerryv1.JobOf(e)}), nil
 }
 
 // Bounds of a job's result.
@@ -124,7 +110,7 @@ func (s npuCalls) GetJobResult(ctx context.Context, req *connect.Request[skerryv
 	if !skerryv1.Terminal(e.State) {
 		return nil, problem.New(connect.CodeFailedPrecondition, problem.NotEnded, "wait for its end with GetJob, or read its log", "the job is %s", e.State).Retry()
 	}
-	out := &skerryv1.GetJobResultResponse{Job: apiJob(e)}
+	out := &skerryv1.GetJobResultResponse{Job: skerryv1.JobOf(e)}
 	v, err := files(s).view(ctx, req.Header(), e.GetSnapshot().GetDigest())
 	if err != nil {
 		return nil, err

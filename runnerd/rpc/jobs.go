@@ -64,7 +64,7 @@ func (s npuCalls) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.SubmitJobResponse{Job: apiJob(e)}), nil
+	return connect.NewResponse(&skerryv1.SubmitJobResponse{Job: skerryv1.JobOf(e)}), nil
 }
 
 // jobLaunch checks all of a job that can be checked before it is queued, and

@@ -104,6 +104,9 @@ func (s executions) FollowExecutionLogs(ctx context.Context, req *connect.Reques
 	if err != nil {
 		return err
 	}
+	if !skerryv1.Terminal(e.State) {
+		return problem.New(connect.CodeUnavailable, problem.NotRunning, "repeat the call", "the execution waits for a pilot").Retry()
+	}
 	// Retention may have removed the whole log.
 	end := max(cursor, e.GetStdout().GetTotalBytes()+e.GetStderr().GetTotalBytes())
 	return stream.Send(&skerryv1.FollowExecutionLogsResponse{NextCursor: end, DroppedBytes: end - cursor, End: true, Execution: e})

@@ -24,6 +24,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/allocation"
 	"skerry.internal/runnerd/internal/erase"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -94,6 +95,11 @@ type Config struct {
 	Suspect func() bool
 	// LaunchProblem returns why commands cannot start, or "". It may be nil.
 	LaunchProblem func() string
+	// StorageOnly makes the runner hold executions for pilots.
+	StorageOnly bool
+	// Allocation is the time that the runner has. It may be nil, and else needs Journal.
+	Allocation *allocation.Clock
+	Journal    *journal.Journal
 	// Report serves DaemonControlService. It may be nil.
 	Report func(context.Context, *skerryv1.ReportDaemonRequest) *skerryv1.ReportDaemonResponse
 }
@@ -134,6 +140,12 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: s.cfg.Outputs, Workers: s.cfg.Workers, Collect: s.cfg.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{s, keeper.New(s.store, s.workspaces)}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{Services: s, kept: keeper.New(s.store, s.workspaces)}, options...))
+	if s.cfg.Allocation != nil {
+		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{s}, options...))
+	}
+	if s.cfg.StorageOnly {
+		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{s}, options...))
+	}
 	if s.cfg.Report != nil {
 		mux.Handle(skerryv1connect.NewDaemonControlServiceHandler(control{s}, options...))
 	}

@@ -11,5 +11,8 @@ import (
 // ReportUsage implements UsageControlService.
 func (s control) ReportUsage(ctx context.Context, req *connect.Request[skerryv1.ReportUsageRequest]) (*connect.Response[skerryv1.ReportUsageResponse], error) {
 	res, err := s.engine.ReportUsage(ctx, req.Msg.GetCursor())
+	if err == nil && s.cfg.StorageOnly {
+		res.Rows = nil // the pilots have reported them
+	}
 	return connect.NewResponse(res), err
 }

@@ -1,11 +1,13 @@
 package artifact
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -273,7 +275,7 @@ func (k *artifactKeeper) copyAll(ctx context.Context) {
 	}
 	for _, v := range list {
 		policy, _ := k.c.Replicator.PolicyOf(view.Workspace(v.GetWorkspace()))
-		if policy == skerryv1.ReplicateNone {
+		if policy == skerryv1.ReplicateNone && !slices.ContainsFunc(v.GetCopies(), state.PilotName.MatchString) {
 			continue
 		}
 		_, full := k.pool.Go(v.GetId(), func() error {
@@ -319,7 +321,8 @@ func (s *Copies) CopyTo(ctx context.Context, v *raftlogv1.ArtifactVersion, runne
 // workspace, and so most of the bytes, else the one that placement prefers.
 func (s *Copies) copyRunner(v *raftlogv1.ArtifactVersion) string {
 	fits := func(runner string) bool { return !state.HasCopy(v, runner) }
-	if has := s.Store.Read().Workspace(v.GetWorkspace()).GetReplica().GetRunner(); has != "" && fits(has) && s.Links.Get(has) != nil {
+	ws := s.Store.Read().Workspace(v.GetWorkspace())
+	if has := cmp.Or(ws.GetReplica().GetRunner(), ws.GetHome()); has != "" && fits(has) && s.Links.Get(has) != nil {
 		return has
 	}
 	return s.Placer.Choose(&raftlogv1.Workspace{Agent: v.GetAgent()}, fits)

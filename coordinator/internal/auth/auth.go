@@ -21,6 +21,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/internal/toolpolicy"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -149,18 +150,28 @@ func (a *Authorizer) Authenticate(r *http.Request, now time.Time) (Identity, *pr
 	case expired(token, now):
 		return Identity{}, tokenExpired()
 	}
-	out := Identity{TokenID: id, Role: token.GetRole(), Subject: token.GetSubject(), policies: token.GetNetworkPolicies(),
-		permissions: token.GetPermissions(), Runners: token.GetRunners(), Policy: policiesOf(a.Store.Read(), token), Delegated: delegated}
+	return IdentityOf(a.Store.Read(), token, delegated), nil
+}
+
+// Valid reports whether a token exists and is neither revoked nor expired.
+func Valid(token *raftlogv1.Token, now time.Time) bool {
+	return token != nil && token.GetRevoked() == nil && !expired(token, now)
+}
+
+// IdentityOf returns who acts with a valid token.
+func IdentityOf(view state.Reader, token *raftlogv1.Token, delegated bool) Identity {
+	out := Identity{TokenID: token.GetId(), Role: token.GetRole(), Subject: token.GetSubject(), policies: token.GetNetworkPolicies(),
+		permissions: token.GetPermissions(), Runners: token.GetRunners(), Policy: policiesOf(view, token), Delegated: delegated}
 	if delegated {
 		out.Role = skerryv1.RoleAgent
 	}
 	if out.Role != skerryv1.RoleRunner {
-		out.Agent = a.Store.Read().Agent(out.Subject)
+		out.Agent = view.Agent(out.Subject)
 	}
 	if token.GetExpires() != nil {
 		out.Expires = token.GetExpires().AsTime()
 	}
-	return out, nil
+	return out
 }
 
 func expired(token *raftlogv1.Token, now time.Time) bool {

@@ -59,6 +59,8 @@ type Link struct {
 	Artifacts    rpc.ArtifactControlServiceClient
 	Store        rpc.StoreControlServiceClient
 	Reclaim      rpc.ReclaimControlServiceClient
+	Held         rpc.HoldControlServiceClient
+	Pilot        rpc.PilotControlServiceClient
 	// Grant keys that it was told, as one text.
 	KeysTold atomic.Pointer[string]
 	// Branches of which it was told that they are.
@@ -135,6 +137,8 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Workspaces:   rpc.NewWorkspaceServiceClient(conn, link.BaseURL, opts...),
 		Transfers:    rpc.NewTransferControlServiceClient(conn, link.BaseURL, opts...),
 		Reclaim:      rpc.NewReclaimControlServiceClient(conn, link.BaseURL, opts...),
+		Held:         rpc.NewHoldControlServiceClient(conn, link.BaseURL, opts...),
+		Pilot:        rpc.NewPilotControlServiceClient(conn, link.BaseURL, opts...),
 		Store:        rpc.NewStoreControlServiceClient(conn, link.BaseURL, opts...),
 		Artifacts:    rpc.NewArtifactControlServiceClient(conn, link.BaseURL, opts...),
 	}
@@ -252,10 +256,17 @@ func (s *Set) startGrace(name string, grace time.Duration, down func()) {
 	}
 	s.stopGrace(name)
 	s.work.Add(1)
-	s.grace[name] = time.AfterFunc(grace, func() {
+	var timer *time.Timer
+	timer = time.AfterFunc(grace, func() {
 		defer s.work.Done()
 		down()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.grace[name] == timer { // a pilot's name never returns
+			delete(s.grace, name)
+		}
 	})
+	s.grace[name] = timer
 }
 
 // stopGrace needs mu.

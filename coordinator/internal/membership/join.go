@@ -170,21 +170,29 @@ func (s *JoinService) CreateJoinToken(ctx context.Context, req *connect.Request[
 	if uses == 1 {
 		uses = 0 // the form that every command version has
 	}
-	by, err := signer(s.Store.Read().Authority())
+	token, secret, err := s.NewRunnerToken(req.Msg.GetName(), life)
 	if err != nil {
 		return nil, err
+	}
+	token.Role, token.MaxUses, token.NamePattern = req.Msg.GetRole(), uses, req.Msg.GetNamePattern()
+	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreateJoinToken{CreateJoinToken: &raftlogv1.CreateJoinToken{Token: token}}})
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.CreateJoinTokenResponse{Token: apiJoinToken(answer.GetJoinToken()), Secret: secret}), nil
+}
+
+// NewRunnerToken returns a single-use join token, which is not stored yet, and its secret.
+func (s *JoinService) NewRunnerToken(name string, life time.Duration) (*raftlogv1.JoinToken, string, error) {
+	by, err := signer(s.Store.Read().Authority())
+	if err != nil {
+		return nil, "", err
 	}
 	now := s.Store.Now()
 	id := ids.New(ids.JoinToken, 0, now).String()
 	part, hash := auth.NewSecret()
-	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreateJoinToken{CreateJoinToken: &raftlogv1.CreateJoinToken{
-		Token: &raftlogv1.JoinToken{Id: id, Hash: hash[:], Role: req.Msg.GetRole(), Name: req.Msg.GetName(), Expires: timestamppb.New(now.Add(life)),
-			MaxUses: uses, NamePattern: req.Msg.GetNamePattern()}}}})
-	if err != nil {
-		return nil, err
-	}
-	secret := strings.Join([]string{joinVersion, by.Pin(), strings.TrimPrefix(id, "jt_"), part}, ".")
-	return connect.NewResponse(&skerryv1.CreateJoinTokenResponse{Token: apiJoinToken(answer.GetJoinToken()), Secret: secret}), nil
+	token := &raftlogv1.JoinToken{Id: id, Hash: hash[:], Role: pki.RoleRunner, Name: name, Expires: timestamppb.New(now.Add(life))}
+	return token, strings.Join([]string{joinVersion, by.Pin(), strings.TrimPrefix(id, "jt_"), part}, "."), nil
 }
 
 func apiJoinToken(t *raftlogv1.JoinToken) *skerryv1.JoinToken {

@@ -26,6 +26,8 @@ type Stopper struct {
 	Store  statestore.Store
 	Links  links.Directory
 	Logger *slog.Logger
+	// CancelHeld cancels what agents have waiting for pilots.
+	CancelHeld func(ctx context.Context, agents []string, allows func(runner string) bool, reason string) (cancelled uint32, unreachable []string)
 }
 
 // CancelWork implements WorkServiceHandler.
@@ -73,6 +75,8 @@ func family(view state.Reader, name string, descendants bool) []string {
 
 // stop cancels on the allowed runners where the agents have a workspace.
 func (s *Stopper) stop(ctx context.Context, agents []string, allows func(runner string) bool, queuedOnly bool, reason string) *skerryv1.CancelWorkResponse {
+	out := &skerryv1.CancelWorkResponse{}
+	out.Cancelled, out.UnreachableRunners = s.CancelHeld(ctx, agents, allows, reason) // first, or they could start
 	byRunner, view := map[string][]string{}, s.Store.Read()
 	for _, agent := range agents {
 		for _, ws := range view.WorkspacesOfAgent(agent) {
@@ -89,12 +93,13 @@ func (s *Stopper) stop(ctx context.Context, agents []string, allows func(runner 
 			counts[i], errs[i] = stopOn(ctx, l, &skerryv1.StopAgentsRequest{Agents: byRunner[l.Name], QueuedOnly: queuedOnly, Reason: reason})
 		}
 	})
-	out := &skerryv1.CancelWorkResponse{}
 	for i, runner := range runners {
 		if out.Cancelled += counts[i]; errs[i] != nil {
 			out.UnreachableRunners = append(out.UnreachableRunners, runner)
 		}
 	}
+	slices.Sort(out.UnreachableRunners)
+	out.UnreachableRunners = slices.Compact(out.UnreachableRunners)
 	return out
 }
 

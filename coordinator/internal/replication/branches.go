@@ -79,6 +79,9 @@ func (s *WorkspaceService) SetReplication(ctx context.Context, req *connect.Requ
 		if view.Runner(to) == nil {
 			return nil, routing.UnknownRunner(view, id, to, "target")
 		}
+		if view.Pilot(to) != nil {
+			return nil, problem.Invalid("target", "name a runner that stays", "%q is a pilot", to)
+		}
 		if to == ws.GetRunner() {
 			return nil, problem.Invalid("target", "name another runner", "the workspace itself is on runner %q", to)
 		}

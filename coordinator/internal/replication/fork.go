@@ -68,6 +68,10 @@ func (s *ForkService) ForkAgent(ctx context.Context, req *connect.Request[skerry
 
 func (s *ForkService) destination(ctx context.Context, from routing.Target, name string) (*links.Link, error) {
 	id, view, to := auth.Caller(ctx), s.Store.Read(), s.Links.Get(name)
+	if view.Pilot(name) != nil { // a workspace reaches pilots through a storage runner
+		name = cmp.Or(from.Workspace.GetHome(), s.Router.Placer.ChooseStorage(id.Subject, id.Runners))
+		to = s.Links.Get(name)
+	}
 	switch {
 	case !id.Allows(name):
 		return nil, id.OutOfScope(name, "runner")

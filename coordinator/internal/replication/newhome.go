@@ -53,6 +53,10 @@ func (s *Replicator) mayTake(view state.Reader, ws *raftlogv1.Workspace, runner 
 	if l == nil || runner == ws.GetRunner() || blockedByBranch(view, ws, l) || dropsEnvironments(ws, l) || view.Erasing(ws.GetAgent(), runner) {
 		return false
 	}
+	// Only pools move workspaces to pilots, and none enters or leaves them unasked.
+	if view.Pilot(runner) != nil || view.Runner(runner).GetStorageOnly() != view.PoolRunner(ws.GetRunner()) && !ws.GetLost() {
+		return false
+	}
 	other := view.WorkspaceOf(ws.GetAgent(), runner)
 	return other == nil || replaceable(view, other, l) && other.GetHead().GetSeq() == 0
 }

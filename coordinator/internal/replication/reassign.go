@@ -94,7 +94,7 @@ func (m *Mover) prepareMove(ctx context.Context, ws *raftlogv1.Workspace, home *
 }
 
 func (m *Mover) copyAhead(ctx context.Context, ws *raftlogv1.Workspace, to string, acceptLoss bool) error {
-	if !state.Behind(ws) {
+	if !state.Behind(ws) || m.Store.Read().Pilot(to) != nil { // a pilot never holds the replica
 		return nil
 	}
 	if !acceptLoss {

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -112,10 +113,10 @@ func recent(now, at time.Time, d time.Duration) bool {
 
 // PolicyOf is how a workspace is replicated.
 func (s *Replicator) PolicyOf(ws *raftlogv1.Workspace) (policy string, interval time.Duration) {
-	if ws.GetReplicationPolicy() == "" {
+	if policy = state.ReplicationPolicy(ws); policy == "" {
 		return s.Policy, s.Interval
 	}
-	return ws.GetReplicationPolicy(), time.Duration(ws.GetReplicationIntervalS()) * time.Second
+	return policy, time.Duration(ws.GetReplicationIntervalS()) * time.Second
 }
 
 // replicateTo copies the head of a workspace to a runner, "" for the one that
@@ -195,6 +196,9 @@ func (s *Replicator) dropReplica(ctx context.Context, workspace, old, now string
 // one that has the last one, else the least busy one that could also take the
 // workspace over. "": none is up.
 func (s *Replicator) replicaRunner(ws *raftlogv1.Workspace) string {
+	if state.OnPilot(ws) && s.Store.Read().Runner(ws.GetHome()) != nil {
+		return ws.GetHome()
+	}
 	if want := ws.GetReplicationTarget(); want != "" && want != ws.GetRunner() {
 		return want
 	}

@@ -23,10 +23,10 @@ func (c *Router) routeByID(ctx context.Context, kind ids.Kind, field, text strin
 		return Target{}, missing
 	}
 	runner := c.Store.Read().RunnerByNumber(id.Runner()).GetName()
-	if kind != ids.Output {
-		if runner, err = c.environmentHome(ctx, text, runner); err != nil {
-			return Target{}, err
-		}
+	if kind == ids.Output {
+		runner = c.holderOf(ctx, id)
+	} else if runner, err = c.environmentHome(ctx, text, runner); err != nil {
+		return Target{}, err
 	}
 	if runner == "" || !auth.Caller(ctx).Allows(runner) {
 		return Target{}, missing
@@ -45,6 +45,9 @@ func (c *Router) environmentHome(ctx context.Context, id, origin string) (string
 	}
 	if ws == nil {
 		ws = movedFrom(view, agent, origin)
+	}
+	if ws == nil && (origin == "" || view.PoolRunner(origin)) {
+		ws = view.Pooled(agent)
 	}
 	if ws.GetAgent() == agent {
 		ws, err := c.Admit(ctx, ws)

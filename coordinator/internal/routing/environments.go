@@ -44,6 +44,9 @@ func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.
 	if name == "" {
 		return connect.NewResponse(&skerryv1.ListEnvironmentsResponse{}), nil
 	}
+	if ws := view.Pooled(id.Subject); ws != nil && namesPool(view, name) {
+		name = ws.GetRunner()
+	}
 	if view.Runner(name) == nil {
 		return nil, UnknownRunner(view, id, name, "runner")
 	}
@@ -67,7 +70,10 @@ func (c *Router) listEnvironments(ctx context.Context, runner string) (*connect.
 
 // CreateEnvironment implements EnvironmentServiceHandler.
 func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect.Request[skerryv1.CreateEnvironmentRequest]) (*connect.Response[skerryv1.CreateEnvironmentResponse], error) {
-	w := Request{runner: req.Msg.GetRunner(), field: "runner"}
+	if err := s.Router.Summon(ctx, req.Msg.GetRunner()); err != nil {
+		return nil, err
+	}
+	w := Request{runner: req.Msg.GetRunner(), field: "runner", executes: true}
 	base, err := s.Router.usedEnvironmentID(ctx, "base", req.Msg.GetBase(), w)
 	if err != nil {
 		return nil, err

@@ -15,6 +15,11 @@ import (
 func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.Request[skerryv1.ShipEnvironmentRequest]) (*connect.Response[skerryv1.ShipEnvironmentResponse], error) {
 	m := req.Msg
 	var err error
+	if m.GetRunner() != "" {
+		if err := s.Router.Summon(ctx, m.GetRunner()); err != nil {
+			return nil, err
+		}
+	}
 	if m.EnvironmentId, err = s.Router.environmentID(ctx, "environmentId", m.GetEnvironmentId()); err != nil {
 		return nil, err
 	}
@@ -37,7 +42,7 @@ func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.R
 	if err != nil {
 		return nil, err
 	}
-	token, err := s.Grants.SignGrant(offer.Msg.GetTree(), from, m.GetRunner())
+	token, err := s.Grants.SignGrant(offer.Msg.GetTree(), from, target.Link.Name)
 	if err != nil {
 		return nil, err
 	}

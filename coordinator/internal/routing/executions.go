@@ -1,7 +1,6 @@
 package routing
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -32,7 +31,11 @@ type ExecutionService struct {
 
 // RunShell implements ExecutionServiceHandler.
 func (s *ExecutionService) RunShell(ctx context.Context, req *connect.Request[skerryv1.RunShellRequest]) (*connect.Response[skerryv1.RunShellResponse], error) {
-	to, end, err := s.start(ctx, req.Msg.GetOptions())
+	optionsOf(req.Msg) // creates them
+	to, end, held, err := s.start(ctx, req.Msg.GetOptions(), &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Shell{Shell: req.Msg}})
+	if held != nil {
+		return connect.NewResponse(&skerryv1.RunShellResponse{Execution: held}), nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +50,11 @@ func (s *ExecutionService) RunCommand(ctx context.Context, req *connect.Request[
 	if err := auth.CheckCommand(ctx, req); err != nil {
 		return nil, err
 	}
-	to, end, err := s.start(ctx, req.Msg.GetOptions())
+	optionsOf(req.Msg) // creates them
+	to, end, held, err := s.start(ctx, req.Msg.GetOptions(), &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Command{Command: req.Msg}})
+	if held != nil {
+		return connect.NewResponse(&skerryv1.RunCommandResponse{Execution: held}), nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -72,36 +79,40 @@ func runOnce[Res any, P interface {
 	return res, err
 }
 
-// start routes a call that starts an execution.
-func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions) (to Target, end func(), err error) {
+// start routes a call that starts an execution, or returns the one that a pool holds for it.
+func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions, req *skerryv1.HeldRequest) (to Target, end func(), held *skerryv1.Execution, err error) {
 	if opts.GetNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU) {
-		return Target{}, nil, auth.NoPermission(skerryv1.PermissionNPU)
+		return Target{}, nil, nil, auth.NoPermission(skerryv1.PermissionNPU)
 	}
-	w := Request{runner: opts.GetRunner(), field: "options.runner", npu: opts.GetNpu(), prefix: "options."}
+	w := Request{runner: opts.GetRunner(), field: "options.runner", npu: opts.GetNpu(), prefix: "options.", executes: true}
 	if w.selector, err = Conditions(opts.GetRunnerSelector(), "options.runnerSelector"); err != nil {
-		return Target{}, nil, err
+		return Target{}, nil, nil, err
 	}
-	if w.needs, err = needsOf(ctx, w.prefix, cmp.Or(opts, &skerryv1.RunOptions{})); err != nil {
-		return Target{}, nil, err
+	if w.needs, err = needsOf(ctx, w.prefix, opts); err != nil {
+		return Target{}, nil, nil, err
 	}
 	if w.runner == "" && opts.GetJoin() != "" { // the runner reports an id that is not the agent's
 		if joined, err := s.Router.RouteOwnExecution(ctx, opts.GetJoin()); err == nil && s.Store.Read().WorkspaceOf(joined.Workspace.GetAgent(), joined.Link.Name) != nil {
 			w.runner = joined.Link.Name
 		}
 	}
+	if held, err = s.Router.holdCommand(ctx, w, opts, req); held != nil || err != nil {
+		s.Seen.Saw(ctx, held)
+		return Target{}, nil, held, err
+	}
 	if text := opts.GetEnvironmentId(); text != "" {
 		if opts.EnvironmentId, err = s.Router.usedEnvironmentID(ctx, "options.environmentId", text, w); err != nil {
-			return Target{}, nil, err
+			return Target{}, nil, nil, err
 		}
 		if w.runner, err = s.Router.environmentRunner(ctx, opts.GetEnvironmentId(), w.runner); err != nil {
-			return Target{}, nil, err
+			return Target{}, nil, nil, err
 		}
 	}
 	if to, err = s.Router.routeRunner(ctx, w); err != nil {
-		return Target{}, nil, err
+		return Target{}, nil, nil, err
 	}
 	end, err = s.Router.beginStart(&to, opts.GetIdempotencyKey() != "")
-	return to, end, err
+	return to, end, nil, err
 }
 
 // CancelExecution implements ExecutionServiceHandler.
@@ -125,6 +136,13 @@ func (s *ExecutionService) CancelExecution(ctx context.Context, req *connect.Req
 
 func (s *ExecutionService) cancelAt(ctx context.Context, req *skerryv1.CancelExecutionRequest, route func(context.Context, string) (Target, error)) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
 	to, err := route(ctx, req.GetExecutionId())
+	if err != nil {
+		return nil, err
+	}
+	again, err := s.Router.whileHeld(ctx, to, req)
+	if again && err == nil {
+		to, err = route(ctx, req.GetExecutionId())
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +178,15 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 	if err != nil {
 		return nil, err
 	}
+	if ask.GetEverybody() && len(s.Store.Read().StorageRunners()) > 0 {
+		pages = append(pages, &skerryv1.ListExecutionsResponse{Executions: slices.DeleteFunc(s.Router.Pools.Waiting(), func(e *skerryv1.Execution) bool {
+			return !slices.Contains([]string{"", e.GetState()}, ask.GetState()) || !slices.Contains([]string{"", e.GetRunner()}, ask.GetRunner()) ||
+				ask.GetPageToken() != "" && e.GetId() >= ask.GetPageToken()
+		})})
+	}
 	out := mergePages(pages, int(ask.GetLimit()))
+	// Whether a held execution is still queued is for its pilot to say.
+	out.Executions = slices.DeleteFunc(out.Executions, func(e *skerryv1.Execution) bool { return s.Router.describe(e) && ask.GetState() != "" })
 	out.UnreachableRunners = missing
 	return connect.NewResponse(out), nil
 }
@@ -192,7 +218,7 @@ func pageRequest(req *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsR
 func (c *Router) runnersToAsk(ctx context.Context, runner string) ([]*raftlogv1.Workspace, error) {
 	view, id := c.Store.Read(), auth.Caller(ctx)
 	if runner == "" {
-		all := append(view.WorkspacesOfAgent(id.Subject), c.formerWorkspaces(view, id.Subject)...)
+		all := withStorage(view, id.Subject, append(view.WorkspacesOfAgent(id.Subject), c.formerWorkspaces(view, id.Subject)...))
 		return slices.DeleteFunc(all, func(ws *raftlogv1.Workspace) bool {
 			return ws.GetLost() || ws.GetRestore() != nil || !id.Allows(ws.GetRunner())
 		}), nil
@@ -203,7 +229,7 @@ func (c *Router) runnersToAsk(ctx context.Context, runner string) ([]*raftlogv1.
 	if view.Runner(runner) == nil {
 		return nil, UnknownRunner(view, id, runner, "runner")
 	}
-	if ws := workspaceAt(view, id.Subject, runner); ws != nil && !ws.GetLost() && ws.GetRestore() == nil {
+	if ws := recordsAt(view, id.Subject, runner); ws != nil && !ws.GetLost() && ws.GetRestore() == nil {
 		return []*raftlogv1.Workspace{ws}, nil
 	}
 	return nil, nil
@@ -245,6 +271,7 @@ func mergePages(pages []*skerryv1.ListExecutionsResponse, limit int) *skerryv1.L
 		out.Executions = append(out.Executions, page.GetExecutions()...)
 		more = more || page.GetNextPageToken() != ""
 	}
+	out.Executions = withoutCopies(out.Executions, func(e *skerryv1.Execution) *skerryv1.Execution { return e })
 	out.Executions, out.NextPageToken = newestPage(out.Executions, limit, more)
 	return out
 }

@@ -1,12 +1,14 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/rpcerr"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // effect says what a caller can do when a link breaks during a call.
@@ -34,6 +36,14 @@ func byKey(idempotencyKey string) effect {
 	}
 	return unkeyed
 }
+
+// StartOf is the effect of holding a request.
+func StartOf(req *skerryv1.HeldRequest) Effect {
+	return byKey(cmp.Or(req.GetShell().GetOptions().GetIdempotencyKey(), req.GetCommand().GetOptions().GetIdempotencyKey(), req.GetJob().GetIdempotencyKey()))
+}
+
+// Effect names effect for other packages.
+type Effect = effect
 
 type unary[Req, Res any] func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error)
 

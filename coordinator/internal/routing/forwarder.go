@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -100,6 +101,42 @@ func (f forwarder) route(ctx context.Context, req *message) (Target, error) {
 	return Target{}, fmt.Errorf("cannot forward by %s", f.rule.GetRoute())
 }
 
+// routeHeld is route, after what a call on a held execution needs from its pool.
+func (f forwarder) routeHeld(ctx context.Context, req *message) (Target, error) {
+	to, err := f.route(ctx, req)
+	if err != nil {
+		return to, err
+	}
+	if result, ok := req.Message.(*skerryv1.GetJobResultRequest); ok {
+		return f.router.routeJobResult(ctx, to, result.GetJobId())
+	}
+	if again, err := f.router.whileHeld(ctx, to, req.Message); err != nil || !again {
+		return to, err
+	}
+	return f.route(ctx, req)
+}
+
+// awaitFollow keeps a follower of a held execution waiting until a pilot has it.
+func (f forwarder) awaitFollow(ctx context.Context, req *message, out *connect.ServerStream[message]) error {
+	follow, _ := req.Message.(*skerryv1.FollowExecutionLogsRequest)
+	id, held := f.router.heldBy(follow.GetExecutionId())
+	if !held {
+		return nil
+	}
+	to, err := f.route(ctx, req)
+	if err != nil {
+		return err
+	}
+	if _, err := Forward(ctx, to, &skerryv1.GetExecutionRequest{ExecutionId: id}, to.Link.Executions.GetExecution, Reads); err != nil {
+		return err
+	}
+	if err := out.Send(&message{&skerryv1.FollowExecutionLogsResponse{NextCursor: follow.GetCursor()}}); err != nil {
+		return err
+	}
+	f.router.Pools.Await(ctx, id)
+	return ctx.Err()
+}
+
 func (f forwarder) effect(req *message) effect {
 	switch f.rule.GetEffect() {
 	case skerryv1.Effect_EFFECT_READ:
@@ -116,7 +153,13 @@ func (f forwarder) effect(req *message) effect {
 
 // begin routes a call. If it may start an execution, a drain waits for end.
 func (f forwarder) begin(ctx context.Context, req *message) (to Target, end func(), err error) {
-	if to, err = f.route(ctx, req); err != nil || f.rule.GetEffect() != skerryv1.Effect_EFFECT_START {
+	starts := f.rule.GetEffect() == skerryv1.Effect_EFFECT_START
+	if starts && f.rule.GetRoute() == skerryv1.Route_ROUTE_ENVIRONMENT {
+		if err := f.router.summonFor(ctx, f.rule.Key.JSONName(), req.text(f.rule.Key.Name())); err != nil {
+			return Target{}, nil, err
+		}
+	}
+	if to, err = f.routeHeld(ctx, req); err != nil || !starts {
 		return to, func() {}, err
 	}
 	end, err = f.router.beginStart(&to, f.effect(req) == keyed)
@@ -130,14 +173,18 @@ func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*c
 	}
 	defer end()
 	res, err := Forward(context.WithValue(ctx, contextLink{}, to.Link.Conn), to, req.Msg, f.client.CallUnary, f.effect(req.Msg))
-	if err == nil {
-		f.noteCompletion(ctx, res.Msg)
+	if err != nil {
+		return nil, f.router.explainMissing(to, cmp.Or(req.Msg.text("execution_id"), req.Msg.text("ref")), err)
 	}
-	return res, err
+	f.noteCompletion(ctx, res.Msg)
+	return res, nil
 }
 
 // stream reads the runner's next message only after the caller took the last one.
 func (f forwarder) stream(ctx context.Context, req *connect.Request[message], out *connect.ServerStream[message]) error {
+	if err := f.awaitFollow(ctx, req.Msg, out); err != nil {
+		return err
+	}
 	to, end, err := f.begin(ctx, req.Msg)
 	if err != nil {
 		return err
@@ -172,8 +219,10 @@ func (f forwarder) noteCompletion(ctx context.Context, res *message) {
 	}
 	switch res := res.Message.(type) {
 	case interface{ GetExecution() *skerryv1.Execution }:
+		f.router.describe(res.GetExecution())
 		f.seen.Saw(ctx, res.GetExecution())
 	case interface{ GetJob() *skerryv1.Job }:
+		f.router.describe(res.GetJob().GetExecution())
 		f.seen.Saw(ctx, res.GetJob().GetExecution())
 	}
 }

@@ -119,7 +119,7 @@ func (c *Router) Admit(ctx context.Context, ws *raftlogv1.Workspace) (*raftlogv1
 		return nil, id.OutOfScope(now.GetRunner(), "workspace")
 	}
 	limit := restoreWait
-	if now.GetHandover() != "" && Migrating(view.Runner(view.Branch(now.GetHandover()).GetRunner())) {
+	if now.GetHandover() != "" && (now.GetHome() != "" || Migrating(view.Runner(view.Branch(now.GetHandover()).GetRunner()))) {
 		limit = migrationWait
 	}
 	return c.AwaitRestore(ctx, now, limit), nil

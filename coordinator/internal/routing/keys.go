@@ -22,7 +22,7 @@ func repeated[Res any](ctx context.Context, c *Router, to Target, opts *skerryv1
 	}
 	away, view := "", c.Store.Read()
 	for _, b := range view.BranchesOfWorkspace(to.Workspace.GetId()) {
-		if b.GetRunner() == to.Workspace.GetRunner() || view.Runner(b.GetRunner()) == nil {
+		if b.GetRunner() == to.Workspace.GetRunner() || view.Runner(b.GetRunner()) == nil || view.Pilot(b.GetRunner()) != nil { // storage runners have the keys of pilots
 			continue
 		}
 		former, err := c.Reach(AsWorkspace(b))

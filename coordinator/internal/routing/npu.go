@@ -97,7 +97,11 @@ func (s *NPUService) ListWorkloads(ctx context.Context, req *connect.Request[ske
 // ListJobs implements NPUServiceHandler.
 func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1.ListJobsRequest]) (*connect.Response[skerryv1.ListJobsResponse], error) {
 	ask := func(ctx context.Context, runner string) (*connect.Response[skerryv1.ListJobsResponse], error) {
-		return onDevices(ctx, s.Router, runner, req.Msg, rpc.NPUServiceClient.ListJobs)
+		res, err := onDevices(ctx, s.Router, runner, req.Msg, rpc.NPUServiceClient.ListJobs)
+		for _, job := range msgOf(res).GetJobs() {
+			s.Router.describe(job.GetExecution())
+		}
+		return res, err
 	}
 	asked, err := s.Router.runnersToAsk(ctx, req.Msg.GetRunner())
 	if err != nil {
@@ -120,7 +124,7 @@ func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1
 		out.Jobs = append(out.Jobs, page.Msg.GetJobs()...)
 		more = more || page.Msg.GetNextPageToken() != ""
 	}
-	out.Jobs, out.NextPageToken = newestPage(out.Jobs, int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
+	out.Jobs, out.NextPageToken = newestPage(withoutCopies(out.Jobs, (*skerryv1.Job).GetExecution), int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
 	return connect.NewResponse(out), nil
 }
 
@@ -142,7 +146,15 @@ func (s *NPUService) SubmitJob(ctx context.Context, req *connect.Request[skerryv
 	if err != nil {
 		return nil, err
 	}
-	w := Request{runner: req.Msg.GetRunner(), needs: needs, field: "runner", npu: max(req.Msg.GetDevices(), 1)}
+	w := Request{runner: req.Msg.GetRunner(), needs: needs, field: "runner", npu: max(req.Msg.GetDevices(), 1), executes: true}
+	job, err := s.Router.holdJob(ctx, w, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	if job != nil {
+		s.Seen.Saw(ctx, job.GetExecution())
+		return connect.NewResponse(&skerryv1.SubmitJobResponse{Job: job}), nil
+	}
 	if req.Msg.EnvironmentId, err = s.Router.usedEnvironmentID(ctx, "environmentId", req.Msg.GetEnvironmentId(), w); err != nil {
 		return nil, err
 	}

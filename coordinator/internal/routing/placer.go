@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Placer matches agents to the runners that are connected.
@@ -35,7 +36,7 @@ func (s *Placer) RunnersFor(view state.Reader, agent string) []placement.Runner 
 	}
 	for _, r := range known {
 		p := placement.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: r.GetSchedule(),
-			Occupied: occupied[r.GetName()]}
+			Occupied: occupied[r.GetName()], Storage: r.GetStorageOnly(), Pilot: view.Pilot(r.GetName()) != nil}
 		if l := s.Links.Get(r.GetName()); l != nil {
 			p.Up, p.Busy = true, busyOf(l)
 			told := l.Inventory()
@@ -130,7 +131,7 @@ func (s *Placer) Choose(ws *raftlogv1.Workspace, fits func(runner string) bool) 
 	runners := s.RunnersFor(s.Store.Read(), ws.GetAgent())
 	runners = slices.DeleteFunc(runners, func(r placement.Runner) bool { return !fits(r.Name) })
 	for i := range runners {
-		runners[i].Occupied = false
+		runners[i].Occupied, runners[i].Storage = false, false
 	}
 	return placement.Best(runners, placement.Request{Policy: s.Policy})
 }
@@ -148,7 +149,12 @@ func (s *Placer) Offered(id auth.Identity) (out []string) {
 // served reports whether some runner that the caller may use serves the calls
 // of a permission. While no runner is there it is not known, and so assumed.
 func (s *Placer) served(id auth.Identity, permission string) bool {
-	some := false
+	some, view := false, s.Store.Read()
+	for _, pool := range view.Pools() {
+		if permission != skerryv1.PermissionNPU || state.PoolSpec(pool).GetNpus() > 0 {
+			return true // a pilot would
+		}
+	}
 	for _, l := range s.Links.All() {
 		if !id.Allows(l.Name) {
 			continue
@@ -168,6 +174,8 @@ func (s *Placer) Serves(id auth.Identity, service string) bool {
 	if runners[0] == nil {
 		runners = slices.DeleteFunc(slices.Clone(s.Links.All()), func(l *links.Link) bool { return !id.Allows(l.Name) })
 	}
+	// What the next pilot has is not known.
+	runners = slices.DeleteFunc(runners, func(l *links.Link) bool { return s.Store.Read().Runner(l.Name).GetStorageOnly() })
 	deadline := time.Now().Add(inventoryWait)
 	return len(runners) == 0 || slices.ContainsFunc(runners, func(l *links.Link) bool {
 		for len(l.Inventory().Serves) == 0 && time.Now().Before(deadline) {

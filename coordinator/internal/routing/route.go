@@ -31,6 +31,8 @@ type Target struct {
 	skills    MountSkills
 	// onlyKnown, when set, is the schedule that lets the runner start nothing new.
 	onlyKnown string
+	// execution, when set, is the id that a storage runner gave to what the call starts.
+	execution string
 }
 
 // address sets the headers that the runner trusts. The request is the
@@ -39,6 +41,9 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	h.Set(skerryv1.HeaderNetworks, auth.Caller(ctx).Networks())
 	if t.onlyKnown != "" {
 		h.Set(skerryv1.HeaderOnlyKnown, t.onlyKnown)
+	}
+	if t.execution != "" {
+		h.Set(skerryv1.HeaderExecution, t.execution)
 	}
 	traceparent.Write(ctx, h)
 	h.Set(skerryv1.HeaderRole, auth.Caller(ctx).Role)
@@ -55,6 +60,7 @@ type Router struct {
 	Links   links.Directory
 	Placer  *Placer
 	Skills  MountSkills
+	Pools   Pools
 	Gate    Gate
 	Assigns task.KeyLock // by agent: its first workspace
 }
@@ -68,7 +74,7 @@ func (c *Router) RouteOwnExecution(ctx context.Context, text string) (Target, er
 	if err != nil {
 		return Target{}, err
 	}
-	ws := workspaceAt(c.Store.Read(), auth.Caller(ctx).Subject, runner)
+	ws := recordsAt(c.Store.Read(), auth.Caller(ctx).Subject, runner)
 	if ws == nil {
 		return Target{}, noExecution()
 	}
@@ -84,7 +90,7 @@ func (c *Router) routeExecution(ctx context.Context, text string) (Target, error
 	}
 	view, agent := c.Store.Read(), auth.Caller(ctx).Subject
 	for _, child := range view.Descendants(agent) {
-		if ws := workspaceAt(view, child.GetName(), runner); ws != nil {
+		if ws := recordsAt(view, child.GetName(), runner); ws != nil {
 			return c.routeFamily(ctx, view, ws, text)
 		}
 	}
@@ -112,7 +118,7 @@ func (c *Router) routeFamily(ctx context.Context, view state.Reader, ws *raftlog
 	if owner != auth.Caller(ctx).Subject && !view.Descends(owner, auth.Caller(ctx).Subject) {
 		return Target{}, noExecution()
 	}
-	if to.Workspace = workspaceAt(view, owner, ws.GetRunner()); to.Workspace == nil {
+	if to.Workspace = recordsAt(view, owner, ws.GetRunner()); to.Workspace == nil {
 		return Target{}, noExecution()
 	}
 	return to, nil
@@ -135,7 +141,7 @@ func (c *Router) routeForeign(ctx context.Context, text string) (Target, error) 
 	if err != nil {
 		return Target{}, to.Failure(ctx, err, Reads)
 	}
-	if to.Workspace = workspaceAt(c.Store.Read(), res.Msg.GetAgent(), runner); to.Workspace == nil {
+	if to.Workspace = recordsAt(c.Store.Read(), res.Msg.GetAgent(), runner); to.Workspace == nil {
 		return Target{}, noExecution()
 	}
 	return to, nil
@@ -147,11 +153,11 @@ func (c *Router) executionRunner(ctx context.Context, text string) (string, erro
 	if err != nil {
 		return "", noExecution()
 	}
-	runner := c.Store.Read().RunnerByNumber(id.Runner())
-	if runner == nil || !auth.Caller(ctx).Allows(runner.GetName()) {
+	runner := c.holderOf(ctx, id)
+	if runner == "" || !auth.Caller(ctx).Allows(runner) {
 		return "", noExecution()
 	}
-	return runner.GetName(), nil
+	return runner, nil
 }
 
 func noExecution() *problem.Error { return problem.Missing("executionId", "no such execution") }
@@ -186,6 +192,8 @@ type Request struct {
 	// needs come from the options, whose names start with prefix in errors.
 	needs  placement.Needs
 	prefix string
+	// executes keeps the call off storage runners.
+	executes bool
 }
 
 // routeRunner finds, or makes, the caller's workspace on the named runner;
@@ -201,6 +209,13 @@ func (c *Router) routeRunner(ctx context.Context, w Request) (Target, error) {
 	}
 	if name != "" {
 		if ws := view.WorkspaceOf(id.Subject, name); ws != nil {
+			return c.enter(ctx, ws)
+		}
+		if namesPool(view, name) {
+			ws, err := c.pooledWorkspace(ctx, name)
+			if err != nil {
+				return Target{}, err
+			}
 			return c.enter(ctx, ws)
 		}
 		if view.Runner(name) == nil {
@@ -237,26 +252,37 @@ func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Targe
 		runner = usualRunner(view, id)
 	}
 	if runner == "" {
-		if runner, err = c.Placer.placeAgent(view, id, w); err != nil {
+		if runner, err = c.Placer.placeAgent(view, id, w); err != nil && !w.executes && len(view.Pools()) > 0 {
+			runner = c.Placer.ChooseStorage(id.Subject, id.Runners)
+		}
+		if runner == "" {
 			return Target{}, err
 		}
 	}
 	if ws := view.WorkspaceOf(id.Subject, runner); ws != nil {
 		return c.enter(ctx, ws)
 	}
-	// A runner that is down gets no workspaces: the call would fail anyway.
-	live := c.Links.Open(runner)
-	if live == nil {
-		return Target{}, rpcerr.Unreachable(runner)
-	}
-	awaitErasure(ctx, c.Store, id.Subject, runner)
-	live.Assigned.Add(1) // before the commit, so that concurrent arrivals spread too
-	ws, err := c.CommitWorkspace(ctx, id.Subject, runner, live.Number)
+	ws, err := c.create(ctx, id.Subject, runner)
 	if err != nil {
-		live.Assigned.Add(-1)
-		return Target{}, cordonRemedy(err)
+		return Target{}, err
 	}
 	return c.Reach(ws)
+}
+
+// create commits a new workspace on a runner that is up.
+func (c *Router) create(ctx context.Context, agent, runner string) (*raftlogv1.Workspace, error) {
+	live := c.Links.Open(runner)
+	if live == nil {
+		return nil, rpcerr.Unreachable(runner)
+	}
+	awaitErasure(ctx, c.Store, agent, runner)
+	live.Assigned.Add(1) // before the commit, so that concurrent arrivals spread too
+	ws, err := c.CommitWorkspace(ctx, agent, runner, live.Number)
+	if err != nil {
+		live.Assigned.Add(-1)
+		return nil, cordonRemedy(err)
+	}
+	return ws, nil
 }
 
 func cordonRemedy(err error) error {

@@ -142,6 +142,9 @@ func lostWorkspace(ws *raftlogv1.Workspace) *problem.Error {
 // that the runner answers what the key has started before.
 func (c *Router) beginStart(to *Target, keyed bool) (end func(), err error) {
 	name := to.Workspace.GetRunner()
+	if err := refuseStart(c.Store.Read(), name); err != nil {
+		return nil, err
+	}
 	to.Link.Starting.Add(1)
 	end = func() { to.Link.Starting.Add(-1) }
 	runner := c.Store.Read().Runner(name)

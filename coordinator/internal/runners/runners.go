@@ -204,6 +204,7 @@ func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
 	if err := refuseVersion(a.Version, told.GetVersion()); err != nil {
 		return fmt.Errorf("attach runner: %w", err)
 	}
+	addPoolLabels(a.Store.Read(), l.Name, told)
 	l.Running.Store(told.GetRunning())
 	l.Queued.Store(told.GetQueued())
 	l.APILevel = res.Msg.GetApiLevel()
@@ -214,8 +215,18 @@ func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
 	}
 	_, err = a.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RegisterRunner{
 		RegisterRunner: &raftlogv1.RegisterRunner{Name: l.Name, Version: told.GetVersion(), Tier: told.GetTier(),
-			Labels: told.GetLabels(), Slots: told.GetSlots()}}})
+			Labels: told.GetLabels(), Slots: told.GetSlots(), StorageOnly: told.GetStorageOnly()}}})
 	return err
+}
+
+// addPoolLabels gives a pilot the labels that its pool promises.
+func addPoolLabels(view state.Reader, name string, told *skerryv1.Runner) {
+	if pool := view.Pool(view.Pilot(name).GetPool()); pool != nil {
+		labels := map[string]string{}
+		maps.Copy(labels, told.GetLabels())
+		maps.Copy(labels, state.PoolSpec(pool).GetLabels())
+		labels[skerryv1.LabelPool], told.Labels = pool.GetName(), labels
+	}
 }
 
 // checkRunner bounds what goes into the replicated state.
@@ -239,7 +250,7 @@ func checkRunner(name string, told *skerryv1.Runner) error {
 
 func sameRunner(known *raftlogv1.Runner, told *skerryv1.Runner) bool {
 	return known.GetVersion() == told.GetVersion() && known.GetTier() == told.GetTier() &&
-		known.GetSlots() == told.GetSlots() && maps.Equal(known.GetLabels(), told.GetLabels())
+		known.GetStorageOnly() == told.GetStorageOnly() && known.GetSlots() == told.GetSlots() && maps.Equal(known.GetLabels(), told.GetLabels())
 }
 
 // commitRunnerState commits a change of state only, never a heartbeat.
@@ -254,7 +265,7 @@ func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string) er
 
 // MarkDown commits that a runner stayed away.
 func (a *Acceptor) MarkDown(name string) {
-	if a.Links.Get(name) != nil || !a.Leadership.Leads() {
+	if a.Links.Get(name) != nil || !a.Leadership.Leads() || a.Store.Read().Runner(name) == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), links.AttachTimeout)

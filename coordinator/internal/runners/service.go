@@ -43,7 +43,7 @@ func (s *Service) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {
 	live := s.Links.Get(r.GetName())
 	out := &skerryv1.Runner{Name: r.GetName(), Number: r.GetNumber(), State: skerryv1.RunnerDown, Tier: r.GetTier(),
 		Labels: r.GetLabels(), Version: r.GetVersion(), Slots: r.GetSlots(), LastSeen: r.GetChanged(), Schedule: r.GetSchedule(), ScheduleReason: r.GetScheduleReason(),
-		Drain: apiDrain(r, live), VersionSkew: versionSkew(s.Version, r.GetVersion())}
+		StorageOnly: r.GetStorageOnly(), Pool: s.Store.Read().Pilot(r.GetName()).GetPool(), Drain: apiDrain(r, live), VersionSkew: versionSkew(s.Version, r.GetVersion())}
 	if live != nil {
 		told := live.Inventory()
 		out.Devices, out.Environments, out.Room, out.LaunchProblem = told.Devices, told.Environments, told.Room, told.LaunchProblem

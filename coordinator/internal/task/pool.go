@@ -1,6 +1,7 @@
 package task
 
 import (
+	"maps"
 	"sync"
 	"time"
 )
@@ -40,6 +41,7 @@ func (p *Pool) Go(id string, job func() error) (started, full bool) {
 		defer p.mu.Unlock()
 		delete(p.busy, id)
 		if err != nil {
+			maps.DeleteFunc(p.failed, func(_ string, at time.Time) bool { return time.Since(at) >= p.Retry })
 			p.failed[id] = time.Now()
 		}
 	})

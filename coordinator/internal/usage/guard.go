@@ -43,7 +43,7 @@ func (g *Guard) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 			_ = g.Collector.Collect(ctx, removal.GetRunner()) // its last chance; a failure must not prevent the removal
 		}
 		procedure, message := req.Spec().Procedure, routing.Unwrap(req.Any())
-		refusal := g.check(ctx, procedure, message)
+		refusal := g.Check(ctx, procedure, message)
 		if refusal == nil {
 			return next(ctx, req)
 		}
@@ -62,7 +62,7 @@ func (g *Guard) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 // WrapStreamingHandler implements connect.Interceptor.
 func (g *Guard) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
-		if refusal := g.check(ctx, conn.Spec().Procedure, nil); refusal != nil {
+		if refusal := g.Check(ctx, conn.Spec().Procedure, nil); refusal != nil {
 			return refusal
 		}
 		return next(ctx, conn)
@@ -74,7 +74,8 @@ func (g *Guard) WrapStreamingClient(next connect.StreamingClientFunc) connect.St
 	return next
 }
 
-func (g *Guard) check(ctx context.Context, procedure string, req any) *problem.Error {
+// Check returns an error if a quota of the caller forbids a call.
+func (g *Guard) Check(ctx context.Context, procedure string, req any) *problem.Error {
 	agent, needs := auth.Caller(ctx).Agent, limitsOf(procedure, req)
 	if agent == nil || len(needs) == 0 {
 		return nil

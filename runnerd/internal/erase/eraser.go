@@ -68,7 +68,7 @@ func (e Eraser) EraseWorkspace(ctx context.Context, req *connect.Request[skerryv
 			return nil, err
 		}
 	}
-	if e.Collect != nil {
+	if e.Collect != nil && !s.GetKeepExecutions() { // a move frees next to nothing
 		e.Collect(e.Mover.Transfers.ForgetServed)
 	}
 	return connect.NewResponse(&skerryv1.EraseWorkspaceResponse{}), nil
@@ -127,7 +127,7 @@ func (e Eraser) eraseHistory(ctx context.Context, s scope) error {
 		return err
 	}
 	ran, err := e.executions(ctx, s, envs)
-	if err == nil {
+	if err == nil && !s.GetKeepExecutions() {
 		err = e.Mover.Engine.Erase(ctx, s.GetAgent(), ran)
 	}
 	if err == nil && len(envs) > 0 {

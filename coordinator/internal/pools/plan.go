@@ -1,0 +1,214 @@
+package pools
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"skerry.internal/coordinator/placement"
+	"skerry.internal/coordinator/state"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// amount is what work takes of a pilot, or what a pilot has. A pilot's 0 CPUs or bytes
+// mean that it has no known limit.
+type amount struct {
+	slots, npus uint32
+	cpus        float64
+	memory      uint64
+}
+
+func amountOf(h *skerryv1.Held) amount { return amount{1, h.GetNpus(), h.GetCpus(), h.GetMemory()} }
+
+func (a amount) plus(b amount) amount {
+	return amount{a.slots + b.slots, a.npus + b.npus, a.cpus + b.cpus, a.memory + b.memory}
+}
+
+func (a amount) within(size amount) bool {
+	return a.slots <= size.slots && a.npus <= size.npus && (size.cpus == 0 || a.cpus <= size.cpus) && (size.memory == 0 || a.memory <= size.memory)
+}
+
+// machine is a pilot that accepts work, or one that a pool could start.
+type machine struct {
+	name, pool string
+	labels     map[string]string
+	volumes    []string
+	// most is the limit for one execution.
+	size, most, used amount
+	// longest is the longest time limit that it accepts; 0: any.
+	longest time.Duration
+}
+
+// machineOf describes a new pilot of a pool.
+func machineOf(spec *skerryv1.PoolSpec) machine {
+	size := amount{max(spec.GetSlots(), 1), spec.GetNpus(), spec.GetCpus(), spec.GetMemory()}
+	labels := map[string]string{}
+	maps.Copy(labels, spec.GetLabels())
+	labels[skerryv1.LabelPool] = spec.GetName()
+	return machine{name: pilotName(spec.GetName(), "0000000000"), pool: spec.GetName(), labels: labels, volumes: spec.GetVolumes(), size: size, most: size,
+		longest: time.Duration(spec.GetMaxTimeoutS()) * time.Second}
+}
+
+// need is a request with the runner scope of its token.
+type need struct {
+	*skerryv1.Held
+	scope    []string
+	selector []placement.Condition
+}
+
+func needOf(h *skerryv1.Held, scope []string) need {
+	n := need{Held: h, scope: scope}
+	for _, text := range h.GetSelector() {
+		if c, err := placement.ParseCondition(text); err == nil { // routing has checked it
+			n.selector = append(n.selector, c)
+		}
+	}
+	return n
+}
+
+// Reasons why a machine cannot serve a need.
+const (
+	lacksScope     = "the token does not allow its pilots"
+	lacksLabels    = "its labels do not match"
+	lacksNPUs      = "its pilots have too few NPUs"
+	lacksResources = "its pilots have too few CPUs or too little memory"
+	lacksVolume    = "its pilots lack a volume"
+	lacksTime      = "its allocations are shorter than the time limit"
+)
+
+// lacks returns why m could not serve n even if it were idle, or "".
+func (m *machine) lacks(n need) string {
+	switch {
+	case !state.AllowsRunner(n.scope, m.name):
+		return lacksScope
+	case slices.ContainsFunc(n.selector, func(c placement.Condition) bool { return !c.Holds(m.labels) }):
+		return lacksLabels
+	case n.GetNpus() > m.most.npus:
+		return lacksNPUs
+	case !amountOf(n.Held).within(m.most):
+		return lacksResources
+	case slices.ContainsFunc(n.GetVolumes(), func(v string) bool { return !slices.Contains(m.volumes, v) }):
+		return lacksVolume
+	case m.longest != 0 && time.Duration(n.GetTimeoutS())*time.Second > m.longest:
+		return lacksTime
+	}
+	return ""
+}
+
+func (m *machine) hasRoom(n need) bool { return m.used.plus(amountOf(n.Held)).within(m.size) }
+
+// offer is a pool as the planner sees it.
+type offer struct {
+	machine
+	// vacancies is how many more pilots can be up.
+	vacancies int
+	troubled  bool
+}
+
+// claim is the next request of a workspace.
+type claim struct {
+	need
+	// on is the pilot that has the workspace. If busy, it cannot leave.
+	on   string
+	busy bool
+}
+
+// outcome has the pilot for a claim, or else the pool that it waits for. With neither,
+// nothing can serve it.
+type outcome struct{ pilot, pool string }
+
+// plan serves claims in order. It adds to the pilots' use, and returns how many more
+// pilots each pool needs. It is a pure function.
+func plan(claims []claim, pilots []*machine, pools []offer) (outcomes []outcome, demand map[string]int) {
+	p := planner{pilots: pilots, pools: pools, planned: map[string][]*machine{}}
+	for _, c := range claims {
+		outcomes = append(outcomes, p.serve(c))
+	}
+	demand = map[string]int{}
+	for pool, planned := range p.planned {
+		demand[pool] = len(planned)
+	}
+	return outcomes, demand
+}
+
+type planner struct {
+	pilots  []*machine
+	pools   []offer
+	planned map[string][]*machine
+}
+
+func (p *planner) serve(c claim) outcome {
+	able := slices.DeleteFunc(slices.Clone(p.pilots), func(m *machine) bool { return m.lacks(c.need) != "" })
+	if m := choose(c, able); m != nil {
+		if !c.busy || c.GetConcurrent() { // an ordered one follows the workspace's others
+			m.used = m.used.plus(amountOf(c.Held))
+		}
+		return outcome{pilot: m.name}
+	}
+	pool := p.poolFor(c.need)
+	// A pilot that started for a busy workspace would be idle.
+	if !c.busy && (pool == nil || !p.grow(pool, c.need)) && len(able) > 0 {
+		// No pilot will start for it, so later claims must not take what becomes free.
+		able[0].used = able[0].used.plus(amountOf(c.Held))
+	}
+	switch {
+	case pool != nil:
+		return outcome{pool: pool.pool}
+	case len(able) > 0:
+		return outcome{pool: able[0].pool}
+	}
+	return outcome{}
+}
+
+// choose prefers the workspace's own pilot, and then fills small and busy ones first,
+// so that the others can become idle and end.
+func choose(c claim, able []*machine) (best *machine) {
+	for _, m := range able {
+		switch {
+		case m.name == c.on && (c.busy || m.hasRoom(c.need)):
+			return m
+		case c.busy || !m.hasRoom(c.need):
+		case best == nil || cmp.Or(cmp.Compare(m.size.npus, best.size.npus), cmp.Compare(best.used.slots, m.used.slots)) < 0:
+			best = m
+		}
+	}
+	return best
+}
+
+// poolFor prefers a pool that works, can grow and has few NPUs.
+func (p *planner) poolFor(n need) (best *offer) {
+	rank := func(o *offer) []uint32 {
+		full := len(p.planned[o.pool]) >= o.vacancies && p.plannedRoom(o, n) < 0
+		return []uint32{count(o.troubled), count(full), o.size.npus}
+	}
+	for i := range p.pools {
+		if o := &p.pools[i]; o.lacks(n) == "" && (best == nil || slices.Compare(rank(o), rank(best)) < 0) {
+			best = o
+		}
+	}
+	return best
+}
+
+func count(b bool) uint32 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func (p *planner) plannedRoom(o *offer, n need) int {
+	return slices.IndexFunc(p.planned[o.pool], func(m *machine) bool { return m.hasRoom(n) })
+}
+
+// grow puts n on a planned pilot, and reports whether the pool's maximum allows that one.
+func (p *planner) grow(o *offer, n need) bool {
+	i := p.plannedRoom(o, n)
+	if i < 0 {
+		fresh := o.machine
+		i, p.planned[o.pool] = len(p.planned[o.pool]), append(p.planned[o.pool], &fresh)
+	}
+	m := p.planned[o.pool][i]
+	m.used = m.used.plus(amountOf(n.Held))
+	return i < o.vacancies
+}

@@ -1,0 +1,135 @@
+package pools
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/proto/ids"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// poll reads a pilot's allocation, and copies a page of its finished executions to
+// their storage runners. A handover so has little left to copy.
+func (m *Manager) poll(ctx context.Context, l *links.Link, p *pilot, req *skerryv1.PollPilotRequest) (more bool, err error) {
+	m.mu.Lock()
+	req.After, req.Known = p.cursor, p.allocation
+	if p.allocation == nil {
+		req.WaitMs = 0
+	}
+	m.mu.Unlock()
+	res, err := l.Pilot.PollPilot(ctx, connect.NewRequest(req))
+	if err != nil {
+		return false, err
+	}
+	m.update(func() {
+		if now := res.Msg.GetAllocation(); p.allocation.GetLeaving() == nil || now.GetLeaving() != nil || req.GetKnown() == p.allocation {
+			p.allocation = cmp.Or(now, &skerryv1.Allocation{})
+		}
+		for _, x := range res.Msg.GetEnded() {
+			if e := m.entries[x.GetId()]; e != nil && e.pilot == l.Name {
+				e.finished = true
+			}
+		}
+	})
+	for _, x := range res.Msg.GetEnded() {
+		if err := m.save(ctx, l, x); err != nil {
+			return false, err
+		}
+	}
+	m.update(func() { p.cursor = max(p.cursor, res.Msg.GetCursor()) })
+	return res.Msg.GetCursor() > req.GetAfter(), nil
+}
+
+// save copies an execution to its storage runner. A pilot can report only its own, and
+// those that it was sent.
+func (m *Manager) save(ctx context.Context, pilot *links.Link, x *skerryv1.EndedExecution) error {
+	id, err := ids.Parse(ids.Execution, x.GetId())
+	view := m.Store.Read()
+	own, home := id.Runner() == pilot.Number, view.RunnerByNumber(id.Runner()).GetName()
+	if own {
+		home = view.Homed(x.GetAgent()).GetHome()
+	}
+	if err != nil || !view.Runner(home).GetStorageOnly() {
+		return nil //nolint:nilerr // nobody could ask for it
+	}
+	storage, err := m.open(ctx, home)
+	if err != nil {
+		return err
+	}
+	unlock, err := m.copying.Lock(ctx, x.GetId())
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var e *entry
+	held := false
+	if !m.await(ctx, func() bool {
+		e = m.entries[x.GetId()]
+		held = e != nil && e.pilot == pilot.Name && e.GetAgent() == x.GetAgent()
+		return e == nil || e.phase != changing // it can end before its start is acknowledged
+	}) || !own && !held {
+		return ctx.Err()
+	}
+	err = copyExecution(ctx, pilot, storage, x.GetAgent(), x.GetId())
+	if connect.CodeOf(err) == connect.CodeNotFound { // a deletion has erased it
+		if err = nil; held {
+			_, err = storage.Held.EndHeld(ctx, connect.NewRequest(&skerryv1.EndHeldRequest{ExecutionId: x.GetId()}))
+		}
+	}
+	if err == nil && held {
+		m.update(func() { m.close(e) })
+	}
+	return err
+}
+
+// Bring implements routing.Pools.
+func (m *Manager) Bring(ctx context.Context, ws *raftlogv1.Workspace, id string) error {
+	from, to := m.Links.Get(ws.GetHome()), m.Links.Get(ws.GetRunner())
+	if from == nil || to == nil {
+		return rpcerr.Unreachable(ws.GetRunner())
+	}
+	unlock, err := m.copying.Lock(ctx, id)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := copyExecution(ctx, from, to, ws.GetAgent(), id); err != nil {
+		return targetOf(to).Failure(ctx, err, routing.Reads)
+	}
+	return nil
+}
+
+func copyExecution(ctx context.Context, from, to *links.Link, agent, id string) error {
+	ctx, reset := context.WithCancel(ctx) // after a failure, so that no partial log is stored
+	defer reset()
+	in, err := from.Pilot.ExportExecution(ctx, connect.NewRequest(&skerryv1.ExportExecutionRequest{Agent: agent, ExecutionId: id}))
+	if err != nil {
+		return err
+	}
+	defer func() { reset(); _ = in.Close() }()
+	if !in.Receive() {
+		return cmp.Or(in.Err(), io.ErrUnexpectedEOF)
+	}
+	if r := in.Msg().GetPart().GetRecord(); r.GetId() != id || r.GetAgent() != agent {
+		return errors.New("the runner exported another execution")
+	}
+	out := to.Pilot.ImportExecution(ctx)
+	for more := true; more; more = in.Receive() {
+		if out.Send(&skerryv1.ImportExecutionRequest{Part: in.Msg().GetPart()}) != nil {
+			break // CloseAndReceive has the reason
+		}
+	}
+	if in.Err() != nil {
+		reset()
+	}
+	_, err = out.CloseAndReceive()
+	return cmp.Or(in.Err(), err)
+}

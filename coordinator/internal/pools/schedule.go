@@ -1,0 +1,272 @@
+package pools
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// maxMisfits ends the wait of a request that its pool promises to serve but does not.
+const maxMisfits = 3
+
+// line is the unfinished work of one workspace.
+type line struct {
+	ws *raftlogv1.Workspace
+	// waiting is in order. blocked: nothing may be sent before the next plan.
+	waiting []*entry
+	blocked bool
+	// ordered and busy describe what its pilot has.
+	ordered, busy bool
+}
+
+// scheduler is one plan's view. All its methods need mu.
+type scheduler struct {
+	*Manager
+	view     state.Reader
+	machines map[string]*machine
+	lines    map[string]*line
+	order    []*line
+}
+
+// sorted lists the entries, oldest first. It needs mu.
+func (m *Manager) sorted() []*entry {
+	return slices.SortedFunc(maps.Values(m.entries), func(a, b *entry) int { return cmp.Compare(a.GetId(), b.GetId()) })
+}
+
+// schedule plans, and starts the jobs that follow. It needs mu.
+func (m *Manager) schedule(ctx context.Context, view state.Reader) {
+	s := &scheduler{Manager: m, view: view, machines: map[string]*machine{}, lines: map[string]*line{}}
+	pilots, offers := s.survey()
+	for _, e := range m.sorted() {
+		s.add(ctx, e)
+	}
+	s.addWishes()
+	var claims []claim
+	var next []*entry
+	for _, l := range s.order {
+		if e := s.next(l); e != nil {
+			next, claims = append(next, e), append(claims, claim{need: s.needOf(e), on: l.ws.GetRunner(), busy: l.busy})
+		}
+	}
+	outcomes, demand := plan(claims, pilots, offers)
+	for i, o := range outcomes {
+		s.act(ctx, next[i], claims[i], o)
+	}
+	s.publish(ctx, offers, demand)
+}
+
+// survey describes the pilots that accept work, with what moves have reserved, and the pools.
+func (s *scheduler) survey() (pilots []*machine, offers []offer) {
+	for _, pool := range s.view.Pools() {
+		spec, seen := state.PoolSpec(pool), s.observed(pool.GetName())
+		o := offer{machine: machineOf(spec), vacancies: int(spec.GetMaxPilots()), troubled: seen.problem != nil || time.Since(seen.seen) > provisionerLease}
+		for _, p := range byAge(s.view.PilotsOf(pool.GetName())) {
+			if m := s.accepting(s.view, p.GetName()); m != nil {
+				pilots, s.machines[m.name] = append(pilots, m), m
+				o.vacancies--
+			}
+		}
+		if spec.GetMaxPilots() > 0 {
+			offers = append(offers, o)
+		}
+	}
+	for _, j := range s.jobs {
+		if m := s.machines[j.pilot]; m != nil && j.ended.IsZero() {
+			m.used = m.used.plus(j.amount)
+		}
+	}
+	return pilots, offers
+}
+
+func (s *scheduler) line(id string) *line {
+	if s.lines[id] == nil {
+		s.lines[id] = &line{ws: s.view.Workspace(id)}
+	}
+	return s.lines[id]
+}
+
+func (s *scheduler) enqueue(e *entry) {
+	l := s.line(e.GetWorkspace())
+	if l.waiting = append(l.waiting, e); len(l.waiting) == 1 {
+		s.order = append(s.order, l)
+	}
+}
+
+// add counts an entry, or starts what it needs before it can be counted.
+func (s *scheduler) add(ctx context.Context, e *entry) {
+	l := s.line(e.GetWorkspace())
+	switch from := e.phase; {
+	case from == changing:
+		l.blocked = true
+	case from == waiting:
+		if why := s.revoked(e); why != "" {
+			s.start(ctx, e.GetId(), func() error { _, err := s.cancel(ctx, e, why); return err })
+		} else {
+			s.enqueue(e)
+		}
+	case s.view.Pilot(e.pilot) == nil || s.view.Pilot(e.pilot).GetGone():
+		verdict := lostVerdict(s.view, e.pilot)
+		s.start(ctx, e.GetId(), func() error { _, err := s.end(ctx, e, from, skerryv1.StateUnknown, verdict); return err })
+	case from == unverified:
+		if pilot := s.Links.Get(e.pilot); pilot != nil {
+			s.start(ctx, e.GetId(), func() error { return s.verify(ctx, e, pilot) })
+		}
+		l.blocked = true
+	case !e.finished:
+		if m := s.machines[e.pilot]; m != nil && (e.GetConcurrent() || !l.ordered) {
+			m.used = m.used.plus(amountOf(e.Held))
+		}
+		l.busy, l.ordered = true, l.ordered || !e.GetConcurrent()
+	}
+}
+
+func lostVerdict(view state.Reader, pilot string) *skerryv1.Verdict {
+	return &skerryv1.Verdict{Kind: skerryv1.VerdictLost, Reason: problem.PilotLost, PilotEnd: view.Pilot(pilot).GetReason(),
+		Detail: "pilot " + pilot + " vanished before it reported the outcome"}
+}
+
+// revoked returns why a request may no longer start, or "".
+func (s *scheduler) revoked(e *entry) string {
+	ws, agent := s.view.Workspace(e.GetWorkspace()), s.view.Agent(e.GetAgent())
+	switch {
+	case agent.GetArchived() != nil:
+		return "the agent was archived"
+	case ws == nil || cmp.Or(ws.GetDeletion(), agent.GetDeletion()) != "":
+		return "the workspace was deleted"
+	case !ws.GetLost() && !s.view.PoolRunner(ws.GetRunner()):
+		return "the workspace was moved to a permanent runner"
+	case !auth.Valid(s.view.Token(e.GetTokenId()), s.Store.Now()):
+		return "its token was revoked or has expired"
+	}
+	return ""
+}
+
+func (s *scheduler) addWishes() {
+	for _, id := range slices.Sorted(maps.Keys(s.wishes)) {
+		w, ws := s.wishes[id], s.view.Workspace(id)
+		if time.Since(w.asked) > wishLife || s.revoked(&w.entry) != "" || s.machines[ws.GetRunner()] != nil && ws.GetRestore() == nil {
+			delete(s.wishes, id)
+		} else {
+			s.enqueue(&w.entry)
+		}
+	}
+}
+
+func (s *scheduler) needOf(e *entry) need {
+	return needOf(e.Held, s.view.Token(e.GetTokenId()).GetRunners())
+}
+
+// next returns the request of a line to plan for, and notes what the others wait for.
+func (s *scheduler) next(l *line) *entry {
+	next, here := l.waiting[0], s.machines[l.ws.GetRunner()]
+	if here != nil && l.busy && here.lacks(s.needOf(next)) != "" { // concurrent ones need not wait for a move
+		if i := slices.IndexFunc(l.waiting, func(e *entry) bool { return e.GetConcurrent() && here.lacks(s.needOf(e)) == "" }); i > 0 {
+			next = l.waiting[i]
+		}
+	}
+	for _, e := range l.waiting[1:] {
+		if first := l.waiting[0]; e != next {
+			e.parked, e.pool, e.obstacle = first.parked, first.pool, first.obstacle
+		}
+	}
+	switch j := s.jobs[l.ws.GetId()]; {
+	case l.blocked || j != nil && j.ended.IsZero():
+	case l.ws.GetRestore() != nil:
+		next.parked, next.obstacle = true, "its workspace to arrive on "+l.ws.GetRunner()
+		if here != nil {
+			here.used = here.used.plus(amountOf(next.Held))
+		}
+	case s.Links.Get(l.ws.GetRunner()) == nil || s.Links.Get(l.ws.GetHome()) == nil || l.ws.GetLost():
+		next.parked, next.obstacle = true, "its workspace on "+l.ws.GetRunner()+", which is unreachable or lost"
+	default:
+		return next
+	}
+	return nil
+}
+
+// act carries out the plan for a workspace's next request.
+func (s *scheduler) act(ctx context.Context, e *entry, c claim, o outcome) {
+	ws := s.line(e.GetWorkspace()).ws
+	e.parked, e.pool, e.obstacle = o.pilot != c.on, o.pool, ""
+	if o.pilot == "" {
+		if c.busy {
+			e.obstacle = "the workspace's other executions, and then a pilot of pool " + o.pool
+		}
+		s.giveUp(ctx, e, c, o)
+		return
+	}
+	do := func() error { return s.send(ctx, e, ws) }
+	if o.pilot != c.on {
+		e.obstacle = "its workspace to arrive on " + o.pilot
+		do = func() error { return s.moveFor(ctx, e, o.pilot) }
+	}
+	if last := s.jobs[ws.GetId()]; last != nil && last.err != nil {
+		e.parked, e.obstacle = true, "pilot "+o.pilot+": "+describeError(last.err)
+	}
+	if j := s.start(ctx, ws.GetId(), do); j != nil {
+		j.pilot, j.amount = o.pilot, amountOf(e.Held)
+	}
+}
+
+// giveUp fails a request that no pool can serve any more, or that new pilots keep not fitting.
+func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
+	id, err := ids.Parse(ids.Execution, e.GetId())
+	if err != nil {
+		return // a wish
+	}
+	refusal := error(nil)
+	if o.pool == "" {
+		refusal = unservable(s.view, c.need)
+	}
+	for name, m := range s.machines {
+		if why := m.lacks(c.need); why != "" && m.pool == o.pool && !c.busy && s.view.Pilot(name).GetCreated().AsTime().After(id.Time()) {
+			if e.misfits == nil {
+				e.misfits = map[string]bool{}
+			}
+			if e.misfits[name] = true; len(e.misfits) >= maxMisfits {
+				refusal = problem.New(connect.CodeUnavailable, problem.NoRunner, "request less, or ask an admin to correct the pool", "%d new pilots of pool %s could not serve it: %s", maxMisfits, o.pool, why)
+			}
+		}
+	}
+	if refusal != nil {
+		s.start(ctx, e.GetId(), func() error { return s.refuse(ctx, e, waiting, refusal) })
+	}
+}
+
+// publish notes the demand and which pilots are idle. In a full pool it ends an idle
+// pilot, which can serve nothing that waits, to make room for a new one.
+func (s *scheduler) publish(ctx context.Context, offers []offer, demand map[string]int) {
+	for _, pool := range s.view.Pools() {
+		o := s.observed(pool.GetName())
+		o.demand, o.waiting = demand[pool.GetName()], 0
+	}
+	for _, e := range s.entries {
+		if o := s.pools[e.pool]; o != nil && e.phase == waiting {
+			o.waiting++
+		}
+	}
+	for name, p := range s.pilots {
+		m, l := s.machines[name], s.Links.Get(name)
+		p.counted = p.counted || m != nil
+		if m == nil || l == nil || m.used.slots > 0 || l.Running.Load()+l.Queued.Load() > 0 {
+			p.idleSince = time.Time{}
+			continue
+		}
+		p.idleSince = cmp.Or(p.idleSince, s.Store.Now())
+		if i := slices.IndexFunc(offers, func(o offer) bool { return o.pool == m.pool }); i >= 0 && offers[i].vacancies <= 0 && demand[m.pool] > 0 {
+			offers[i].vacancies = 1
+			s.leave(ctx, &raftlogv1.Pilot{Name: name, Reason: skerryv1.PilotReplaced, Message: "a waiting command needs a new pilot, and the pool is full"})
+		}
+	}
+}

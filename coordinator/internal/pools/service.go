@@ -1,0 +1,248 @@
+package pools
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"math"
+	"regexp"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// provisionerLease is how long a provisioner counts as running after a call.
+	provisionerLease = 30 * time.Second
+	// joinLife covers a long wait in the scheduler's queue. The token ends with its pilot.
+	joinLife = 30 * 24 * time.Hour
+
+	maxPoolName = 40
+	maxPilots   = 5000
+	maxLabels   = 32
+	maxSpec     = 16 << 10
+	maxReason   = 64
+)
+
+var reasonPattern = regexp.MustCompile(`^[A-Z][A-Z0-9_]{0,63}$`)
+
+// observation is what the leader knows of a pool besides the state.
+type observation struct {
+	provisioner     string
+	seen            time.Time
+	problem         *skerryv1.PoolProblem
+	jobs            map[string]*skerryv1.PilotJob
+	waiting, demand int
+	// ends counts pilots by the reason for their end.
+	ends map[string]int
+}
+
+// observed needs mu.
+func (m *Manager) observed(pool string) *observation {
+	if m.pools[pool] == nil {
+		m.pools[pool] = &observation{jobs: map[string]*skerryv1.PilotJob{}, ends: map[string]int{}}
+	}
+	return m.pools[pool]
+}
+
+// countEnd limits the values of a metric's label.
+func (o *observation) countEnd(reason string) {
+	const most = 32
+	if o.ends[reason] == 0 && len(o.ends) >= most {
+		reason = "OTHER"
+	}
+	o.ends[reason]++
+}
+
+// Service implements skerry.v1.PoolService.
+type Service struct {
+	Manager *Manager
+	// NewJoinToken returns a runner's join token, which is not stored yet, and its secret.
+	NewJoinToken func(name string, life time.Duration) (*raftlogv1.JoinToken, string, error)
+}
+
+// ListPools implements PoolServiceHandler.
+func (s *Service) ListPools(context.Context, *connect.Request[skerryv1.ListPoolsRequest]) (*connect.Response[skerryv1.ListPoolsResponse], error) {
+	out, view := &skerryv1.ListPoolsResponse{}, s.Manager.Store.Read()
+	for _, pool := range view.Pools() {
+		out.Pools = append(out.Pools, s.Manager.apiPool(view, pool))
+	}
+	return connect.NewResponse(out), nil
+}
+
+// UpdatePool implements PoolServiceHandler.
+func (s *Service) UpdatePool(ctx context.Context, req *connect.Request[skerryv1.UpdatePoolRequest]) (*connect.Response[skerryv1.UpdatePoolResponse], error) {
+	m, spec := s.Manager, req.Msg.GetSpec()
+	if err := checkSpec(spec); err != nil {
+		return nil, err
+	}
+	name, provisioner := spec.GetName(), input.Clip(req.Msg.GetProvisioner(), input.MaxDetail)
+	unlock, err := m.loading.Lock(ctx, "pool "+name)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if err := m.checkProvisioner(name, provisioner); err != nil {
+		return nil, err
+	}
+	if old := m.Store.Read().Pool(name); old == nil || !proto.Equal(state.PoolSpec(old), spec) {
+		encoded, err := proto.Marshal(spec)
+		if err == nil {
+			err = m.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PutPool{PutPool: &raftlogv1.Pool{Name: name, Spec: encoded}}})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	view := m.Store.Read()
+	m.update(func() { m.observed(name).take(view, provisioner, req.Msg) })
+	return connect.NewResponse(&skerryv1.UpdatePoolResponse{Pool: m.apiPool(view, view.Pool(name))}), nil
+}
+
+func checkSpec(spec *skerryv1.PoolSpec) error {
+	switch {
+	case !input.NamePattern.MatchString(spec.GetName()) || len(spec.GetName()) > maxPoolName:
+		return problem.Invalid("spec.name", "use 1 to 40 of a-z 0-9 . _ -, starting with a letter or digit", "is not a valid name")
+	case spec.GetMinPilots() > spec.GetMaxPilots():
+		return problem.Invalid("spec.minPilots", "lower it, or raise maxPilots", "is above maxPilots")
+	case spec.GetCpus() < 0 || math.IsNaN(spec.GetCpus()) || math.IsInf(spec.GetCpus(), 0):
+		return problem.Invalid("spec.cpus", "use a number such as 4, or 0 if it is unknown", "is %v", spec.GetCpus())
+	case spec.GetMaxPilots() > maxPilots:
+		return problem.Limit("spec.maxPilots", "5000 pilots", "lower it")
+	case len(spec.GetLabels()) > maxLabels:
+		return problem.Limit("spec.labels", "32 labels", "use fewer")
+	case proto.Size(spec) > maxSpec:
+		return problem.Limit("spec", "16 KiB", "use fewer or shorter labels and volumes")
+	}
+	for key, value := range spec.GetLabels() {
+		if len(key) > input.MaxLabelText || len(value) > input.MaxLabelText {
+			return problem.Limit("spec.labels", "256 bytes per key or value", "shorten them")
+		}
+	}
+	return nil
+}
+
+func (m *Manager) checkProvisioner(pool, provisioner string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if o := m.pools[pool]; o != nil && o.provisioner != provisioner && time.Since(o.seen) < provisionerLease {
+		e := problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "stop that one and wait 30 s, or rename the pool", "pool %q has the provisioner %q", pool, o.provisioner)
+		e.Field = "provisioner"
+		return e.Retry()
+	}
+	return nil
+}
+
+// take keeps a provisioner's report, for the pilots that the state knows.
+func (o *observation) take(view state.Reader, provisioner string, req *skerryv1.UpdatePoolRequest) {
+	o.provisioner, o.seen, o.problem = provisioner, time.Now(), nil
+	if p := req.GetProblem(); p != nil {
+		o.problem = &skerryv1.PoolProblem{Reason: input.Clip(p.GetReason(), maxReason), Message: input.Clip(p.GetMessage(), input.MaxDetail)}
+	}
+	name, jobs := req.GetSpec().GetName(), map[string]*skerryv1.PilotJob{}
+	short := func(text string) string { return input.Clip(text, input.MaxLabelText) }
+	for _, p := range slices.Concat(view.PilotsOf(name), view.Pool(name).GetEnded()) {
+		if j := cmp.Or(req.GetJobs()[p.GetName()], o.jobs[p.GetName()]); j != nil {
+			jobs[p.GetName()] = &skerryv1.PilotJob{Id: short(j.GetId()), State: short(j.GetState()), Reason: short(j.GetReason()), Node: short(j.GetNode())}
+		}
+	}
+	o.jobs = jobs
+}
+
+// DeletePool implements PoolServiceHandler.
+func (s *Service) DeletePool(ctx context.Context, req *connect.Request[skerryv1.DeletePoolRequest]) (*connect.Response[skerryv1.DeletePoolResponse], error) {
+	if !input.NamePattern.MatchString(req.Msg.GetPool()) {
+		return nil, problem.Invalid("pool", input.NameRemedy, "is not a valid name")
+	}
+	err := s.Manager.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DeletePool{DeletePool: &raftlogv1.Pool{Name: req.Msg.GetPool()}}})
+	return connect.NewResponse(&skerryv1.DeletePoolResponse{}), err
+}
+
+// CreatePilot implements PoolServiceHandler.
+func (s *Service) CreatePilot(ctx context.Context, req *connect.Request[skerryv1.CreatePilotRequest]) (*connect.Response[skerryv1.CreatePilotResponse], error) {
+	m, pool := s.Manager, req.Msg.GetPool()
+	if m.Store.Read().Pool(pool) == nil {
+		return nil, problem.Missing("pool", "no pool %.64q", pool)
+	}
+	var suffix [5]byte
+	_, _ = rand.Read(suffix[:]) // never fails
+	record := &raftlogv1.Pilot{Name: pilotName(pool, hex.EncodeToString(suffix[:])), Pool: pool}
+	token, secret, err := s.NewJoinToken(record.GetName(), joinLife)
+	if err == nil {
+		err = m.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreatePilot{CreatePilot: &raftlogv1.CreatePilot{Pilot: record, Token: token}}})
+	}
+	if err != nil {
+		return nil, err
+	}
+	created := m.Store.Read().Pilot(record.GetName()).GetCreated()
+	return connect.NewResponse(&skerryv1.CreatePilotResponse{Pilot: &skerryv1.Pilot{Name: record.GetName(), State: skerryv1.PilotPending, Created: created}, JoinToken: secret}), nil
+}
+
+// EndPilot implements PoolServiceHandler. A pilot that has ended is no error.
+func (s *Service) EndPilot(ctx context.Context, req *connect.Request[skerryv1.EndPilotRequest]) (*connect.Response[skerryv1.EndPilotResponse], error) {
+	op := &raftlogv1.Pilot{Name: req.Msg.GetPilot(), Reason: cmp.Or(req.Msg.GetReason().GetReason(), "CANCELLED"),
+		Message: input.Clip(req.Msg.GetReason().GetMessage(), input.MaxDetail), Gone: req.Msg.GetGone()}
+	switch known := s.Manager.Store.Read().Pilot(op.GetName()); {
+	case !state.PilotName.MatchString(op.GetName()):
+		return nil, problem.Missing("pilot", "no pilot %.64q", op.GetName())
+	case !reasonPattern.MatchString(op.GetReason()):
+		return nil, problem.Invalid("reason.reason", "use up to 64 of A-Z 0-9 _, such as IDLE", "is not a valid reason")
+	case known == nil || known.GetReason() != "" && (known.GetGone() || !op.GetGone()):
+		return connect.NewResponse(&skerryv1.EndPilotResponse{}), nil
+	}
+	return connect.NewResponse(&skerryv1.EndPilotResponse{}), s.Manager.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndPilot{EndPilot: op}})
+}
+
+func (m *Manager) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Pool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	o := m.observed(pool.GetName())
+	out := &skerryv1.Pool{Spec: state.PoolSpec(pool), Waiting: uint32(o.waiting), Demand: uint32(o.demand), Problem: o.problem, ProvisionerSeen: stamp(o.seen)}
+	for _, p := range byAge(view.PilotsOf(pool.GetName())) {
+		name := p.GetName()
+		known := cmp.Or(m.pilots[name], &pilot{})
+		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: m.stateOf(view, p), Job: o.jobs[name], Created: p.GetCreated(),
+			Expires: known.allocation.GetExpires(), IdleSince: stamp(known.idleSince), End: endOf(p), Workspaces: uint32(len(view.WorkspacesOfRunner(name)))})
+	}
+	for _, p := range pool.GetEnded() {
+		job := o.jobs[p.GetName()]
+		if job == nil && len(p.GetJob()) > 0 {
+			job = &skerryv1.PilotJob{}
+			_ = proto.Unmarshal(p.GetJob(), job) // the leader encoded it
+		}
+		out.Ended = append(out.Ended, &skerryv1.Pilot{Name: p.GetName(), State: skerryv1.PilotEnded, Job: job, Created: p.GetCreated(), End: endOf(p), Ended: p.GetEnded()})
+	}
+	return out
+}
+
+// stateOf reports a pilot as up only once the plan counts it, so that it is never both
+// up and in demand. It needs mu.
+func (m *Manager) stateOf(view state.Reader, p *raftlogv1.Pilot) string {
+	known := m.pilots[p.GetName()]
+	switch connected := m.Links.Get(p.GetName()) != nil; {
+	case p.GetReason() != "":
+		return skerryv1.PilotLeaving
+	case connected && known != nil && known.counted:
+		return skerryv1.PilotUp
+	case connected || view.Runner(p.GetName()).GetVersion() == "" || known == nil || !known.counted && view.Runner(p.GetName()).GetState() == skerryv1.RunnerUp:
+		return skerryv1.PilotPending
+	}
+	return skerryv1.PilotDown
+}
+
+func stamp(t time.Time) *timestamppb.Timestamp {
+	if t.IsZero() {
+		return nil
+	}
+	return timestamppb.New(t)
+}

@@ -1,0 +1,270 @@
+package state
+
+import (
+	"regexp"
+
+	"github.com/hashicorp/go-memdb"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/proto/identity"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	tablePools  = "pools"
+	tablePilots = "pilots"
+
+	indexPool    = "pool"
+	indexStorage = "storage"
+
+	maxPools = 100
+	// keptPilots is how many ended pilots a pool remembers.
+	keptPilots = 20
+)
+
+// PilotName matches the names that only pools give. Each is used once, so the
+// certificate of a removed pilot needs no deny record to stay invalid.
+var PilotName = regexp.MustCompile(`-pilot-[0-9a-f]{10}$`)
+
+func poolSchema() []*memdb.TableSchema {
+	return []*memdb.TableSchema{
+		table(tablePools, byID((*raftlogv1.Pool).GetName)),
+		table(tablePilots, byID((*raftlogv1.Pilot).GetName), byText(indexPool, false, 1, func(p *raftlogv1.Pilot) []string { return []string{p.GetPool()} })),
+	}
+}
+
+func storageIndex() *memdb.IndexSchema {
+	return some(byText(indexStorage, true, 1, func(r *raftlogv1.Runner) []string {
+		if !r.GetStorageOnly() {
+			return []string{""}
+		}
+		return []string{r.GetName()}
+	}))
+}
+
+// Pool finds a pool by name.
+func (r Reader) Pool(name string) *raftlogv1.Pool {
+	v, _ := first[raftlogv1.Pool](r.txn, tablePools, indexID, name)
+	return v
+}
+
+// Pools lists all pools by name.
+func (r Reader) Pools() []*raftlogv1.Pool { return all[raftlogv1.Pool](r.txn, tablePools, indexID) }
+
+// PoolSpec decodes a pool's specification.
+func PoolSpec(pool *raftlogv1.Pool) *skerryv1.PoolSpec {
+	spec := &skerryv1.PoolSpec{}
+	_ = proto.Unmarshal(pool.GetSpec(), spec) // the leader encoded it
+	return spec
+}
+
+// Pilot finds a pilot that has not ended.
+func (r Reader) Pilot(name string) *raftlogv1.Pilot {
+	v, _ := first[raftlogv1.Pilot](r.txn, tablePilots, indexID, name)
+	return v
+}
+
+// PilotsOf lists a pool's pilots by name.
+func (r Reader) PilotsOf(pool string) []*raftlogv1.Pilot {
+	return all[raftlogv1.Pilot](r.txn, tablePilots, indexPool, pool)
+}
+
+// StorageRunners lists the runners that execute nothing, by name.
+func (r Reader) StorageRunners() []*raftlogv1.Runner {
+	return all[raftlogv1.Runner](r.txn, tableRunners, indexStorage)
+}
+
+// PoolRunner reports whether a runner is a storage runner or a pilot.
+func (r Reader) PoolRunner(name string) bool {
+	return r.Runner(name).GetStorageOnly() || r.Pilot(name) != nil
+}
+
+// Homed finds the workspace of an agent that has a storage runner. There is at most one.
+func (r Reader) Homed(agent string) *raftlogv1.Workspace {
+	for _, w := range r.WorkspacesOfAgent(agent) {
+		if w.GetHome() != "" {
+			return w
+		}
+	}
+	return nil
+}
+
+// Pooled is Homed, unless an admin has moved the workspace to a permanent runner.
+func (r Reader) Pooled(agent string) *raftlogv1.Workspace {
+	if w := r.Homed(agent); w != nil && r.PoolRunner(w.GetRunner()) {
+		return w
+	}
+	return nil
+}
+
+// ReplicationPolicy is a workspace's own policy, or on_commit while it is on a pilot.
+func ReplicationPolicy(w *raftlogv1.Workspace) string {
+	if OnPilot(w) {
+		return skerryv1.ReplicateOnCommit
+	}
+	return w.GetReplicationPolicy()
+}
+
+// OnPilot reports whether a workspace is away from its storage runner, on a pilot.
+func OnPilot(w *raftlogv1.Workspace) bool {
+	return w.GetHome() != "" && PilotName.MatchString(w.GetRunner())
+}
+
+func (p processor) dispatchPool(cmd *raftlogv1.Command) *raftlogv1.Answer {
+	switch op := cmd.GetOp().(type) {
+	case *raftlogv1.Command_PutPool:
+		return p.putPool(op.PutPool)
+	case *raftlogv1.Command_DeletePool:
+		return p.deletePool(op.DeletePool.GetName())
+	case *raftlogv1.Command_CreatePilot:
+		return p.createPilot(cmd, op.CreatePilot)
+	case *raftlogv1.Command_EndPilot:
+		return p.endPilot(op.EndPilot)
+	case *raftlogv1.Command_RemovePilot:
+		return p.removePilot(cmd, op.RemovePilot)
+	case *raftlogv1.Command_DropBranch:
+		return p.dropBranch(op.DropBranch.GetId())
+	default:
+		return p.dispatchTransfer(cmd)
+	}
+}
+
+func (p processor) putPool(op *raftlogv1.Pool) *raftlogv1.Answer {
+	old := p.Pool(op.GetName())
+	switch {
+	case op.GetName() == "":
+		return refuse(problem.InvalidArgument, "spec.name", "is empty")
+	case old == nil && len(p.Pools()) >= maxPools:
+		return refuse(problem.LimitExceeded, "spec.name", "the cluster has %d pools; delete one", maxPools)
+	}
+	p.put(tablePools, &raftlogv1.Pool{Name: op.GetName(), Spec: op.GetSpec(), Ended: old.GetEnded()})
+	return counted(1)
+}
+
+func (p processor) deletePool(name string) *raftlogv1.Answer {
+	pool := p.Pool(name)
+	if pool == nil {
+		return counted(0)
+	}
+	if n := len(p.PilotsOf(name)); n > 0 {
+		return refuse(problem.RunnerInUse, "pool", "pool %q has %d pilots; end them first", name, n)
+	}
+	p.remove(tablePools, pool)
+	return counted(1)
+}
+
+func (p processor) createPilot(cmd *raftlogv1.Command, op *raftlogv1.CreatePilot) *raftlogv1.Answer {
+	name, pool := op.GetPilot().GetName(), p.Pool(op.GetPilot().GetPool())
+	switch most := PoolSpec(pool).GetMaxPilots(); {
+	case pool == nil:
+		return refuse(problem.NotFound, "pool", "no pool %q", op.GetPilot().GetPool())
+	case !PilotName.MatchString(name) || p.Pilot(name) != nil || p.Runner(name) != nil:
+		return refuse(problem.AlreadyExists, "", "%q is not a free name for a pilot", name)
+	case uint32(len(p.PilotsOf(pool.GetName()))) >= most:
+		return refuse(problem.LimitExceeded, "pool", "pool %q has its maximum of %d pilots", pool.GetName(), most)
+	}
+	if answer := p.createJoinToken(cmd, op.GetToken()); answer.GetFailure() != nil {
+		return answer
+	}
+	p.put(tablePilots, &raftlogv1.Pilot{Name: name, Pool: pool.GetName(), Created: cmd.GetTime(), JoinTokenId: op.GetToken().GetId()})
+	return counted(1)
+}
+
+// endPilot keeps the first reason.
+func (p processor) endPilot(op *raftlogv1.Pilot) *raftlogv1.Answer {
+	pilot := proto.CloneOf(p.Pilot(op.GetName()))
+	if pilot == nil {
+		return counted(0)
+	}
+	if pilot.GetReason() == "" {
+		pilot.Reason, pilot.Message = op.GetReason(), op.GetMessage()
+	}
+	pilot.Gone = pilot.GetGone() || op.GetGone()
+	p.put(tablePilots, pilot)
+	return counted(1)
+}
+
+// removePilot leaves nothing of a pilot but an entry in its pool's short history.
+func (p processor) removePilot(cmd *raftlogv1.Command, op *raftlogv1.Pilot) *raftlogv1.Answer {
+	name := op.GetName()
+	pilot := proto.CloneOf(p.Pilot(name))
+	if pilot == nil {
+		return counted(0)
+	}
+	if n := len(p.WorkspacesOfRunner(name)); n > 0 {
+		return refuse(problem.RunnerInUse, "pilot", "pilot %q has %d workspaces", name, n)
+	}
+	p.removeRunner(cmd, &raftlogv1.RemoveRunner{Name: name, Force: true}) // it may never have had one
+	for _, b := range p.BranchesOfRunner(name) {
+		p.remove(tableBranches, b)
+	}
+	if holder := p.Holder(identity.RoleRunner, name); holder != nil {
+		p.remove(tableHolders, holder)
+	}
+	if token := p.JoinToken(pilot.GetJoinTokenId()); token != nil {
+		p.remove(tableJoinTokens, token)
+	}
+	p.remove(tablePilots, pilot)
+	pilot.Ended, pilot.Job, pilot.JoinTokenId = cmd.GetTime(), op.GetJob(), ""
+	pool := proto.CloneOf(p.Pool(pilot.GetPool()))
+	pool.Ended = append([]*raftlogv1.Pilot{pilot}, pool.Ended[:min(len(pool.Ended), keptPilots-1)]...)
+	p.put(tablePools, pool)
+	return counted(1)
+}
+
+func (p processor) dropBranch(id string) *raftlogv1.Answer {
+	b := p.Branch(id)
+	if b == nil || p.Workspace(b.GetWorkspace()).GetRestore() != nil {
+		return counted(0)
+	}
+	p.remove(tableBranches, b)
+	return counted(1)
+}
+
+// refusePilotName refuses a new runner or certificate in a name that no pool is using.
+func (p processor) refusePilotName(name string) *raftlogv1.Answer {
+	if p.Reclaims() && PilotName.MatchString(name) && p.Pilot(name) == nil {
+		return refuse(problem.PermissionDenied, "name", "%q is reserved for pilots, and no pool has this one", name)
+	}
+	return nil
+}
+
+// mayEnterPool refuses a move that would leave a workspace without a way home.
+func (p processor) mayEnterPool(w *raftlogv1.Workspace, to string) *raftlogv1.Answer {
+	switch homed, pilot := p.Homed(w.GetAgent()), p.Pilot(to); {
+	case !p.PoolRunner(to):
+	case homed != nil && homed.GetId() != w.GetId():
+		return refuse(problem.AlreadyExists, "to", "the agent has another workspace with a storage runner, %s", homed.GetId())
+	case pilot != nil && (pilot.GetReason() != "" || w.GetRunner() != w.GetHome()):
+		return refuse(problem.RunnerCordoned, "to", "a pilot takes workspaces only from storage runners, and none while it is leaving")
+	}
+	return nil
+}
+
+// keepAtHome makes the copy that a storage runner keeps the replica of a workspace
+// that leaves for a pilot, so that it has one from the start.
+func (p processor) keepAtHome(cmd *raftlogv1.Command, w *raftlogv1.Workspace) {
+	if head := w.GetHead(); w.GetRestore() == nil && !w.GetLost() && (head.GetSeq() > 0 || head.GetEnvironments() != "") {
+		p.noteFormerReplica(w, w.GetHome())
+		w.MissingReplica, w.Replica = nil, &raftlogv1.Replica{Runner: w.GetHome(), Epoch: w.GetEpoch(), Seq: head.GetSeq(), Digest: head.GetDigest(),
+			Commit: head.GetCommit(), Environments: head.GetEnvironments(), Time: cmd.GetTime()}
+	}
+}
+
+// setHome follows a change of a workspace's runner.
+func (p processor) setHome(w *raftlogv1.Workspace) {
+	if p.Runner(w.GetRunner()).GetStorageOnly() {
+		w.Home = w.GetRunner()
+	}
+}
+
+func (s *Snapshot) writePools(out *recordWriter) {
+	each(s.txn, tablePools, indexID, func(v *raftlogv1.Pool) {
+		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Pool{Pool: v}})
+	})
+	each(s.txn, tablePilots, indexID, func(v *raftlogv1.Pilot) {
+		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Pilot{Pilot: v}})
+	})
+}

@@ -1,0 +1,97 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/proto/ids"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// pollPage is small, because the coordinator copies a page before it polls again.
+const pollPage = 32
+
+// pilot is PilotControlService.
+type pilot struct{ *Services }
+
+// PollPilot implements PilotControlService.
+func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.PollPilotRequest]) (*connect.Response[skerryv1.PollPilotResponse], error) {
+	s.cfg.Allocation.Set(time.Time{}, req.Msg.GetLeave().GetReason(), req.Msg.GetLeave().GetMessage())
+	limit := time.After(min(time.Duration(req.Msg.GetWaitMs())*time.Millisecond, MaxWait))
+	for {
+		more := s.cfg.Journal.Ended()
+		allocation, changed := s.cfg.Allocation.Status()
+		ends, err := s.cfg.Journal.EndsAfter(ctx, req.Msg.GetAfter(), pollPage)
+		out := &skerryv1.PollPilotResponse{Allocation: allocation, Cursor: req.Msg.GetAfter()}
+		for _, end := range ends {
+			out.Cursor = end.Seq
+			if _, err := ids.Parse(ids.Execution, end.Record.GetId()); err == nil {
+				out.Ended = append(out.Ended, &skerryv1.EndedExecution{Id: end.Record.GetId(), Agent: end.Record.GetAgent()})
+			}
+		}
+		if err != nil || len(ends) > 0 || !proto.Equal(allocation, req.Msg.GetKnown()) {
+			return answer(out, err)
+		}
+		select {
+		case <-more:
+		case <-changed:
+		case <-limit:
+			return answer(out, nil)
+		case <-s.engine.Done():
+			return answer(out, nil)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// DismissPilot implements PilotControlService.
+func (s pilot) DismissPilot(context.Context, *connect.Request[skerryv1.DismissPilotRequest]) (*connect.Response[skerryv1.DismissPilotResponse], error) {
+	s.log.Info("handover complete")
+	s.cfg.Allocation.Dismiss()
+	return answer(&skerryv1.DismissPilotResponse{}, nil)
+}
+
+// ExportExecution implements PilotControlService.
+func (s pilot) ExportExecution(ctx context.Context, req *connect.Request[skerryv1.ExportExecutionRequest], stream *connect.ServerStream[skerryv1.ExportExecutionResponse]) error {
+	return s.engine.Export(ctx, req.Msg.GetAgent(), req.Msg.GetExecutionId(), func(part *skerryv1.ExecutionPart) error {
+		return stream.Send(&skerryv1.ExportExecutionResponse{Part: part})
+	})
+}
+
+// ImportExecution implements PilotControlService.
+func (s pilot) ImportExecution(ctx context.Context, stream *connect.ClientStream[skerryv1.ImportExecutionRequest]) (*connect.Response[skerryv1.ImportExecutionResponse], error) {
+	if !stream.Receive() && stream.Err() != nil {
+		return nil, stream.Err()
+	}
+	err := s.engine.Import(ctx, stream.Msg().GetPart().GetRecord(), func(yield func(*skerryv1.ExecutionPart, error) bool) {
+		for stream.Receive() {
+			if !yield(stream.Msg().GetPart(), nil) {
+				return
+			}
+		}
+		if err := stream.Err(); err != nil {
+			yield(nil, err)
+		}
+	})
+	return answer(&skerryv1.ImportExecutionResponse{}, err)
+}
+
+// admit checks that a new execution fits into the allocation, and gives it the id that
+// a storage runner chose.
+func (s *Services) admit(req connect.AnyRequest, record *skerryv1.Execution) error {
+	if id, err := ids.Parse(ids.Execution, req.Header().Get(skerryv1.HeaderExecution)); err == nil {
+		record.Id = id.String()
+	}
+	if s.cfg.Allocation == nil {
+		return nil
+	}
+	var timeout time.Duration
+	if run, ok := req.Any().(interface{ GetOptions() *skerryv1.RunOptions }); ok {
+		timeout = time.Duration(run.GetOptions().GetTimeoutS()) * time.Second
+	}
+	return s.cfg.Allocation.Admit(timeout)
+}
