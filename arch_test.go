@@ -115,6 +115,7 @@ var coordinatorParts = map[string][]string{
 	"inbox":       {"auth", "links", "routing"},
 	"audit":       {"auth"},
 	"usage":       {"auth", "links", "routing"},
+	"pools":       {"auth", "links", "routing"},
 	"reclaim":     {"auth", "links"},
 	"records":     {"auth"},
 	"toolservice": {"auth", "records", "routing"},

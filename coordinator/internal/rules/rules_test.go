@@ -21,8 +21,9 @@ var expected = map[access]string{
 	{"admin", "", false}: `ReloadDaemons DeleteWorkspace DeleteBranch PurgeAgent UndoDeletion
 		ArchiveAgent CordonRunner CreateJoinToken DenyMember DrainDevice DrainRunner
 		ReassignWorkspace RemoveMember RemoveRunner RestoreSnapshot RevokeJoinToken DeleteSkill PublishSkill
-		RotateAuthority SetQuota TransferLeadership UncordonRunner DecideApproval`,
-	{"admin", "", true}: `ListDeletions GetDiagnostics ListDaemons ListScheduledSnapshots
+		RotateAuthority SetQuota TransferLeadership UncordonRunner DecideApproval
+		UpdatePool DeletePool CreatePilot EndPilot`,
+	{"admin", "", true}: `ListPools ListDeletions GetDiagnostics ListDaemons ListScheduledSnapshots
 		ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput DraftSkill

@@ -1,0 +1,176 @@
+package coordinator
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protodelim"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/coordinator/internal/pools"
+	"skerry.internal/internal/suitetest"
+	"skerry.internal/proto/enroll"
+	pki "skerry.internal/proto/identity"
+	"skerry.internal/proto/link"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// simulate serves one RPC from a function.
+func simulate[Req, Res any](mux *http.ServeMux, procedure string, f func(context.Context, *Req) *Res) {
+	mux.Handle(procedure, connect.NewUnaryHandler(procedure, func(ctx context.Context, req *connect.Request[Req]) (*connect.Response[Res], error) {
+		return connect.NewResponse(f(ctx, req.Msg)), nil
+	}))
+}
+
+func empty[Req, Res any](context.Context, *Req) *Res { return new(Res) }
+
+// simulatedRunner links a runner without data, until ctx ends or it is dismissed.
+func (k *cluster) simulatedRunner(ctx context.Context, id *pki.Identity, name string) error {
+	ctx, dismiss := context.WithCancel(ctx)
+	defer dismiss()
+	fake, mux := newNamed(name), http.NewServeMux()
+	fake.Info.StorageOnly = name == "store"
+	fake.Report(&skerryv1.WatchWorkspacesResponse{Inventory: true, Capacity: &skerryv1.Capacity{}})
+	mux.Handle("/", fake.Handler(ctx))
+	simulate(mux, rpc.HoldControlServiceListHeldProcedure, empty[skerryv1.ListHeldRequest, skerryv1.ListHeldResponse])
+	simulate(mux, rpc.ReclaimControlServiceEraseWorkspaceProcedure, empty[skerryv1.EraseWorkspaceRequest, skerryv1.EraseWorkspaceResponse])
+	simulate(mux, rpc.WorkspaceServiceListWorkspacesProcedure, empty[skerryv1.ListWorkspacesRequest, skerryv1.ListWorkspacesResponse])
+	simulate(mux, rpc.TransferControlServiceSetGrantKeysProcedure, empty[skerryv1.SetGrantKeysRequest, skerryv1.SetGrantKeysResponse])
+	simulate(mux, rpc.TransferControlServiceFenceWorkspacesProcedure, empty[skerryv1.FenceWorkspacesRequest, skerryv1.FenceWorkspacesResponse])
+	simulate(mux, rpc.StoreControlServiceCheckStoreProcedure, empty[skerryv1.CheckStoreRequest, skerryv1.CheckStoreResponse])
+	simulate(mux, rpc.TransferControlServiceOfferReplicaProcedure, func(context.Context, *skerryv1.OfferReplicaRequest) *skerryv1.OfferReplicaResponse {
+		return &skerryv1.OfferReplicaResponse{Bundle: strings.Repeat("0", 64)}
+	})
+	simulate(mux, rpc.TransferControlServiceAdoptWorkspaceProcedure, func(_ context.Context, req *skerryv1.AdoptWorkspaceRequest) *skerryv1.AdoptWorkspaceResponse {
+		return &skerryv1.AdoptWorkspaceResponse{Workspace: &skerryv1.Workspace{Id: req.Workspace, Epoch: req.Epoch, State: skerryv1.WorkspaceReady}}
+	})
+	simulate(mux, rpc.ReclaimControlServiceAwaitAgentIdleProcedure, func(context.Context, *skerryv1.AwaitAgentIdleRequest) *skerryv1.AwaitAgentIdleResponse {
+		return &skerryv1.AwaitAgentIdleResponse{Idle: true}
+	})
+	simulate(mux, rpc.PilotControlServicePollPilotProcedure, func(call context.Context, req *skerryv1.PollPilotRequest) *skerryv1.PollPilotResponse {
+		if req.WaitMs > 0 {
+			<-call.Done()
+		}
+		return &skerryv1.PollPilotResponse{Allocation: &skerryv1.Allocation{Leaving: cmp.Or(req.Leave, req.Known.GetLeaving())}}
+	})
+	simulate(mux, rpc.PilotControlServiceDismissPilotProcedure, func(context.Context, *skerryv1.DismissPilotRequest) *skerryv1.DismissPilotResponse {
+		dismiss()
+		return &skerryv1.DismissPilotResponse{}
+	})
+	return link.Run(ctx, link.RunConfig{Endpoints: []string{k.url}, Name: name, TLS: id.ClientTLS(pki.RoleCoordinator)}, mux, slog.New(slog.DiscardHandler))
+}
+
+// stateSize returns the records and bytes of a snapshot, without the fixed window of
+// recent answers.
+func (k *cluster) stateSize() (records, size int) {
+	_, snapshot, err := k.backups.Open(k.t.Context())
+	if err != nil {
+		k.t.Fatal(err)
+	}
+	defer func() { _ = snapshot.Close() }()
+	in := bufio.NewReader(snapshot)
+	for r := (&raftlogv1.SnapshotRecord{}); protodelim.UnmarshalFrom(in, r) == nil; {
+		if r.GetApplied() == nil {
+			records, size = records+1, size+proto.Size(r)
+		}
+	}
+	return records, size
+}
+
+// trip starts a pilot, moves an agent's workspace there, and ends the pilot.
+func (k *cluster) trip(ctx context.Context, service *pools.Service, agent string, id *pki.Identity) error {
+	await := func(done func() bool) {
+		for !done() && ctx.Err() == nil {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+	created, err := service.CreatePilot(ctx, connect.NewRequest(&skerryv1.CreatePilotRequest{Pool: "sim"}))
+	if err != nil {
+		return err
+	}
+	name, exited := created.Msg.Pilot.Name, make(chan error, 1)
+	if err := enroll.Join(ctx, id, created.Msg.JoinToken, k.enrolling(name)); err != nil {
+		return err
+	}
+	go func() { exited <- k.simulatedRunner(ctx, id, name) }()
+	await(func() bool { return k.state.Read().Runner(name).GetState() == skerryv1.RunnerUp })
+	ws := k.state.Read().Pooled(agent).GetId()
+	if _, _, err := k.mover.ReassignWorkspace(ctx, ws, name, false); err != nil {
+		return err
+	}
+	if _, err := service.EndPilot(ctx, connect.NewRequest(&skerryv1.EndPilotRequest{Pilot: name})); err != nil {
+		return err
+	}
+	await(func() bool {
+		return k.state.Read().Pilot(name) == nil && len(k.state.Read().BranchesOfWorkspace(ws)) == 0
+	})
+	return cmp.Or(<-exited, ctx.Err())
+}
+
+func TestPilotsLeaveNothingInTheState(t *testing.T) {
+	const agents = 10
+	k := secured(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	var storage sync.WaitGroup
+	defer storage.Wait()
+	defer cancel()
+	store := k.join("store")
+	storage.Go(func() { _ = k.simulatedRunner(ctx, store, "store") })
+	k.until("the storage runner", func() bool { return k.links.Get("store") != nil })
+	service := &pools.Service{Manager: k.pools, NewJoinToken: (&membership.JoinService{Store: k.node}).NewRunnerToken}
+	must[skerryv1.UpdatePoolResponse](t)(service.UpdatePool(ctx, connect.NewRequest(&skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "sim", MaxPilots: agents}})))
+	for i := range agents {
+		k.token("agent", fmt.Sprint("agent", i))
+		if _, err := k.router.CommitWorkspace(ctx, fmt.Sprint("agent", i), "store", 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var last *pki.Identity
+	run := func(pilots int) {
+		for range pilots / agents {
+			var trips sync.WaitGroup
+			for i := range agents {
+				id := newIdentity(t)
+				last = id
+				trips.Go(func() {
+					if err := k.trip(ctx, service, fmt.Sprint("agent", i), id); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			if trips.Wait(); t.Failed() {
+				t.FailNow()
+			}
+		}
+	}
+	run(20) // fills the pool's history
+	records, size := k.stateSize()
+	pilots := suitetest.Size(20, 1000)
+	run(pilots)
+	recordsAfter, sizeAfter := k.stateSize()
+	t.Logf("%d records of %d bytes; after %d pilots, %d records of %d bytes", records, size, pilots, recordsAfter, sizeAfter)
+	if records < agents || recordsAfter != records || sizeAfter > size+128 { // epochs and times vary in length
+		t.Error("the state has grown")
+	}
+
+	name := last.Leaf().Name
+	if k.authorizer.RefuseDenied(last.Leaf()) == nil {
+		t.Error("the certificate of a removed pilot is valid")
+	}
+	if err := enroll.Join(ctx, newIdentity(t), k.joinToken("runner", name), k.enrolling(name)); problem.Of(err).GetReason() != problem.PermissionDenied {
+		t.Errorf("joining in its name, which would make it valid again: %v", err)
+	}
+}
