@@ -213,7 +213,8 @@ func TestI11PilotsEndAndVanish(t *testing.T) {
 	const command = "echo running; until test -e stop; do sleep 0.05; done"
 	lost := ada.start(t, command, keyed)
 	s.eventually("it runs", func() bool { return ada.log(t, lost.Id, "") != "" })
-	unread := ada.start(t, "true", background())
+	unread := ada.start(t, command, &skerryv1.RunOptions{Background: true, Concurrent: new(true)})
+	behind := ada.start(t, "cat g", background())
 	s.nodes[doomed].kill()
 	writeFile(t, filepath.Join(s.dir, doomed, "workspaces", lost.Workspace, "tree/stop"), "")
 	s.endPilot(doomed, "NODE_FAILURE", true)
@@ -230,6 +231,10 @@ func TestI11PilotsEndAndVanish(t *testing.T) {
 		res, err := rpc.NewInboxServiceClient(&http.Client{Transport: bearer(token)}, s.ready.Endpoint).ReadInbox(t.Context(), connect.NewRequest(&skerryv1.ReadInboxRequest{}))
 		return err == nil && strings.Contains(res.Msg.String(), "workspace_restored") && strings.Contains(res.Msg.String(), unread.Id)
 	})
+	s.pilot("cpu", "")
+	if e := ada.wait(t, behind.Id); e.Stdout.GetText() != "kept\n" {
+		t.Errorf("the command that was queued behind the lost one: %v", e)
+	}
 }
 
 func TestPoolsServeJobsAndEnvironments(t *testing.T) {

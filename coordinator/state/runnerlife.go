@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -65,6 +66,9 @@ func (p processor) removeRunner(cmd *raftlogv1.Command, op *raftlogv1.RemoveRunn
 func (p processor) checkRemoval(runner *raftlogv1.Runner) *raftlogv1.Answer {
 	if runner.GetState() == skerryv1.RunnerUp && runner.GetSchedule() != skerryv1.RunnerDrained {
 		return refuse(problem.RunnerInUse, "runner", "runner %q is up and not drained", runner.GetName())
+	}
+	if slices.ContainsFunc(p.ReplicatedTo(runner.GetName()), OnPilot) {
+		return refuse(problem.RunnerInUse, "runner", "runner %q is the storage runner of workspaces that are on pilots", runner.GetName())
 	}
 	const most = 10
 	var only []string

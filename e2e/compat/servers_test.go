@@ -37,7 +37,23 @@ func TestReferenceMetricsAndServers(t *testing.T) {
 		eventually(func() bool { return len(breaks(promised(t, "metrics"), c.scrape(t))) == 0 })
 		checkList(t, "metrics", c.scrape(t))
 	})
+	c.exercisePool(t)
 	t.Run("reference", c.metricReference)
+}
+
+// exercisePool creates a pool, and ends a pilot of it.
+func (c *cluster) exercisePool(t *testing.T) {
+	call := func(method, body string) string {
+		status, text := c.request(t, http.MethodPost, c.endpoint+"/skerry.v1.PoolService/"+method, body)
+		if status != http.StatusOK {
+			t.Fatalf("%s: %s", method, text)
+		}
+		return text
+	}
+	call("UpdatePool", `{"spec": {"name": "cpu", "maxPilots": 1}}`)
+	pilot := regexp.MustCompile(`cpu-pilot-\w+`).FindString(call("CreatePilot", `{"pool": "cpu"}`))
+	call("EndPilot", `{"pilot": "`+pilot+`"}`)
+	eventually(func() bool { return strings.Contains(strings.Join(c.scrape(t), " "), "pool_pilots_ended_total") })
 }
 
 // exercise causes the events without which some metrics have no series. It returns

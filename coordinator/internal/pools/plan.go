@@ -141,9 +141,7 @@ type planner struct {
 func (p *planner) serve(c claim) outcome {
 	able := slices.DeleteFunc(slices.Clone(p.pilots), func(m *machine) bool { return m.lacks(c.need) != "" })
 	if m := choose(c, able); m != nil {
-		if !c.busy || c.GetConcurrent() { // an ordered one follows the workspace's others
-			m.used = m.used.plus(amountOf(c.Held))
-		}
+		m.used = m.used.plus(amountOf(c.Held))
 		return outcome{pilot: m.name}
 	}
 	pool := p.poolFor(c.need)

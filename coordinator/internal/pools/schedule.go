@@ -26,8 +26,9 @@ type line struct {
 	// waiting is in order. blocked: nothing may be sent before the next plan.
 	waiting []*entry
 	blocked bool
-	// ordered and busy describe what its pilot has.
-	ordered, busy bool
+	// busy: its pilot has work of it. holder is the part that later ordered ones follow.
+	busy   bool
+	holder string
 }
 
 // scheduler is one plan's view. All its methods need mu.
@@ -124,10 +125,12 @@ func (s *scheduler) add(ctx context.Context, e *entry) {
 		}
 		l.blocked = true
 	case !e.finished:
-		if m := s.machines[e.pilot]; m != nil && (e.GetConcurrent() || !l.ordered) {
+		if m := s.machines[e.pilot]; m != nil {
 			m.used = m.used.plus(amountOf(e.Held))
 		}
-		l.busy, l.ordered = true, l.ordered || !e.GetConcurrent()
+		if l.busy = true; !e.GetConcurrent() {
+			l.holder = e.GetId()
+		}
 	}
 }
 
@@ -167,32 +170,59 @@ func (s *scheduler) needOf(e *entry) need {
 	return needOf(e.Held, s.view.Token(e.GetTokenId()).GetRunners())
 }
 
-// next returns the request of a line to plan for, and notes what the others wait for.
+// next returns the request of a line to plan for, or nil. An ordered one stays held
+// until its turn, so that it outlives the pilot of those before it.
 func (s *scheduler) next(l *line) *entry {
 	next, here := l.waiting[0], s.machines[l.ws.GetRunner()]
-	if here != nil && l.busy && here.lacks(s.needOf(next)) != "" { // concurrent ones need not wait for a move
-		if i := slices.IndexFunc(l.waiting, func(e *entry) bool { return e.GetConcurrent() && here.lacks(s.needOf(e)) == "" }); i > 0 {
-			next = l.waiting[i]
-		}
-	}
-	for _, e := range l.waiting[1:] {
-		if first := l.waiting[0]; e != next {
-			e.parked, e.pool, e.obstacle = first.parked, first.pool, first.obstacle
-		}
-	}
-	switch j := s.jobs[l.ws.GetId()]; {
-	case l.blocked || j != nil && j.ended.IsZero():
-	case l.ws.GetRestore() != nil:
-		next.parked, next.obstacle = true, "its workspace to arrive on "+l.ws.GetRunner()
-		if here != nil {
+	if obstacle := s.obstacle(l); obstacle != "" {
+		if here != nil && l.ws.GetRestore() != nil && !s.moving(l) {
 			here.used = here.used.plus(amountOf(next.Held))
 		}
-	case s.Links.Get(l.ws.GetRunner()) == nil || s.Links.Get(l.ws.GetHome()) == nil || l.ws.GetLost():
-		next.parked, next.obstacle = true, "its workspace on "+l.ws.GetRunner()+", which is unreachable or lost"
-	default:
-		return next
+		for _, e := range l.waiting {
+			e.parked, e.pool, e.obstacle = true, "", obstacle
+		}
+		return nil
 	}
-	return nil
+	behind := l.holder != "" && !next.GetConcurrent()
+	if behind {
+		next.parked, next.pool = true, ""
+		next.obstacle = "execution " + l.holder + ", which holds the workspace; to run beside it, cancel this one and repeat it with concurrent"
+	}
+	for _, e := range l.waiting[1:] {
+		e.parked, e.pool, e.obstacle = next.parked || !e.GetConcurrent(), next.pool, next.obstacle
+	}
+	if here != nil && (behind || next.parked && here.lacks(s.needOf(next)) != "") {
+		if i := slices.IndexFunc(l.waiting, func(e *entry) bool { return e.GetConcurrent() && here.lacks(s.needOf(e)) == "" }); i > 0 {
+			next, behind = l.waiting[i], false
+		}
+	}
+	if behind || l.blocked || s.moving(l) {
+		return nil
+	}
+	return next
+}
+
+// moving reports whether a job is moving the workspace or sending a request to it.
+func (s *scheduler) moving(l *line) bool {
+	j := s.jobs[l.ws.GetId()]
+	return j != nil && j.ended.IsZero()
+}
+
+// obstacle says why a workspace can take no request now, or returns "".
+func (s *scheduler) obstacle(l *line) string {
+	switch ws := l.ws; {
+	case ws.GetLost():
+		return "its workspace, which is lost"
+	case ws.GetRestore() != nil:
+		return "its workspace to arrive on " + ws.GetRunner()
+	case s.Links.Get(ws.GetHome()) == nil:
+		return "storage runner " + ws.GetHome() + ", which is not connected"
+	case s.Links.Get(ws.GetRunner()) == nil:
+		return "pilot " + ws.GetRunner() + ", which has its workspace and is not connected"
+	case s.machines[ws.GetRunner()] == nil && s.moving(l):
+		return "its workspace to move from " + ws.GetRunner()
+	}
+	return ""
 }
 
 // act carries out the plan for a workspace's next request.
@@ -249,7 +279,10 @@ func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 func (s *scheduler) publish(ctx context.Context, offers []offer, demand map[string]int) {
 	for _, pool := range s.view.Pools() {
 		o := s.observed(pool.GetName())
-		o.demand, o.waiting = demand[pool.GetName()], 0
+		// A new leader does not know its pilots' capacity until they have connected.
+		if o.waiting = 0; !slices.ContainsFunc(s.view.PilotsOf(pool.GetName()), s.expected) {
+			o.demand = demand[pool.GetName()]
+		}
 	}
 	for _, e := range s.entries {
 		if o := s.pools[e.pool]; o != nil && e.phase == waiting {
@@ -269,4 +302,8 @@ func (s *scheduler) publish(ctx context.Context, offers []offer, demand map[stri
 			s.leave(ctx, &raftlogv1.Pilot{Name: name, Reason: skerryv1.PilotReplaced, Message: "a waiting command needs a new pilot, and the pool is full"})
 		}
 	}
+}
+
+func (s *scheduler) expected(p *raftlogv1.Pilot) bool {
+	return p.GetReason() == "" && s.view.Runner(p.GetName()).GetState() == skerryv1.RunnerUp && s.pilots[p.GetName()].allocation == nil
 }

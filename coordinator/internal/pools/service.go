@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -228,14 +229,14 @@ func (m *Manager) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Poo
 // stateOf reports a pilot as up only once the plan counts it, so that it is never both
 // up and in demand. It needs mu.
 func (m *Manager) stateOf(view state.Reader, p *raftlogv1.Pilot) string {
-	known := m.pilots[p.GetName()]
-	switch connected := m.Links.Get(p.GetName()) != nil; {
+	runner, known := view.Runner(p.GetName()), cmp.Or(m.pilots[p.GetName()], &pilot{})
+	switch {
 	case p.GetReason() != "":
 		return skerryv1.PilotLeaving
-	case connected && known != nil && known.counted:
-		return skerryv1.PilotUp
-	case connected || view.Runner(p.GetName()).GetVersion() == "" || known == nil || !known.counted && view.Runner(p.GetName()).GetState() == skerryv1.RunnerUp:
+	case runner.GetVersion() == "" || !known.counted && m.Store.Now().Sub(runner.GetChanged().AsTime()) < links.AttachTimeout:
 		return skerryv1.PilotPending
+	case m.Links.Get(p.GetName()) != nil:
+		return skerryv1.PilotUp
 	}
 	return skerryv1.PilotDown
 }

@@ -106,7 +106,10 @@ func (c *Router) heldBefore(ctx context.Context, ws *raftlogv1.Workspace, req *s
 			return nil, nil // the key may still be that of the unreachable runner
 		}
 		e, err := run(ctx, at, req)
-		return connect.NewResponse(e), err
+		if err != nil {
+			return nil, err
+		}
+		return connect.NewResponse(e), nil
 	})
 	if res == nil || err != nil {
 		return nil, err
