@@ -100,6 +100,11 @@ func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr
 	if reason := req.Problem.GetReason(); reason != m.pool.Problem.GetReason() && reason != "" {
 		m.log.Warn("pool has a problem", "reason", reason, "message", req.Problem.Message)
 	}
+	for _, p := range res.Msg.Pool.Ended {
+		if m.has(p.Name) {
+			m.log.Info("pilot ended", "pilot", p.Name, "reason", p.End.GetReason(), "message", p.End.GetMessage())
+		}
+	}
 	m.pool, m.now = res.Msg.Pool, res.Msg.Pool.ProvisionerSeen.AsTime()
 	return nil
 }
@@ -182,7 +187,7 @@ func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended
 }
 
 func (m *manager) end(ctx context.Context, pilot string, gone bool, why *skerryv1.PoolProblem) error {
-	m.log.Info("ending pilot", "pilot", pilot, "reason", why.Reason, "message", why.Message)
+	m.log.Debug("ending pilot", "pilot", pilot, "reason", why.Reason, "message", why.Message)
 	_, err := m.parent.api.EndPilot(ctx, connect.NewRequest(&skerryv1.EndPilotRequest{Pilot: pilot, Gone: gone, Reason: why}))
 	if problem.Of(err).GetReason() == problem.NotFound { // it has left meanwhile
 		return nil

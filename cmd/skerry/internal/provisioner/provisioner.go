@@ -11,6 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/url"
 	"os"
 	"time"
 
@@ -42,7 +44,7 @@ type Provisioner struct {
 	id string
 }
 
-// New returns a provisioner for a configuration from Load.
+// New returns a provisioner for a configuration from Load that has coordinators.
 func New(cfg Config, api skerryv1connect.PoolServiceClient, scheduler Scheduler, log *slog.Logger) *Provisioner {
 	host, _ := os.Hostname()
 	return &Provisioner{cfg: cfg, api: api, scheduler: scheduler, log: log, id: host + ":" + cfg.StateDir}
@@ -56,6 +58,9 @@ func (p *Provisioner) Run(ctx context.Context) error {
 		return fmt.Errorf("state_dir: %w", err)
 	}
 	defer unlock()
+	if u, err := url.Parse(p.cfg.Coordinators[0]); err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
+		p.log.Warn("pilots on other nodes cannot reach a loopback address; set coordinators in the configuration", "coordinator", u)
+	}
 	var pools []*manager
 	for _, name := range p.cfg.Names() {
 		pools = append(pools, p.newManager(name))

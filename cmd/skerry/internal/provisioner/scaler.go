@@ -115,7 +115,7 @@ var ordinaryEnds = []string{reasonIdle, reasonNotNeeded, slurm.TimeLimit, slurm.
 func (s scaler) failures(pool *skerryv1.Pool, now time.Time) (failed []*skerryv1.Pilot) {
 	since := s.since
 	for _, p := range pool.Pilots {
-		if p.State == skerryv1.PilotUp && p.Created.AsTime().After(since) {
+		if p.Expires != nil && p.Created.AsTime().After(since) {
 			since = p.Created.AsTime()
 		}
 	}
