@@ -98,15 +98,18 @@ test: build-tests ## Install what the tests need and run them
 	@$(RUN_TESTS) $(TEST_FLAGS) -skip '$(INSTALLER_TESTS)' $(LONGEST) $(PACKAGES)
 	@echo 'make race adds the longer pip, conda and R tests; make test-long adds load and VM tests'
 
-.PHONY: test-long test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-load, test-stack, test-model, test-vm and test-packages
-	@$(MAKE) --no-print-directory -j1 test-load test-stack test-model test-vm test-packages
+.PHONY: test-long test-slurm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-load, test-slurm, test-stack, test-model, test-vm and test-packages
+	@$(MAKE) --no-print-directory -j1 test-load test-slurm test-stack test-model test-vm test-packages
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
 test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e for a part)
 	@deploy/scripts/setup.sh long
-	@SKERRY_LONG=1 $(RUN_TESTS) -tags long $(TEST_FLAGS) -timeout 60m $(LONGEST) $(PACKAGES)
+	@SKERRY_LONG=1 $(RUN_TESTS) -tags long $(TEST_FLAGS) -timeout 60m -skip '^TestSlurmFault' $(LONGEST) $(PACKAGES)
+
+test-slurm: setup build ## Run pilots through Slurm's faults (as root)
+	@$(RUN_TESTS) -tags long $(TEST_FLAGS) ./e2e/slurm
 
 test-stack: setup build ## Build the scientific stack and the starter bases beside the bare tools (downloads packages)
 	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e
