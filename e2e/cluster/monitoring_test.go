@@ -105,6 +105,10 @@ func (b *testbed) newWork() *work {
 	// Somebody holds a chip; the other driver's tool is not there.
 	b.as(b.newAgent("ben"), "ExecutionService/RunShell", map[string]any{"command": "sleep 100", "options": map[string]any{"runner": "r1", "npu": 1, "background": true, "timeoutS": 100}}, nil)
 	b.as(w.agent, "WorkspaceService/SetReplication", map[string]any{"workspace": w.source, "policy": "on_commit"}, nil)
+	var created struct{ Pilot struct{ Name string } }
+	b.admin("PoolService/UpdatePool", map[string]any{"spec": map[string]any{"name": "cpu", "maxPilots": 5}}, nil)
+	b.admin("PoolService/CreatePilot", map[string]any{"pool": "cpu"}, &created)
+	b.admin("PoolService/EndPilot", map[string]any{"pilot": created.Pilot.Name, "gone": true}, nil)
 	return w
 }
 

@@ -282,3 +282,24 @@ groups:
           summary: The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}
           description: It should have been renewed before. When it ends, connections that need it are refused.
           runbook: docs/monitoring.md#skerrycertificateexpires
+
+  - name: skerry-pools
+    rules:
+      - alert: SkerryPoolCannotGrow
+        expr: max by (cluster, pool) (skerry_coordinator_pool_problem) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Pool {{ $labels.pool }} cannot start pilots
+          description: The scheduler refuses its jobs or is unreachable, or its pilots fail.
+          runbook: docs/monitoring.md#skerrypoolcannotgrow
+      - alert: SkerryProvisionerDown
+        expr: >-
+          time() - max by (cluster, pool) (skerry_coordinator_pool_provisioner_seen_timestamp_seconds) > 300
+          and on (cluster, pool) (skerry_coordinator_pool_waiting > 0 or skerry_coordinator_pool_pilots > 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Pool {{ $labels.pool }} has no provisioner
+          description: It has pilots or waiting commands, but its provisioner has stopped calling.
+          runbook: docs/monitoring.md#skerryprovisionerdown

@@ -604,3 +604,23 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="SkerryReloadFailed"}', value: 1}
+
+  - name: one pool cannot submit, the provisioner of another stops, and that of an unused one too
+    interval: 1m
+    input_series:
+      - {series: 'skerry_coordinator_pool_problem{cluster="m", pool="a"}', values: '0x5 1x30'}
+      - {series: 'skerry_coordinator_pool_pilots{cluster="m", pool="a", state="up"}', values: '1x35'}
+      - {series: 'skerry_coordinator_pool_provisioner_seen_timestamp_seconds{cluster="m", pool="a"}', values: '0+60x35'}
+      - {series: 'skerry_coordinator_pool_waiting{cluster="m", pool="b"}', values: '2x35'}
+      - {series: 'skerry_coordinator_pool_provisioner_seen_timestamp_seconds{cluster="m", pool="b"}', values: '0x35'}
+      - {series: 'skerry_coordinator_pool_waiting{cluster="m", pool="c"}', values: '0x35'}
+      - {series: 'skerry_coordinator_pool_provisioner_seen_timestamp_seconds{cluster="m", pool="c"}', values: '0x35'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="SkerryPoolCannotGrow"}', value: 1}
+          - {labels: '{alertname="SkerryProvisionerDown"}', value: 1}

@@ -89,6 +89,18 @@ var fleet = board{uid: "skerry", title: "Skerry fleet", coordinators: true,
 					{`increase(skerry_runner_cache_mismatches_total{RUNNERS}[15m])`, "{{instance}} files changed unseen"},
 				}},
 		}},
+		{"Pools", []panel{
+			{graph, "Pilots by state", "short", "skerry slurm status shows why a pilot is pending.",
+				[]query{{`sum by (pool, state) (skerry_coordinator_pool_pilots{CLUSTER})`, "{{pool}} {{state}}"}}},
+			{graph, "Demand, problems", "short", "Commands that wait, the pilots that they need, and whether the provisioner can start them.",
+				[]query{
+					{`max by (pool) (skerry_coordinator_pool_waiting{CLUSTER})`, "{{pool}} commands waiting"},
+					{`max by (pool) (skerry_coordinator_pool_demand{CLUSTER})`, "{{pool}} pilots needed"},
+					{`max by (pool) (skerry_coordinator_pool_problem{CLUSTER})`, "{{pool}} has a problem"},
+				}},
+			{graph, "Pilots ended by reason", "short", "Since the leader started.",
+				[]query{{`sum by (pool, reason) (skerry_coordinator_pool_pilots_ended_total{CLUSTER})`, "{{pool}} {{reason}}"}}},
+		}},
 		{"Sandbox network", []panel{
 			{graph, "Requests/s by decision", "reqps", "",
 				[]query{{`sum by (decision) (rate(skerry_egress_requests_total{RUNNERS}[RATE]))`, "{{decision}}"}}},
