@@ -21,6 +21,7 @@ type api struct {
 	executions   rpc.ExecutionServiceClient
 	files        rpc.FileServiceClient
 	npu          rpc.NPUServiceClient
+	pools        rpc.PoolServiceClient
 	progress     rpc.ProgressServiceClient
 	runners      rpc.RunnerServiceClient
 	tokens       rpc.TokenServiceClient
@@ -41,6 +42,7 @@ func newAPI(calls http.Handler) *api {
 		executions:   rpc.NewExecutionServiceClient(h, base),
 		files:        rpc.NewFileServiceClient(h, base),
 		npu:          rpc.NewNPUServiceClient(h, base),
+		pools:        rpc.NewPoolServiceClient(h, base),
 		progress:     rpc.NewProgressServiceClient(h, base),
 		runners:      rpc.NewRunnerServiceClient(h, base),
 		tokens:       rpc.NewTokenServiceClient(h, base),

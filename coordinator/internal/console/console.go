@@ -45,6 +45,7 @@ func New(calls http.Handler, log *slog.Logger) http.Handler {
 		"fleet":             {"fleet", fleetPage},
 		"runners/{name}":    {"runner", runnerPage},
 		"devices":           {"devices", devicesPage},
+		"pools":             {"pools", poolsPage},
 		"queue":             {"queue", queuePage},
 		"transfers":         {"transfers", transfersPage},
 		"usage":             {"usage", usagePage},

@@ -72,7 +72,7 @@ func tone(state string) string {
 		return "good"
 	case "running", "building", "held", "in_progress", "restoring", "modified":
 		return "busy"
-	case "queued", "cordoned", "draining", "drained", "reclaiming", "warning", "partial", "unreachable", "budget_exhausted":
+	case "queued", "pending", "leaving", "cordoned", "draining", "drained", "reclaiming", "warning", "partial", "unreachable", "budget_exhausted":
 		return "warn"
 	case "down", "failed", "lost", "unknown", "withdrawn", "alarm", "critical", "denied", "refused", "unhealthy", "needs_repair", "deleted":
 		return "bad"

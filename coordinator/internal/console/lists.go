@@ -20,6 +20,10 @@ func executionsPage(v *visit) (any, error) {
 		AllowPartial: true, State: v.Query("state"), Limit: rowsPerPage, PageToken: v.Query("page")})
 }
 
+func poolsPage(v *visit) (any, error) {
+	return call(v, v.api.pools.ListPools, &skerryv1.ListPoolsRequest{})
+}
+
 func transfersPage(v *visit) (any, error) {
 	return call(v, v.api.transfers.ListTransfers, &skerryv1.ListTransfersRequest{
 		Everybody: v.Admin(), State: v.Query("state"), Limit: rowsPerPage, PageToken: v.Query("page")})
