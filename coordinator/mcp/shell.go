@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/skillpack"
 	"skerry.internal/internal/wspath"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -46,6 +48,9 @@ var shellTools = []tool{{
 			return nil, err
 		}
 		dir, _ := wspath.Clean("path", a.Path) // the runner accepted it
+		if rest, ok := skillpack.CutDir(a.Path); ok {
+			dir = path.Join(skillpack.Dir, rest)
+		}
 		entries := []object{}
 		for _, f := range files {
 			entries = append(entries, object{"name": strings.TrimPrefix(f.Path, dir+"/"), "type": strings.Replace(f.Type, "dir", "directory", 1), "sizeBytes": f.Size, "lastModified": stamp(f.Mtime)})

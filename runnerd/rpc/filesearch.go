@@ -37,7 +37,7 @@ func (s files) GrepFiles(ctx context.Context, req *connect.Request[skerryv1.Grep
 			return nil, err
 		}
 	}
-	v, err := s.readView(ctx, req.Header(), m, m.PageToken)
+	v, err := s.viewAt(ctx, req.Header(), m, m.PageToken, &grep.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -48,6 +48,9 @@ func (s files) GrepFiles(ctx context.Context, req *connect.Request[skerryv1.Grep
 	page, err := v.Grep(ctx, grep)
 	if err != nil {
 		return nil, v.explain(err)
+	}
+	for _, match := range page.Matches {
+		match.Path = v.located(match.Path)
 	}
 	out := &skerryv1.GrepFilesResponse{Matches: page.Matches, Snapshot: v.Digest(), RunningExecutions: v.running, SearchedFiles: page.Searched, BinaryFiles: page.Binary}
 	if next := page.Next; next != nil {
@@ -82,7 +85,7 @@ func (s files) GlobFiles(ctx context.Context, req *connect.Request[skerryv1.Glob
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.readView(ctx, req.Header(), req.Msg, "")
+	v, err := s.viewAt(ctx, req.Header(), req.Msg, "", &req.Msg.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -94,5 +97,6 @@ func (s files) GlobFiles(ctx context.Context, req *connect.Request[skerryv1.Glob
 	if err != nil {
 		return nil, v.explain(err)
 	}
+	v.locate(found...)
 	return connect.NewResponse(&skerryv1.GlobFilesResponse{Files: found, Total: total, Snapshot: v.Digest(), RunningExecutions: v.running}), nil
 }

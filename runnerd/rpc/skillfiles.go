@@ -42,10 +42,15 @@ func (s files) viewAt(ctx context.Context, h http.Header, req readRequest, token
 // locate gives files of skills the paths at which commands see them.
 func (v fileView) locate(files ...*skerryv1.FileInfo) {
 	for _, f := range files {
-		if v.skills {
-			f.Path = path.Join(skillpack.Dir, f.Path)
-		}
+		f.Path = v.located(f.Path)
 	}
+}
+
+func (v fileView) located(p string) string {
+	if v.skills {
+		return path.Join(skillpack.Dir, p)
+	}
+	return p
 }
 
 // scriptPath returns a path relative to the workspace, or an absolute one below /skills.
