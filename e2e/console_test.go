@@ -101,7 +101,7 @@ func TestConsoleAccess(t *testing.T) {
 			}
 		}
 		bob.want("executions/"+e.Id+"/log", http.StatusNotFound)
-		for _, page := range []string{"fleet", "runners/local", "queue", "approvals", "audit"} {
+		for _, page := range []string{"fleet", "runners/local", "pools", "queue", "approvals", "audit"} {
 			admin.want(page, http.StatusOK)
 			bob.want(page, http.StatusForbidden)
 		}

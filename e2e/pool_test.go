@@ -73,6 +73,8 @@ func TestPoolScalesFromZero(t *testing.T) {
 		s.update(&skerryv1.UpdatePoolRequest{Spec: cpuPool(), Jobs: map[string]*skerryv1.PilotJob{one: {Id: "7", State: "PENDING", Reason: "Resources"}}})
 		return strings.Contains(c.get(t, second.Id).WaitingFor, "job 7 is PENDING (Resources)")
 	})
+	console := s.visitor(t, s.ready.Token)
+	console.want("pools", http.StatusOK, one, "PENDING", "Resources", "kind=plain")
 	for _, req := range []*skerryv1.ListExecutionsRequest{{State: "queued"}, {Everybody: true}} {
 		if got := map[bool]*client{false: c, true: s.ca}[req.Everybody].listed(t, req); !slices.Equal(got, []string{second.Id, first.Id}) {
 			t.Errorf("%v: %v", req, got)
@@ -101,7 +103,9 @@ func TestPoolScalesFromZero(t *testing.T) {
 	if _, err := ada.art.DeclareArtifacts(t.Context(), connect.NewRequest(&skerryv1.DeclareArtifactsRequest{Paths: []string{"out"}})); err != nil {
 		t.Fatal(err)
 	}
+	console.want("pools", http.StatusOK, `href="/ui/runners/`+one)
 	s.retire(one)
+	s.visitor(t, token).want("executions/"+first.Id, http.StatusOK, "logged")
 
 	envs, err := k.env.ListEnvironments(t.Context(), connect.NewRequest(&skerryv1.ListEnvironmentsRequest{}))
 	if text, _ := ada.read(t, "out"); err != nil || len(envs.Msg.Environments) != 1 || text != "one\ntwo\n" || c.read(t, "out") != text {

@@ -147,6 +147,8 @@ async function admin() {
   await see(page, "fleet", "npu-1", "npu-2", "healthy");
   await open(page, "Devices");
   await see(page, "devices", "held", "ada");
+  await open(page, "Pools");
+  await see(page, "pools", "There are no pools");
   await open(page, "Transfers");
   await see(page, "transfers", "ada", "completed");
   await open(page, "Usage");

@@ -108,7 +108,7 @@ func verdict(v *skerryv1.Verdict) string {
 	if v != nil && v.ExitCode != nil {
 		return fmt.Sprintf("exit code %d", *v.ExitCode)
 	}
-	return strings.TrimSpace(strings.ReplaceAll(v.GetKind(), "_", " ") + " " + v.GetSignal())
+	return strings.Join(strings.Fields(strings.ReplaceAll(v.GetKind(), "_", " ")+" "+v.GetSignal()+" "+v.GetReason()+" "+v.GetPilotEnd()), " ")
 }
 
 // reading formats a measurement that may be missing.

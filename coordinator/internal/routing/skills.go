@@ -20,10 +20,8 @@ func (t Target) mountSkills(ctx context.Context, h http.Header, options proto.Me
 	switch o := options.(type) {
 	case *skerryv1.RunOptions:
 		needed, artifact = true, o.GetSkillsArtifact()
-	case *skerryv1.ReadFileRequest:
-		_, needed = skillpack.CutDir(o.GetPath())
-	case *skerryv1.ListFilesRequest:
-		_, needed = skillpack.CutDir(o.GetPath())
+	case *skerryv1.ReadFileRequest, *skerryv1.ListFilesRequest, *skerryv1.GrepFilesRequest, *skerryv1.GlobFilesRequest:
+		_, needed = skillpack.CutDir(o.(interface{ GetPath() string }).GetPath())
 	}
 	if !needed || t.skills == nil {
 		return nil
