@@ -62,7 +62,10 @@ func (k *cluster) simulatedRunner(ctx context.Context, id *pki.Identity, name st
 	})
 	simulate(mux, rpc.PilotControlServicePollPilotProcedure, func(call context.Context, req *skerryv1.PollPilotRequest) *skerryv1.PollPilotResponse {
 		if req.WaitMs > 0 {
-			<-call.Done()
+			select {
+			case <-call.Done():
+			case <-ctx.Done():
+			}
 		}
 		return &skerryv1.PollPilotResponse{Allocation: &skerryv1.Allocation{Leaving: cmp.Or(req.Leave, req.Known.GetLeaving())}}
 	})
