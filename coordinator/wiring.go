@@ -130,10 +130,11 @@ func (c *Coordinator) wireRunners() {
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
 	c.guard = &usage.Guard{Store: c.node, Collector: c.collector}
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}
-	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
+	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: routing.Pooling(c.router), Mover: migrator, Logger: c.logger,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check})
-	c.router.Pools = c.pools
-	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.CancelAgents}
+	requests := pools.Requests{Manager: c.pools}
+	c.router.Pools = requests
+	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: requests.CancelAgents}
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Refuse: c.observer.Refuser(), Logger: c.logger,

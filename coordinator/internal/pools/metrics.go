@@ -36,7 +36,8 @@ func (d Collector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-func (m *Manager) metrics() (all []prometheus.Metric) {
+func (d Collector) metrics() (all []prometheus.Metric) {
+	m := d.Manager
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.leading {
@@ -45,8 +46,8 @@ func (m *Manager) metrics() (all []prometheus.Metric) {
 	view := m.Store.Read()
 	for _, pool := range view.Pools() {
 		name, o := pool.GetName(), m.observed(pool.GetName())
-		gauge := func(d *prometheus.Desc, value float64, labels ...string) {
-			all = append(all, prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, append([]string{name}, labels...)...))
+		gauge := func(desc *prometheus.Desc, value float64, labels ...string) {
+			all = append(all, prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, append([]string{name}, labels...)...))
 		}
 		states := map[string]float64{skerryv1.PilotPending: 0, skerryv1.PilotUp: 0, skerryv1.PilotDown: 0, skerryv1.PilotLeaving: 0}
 		for _, p := range view.PilotsOf(name) {

@@ -91,7 +91,7 @@ func (m *Manager) save(ctx context.Context, pilot *links.Link, x *skerryv1.Ended
 }
 
 // Bring implements routing.Pools.
-func (m *Manager) Bring(ctx context.Context, ws *raftlogv1.Workspace, id string) error {
+func (m Requests) Bring(ctx context.Context, ws *raftlogv1.Workspace, id string) error {
 	from, to := m.Links.Get(ws.GetHome()), m.Links.Get(ws.GetRunner())
 	if from == nil || to == nil {
 		return rpcerr.Unreachable(ws.GetRunner())

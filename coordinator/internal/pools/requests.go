@@ -32,6 +32,9 @@ const (
 	maxNeed = 20 << 10
 )
 
+// Requests serves agents' calls on the queue of a Manager. It implements routing.Pools.
+type Requests struct{ *Manager }
+
 // wish is the demand of a call that cannot be held.
 type wish struct {
 	entry
@@ -39,7 +42,7 @@ type wish struct {
 }
 
 // Check implements routing.Pools.
-func (m *Manager) Check(ctx context.Context, h *skerryv1.Held) error {
+func (m Requests) Check(ctx context.Context, h *skerryv1.Held) error {
 	return unservable(m.Store.Read(), needOf(h, auth.Caller(ctx).Runners))
 }
 
@@ -68,7 +71,7 @@ func unservable(view state.Reader, n need) error {
 }
 
 // Submit implements routing.Pools.
-func (m *Manager) Submit(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HoldExecutionRequest, onlyKnown string, until time.Time) (string, error) {
+func (m Requests) Submit(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HoldExecutionRequest, onlyKnown string, until time.Time) (string, error) {
 	id, h := auth.Caller(ctx), req.GetHeld()
 	h.Agent, h.Workspace, h.TokenId, h.Delegated = ws.GetAgent(), ws.GetId(), id.TokenID, id.Delegated
 	if proto.Size(h) > maxNeed {
@@ -105,7 +108,7 @@ func (m *Manager) Submit(ctx context.Context, ws *raftlogv1.Workspace, req *sker
 
 // attend waits until a pilot has e. Past the time, it waits only for a pilot that is
 // ready, so that a bad request gets an error as on any runner.
-func (m *Manager) attend(ctx context.Context, e *entry, until time.Time) (refusal error) {
+func (m Requests) attend(ctx context.Context, e *entry, until time.Time) (refusal error) {
 	limit, cancel := context.WithDeadline(ctx, until.Add(links.AskTimeout))
 	defer cancel()
 	defer time.AfterFunc(time.Until(until), func() { m.update(func() {}) }).Stop()
@@ -117,7 +120,7 @@ func (m *Manager) attend(ctx context.Context, e *entry, until time.Time) (refusa
 }
 
 // Summon implements routing.Pools.
-func (m *Manager) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
+func (m Requests) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 	id := auth.Caller(ctx)
 	w := &wish{entry{Held: &skerryv1.Held{Agent: ws.GetAgent(), Workspace: ws.GetId(), TokenId: id.TokenID}}, time.Now()}
 	ready := func() bool {
@@ -153,7 +156,7 @@ func (m *Manager) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 }
 
 // Locate implements routing.Pools.
-func (m *Manager) Locate(ctx context.Context, storage, id string) (runner string) {
+func (m Requests) Locate(ctx context.Context, storage, id string) (runner string) {
 	if _, err := m.open(ctx, storage); err != nil && m.find(id) == nil {
 		return storage // the call fails as for any runner that is down
 	}
@@ -173,12 +176,12 @@ func (m *Manager) Locate(ctx context.Context, storage, id string) (runner string
 }
 
 // Await implements routing.Pools.
-func (m *Manager) Await(ctx context.Context, id string) {
+func (m Requests) Await(ctx context.Context, id string) {
 	m.await(ctx, func() bool { return m.entries[id] == nil || m.entries[id].phase > changing })
 }
 
 // Cancel implements routing.Pools.
-func (m *Manager) Cancel(ctx context.Context, agent, id, reason string) error {
+func (m Requests) Cancel(ctx context.Context, agent, id, reason string) error {
 	if len(reason) > 1000 {
 		return problem.Limit("reason", "1000 bytes", "use a shorter reason")
 	}
@@ -190,7 +193,7 @@ func (m *Manager) Cancel(ctx context.Context, agent, id, reason string) error {
 }
 
 // cancelUnsent returns when e is closed or certainly on a pilot.
-func (m *Manager) cancelUnsent(ctx context.Context, e *entry, reason string) (cancelled bool, err error) {
+func (m Requests) cancelUnsent(ctx context.Context, e *entry, reason string) (cancelled bool, err error) {
 	for now := waiting; ; {
 		settled := m.await(ctx, func() bool {
 			now = e.phase
@@ -207,7 +210,7 @@ func (m *Manager) cancelUnsent(ctx context.Context, e *entry, reason string) (ca
 
 // CancelAgents cancels what agents have waiting on the allowed storage runners, and
 // returns those that it could not reach.
-func (m *Manager) CancelAgents(ctx context.Context, agents []string, allows func(runner string) bool, reason string) (cancelled uint32, unreachable []string) {
+func (m Requests) CancelAgents(ctx context.Context, agents []string, allows func(runner string) bool, reason string) (cancelled uint32, unreachable []string) {
 	for _, agent := range agents {
 		home := m.Store.Read().Pooled(agent).GetHome()
 		if home == "" || !allows(home) {
@@ -232,7 +235,7 @@ func (m *Manager) CancelAgents(ctx context.Context, agents []string, allows func
 }
 
 // Describe implements routing.Pools.
-func (m *Manager) Describe(x *skerryv1.Execution) bool {
+func (m Requests) Describe(x *skerryv1.Execution) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := m.entries[x.GetId()]
@@ -244,14 +247,14 @@ func (m *Manager) Describe(x *skerryv1.Execution) bool {
 
 // Finished frees the capacity of an execution whose end a caller has seen, so that
 // the agent's next command does not overtake others.
-func (m *Manager) Finished(id string) {
+func (m Requests) Finished(id string) {
 	if e := m.find(id); e != nil {
 		m.update(func() { e.finished = true })
 	}
 }
 
 // Waiting implements routing.Pools.
-func (m *Manager) Waiting() (all []*skerryv1.Execution) {
+func (m Requests) Waiting() (all []*skerryv1.Execution) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, e := range m.entries {
@@ -264,7 +267,7 @@ func (m *Manager) Waiting() (all []*skerryv1.Execution) {
 }
 
 // waitingFor needs mu.
-func (m *Manager) waitingFor(e *entry) string {
+func (m Requests) waitingFor(e *entry) string {
 	switch {
 	case e.phase > changing:
 		return "pilot " + e.pilot
@@ -277,7 +280,7 @@ func (m *Manager) waitingFor(e *entry) string {
 }
 
 // progress says why a pool has no pilot with room yet.
-func (m *Manager) progress(view state.Reader, pool string) string {
+func (m Requests) progress(view state.Reader, pool string) string {
 	o, pilots := m.observed(pool), view.PilotsOf(pool)
 	switch {
 	case time.Since(o.seen) > provisionerLease:

@@ -76,7 +76,7 @@ type Service struct {
 func (s *Service) ListPools(context.Context, *connect.Request[skerryv1.ListPoolsRequest]) (*connect.Response[skerryv1.ListPoolsResponse], error) {
 	out, view := &skerryv1.ListPoolsResponse{}, s.Manager.Store.Read()
 	for _, pool := range view.Pools() {
-		out.Pools = append(out.Pools, s.Manager.apiPool(view, pool))
+		out.Pools = append(out.Pools, s.apiPool(view, pool))
 	}
 	return connect.NewResponse(out), nil
 }
@@ -93,7 +93,7 @@ func (s *Service) UpdatePool(ctx context.Context, req *connect.Request[skerryv1.
 		return nil, err
 	}
 	defer unlock()
-	if err := m.checkProvisioner(name, provisioner); err != nil {
+	if err := s.checkProvisioner(name, provisioner); err != nil {
 		return nil, err
 	}
 	if old := m.Store.Read().Pool(name); old == nil || !proto.Equal(state.PoolSpec(old), spec) {
@@ -107,7 +107,7 @@ func (s *Service) UpdatePool(ctx context.Context, req *connect.Request[skerryv1.
 	}
 	view := m.Store.Read()
 	m.update(func() { m.observed(name).take(view, provisioner, req.Msg) })
-	return connect.NewResponse(&skerryv1.UpdatePoolResponse{Pool: m.apiPool(view, view.Pool(name))}), nil
+	return connect.NewResponse(&skerryv1.UpdatePoolResponse{Pool: s.apiPool(view, view.Pool(name))}), nil
 }
 
 func checkSpec(spec *skerryv1.PoolSpec) error {
@@ -133,7 +133,8 @@ func checkSpec(spec *skerryv1.PoolSpec) error {
 	return nil
 }
 
-func (m *Manager) checkProvisioner(pool, provisioner string) error {
+func (s *Service) checkProvisioner(pool, provisioner string) error {
+	m := s.Manager
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if o := m.pools[pool]; o != nil && o.provisioner != provisioner && time.Since(o.seen) < provisionerLease {
@@ -204,7 +205,8 @@ func (s *Service) EndPilot(ctx context.Context, req *connect.Request[skerryv1.En
 	return connect.NewResponse(&skerryv1.EndPilotResponse{}), s.Manager.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndPilot{EndPilot: op}})
 }
 
-func (m *Manager) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Pool {
+func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Pool {
+	m := s.Manager
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	o := m.observed(pool.GetName())

@@ -24,7 +24,7 @@ func (c *Router) routeByID(ctx context.Context, kind ids.Kind, field, text strin
 	}
 	runner := c.Store.Read().RunnerByNumber(id.Runner()).GetName()
 	if kind == ids.Output {
-		runner = c.holderOf(ctx, id)
+		runner = Pooling(c).holderOf(ctx, id)
 	} else if runner, err = c.environmentHome(ctx, text, runner); err != nil {
 		return Target{}, err
 	}

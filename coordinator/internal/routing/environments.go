@@ -70,7 +70,7 @@ func (c *Router) listEnvironments(ctx context.Context, runner string) (*connect.
 
 // CreateEnvironment implements EnvironmentServiceHandler.
 func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect.Request[skerryv1.CreateEnvironmentRequest]) (*connect.Response[skerryv1.CreateEnvironmentResponse], error) {
-	if err := s.Router.Summon(ctx, req.Msg.GetRunner()); err != nil {
+	if err := Pooling(s.Router).Summon(ctx, req.Msg.GetRunner()); err != nil {
 		return nil, err
 	}
 	w := Request{runner: req.Msg.GetRunner(), field: "runner", executes: true}

@@ -16,7 +16,7 @@ func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.R
 	m := req.Msg
 	var err error
 	if m.GetRunner() != "" {
-		if err := s.Router.Summon(ctx, m.GetRunner()); err != nil {
+		if err := Pooling(s.Router).Summon(ctx, m.GetRunner()); err != nil {
 			return nil, err
 		}
 	}

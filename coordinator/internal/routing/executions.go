@@ -96,7 +96,7 @@ func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions,
 			w.runner = joined.Link.Name
 		}
 	}
-	if held, err = s.Router.holdCommand(ctx, w, opts, req); held != nil || err != nil {
+	if held, err = Pooling(s.Router).holdCommand(ctx, w, opts, req); held != nil || err != nil {
 		s.Seen.Saw(ctx, held)
 		return Target{}, nil, held, err
 	}
@@ -139,7 +139,7 @@ func (s *ExecutionService) cancelAt(ctx context.Context, req *skerryv1.CancelExe
 	if err != nil {
 		return nil, err
 	}
-	again, err := s.Router.whileHeld(ctx, to, req)
+	again, err := Pooling(s.Router).whileHeld(ctx, to, req)
 	if again && err == nil {
 		to, err = route(ctx, req.GetExecutionId())
 	}
@@ -186,7 +186,7 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 	}
 	out := mergePages(pages, int(ask.GetLimit()))
 	// Whether a held execution is still queued is for its pilot to say.
-	out.Executions = slices.DeleteFunc(out.Executions, func(e *skerryv1.Execution) bool { return s.Router.describe(e) && ask.GetState() != "" })
+	out.Executions = slices.DeleteFunc(out.Executions, func(e *skerryv1.Execution) bool { return Pooling(s.Router).describe(e) && ask.GetState() != "" })
 	out.UnreachableRunners = missing
 	return connect.NewResponse(out), nil
 }

@@ -108,9 +108,9 @@ func (f forwarder) routeHeld(ctx context.Context, req *message) (Target, error) 
 		return to, err
 	}
 	if result, ok := req.Message.(*skerryv1.GetJobResultRequest); ok {
-		return f.router.routeJobResult(ctx, to, result.GetJobId())
+		return Pooling(f.router).routeJobResult(ctx, to, result.GetJobId())
 	}
-	if again, err := f.router.whileHeld(ctx, to, req.Message); err != nil || !again {
+	if again, err := Pooling(f.router).whileHeld(ctx, to, req.Message); err != nil || !again {
 		return to, err
 	}
 	return f.route(ctx, req)
@@ -119,7 +119,7 @@ func (f forwarder) routeHeld(ctx context.Context, req *message) (Target, error) 
 // awaitFollow keeps a follower of a held execution waiting until a pilot has it.
 func (f forwarder) awaitFollow(ctx context.Context, req *message, out *connect.ServerStream[message]) error {
 	follow, _ := req.Message.(*skerryv1.FollowExecutionLogsRequest)
-	id, held := f.router.heldBy(follow.GetExecutionId())
+	id, held := Pooling(f.router).heldBy(follow.GetExecutionId())
 	if !held {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (f forwarder) effect(req *message) effect {
 func (f forwarder) begin(ctx context.Context, req *message) (to Target, end func(), err error) {
 	starts := f.rule.GetEffect() == skerryv1.Effect_EFFECT_START
 	if starts && f.rule.GetRoute() == skerryv1.Route_ROUTE_ENVIRONMENT {
-		if err := f.router.summonFor(ctx, f.rule.Key.JSONName(), req.text(f.rule.Key.Name())); err != nil {
+		if err := Pooling(f.router).summonFor(ctx, f.rule.Key.JSONName(), req.text(f.rule.Key.Name())); err != nil {
 			return Target{}, nil, err
 		}
 	}
@@ -174,7 +174,7 @@ func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*c
 	defer end()
 	res, err := Forward(context.WithValue(ctx, contextLink{}, to.Link.Conn), to, req.Msg, f.client.CallUnary, f.effect(req.Msg))
 	if err != nil {
-		return nil, f.router.explainMissing(to, cmp.Or(req.Msg.text("execution_id"), req.Msg.text("ref")), err)
+		return nil, Pooling(f.router).explainMissing(to, cmp.Or(req.Msg.text("execution_id"), req.Msg.text("ref")), err)
 	}
 	f.noteCompletion(ctx, res.Msg)
 	return res, nil
@@ -219,10 +219,10 @@ func (f forwarder) noteCompletion(ctx context.Context, res *message) {
 	}
 	switch res := res.Message.(type) {
 	case interface{ GetExecution() *skerryv1.Execution }:
-		f.router.describe(res.GetExecution())
+		Pooling(f.router).describe(res.GetExecution())
 		f.seen.Saw(ctx, res.GetExecution())
 	case interface{ GetJob() *skerryv1.Job }:
-		f.router.describe(res.GetJob().GetExecution())
+		Pooling(f.router).describe(res.GetJob().GetExecution())
 		f.seen.Saw(ctx, res.GetJob().GetExecution())
 	}
 }

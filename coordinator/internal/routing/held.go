@@ -33,7 +33,7 @@ type heldCall struct {
 }
 
 // holdCommand returns nil and no error if the command is for a permanent runner.
-func (c *Router) holdCommand(ctx context.Context, w Request, opts *skerryv1.RunOptions, req *skerryv1.HeldRequest) (*skerryv1.Execution, error) {
+func (c PoolRouter) holdCommand(ctx context.Context, w Request, opts *skerryv1.RunOptions, req *skerryv1.HeldRequest) (*skerryv1.Execution, error) {
 	if view := c.Store.Read(); len(view.StorageRunners()) == 0 && len(view.Pools()) == 0 {
 		return nil, nil
 	}
@@ -51,7 +51,7 @@ func (c *Router) holdCommand(ctx context.Context, w Request, opts *skerryv1.RunO
 }
 
 // holdJob is holdCommand for a job.
-func (c *Router) holdJob(ctx context.Context, w Request, req *skerryv1.SubmitJobRequest) (*skerryv1.Job, error) {
+func (c PoolRouter) holdJob(ctx context.Context, w Request, req *skerryv1.SubmitJobRequest) (*skerryv1.Job, error) {
 	effective := proto.CloneOf(req)
 	defaults.Apply(auth.Caller(ctx).Agent, effective)
 	call := heldCall{Request: w, need: heldNeed(w.npu, w.needs), request: &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Job{Job: req}},
@@ -64,7 +64,7 @@ func (c *Router) holdJob(ctx context.Context, w Request, req *skerryv1.SubmitJob
 	return skerryv1.JobOf(e), nil
 }
 
-func (c *Router) hold(ctx context.Context, call heldCall) (*skerryv1.Execution, error) {
+func (c PoolRouter) hold(ctx context.Context, call heldCall) (*skerryv1.Execution, error) {
 	until := time.Now().Add(time.Duration(call.waitMS) * time.Millisecond)
 	// A starter base is resolved on the pilot, which may have to build it.
 	if text := *call.environment; text != "" && !slices.Contains(starterBases, strings.ToLower(text)) && c.Store.Read().Pooled(auth.Caller(ctx).Subject) != nil &&
@@ -95,13 +95,13 @@ func (c *Router) hold(ctx context.Context, call heldCall) (*skerryv1.Execution, 
 
 // heldBefore finds a command that the key started on a permanent runner, before the
 // workspace came to a storage runner.
-func (c *Router) heldBefore(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HeldRequest) (*skerryv1.Execution, error) {
+func (c PoolRouter) heldBefore(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HeldRequest) (*skerryv1.Execution, error) {
 	shell, command := req.GetShell(), req.GetCommand()
 	home, err := c.Reach(&raftlogv1.Workspace{Id: ws.GetId(), Agent: ws.GetAgent(), Runner: ws.GetHome()})
 	if err != nil {
 		return nil, err
 	}
-	res, err := repeated(ctx, c, home, cmp.Or(shell.GetOptions(), command.GetOptions()), func(at Target) (*connect.Response[skerryv1.Execution], error) {
+	res, err := repeated(ctx, c.Router, home, cmp.Or(shell.GetOptions(), command.GetOptions()), func(at Target) (*connect.Response[skerryv1.Execution], error) {
 		if at.Link == home.Link {
 			return nil, nil // the key may still be that of the unreachable runner
 		}
@@ -118,7 +118,7 @@ func (c *Router) heldBefore(ctx context.Context, ws *raftlogv1.Workspace, req *s
 }
 
 // awaitHeld reads an accepted execution. It never fails, because the caller needs the id.
-func (c *Router) awaitHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, until time.Time) *skerryv1.Execution {
+func (c PoolRouter) awaitHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, until time.Time) *skerryv1.Execution {
 	for range 2 { // its pilot may have left
 		to, err := c.RouteOwnExecution(ctx, id)
 		if err != nil {
@@ -137,7 +137,7 @@ func millisecondsUntil(t time.Time) uint32 { return uint32(max(time.Until(t).Mil
 
 // SendHeld starts a held execution on the pilot that has its workspace. ctx has the
 // identity of the agent that submitted it.
-func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest) error {
+func (c PoolRouter) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest) error {
 	to, err := c.enter(ctx, ws)
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ func msgOf[T any](res *connect.Response[T]) *T {
 // whileHeld does the part of a call on a held execution that no runner can: it waits
 // for a pilot, or cancels the wait. to is where the call would go, and so says whose
 // the execution is. whileHeld reports whether the call must be routed again.
-func (c *Router) whileHeld(ctx context.Context, to Target, req proto.Message) (again bool, err error) {
+func (c PoolRouter) whileHeld(ctx context.Context, to Target, req proto.Message) (again bool, err error) {
 	m := message{req}
 	id, held := c.heldBy(cmp.Or(m.text("execution_id"), m.text("job_id")))
 	if !held {
@@ -204,7 +204,7 @@ func (c *Router) whileHeld(ctx context.Context, to Target, req proto.Message) (a
 }
 
 // awaitPilot returns the part of a wait that is left.
-func (c *Router) awaitPilot(ctx context.Context, id string, waitMS uint32) *uint32 {
+func (c PoolRouter) awaitPilot(ctx context.Context, id string, waitMS uint32) *uint32 {
 	if waitMS > input.MaxWaitMS {
 		return &waitMS // the runner refuses it
 	}
@@ -217,7 +217,7 @@ func (c *Router) awaitPilot(ctx context.Context, id string, waitMS uint32) *uint
 
 // routeJobResult sends GetJobResult for a held job to the workspace, which has the
 // job's snapshot, and not to the runner that has its record.
-func (c *Router) routeJobResult(ctx context.Context, to Target, job string) (Target, error) {
+func (c PoolRouter) routeJobResult(ctx context.Context, to Target, job string) (Target, error) {
 	id, held := c.heldBy(job)
 	ws := c.Store.Read().Pooled(to.Workspace.GetAgent())
 	if !held || ws == nil || to.Link.Name != ws.GetHome() {
@@ -238,7 +238,7 @@ func (c *Router) routeJobResult(ctx context.Context, to Target, job string) (Tar
 
 // explainMissing gives a reason for an id of a pilot that has gone. Commands are held
 // and so never missing, but steps of environment changes and saved outputs can be.
-func (c *Router) explainMissing(to Target, text string, err error) error {
+func (c PoolRouter) explainMissing(to Target, text string, err error) error {
 	kind, _, _ := strings.Cut(text, "_")
 	id, invalid := ids.Parse(ids.Kind(kind), text)
 	view := c.Store.Read()

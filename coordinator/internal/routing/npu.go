@@ -99,7 +99,7 @@ func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1
 	ask := func(ctx context.Context, runner string) (*connect.Response[skerryv1.ListJobsResponse], error) {
 		res, err := onDevices(ctx, s.Router, runner, req.Msg, rpc.NPUServiceClient.ListJobs)
 		for _, job := range msgOf(res).GetJobs() {
-			s.Router.describe(job.GetExecution())
+			Pooling(s.Router).describe(job.GetExecution())
 		}
 		return res, err
 	}
@@ -147,7 +147,7 @@ func (s *NPUService) SubmitJob(ctx context.Context, req *connect.Request[skerryv
 		return nil, err
 	}
 	w := Request{runner: req.Msg.GetRunner(), needs: needs, field: "runner", npu: max(req.Msg.GetDevices(), 1), executes: true}
-	job, err := s.Router.holdJob(ctx, w, req.Msg)
+	job, err := Pooling(s.Router).holdJob(ctx, w, req.Msg)
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,12 @@ type Pools interface {
 	Bring(ctx context.Context, ws *raftlogv1.Workspace, id string) error
 }
 
+// PoolRouter routes the calls of workspaces that belong to pools.
+type PoolRouter struct{ *Router }
+
+// Pooling returns the PoolRouter of a Router.
+func Pooling(c *Router) PoolRouter { return PoolRouter{c} }
+
 // namesPool reports whether a name stands for the caller's pooled workspace. That of
 // a pilot does even after the pilot has gone.
 func namesPool(view state.Reader, runner string) bool {
@@ -50,7 +56,7 @@ func namesPool(view state.Reader, runner string) bool {
 
 // pooledFor returns the workspace for a call that needs a pilot, or nil if the call goes
 // to a permanent runner. It does not enter the gate.
-func (c *Router) pooledFor(ctx context.Context, w Request, need *skerryv1.Held) (*raftlogv1.Workspace, error) {
+func (c PoolRouter) pooledFor(ctx context.Context, w Request, need *skerryv1.Held) (*raftlogv1.Workspace, error) {
 	id, view := auth.Caller(ctx), c.Store.Read()
 	if len(view.StorageRunners()) == 0 && len(view.Pools()) == 0 || w.runner != "" && !id.Allows(w.runner) {
 		return nil, nil
@@ -74,7 +80,7 @@ func (c *Router) pooledFor(ctx context.Context, w Request, need *skerryv1.Held) 
 }
 
 // pooledWorkspace finds the caller's pooled workspace, or creates it on a storage runner.
-func (c *Router) pooledWorkspace(ctx context.Context, runner string) (*raftlogv1.Workspace, error) {
+func (c PoolRouter) pooledWorkspace(ctx context.Context, runner string) (*raftlogv1.Workspace, error) {
 	id := auth.Caller(ctx)
 	ws := c.Store.Read().Pooled(id.Subject)
 	if ws == nil {
@@ -96,7 +102,7 @@ func (c *Router) pooledWorkspace(ctx context.Context, runner string) (*raftlogv1
 }
 
 // createPooled needs the agent's lock in Assigns.
-func (c *Router) createPooled(ctx context.Context, id auth.Identity, runner string) (*raftlogv1.Workspace, error) {
+func (c PoolRouter) createPooled(ctx context.Context, id auth.Identity, runner string) (*raftlogv1.Workspace, error) {
 	view := c.Store.Read()
 	if ws := view.Pooled(id.Subject); ws != nil {
 		return ws, nil
@@ -106,7 +112,7 @@ func (c *Router) createPooled(ctx context.Context, id auth.Identity, runner stri
 			return nil, problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd with storage_only that the token allows", "pools need a storage runner, and none is up").Retry()
 		}
 	}
-	return c.create(ctx, id.Subject, runner)
+	return createWorkspace(ctx, c.Router, id.Subject, runner)
 }
 
 // ChooseStorage returns the storage runner that placement prefers, or "".
@@ -120,7 +126,7 @@ func (s *Placer) ChooseStorage(agent string, scope []string) string {
 // Summon precedes a call that executes something but cannot be held, such as a change
 // of an environment. It gets a pooled workspace onto a pilot. ctx must not have entered
 // the gate, because a move waits for such calls.
-func (c *Router) Summon(ctx context.Context, runner string) error {
+func (c PoolRouter) Summon(ctx context.Context, runner string) error {
 	if ctx.Value(onlyKnownKey{}) != nil {
 		return nil
 	}
@@ -132,7 +138,7 @@ func (c *Router) Summon(ctx context.Context, runner string) error {
 }
 
 // summonFor is Summon for the runner of an environment, if the agent has a pooled workspace.
-func (c *Router) summonFor(ctx context.Context, field, environment string) error {
+func (c PoolRouter) summonFor(ctx context.Context, field, environment string) error {
 	if c.Store.Read().Pooled(auth.Caller(ctx).Subject) == nil {
 		return nil
 	}
@@ -144,7 +150,7 @@ func (c *Router) summonFor(ctx context.Context, field, environment string) error
 }
 
 // findEnvironment returns an environment's id and runner, and leaves the gate again.
-func (c *Router) findEnvironment(ctx context.Context, field, text string) (id, runner string, err error) {
+func (c PoolRouter) findEnvironment(ctx context.Context, field, text string) (id, runner string, err error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	if id, err = c.environmentID(ctx, field, text); err != nil {
@@ -174,7 +180,7 @@ func recordsAt(view state.Reader, agent, runner string) *raftlogv1.Workspace {
 }
 
 // holderOf returns the runner that has an execution or its output, or "".
-func (c *Router) holderOf(ctx context.Context, id ids.ID) string {
+func (c PoolRouter) holderOf(ctx context.Context, id ids.ID) string {
 	view := c.Store.Read()
 	switch runner := view.RunnerByNumber(id.Runner()); {
 	case runner == nil: // pilots hand over the steps of environment changes
@@ -188,7 +194,7 @@ func (c *Router) holderOf(ctx context.Context, id ids.ID) string {
 
 // heldBy returns the id of the execution that text names as an execution or a job, if
 // a storage runner gave it.
-func (c *Router) heldBy(text string) (execution string, held bool) {
+func (c PoolRouter) heldBy(text string) (execution string, held bool) {
 	id, err := ids.Parse(ids.Execution, text)
 	if err != nil {
 		id, err = ids.Parse(ids.Job, text)
@@ -218,7 +224,7 @@ func withoutCopies[Item interface{ GetId() string }](items []Item, record func(I
 }
 
 // describe sets what an execution waits for, if a storage runner holds it.
-func (c *Router) describe(e *skerryv1.Execution) (sent bool) {
+func (c PoolRouter) describe(e *skerryv1.Execution) (sent bool) {
 	_, held := c.heldBy(e.GetId())
 	if held && skerryv1.Terminal(e.GetState()) {
 		c.Pools.Finished(e.GetId())

@@ -153,7 +153,7 @@ func (c *Router) executionRunner(ctx context.Context, text string) (string, erro
 	if err != nil {
 		return "", noExecution()
 	}
-	runner := c.holderOf(ctx, id)
+	runner := Pooling(c).holderOf(ctx, id)
 	if runner == "" || !auth.Caller(ctx).Allows(runner) {
 		return "", noExecution()
 	}
@@ -212,7 +212,7 @@ func (c *Router) routeRunner(ctx context.Context, w Request) (Target, error) {
 			return c.enter(ctx, ws)
 		}
 		if namesPool(view, name) {
-			ws, err := c.pooledWorkspace(ctx, name)
+			ws, err := Pooling(c).pooledWorkspace(ctx, name)
 			if err != nil {
 				return Target{}, err
 			}
@@ -262,15 +262,15 @@ func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Targe
 	if ws := view.WorkspaceOf(id.Subject, runner); ws != nil {
 		return c.enter(ctx, ws)
 	}
-	ws, err := c.create(ctx, id.Subject, runner)
+	ws, err := createWorkspace(ctx, c, id.Subject, runner)
 	if err != nil {
 		return Target{}, err
 	}
 	return c.Reach(ws)
 }
 
-// create commits a new workspace on a runner that is up.
-func (c *Router) create(ctx context.Context, agent, runner string) (*raftlogv1.Workspace, error) {
+// createWorkspace commits a new workspace on a runner that is up.
+func createWorkspace(ctx context.Context, c *Router, agent, runner string) (*raftlogv1.Workspace, error) {
 	live := c.Links.Open(runner)
 	if live == nil {
 		return nil, rpcerr.Unreachable(runner)

@@ -41,7 +41,7 @@ func ToolsOnly() connect.UnaryInterceptorFunc {
 
 // CallWorker implements ToolServiceHandler.
 func (s *Service) CallWorker(ctx context.Context, req *connect.Request[skerryv1.CallWorkerRequest]) (*connect.Response[skerryv1.CallWorkerResponse], error) {
-	if err := s.Router.Summon(ctx, ""); err != nil {
+	if err := routing.Pooling(s.Router).Summon(ctx, ""); err != nil {
 		return nil, err
 	}
 	to, err := s.Router.RouteSelector(ctx, nil)
