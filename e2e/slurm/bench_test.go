@@ -9,6 +9,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/client"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // diskSite keeps its pilots' data on a disk, where commits cost what they do on a node.
@@ -51,16 +56,42 @@ func TestMeasurePilotStart(t *testing.T) {
 	t.Logf("job start to first work, p50 of %d: %v, longest %v (budget 3 s)", len(took), median(took), slices.Max(took).Round(time.Millisecond))
 }
 
-// Both commands start a client process, and they alternate.
+// An agent has a connection open, while skerry and srun start a process for each command.
 func TestMeasureWarmPilot(t *testing.T) {
+	const rounds = 51
 	s := diskSite(t, "time_limit: 60, min: 1")
+	cfg := s.api
+	cfg.Token = s.run("skerry token create --agent ann")
+	ann, err := client.New(cfg)
+	s.check(err)
+	defer ann.Close()
 	s.run("ann sh --wait 1m true")
-	s.write(s.home+"/bin/rounds", `#!/bin/bash -e
-took() { local start=${EPOCHREALTIME/./}; "$@"; echo $((${EPOCHREALTIME/./} - start))000; }
-for _ in {1..51}; do took ann sh true; took srun true; done`)
-	var pilot, srun []time.Duration
-	for pair := range slices.Chunk(s.nanoseconds("salloc --quiet rounds"), 2) {
-		pilot, srun = append(pilot, pair[0]), append(srun, pair[1])
+	s.killProvisioner() // the test's interval is unusually short
+
+	program := func(args ...string) func() {
+		return func() {
+			cmd := s.command("")
+			cmd.Path, cmd.Args, cmd.Env = args[0], args, append(cmd.Env, "SKERRY_TOKEN="+cfg.Token)
+			s.output(cmd)
+		}
 	}
-	t.Logf("skerry sh true on a warm pilot, p50 of %d: %v, srun true in an allocation: %v", len(pilot), median(pilot), median(srun))
+	ways := []func(){
+		func() {
+			res, err := ann.Executions.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true"}))
+			if err != nil || res.Msg.Execution.State != skerryv1.StateCompleted {
+				t.Fatal(res, err)
+			}
+		},
+		program(binDir+"/skerry", "sh", "true"),
+		program("/usr/bin/srun", "--jobid="+s.occupy(""), "true"),
+	}
+	took := make([][]time.Duration, len(ways))
+	for range rounds {
+		for i, way := range ways {
+			start := time.Now()
+			way()
+			took[i] = append(took[i], time.Since(start))
+		}
+	}
+	t.Logf("true on a warm pilot, p50 of %d: %v by the API, %v by skerry sh; srun in an allocation %v", rounds, median(took[0]), median(took[1]), median(took[2]))
 }
