@@ -291,3 +291,41 @@ func TestPoolsServeJobsAndEnvironments(t *testing.T) {
 		t.Errorf("after its pool was deleted: %v", v)
 	}
 }
+
+func TestPoolServesToolsAndForks(t *testing.T) {
+	t.Parallel()
+	s := newPoolSite(t, cpuPool())
+	c, token := s.agent("ada")
+	tools := s.mcpHTTP(t, token)
+	text, _ := tools.good("run_shell", map[string]any{"command": "echo made > f", "wait_ms": 0})
+	if !strings.Contains(text, "a pilot of pool cpu") {
+		t.Errorf("run_shell without a pilot: %s", text)
+	}
+	name := s.pilot("cpu", "")
+	tools.good("run_shell", map[string]any{"command": "grep made f", "wait_ms": 30_000})
+	fork, err := rpc.NewForkServiceClient(&http.Client{Transport: bearer(token)}, s.ready.Endpoint).ForkAgent(t.Context(), connect.NewRequest(&skerryv1.ForkAgentRequest{Name: "kid"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	kid := s.client(fork.Msg.Secret)
+	e := kid.sh(t, "cat f")
+	if e.Runner != name || e.Stdout.GetText() != "made\n" {
+		t.Errorf("the fork: %v", e)
+	}
+	s.retire(name)
+	// A parent reads its child's executions on the storage runner, and others do not.
+	if got := c.log(t, e.Id, ""); got != "made\n" {
+		t.Errorf("the child's log: %q", got)
+	}
+	waiting, eve := kid.start(t, "true", background()), s.mover("eve")
+	eve.write(t, "f", "her own")
+	if _, err := eve.ex.CancelExecution(t.Context(), connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: waiting.Id})); connect.CodeOf(err) != connect.CodeNotFound || kid.get(t, waiting.Id).State != "queued" {
+		t.Errorf("another agent cancelled it: %v", err)
+	}
+	operateJSON[skerryv1.PurgeAgentResponse](s.apart, "agent", "purge", "ada", "--descendants", "--yes", "--undo-period", "0")
+	s.awaitDeletions()
+	s.awaitDemand("cpu", 0, 0)
+	if left := s.entries("store/executions"); len(left) > 0 {
+		t.Errorf("after the purge: %v", left)
+	}
+}

@@ -65,7 +65,11 @@ func (m *Mover) ReassignWorkspace(ctx context.Context, id, to string, acceptLoss
 		old.Assigned.Add(-1)
 	}
 	moved := answer.GetWorkspace()
-	m.Logger.WarnContext(ctx, "workspace reassigned", "workspace", id, "from", ws.GetRunner(), "to", home.Name, "epoch", moved.GetEpoch())
+	level := slog.LevelWarn
+	if moved.GetHome() != "" && op.GetHandover() {
+		level = slog.LevelInfo // routine in a pool
+	}
+	m.Logger.Log(ctx, level, "workspace reassigned", "workspace", id, "from", ws.GetRunner(), "to", home.Name, "epoch", moved.GetEpoch())
 	if op.GetHandover() {
 		moved = m.Router.AwaitRestore(ctx, moved, handoverWait)
 	}
