@@ -128,7 +128,7 @@ func removeTree(path string) error {
 		if err != nil {
 			return err
 		}
-		defer root.Close()
+		defer func() { _ = root.Close() }()
 		_ = fs.WalkDir(root.FS(), "data", func(name string, entry fs.DirEntry, err error) error {
 			if err == nil && entry.IsDir() {
 				_ = root.Chmod(name, 0o700) // RemoveAll reports what remains
