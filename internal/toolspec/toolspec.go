@@ -13,4 +13,6 @@ const (
 	Port = 7421
 	// HoldPath keeps a worker alive while a request to it is open.
 	HoldPath = "/hold"
+	// Idle and Busy are the bytes with which the response to HoldPath reports each change.
+	Idle, Busy = '0', '1'
 )

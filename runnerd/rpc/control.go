@@ -23,7 +23,7 @@ func (s control) Attach(ctx context.Context, req *connect.Request[skerryv1.Attac
 		s.log.Error("coordinator refused", "cluster", req.Msg.ClusterId, "err", err)
 		return nil, err
 	}
-	running, queued := s.engine.Load()
+	running, queued := s.load()
 	return connect.NewResponse(&skerryv1.AttachResponse{Instance: s.cfg.Instance, ApiLevel: skerryv1.APILevel, Runner: &skerryv1.Runner{
 		Name: s.cfg.Name, Number: req.Msg.RunnerNumber, State: skerryv1.RunnerUp, Tier: s.cfg.Tier, Labels: s.cfg.Labels,
 		StorageOnly: s.cfg.StorageOnly, Version: s.cfg.Version, Slots: uint32(s.cfg.Slots), Running: uint32(running), Queued: uint32(queued),
@@ -69,7 +69,7 @@ type loadTeller struct {
 func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	running, queued := t.services.engine.Load()
+	running, queued := t.services.load()
 	out.Running, out.Queued = uint32(running), uint32(queued)
 	now := &skerryv1.WatchWorkspacesResponse{Environments: t.services.bases(), Devices: t.services.deviceCounts(), Serves: t.services.serves(), Room: t.room.get(t.services.cfg.Data), Inventory: true}
 	now.Volumes = t.services.current().Volumes

@@ -19,6 +19,7 @@ type pilot struct{ *Services }
 
 // PollPilot implements PilotControlService.
 func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.PollPilotRequest]) (*connect.Response[skerryv1.PollPilotResponse], error) {
+	s.polled.Store(true)
 	s.cfg.Allocation.Set(time.Time{}, req.Msg.GetLeave().GetReason(), req.Msg.GetLeave().GetMessage())
 	limit := time.After(min(time.Duration(req.Msg.GetWaitMs())*time.Millisecond, MaxWait))
 	for {
@@ -94,4 +95,14 @@ func (s *Services) admit(req connect.AnyRequest, record *skerryv1.Execution) err
 		timeout = time.Duration(run.GetOptions().GetTimeoutS()) * time.Second
 	}
 	return s.cfg.Allocation.Admit(timeout)
+}
+
+// load is what the runner reports as its work. A pilot adds its busy tool workers,
+// because it is ended when it has none.
+func (s *Services) load() (running, queued int) {
+	running, queued = s.engine.Load()
+	if s.polled.Load() && s.cfg.Workers != nil {
+		running += s.cfg.Workers.Busy()
+	}
+	return running, queued
 }

@@ -113,6 +113,8 @@ type Services struct {
 	store      *cas.Store
 	mover      move.Mover
 	log        *slog.Logger
+	// polled: a coordinator has addressed this runner as a pilot.
+	polled atomic.Bool
 }
 
 // New makes the services.

@@ -97,6 +97,18 @@ func (h *Host) Live(id string) bool {
 	return h.workers[id] != nil
 }
 
+// Busy counts the workers that have a call or background work.
+func (h *Host) Busy() (n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, w := range h.workers {
+		if !w.quiet.Load() {
+			n++
+		}
+	}
+	return n
+}
+
 // Close releases the workers. Busy ones continue.
 func (h *Host) Close() {
 	h.mu.Lock()

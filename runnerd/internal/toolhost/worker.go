@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -31,6 +32,8 @@ type worker struct {
 	http   *http.Client
 	calls  *connect.Client[skerryv1.CallWorkerRequest, skerryv1.CallWorkerResponse]
 	exited chan struct{}
+	// quiet: it is held and reports no work. One that is not held exits unless it has work.
+	quiet atomic.Bool
 
 	mu   sync.Mutex
 	held io.Closer // the request that keeps it alive, or nil
@@ -81,8 +84,18 @@ func (w *worker) tryHold(ctx context.Context) bool {
 	res, err := w.http.Do(req)                                                                   //nolint:bodyclose // closed by release
 	if err == nil {
 		w.held, w.idle = res.Body, time.AfterFunc(idleTime, w.release)
+		go w.follow(res.Body)
 	}
 	return err == nil
+}
+
+func (w *worker) follow(states io.Reader) {
+	defer w.quiet.Store(false)
+	for state := make([]byte, 1); ; w.quiet.Store(state[0] == toolspec.Idle) {
+		if _, err := io.ReadFull(states, state); err != nil {
+			return
+		}
+	}
 }
 
 // release lets the worker exit once it has no work.

@@ -32,7 +32,8 @@ type Worker struct {
 
 	mu      sync.Mutex
 	busy    int
-	onIdle  func() // called with mu held
+	onIdle  func()        // called with mu held
+	changed chan struct{} // signals a change of busy
 	clients map[string]*client.Client
 }
 
@@ -77,6 +78,10 @@ func (w *Worker) count(change int) {
 	if w.busy += change; w.busy == 0 && w.onIdle != nil {
 		w.onIdle()
 	}
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
 }
 
 // Serve runs a worker. The process exits when it has no request or background work.
@@ -92,7 +97,7 @@ func Serve(name string, setup func(*Worker) error) error {
 	go relay(api)
 	// ProxyFromEnvironment would bypass the gateway for a service on the host's loopback.
 	gateway := func(*http.Request) (*url.URL, error) { return url.Parse(os.Getenv("https_proxy")) }
-	w := &Worker{Name: name, Endpoint: "http://" + api.Addr().String(), busy: 1, onIdle: func() { os.Exit(0) },
+	w := &Worker{Name: name, Endpoint: "http://" + api.Addr().String(), busy: 1, onIdle: func() { os.Exit(0) }, changed: make(chan struct{}, 1),
 		HTTP: &http.Client{Transport: &http.Transport{Proxy: gateway, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}}}
 	if err := setup(w); err != nil {
 		return err
@@ -123,9 +128,25 @@ func (w *Worker) handler() http.Handler {
 			calls.ServeHTTP(out, r)
 			return
 		}
-		_ = http.NewResponseController(out).Flush()
-		<-r.Context().Done()
+		for r.Context().Err() == nil {
+			_, _ = out.Write([]byte{w.state()}) // a failure ends the request
+			_ = http.NewResponseController(out).Flush()
+			select {
+			case <-w.changed:
+			case <-r.Context().Done():
+			}
+		}
 	})
+}
+
+// state does not count the request that holds the worker.
+func (w *Worker) state() byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.busy > 1 {
+		return toolspec.Busy
+	}
+	return toolspec.Idle
 }
 
 // relay connects a loopback port to the API socket, for clients that need a URL.
