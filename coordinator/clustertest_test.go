@@ -403,11 +403,16 @@ type slowDisk struct {
 	gate chan struct{}
 	// held counts the writes that had to wait.
 	held atomic.Int32
+	// store is the log that it wrapped last.
+	store raft.LogStore
 }
 
 func newSlowDisk() *slowDisk { return &slowDisk{} }
 
-func (d *slowDisk) wrap(store raft.LogStore) raft.LogStore { return hangingLog{store, d} }
+func (d *slowDisk) wrap(store raft.LogStore) raft.LogStore {
+	d.store = store
+	return hangingLog{store, d}
+}
 
 // hang makes writes wait until release.
 func (d *slowDisk) hang() {

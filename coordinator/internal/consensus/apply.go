@@ -119,7 +119,11 @@ func (n *Node) NotLeader(why string) *problem.Error {
 // CheckVersion refuses a command that some voter could not apply: it would stop
 // there for ever.
 func (n *Node) CheckVersion(cmd *raftlogv1.Command) error {
-	needs, active := state.CommandVersion(cmd), n.state.Read().ActiveVersion()
+	return n.checkActive(state.CommandVersion(cmd))
+}
+
+func (n *Node) checkActive(needs uint32) error {
+	active := n.state.Read().ActiveVersion()
 	if needs <= active {
 		return nil
 	}

@@ -257,6 +257,10 @@ func (b *Backups) refit(spool *os.File, lineage string) (*os.File, int64, error)
 	if err := scratch.Restore(spool); err != nil {
 		return nil, 0, damaged(err.Error())
 	}
+	// An older member would stop at a record that it does not know.
+	if err := b.Node.checkActive(scratch.Read().ActiveVersion()); err != nil {
+		return nil, 0, err
+	}
 	if err := scratch.KeepCluster(b.Node.Read(), lineage); err != nil {
 		return nil, 0, err
 	}
