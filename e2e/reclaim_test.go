@@ -286,6 +286,38 @@ func TestStopAgents(t *testing.T) {
 	wantState(t, outsider.wait(t, spared.Id), "cancelled", "cancelled")
 }
 
+// The scripts leave what a crash at each step of dropping or restoring would.
+func TestCrashWhileDroppingADirectoryLosesNothing(t *testing.T) {
+	t.Parallel()
+	a := newApart(t, "", "one")
+	m := a.mover("ada")
+	const describe = "sha256sum d/*; stat -c '%n %a %h %y' d d/*; cat later"
+	dir := "one/workspaces/" + m.sh(t, "mkdir d; seq 1000 > d/f; echo x > d/g; chmod 640 d/g; touch later").Workspace
+	const moved = "mkdir tmp/idle-1; touch dormant; mv tree tmp/idle-1/tree"
+	for _, crash := range []struct {
+		name, script string
+		dormant      bool
+	}{
+		{"marker written", "mkdir tmp/idle-1; touch dormant", false},
+		{"directory moved", moved, true},
+		{"directory half removed", moved + "; rm tmp/idle-1/tree/d/f", true},
+		{"marker lost", moved + "; rm dormant", false},
+	} {
+		before := m.sh(t, "echo "+crash.name+" >> later; "+describe)
+		a.restartAfter("one", "cd "+dir+"; "+crash.script)
+		if got := m.find(t, before.Workspace).Dormant; got != crash.dormant {
+			t.Errorf("%s: dormant is %v", crash.name, got)
+		}
+		after := m.sh(t, describe)
+		if after.Stdout.GetText() != before.Stdout.GetText() || after.Snapshot.Digest != before.Snapshot.Digest {
+			t.Errorf("%s: before:\n%v\nafter:\n%v", crash.name, before, after)
+		}
+		if left := a.entries(dir + "/tmp"); slices.Contains(left, "idle-1") || slices.Contains(a.entries(dir), "dormant") {
+			t.Errorf("%s: the marker or one of %v remains", crash.name, left)
+		}
+	}
+}
+
 func TestIdleWorkspaceDropsItsDirectory(t *testing.T) {
 	t.Parallel()
 	a := newApartWith(t, "", "store: {drop_idle_after: 1s}\n", "one")
