@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -11,6 +13,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -166,6 +169,9 @@ func printRevision(a *app, env *skerryv1.Environment, rev *skerryv1.EnvironmentR
 	return a.table(list)
 }
 
+// pilotPause separates the attempts of a change that waits for a pilot.
+const pilotPause = 250 * time.Millisecond
+
 // change starts a change of an environment and follows it.
 func change[Req, Res any, Started interface {
 	*Res
@@ -173,6 +179,17 @@ func change[Req, Res any, Started interface {
 	GetRevision() *skerryv1.EnvironmentRevision
 }](ctx context.Context, a *app, c *client.Client, f changeFlags, start unary[Req, Res], req *Req) error {
 	res, err := start(ctx, connect.NewRequest(req))
+	// A scheduler usually needs longer to start a pilot than one call waits.
+	for shown := ""; !f.background && problem.Of(err).GetReason() == problem.WaitingForPilot; {
+		if wire, ok := errors.AsType[*connect.Error](err); ok && wire.Message() != shown && !f.quiet {
+			shown = wire.Message()
+			_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(strings.TrimSuffix(shown, "; "+problem.Of(err).GetRemedy())))
+		}
+		if rest(ctx, pilotPause) != nil {
+			return err
+		}
+		res, err = start(ctx, connect.NewRequest(req))
+	}
 	if err != nil {
 		return err
 	}
