@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -72,7 +73,7 @@ func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {
 		}
 		_, notStep := ids.Parse(ids.Revision, r.Workspace)
 		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State, Step: notStep == nil,
-			Verdict: r.GetVerdict().GetKind(), ExitCode: r.GetVerdict().ExitCode, Command: commandText(r.GetCommand()), Ended: r.GetTimes().GetEnded()})
+			Verdict: cmp.Or(r.GetVerdict().GetReason(), r.GetVerdict().GetKind()), ExitCode: r.GetVerdict().ExitCode, Command: commandText(r.GetCommand()), Ended: r.GetTimes().GetEnded()})
 	}
 	return out
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -73,5 +74,8 @@ func (e *Engine) markCutOff(x *live, v *skerryv1.Verdict) {
 	killed := v.Kind == skerryv1.VerdictSignaled || v.Kind == skerryv1.VerdictLost
 	if why != nil && (killed || v.Kind == skerryv1.VerdictCancelled && (reason == cutOffReason || reason == "")) {
 		v.Reason, v.PilotEnd = problem.AllocationEnded, why.GetReason()
+		// Text clients show only the detail.
+		rest := strings.TrimPrefix(strings.TrimPrefix(v.Detail, cutOffReason), "; ")
+		v.Detail = strings.TrimSuffix(cutOffReason+" ("+v.PilotEnd+"); "+rest, "; ")
 	}
 }
