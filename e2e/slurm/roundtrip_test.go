@@ -26,6 +26,9 @@ func TestScaleFromZero(t *testing.T) {
 
 	first := s.run("ann sh --background 'echo one >result; mkdir locked; touch locked/file; chmod 500 locked'")
 	s.await("skerry slurm status | grep 'work-pilot.*pending.*PENDING.*Resources'")
+	follower := s.run("ann sh --background true")
+	s.await("ann exec status " + follower + " | grep 'the earlier execution " + first + ", which needs a pilot of pool work: job .* is PENDING'")
+	s.run("ann exec cancel " + follower)
 	s.checkSecrets()
 	s.run("scancel " + blocker)
 	pilot := s.up()
@@ -109,9 +112,13 @@ func TestScriptByHand(t *testing.T) {
 		t.Error("the job has the admin's token")
 	}
 	name := s.run("squeue --noheader --format=%j --jobs=" + job)
+	cut := s.run("ann sh --background 'sleep 1000'")
+	s.execution(cut, skerryv1.StateRunning)
 	s.run("scancel " + job)
 	s.ended(name, "CANCELLED")
 	s.empty()
+	s.await("ann inbox | grep '" + cut + ".*ALLOCATION_ENDED'") // reading the verdict first could suppress the entry
+	s.run("ann exec status " + cut + " | grep 'allocation ended (CANCELLED)'")
 	s.want("ann file cat devices", "/dev/fakenpu0\n/dev/fakenpu1")
 
 	s.refused("sbatch --wait pilot.sh || { cat pools.state/work/*.log; false; }", "a script starts one pilot")

@@ -2,8 +2,10 @@ package pools
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"skerry.internal/coordinator/placement"
@@ -94,6 +96,24 @@ func (m *machine) lacks(n need) string {
 		return lacksTime
 	}
 	return ""
+}
+
+// explain adds m's limits to a result of lacks, so that the caller can request less.
+func (m *machine) explain(why string) string {
+	var limits []string
+	if why == lacksNPUs {
+		limits = append(limits, fmt.Sprint(m.most.npus))
+	}
+	if why == lacksResources && m.most.cpus > 0 {
+		limits = append(limits, fmt.Sprintf("%g CPUs", m.most.cpus))
+	}
+	if why == lacksResources && m.most.memory > 0 {
+		limits = append(limits, fmt.Sprintf("%dMiB", m.most.memory>>20))
+	}
+	if len(limits) == 0 {
+		return why
+	}
+	return why + " (at most " + strings.Join(limits, " and ") + ")"
 }
 
 func (m *machine) hasRoom(n need) bool { return m.used.plus(amountOf(n.Held)).within(m.size) }

@@ -54,6 +54,24 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestRefusalsNameTheLimits(t *testing.T) {
+	sized, unlimited := machineOf(&skerryv1.PoolSpec{Cpus: 2, Memory: 1792 << 20, Npus: 2}), machineOf(&skerryv1.PoolSpec{Cpus: 1.5})
+	for _, c := range []struct {
+		machine machine
+		held    *skerryv1.Held
+		want    string
+	}{
+		{sized, &skerryv1.Held{Npus: 3}, lacksNPUs + " (at most 2)"},
+		{sized, &skerryv1.Held{Memory: 2 << 30}, lacksResources + " (at most 2 CPUs and 1792MiB)"},
+		{unlimited, &skerryv1.Held{Cpus: 2}, lacksResources + " (at most 1.5 CPUs)"},
+		{sized, &skerryv1.Held{Volumes: []string{"models"}}, lacksVolume},
+	} {
+		if got := c.machine.explain(c.machine.lacks(needOf(c.held, nil))); got != c.want {
+			t.Errorf("%v: %q, want %q", c.held, got, c.want)
+		}
+	}
+}
+
 // The pilots that a plan asks for serve every claim, and none of them stays unused.
 func TestDemandIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

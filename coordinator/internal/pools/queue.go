@@ -46,6 +46,8 @@ type entry struct {
 	// unless obstacle says otherwise.
 	parked         bool
 	pool, obstacle string
+	// ahead is the waiting execution of its workspace that it follows, or "".
+	ahead string
 	// misfits are pilots that started after it and could not serve it.
 	misfits map[string]bool
 }

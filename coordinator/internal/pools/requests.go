@@ -60,7 +60,7 @@ func unservable(view state.Reader, n need) error {
 		case why == lacksTime:
 			longest = max(longest, spec.GetMaxTimeoutS())
 		default:
-			reasons = append(reasons, spec.GetName()+": "+why)
+			reasons = append(reasons, spec.GetName()+": "+fresh.explain(why))
 		}
 	}
 	if longest > 0 {
@@ -276,7 +276,16 @@ func (m Requests) waitingFor(e *entry) string {
 	case e.pool == "":
 		return "a pilot"
 	}
-	return fmt.Sprintf("a pilot of pool %s: %s", e.pool, m.progress(m.Store.Read(), e.pool))
+	return e.waitsIn(m.progress(m.Store.Read(), e.pool))
+}
+
+// waitsIn describes a wait for e's pool, which an earlier execution may have chosen.
+func (e *entry) waitsIn(progress string) string {
+	pilot := fmt.Sprintf("a pilot of pool %s: %s", e.pool, progress)
+	if e.ahead == "" {
+		return pilot
+	}
+	return "the earlier execution " + e.ahead + ", which needs " + pilot
 }
 
 // progress says why a pool has no pilot with room yet.

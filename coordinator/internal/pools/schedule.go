@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -135,8 +136,9 @@ func (s *scheduler) add(ctx context.Context, e *entry) {
 }
 
 func lostVerdict(view state.Reader, pilot string) *skerryv1.Verdict {
-	return &skerryv1.Verdict{Kind: skerryv1.VerdictLost, Reason: problem.PilotLost, PilotEnd: view.Pilot(pilot).GetReason(),
-		Detail: "pilot " + pilot + " vanished before it reported the outcome"}
+	cause := view.Pilot(pilot).GetReason()
+	return &skerryv1.Verdict{Kind: skerryv1.VerdictLost, Reason: problem.PilotLost, PilotEnd: cause,
+		Detail: strings.TrimSuffix("pilot "+pilot+" vanished before it reported the outcome ("+cause+")", " ()")}
 }
 
 // revoked returns why a request may no longer start, or "".
@@ -188,8 +190,9 @@ func (s *scheduler) next(l *line) *entry {
 		next.parked, next.pool = true, ""
 		next.obstacle = "execution " + l.holder + ", which holds the workspace; to run beside it, cancel this one and repeat it with concurrent"
 	}
+	next.ahead = ""
 	for _, e := range l.waiting[1:] {
-		e.parked, e.pool, e.obstacle = next.parked || !e.GetConcurrent(), next.pool, next.obstacle
+		e.parked, e.pool, e.obstacle, e.ahead = next.parked || !e.GetConcurrent(), next.pool, next.obstacle, next.GetId()
 	}
 	if here != nil && (behind || next.parked && here.lacks(s.needOf(next)) != "") {
 		if i := slices.IndexFunc(l.waiting, func(e *entry) bool { return e.GetConcurrent() && here.lacks(s.needOf(e)) == "" }); i > 0 {
@@ -228,7 +231,7 @@ func (s *scheduler) obstacle(l *line) string {
 // act carries out the plan for a workspace's next request.
 func (s *scheduler) act(ctx context.Context, e *entry, c claim, o outcome) {
 	ws := s.line(e.GetWorkspace()).ws
-	e.parked, e.pool, e.obstacle = o.pilot != c.on, o.pool, ""
+	e.parked, e.pool, e.obstacle, e.ahead = o.pilot != c.on, o.pool, "", ""
 	if o.pilot == "" {
 		if c.busy {
 			e.obstacle = "the workspace's other executions, and then a pilot of pool " + o.pool
@@ -265,7 +268,7 @@ func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 				e.misfits = map[string]bool{}
 			}
 			if e.misfits[name] = true; len(e.misfits) >= maxMisfits {
-				refusal = problem.New(connect.CodeUnavailable, problem.NoRunner, "request less, or ask an admin to correct the pool", "%d new pilots of pool %s could not serve it: %s", maxMisfits, o.pool, why)
+				refusal = problem.New(connect.CodeUnavailable, problem.NoRunner, "request less, or ask an admin to correct the pool", "%d new pilots of pool %s could not serve it: %s", maxMisfits, o.pool, m.explain(why))
 			}
 		}
 	}
