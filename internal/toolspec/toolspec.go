@@ -14,5 +14,6 @@ const (
 	// HoldPath keeps a worker alive while a request to it is open.
 	HoldPath = "/hold"
 	// Idle and Busy are the bytes with which the response to HoldPath reports each change.
-	Idle, Busy = '0', '1'
+	Idle = '0'
+	Busy = '1'
 )
