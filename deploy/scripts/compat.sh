@@ -1,22 +1,15 @@
 #!/usr/bin/env bash
-# Fails if the protobuf or Go API is incompatible with the release named in
-# e2e/compat/testdata/release. See docs/compatibility.md.
+# Fails if the protobuf or Go API is incompatible with a release named in
+# e2e/compat/testdata/releases. See docs/compatibility.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export CGO_ENABLED=0
-release=$(<e2e/compat/testdata/release)
 module=$(go list -m)
 tools=$PWD/bin/tools
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-if ! git cat-file -e "$release^{commit}"; then
-	echo "compat: commit $release is not in this clone; run git fetch --unshallow" >&2
-	exit 1
-fi
-mkdir -p "$work/release" "$tools"
-git archive "$release" | tar -x -C "$work/release"
-
+mkdir -p "$tools"
 for tool in github.com/bufbuild/buf/cmd/buf golang.org/x/exp/cmd/apidiff; do
 	if [ deploy/tools/go.mod -nt "$tools/${tool##*/}" ]; then
 		echo "compat: building ${tool##*/}"
@@ -47,14 +40,24 @@ go_breaks() {
 }
 
 status=0
-"$tools/buf" breaking --against "$work/release" || status=1
-go_breaks >"$work/breaks"
-if [ -s "$work/breaks" ]; then
+for release in $(<e2e/compat/testdata/releases); do
+	if ! git cat-file -e "$release^{commit}"; then
+		echo "compat: commit $release is not in this clone; run git fetch --unshallow" >&2
+		exit 1
+	fi
+	rm -rf "$work/release"
+	mkdir "$work/release"
+	git archive "$release" | tar -x -C "$work/release"
+
+	broken=0
+	"$tools/buf" breaking --against "$work/release" || broken=1
+	go_breaks >"$work/breaks"
 	cat "$work/breaks"
-	status=1
-fi
-if [ $status -ne 0 ]; then
-	echo "compat: the changes above break programs written against ${release:0:7}; see docs/compatibility.md" >&2
-	exit 1
-fi
-echo "compat: the protobuf and Go APIs are compatible with ${release:0:7}"
+	if [ $broken -ne 0 ] || [ -s "$work/breaks" ]; then
+		echo "compat: the changes above break programs written against ${release:0:7}; see docs/compatibility.md" >&2
+		status=1
+	else
+		echo "compat: the protobuf and Go APIs are compatible with ${release:0:7}"
+	fi
+done
+exit $status

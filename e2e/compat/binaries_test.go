@@ -1,5 +1,5 @@
-// Package compat checks the built programs against the promises of the release
-// named in testdata/release. See docs/compatibility.md.
+// Package compat checks the built programs against the promises of the releases
+// named in testdata/releases. See docs/compatibility.md.
 package compat
 
 import (
@@ -22,11 +22,10 @@ func currentBinaries(t *testing.T) string {
 	return build(t, repository, t.TempDir())
 }
 
-// releasedBinaries builds the release from Git history. The result is kept in the
+// releasedBinaries builds a release from Git history. The result is kept in the
 // user's cache directory, where go build finds it up to date the next time.
-func releasedBinaries(t *testing.T) string {
+func releasedBinaries(t *testing.T, release string) string {
 	t.Helper()
-	release := strings.TrimSpace(readFile(t, "testdata/release"))
 	if out, err := exec.Command("git", "cat-file", "-e", release).CombinedOutput(); err != nil {
 		// In CI, deploy/scripts/compat.sh fails in this case.
 		t.Skipf("needs a Git clone with commit %s: %v %s", release, err, out)

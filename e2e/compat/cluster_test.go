@@ -6,8 +6,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // cluster is a coordinator, c1, and two runners on loopback. Runner r1
@@ -28,6 +28,7 @@ type cluster struct {
 	endpoint, caFile string
 	admin            string
 	metrics          map[string]string // base URLs by daemon name
+	runners          []string
 	daemons          []*exec.Cmd
 }
 
@@ -37,8 +38,11 @@ func newCluster(t *testing.T, bin string, more map[string]string) *cluster {
 	if _, err := exec.LookPath("bwrap"); err != nil {
 		missing(t, "bubblewrap")
 	}
-	addresses := freeAddresses(t, 5)
-	c := &cluster{t: t, bin: bin, dir: t.TempDir(), endpoint: "https://" + addresses[3], metrics: map[string]string{}}
+	var addresses [5]string
+	for i := range addresses {
+		addresses[i] = suitetest.FreeAddress(t)
+	}
+	c := &cluster{t: t, bin: bin, dir: t.TempDir(), endpoint: "https://" + addresses[3], metrics: map[string]string{}, runners: []string{"r1", "r2"}}
 	c.caFile = c.dir + "/c1/tls/identity.pem"
 	configs := []string{
 		fmt.Sprintf("listen: %s\nadvertise: %s\ncluster: {listen: '%s', bootstrap: true}\nraft: {heartbeat_timeout: 100ms, election_timeout: 100ms}", addresses[3], c.endpoint, addresses[4]),
@@ -56,22 +60,6 @@ func newCluster(t *testing.T, bin string, more map[string]string) *cluster {
 	c.write("r2.token", c.skerry(c.admin, "token", "create", "--runner", "r2"))
 	c.startRunners()
 	return c
-}
-
-// freeAddresses avoids the ephemeral ports, which could be taken during a restart.
-func freeAddresses(t *testing.T, n int) (addresses []string) {
-	for range 1000 {
-		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 12000+rand.IntN(8000)))
-		if err != nil {
-			continue
-		}
-		defer ln.Close()
-		if addresses = append(addresses, ln.Addr().String()); len(addresses) == n {
-			return addresses
-		}
-	}
-	t.Fatal("no free ports")
-	return nil
 }
 
 func (c *cluster) write(name, text string) {
@@ -94,9 +82,21 @@ func (c *cluster) start(program, name string) {
 }
 
 func (c *cluster) startRunners() {
-	c.start("runnerd", "r1")
-	c.start("runnerd", "r2")
-	c.await(`(?s)r1 +up.*r2 +up`, c.admin, "runner", "list")
+	for _, name := range c.runners {
+		c.start("runnerd", name)
+	}
+	for _, name := range c.runners {
+		c.await(name+` +up`, c.admin, "runner", "list")
+	}
+}
+
+// join starts another runner.
+func (c *cluster) join(name, token, more string) {
+	address := suitetest.FreeAddress(c.t)
+	c.metrics[name], c.runners = "http://"+address, append(c.runners, name)
+	c.write(name+".token", token)
+	c.write(name+".yaml", fmt.Sprintf("name: %s\ndata_dir: %s/%[1]s\njoin_token_file: %[2]s/%[1]s.token\nmetrics_listen: %[3]s\ncoordinators: ['%s']\n%s\n", name, c.dir, address, c.endpoint, more))
+	c.start("runnerd", name)
 }
 
 func (c *cluster) stop() {
@@ -146,6 +146,24 @@ func (c *cluster) await(pattern, token string, args ...string) {
 	if !eventually(func() bool { return regexp.MustCompile(pattern).MatchString(c.skerry(token, args...)) }) {
 		c.expect(pattern, token, args...)
 	}
+}
+
+// refused runs a CLI command that must fail for a reason.
+func (c *cluster) refused(reason, token string, args ...string) {
+	c.t.Helper()
+	if out, err := c.command(token, args...).CombinedOutput(); err == nil || !strings.Contains(string(out), reason) {
+		c.t.Errorf("skerry %q: %v, want %s:\n%s", args, err, reason, out)
+	}
+}
+
+// call makes an RPC that must succeed, as the admin.
+func (c *cluster) call(method, body string) string {
+	c.t.Helper()
+	status, text := c.request(c.t, http.MethodPost, c.endpoint+"/skerry.v1."+method, body)
+	if status != http.StatusOK {
+		c.t.Fatalf("%s: %s", method, text)
+	}
+	return text
 }
 
 // request makes an HTTP request as the admin.

@@ -21,6 +21,9 @@ func TestCommands(t *testing.T) {
 	t.Run("config", func(t *testing.T) {
 		checkList(t, "config", slices.Concat(config(t, bin, "runnerd", "testdata/runnerd.yaml"), config(t, bin, "coordinator", os.DevNull)))
 	})
+	t.Run("pools", func(t *testing.T) {
+		output(t, exec.Command(filepath.Join(bin, "skerry"), "slurm", "script", "--config", "testdata/pools.yaml", "--dry-run"))
+	})
 }
 
 var (

@@ -3,8 +3,10 @@ package compat
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -28,26 +30,63 @@ type stored struct {
 	firstTree, firstSnapshot, oldRevision string
 }
 
+// scenario is a group of features, with the data that a release wrote for them.
+type scenario interface {
+	// records returns what must be reported unchanged after the upgrade, by JSON path.
+	records() map[string]any
+	// use continues to work with the data.
+	use()
+}
+
+// scenarios has the features of each release, in the order of testdata/releases.
+// A release writes its own and those of all earlier releases.
+var scenarios = []func(*cluster) scenario{populate, populateShared}
+
 func TestReleasedDataOpensWhole(t *testing.T) {
 	t.Parallel()
-	s := populate(newCluster(t, releasedBinaries(t), nil))
-	before := s.records()
-	s.upgrade(currentBinaries(t))
-	after := s.records()
-	for path, want := range before {
-		if after[path] != want {
-			t.Errorf("%s = %v, was %v before the upgrade", path, after[path], want)
-		}
+	releases := lines(readFile(t, "testdata/releases"))
+	if len(releases) != len(scenarios) {
+		t.Fatalf("%d releases have %d scenarios; add one for the new release", len(releases), len(scenarios))
 	}
-	s.useWorkspace()
-	s.useRecords()
-	s.stop()
-	for _, runner := range []string{"r1", "r2"} {
-		output(t, exec.Command(filepath.Join(s.bin, "runnerd"), "cas", "verify", "--store", filepath.Join(s.dir, runner, "cas")))
+	for i, release := range releases {
+		t.Run(release[:7], func(t *testing.T) {
+			t.Parallel()
+			checkUpgrade(newCluster(t, releasedBinaries(t, release), nil), scenarios[:i+1])
+		})
 	}
 }
 
-func populate(c *cluster) *stored {
+func checkUpgrade(c *cluster, writers []func(*cluster) scenario) {
+	var written []scenario
+	for _, write := range writers {
+		written = append(written, write(c))
+	}
+	records := func() map[string]any {
+		all := map[string]any{}
+		for _, s := range written {
+			maps.Copy(all, s.records())
+		}
+		return all
+	}
+	before := records()
+	c.upgrade(currentBinaries(c.t))
+	after := records()
+	for path, want := range before {
+		if after[path] != want {
+			c.t.Errorf("%s = %v, was %v before the upgrade", path, after[path], want)
+		}
+	}
+	// The first scenario ends by restoring a backup that is older than the others' data.
+	for _, s := range slices.Backward(written) {
+		s.use()
+	}
+	c.stop()
+	for _, runner := range c.runners {
+		output(c.t, exec.Command(filepath.Join(c.bin, "runnerd"), "cas", "verify", "--store", filepath.Join(c.dir, runner, "cas")))
+	}
+}
+
+func populate(c *cluster) scenario {
 	s := &stored{cluster: c}
 	s.agent = c.skerry(c.admin, "token", "create", "--agent", "ann", "--project", "science", "--expires", "24h")
 	s.revoked = c.skerry(s.agent, "token", "create", "--agent", "child", "--permission", "shell")
@@ -73,19 +112,23 @@ func populate(c *cluster) *stored {
 	return s
 }
 
-// records returns every value that the listing commands report, by JSON path.
 func (s *stored) records() map[string]any {
 	values := map[string]any{}
-	for _, command := range []string{"token list", "agent list", "timer list", "workspace history", "file ls", "file history tree/note",
-		"exec list", "exec status " + s.execution, "env list", "env history " + s.env, "artifact show note"} {
+	s.report(values, "ann", s.agent, "token list", "agent list", "timer list", "workspace history", "file ls", "file history tree/note",
+		"exec list", "exec status "+s.execution, "env list", "env history "+s.env, "artifact show note")
+	return values
+}
+
+// report adds every value that the commands print for a caller.
+func (c *cluster) report(into map[string]any, caller, token string, commands ...string) {
+	for _, command := range commands {
 		var response any
-		check(s.t, json.Unmarshal([]byte(s.skerry(s.agent, append(strings.Fields(command), "--json")...)), &response))
-		known := len(values)
-		if flatten(values, command+": ", response); len(values) == known {
-			s.t.Errorf("skerry %s reports nothing", command)
+		check(c.t, json.Unmarshal([]byte(c.skerry(token, append(strings.Fields(command), "--json")...)), &response))
+		known := len(into)
+		if flatten(into, caller+": "+command+": ", response); len(into) == known {
+			c.t.Errorf("skerry %s reports nothing to %s", command, caller)
 		}
 	}
-	return values
 }
 
 // flatten stores the scalars of a decoded document under their paths.
@@ -102,6 +145,11 @@ func flatten(into map[string]any, path string, value any) {
 	default:
 		into[path] = value
 	}
+}
+
+func (s *stored) use() {
+	s.useWorkspace()
+	s.useRecords()
 }
 
 func (s *stored) useWorkspace() {
@@ -127,9 +175,7 @@ func (s *stored) useRecords() {
 	s.expect(`No module named 'mine'`, s.agent, "sh", "--env", s.env, use)
 	s.expect("fired", s.agent, "inbox")
 	s.skerry(s.agent, "timer", "cancel", s.timer)
-	if out, _ := s.command(s.revoked, "token", "show").CombinedOutput(); !strings.Contains(string(out), "UNAUTHENTICATED") {
-		s.t.Errorf("revoked token: %s", out)
-	}
+	s.refused("UNAUTHENTICATED", s.revoked, "token", "show")
 	// The release's backup still restores, and brings the timer back.
 	s.skerry(s.admin, "cluster", "restore", s.dir+"/backup")
 	s.await(s.timer, s.agent, "timer", "list")

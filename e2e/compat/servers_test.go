@@ -24,37 +24,35 @@ func TestReferenceMetricsAndServers(t *testing.T) {
 	defer site.Close()
 	smi, err := filepath.Abs("testdata/npu-smi")
 	check(t, err)
+	// A tool is listed only if the runner has its service.
+	tools := fmt.Sprintf("\ntools: {model: {url: '%s', name: m}, web_search: [{provider: searxng, url: '%[1]s'}], sources: {site: {url: '%[1]s'}},"+
+		" http_request: {allow: ['%s']}, web_fetch: {allow: ['%[2]s']}}", site.URL, site.Listener.Addr())
 	// The Ascend driver fails on r1 and finds a chip on r2; each has its own metrics.
 	c := newCluster(t, currentBinaries(t), map[string]string{
-		"r1": fmt.Sprintf("npu: {drivers: [fake, ascend], fake: 1, ascend: {npu_smi: /bin/false}}\nnetwork: {policies: {site: {allow: ['%s']}}}", site.Listener.Addr()),
+		"r1": fmt.Sprintf("npu: {drivers: [fake, ascend], fake: 1, ascend: {npu_smi: /bin/false}}\nnetwork: {policies: {site: {allow: ['%s']}}}", site.Listener.Addr()) + tools,
 		"r2": fmt.Sprintf("npu: {drivers: [ascend], ascend: {npu_smi: %q, dev: %q}}\nstore: {collect_every: 1s}", smi, t.TempDir()),
 	})
 	holder := c.exercise(site.URL)
 	defer c.skerry(c.admin, "exec", "cancel", holder)
 	t.Run("routes", func(t *testing.T) { checkList(t, "routes", c.routes(t)) })
-	t.Run("mcp", func(t *testing.T) { checkList(t, "mcp", c.mcp(t)) })
+	t.Run("mcp", func(t *testing.T) { checkList(t, "mcp", c.mcpCatalogs(t)) })
+	c.exercisePool(t)
 	t.Run("metrics", func(t *testing.T) {
 		eventually(func() bool { return len(breaks(promised(t, "metrics"), c.scrape(t))) == 0 })
 		checkList(t, "metrics", c.scrape(t))
 	})
-	c.exercisePool(t)
 	t.Run("reference", c.metricReference)
 }
 
 // exercisePool creates a pool, and ends a pilot of it.
 func (c *cluster) exercisePool(t *testing.T) {
-	call := func(method, body string) string {
-		status, text := c.request(t, http.MethodPost, c.endpoint+"/skerry.v1.PoolService/"+method, body)
-		if status != http.StatusOK {
-			t.Fatalf("%s: %s", method, text)
-		}
-		return text
-	}
-	call("UpdatePool", `{"spec": {"name": "cpu", "maxPilots": 1}}`)
-	pilot := regexp.MustCompile(`cpu-pilot-\w+`).FindString(call("CreatePilot", `{"pool": "cpu"}`))
-	call("EndPilot", `{"pilot": "`+pilot+`"}`)
+	c.call("PoolService/UpdatePool", `{"spec": {"name": "cpu", "maxPilots": 1}}`)
+	pilot := pilotName.FindString(c.call("PoolService/CreatePilot", `{"pool": "cpu"}`))
+	c.call("PoolService/EndPilot", `{"pilot": "`+pilot+`"}`)
 	eventually(func() bool { return strings.Contains(strings.Join(c.scrape(t), " "), "pool_pilots_ended_total") })
 }
+
+var pilotName = regexp.MustCompile(`cpu-pilot-\w+`)
 
 // exercise causes the events without which some metrics have no series. It returns
 // the id of an execution that still holds a chip.
@@ -70,7 +68,7 @@ func (c *cluster) exercise(site string) string {
 
 // routes lists the paths that exist. A GET has no effect on any of them.
 func (c *cluster) routes(t *testing.T) (found []string) {
-	paths := []string{"/healthz", "/readyz", "/metrics", "/mcp", "/skerry/v1/link", "/skerry/v1/admin-token", "/absent"}
+	paths := []string{"/healthz", "/readyz", "/metrics", "/mcp", "/skerry/v1/link", "/skerry/v1/admin-token", "/ui/", "/ui/login", "/absent"}
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)
@@ -123,8 +121,27 @@ func (s schema) facts(path string) []string {
 	return found
 }
 
+// mcpCatalogs lists the default tools, and under its query those of each toolset and profile.
+func (c *cluster) mcpCatalogs(t *testing.T) []string {
+	found := c.mcp(t, "")
+	for _, query := range strings.Fields("toolsets=all profile=sciencediscovery profile=agentscope profile=relavium") {
+		for _, line := range c.mcp(t, "?"+query) {
+			found = append(found, query+" "+line)
+		}
+	}
+	// The parameters are listed under "all", so a toolset needs only the names.
+	for _, toolset := range strings.Fields("shell git memory web sources skills agents evolve people") {
+		for _, line := range c.mcp(t, "?toolsets="+toolset) {
+			if name, ok := strings.CutSuffix(line, " object"); ok && !strings.Contains(name, ".") {
+				found = append(found, "toolsets="+toolset+" "+name)
+			}
+		}
+	}
+	return found
+}
+
 // mcp lists the tools, their parameters and the resources.
-func (c *cluster) mcp(t *testing.T) (found []string) {
+func (c *cluster) mcp(t *testing.T, query string) (found []string) {
 	var response struct {
 		Result struct {
 			Tools []struct {
@@ -135,7 +152,7 @@ func (c *cluster) mcp(t *testing.T) (found []string) {
 		}
 	}
 	for _, method := range []string{"tools/list", "resources/list", "resources/templates/list"} {
-		_, text := c.request(t, http.MethodPost, c.endpoint+"/mcp", `{"jsonrpc":"2.0","id":1,"method":"`+method+`"}`)
+		_, text := c.request(t, http.MethodPost, c.endpoint+"/mcp"+query, `{"jsonrpc":"2.0","id":1,"method":"`+method+`"}`)
 		check(t, json.Unmarshal([]byte(text), &response))
 	}
 	for _, tool := range response.Result.Tools {
