@@ -24,11 +24,12 @@ import (
 // routes builds the handler: health for everyone, all else behind a token.
 func (c *Coordinator) routes() http.Handler {
 	maxRequest := int(c.cfg.Limits.MaxRequest)
+	bodies := gateway.NewBodies(maxRequest, func(ctx context.Context) string { return c.authorizer.ShareOf(auth.Caller(ctx)) })
 	opts := append([]connect.HandlerOption{
 		connect.WithInterceptors(gateway.Traces{Tracer: c.tracer}, c.auditor, c.observer),
 		connect.WithRecover(c.observer.Recovered),
 	}, wire.HandlerOptions(maxRequest)...)
-	opts = append(opts, connect.WithInterceptors(c.guard))
+	opts = append(opts, connect.WithInterceptors(bodies, c.guard))
 	calls := c.services(opts)
 	routing.ForwardByRule(calls, c.router, c.seen, opts...)
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.relay.ServeFetch())
@@ -36,7 +37,7 @@ func (c *Coordinator) routes() http.Handler {
 	calls.Handle(link.Path, c.acceptor.ServeLink())
 	calls.Handle(rules.MCPPath, c.mcp.ServeMCP(c.authorizer.Authorize(calls)))
 
-	api := inbox.IgnoreObservers(auth.WithRequest(c.observed(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(calls))), maxRequest))))
+	api := inbox.IgnoreObservers(auth.WithRequest(c.observed(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(bodies.Meter(calls)))), maxRequest))))
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
 	if !c.cfg.DisableConsole {

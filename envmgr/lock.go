@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+
+	"skerry.internal/internal/decodelimit"
 )
 
 // Lock names every package of a revision, so that another can be built like it.
@@ -59,6 +61,9 @@ func ParseLock(b []byte) (*Lock, error) {
 		return nil, limit("lock", fmt.Sprintf("%d bytes", MaxLock), "export it again")
 	}
 	const remedy = "give a file that skerry env export wrote"
+	if over := decodelimit.Default.JSON(b); over != nil {
+		return nil, limit("lock", over.Limit, remedy)
+	}
 	var l Lock
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/decodelimit"
 )
 
 // steps runs all steps of a change and takes over what they tell.
@@ -91,6 +93,9 @@ func (s *Service) step(ctx context.Context, rev *Revision, step Step) (StepResul
 		return result, fail(step.Name, Lost, "repeat the call", "the outcome of %s is unknown: %s", step.Name, out.Detail)
 	}
 	if out.Result != nil {
+		if over := resultLimits.JSON(out.Result); over != nil {
+			return result, fail(step.Name, StepFailed, logRemedy(out), "the result of %s %v", step.Name, over)
+		}
 		d := json.NewDecoder(bytes.NewReader(out.Result))
 		if err := d.Decode(&result); err != nil {
 			return result, fail(step.Name, StepFailed, logRemedy(out), "%s left no result that can be read: %s", step.Name, shown(err.Error(), maxText))
@@ -107,6 +112,9 @@ func (s *Service) step(ctx context.Context, rev *Revision, step Step) (StepResul
 	}
 	return result, nil
 }
+
+// resultLimits fits MaxLockPackages packages, each listed as installed and as fetched.
+var resultLimits = decodelimit.Limits{Depth: 100, Items: 25 * MaxLockPackages}
 
 func logRemedy(out Outcome) string { return "see skerry exec logs " + out.Execution }
 

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/proto/problem"
 )
 
@@ -37,6 +38,9 @@ func arguments(given map[string]json.RawMessage, params []param) (map[string]jso
 			return nil, problem.Invalid(name, "rename or remove it; this tool takes "+cmp.Or(paramNames(params), "no parameters"), "unknown parameter")
 		}
 		p := params[i]
+		if over := p.measure(given[name]); over != nil {
+			return nil, overLimit(p.name, over)
+		}
 		value := p.canonical(given[name])
 		if p.absent(value) {
 			continue
@@ -47,6 +51,23 @@ func arguments(given map[string]json.RawMessage, params []param) (map[string]jso
 		values[p.name] = value
 	}
 	return values, nil
+}
+
+// measure checks a list or an object, which may be encoded in a string.
+func (p param) measure(raw json.RawMessage) *decodelimit.Error {
+	if kind := p.kind(); kind != reflect.Slice && kind != reflect.Map && kind != reflect.Struct {
+		return nil
+	}
+	if text := ""; raw[0] == '"' && json.Unmarshal(raw, &text) == nil {
+		raw = []byte(text)
+	}
+	return decodelimit.Default.JSON(raw)
+}
+
+func overLimit(field string, over *decodelimit.Error) error {
+	e := problem.Invalid(field, over.Remedy, "%v", over)
+	e.Limit = over.Limit
+	return e
 }
 
 func (p param) valueType() reflect.Type {

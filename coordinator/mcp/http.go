@@ -2,11 +2,15 @@ package mcp
 
 import (
 	"bytes"
+	"encoding/json"
 	"io"
 	"net/http"
 	"strings"
 
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"skerry.internal/internal/decodelimit"
 )
 
 // HTTP serves the protocol's streamable HTTP transport without sessions: each
@@ -28,6 +32,10 @@ func HTTP(choose func(*http.Request) *sdk.Server) func(w http.ResponseWriter, r 
 			http.Error(w, "send one message per request: batches are not supported", http.StatusBadRequest)
 			return
 		}
+		if over := decodelimit.Default.JSON(body); over != nil {
+			refuseMessage(w, body, overLimit(over.Field, over))
+			return
+		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		takesJSON, takesEvents := accepts(r.Header)
 		if takesJSON || takesEvents {
@@ -39,6 +47,20 @@ func HTTP(choose func(*http.Request) *sdk.Server) func(w http.ResponseWriter, r 
 		}
 		single.ServeHTTP(w, r)
 	}
+}
+
+// refuseMessage writes a JSON-RPC error for a message that the SDK must not decode.
+func refuseMessage(w http.ResponseWriter, body []byte, err error) {
+	var request struct{ ID json.RawMessage }
+	w.Header().Set("Content-Type", "application/json")
+	// encoding/json skips the other members without allocating, and stops at 10,000 levels.
+	if json.Unmarshal(body, &request) != nil || request.ID == nil || len(request.ID) > 1024 {
+		request.ID = nil
+		w.WriteHeader(http.StatusBadRequest)
+	}
+	f := describe(err, nil)
+	_ = json.NewEncoder(w).Encode(object{"jsonrpc": "2.0", "id": request.ID, // it fails only if the client has left
+		"error": object{"code": jsonrpc.CodeInvalidParams, "message": f.String(), "data": f}})
 }
 
 // accepts tells which of the two forms of an answer a client takes. Many name

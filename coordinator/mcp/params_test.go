@@ -183,6 +183,10 @@ func FuzzDecode(f *testing.F) {
 	for _, s := range []string{`{}`, `{"command":"\ud800\udc00"}`, `{"wait_ms":1e3,"npu":0}`, `{"arguments":["a"]}`, `{"mappings":[{"source":"a"},null]}`, `{"x":`, `{"Arguments":"[1]","waitMs":1e9,"background":"True"}`, "\xff"} {
 		f.Add([]byte(s))
 	}
+	for _, list := range []string{strings.Repeat("[", 500) + strings.Repeat("]", 500), "[" + strings.Repeat("{},", 1000) + "{}]"} {
+		f.Add([]byte(`{"mappings":` + list + `}`))
+		f.Add([]byte(`{"mappings":"` + list + `"}`))
+	}
 	params := paramsOf(reflect.TypeFor[arguments]())
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		var a arguments

@@ -9,10 +9,13 @@ import (
 	"sync"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/google/jsonschema-go/jsonschema"
 
 	"skerry.internal/coordinator/internal/toolpolicy"
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/internal/toolspec"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -45,9 +48,13 @@ var mcpCallTools = []tool{{
 // askWorker calls a worker and decodes its result.
 func askWorker[T any](ctx context.Context, c Clients, w worker, tool string, arguments any) (value T, err error) {
 	r, err := w.call(ctx, c, tool, arguments)
-	if err == nil {
-		err = json.Unmarshal(r.structured, &value)
+	if err != nil {
+		return value, err
 	}
+	if over := decodelimit.Default.JSON(r.structured); over != nil {
+		return value, problem.New(connect.CodeUnavailable, problem.UpstreamFailed, "ask the operator to check the server", "the response of %s %v", w.name, over)
+	}
+	err = json.Unmarshal(r.structured, &value)
 	return value, err
 }
 

@@ -16,6 +16,9 @@ var yamlProblem = regexp.MustCompile(`^yaml: line (\d+): (.*)`)
 
 // document returns the mapping that a YAML file consists of.
 func (p *parser) document(text string) (*yaml.Node, error) {
+	if over := yamlLimits.YAML(text); over != nil {
+		return nil, p.overLimit(text, over)
+	}
 	var doc yaml.Node
 	d := yaml.NewDecoder(strings.NewReader(text))
 	if err := d.Decode(&doc); err != nil && !errors.Is(err, io.EOF) {
@@ -26,10 +29,10 @@ func (p *parser) document(text string) (*yaml.Node, error) {
 		return nil, refuse(at, "correct the YAML; indent with spaces", "%.200s", message)
 	}
 	for {
-		var more any
+		var more yaml.Node // any other type would expand aliases
 		if err := d.Decode(&more); errors.Is(err, io.EOF) {
 			break
-		} else if err != nil || more != nil {
+		} else if err != nil || more.Content[0].ShortTag() != "!!null" {
 			return nil, refuse(p.Path, "keep one", "has several YAML documents")
 		}
 	}
@@ -185,22 +188,27 @@ func (p *parser) inferLanguage() {
 }
 
 var (
-	condaListLine = regexp.MustCompile(`(?m)^([\w.-]+)=([\w.+!]+)=([\w.+]+) *$`)
+	condaListLine = regexp.MustCompile(`^([\w.-]+)=([\w.+!]+)=([\w.+]+) *$`)
 	explicitLine  = regexp.MustCompile(`^([a-z]+://[^# ]+)(?:#(?:(?:sha256:)?([0-9a-f]{64})|(?:md5:)?([0-9a-f]{32})))?$`)
 	condaArchive  = regexp.MustCompile(`^(.+)-([^-]+)-([^-]+)\.(?:conda|tar\.bz2)$`)
 )
 
 // condaLines leaves out the heading that "micromamba list" prints.
-func (p *parser) condaLines(text string) []Entry {
-	return slices.DeleteFunc(lines(p.Path, text), func(e Entry) bool {
+func (p *parser) condaLines(text string) ([]Entry, error) {
+	all, err := p.lines(p.Path, text)
+	return slices.DeleteFunc(all, func(e Entry) bool {
 		return e.Text == "@EXPLICIT" || strings.HasPrefix(e.Text, "List of packages in environment:")
-	})
+	}), err
 }
 
 // condaList reads the output of "conda list --export".
-func (p *parser) condaList(text string) {
+func (p *parser) condaList(text string) error {
 	p.Manager = "conda"
-	for _, e := range p.condaLines(text) {
+	lines, err := p.condaLines(text)
+	if err != nil {
+		return err
+	}
+	for _, e := range lines {
 		if m := condaListLine.FindStringSubmatch(e.Text); m != nil && m[3] == "pypi_0" {
 			p.Pip = append(p.Pip, Entry{m[1] + "==" + m[2], e.At})
 		} else {
@@ -208,6 +216,7 @@ func (p *parser) condaList(text string) {
 		}
 	}
 	p.inferLanguage()
+	return nil
 }
 
 // explicit reads the output of "conda list --explicit".
@@ -216,7 +225,11 @@ func (p *parser) explicit(text string) error {
 	if at := strings.Index(text, "\n# pip "); at >= 0 {
 		p.warn(p.atOffset(text, at+1), "pip packages in comments are not installed")
 	}
-	for _, e := range p.condaLines(text) {
+	lines, err := p.condaLines(text)
+	if err != nil {
+		return err
+	}
+	for _, e := range lines {
 		bad := refuse(e.At, "write the file with: conda list --explicit", "is not the URL of a conda package with an optional MD5 or SHA-256")
 		line := explicitLine.FindStringSubmatch(e.Text)
 		if line == nil {

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/internal/textfile"
 )
 
@@ -17,6 +19,15 @@ import (
 const (
 	MaxBytes = 8 << 20
 	maxFiles = 64
+	// maxLines counts packages and options, without comments and continuations.
+	maxLines = 20_000
+	maxLine  = 1 << 20
+)
+
+// An 8 MiB pylock.toml has about 200,000 items. A package in YAML has up to five.
+var (
+	tomlLimits = decodelimit.Limits{Depth: 100, Items: 300_000}
+	yamlLimits = decodelimit.Limits{Items: 100_000}
 )
 
 // Entry is one value of a file.
@@ -69,7 +80,13 @@ func refuse(at, remedy, format string, args ...any) error {
 	return &Error{At: at, Message: fmt.Sprintf(format, args...), Remedy: remedy}
 }
 
-func position(name string, line int) string { return fmt.Sprintf("%s:%d", name, line) }
+// position shortens the name, because every entry has a copy.
+func position(name string, line int) string { return fmt.Sprintf("%.256s:%d", name, line) }
+
+// overLimit refuses the main file before a decoder reads it.
+func (p *parser) overLimit(text string, over *decodelimit.Error) error {
+	return refuse(p.atOffset(text, over.Offset), over.Remedy, "%v", over)
+}
 
 // ReadFunc returns the content of a slash-separated path. It may stop after MaxBytes+1.
 type ReadFunc func(name string) ([]byte, error)
@@ -78,6 +95,7 @@ type parser struct {
 	File
 	read          ReadFunc
 	files, bytes  int
+	lineCount     int
 	included      map[include]bool
 	requireHashes bool
 }
@@ -98,10 +116,9 @@ func Parse(name string, read ReadFunc) (*File, error) {
 }
 
 var (
-	explicitMark = regexp.MustCompile(`(?m)^\s*@EXPLICIT\s*$`)
-	yamlMark     = regexp.MustCompile(`(?m)^\s*["']?(dependencies|channels)["']? *:`)
-	tomlMark     = regexp.MustCompile(`(?m)^\s*(\[\[? *[a-z][\w.-]* *\]|lock-version *=)`)
-	lineEnds     = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\u00a0", " ")
+	explicitMark = regexp.MustCompile(`^\s*@EXPLICIT\s*$`)
+	yamlMark     = regexp.MustCompile(`^\s*["']?(dependencies|channels)["']? *:`)
+	tomlMark     = regexp.MustCompile(`^\s*(\[\[? *[a-z][\w.-]* *\]|lock-version *=)`)
 )
 
 const formats = "give environment.yml, requirements.txt, pyproject.toml, pylock.toml, a conda package list, renv.lock or a Skerry lock"
@@ -113,21 +130,31 @@ func (p *parser) parse(text string) error {
 		return nil
 	case strings.TrimSpace(text) == "":
 		return refuse(p.Path, "check the command that wrote it", "is empty")
-	case explicitMark.MatchString(text):
+	case hasLine(text, "@", explicitMark):
 		return p.explicit(text)
 	case ext == ".yml" || ext == ".yaml":
 		return p.environment(text)
 	case strings.HasPrefix(strings.TrimSpace(text), "{"):
 		return p.json(text)
-	case ext == ".toml" || tomlMark.MatchString(text):
+	case ext == ".toml" || hasLine(text, "[=", tomlMark):
 		return p.toml(text)
-	case yamlMark.MatchString(text):
+	case hasLine(text, ":", yamlMark):
 		return p.environment(text)
-	case condaListLine.MatchString(text):
-		p.condaList(text)
-		return nil
+	case hasLine(text, "=", condaListLine):
+		return p.condaList(text)
 	}
 	return p.requirements(include{name: p.Path}, text)
+}
+
+// hasLine reports whether a line matches. Only lines with one of chars can, which
+// saves seconds on a large file.
+func hasLine(text, chars string, pattern *regexp.Regexp) bool {
+	for line := range strings.SplitSeq(text, "\n") {
+		if strings.ContainsAny(line, chars) && pattern.MatchString(line) {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *parser) load(name string) (string, error) {
@@ -148,11 +175,15 @@ func Text(name string, data []byte) (string, error) {
 		return "", refuse(name, "install it in several parts", "is over the limit of %d MiB", MaxBytes>>20)
 	}
 	data, err := textfile.Decode(data)
-	if err != nil || strings.ContainsRune(string(data), 0) {
+	if err != nil || slices.Contains(data, 0) {
 		return "", refuse(name, "save it as UTF-8", "is neither UTF-8 nor UTF-16 with a byte order mark")
 	}
 	// Legacy encodings are harmless in comments. The managers refuse U+FFFD elsewhere.
-	return lineEnds.Replace(strings.ToValidUTF8(string(data), "\ufffd")), nil
+	text := strings.ToValidUTF8(string(data), "\ufffd")
+	for _, pair := range [][2]string{{"\r\n", "\n"}, {"\r", "\n"}, {"\u00a0", " "}} {
+		text = strings.ReplaceAll(text, pair[0], pair[1]) // unlike a Replacer, it copies only on a match
+	}
+	return text, nil
 }
 
 // loadIncluded is load for a file that the line at names.
@@ -178,11 +209,13 @@ func (p *parser) atOffset(text string, offset int) string {
 }
 
 // find returns the first group of each match in the main file. It provides the
-// positions that the JSON and TOML decoders do not report.
+// positions that the JSON and TOML decoders do not report. After maxPositions
+// matches, errors name only the file.
 func (p *parser) find(text string, pattern *regexp.Regexp) []Entry {
+	const maxPositions = 50_000
 	var out []Entry
 	line, from := 1, 0
-	for _, m := range pattern.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range pattern.FindAllStringSubmatchIndex(text, maxPositions) {
 		line, from = line+strings.Count(text[from:m[2]], "\n"), m[2]
 		out = append(out, Entry{text[m[2]:m[3]], position(p.Path, line)})
 	}

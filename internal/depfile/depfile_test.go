@@ -182,6 +182,9 @@ func FuzzParse(f *testing.F) {
 	for _, s := range samples {
 		f.Add(s.text)
 	}
+	for _, s := range shapes(1000) {
+		f.Add(s.text)
+	}
 	f.Fuzz(func(t *testing.T, text string) {
 		var e *Error
 		if _, err := parseText("f", text); err != nil && (!errors.As(err, &e) || e.At == "" || e.Remedy == "") {

@@ -47,6 +47,7 @@ func (p *parser) pylock(text string, entry func(string) Entry) error {
 		p.warn(entry(lock.Environments[0]).At, "the runner is not checked against the lock's environments")
 	}
 	p.RequiresPython = entry(lock.RequiresPython)
+	slices.Sort(lock.DefaultGroups)
 	tables := p.find(text, packageTable)
 	for i, pkg := range lock.Packages {
 		at := entry(pkg.Name).At
@@ -61,14 +62,15 @@ func (p *parser) pylock(text string, entry func(string) Entry) error {
 }
 
 // markerSuffix returns the marker part of a requirement. pip has no variables for
-// extras and groups, so tests of them become comparisons with the same result.
+// extras and groups, so tests of them become comparisons with the same result. groups is sorted.
 func markerSuffix(marker string, groups []string) string {
 	if marker == "" {
 		return ""
 	}
 	return " ; " + groupMarker.ReplaceAllStringFunc(marker, func(test string) string {
 		m := groupMarker.FindStringSubmatch(test)
-		if selected := m[3] != "extras" && slices.Contains(groups, m[1]); selected == (m[2] == "") {
+		_, isDefault := slices.BinarySearch(groups, m[1])
+		if selected := m[3] != "extras" && isDefault; selected == (m[2] == "") {
 			return "os_name == 'posix'"
 		}
 		return "os_name != 'posix'"

@@ -60,6 +60,9 @@ func (p *parser) decodeTOML(text string, into any) error {
 
 // toml reads pyproject.toml or pylock.toml.
 func (p *parser) toml(text string) error {
+	if over := tomlLimits.TOML(text); over != nil {
+		return p.overLimit(text, over)
+	}
 	var doc pyproject
 	if err := p.decodeTOML(text, &doc); err != nil {
 		return err

@@ -7,10 +7,15 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+
+	"skerry.internal/internal/decodelimit"
 )
 
 // json reads renv.lock, or recognizes a Skerry lock or a conda environment in JSON.
 func (p *parser) json(text string) error {
+	if over := decodelimit.Default.JSON([]byte(text)); over != nil {
+		return p.overLimit(text, over)
+	}
 	var keys map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(text), &keys); err != nil {
 		at := p.Path

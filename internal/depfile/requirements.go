@@ -22,24 +22,33 @@ var (
 )
 
 // lines returns the logical lines of a file, without comments and continuations.
-func lines(name, text string) []Entry {
+func (p *parser) lines(name, text string) ([]Entry, error) {
 	var out []Entry
 	var joined strings.Builder
 	number, first := 0, 1
 	for line := range strings.SplitSeq(text+"\n", "\n") {
 		number++
-		line, continued := strings.CutSuffix(strings.TrimRight(comment.ReplaceAllString(line, ""), " \t"), `\`)
+		if strings.Contains(line, "#") {
+			line = comment.ReplaceAllString(line, "")
+		}
+		line, continued := strings.CutSuffix(strings.TrimRight(line, " \t"), `\`)
+		if joined.Len()+len(line) > maxLine {
+			return nil, refuse(position(name, first), "put each package on its own line", "is over the limit of %d MiB per line", maxLine>>20)
+		}
 		joined.WriteString(line)
 		if continued {
 			continue
 		}
 		if whole := strings.Join(strings.Fields(joined.String()), " "); whole != "" {
+			if p.lineCount++; p.lineCount > maxLines {
+				return nil, refuse(position(name, first), "install it in several parts", "is over the limit of %d packages and options", maxLines)
+			}
 			out = append(out, Entry{whole, position(name, first)})
 		}
 		joined.Reset()
 		first = number + 1
 	}
-	return out
+	return out, nil
 }
 
 // WorkspaceNote marks an exported requirement that must not be fetched from an index,
@@ -52,7 +61,11 @@ func (p *parser) requirements(in include, text string) error {
 	if at := markedPin.FindStringIndex(text); at != nil && !in.constraints {
 		return refuse(position(in.name, 2+strings.Count(text[:at[0]], "\n")), "replace it with the package's path", "the package came from a workspace")
 	}
-	for _, line := range lines(in.name, text) {
+	lines, err := p.lines(in.name, text)
+	if err != nil {
+		return err
+	}
+	for _, line := range lines {
 		if err := p.requirement(in, line); err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/internal/textfile"
 )
 
@@ -63,7 +64,7 @@ func ParseManifest(data []byte) (m Manifest, err error) {
 	if match == nil || len(match[1]) > maxFrontMatter {
 		return m, errors.New("SKILL.md must start with at most 64 KiB of YAML front matter between two --- lines")
 	}
-	if err := yaml.Unmarshal([]byte(match[1]), &m); err != nil {
+	if err := decodeFrontMatter(match[1], &m); err != nil {
 		return m, fmt.Errorf("SKILL.md: %.500s", err.Error())
 	}
 	m.Description, m.Instructions = strings.TrimSpace(m.Description), strings.TrimSpace(text[len(match[0]):])
@@ -74,6 +75,23 @@ func ParseManifest(data []byte) (m Manifest, err error) {
 		return m, errors.New("compatibility in SKILL.md exceeds 500 characters")
 	}
 	return m, CheckName(m.Name)
+}
+
+var frontMatterLimits = decodelimit.Limits{Depth: 100, Items: 20_000}
+
+func decodeFrontMatter(text string, m *Manifest) error {
+	var doc yaml.Node
+	over := frontMatterLimits.YAML(text)
+	if over == nil {
+		if err := yaml.Unmarshal([]byte(text), &doc); err != nil {
+			return err
+		}
+		over = frontMatterLimits.YAMLNode(&doc)
+	}
+	if over != nil {
+		return fmt.Errorf("the front matter %w, with aliases and repeated keys expanded", over)
+	}
+	return doc.Decode(m)
 }
 
 // Check validates that files are exactly one package, and returns its manifest.

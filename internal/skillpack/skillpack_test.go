@@ -93,6 +93,10 @@ func TestLoadZip(t *testing.T) {
 func FuzzUnpack(f *testing.F) {
 	seed, _ := Pack([]File{{Path: "a/SKILL.md", Data: []byte(minimal)}})
 	f.Add(seed)
+	for _, metadata := range expandingMetadata {
+		seed, _ = Pack([]File{{Path: "a/SKILL.md", Data: withMetadata(metadata)}})
+		f.Add(seed)
+	}
 	f.Fuzz(func(t *testing.T, archive []byte) {
 		files, _ := Unpack(bytes.NewReader(archive))
 		m, err := Check(files)

@@ -67,6 +67,8 @@ func FuzzConfig(f *testing.F) {
 	for _, s := range []string{`{"a": [1, "b", null, true, {"c": 1.5e3}]}`, `{"a":1,"a":2}`, `"\ud800"`, "[[[[", "1e999", "{} {}", "\xff"} {
 		f.Add([]byte(s))
 	}
+	f.Add([]byte(strings.Repeat("[", 500) + strings.Repeat("]", 500)))
+	f.Add([]byte(`{"a":[` + strings.Repeat("0,", 1000) + "0]}"))
 	s, problems := schemaOf(`{type: object, properties: {a: {type: array, items: {type: integer}}}, additionalProperties: false}`)
 	if s == nil {
 		f.Fatal(problems)

@@ -90,7 +90,7 @@ func (d *decoder) object(at string, depth int) (any, *ConfigError) {
 	for d.dec.More() {
 		token, _ := d.dec.Token()
 		key, _ := token.(string)
-		field := at + "/" + escape(key)
+		field := at + "/" + escape(clip(key)) // every value below has a copy
 		if err := d.text(field, key); err != nil {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/proto/problem"
 )
 
@@ -36,13 +37,40 @@ func (c markingCodec) Unmarshal(data []byte, message any) error {
 	if err != nil {
 		return err
 	}
-	if err := c.codec.Unmarshal(data, m); err != nil {
+	if err := c.unmarshal(data, m); err != nil {
 		proto.Reset(m)
 		mark := protowire.AppendTag(nil, failureField, protowire.BytesType)
 		m.ProtoReflect().SetUnknown(protowire.AppendString(mark, err.Error()))
 	}
 	return nil
 }
+
+// largeMessage is the size in bytes above which messages are decoded four at a time.
+// They have arrived completely, so a slow sender holds no slot.
+const largeMessage = 64 << 10
+
+var decodingLarge = make(chan struct{}, 4)
+
+// unmarshal decodes a message that is within the limits on depth and items.
+func (c markingCodec) unmarshal(data []byte, m proto.Message) error {
+	if len(data) > largeMessage {
+		decodingLarge <- struct{}{}
+		defer func() { <-decodingLarge }()
+	}
+	var over *decodelimit.Error
+	if c.IsBinary() {
+		over = decodelimit.Default.Proto(data, m.ProtoReflect().Descriptor())
+	} else {
+		over = decodelimit.Default.JSON(data)
+	}
+	if over != nil {
+		return fmt.Errorf("%s%s\n%s\n%s", overLimitMark, over.Limit, over.Remedy, over.Field)
+	}
+	return c.codec.Unmarshal(data, m)
+}
+
+// overLimitMark starts a failure that has a limit, a remedy and a field on three lines.
+const overLimitMark = "over limit: "
 
 // failureOf gives the decode error that a markingCodec left in a message.
 func failureOf(message any) (string, bool) {
@@ -76,6 +104,13 @@ func decodeProblem(text string) *problem.Error {
 	// protojson separates with a no-break space in some builds, on purpose.
 	text = strings.TrimPrefix(strings.ReplaceAll(text, "\u00a0", " "), "proto: ")
 	text = strings.ToValidUTF8(text[:min(len(text), most)], "")
+	if rest, ok := strings.CutPrefix(text, overLimitMark); ok {
+		if lines := strings.SplitN(rest, "\n", 3); len(lines) == 3 {
+			e := problem.Invalid(lines[2], lines[1], "the request is over the limit of %s", lines[0])
+			e.Limit = lines[0]
+			return e
+		}
+	}
 	if match := unknownField.FindStringSubmatch(text); match != nil {
 		return problem.Invalid(match[1], "remove it; the request's message has no such field", "unknown field")
 	}

@@ -108,7 +108,7 @@ func TestUnaryRefusalsCarryProblem(t *testing.T) {
 		{"charset", "application/json; charset=UTF-8", `{"pth":"x"}`, 400, problem.InvalidArgument, "pth", ""},
 		{"binary", "application/proto", "\x0a\xff", 400, problem.InvalidArgument, "", ""},
 		{"oversize", "application/json", long, 429, problem.LimitExceeded, "", "request: 4096 bytes"},
-		{"deep", "application/json", strings.Repeat(`{"workspace":`, 300), 400, problem.InvalidArgument, "workspace", ""},
+		{"deep", "application/json", strings.Repeat(`{"workspace":`, 300), 400, problem.InvalidArgument, "workspace", "100 levels of nesting"},
 		{"control bytes", "application/json", "{\"\x00\":1}", 400, problem.InvalidArgument, "", ""},
 	}
 	f, server := start(t)
@@ -217,6 +217,10 @@ func TestMarshalJSONIsStable(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"path":"x"}`), true)
 	f.Add([]byte("\x0a\xff"), false)
+	f.Add([]byte(`{"path":`+strings.Repeat("[", 1000)), true)
+	f.Add([]byte(`{"path":[`+strings.Repeat("0,", 1000)), true)
+	f.Add([]byte(strings.Repeat("\x0a\x00", 1000)), false)
+	f.Add([]byte(strings.Repeat("\x7b", 1000)), false)
 	f.Fuzz(func(t *testing.T, data []byte, text bool) {
 		var c codec = protoCodec{}
 		if text {

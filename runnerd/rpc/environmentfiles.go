@@ -87,7 +87,7 @@ func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m p
 		return nil, "", err
 	}
 	if len(m.GetFileContents()) > 0 {
-		f, err = depfile.Parse(m.GetFile(), sentFiles(m.GetFileContents()))
+		f, err = parseFile(ctx, m.GetFile(), sentFiles(m.GetFileContents()))
 		return f, ".", err
 	}
 	if h.Get(skerryv1.HeaderWorkspace) == "" {
@@ -97,7 +97,7 @@ func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m p
 	if err != nil {
 		return nil, "", err
 	}
-	f, err = depfile.Parse(strings.TrimPrefix(m.GetFile(), "/workspace/"), func(name string) ([]byte, error) {
+	f, err = parseFile(ctx, strings.TrimPrefix(m.GetFile(), "/workspace/"), func(name string) ([]byte, error) {
 		content, _, err := v.Open(ctx, name)
 		if err != nil {
 			return nil, err
@@ -112,6 +112,15 @@ func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m p
 		dir = projectRoot(ctx, v, dir)
 	}
 	return f, "./" + dir, nil
+}
+
+func parseFile(ctx context.Context, name string, read depfile.ReadFunc) (*depfile.File, error) {
+	leave, err := parsing.Enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	return depfile.Parse(name, read)
 }
 
 func sentFiles(contents map[string]string) depfile.ReadFunc {

@@ -87,7 +87,7 @@ func (s environmentCalls) CreateEnvironment(ctx context.Context, req *connect.Re
 	m := req.Msg
 	r := envmgr.CreateRequest{Name: m.Name, Language: envmgr.Language(m.Language), Manager: m.Manager, Base: m.Base, Python: m.Python, Shared: m.Shared,
 		Channels: m.Channels, IndexURL: m.IndexUrl, SkipImport: m.SkipImport, Key: m.IdempotencyKey}
-	if r.Lock, err = lockOf(m.Lock); err != nil {
+	if r.Lock, err = lockOf(ctx, m.Lock); err != nil {
 		return nil, err
 	}
 	asked, err := s.requested(ctx, req.Header(), m)
@@ -105,10 +105,15 @@ func (s environmentCalls) CreateEnvironment(ctx context.Context, req *connect.Re
 	return connect.NewResponse(out), err
 }
 
-func lockOf(content []byte) (*envmgr.Lock, error) {
+func lockOf(ctx context.Context, content []byte) (*envmgr.Lock, error) {
 	if len(content) == 0 {
 		return nil, nil //nolint:nilnil // none was given
 	}
+	leave, err := parsing.Enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	return envmgr.ParseLock(content)
 }
 
@@ -140,7 +145,7 @@ func (s environmentCalls) UninstallPackages(ctx context.Context, req *connect.Re
 // RebuildEnvironment implements EnvironmentService.
 func (s environmentCalls) RebuildEnvironment(ctx context.Context, req *connect.Request[skerryv1.RebuildEnvironmentRequest]) (*connect.Response[skerryv1.RebuildEnvironmentResponse], error) {
 	m := req.Msg
-	lock, err := lockOf(m.Lock)
+	lock, err := lockOf(ctx, m.Lock)
 	if err != nil {
 		return nil, err
 	}

@@ -83,7 +83,7 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 		return none, err
 	}
 	configPath, _ := wspath.CutRoot(m.ConfigPath)
-	run, err := s.jobConfig(w, work, configPath, &l)
+	run, err := s.jobConfig(ctx, w, work, configPath, &l)
 	if err != nil {
 		return none, err
 	}
@@ -179,13 +179,18 @@ func (s npuCalls) jobEnvironment(ctx context.Context, h http.Header, work *manif
 
 // jobConfig reads the file that the agent names, beneath its workspace. The job
 // gets the bytes that were checked, whatever becomes of the file.
-func (s npuCalls) jobConfig(w *workspace.Workspace, work *manifest.Workload, name string, l *execution.Launch) (manifest.Run, error) {
+func (s npuCalls) jobConfig(ctx context.Context, w *workspace.Workspace, work *manifest.Workload, name string, l *execution.Launch) (manifest.Run, error) {
 	run := manifest.Run{Workspace: sandbox.WorkspaceDir}
 	root, err := os.OpenRoot(w.Tree())
 	if err != nil {
 		return run, err
 	}
 	defer func() { _ = root.Close() }()
+	leave, err := checking.Enter(ctx)
+	if err != nil {
+		return run, err
+	}
+	defer leave()
 	config, err := work.CheckConfig(root, name)
 	if err != nil {
 		return run, configProblem(err)

@@ -159,7 +159,7 @@ func (s *Services) Handler() http.Handler {
 		mux.Handle(path, connect.NewUnaryHandler(path, s.callWorker, options...))
 	}
 	mux.Handle(s.cfg.Transfers.PeerHandler(func(r *http.Request) string { return r.Header.Get(skerryv1.HeaderReceiver) }))
-	return mux
+	return byFamily(mux)
 }
 
 func (s *Services) recovered(_ context.Context, spec connect.Spec, _ http.Header, cause any) error {

@@ -6,12 +6,12 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"strings"
-	"sync"
 	"unicode/utf8"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/internal/skillpack"
 	"skerry.internal/internal/textfile"
 	"skerry.internal/proto/problem"
@@ -26,8 +26,6 @@ const maxSkillText = 1 << 20
 type skills struct {
 	*Services
 	kept *keeper.Keeper
-	// unpacking keeps one archive in memory at a time, and serializes changes of the cache.
-	unpacking sync.Mutex
 }
 
 func badPackage(field string, err error) error {
@@ -41,8 +39,11 @@ func (s *skills) ReadSkillPackage(ctx context.Context, req *connect.Request[sker
 		return nil, err
 	}
 	defer archive.Close()
-	s.unpacking.Lock()
-	defer s.unpacking.Unlock()
+	leave, err := unpacking.Enter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	files, err := skillpack.Unpack(archive)
 	if err != nil {
 		return nil, badPackage("path", err)
@@ -96,12 +97,15 @@ func (s *skills) PrepareSkills(ctx context.Context, req *connect.Request[skerryv
 		defer func() { _ = s.store.EndLease(context.WithoutCancel(ctx), lease) }() // otherwise it expires
 		trees = append(trees, tree)
 	}
-	return answer(ready, s.build(ctx, ready.Set, trees))
+	return answer(ready, s.build(decodelimit.WithCaller(ctx, req.Msg.Project), ready.Set, trees))
 }
 
 func (s *skills) build(ctx context.Context, set string, trees []cas.Digest) error {
-	s.unpacking.Lock()
-	defer s.unpacking.Unlock()
+	leave, err := unpacking.Enter(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	cache := skillsets.In(s.cfg.Data)
 	if _, ok := cache.Use(set); ok {
 		return nil

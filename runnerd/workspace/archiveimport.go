@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"strings"
 	"time"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -18,7 +20,14 @@ import (
 const (
 	maxArchiveEntries = 200_000
 	maxArchiveNames   = 64 << 20
+	// The archives that a family uploads concurrently share maxArchiveMemory. Each
+	// reserves it in steps, after a first step that is free.
+	maxArchiveMemory = 512 << 20
+	archiveStep      = 1 << 20
+	entryMemory      = 256
 )
+
+var archiveMemory = decodelimit.NewBudget(maxArchiveMemory, 0)
 
 // Import is a tar archive whose content is in the store, ready to be unpacked
 // into the workspace. Its owner must Close it.
@@ -33,6 +42,7 @@ type Import struct {
 	dirs           map[string]bool
 	entries, names int
 	bytes          int64
+	reserved       []*decodelimit.Reservation
 }
 
 // Import reads an archive to the end of r. It does not change the workspace.
@@ -50,7 +60,13 @@ func (w *Workspace) Import(ctx context.Context, r io.Reader) (*Import, error) {
 }
 
 // Close releases the content for garbage collection, unless it was committed.
-func (im *Import) Close() { im.session.End() }
+func (im *Import) Close() {
+	im.session.End()
+	for _, r := range im.reserved {
+		r.Release()
+	}
+	im.reserved = nil
+}
 
 func (im *Import) read(ctx context.Context, r io.Reader) error {
 	archive := tar.NewReader(r)
@@ -70,11 +86,13 @@ func (im *Import) read(ctx context.Context, r io.Reader) error {
 }
 
 func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) error {
+	// A name can be a slice of a 1 MiB extended header, which it would keep in memory.
 	p, err := CleanPath("path", h.Name)
+	p, h.Linkname = strings.Clone(p), strings.Clone(h.Linkname)
 	if err != nil || p == "" || h.Typeflag == tar.TypeXGlobalHeader {
 		return err
 	}
-	if err := im.count(p, h); err != nil {
+	if err := im.count(ctx, p, h); err != nil {
 		return err
 	}
 	var x cas.Entry
@@ -104,7 +122,7 @@ func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) err
 }
 
 // count enforces the archive's limits. Parents that it only implies count too.
-func (im *Import) count(p string, h *tar.Header) error {
+func (im *Import) count(ctx context.Context, p string, h *tar.Header) error {
 	im.entries, im.names = im.entries+1, im.names+len(p)+len(h.Linkname)
 	if h.Typeflag == tar.TypeDir {
 		im.dirs[p] = true
@@ -114,6 +132,13 @@ func (im *Import) count(p string, h *tar.Header) error {
 	}
 	if im.entries > maxArchiveEntries || im.names > maxArchiveNames {
 		return problem.Limit("data", fmt.Sprintf("%d entries and %d bytes of names per archive", maxArchiveEntries, maxArchiveNames), "upload the subdirectories separately")
+	}
+	for im.names+im.entries*entryMemory > (len(im.reserved)+1)*archiveStep {
+		r, err := archiveMemory.Reserve(ctx, decodelimit.Caller(ctx), archiveStep)
+		if err != nil {
+			return problem.Limit("data", fmt.Sprintf("%d bytes of entries in concurrent archives", maxArchiveMemory), "retry after other uploads have finished").Retry()
+		}
+		im.reserved = append(im.reserved, r)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/mcp"
+	"skerry.internal/proto/problem"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -72,6 +73,10 @@ func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
 		}
 		// Who sends slowly waits without a turn.
 		body, err := io.ReadAll(r.Body)
+		if problem.Of(err).GetRetryable() {
+			http.Error(w, err.Error(), http.StatusTooManyRequests)
+			return
+		}
 		if err != nil {
 			http.Error(w, "the request is incomplete or too large", http.StatusBadRequest)
 			return

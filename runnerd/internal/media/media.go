@@ -15,6 +15,7 @@ import (
 	_ "golang.org/x/image/tiff" // registers the format
 	_ "golang.org/x/image/webp" // registers the format
 
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -30,7 +31,7 @@ const (
 )
 
 // decoding limits the process to one decoded image at a time.
-var decoding = make(chan struct{}, 1)
+var decoding = decodelimit.NewGate()
 
 // Read returns an audio file as it is, and an image downscaled if necessary.
 func Read(ctx context.Context, file io.ReaderAt, size int64) (*skerryv1.Media, error) {
@@ -47,13 +48,12 @@ func Read(ctx context.Context, file io.ReaderAt, size int64) (*skerryv1.Media, e
 		}
 		return &skerryv1.Media{Data: head, MediaType: kind}, nil
 	}
-	select {
-	case decoding <- struct{}{}:
-		defer func() { <-decoding }()
-		return readImage(file, size, head)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	leave, err := decoding.Enter(ctx)
+	if err != nil {
+		return nil, err
 	}
+	defer leave()
+	return readImage(file, size, head)
 }
 
 func readImage(file io.ReaderAt, size int64, head []byte) (*skerryv1.Media, error) {

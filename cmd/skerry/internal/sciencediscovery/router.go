@@ -18,6 +18,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/decodelimit"
 	"skerry.internal/proto/problem"
 )
 
@@ -137,6 +138,9 @@ func decode(r *http.Request, limit int, into any) error {
 	body, err := readBody(r, limit)
 	if err != nil || len(body) == 0 {
 		return err
+	}
+	if over := decodelimit.Default.JSON(body); over != nil {
+		return fmt.Errorf("the request body %w; %s", over, over.Remedy)
 	}
 	return json.Unmarshal(body, into)
 }

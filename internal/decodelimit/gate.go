@@ -1,0 +1,46 @@
+package decodelimit
+
+import (
+	"context"
+	"math"
+
+	"golang.org/x/sync/semaphore"
+)
+
+type callerKey struct{}
+
+// WithCaller names the caller whose turn or budget the work under ctx uses.
+func WithCaller(ctx context.Context, caller string) context.Context {
+	return context.WithValue(ctx, callerKey{}, caller)
+}
+
+// Caller returns the name that WithCaller set, or "".
+func Caller(ctx context.Context) string {
+	caller, _ := ctx.Value(callerKey{}).(string)
+	return caller
+}
+
+// Gate admits one decoder at a time. Callers take turns, so a call waits for at most
+// one call of each other caller. Nothing inside may wait for a client.
+type Gate struct {
+	callers *Budget
+	inside  *semaphore.Weighted
+}
+
+// NewGate returns an open Gate.
+func NewGate() *Gate {
+	return &Gate{NewBudget(1, math.MaxInt), semaphore.NewWeighted(1)}
+}
+
+// Enter waits for the turn of ctx's caller. On success, leave must be called once.
+func (g *Gate) Enter(ctx context.Context) (leave func(), err error) {
+	turn, err := g.callers.Reserve(ctx, Caller(ctx), 1)
+	if err != nil {
+		return nil, err
+	}
+	if err := g.inside.Acquire(ctx, 1); err != nil {
+		turn.Release()
+		return nil, err
+	}
+	return func() { g.inside.Release(1); turn.Release() }, nil
+}

@@ -1,0 +1,22 @@
+package rpc
+
+import (
+	"net/http"
+
+	"skerry.internal/internal/decodelimit"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// The process decodes one input of each kind at a time.
+var (
+	parsing   = decodelimit.NewGate() // dependency files and locks
+	checking  = decodelimit.NewGate() // job configs
+	unpacking = decodelimit.NewGate() // skill archives; it also serializes changes of their cache
+)
+
+// byFamily makes an agent share its turns at the decoders with its descendants.
+func byFamily(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next.ServeHTTP(w, r.WithContext(decodelimit.WithCaller(r.Context(), r.Header.Get(skerryv1.HeaderFamily))))
+	})
+}
