@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/internal/panics"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -334,9 +335,13 @@ func TestPanicIsAnsweredAndCounted(t *testing.T) {
 	defer func() {
 		k.links.Add(live)
 	}()
+	before := panics.Total()
 	status, body := k.post("/skerry.v1.ExecutionService/RunShell", ann, `{"command":"true"}`)
 	if status != 500 || !strings.Contains(body, problem.Internal) || strings.Contains(body, "nil pointer") {
 		t.Errorf("%d %s", status, body)
+	}
+	if panics.Total() == before {
+		t.Error("the panic was not counted")
 	}
 	if status, _ := k.post("/healthz", "", ""); status != 200 {
 		t.Error("the daemon stopped")

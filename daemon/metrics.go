@@ -9,11 +9,15 @@ import (
 	"net"
 	"net/http"
 	"runtime"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"skerry.internal/internal/panics"
 )
 
 const (
@@ -29,7 +33,9 @@ func NewRegistry(daemon, version string) *prometheus.Registry {
 	built := prometheus.NewGauge(prometheus.GaugeOpts{Name: "skerry_build_info", Help: "1, with the daemon and its version as labels.",
 		ConstLabels: prometheus.Labels{"daemon": daemon, "version": version, "goversion": runtime.Version()}})
 	built.Set(1)
-	r.MustRegister(built, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	recovered := prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "skerry_recovered_panics_total", Help: "Panics that the daemon or a tool worker survived. The log has the stack of each."},
+		func() float64 { return float64(panics.Total()) })
+	r.MustRegister(built, recovered, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
 }
 
@@ -37,9 +43,9 @@ func NewRegistry(daemon, version string) *prometheus.Registry {
 // on ln until ctx ends. It owns ln. Nothing there needs a token.
 func ServeMetrics(ctx context.Context, ln net.Listener, gatherer prometheus.Gatherer, health http.Handler) error {
 	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	mux.Handle("/metrics", promhttp.HandlerFor(reportingGatherer{gatherer}, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.Handle("/", health)
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout, WriteTimeout: writeTimeout}
+	server := &http.Server{Handler: panics.Handler(nil, mux), ReadHeaderTimeout: headerTimeout, WriteTimeout: writeTimeout}
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(ln) }()
 	select {
@@ -56,6 +62,21 @@ func ServeMetrics(ctx context.Context, ln net.Listener, gatherer prometheus.Gath
 		return fmt.Errorf("serve metrics: %w", err)
 	}
 	return nil
+}
+
+// reportingGatherer reports the panics of collectors, which the registry turns into errors.
+type reportingGatherer struct{ prometheus.Gatherer }
+
+// Gather returns the other metrics after a panic, because the count of panics is one of them.
+func (g reportingGatherer) Gather() ([]*dto.MetricFamily, error) {
+	families, err := g.Gatherer.Gather()
+	if err != nil {
+		if value, stack, ok := strings.Cut(err.Error(), "\nstack trace="); ok {
+			panics.ReportText(nil, "collecting metrics", value, stack)
+			return families, nil
+		}
+	}
+	return families, err
 }
 
 // Health answers /healthz always and /readyz by ready.

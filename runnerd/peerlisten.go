@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/panics"
 	"skerry.internal/proto/identity"
 	"skerry.internal/runnerd/peerrpc"
 	"skerry.internal/runnerd/transfer"
@@ -123,7 +124,7 @@ func (d *Daemon) servePeers(ln net.Listener) *http.Server {
 	}))
 	var protocols http.Protocols
 	protocols.SetHTTP2(true)
-	server := &http.Server{Handler: mux, Protocols: &protocols, TLSConfig: d.identity.ServerMutualTLS(identity.RoleRunner),
+	server := &http.Server{Handler: panics.Handler(d.deps.Logger, mux), Protocols: &protocols, TLSConfig: d.identity.ServerMutualTLS(identity.RoleRunner),
 		ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(d.deps.Logger.Handler(), slog.LevelDebug)}
 	go func() {
 		if err := server.ServeTLS(ln, "", ""); err != nil && !errors.Is(err, http.ErrServerClosed) {

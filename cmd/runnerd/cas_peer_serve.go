@@ -19,6 +19,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
 	"skerry.internal/config"
+	"skerry.internal/internal/panics"
 	"skerry.internal/internal/textfile"
 	"skerry.internal/runnerd/peerrpc"
 )
@@ -184,7 +185,7 @@ func serveUntil(ctx context.Context, ln net.Listener, config *tls.Config, server
 	p.SetHTTP2(config != nil)
 	p.SetUnencryptedHTTP2(config == nil)
 	h := &http.Server{
-		Handler: mux, Protocols: &p, TLSConfig: config, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		Handler: panics.Handler(log, mux), Protocols: &p, TLSConfig: config, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: 64, SendPingTimeout: 30 * time.Second, PingTimeout: 15 * time.Second, WriteByteTimeout: time.Minute},
 		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		BaseContext: func(net.Listener) context.Context { return ctx },

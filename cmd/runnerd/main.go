@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"os/signal"
@@ -85,6 +86,7 @@ func command() *cobra.Command {
 // serve runs the daemon, and beside it watch, which may be nil. The daemon stops when watch fails.
 func serve(ctx context.Context, cfg runnerd.Config, src config.Source, watch func(context.Context, *runnerd.Daemon) error) error {
 	process := daemon.NewProcess("runnerd", version, cfg.Log, os.Stderr)
+	slog.SetDefault(process.Logger)
 	if len(cfg.Coordinators) == 0 {
 		return &config.FieldError{Field: "coordinators", Problem: "is empty", Remedy: "run runnerd join, or list at least one endpoint, such as https://head:7420"}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/coordinator/internal/toolpolicy"
 	"skerry.internal/internal/origin"
+	"skerry.internal/internal/panics"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -44,7 +45,14 @@ func (c catalog) install(s *sdk.Server) {
 		return ctx.Value(handlerKey{}).(sdk.ToolHandler)(ctx, req)
 	})
 	s.AddReceivingMiddleware(func(next sdk.MethodHandler) sdk.MethodHandler {
-		return func(ctx context.Context, method string, req sdk.Request) (sdk.Result, error) {
+		return func(ctx context.Context, method string, req sdk.Request) (res sdk.Result, err error) {
+			// The SDK runs each request in a goroutine of its own, where a panic would end the process.
+			defer func() {
+				if p := recover(); p != nil {
+					panics.Report(c.Logger, "MCP "+method, p)
+					res, err = nil, &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: "the request failed because of a bug in Skerry; report this to an admin"}
+				}
+			}()
 			return c.handle(ctx, method, req, next)
 		}
 	})

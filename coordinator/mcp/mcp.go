@@ -103,7 +103,8 @@ type Config struct {
 	Cancelled func() bool
 	// Subscriptions says how clients hear of changes of the inbox.
 	Subscriptions Subscriptions
-	// Logger gets the protocol's own events; nil: none.
+	// Logger gets the protocol's own events; nil: none. It also gets panics, which
+	// otherwise go to the default logger.
 	Logger *slog.Logger
 }
 

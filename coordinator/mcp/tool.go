@@ -14,6 +14,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/panics"
 	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/problem"
 	"skerry.internal/proto/wire"
@@ -140,6 +141,7 @@ func (t tool) serve(c Clients, redact *redactor, cfg Config) sdk.ToolHandler {
 		redact := redact.of(ctx)
 		defer func() {
 			if p := recover(); p != nil {
+				panics.Report(cfg.Logger, "tool "+t.name, p)
 				out = failure(t, problem.New(connect.CodeInternal, problem.Internal, "report this to an admin", "the tool failed because of a bug in Skerry"), redact)
 			}
 			if cfg.Compact {

@@ -13,6 +13,8 @@ const (
 	Port = 7421
 	// HoldPath keeps a worker alive while a request to it is open.
 	HoldPath = "/hold"
+	// PanicHeader has the quoted value and stack of a panic, in the error of the call that caused it.
+	PanicHeader = "Skerry-Panic"
 	// Idle and Busy are the bytes with which the response to HoldPath reports each change.
 	Idle = '0'
 	Busy = '1'

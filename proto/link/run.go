@@ -154,7 +154,7 @@ func (r *redialer) once(ctx context.Context, endpoint string) (lasted time.Durat
 	r.tell(endpoint, true)
 	defer r.tell(endpoint, false)
 	start := time.Now()
-	err = serve(ctx, conn, r.handler, slog.NewLogLogger(r.logger.Handler(), slog.LevelWarn))
+	err = serve(ctx, conn, r.handler, r.logger)
 	return time.Since(start), err
 }
 

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
 	"time"
+
+	"skerry.internal/internal/panics"
 )
 
 // Serve answers HTTP/2 calls on a dialled link with handler until the
@@ -16,16 +18,16 @@ import (
 // calls get a few seconds to finish; their contexts are not cancelled before.
 // It returns nil after ctx ended, else why the link ended.
 func Serve(ctx context.Context, conn net.Conn, handler http.Handler) error {
-	return serve(ctx, conn, handler, nil)
+	return serve(ctx, conn, handler, slog.Default())
 }
 
-func serve(ctx context.Context, conn net.Conn, handler http.Handler, errorLog *log.Logger) error {
+func serve(ctx context.Context, conn net.Conn, handler http.Handler, logger *slog.Logger) error {
 	watched := asWatched(conn)
 	server := &http.Server{
-		Handler:     handler,
+		Handler:     panics.Handler(logger, handler),
 		Protocols:   h2c(),
 		HTTP2:       http2Config(),
-		ErrorLog:    errorLog,
+		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelWarn),
 		BaseContext: func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 		// The preface comes at once from a coordinator that is alive.
 		ReadHeaderTimeout: handshakeTimeout,

@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
+	"skerry.internal/internal/panics"
 	"skerry.internal/proto/problem"
 	peerv1 "skerry.internal/proto/skerry/peer/v1"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"
@@ -21,7 +22,7 @@ func NewHandler(server *peer.Server, receiver func(*http.Request) string, log *s
 	path, h := peerv1connect.NewPeerServiceHandler(&service{server, log},
 		connect.WithReadMaxBytes(maxRequest), connect.WithCompression("gzip", nil, nil), // records are compressed
 		connect.WithRecover(func(_ context.Context, spec connect.Spec, _ http.Header, cause any) error {
-			log.Error("handler panicked", "procedure", spec.Procedure, "panic", cause)
+			panics.Report(log, spec.Procedure, cause)
 			return problem.Connect(problem.New(connect.CodeInternal, problem.Internal, "see the source's log", "internal error"))
 		}))
 	patience := server.Limits().Send

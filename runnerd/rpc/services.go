@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/panics"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -163,7 +164,7 @@ func (s *Services) Handler() http.Handler {
 }
 
 func (s *Services) recovered(_ context.Context, spec connect.Spec, _ http.Header, cause any) error {
-	s.log.Error("handler panicked", "procedure", spec.Procedure, "panic", cause)
+	panics.Report(s.log, spec.Procedure, cause)
 	return problem.Connect(problem.New(connect.CodeInternal, problem.Internal, "see the runner's log", "internal error"))
 }
 

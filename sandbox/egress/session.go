@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"skerry.internal/internal/panics"
 )
 
 const (
@@ -121,7 +123,7 @@ func (s *session) handle(conn net.Conn) {
 	x := &exchange{s: s, began: time.Now()}
 	defer func() {
 		if p := recover(); p != nil { // one client must not end the daemon
-			s.g.log.Error("egress handler panicked", "execution", s.execution, "panic", p)
+			panics.Report(s.g.log, "egress gateway", p, "execution", s.execution)
 		}
 	}()
 	r := bufio.NewReaderSize(conn, 4096)

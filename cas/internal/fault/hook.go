@@ -3,6 +3,8 @@ package fault
 import (
 	"fmt"
 	"runtime/debug"
+
+	"skerry.internal/internal/panics"
 )
 
 // Hook lets a test see each step that the store takes on the disk, and end
@@ -23,6 +25,7 @@ func Guarded(damage func(reason string) error, fn func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
+			panics.Report(nil, "reading a mapped file of the store", p)
 			err = damage(fmt.Sprint("reading it failed: ", p))
 		}
 	}()

@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 
 	"skerry.internal/cas/internal/object"
+	"skerry.internal/internal/panics"
 )
 
 // indexFault is what the kernel could not page in of a mapped run: its file was
@@ -41,6 +42,7 @@ func (x *Index) findSealed(d object.Digest) (l Loc, ok bool) {
 		if _, fault := p.(interface{ Addr() uintptr }); !fault {
 			panic(p)
 		}
+		panics.Report(nil, "reading the store's index", p)
 		_ = x.Fail(fmt.Sprint(p)) // whoever asked goes on; the store's next call does not
 		l, ok = Loc{}, false
 	}()

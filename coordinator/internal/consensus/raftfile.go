@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/boltfile"
+	"skerry.internal/internal/panics"
 )
 
 // ErrDamagedLog is documented in package coordinator.
@@ -53,6 +54,7 @@ func openProblem(path string, err error) error {
 // recoverDamage turns a panic over the file into an error.
 func recoverDamage(path string, err *error) {
 	if cause := recover(); cause != nil {
+		panics.Report(nil, "opening the Raft log", cause)
 		*err = damagedLog(path, cause)
 	}
 }

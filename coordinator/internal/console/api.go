@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"skerry.internal/internal/origin"
+	"skerry.internal/internal/panics"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -82,6 +83,7 @@ func (p inProcess) Do(r *http.Request) (*http.Response, error) {
 		defer w.WriteHeader(http.StatusOK)
 		defer func() {
 			if value := recover(); value != nil { // as in http.Server; a reverse proxy aborts this way
+				panics.Report(nil, r.URL.Path, value)
 				out.CloseWithError(fmt.Errorf("the call was interrupted: %v", value))
 			}
 			_ = out.Close()

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"html/template"
 	"net/http"
+	"runtime"
 	"sync"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/panics"
 	"skerry.internal/proto/problem"
 )
 
@@ -43,6 +45,10 @@ func (c *console) show(name string, load page) func(http.ResponseWriter, *visit)
 func (c *console) render(w http.ResponseWriter, v *visit, status int, name string, data any) {
 	var out bytes.Buffer
 	if err := templates().ExecuteTemplate(&out, name, view{v, data}); err != nil {
+		if cause, ok := errors.AsType[runtime.Error](err); ok {
+			// The template package recovered it and dropped the stack. Its error has the line.
+			panics.ReportText(c.log, "console page "+name, cause.Error(), err.Error())
+		}
 		c.log.ErrorContext(v.Context(), "cannot render a console page", "page", name, "error", err)
 		http.Error(w, "the page cannot be shown; see the coordinator's log", http.StatusInternalServerError)
 		return

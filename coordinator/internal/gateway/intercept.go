@@ -3,10 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
-	"runtime/debug"
 	"strings"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/internal/panics"
 	"skerry.internal/proto/problem"
 )
 
@@ -83,9 +82,9 @@ func MethodLabel(procedure string) string {
 }
 
 // Recovered answers a call whose handler panicked; the daemon goes on.
-func (o *Observer) Recovered(ctx context.Context, spec connect.Spec, _ http.Header, value any) error {
+func (o *Observer) Recovered(_ context.Context, spec connect.Spec, _ http.Header, value any) error {
 	o.Panics.Inc()
-	o.Logger.ErrorContext(ctx, "handler panicked", "call", spec.Procedure, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
+	panics.Report(o.Logger, spec.Procedure, value)
 	return problem.New(connect.CodeInternal, problem.Internal, "see the coordinator's log for the cause", "internal error")
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/internal/panics"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -40,7 +41,7 @@ func NewServer(handler http.Handler, maxHeader int, logger *slog.Logger) *http.S
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler:           handler,
+		Handler:           panics.Handler(logger, handler),
 		Protocols:         &protocols,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxFrame, MaxReceiveBufferPerConnection: callerWindow, MaxReceiveBufferPerStream: streamWindow},
 		ReadHeaderTimeout: readHeaderTimeout,

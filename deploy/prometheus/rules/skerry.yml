@@ -81,13 +81,6 @@ groups:
           summary: Calls to {{ $labels.cluster }} fail by Skerry's own fault
           description: "{{ $value | humanizePercentage }} of all calls end internal, unknown or data_loss."
           runbook: docs/monitoring.md#skerrycallsfail
-      - alert: SkerryPanics
-        expr: increase(skerry_coordinator_panics_total[1h]) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: A handler of coordinator {{ $labels.instance }} panicked
-          description: The call failed and the daemon goes on; its log has the stack.
-          runbook: docs/monitoring.md#skerrypanics
       - alert: SkerrySnapshotOld
         expr: >-
           time() - max by (cluster) (skerry_coordinator_snapshot_last_timestamp_seconds)
@@ -255,6 +248,14 @@ groups:
           summary: "{{ $labels.job }} {{ $labels.instance }} does not answer"
           description: Its metrics can't be read. It does not run, or the network between is broken.
           runbook: docs/monitoring.md#skerrytargetdown
+      - alert: SkerryPanics
+        # Older coordinators have only the second metric.
+        expr: increase(skerry_recovered_panics_total[1h]) > 0 or increase(skerry_coordinator_panics_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} {{ $labels.instance }} recovered from a panic"
+          description: An operation failed and the daemon continues. Its log has the stack.
+          runbook: docs/monitoring.md#skerrypanics
       - alert: SkerryDaemonRestarts
         expr: changes(process_start_time_seconds{job=~"skerry-.*"}[1h]) >= 3
         labels: {severity: warning}

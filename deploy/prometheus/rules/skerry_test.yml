@@ -232,6 +232,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryPanics"}', value: 1}
 
+  - name: both daemons recover from panics
+    interval: 1m
+    input_series:
+      - {series: 'skerry_recovered_panics_total{cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
+      - {series: 'skerry_recovered_panics_total{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30 1x29'}
+      - {series: 'skerry_coordinator_panics_total{cluster="m", instance="c1", job="skerry-coordinator"}', values: '0x30 1x29'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="SkerryPanics"}', value: 2}
+
   - name: runners are down
     interval: 1m
     input_series:

@@ -130,7 +130,7 @@ func (h *Host) Call(ctx context.Context, key Key, req *skerryv1.CallWorkerReques
 		} else if err != nil {
 			return nil, err
 		}
-		return w.call(ctx, req)
+		return w.call(ctx, h.cfg.Log, req)
 	}
 	return nil, problem.New(connect.CodeUnavailable, problem.ToolUnavailable, "ask the operator to check the runner's log", "the %s worker cannot start", key.Worker)
 }

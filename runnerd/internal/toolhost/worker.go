@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/panics"
 	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -110,14 +114,29 @@ func (w *worker) release() {
 	w.http.CloseIdleConnections()
 }
 
-func (w *worker) call(ctx context.Context, req *skerryv1.CallWorkerRequest) (*skerryv1.CallWorkerResponse, error) {
+func (w *worker) call(ctx context.Context, log *slog.Logger, req *skerryv1.CallWorkerRequest) (*skerryv1.CallWorkerResponse, error) {
 	res, err := w.calls.CallUnary(ctx, connect.NewRequest(req))
-	switch {
+	switch report := panicOf(err); {
 	case err == nil:
 		return res.Msg, nil
+	case report != "":
+		value, stack, _ := strings.Cut(report, "\n")
+		panics.ReportText(log, "tool "+req.Tool, value, stack, "worker", req.Worker)
+		return nil, problem.New(connect.CodeInternal, problem.Internal, "report this to an admin; the runner's log has the cause", "the tool failed because of a bug in Skerry")
 	case connect.IsWireError(err), ctx.Err() != nil, connect.CodeOf(err) == connect.CodeResourceExhausted:
 		return nil, err
 	}
 	w.release()
 	return nil, problem.New(connect.CodeUnknown, problem.OutcomeUnknown, "check whether the call took effect before you repeat it", "the %s worker stopped during the call", req.Worker).Because(err)
+}
+
+// panicOf returns the start of the panic that a worker reports with err, or "".
+func panicOf(err error) string {
+	const limit = 16 << 10
+	failure, ok := errors.AsType[*connect.Error](err)
+	if !ok {
+		return ""
+	}
+	report, _ := strconv.Unquote(failure.Meta().Get(toolspec.PanicHeader)) // empty unless it is valid
+	return report[:min(len(report), limit)]
 }

@@ -4,17 +4,22 @@ package toolkit
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"os"
+	"runtime/debug"
+	"strconv"
 	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/panics"
 	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -102,7 +107,7 @@ func Serve(name string, setup func(*Worker) error) error {
 	if err := setup(w); err != nil {
 		return err
 	}
-	return (&http.Server{Handler: w.handler(), ReadHeaderTimeout: time.Minute, ConnState: w.countRequests()}).Serve(calls)
+	return (&http.Server{Handler: panics.Handler(nil, w.handler()), ReadHeaderTimeout: time.Minute, ConnState: w.countRequests()}).Serve(calls)
 }
 
 // countRequests counts a request until its response is sent, which is after its handler returns.
@@ -121,7 +126,7 @@ func (w *Worker) countRequests() func(net.Conn, http.ConnState) {
 func (w *Worker) handler() http.Handler {
 	started := sync.OnceFunc(func() { w.count(-1) })
 	time.AfterFunc(30*time.Second, started) // the daemon may have gone
-	calls := connect.NewUnaryHandler(skerryv1connect.ToolServiceCallWorkerProcedure, w.serveCall)
+	calls := connect.NewUnaryHandler(skerryv1connect.ToolServiceCallWorkerProcedure, w.serveCall, connect.WithRecover(recovered))
 	return http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		started()
 		if r.URL.Path != toolspec.HoldPath {
@@ -137,6 +142,13 @@ func (w *Worker) handler() http.Handler {
 			}
 		}
 	})
+}
+
+// recovered passes a panic to runnerd, because a worker has no metrics and its log is removed with it.
+func recovered(_ context.Context, _ connect.Spec, _ http.Header, value any) error {
+	err := connect.NewError(connect.CodeInternal, errors.New("the tool failed because of a bug in Skerry"))
+	err.Meta().Set(toolspec.PanicHeader, strconv.QuoteToASCII(fmt.Sprintf("%.500s\n%s", fmt.Sprint(value), debug.Stack())))
+	return err
 }
 
 // state does not count the request that holds the worker.

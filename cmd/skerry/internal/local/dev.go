@@ -82,6 +82,7 @@ func (Host) Dev(ctx context.Context, f cli.DevOptions) error {
 		}
 	}
 	process := daemon.NewProcess("dev", f.Version, f.Log, f.Stderr)
+	slog.SetDefault(process.Logger)
 	s := &devServer{log: process.Logger, process: process}
 	api, err := net.Listen("tcp", f.Listen)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/panics"
 )
 
 // Config configures the listener.
@@ -58,7 +59,7 @@ func Serve(ctx context.Context, l net.Listener, cfg Config, ready func()) error 
 		&files{family, work, db, cfg.DataDir}, &status{cfg, family, calls, npu, time.Now()}} {
 		part.register(mux)
 	}
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}
+	server := &http.Server{Handler: panics.Handler(cfg.Logger, mux), ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	if cfg.TLS != nil {
 		l = tls.NewListener(l, cfg.TLS)
