@@ -24,6 +24,7 @@ import (
 	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+	"skerry.internal/sandbox/sandboxtest"
 )
 
 // certificate writes a self-signed certificate for 127.0.0.1.
@@ -67,6 +68,7 @@ type process struct {
 
 func (p *process) start() {
 	p.t.Helper()
+	sandboxtest.RequireBwrap(p.t)
 	p.cmd = exec.Command(filepath.Join(binDir, p.name), p.args...)
 	p.cmd.Stderr = &p.log
 	if err := p.cmd.Start(); err != nil {

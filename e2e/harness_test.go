@@ -25,6 +25,7 @@ import (
 	"skerry.internal/envmgr/envmgrtest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+	"skerry.internal/sandbox/sandboxtest"
 )
 
 var binDir string
@@ -33,14 +34,7 @@ func TestMain(m *testing.M) { os.Exit(testMain(m)) }
 
 // testMain uses the programs in SKERRY_BIN, or builds them.
 func testMain(m *testing.M) int {
-	if _, err := exec.LookPath("bwrap"); err != nil {
-		fmt.Println("e2e: bubblewrap is not installed; run make setup")
-		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" {
-			return 1
-		}
-		return 0
-	}
-	if err := envmgrtest.EmptyDefaultIndex(); err != nil {
+	if err := errors.Join(os.Unsetenv("SKERRY_ENDPOINT"), os.Unsetenv("SKERRY_TOKEN"), envmgrtest.EmptyDefaultIndex()); err != nil {
 		fmt.Println(err)
 		return 1
 	}
@@ -88,6 +82,7 @@ func newDev(t testing.TB, env ...string) *dev {
 
 func newDevWith(t testing.TB, args []string, env ...string) *dev {
 	t.Helper()
+	sandboxtest.RequireBwrap(t)
 	d := &dev{t: t, args: args, extra: env, dir: filepath.Join(t.TempDir(), "private")}
 	if err := os.Mkdir(d.dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -111,7 +106,7 @@ func (d *dev) removeData(dir string) {
 }
 
 func (d *dev) env() []string {
-	return append(os.Environ(), "SKERRY_CONTEXT="+filepath.Join(d.dir, "context.json"), "SKERRY_ENDPOINT=", "SKERRY_TOKEN=")
+	return append(os.Environ(), "SKERRY_CONTEXT="+filepath.Join(d.dir, "context.json"))
 }
 
 func (d *dev) start() {

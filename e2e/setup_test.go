@@ -10,12 +10,17 @@ import (
 	"testing"
 
 	"skerry.internal/internal/suitetest"
+	"skerry.internal/sandbox/sandboxtest"
 )
 
 // setupShell runs command lines in one directory, with a context file of its own.
 type setupShell struct{ *dev }
 
-func newSetupShell(t *testing.T) setupShell { return setupShell{&dev{t: t, dir: t.TempDir()}} }
+func newSetupShell(t *testing.T) setupShell {
+	t.Helper()
+	sandboxtest.RequireBwrap(t)
+	return setupShell{&dev{t: t, dir: t.TempDir()}}
+}
 
 func (s setupShell) command(line string) *exec.Cmd {
 	cmd := exec.Command("sh", "-ec", line)

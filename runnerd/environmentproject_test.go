@@ -107,9 +107,7 @@ func TestPipWorkspaceProjects(t *testing.T) {
 func gitServer(t *testing.T) (origin string, commit func(script string) string) {
 	t.Helper()
 	git, err := exec.LookPath("git")
-	if err != nil {
-		t.Skip(err)
-	}
+	suitetest.Require(t, "git", err)
 	l, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Fatal(err)

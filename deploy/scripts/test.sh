@@ -15,10 +15,7 @@ status=$?
 if [ $status -ne 0 ]; then
 	grep -avE '^(=== |[[:space:]]*--- PASS|[[:space:]]*--- SKIP)' "$log" | grep -av 'no test files' | tail -n 600 | cut -c1-1000
 fi
-skipped=$(awk '
-	/^=== (RUN|CONT|NAME)/ { test = $3 }
-	/\.go:[0-9]+: / { reason[test] = $0 }
-	/--- SKIP: / { print "  " $3 ":" reason[$3] }' "$log")
+skipped=$(awk -f "${isolate%/*}/skips.awk" "$log")
 [ -z "$skipped" ] || printf 'skipped, and why:\n%s\n' "$skipped"
 if [ $status -eq 0 ]; then
 	grep -aE '^ok[[:space:]]' "$log"

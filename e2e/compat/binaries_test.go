@@ -4,11 +4,14 @@ package compat
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"skerry.internal/internal/suitetest"
 )
 
 const repository = "../.."
@@ -27,8 +30,7 @@ func currentBinaries(t *testing.T) string {
 func releasedBinaries(t *testing.T, release string) string {
 	t.Helper()
 	if out, err := exec.Command("git", "cat-file", "-e", release).CombinedOutput(); err != nil {
-		// In CI, deploy/scripts/compat.sh fails in this case.
-		t.Skipf("needs a Git clone with commit %s: %v %s", release, err, out)
+		suitetest.Require(t, "a Git clone with commit "+release, fmt.Errorf("%w: %s", err, out))
 	}
 	source := t.TempDir()
 	extract := exec.Command("tar", "-x", "-C", source)

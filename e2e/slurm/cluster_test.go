@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"skerry.internal/internal/suitetest"
+	"skerry.internal/sandbox/sandboxtest"
 )
 
 // The node has more CPUs than the machine, and jobs are tracked by process group, which
@@ -58,6 +59,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, moreConf string) *cluster {
+	sandboxtest.Require(t, errMissing)
 	c := &cluster{host: newHost(t)}
 	port := func() string {
 		_, port, _ := net.SplitHostPort(suitetest.FreeAddress(t))

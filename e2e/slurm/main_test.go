@@ -42,16 +42,15 @@ mount --bind /run/group /etc/group
 "${@:4}"
 exit`
 
+// errMissing is why Slurm cannot run here, or nil.
+var errMissing error
+
 func TestMain(m *testing.M) {
 	if os.Getenv(insideVariable) != "" {
 		os.Exit(m.Run())
 	}
-	if err := prerequisites(); err != nil {
-		fmt.Println("e2e/slurm:", err)
-		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" {
-			os.Exit(1)
-		}
-		return
+	if errMissing = prerequisites(); errMissing != nil {
+		os.Exit(m.Run()) // each test reports it
 	}
 	if err := runInside(); err != nil {
 		fmt.Println("e2e/slurm:", err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/suitetest"
 )
 
 // script stands for a command line: it notes its arguments and answers as the real
@@ -65,7 +66,7 @@ const done = `{"actions":{"LINK":[{"name":"x","version":"1.0"}],"PREFIX":"/opt/e
 // host's configuration.
 func TestCommandLines(t *testing.T) {
 	if _, err := os.Stat("/usr/bin/python3"); err != nil {
-		t.Skip(err)
+		suitetest.Require(t, "Python", err)
 	}
 	install := plan{Step: "make", Operation: "install", Language: envmgr.Python, Specs: []string{"x[version='>=1']"}, Names: []string{"x"}, Channels: []string{"https://a.example/c", "https://b.example/d"}}
 	rebuild := plan{Step: "make", Operation: "rebuild", Language: envmgr.Python, Locked: []locked{{Name: "x", URL: "https://a.example/c/noarch/x-1.0-0.conda", SHA256: "00"}}}
@@ -116,7 +117,7 @@ func TestCommandLines(t *testing.T) {
 // Success is what the answer, the exit code and the prefix say together.
 func TestCommandAnswers(t *testing.T) {
 	if _, err := os.Stat("/usr/bin/python3"); err != nil {
-		t.Skip(err)
+		suitetest.Require(t, "Python", err)
 	}
 	for name, c := range map[string]struct{ says, tells, code, want string }{
 		"done":                    {says: done, code: "0"},

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // Placeholder is the prefix that packages are built for: tools put the real one into
@@ -174,9 +176,7 @@ func unneeded(path string) bool {
 func Interpreter(t testing.TB) Package {
 	t.Helper()
 	program, err := filepath.EvalSymlinks("/usr/bin/python3")
-	if err != nil {
-		t.Skip("no Python: ", err)
-	}
+	suitetest.Require(t, "Python", err)
 	name := filepath.Base(program) // such as python3.11
 	content, err := os.ReadFile(program)
 	if err != nil {

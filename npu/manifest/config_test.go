@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/suitetest"
 )
 
 func TestConfig(t *testing.T) {
@@ -116,11 +118,10 @@ func TestConfigFiles(t *testing.T) {
 	for _, test := range tests {
 		refused(t, w, r, test.path, "config", test.reason, test.want)
 	}
-	if err := unix.Mknod(dir+"/null", unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))); err != nil {
-		t.Log("no device node without root: ", err)
-		return
-	}
-	refused(t, w, r, "null", "config", ReasonWrongKind, "device")
+	t.Run("device", func(t *testing.T) {
+		suitetest.Require(t, "root to create a device node", unix.Mknod(dir+"/null", unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))))
+		refused(t, w, r, "null", "config", ReasonWrongKind, "device")
+	})
 }
 
 // The inputs that a config names are held to the same rules.

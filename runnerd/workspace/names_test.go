@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/problem"
 )
 
@@ -39,7 +40,7 @@ func unignored(t *testing.T, v *View, dir, pattern string) (paths []string) {
 func ripgrepFiles(t *testing.T, w *Workspace, args ...string) []string {
 	t.Helper()
 	if _, err := exec.LookPath("rg"); err != nil {
-		t.Skip("needs ripgrep")
+		suitetest.Require(t, "ripgrep", err)
 	}
 	cmd := exec.CommandContext(t.Context(), "rg", append(args, "--files", "--hidden", "--no-config", "--no-require-git", "--no-ignore-parent", "--no-ignore-global")...)
 	cmd.Dir = w.Tree()

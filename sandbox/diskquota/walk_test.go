@@ -173,7 +173,7 @@ func TestWalkStaysOnItsMount(t *testing.T) {
 	must(t, os.Mkdir(dir+"/other", 0o700))
 	write(t, dir+"/other/file", 1<<20)
 	if err := unix.Mount(dir+"/other", dir+"/tree/mnt", "", unix.MS_BIND, ""); err != nil {
-		t.Skip("no bind mount without root: ", err)
+		suitetest.Require(t, "root to mount", err)
 	}
 	defer func() { must(t, unix.Unmount(dir+"/tree/mnt", unix.MNT_DETACH)) }()
 	if c := count(t, dir+"/tree", Limits{}); c.Bytes != 0 || c.Entries != 1 {

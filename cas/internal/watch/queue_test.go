@@ -7,14 +7,14 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/suitetest"
 )
 
 func TestFanotifyReportsOverflow(t *testing.T) {
 	// A file system of its own keeps the events from other tests.
 	path := t.TempDir()
-	if err := unix.Mount("none", path, "tmpfs", 0, ""); err != nil {
-		t.Skip("needs root to mount:", err)
-	}
+	suitetest.Require(t, "root to mount", unix.Mount("none", path, "tmpfs", 0, ""))
 	defer func() { _ = unix.Unmount(path, unix.MNT_DETACH) }()
 	q, err := Fanotify()
 	if err != nil {
