@@ -1,12 +1,15 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/pem"
 	"errors"
+	"log"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -30,6 +33,45 @@ func TestSavedTokenGoesOnlyToItsEndpoints(t *testing.T) {
 		if cfg, err := LoadConfig(Config{}); cfg.Token != want || (err != nil) != (want == "") {
 			t.Errorf("%q: token %q, %v", endpoint, cfg.Token, err)
 		}
+	}
+}
+
+func TestEmptySettingsAreReported(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	for _, tt := range []struct {
+		env, want string
+		given     Config
+	}{
+		{env: "SKERRY_CA_FILE="},
+		{env: "SKERRY_TOKEN=", want: "SKERRY_TOKEN"},
+		{env: "SKERRY_TOKEN=\ufeff\r\n", want: "SKERRY_TOKEN"},
+		{env: "SKERRY_TOKEN=", given: Config{Token: "mine"}},
+		{env: "SKERRY_TOKEN=other", given: Config{Token: "\n"}, want: "the token"},
+		{env: "SKERRY_ENDPOINT=", want: "SKERRY_ENDPOINT"},
+		{env: "SKERRY_CONTEXT=", want: "SKERRY_CONTEXT"},
+		{env: "SKERRY_CONTEXT=", given: Config{Token: "mine", Endpoint: "https://b:1"}},
+	} {
+		t.Run(tt.env, func(t *testing.T) {
+			for _, name := range []string{"SKERRY_TOKEN", "SKERRY_ENDPOINT", "SKERRY_CONTEXT"} {
+				t.Setenv(name, "") // restores it afterwards
+				_ = os.Unsetenv(name)
+			}
+			if _, err := (Config{Endpoint: "https://a:1", Token: "sk_id_secret"}).Save(); err != nil {
+				t.Fatal(err)
+			}
+			name, value, _ := strings.Cut(tt.env, "=")
+			t.Setenv(name, value)
+			var logged bytes.Buffer
+			defer log.SetOutput(log.Writer())
+			log.SetOutput(&logged)
+			if _, err := LoadConfig(tt.given); err != nil {
+				t.Fatal(err)
+			}
+			want := "set but empty: " + tt.want + "; acting as token tk_id at https://a:1\n"
+			if got := logged.String(); tt.want == "" && got != "" || tt.want != "" && !strings.HasSuffix(got, want) {
+				t.Errorf("logged %q", got)
+			}
+		})
 	}
 }
 

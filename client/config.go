@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -38,7 +39,46 @@ type savedContext struct {
 // LoadConfig fills the empty fields of c as the skerry command does: from
 // SKERRY_ENDPOINT, SKERRY_TOKEN and SKERRY_CA_FILE, then from the context file.
 // A saved token or CA file is used only for the endpoints that it was saved with.
+// If a setting is ignored because it is set but empty, the default [slog] logger
+// gets a warning with the identity that is used instead.
 func LoadConfig(c Config) (Config, error) {
+	c, empty, err := Resolve(c)
+	if err == nil && len(empty) > 0 {
+		slog.Warn("skerry: set but empty: " + strings.Join(empty, ", ") + "; acting as " + c.Identity())
+	}
+	return c, err
+}
+
+// Resolve is LoadConfig without the warning. It returns the names of the settings
+// that are set but empty, and whose place the context file took.
+func Resolve(given Config) (c Config, empty []string, err error) {
+	savedToken, savedEndpoint := blank(cmp.Or(given.Token, os.Getenv("SKERRY_TOKEN"))), blank(cmp.Or(given.Endpoint, os.Getenv("SKERRY_ENDPOINT")))
+	note := func(replaced bool, field, value, variable string) {
+		if text, set := os.LookupEnv(variable); replaced && value == "" && set && blank(text) {
+			empty = append(empty, variable)
+		} else if replaced && value != "" && blank(value) {
+			empty = append(empty, field)
+		}
+	}
+	note(savedToken, "the token", given.Token, "SKERRY_TOKEN")
+	note(savedEndpoint, "the endpoint", given.Endpoint, "SKERRY_ENDPOINT")
+	note(savedToken || savedEndpoint, "the context file", given.ContextFile, "SKERRY_CONTEXT")
+	c, err = given.filled()
+	return c, empty, err
+}
+
+func blank(text string) bool { return textfile.Trim(text) == "" }
+
+// Identity names c's token by its id, and its endpoint. It contains no secret.
+func (c Config) Identity() string {
+	token := "a token without an id"
+	if parts := strings.SplitN(c.Token, "_", 3); len(parts) == 3 && parts[0] == "sk" {
+		token = "token tk_" + parts[1]
+	}
+	return token + " at " + c.Endpoint
+}
+
+func (c Config) filled() (Config, error) {
 	c.Endpoint = cmp.Or(c.Endpoint, os.Getenv("SKERRY_ENDPOINT"))
 	c.Token = cmp.Or(c.Token, os.Getenv("SKERRY_TOKEN"))
 	c.CAFile = cmp.Or(c.CAFile, os.Getenv("SKERRY_CA_FILE"))

@@ -9,6 +9,7 @@ import os
 import pickle
 import tempfile
 import unittest
+import warnings
 from unittest import mock
 
 from skerry.context import resolve
@@ -30,6 +31,21 @@ class Context(unittest.TestCase):
     def save(self, text: str) -> None:
         with open(self.file, "w") as f:
             f.write(text)
+
+    def test_an_empty_setting_warns_and_names_the_saved_identity(self) -> None:
+        self.save(json.dumps({"endpoint": "http://a:1", "token": "sk_id_secret"}))
+        identity = "; acting as token tk_id at http://a:1$"
+        for variable in ("SKERRY_TOKEN", "SKERRY_ENDPOINT"):
+            with mock.patch.dict(os.environ, {variable: ""}), self.assertWarnsRegex(RuntimeWarning, f"^set but empty: {variable}{identity}"):
+                resolve()
+        for token in ("", "\n"):
+            with self.assertWarnsRegex(RuntimeWarning, f"^set but empty: token{identity}"):
+                resolve(token=token)
+        with warnings.catch_warnings():
+            warnings.simplefilter("error")
+            resolve()
+            with mock.patch.dict(os.environ, {"SKERRY_TOKEN": ""}):
+                resolve(token="mine")
 
     def test_a_saved_token_goes_to_its_own_endpoint_alone(self) -> None:
         self.save(json.dumps({"endpoint": "http://a:1,http://b:1", "token": "secret"}))

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"skerry.internal/client"
 	"skerry.internal/internal/cliflag"
@@ -78,10 +79,11 @@ type app struct {
 	// begun says that the words of the command line were understood.
 	begun bool
 
-	json   bool
-	config client.Config
+	json    bool
+	config  client.Config
+	globals *pflag.FlagSet
 
-	warnedStale bool
+	warnedStale, warnedEmpty bool
 }
 
 func (a *app) command() *cobra.Command {
@@ -96,6 +98,7 @@ func (a *app) command() *cobra.Command {
 		PersistentPreRun: func(*cobra.Command, []string) { a.begun = true },
 	}
 	flags := root.PersistentFlags()
+	a.globals = flags
 	flags.BoolVar(&a.json, "json", false, "print the response as JSON")
 	flags.StringVar(&a.config.Endpoint, "endpoint", "", "coordinator URL, or several separated by commas for failover (default: $SKERRY_ENDPOINT, then the context file)")
 	flags.StringVar(&a.config.Token, "token", "", "bearer token; visible in ps, so prefer the variable (default: $SKERRY_TOKEN, then the context file)")

@@ -11,7 +11,7 @@ import (
 
 // connect returns a client for the flags, the environment and the context file.
 func (a *app) connect() (*client.Client, error) {
-	cfg, err := client.LoadConfig(a.config)
+	cfg, err := a.loadConfig()
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func mcpServer(ctx context.Context, a *app, cfg mcp.Config) (*sdk.Server, error)
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
-	saved, err := client.LoadConfig(a.config)
+	saved, err := a.loadConfig()
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/sciencediscovery"
 	"skerry.internal/internal/textfile"
 )
@@ -74,7 +73,7 @@ func (s *scienceListener) serve(ctx context.Context, a *app) (err error) {
 	if err := s.complete(); err != nil {
 		return err
 	}
-	if s.cfg.API, err = client.LoadConfig(a.config); err != nil {
+	if s.cfg.API, err = a.loadConfig(); err != nil {
 		return err
 	}
 	s.cfg.Version, s.cfg.Logger = "skerry-"+a.Version, slog.New(slog.NewTextHandler(a.stderr, nil))

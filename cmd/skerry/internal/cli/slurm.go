@@ -36,7 +36,7 @@ func (a *app) loadPools(path string) (provisioner.Config, error) {
 	if err != nil || len(cfg.Coordinators) > 0 {
 		return cfg, err
 	}
-	own, err := client.LoadConfig(a.config)
+	own, err := a.loadConfig()
 	if err != nil {
 		return cfg, err
 	}

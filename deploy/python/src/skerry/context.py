@@ -6,6 +6,7 @@ import json
 import os
 import re
 import ssl
+import warnings
 from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -27,15 +28,27 @@ class Context:
             raise ValueError(f"ca_file: {self.ca_file} has no PEM certificate that can be read: {e}") from e
 
 
-def resolve(endpoint: str = "", token: str = "", ca_file: str = "", context_file: str = "") -> Context:
+class _Omitted(str):
+    """The default of an argument, which differs from an empty string that a caller passes."""
+
+
+OMITTED: str = _Omitted()
+
+
+def resolve(endpoint: str = OMITTED, token: str = OMITTED, ca_file: str = "", context_file: str = OMITTED) -> Context:
     """Arguments come first, then SKERRY_ENDPOINT, SKERRY_TOKEN and SKERRY_CA_FILE, then
     the context file (SKERRY_CONTEXT, or context.json in the user's configuration),
-    which `skerry dev` writes. Several endpoints are separated by commas."""
+    which `skerry dev` writes. Several endpoints are separated by commas. A RuntimeWarning
+    names the identity that is used in place of an empty argument or variable."""
+    given = {"token": token, "endpoint": endpoint, "context_file": context_file}
+    empty = [name for name, value in given.items() if value is not OMITTED and _blank(value)]
     ca_file = ca_file or os.environ.get("SKERRY_CA_FILE", "")
     endpoint = endpoint or os.environ.get("SKERRY_ENDPOINT", "")
     endpoint = ",".join(_complete(one.strip(), bool(ca_file)) for one in endpoint.split(","))
     token = (token or os.environ.get("SKERRY_TOKEN", "")).removeprefix("\ufeff").strip()
     if not (endpoint and token):
+        variables = {"token": "SKERRY_TOKEN", "endpoint": "SKERRY_ENDPOINT", "context_file": "SKERRY_CONTEXT"}
+        empty += [variable for name, variable in variables.items() if not given[name] and _blank(os.environ.get(variable, "unset"))]
         saved = _saved(context_file)
         known = _split(saved.get("endpoint", ""))
         # A token goes only to the endpoint that it was saved with.
@@ -50,7 +63,15 @@ def resolve(endpoint: str = "", token: str = "", ca_file: str = "", context_file
         raise ValueError(f"no token for {endpoint}; set SKERRY_TOKEN; a saved token goes only to its own endpoint")
     for one in endpoints:
         _check(one, alone=len(endpoints) == 1)
+    if empty:
+        known_id = re.match(r"sk_([^_]*)_", token)
+        identity = f"token tk_{known_id[1]}" if known_id else "a token without an id"
+        warnings.warn(f"set but empty: {', '.join(empty)}; acting as {identity} at {endpoint}", RuntimeWarning, stacklevel=3)
     return Context(endpoints, token, ca_file)
+
+
+def _blank(text: str) -> bool:
+    return not str(text).removeprefix("\ufeff").strip()
 
 
 def _complete(text: str, tls: bool) -> str:

@@ -12,7 +12,7 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from .. import messages as m
-from ..context import resolve
+from ..context import OMITTED, resolve
 from ..errors import SkerryError
 from ..patience import PAUSE_S, Patience
 from .calls import AsyncCalls
@@ -34,7 +34,7 @@ class AsyncClient(AsyncCalls):
     Failures are SkerryError.
     """
 
-    def __init__(self, endpoint: str = "", token: str = "", *, ca_file: str = "", context_file: str = "", timeout: float = 90) -> None:
+    def __init__(self, endpoint: str = OMITTED, token: str = OMITTED, *, ca_file: str = "", context_file: str = OMITTED, timeout: float = 90) -> None:
         self._link = AsyncLink(resolve(endpoint, token, ca_file, context_file), timeout)
         super().__init__(self._link)
 
