@@ -14,34 +14,9 @@ import (
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
-// drawArtifact draws a command about artifacts.
-func drawArtifact(t *rapid.T, cmd *raftlogv1.Command) {
-	id := func(prefix string) string { return fmt.Sprintf("%s_%d", prefix, rapid.IntRange(0, 5).Draw(t, prefix)) }
-	runner := rapid.SampledFrom([]string{"r1", "r2", "r3"}).Draw(t, "runner")
-	switch rapid.IntRange(0, 5).Draw(t, "artifact") {
-	case 0, 1, 2:
-		op := declare(id("av"), id("art"), rapid.SampledFrom([]string{"ann", "bob"}).Draw(t, "agent"), runner,
-			rapid.SampledFrom([]string{"a", "b"}).Draw(t, "path"), id("sha"))
-		op.GetDeclareArtifact().Version.Size = rapid.Uint64Range(0, 60).Draw(t, "size")
-		op.GetDeclareArtifact().MostBytes = 100
-		if rapid.Bool().Draw(t, "based") {
-			op.GetDeclareArtifact().Version.Base = id("av")
-		}
-		cmd.Op = op.Op
-	case 3:
-		version := ""
-		if rapid.Bool().Draw(t, "one") {
-			version = id("av")
-		}
-		cmd.Op = &raftlogv1.Command_DeleteArtifact{DeleteArtifact: &raftlogv1.DeleteArtifact{Id: id("art"), VersionId: version}}
-	default:
-		cmd.Op = copies(runner, []string{id("av")}, []string{id("av")}).Op
-	}
-}
-
 // checkArtifacts: counters are what records add up to, each name stands for one
 // artifact, its latest version is there, and indexes show what records say.
-func checkArtifacts(t *rapid.T, r Reader) {
+func checkArtifacts(t rapid.TB, r Reader) {
 	usage := map[string]*raftlogv1.ArtifactUsage{}
 	for _, a := range all[raftlogv1.Artifact](r.txn, tableArtifacts, indexID) {
 		u := usage[a.GetProject()]

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -106,7 +107,7 @@ func Usable(token *raftlogv1.Token, now *timestamppb.Timestamp) bool {
 // mintToken stores a token with a scope: an admin's as it is, one that another
 // token minted only when it is not wider than that.
 func (p processor) mintToken(cmd *raftlogv1.Command, op *raftlogv1.MintToken) *raftlogv1.Answer {
-	token, parent := proto.CloneOf(op.GetToken()), op.GetAgentParent()
+	token, parent := proto.CloneOf(cmp.Or(op.GetToken(), &raftlogv1.Token{})), op.GetAgentParent()
 	if token.GetParent() != "" {
 		minter := p.Token(token.GetParent())
 		if refusal := p.checkMinter(cmd, minter, token); refusal != nil {

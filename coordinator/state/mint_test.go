@@ -200,3 +200,12 @@ func TestFamiliesAreBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestMintWithoutATokenIsRefused(t *testing.T) {
+	l := newLog(t)
+	l.apply(create("tk_1", "agent", "ann", ""))
+	answer := l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_MintToken{MintToken: &raftlogv1.MintToken{AgentParent: "ann"}}})
+	if answer.GetFailure().GetField() != "token" {
+		t.Errorf("got %v", answer)
+	}
+}

@@ -3,87 +3,163 @@ package state
 import (
 	"bytes"
 	"fmt"
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"pgregory.net/rapid"
 
+	"skerry.internal/internal/suitetest"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
-func drawCommand(t *rapid.T, n int) *raftlogv1.Command {
-	name := rapid.SampledFrom([]string{"", "r1", "r2", "r3"})
-	agent := rapid.SampledFrom([]string{"", "ann", "bob"})
-	id := func(prefix string) string { return fmt.Sprintf("%s_%d", prefix, rapid.IntRange(0, 4).Draw(t, prefix)) }
-	cmd := &raftlogv1.Command{
-		// Few ids, so that repeats happen.
-		Id:   fmt.Sprintf("cm_%d", rapid.IntRange(0, 2*n+2).Draw(t, "command")),
-		Time: &timestamppb.Timestamp{Seconds: int64(n)},
-	}
-	switch rapid.IntRange(0, 25).Draw(t, "op") {
-	case 0:
-		cmd.Op = &raftlogv1.Command_InitCluster{InitCluster: &raftlogv1.InitCluster{ClusterId: id("cl")}}
-	case 1:
-		cmd.Op = register(name.Draw(t, "name")).Op
-		cmd.GetRegisterRunner().Slots = rapid.Uint32Range(0, 3).Draw(t, "slots")
-		cmd.GetRegisterRunner().Labels = rapid.MapOfN(name, name, 0, 3).Draw(t, "labels")
-	case 2:
-		state := rapid.SampledFrom([]string{"up", "down", "odd"}).Draw(t, "state")
-		cmd.Op = &raftlogv1.Command_SetRunnerState{SetRunnerState: &raftlogv1.SetRunnerState{Name: name.Draw(t, "name"), State: state}}
-	case 3:
-		role := rapid.SampledFrom([]string{"agent", "admin", "runner"}).Draw(t, "role")
-		cmd.Op = create(id("tk"), role, agent.Draw(t, "agent"), rapid.SampledFrom([]string{"", "p", "q"}).Draw(t, "project")).Op
-	case 4:
-		cmd.Op = &raftlogv1.Command_RevokeToken{RevokeToken: &raftlogv1.RevokeToken{Id: id("tk")}}
-	case 5:
-		cmd.Op = assign(id("ws"), agent.Draw(t, "agent"), name.Draw(t, "name")).Op
-	case 6:
-		cmd.Op = heads(name.Draw(t, "name"), &raftlogv1.Head{WorkspaceId: id("ws"), Epoch: rapid.Uint64Range(0, 2).Draw(t, "epoch"),
-			Seq: rapid.Uint64Range(0, 5).Draw(t, "seq"), Digest: id("d")}).Op
-	case 14, 15, 16, 17, 18, 19, 20, 21:
-		drawMove(t, cmd)
-	case 22, 23, 24, 25:
-		drawArtifact(t, cmd)
-	default:
-		drawService(t, cmd)
-	}
-	return cmd
+func drawn(t *rapid.T) generator {
+	return func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "choice") }
 }
 
-// Any sequence of commands gives the same state and answers on a node that
-// applies them one by one and on one that applies them in batches and is
-// restored from its own snapshot at arbitrary points.
-func TestPropertySnapshotsAndBatchesDoNotMatter(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		straight, restored := New(), New()
-		var index uint64
-		for step := range rapid.IntRange(1, 30).Draw(t, "steps") {
-			var batch []Entry
-			for range rapid.IntRange(1, 4).Draw(t, "batch") {
-				// Gaps are entries that are no commands.
-				index += rapid.Uint64Range(1, 2).Draw(t, "gap")
-				batch = append(batch, Entry{Index: index, Command: drawCommand(t, step)})
+// contents returns the rows of every index in the schema, by "table TABLE" for the primary
+// one and "index TABLE.INDEX" for others. It does not depend on the snapshot code.
+func contents(t rapid.TB, s *State) map[string][]proto.Message {
+	rows, r := map[string][]proto.Message{}, s.Read()
+	for _, table := range s.db.Load().DBSchema().Tables {
+		for index := range table.Indexes {
+			name := "index " + table.Name + "." + index
+			if index == indexID {
+				name = "table " + table.Name
 			}
-			got := restored.Apply(batch)
-			for i, entry := range batch {
-				want := straight.Apply([]Entry{entry})[0]
-				if !proto.Equal(want, got[i]) {
-					t.Fatalf("answers differ: %v and %v", want, got[i])
+			it, err := r.txn.Get(table.Name, index)
+			if err != nil {
+				t.Fatal(err)
+			}
+			rows[name] = nil
+			for row := it.Next(); row != nil; row = it.Next() {
+				if meta, ok := row.(*metaRow); ok {
+					row = meta.Header
 				}
+				rows[name] = append(rows[name], row.(proto.Message))
 			}
-			if rapid.Bool().Draw(t, "restore") {
-				fresh := New()
-				if err := fresh.Restore(bytes.NewReader(bytesOf(t, restored))); err != nil {
-					t.Fatal(err)
-				}
-				restored = fresh
-			}
-			if !bytes.Equal(bytesOf(t, straight), bytesOf(t, restored)) {
-				t.Fatal("states differ")
-			}
-			checkInvariants(t, straight)
 		}
+	}
+	if len(rows["table "+tableMeta]) == 0 { // a snapshot always has a header
+		rows["table "+tableMeta] = []proto.Message{processor{Reader: r}.cluster()}
+	}
+	return rows
+}
+
+// difference describes an index in which two states differ, or returns "".
+func difference(a, b map[string][]proto.Message) string {
+	for name := range a {
+		if !slices.EqualFunc(a[name], b[name], proto.Equal) {
+			return fmt.Sprintf("%s has %v and %v", name, a[name], b[name])
+		}
+	}
+	return ""
+}
+
+// coverage has each command that changed a table, and each table and index that
+// was restored with rows.
+type coverage map[string]bool
+
+// apply applies one entry, and records whether its command had an effect.
+func (c coverage) apply(t rapid.TB, s *State, entry Entry) *raftlogv1.Answer {
+	m := entry.Command.ProtoReflect()
+	name := "command " + string(m.WhichOneof(operations.Get(0).ContainingOneof()).Name())
+	if c[name] || entry.Command.GetTime().GetSeconds() == 0 { // the prelude does not count
+		return s.Apply([]Entry{entry})[0]
+	}
+	before := contents(t, s)
+	answer := s.Apply([]Entry{entry})[0]
+	c[name] = difference(before, contents(t, s)) != ""
+	return answer
+}
+
+// restore returns a new state from the snapshot of s, which must equal want.
+func (c coverage) restore(t rapid.TB, s, want *State) *State {
+	fresh, saved := New(), bytesOf(t, s)
+	if err := fresh.Restore(bytes.NewReader(saved)); err != nil {
+		t.Fatal(err)
+	}
+	rows := contents(t, want)
+	if d := difference(rows, contents(t, fresh)); d != "" {
+		t.Fatalf("a restore changed the state: %s", d)
+	}
+	if !bytes.Equal(bytesOf(t, want), saved) || !bytes.Equal(saved, bytesOf(t, fresh)) {
+		t.Fatal("snapshots differ")
+	}
+	for name := range rows {
+		c[name] = c[name] || len(rows[name]) > 0
+	}
+	return fresh
+}
+
+// check applies commands one by one on one node. Another applies them in batches, and is
+// restored from its own snapshot at arbitrary points. States and answers must be equal.
+func (c coverage) check(t rapid.TB, g generator, commands []*raftlogv1.Command) {
+	straight, restored := New(), New()
+	var index uint64
+	for len(commands) > 0 {
+		var batch []Entry
+		for range min(1+g(4), len(commands)) {
+			index += uint64(1 + g(2)) // gaps are entries that are no commands
+			batch, commands = append(batch, Entry{Index: index, Command: commands[0]}), commands[1:]
+		}
+		got := restored.Apply(batch)
+		for i, entry := range batch {
+			if want := c.apply(t, straight, entry); !proto.Equal(want, got[i]) {
+				t.Fatalf("%v has the answers %v and %v", entry.Command, want, got[i])
+			}
+		}
+		checkInvariants(t, straight)
+		if g.oneIn(12) || len(commands) == 0 {
+			restored = c.restore(t, restored, straight)
+		}
+	}
+}
+
+// missing returns the commands and the indexes that are not covered.
+func (c coverage) missing(t rapid.TB) (ops []protoreflect.FieldDescriptor, indexes []string) {
+	for i := range operations.Len() {
+		if op := operations.Get(i); !c["command "+string(op.Name())] {
+			ops = append(ops, op)
+		}
+	}
+	for name := range contents(t, New()) {
+		if !c[name] {
+			indexes = append(indexes, name)
+		}
+	}
+	return ops, indexes
+}
+
+// The seeds are fixed, so that the coverage is the same in each run. Further ones are
+// tried while something is missing.
+func TestPropertyCoversEveryCommandAndTable(t *testing.T) {
+	covered := coverage{}
+	ops, indexes := covered.missing(t)
+	for seed := uint64(0); !t.Failed() && (seed < suitetest.Size[uint64](40, 2000) || seed < 500 && len(ops)+len(indexes) > 0); seed++ {
+		g := generator(rand.New(rand.NewPCG(seed, 0)).IntN)
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { covered.check(t, g, g.sequence(200, ops...)) })
+		ops, indexes = covered.missing(t)
+	}
+	if t.Failed() {
+		return
+	}
+	for _, op := range ops {
+		t.Errorf("command %s never changed the state; add the values that it needs to vocabulary or asLeader", op.Name())
+	}
+	for _, name := range indexes {
+		t.Errorf("%s was empty in every snapshot; add the values that fill it to vocabulary or asLeader", name)
+	}
+}
+
+// The same property with new seeds, and failures that rapid shrinks.
+func TestPropertySnapshotsAndBatchesDoNotMatter(t *testing.T) {
+	covered := coverage{}
+	rapid.Check(t, func(t *rapid.T) {
+		g := drawn(t)
+		covered.check(t, g, g.sequence(1+g(120)))
 	})
 }
 
@@ -93,8 +169,8 @@ func TestPropertyRepeatsAreIdempotent(t *testing.T) {
 		s := New()
 		var done []*raftlogv1.Command
 		answers := map[string]*raftlogv1.Answer{}
-		for n := range rapid.IntRange(1, 30).Draw(t, "steps") {
-			cmd := drawCommand(t, n)
+		g := drawn(t)
+		for n, cmd := range g.sequence(1 + g(30)) {
 			answer := s.Apply([]Entry{{Index: uint64(n + 1), Command: cmd}})[0]
 			if first, repeated := answers[cmd.GetId()]; repeated && !proto.Equal(first, answer) {
 				t.Fatalf("%s answered %v, then %v", cmd.GetId(), first, answer)
@@ -115,7 +191,7 @@ func TestPropertyRepeatsAreIdempotent(t *testing.T) {
 	})
 }
 
-func checkInvariants(t *rapid.T, s *State) {
+func checkInvariants(t rapid.TB, s *State) {
 	r := s.Read()
 	checkServices(t, r)
 	checkMoves(t, r)

@@ -12,52 +12,8 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// drawService fills in an operation on tokens with a scope, agents, runners'
-// schedules, timers or inboxes.
-func drawService(t *rapid.T, cmd *raftlogv1.Command) {
-	agent := rapid.SampledFrom([]string{"ann", "bob", "kid", ""}).Draw(t, "agent")
-	runner := rapid.SampledFrom([]string{"r1", "r2"}).Draw(t, "runner")
-	id := func(prefix string) string { return fmt.Sprintf("%s_%d", prefix, rapid.IntRange(0, 4).Draw(t, prefix)) }
-	switch rapid.IntRange(0, 9).Draw(t, "service") {
-	case 0:
-		words := func(label string, of ...string) []string {
-			return rapid.SliceOfNDistinct(rapid.SampledFrom(of), 0, 2, rapid.ID).Draw(t, label)
-		}
-		token := &raftlogv1.Token{Id: id("tk"), Subject: agent, Permissions: words("permissions", "shell", "npu"), Runners: words("runners", "r1", "r*"),
-			NetworkPolicies: words("policies", "pypi")}
-		if rapid.Bool().Draw(t, "minted") {
-			token.Parent = id("tk")
-		}
-		if seconds := rapid.Int64Range(0, 40).Draw(t, "expires"); seconds > 0 {
-			token.Expires = at(seconds)
-		}
-		cmd.Op = mint(token).Op
-		cmd.GetMintToken().AgentParent = rapid.SampledFrom([]string{"", "", "ann"}).Draw(t, "parent")
-	case 1:
-		cmd.Op = &raftlogv1.Command_PruneTokens{PruneTokens: &raftlogv1.PruneTokens{Before: at(rapid.Int64Range(0, 30).Draw(t, "before")), Limit: 2}}
-	case 2:
-		cmd.Op = &raftlogv1.Command_ArchiveAgent{ArchiveAgent: &raftlogv1.ArchiveAgent{Name: agent}}
-	case 3:
-		cmd.Op = &raftlogv1.Command_ScheduleRunner{ScheduleRunner: &raftlogv1.ScheduleRunner{Name: runner, DrainId: rapid.SampledFrom([]string{"", "d1", "d2"}).Draw(t, "only"),
-			Schedule: rapid.SampledFrom([]string{"", "cordoned", "draining", "drained", "odd"}).Draw(t, "schedule"), Drain: &raftlogv1.Drain{Id: "d1"}}}
-	case 4:
-		cmd.Op = &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: runner, Force: rapid.Bool().Draw(t, "force")}}
-	case 5:
-		cmd.Op = timer(id("tm"), agent, rapid.Int64Range(-1, 9).Draw(t, "due"), rapid.SampledFrom([]string{"", "ex_0", "ex_1"}).Draw(t, "execution")).Op
-	case 6:
-		cmd.Op = &raftlogv1.Command_CancelTimer{CancelTimer: &raftlogv1.CancelTimer{Agent: agent, Id: id("tm")}}
-	case 7:
-		cmd.Op = fire(id("tm"), id("tm")).Op
-	case 8:
-		end := &raftlogv1.End{Seq: rapid.Uint64Range(0, 6).Draw(t, "seq"), ExecutionId: id("ex"), Agent: agent, Seen: rapid.Bool().Draw(t, "seen")}
-		cmd.Op = ends(runner, rapid.SampledFrom([]string{"l1", "l2"}).Draw(t, "log"), end.GetSeq(), end).Op
-	case 9:
-		cmd.Op = ack(agent, rapid.Uint64Range(0, 5).Draw(t, "through")).Op
-	}
-}
-
 // checkServices checks what holds after any commands.
-func checkServices(t *rapid.T, r Reader) {
+func checkServices(t rapid.TB, r Reader) {
 	for _, token := range r.Tokens() {
 		if minter := r.Token(token.GetParent()); minter != nil {
 			checkMinted(t, minter, token)
@@ -84,7 +40,7 @@ func checkServices(t *rapid.T, r Reader) {
 	}
 }
 
-func checkMinted(t *rapid.T, minter, token *raftlogv1.Token) {
+func checkMinted(t rapid.TB, minter, token *raftlogv1.Token) {
 	outlives := minter.GetExpires() != nil && (token.GetExpires() == nil || token.GetExpires().AsTime().After(minter.GetExpires().AsTime()))
 	if outlives || (minter.GetRevoked() != nil && token.GetRevoked() == nil) {
 		t.Fatalf("%v outlives %v", token, minter)
@@ -104,7 +60,7 @@ func checkMinted(t *rapid.T, minter, token *raftlogv1.Token) {
 	}
 }
 
-func checkArchived(t *rapid.T, r Reader, agent *raftlogv1.Agent, list []*raftlogv1.InboxEntry) {
+func checkArchived(t rapid.TB, r Reader, agent *raftlogv1.Agent, list []*raftlogv1.InboxEntry) {
 	if len(list)+len(r.TimersOf(agent.GetName())) > 0 {
 		t.Fatalf("archived agent %s is woken", agent.GetName())
 	}
