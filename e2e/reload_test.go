@@ -19,6 +19,7 @@ import (
 
 	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/sandbox/sandboxtest"
 )
 
 func wantTexts(t *testing.T, got string, wants ...string) {
@@ -118,6 +119,7 @@ func writeSelfSigned(t *testing.T, paths ...string) {
 // The runner can connect only after both daemons have read the new certificate.
 func TestReloadCertificates(t *testing.T) {
 	t.Parallel()
+	sandboxtest.RequireBwrap(t)
 	dir, address, cache := t.TempDir(), suitetest.FreeAddress(t), suitetest.FreeAddress(t)
 	in := func(name string) string { return filepath.Join(dir, name) }
 	start := func(program, yaml string) *dev {
