@@ -8,7 +8,9 @@ import (
 	_ "image/gif" // registers the format
 	"io"
 	"net/http"
+	"runtime/debug"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	_ "golang.org/x/image/bmp"  // registers the format
@@ -28,6 +30,8 @@ const (
 	maxFileBytes = 64 << 20
 	maxPixels    = 36_000_000
 	maxFileSide  = 1 << 16
+	// maxTime ends a progressive JPEG with endless scans, which others would wait for.
+	maxTime = 30 * time.Second
 )
 
 // decoding limits the process to one decoded image at a time.
@@ -53,7 +57,27 @@ func Read(ctx context.Context, file io.ReaderAt, size int64) (*skerryv1.Media, e
 		return nil, err
 	}
 	defer leave()
-	return readImage(file, size, head)
+	limited, cancel := context.WithTimeoutCause(ctx, maxTime, problem.Limit("path", "30 seconds to decode an image", "convert it to PNG with a command"))
+	defer cancel()
+	m, err := readImage(cancellable{file, limited.Err}, size, head)
+	if err != nil && limited.Err() != nil {
+		return nil, context.Cause(limited)
+	}
+	return m, err
+}
+
+// cancellable stops a decoder at its next read.
+type cancellable struct {
+	file io.ReaderAt
+	err  func() error
+}
+
+// ReadAt implements io.ReaderAt.
+func (c cancellable) ReadAt(p []byte, offset int64) (int, error) {
+	if err := c.err(); err != nil {
+		return 0, err
+	}
+	return c.file.ReadAt(p, offset)
 }
 
 func readImage(file io.ReaderAt, size int64, head []byte) (*skerryv1.Media, error) {
@@ -63,6 +87,9 @@ func readImage(file io.ReaderAt, size int64, head []byte) (*skerryv1.Media, erro
 	}
 	if max(c.Width, c.Height) > maxFileSide || c.Width*c.Height > maxPixels {
 		return nil, problem.Limit("path", "36 megapixels and 65536 pixels a side", fmt.Sprintf("crop or resize the %dx%d image with a command", c.Width, c.Height))
+	}
+	if c.Width*c.Height > maxPixels/4 {
+		defer debug.FreeOSMemory() // otherwise the next images add to its garbage
 	}
 	// Small images are decoded too, because a damaged one fails the model's whole request.
 	img, _, err := image.Decode(io.NewSectionReader(file, 0, size))

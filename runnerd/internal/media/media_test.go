@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func noise(t *testing.T, w, h int) []byte {
@@ -32,6 +34,24 @@ func TestImagesFit(t *testing.T) {
 			t.Errorf("%v: %v, %s, %d bytes, %v", c, got, m.MediaType, len(m.Data), err)
 		}
 	}
+}
+
+// slowFile stands for a decoder that works for a second between reads.
+type slowFile struct{ *bytes.Reader }
+
+func (f slowFile) ReadAt(p []byte, offset int64) (int, error) {
+	<-time.After(time.Second)
+	return f.Reader.ReadAt(p, offset)
+}
+
+func TestSlowImageIsStopped(t *testing.T) {
+	data := noise(t, 600, 600)
+	synctest.Test(t, func(t *testing.T) {
+		_, err := Read(t.Context(), slowFile{bytes.NewReader(data)}, int64(len(data)))
+		if err == nil || !strings.Contains(err.Error(), "30 seconds") {
+			t.Error(err)
+		}
+	})
 }
 
 // The oversized files are only headers, so a limit must apply before decoding.
