@@ -111,7 +111,7 @@ func (s *shared) writePool() {
 
 // transient matches what only the leader's memory has, and the state of quotas, which
 // follows the clock and the runners' reports.
-var transient = regexp.MustCompile(`\.(provisionerSeen|waitingFor)$|quota list: .*\]\.(used|resets|exceeded)`)
+var transient = regexp.MustCompile(`\.(provisionerSeen|waitingFor|waiting|demand)$|quota list: .*\]\.(used|resets|exceeded)`)
 
 func (s *shared) records() map[string]any {
 	values := map[string]any{}
