@@ -59,7 +59,7 @@ func (s *Store) ExportHistory(ctx context.Context, commit Digest) (Digest, error
 // export would keep expired commits alive until the next.
 func (x *Session) retained(ctx context.Context, commit Digest) ([]Commit, error) {
 	log, err := x.store.Log(ctx, commit, 0)
-	if err != nil {
+	if err != nil && (len(log) == 0 || !errors.Is(err, ErrCorrupt)) { // a damaged ancestor ends the history
 		return nil, err
 	}
 	shallow, err := shallowCommits(x.store.meta)

@@ -133,7 +133,7 @@ func (c *scrubber) pack(seq uint64, most int64) error {
 	return err
 }
 
-// damage reports a record, unless a collection removed it.
+// damage reports a record, unless a collection removed it or it was repaired.
 func (c *scrubber) damage(seq uint64, d *packfile.Damage) {
 	if c.dead[d.Off] {
 		return
@@ -144,6 +144,8 @@ func (c *scrubber) damage(seq uint64, d *packfile.Damage) {
 	}
 	if l, ok := c.store.index.Find(digest); ok && l.Pack == seq && l.Off == d.Off {
 		c.store.noteDamage(Digest{digest}, l)
+	} else if ok && !c.store.isDamaged(Digest{digest}) {
+		return // a good record has replaced it
 	}
 	c.report(&Damage{Digest{digest}, seq, d.Off, d.Reason})
 }
