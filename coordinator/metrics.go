@@ -22,6 +22,8 @@ type metrics struct {
 
 	behind prometheus.Gauge
 	oldest prometheus.Gauge
+
+	damaged prometheus.Gauge
 	// By result: ok, error.
 	replications *prometheus.CounterVec
 	// Takes the metrics of Raft, which have a prefix of their own.
@@ -35,10 +37,12 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	}
 	f := promauto.With(prometheus.WrapRegistererWithPrefix("skerry_coordinator_", r))
 	m := &metrics{
-		behind: f.NewGauge(prometheus.GaugeOpts{Name: "replicas_behind", Help: "Replicated workspaces whose latest commit has no replica, as of the leader's last scan."}),
+		behind: f.NewGauge(prometheus.GaugeOpts{Name: "replicas_behind", Help: "Replicated workspaces whose latest commit has no intact replica, as of the leader's last scan."}),
 		oldest: f.NewGauge(prometheus.GaugeOpts{Name: "replica_oldest_seconds", Help: "Age of the oldest replica that is behind its workspace's head."}),
 		replications: f.NewCounterVec(prometheus.CounterOpts{Name: "replications_total",
 			Help: "Attempts to copy a workspace's head to another runner, by result: ok, error."}, []string{"result"}),
+
+		damaged: f.NewGauge(prometheus.GaugeOpts{Name: "damaged_runners", Help: "Runners that last reported damage that is not repaired yet. Followers report 0."}),
 
 		registerer: r,
 		factory:    f,
@@ -73,6 +77,9 @@ func (m *metrics) Replicas(behind int, oldest time.Duration) {
 	m.oldest.Set(oldest.Seconds())
 }
 
+// DamagedRunners notes how many runners wait for a repair.
+func (m *metrics) DamagedRunners(n int) { m.damaged.Set(float64(n)) }
+
 // watch registers what is read from a running coordinator at each scrape.
 func (m *metrics) watch(c *Coordinator) {
 	gauge := func(name, help string, labels prometheus.Labels, read func() float64) {
@@ -89,10 +96,20 @@ func (m *metrics) watch(c *Coordinator) {
 		func() float64 { return float64(c.snapshots.Latest().Unix()) })
 	gauge("snapshot_interval_seconds", "Configured time between scheduled snapshots; 0 if they are disabled.", nil,
 		func() float64 { return c.snapshots.Policy().Interval.Seconds() })
+	gauge("restores_blocked", "Workspaces whose restore has failed or waits for a runner or a repair.", nil, c.countBlockedRestores)
 	m.watchRaft(c)
 	m.registerer.MustRegister(pools.Collector{Manager: c.pools})
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
 		pki.ExpiryMetric("api", c.settings.certificateExpiry))
+}
+
+func (c *Coordinator) countBlockedRestores() (n float64) {
+	for _, ws := range c.state.Read().Restoring() {
+		if ws.GetHead().GetDetail() != "" {
+			n++
+		}
+	}
+	return n
 }
 
 func (c *Coordinator) countRunners() (up, down float64) {

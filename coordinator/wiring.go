@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/inbox"
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/mcphttp"
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/internal/pools"
@@ -113,13 +114,13 @@ func (c *Coordinator) wireRunners() {
 	c.director = &transfer.Director{Store: c.node, Links: c.links, Grants: c.grants, Logger: c.logger}
 	c.relay = &transfer.Relay{Links: c.links, Refuse: c.observer.Refuser(), Logger: c.logger}
 	c.heads = &replication.Heads{Store: c.node, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
-	c.replicator = &replication.Replicator{Store: c.node, Links: c.links, Grants: c.grants, Placer: c.placer, Logger: c.logger, Metrics: c.metrics,
+	c.replicator = &replication.Replicator{Store: c.node, Links: c.links, Damage: &links.Damage{}, Grants: c.grants, Placer: c.placer, Logger: c.logger, Metrics: c.metrics,
 		Policy: c.cfg.Replication.Policy, Interval: c.cfg.Replication.Interval.D()}
 	c.mover = &replication.Mover{Store: c.node, Links: c.links, Placer: c.placer, Replicator: c.replicator, Router: c.router,
 		Logger: c.logger, ReassignAfter: c.cfg.Replication.ReassignAfter.D()}
 	c.restorer = &replication.Restorer{Store: c.node, Links: c.links, Replicator: c.replicator, Router: c.router, Logger: c.logger}
 	c.copies = &artifact.Copies{Store: c.node, Links: c.links, Grants: c.grants, Leadership: c.leadership, Placer: c.placer,
-		Replicator: c.replicator, Logger: c.logger}
+		Replicator: c.replicator, Damage: c.replicator.Damage, Logger: c.logger}
 	c.artifacts = &artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router}
 	c.skills = &artifact.Skills{Artifacts: c.artifacts}
 	c.router.Skills = c.skills.Mount
@@ -152,7 +153,7 @@ func (c *Coordinator) wireLeader() {
 		c.collector.CollectUsage, c.collector.SampleStorage,
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
-		c.replicator.Replicate, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
+		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
 		c.stopper.StopArchived, c.eraser.Erase, c.pools.Run,
 	}
 }
@@ -173,7 +174,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))
-	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Placer: c.placer, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
+	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Damage: c.replicator.Damage, Placer: c.placer, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
 	calls.Handle(rpc.NewTokenServiceHandler(&auth.TokenService{Store: c.node, CutLinks: c.links.CutToken, Issuer: c.issuer, Placer: c.placer}, opts...))
 	calls.Handle(rpc.NewAgentServiceHandler(&auth.AgentService{Store: c.node, Issuer: c.issuer, Archived: c.stopper.Archived}, opts...))
 	calls.Handle(rpc.NewWorkServiceHandler(c.stopper, opts...))

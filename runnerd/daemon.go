@@ -30,6 +30,7 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/internal/damage"
 	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -63,6 +64,7 @@ type Daemon struct {
 	store      *cas.Store
 	journal    *journal.Journal
 	keeper     *upkeep.Keeper
+	damage     *damage.Monitor
 	cache      *reapi.Server // nil: not served
 	launcher   *launcher
 	workloads  *devices.Workloads // nil: the host has no devices
@@ -189,6 +191,7 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 	d.engine.StartRetention()
 	d.keeper.DropIdle(cfg.Store.DropIdleAfter.D(), d.workspaces.DropIdle)
 	d.keeper.Start()
+	d.damage = damage.Start(d.store, damage.Owners{Journal: d.journal, Workspaces: d.workspaces, Prefixes: d.prefixes}, d.deps.Logger, d.deps.Metrics)
 	if err := d.serveCache(ctx); err != nil {
 		return err
 	}
@@ -221,7 +224,7 @@ func (d *Daemon) openCalls() error {
 	calls := rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: launcher.Tier(),
 		TierAtLeast: launcher.atLeast, ResolveImage: launcher.images.Resolve,
 		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, Journal: d.journal,
-		Workers: d.workers, ToolServices: cfg.toolServices(),
+		Damage: d.damage, Workers: d.workers, ToolServices: cfg.toolServices(),
 		Owner:    launcher.accounts.owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
 		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.releaseQueue(); d.setAttached(true) }, Collect: d.keeper.CollectSoon, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}
@@ -326,6 +329,9 @@ func (d *Daemon) Close() error {
 	}
 	if d.cache != nil {
 		errs = append(errs, d.cache.Close())
+	}
+	if d.damage != nil {
+		d.damage.Close()
 	}
 	if d.keeper != nil {
 		d.keeper.Close()

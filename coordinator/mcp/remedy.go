@@ -35,6 +35,7 @@ var toolTerms = [][2]string{
 	{"read_inbox", `skerry inbox`},
 	{askAdmin + "repair the workspace", `RepairWorkspace( \(skerry workspace repair\))?|skerry workspace repair`},
 	{"a reassignment of workspace", `skerry workspace reassign`},
+	{"the removal of runner", `skerry runner remove --force`},
 	{askAdmin + "check the devices", `(skerry runner list, )?skerry npu devices`},
 	{askAdmin + "check the runners", `skerry runner (list|explain)|(skerry|runnerd) doctor[^;)]*`},
 	{askAdmin + "check the runner's store", `(check the source with .)?runnerd cas [^;)]*`},

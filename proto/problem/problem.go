@@ -80,8 +80,8 @@ const (
 	Unsupported = "UNSUPPORTED"
 	// ShuttingDown (unavailable): The daemon is stopping. Remedy: Retry.
 	ShuttingDown = "SHUTTING_DOWN"
-	// StoreFailed (data_loss, internal, unavailable): A store has a damaged object or cannot access its disk. Remedy: Check the
-	// daemon's log and disk. On a stopped runner, `runnerd cas verify` lists what is affected.
+	// StoreFailed (data_loss, internal, unavailable): A store has a damaged object or cannot access its disk. Remedy: Repeat the
+	// call: a runner repairs damage if a good copy exists. Otherwise check the daemon's log and disk. On a stopped runner, `runnerd cas verify` lists what is affected.
 	StoreFailed = "STORE_FAILED"
 	// NotInteractive (failed_precondition): The execution accepts no input or has no terminal. Remedy: Start it with --interactive
 	// or --tty.

@@ -77,6 +77,9 @@ func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) er
 		now.LaunchProblem = check()
 	}
 	now.Capacity = t.services.capacity()
+	if monitor := t.services.cfg.Damage; monitor != nil {
+		now.DamageRevision = monitor.Revision()
+	}
 	news := !proto.Equal(now, t.inventory)
 	if !always && !news && out.GetRunning() == t.running && out.GetQueued() == t.queued {
 		return nil

@@ -26,6 +26,7 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/internal/damage"
 	"skerry.internal/runnerd/internal/erase"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -61,6 +62,8 @@ type Config struct {
 	MaxRequestBytes int
 	// Transfers does what TransferControlService is asked.
 	Transfers *transfer.Manager
+	// Damage reports damage in the store. It may be nil.
+	Damage *damage.Monitor
 	// Environments does what EnvironmentService is asked, with the files that Wheels
 	// keeps; nil: the runner has none.
 	Environments *envmgr.Service
@@ -143,6 +146,9 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: s.cfg.Outputs, Workers: s.cfg.Workers, Collect: s.cfg.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{s, keeper.New(s.store, s.workspaces)}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{Services: s, kept: keeper.New(s.store, s.workspaces)}, options...))
+	if s.cfg.Damage != nil {
+		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: s.cfg.Damage, Transfers: s.cfg.Transfers}, options...))
+	}
 	if s.cfg.Allocation != nil {
 		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{s}, options...))
 	}
@@ -214,14 +220,13 @@ func (m errorMapper) mapped(err error, procedure string) error {
 	return out
 }
 
-// damaged types the error of an object that is not what it was: nobody but the
-// operator, or the files that it was made of, can mend that.
+// damaged types the error of a damaged object.
 func damaged(err error) error {
 	var typed *problem.Error
 	if !errors.Is(err, cas.ErrCorrupt) || errors.As(err, &typed) {
 		return err
 	}
-	return problem.New(connect.CodeDataLoss, problem.StoreFailed, "if the file is still in the workspace, any command there stores it again; else ask the runner's operator (its log names the object)",
+	return problem.New(connect.CodeDataLoss, problem.StoreFailed, "repeat the call in a few seconds: it is repaired automatically if a good copy exists; else ask an admin (the workspace list shows the damage)",
 		"the runner's store has a damaged object").Because(err)
 }
 

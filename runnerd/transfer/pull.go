@@ -29,13 +29,21 @@ var errNoRoute = errors.New("no way to the source now")
 // works, else through the coordinator. source gives whom to ask, with the grant
 // of the moment.
 func (m *Manager) pull(ctx context.Context, root cas.Digest, source func() *skerryv1.PullSource, o peer.PullOptions) (route string, n int64, err error) {
+	return m.pullWith(ctx, source, o, func(from peer.Source, o peer.PullOptions) (peer.Result, error) {
+		return peer.Pull(ctx, m.store, from, root, o)
+	})
+}
+
+type puller func(peer.Source, peer.PullOptions) (peer.Result, error)
+
+func (m *Manager) pullWith(ctx context.Context, source func() *skerryv1.PullSource, o peer.PullOptions, pull puller) (route string, n int64, err error) {
 	from := source()
 	o.Peer, o.Bandwidth, o.Logger = from.GetRunner(), m.in, m.log
 	grant := func() string { return source().GetGrant() }
 	if transport := m.direct(ctx, from); transport != nil {
 		defer transport.CloseIdleConnections()
 		client := peerrpc.NewRenewingClient(peerrpc.HTTPClient(transport), "https://"+from.GetPeer().GetAddress(), grant)
-		if n, err = m.pullBy(ctx, skerryv1.RouteDirect, client, root, o); err == nil || !broken(err) || ctx.Err() != nil {
+		if n, err = m.pullBy(skerryv1.RouteDirect, client, o, pull); err == nil || !broken(err) || ctx.Err() != nil {
 			return skerryv1.RouteDirect, n, err
 		}
 		m.log.Info("direct transfer broke, the coordinator relays", "source", from.GetRunner(), "err", err)
@@ -48,12 +56,12 @@ func (m *Manager) pull(ctx context.Context, root cas.Digest, source func() *sker
 		return "", 0, fmt.Errorf("%w: %w", errNoRoute, err)
 	}
 	client := peerrpc.NewRenewingClient(toSource{relay.Client, from.GetRunner()}, relay.URL, grant)
-	n, err = m.pullBy(ctx, skerryv1.RouteRelay, client, root, o)
+	n, err = m.pullBy(skerryv1.RouteRelay, client, o, pull)
 	return skerryv1.RouteRelay, n, err
 }
 
-func (m *Manager) pullBy(ctx context.Context, route string, source peer.Source, root cas.Digest, o peer.PullOptions) (int64, error) {
-	res, err := peer.Pull(ctx, m.store, source, root, o)
+func (m *Manager) pullBy(route string, source peer.Source, o peer.PullOptions, pull puller) (int64, error) {
+	res, err := pull(source, o)
 	m.metrics.bytes.WithLabelValues(route).Add(float64(res.Bytes))
 	return res.Bytes, err
 }

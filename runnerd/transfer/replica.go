@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
@@ -86,7 +87,7 @@ func (m *Manager) pinReplica(ctx context.Context, pin, digest string, source *sk
 	if err != nil || tree.IsZero() {
 		return nil, problem.Invalid("tree", "send a digest", "is not a digest")
 	}
-	if kept, err := m.store.PinnedTree(ctx, pin); err == nil && kept == tree {
+	if kept, err := m.store.PinnedTree(ctx, pin); err == nil && kept == tree && m.store.Sound() {
 		return &skerryv1.PullReplicaResponse{}, nil
 	}
 	if from := source.GetRunner(); from == "" || from == m.cfg.Name {
@@ -127,6 +128,23 @@ func (m *Manager) Bring(ctx context.Context, lease string, tree cas.Digest, sour
 	return err
 }
 
+// OfferObjects is peer.Server.OfferObjects.
+func (m *Manager) OfferObjects(ctx context.Context, wanted []cas.Ref) (cas.Digest, []cas.Ref, error) {
+	return m.server.OfferObjects(ctx, wanted)
+}
+
+// PullObjects stores objects that another runner has offered. It waits for no slot,
+// because the pulls that hold them may need these objects.
+func (m *Manager) PullObjects(ctx context.Context, offered []cas.Ref, source *skerryv1.PullSource) error {
+	_, _, err := m.pullWith(ctx, func() *skerryv1.PullSource { return source }, peer.PullOptions{}, func(from peer.Source, o peer.PullOptions) (peer.Result, error) {
+		return peer.PullObjects(ctx, m.store, from, offered, o)
+	})
+	if err != nil {
+		return pullProblem(err)
+	}
+	return nil
+}
+
 // Address is where other runners read this one's store.
 func (m *Manager) Address() *skerryv1.PeerAddress { return m.address() }
 
@@ -158,7 +176,7 @@ func (m *Manager) fetch(ctx context.Context, slots chan struct{}, tree cas.Diges
 
 func pullProblem(err error) error {
 	var typed *problem.Error
-	if errors.As(err, &typed) || errors.Is(err, context.Canceled) {
+	if errors.As(err, &typed) || errors.Is(err, context.Canceled) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return err
 	}
 	p := transferProblem(err)

@@ -203,6 +203,9 @@ func (w *Workspace) readHead(ctx context.Context, name string) error {
 		return err
 	}
 	last, err := w.manager.store.ReadCommit(ctx, head.Commit)
+	if errors.Is(err, cas.ErrCorrupt) { // the daemon must start, so that the commit can be repaired
+		last, err = cas.Commit{Digest: head.Commit, Head: w.ID, Tree: head.Tree, Epoch: head.Epoch, Seq: head.Seq, Source: head.Source}, nil
+	}
 	if err != nil {
 		return err
 	}
@@ -235,7 +238,10 @@ func (w *Workspace) makeDirs(ctx context.Context) error {
 	// No agent can remove the directory itself. An empty one would be committed.
 	if !w.Shown() && w.head.Seq > 0 && !w.Fenced() {
 		w.manager.log.Warn("workspace directory is missing; restoring it from the last snapshot", "workspace", w.ID)
-		if err := w.restoreAll(ctx, w.head.Tree); err != nil {
+		if err := w.restoreAll(ctx, w.head.Tree); errors.Is(err, cas.ErrCorrupt) {
+			w.idle.dormant.Store(true) // its next use tries again, after a repair
+			return nil
+		} else if err != nil {
 			return fmt.Errorf("restore the missing directory: %w", err)
 		}
 	}

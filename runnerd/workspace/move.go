@@ -116,3 +116,20 @@ func (w *Workspace) Inherit(ctx context.Context, history, commit cas.Digest) err
 		return w.readHead(ctx, w.ID)
 	})
 }
+
+// ForgetHistory undoes an Inherit whose history turned out to be damaged. Like Inherit,
+// it does nothing once the workspace is adopted.
+func (w *Workspace) ForgetHistory(ctx context.Context) error {
+	return w.exclusively(ctx, func() error {
+		if w.Adopted() || w.Head().Seq == 0 {
+			return nil
+		}
+		if err := w.manager.store.DeleteHead(ctx, w.ID); err != nil {
+			return err
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.head, w.last = cas.Head{}, cas.Commit{}
+		return nil
+	})
+}

@@ -51,11 +51,14 @@ func (s *Service) CopyArtifact(ctx context.Context, req *connect.Request[skerryv
 // artifactSource finds a runner from which another reads a version; that one
 // itself where it has it.
 func (s *Copies) artifactSource(ctx context.Context, v *raftlogv1.ArtifactVersion, to string) (*skerryv1.PullSource, error) {
-	if state.HasCopy(v, to) {
+	if state.HasCopy(v, to) && !s.damaged(v, to) {
 		return &skerryv1.PullSource{Runner: to}, nil
 	}
 	var source *skerryv1.PullSource
 	err := s.atCopies(ctx, v, func(at routing.Target) error {
+		if d := s.Damage.Of(at.Link.Name, skerryv1.CopyArtifact, v.GetId()); d != nil {
+			return problem.New(connect.CodeDataLoss, problem.StoreFailed, "start a runner that has a good copy, or declare the file again", "version %d is damaged: %s", v.GetNumber(), d)
+		}
 		ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
 		defer cancel()
 		res, err := routing.Forward(ctx, at, &skerryv1.OfferArtifactRequest{VersionId: v.GetId()}, at.Link.Artifacts.OfferArtifact, routing.Reads)

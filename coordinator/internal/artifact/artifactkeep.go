@@ -102,6 +102,7 @@ type Copies struct {
 	Placer     placer
 	Replicator replicator
 	Logger     *slog.Logger
+	Damage     *links.Damage
 	declaring  declaring
 }
 

@@ -218,9 +218,10 @@ func passBytes(ctx context.Context, to routing.Target, version string, offset *u
 }
 
 // atCopies makes a call at a runner that has a version: at the next one when one
-// cannot be reached, or turns out not to have it.
+// cannot be reached, or turns out not to have it or to have it damaged.
 func (s *Copies) atCopies(ctx context.Context, v *raftlogv1.ArtifactVersion, call func(routing.Target) error) error {
 	var away []string
+	var damaged error
 	for _, runner := range s.copiesOf(v) {
 		l := s.Links.Get(runner)
 		if l == nil {
@@ -231,11 +232,20 @@ func (s *Copies) atCopies(ctx context.Context, v *raftlogv1.ArtifactVersion, cal
 		switch {
 		case rpcerr.RunnerGone(err):
 			away = append(away, runner)
+		case problem.Of(err).GetReason() == problem.StoreFailed:
+			damaged = err
 		case problem.Of(err).GetReason() != problem.NotFound:
 			return err
 		}
 	}
+	if damaged != nil && len(away) == 0 {
+		return damaged
+	}
 	return withoutCopy(v, away)
+}
+
+func (s *Copies) damaged(v *raftlogv1.ArtifactVersion, runner string) bool {
+	return s.Damage.Of(runner, skerryv1.CopyArtifact, v.GetId()) != nil
 }
 
 // copiesOf are the runners that have a version. Those that were removed stay in the
@@ -264,7 +274,15 @@ func (s *Service) apiArtifact(a *raftlogv1.Artifact, latest *raftlogv1.ArtifactV
 }
 
 func (s *Service) apiVersion(v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactVersion {
-	state, copies := skerryv1.ArtifactLost, s.Copies.copiesOf(v)
+	var copies, damaged []string
+	state := skerryv1.ArtifactLost
+	for _, runner := range s.Copies.copiesOf(v) {
+		if s.Copies.damaged(v, runner) {
+			state, damaged = skerryv1.ArtifactDamaged, append(damaged, runner)
+		} else {
+			copies = append(copies, runner)
+		}
+	}
 	for _, runner := range copies {
 		if s.Links.Get(runner) != nil {
 			state = skerryv1.ArtifactAvailable
@@ -273,7 +291,7 @@ func (s *Service) apiVersion(v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactVer
 		state = skerryv1.ArtifactUnreachable
 	}
 	return &skerryv1.ArtifactVersion{Id: v.GetId(), Number: v.GetNumber(), Digest: v.GetDigest(), Size: v.GetSize(), MediaType: v.GetMediaType(), Preview: v.GetPreview(),
-		Created: v.GetCreated(), BaseVersionId: v.GetBase(), Runners: copies, State: state, Origin: &skerryv1.ArtifactOrigin{Agent: v.GetAgent(),
+		Created: v.GetCreated(), BaseVersionId: v.GetBase(), Runners: copies, DamagedRunners: damaged, State: state, Origin: &skerryv1.ArtifactOrigin{Agent: v.GetAgent(),
 			Workspace: v.GetWorkspace(), Runner: v.GetRunner(), Path: v.GetPath(), Snapshot: v.GetSnapshot()}}
 }
 

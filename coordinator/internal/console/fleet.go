@@ -61,7 +61,7 @@ func urgency(r *skerryv1.Runner) int {
 	switch {
 	case r.State != skerryv1.RunnerUp:
 		return 3
-	case r.LaunchProblem != "" || r.VersionSkew != "":
+	case r.LaunchProblem != "" || r.Damage != "" || r.VersionSkew != "":
 		return 2
 	case r.Schedule != "":
 		return 1

@@ -58,6 +58,7 @@ type Link struct {
 	Transfers    rpc.TransferControlServiceClient
 	Artifacts    rpc.ArtifactControlServiceClient
 	Store        rpc.StoreControlServiceClient
+	Repair       rpc.RepairControlServiceClient
 	Reclaim      rpc.ReclaimControlServiceClient
 	Held         rpc.HoldControlServiceClient
 	Pilot        rpc.PilotControlServiceClient
@@ -88,6 +89,8 @@ type inventory struct {
 	LaunchProblem string
 	Capacity      *skerryv1.Capacity
 	Volumes       []*skerryv1.Volume
+	// DamageRevision changes when the runner has news for Damage.Refresh.
+	DamageRevision uint64
 }
 
 // Inventory returns what the runner last reported.
@@ -121,6 +124,7 @@ func (l *Link) Take(msg *skerryv1.WatchWorkspacesResponse) {
 		}
 	}
 	told.Capacity, told.Volumes = msg.GetCapacity(), msg.GetVolumes()[:min(len(msg.GetVolumes()), maxVolumes)]
+	told.DamageRevision = msg.GetDamageRevision()
 	l.told.Store(told)
 }
 
@@ -140,6 +144,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Held:         rpc.NewHoldControlServiceClient(conn, link.BaseURL, opts...),
 		Pilot:        rpc.NewPilotControlServiceClient(conn, link.BaseURL, opts...),
 		Store:        rpc.NewStoreControlServiceClient(conn, link.BaseURL, opts...),
+		Repair:       rpc.NewRepairControlServiceClient(conn, link.BaseURL, opts...),
 		Artifacts:    rpc.NewArtifactControlServiceClient(conn, link.BaseURL, opts...),
 	}
 }

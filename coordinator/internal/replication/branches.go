@@ -34,18 +34,18 @@ func (s *WorkspaceService) ListBranches(ctx context.Context, req *connect.Reques
 			if !id.Allows(b.GetRunner()) {
 				continue
 			}
-			out.Branches = append(out.Branches, apiBranch(b))
+			out.Branches = append(out.Branches, s.apiBranch(b))
 		}
 	}
 	return connect.NewResponse(out), nil
 }
 
-func apiBranch(b *raftlogv1.Branch) *skerryv1.Branch {
+func (s *WorkspaceService) apiBranch(b *raftlogv1.Branch) *skerryv1.Branch {
 	if b == nil {
 		return nil
 	}
 	out := &skerryv1.Branch{Id: b.GetId(), Workspace: b.GetWorkspace(), Agent: b.GetAgent(), Runner: b.GetRunner(), Epoch: b.GetEpoch(),
-		State: b.GetState(), Created: b.GetCreated(), DeletionId: b.GetDeletion()}
+		State: b.GetState(), Created: b.GetCreated(), DeletionId: b.GetDeletion(), Damage: s.Replicator.branchDamage(b).String()}
 	if b.GetSeq() > 0 {
 		out.Head = &skerryv1.Snapshot{Digest: b.GetDigest(), Commit: b.GetCommit(), Seq: b.GetSeq(), Bytes: b.GetBytes()}
 	}
@@ -100,5 +100,5 @@ func (s *WorkspaceService) ReassignWorkspace(ctx context.Context, req *connect.R
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.ReassignWorkspaceResponse{Workspace: s.apiWorkspace(ws), Branch: apiBranch(branch)}), nil
+	return connect.NewResponse(&skerryv1.ReassignWorkspaceResponse{Workspace: s.apiWorkspace(ws), Branch: s.apiBranch(branch)}), nil
 }

@@ -121,7 +121,7 @@ func (s *ForkService) restore(ctx context.Context, id string) *skerryv1.Workspac
 	err := s.Restorer.restoreMoved(ctx, id)
 	ws := s.Workspaces.apiWorkspace(s.Store.Read().Workspace(id))
 	if err != nil && ctx.Err() == nil {
-		ws.Detail = input.Clip(err.Error(), input.MaxDetail)
+		ws.Detail = waitDetail(failedAttempt(s.Store.Read().Workspace(id), err))
 	}
 	return ws
 }

@@ -105,7 +105,7 @@ func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) 
 		}
 	}
 	for _, v := range view.ArtifactsAt(r.GetName()) {
-		if !keptElsewhere(view, v, r.GetName()) {
+		if !m.keptElsewhere(view, v, r.GetName()) {
 			out.ArtifactsLeft++
 			job.try(out, v.GetId(), past, func() error { return m.copyArtifact(ctx, r, v) })
 		}
@@ -158,10 +158,10 @@ func (m *Migrator) giveUpRestore(out *raftlogv1.Migration, r *raftlogv1.Runner, 
 	return true
 }
 
-// keptElsewhere reports whether a runner that is not leaving has a copy.
-func keptElsewhere(view state.Reader, v *raftlogv1.ArtifactVersion, runner string) bool {
+// keptElsewhere reports whether a runner that is not leaving has an intact copy.
+func (m *Migrator) keptElsewhere(view state.Reader, v *raftlogv1.ArtifactVersion, runner string) bool {
 	for _, name := range v.GetCopies() {
-		if other := view.Runner(name); name != runner && other != nil && other.GetDrain() == nil {
+		if other := view.Runner(name); name != runner && other != nil && other.GetDrain() == nil && m.Mover.Replicator.Damage.Of(name, skerryv1.CopyArtifact, v.GetId()) == nil {
 			return true
 		}
 	}
@@ -193,6 +193,9 @@ func (m *Migrator) moveWorkspace(ctx context.Context, from *raftlogv1.Runner, id
 	to, err := m.workspaceDestination(from, ws)
 	if err != nil {
 		return err
+	}
+	if d := m.Mover.Replicator.handoverDamage(from.GetName(), id); d != nil {
+		return damagedSource(problem.StoreFailed, id, to, d)
 	}
 	if state.Behind(ws) || ws.GetReplica() != nil && ws.GetReplica().GetRunner() != to {
 		if err := m.Mover.Replicator.replicateTo(ctx, ws, to, true); err != nil {

@@ -47,6 +47,12 @@ func (m *Mover) ReassignWorkspace(ctx context.Context, id, to string, acceptLoss
 	if recovered := before.GetLost() && !ws.GetLost(); err != nil || recovered && (to == "" || to == ws.GetRunner()) {
 		return ws, nil, err
 	}
+	if acceptLoss {
+		var done bool
+		if ws, done, err = m.salvageInPlace(ctx, ws, to); done || err != nil {
+			return ws, nil, err
+		}
+	}
 	home, err := m.newHome(ws, to)
 	if err != nil {
 		return nil, nil, err
@@ -65,6 +71,9 @@ func (m *Mover) ReassignWorkspace(ctx context.Context, id, to string, acceptLoss
 		old.Assigned.Add(-1)
 	}
 	moved := answer.GetWorkspace()
+	if acceptLoss {
+		m.Replicator.acceptLoss(id, moved.GetEpoch())
+	}
 	level := slog.LevelWarn
 	if moved.GetHome() != "" && op.GetHandover() {
 		level = slog.LevelInfo // routine in a pool
@@ -89,12 +98,31 @@ func (m *Mover) prepareMove(ctx context.Context, ws *raftlogv1.Workspace, home *
 			m.Logger.WarnContext(ctx, "last commits not copied before a move", "workspace", ws.GetId(), "error", err)
 			failure = "; copying them failed: " + err.Error()
 		}
-		handover = err == nil && movesBundles(m.Store.Read(), old.Link, home)
+		m.Replicator.refreshDamage(ctx, old.Link)
+		damage := m.Replicator.handoverDamage(old.Link.Name, ws.GetId())
+		if damage != nil && !acceptLoss {
+			return false, damagedSource(problem.StoreFailed, ws.GetId(), m.salvageRunner(ws, home), damage)
+		}
+		handover = (err == nil || damage != nil) && movesBundles(m.Store.Read(), old.Link, home)
+	}
+	if !handover && !acceptLoss {
+		m.Replicator.refreshDamage(ctx, m.Links.Get(ws.GetReplica().GetRunner()))
+		if damage := m.Replicator.sourceDamage(m.Store.Read().Workspace(ws.GetId())); damage != nil {
+			return false, damagedSource(problem.ReplicaBehind, ws.GetId(), home.Name, damage)
+		}
 	}
 	if lacks := state.MoveWouldLack(m.Store.Read().Workspace(ws.GetId())); lacks != "" && !handover && !acceptLoss {
 		return false, rpcerr.Refusal(&raftlogv1.Failure{Reason: problem.ReplicaBehind, Field: "acceptLoss", Message: lacks + failure})
 	}
 	return handover, m.vacate(ctx, ws, home)
+}
+
+// salvageRunner is where an admin can move a damaged workspace. Only pools move to pilots.
+func (m *Mover) salvageRunner(ws *raftlogv1.Workspace, home *links.Link) string {
+	if m.Store.Read().Pilot(home.Name) != nil {
+		return ws.GetRunner()
+	}
+	return home.Name
 }
 
 func (m *Mover) copyAhead(ctx context.Context, ws *raftlogv1.Workspace, to string, acceptLoss bool) error {
@@ -136,7 +164,7 @@ func (m *Mover) latest(ctx context.Context, ws *raftlogv1.Workspace) (*raftlogv1
 
 func explainLoss(err error) error {
 	var e *problem.Error
-	if errors.As(err, &e) && e.Reason == problem.ReplicaBehind {
+	if errors.As(err, &e) && e.Reason == problem.ReplicaBehind && e.Remedy == "" {
 		e.Remedy = "bring the old runner back with its data, or set acceptLoss (--accept-loss)"
 	}
 	return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -36,6 +37,8 @@ type Replicator struct {
 	Metrics  Metrics
 	Policy   string
 	Interval time.Duration
+	Damage   *links.Damage
+	accepted sync.Map // *acceptedLoss by workspace
 }
 
 // Replicate is a leader's task.
@@ -50,7 +53,7 @@ func (s *Replicator) Replicate(ctx context.Context) {
 // round begins what is due.
 func (s *Replicator) round(ctx context.Context, pool *task.Pool, after map[string]string, now time.Time) {
 	view := s.Store.Read()
-	behind, oldest := 0, time.Duration(0)
+	behind, oldest := s.damagedReplicas(view), time.Duration(0)
 	for _, policy := range []string{"", skerryv1.ReplicateOnCommit, skerryv1.ReplicateInterval} {
 		if policy == "" && s.Policy == skerryv1.ReplicateNone {
 			continue
@@ -103,6 +106,7 @@ func (s *Replicator) attempt(ctx context.Context, ws *raftlogv1.Workspace) error
 type Metrics interface {
 	Replicas(behind int, oldest time.Duration)
 	Replicated(err error)
+	DamagedRunners(n int)
 }
 
 // recent: less than d ago. What a clock that was ahead calls the future is not:
@@ -173,7 +177,13 @@ func superseded(now *raftlogv1.Workspace, old string, replica *raftlogv1.Replica
 func (s *Replicator) offer(ctx context.Context, source *links.Link, to string, req *skerryv1.OfferReplicaRequest) (*skerryv1.OfferReplicaResponse, *skerryv1.PullSource, error) {
 	res, err := source.Transfers.OfferReplica(ctx, connect.NewRequest(req))
 	if err != nil {
-		return nil, nil, fmt.Errorf("ask %s: %w", source.Name, err)
+		return nil, nil, &stepError{source.Name, err}
+	}
+	if res.Msg.GetStoreDamaged() { // a shortened history must not replace the copy that can repair it
+		s.refreshDamage(ctx, source)
+		if d := s.handoverDamage(source.Name, req.GetWorkspace()); d != nil && !d.Final() {
+			return nil, nil, damagedSource(problem.StoreFailed, req.GetWorkspace(), "", d)
+		}
 	}
 	token, err := s.Grants.SignGrant(cmp.Or(res.Msg.GetBundle(), req.GetTree()), source.Name, to)
 	return res.Msg, &skerryv1.PullSource{Runner: source.Name, Peer: res.Msg.GetPeer(), Grant: token}, err
@@ -218,6 +228,9 @@ func (s *Replicator) replicationOf(ws *raftlogv1.Workspace) *skerryv1.Replicatio
 	r := ws.GetReplica()
 	out := &skerryv1.Replication{Policy: policy, Target: ws.GetReplicationTarget(), Runner: r.GetRunner(), Digest: r.GetDigest(), Seq: r.GetSeq(), Time: r.GetTime(),
 		EnvironmentsDigest: r.GetEnvironments()}
+	if out.Damage = s.replicaDamage(ws).String(); out.Damage != "" {
+		out.Digest, out.Seq, out.EnvironmentsDigest = "", 0, ""
+	}
 	if policy == skerryv1.ReplicateInterval {
 		out.IntervalS = uint32(interval / time.Second)
 	}

@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	restoreRetry = 2 * time.Second
+	restoreRetry    = 2 * time.Second
+	maxRestoreRetry = 30 * time.Second
 	// maxEnvironmentIDs limits what a runner can put into one workspace record.
 	maxEnvironmentIDs = 16384
 	moveTimeout       = 6 * time.Hour
@@ -42,7 +43,7 @@ type Restorer struct {
 
 // RestoreWorkspaces is a leader's task.
 func (r *Restorer) RestoreWorkspaces(ctx context.Context) {
-	pool, after := &task.Pool{Size: RestoresAtOnce, Retry: restoreRetry}, ""
+	pool, after := &task.Pool{Size: RestoresAtOnce, Retry: restoreRetry, MaxRetry: maxRestoreRetry}, ""
 	defer pool.Wait()
 	for {
 		changed := r.Store.ChangedIn(state.Fleet)
@@ -70,13 +71,19 @@ func (r *Restorer) restoreNext(ctx context.Context, pool *task.Pool, after strin
 	}
 	for i := range waiting {
 		ws := waiting[(first+i)%len(waiting)]
-		if !r.Router.Restorable(ws) {
+		why := r.obstacle(ws)
+		if why != nil && ws.GetHead().GetDetail() == waitDetail(why) {
 			continue
 		}
-		started, full := pool.Go(ws.GetId(), func() error {
+		// A new epoch starts without the pause that earlier failures have built up.
+		started, full := pool.Go(fmt.Sprintf("%s@%d", ws.GetId(), ws.GetEpoch()), func() error {
+			if why != nil {
+				return r.recordWait(ctx, ws, why)
+			}
 			err := r.restoreMoved(ctx, ws.GetId())
 			if err != nil && ctx.Err() == nil {
 				r.Logger.InfoContext(ctx, "workspace not restored yet", "workspace", ws.GetId(), "error", err)
+				err = errors.Join(err, r.recordWait(ctx, ws, failedAttempt(ws, err)))
 			}
 			return err
 		})
@@ -108,8 +115,12 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 	if l == nil {
 		return rpcerr.Unreachable(ws.GetRunner())
 	}
-	req, err := r.fromHandover(ctx, ws, l)
-	end := &raftlogv1.EndRestore{Workspace: id, Epoch: ws.GetEpoch(), HandedOver: req != nil}
+	end := &raftlogv1.EndRestore{Workspace: id, Epoch: ws.GetEpoch()}
+	req, err := r.fromSalvage(ctx, ws, l)
+	if end.HandedOver = routing.HandoverBranch(view, ws) != nil; req == nil && err == nil {
+		req, err = r.fromHandover(ctx, ws, l)
+		end.HandedOver = req != nil
+	}
 	if req == nil && err == nil {
 		req, err = r.fromReplica(ctx, ws, l)
 	}
@@ -120,7 +131,7 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 		req.Workspace, req.Agent, req.Epoch = id, ws.GetAgent(), ws.GetEpoch()
 		res, err := l.Transfers.AdoptWorkspace(ctx, connect.NewRequest(req))
 		if err != nil {
-			return fmt.Errorf("restore at %s: %w", l.Name, err)
+			return &stepError{l.Name, err}
 		}
 		if end.Head = recordable(view, res.Msg.GetWorkspace()); view.Recovers() {
 			moved := slices.DeleteFunc(res.Msg.GetEnvironmentIds(), func(id string) bool { return len(id) > input.MaxDigest })
@@ -128,6 +139,9 @@ func (r *Restorer) restoreMoved(ctx context.Context, id string) error {
 		}
 	}
 	_, err = r.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: end}})
+	if loss := r.Replicator.lossOf(ws); err == nil && loss != nil {
+		r.Replicator.accepted.CompareAndDelete(id, loss)
+	}
 	if from := ws.GetRestore(); err == nil && from.GetForkOf() != "" && r.Store.Read().Workspace(id).GetRestore() == nil {
 		r.releaseFork(ctx, id, from.GetRunner())
 	}
@@ -146,7 +160,8 @@ func (r *Restorer) fromHandover(ctx context.Context, ws *raftlogv1.Workspace, to
 		return nil, rpcerr.Unreachable(b.GetRunner())
 	}
 	offered, source, err := r.Replicator.offer(ctx, old, to.Name, &skerryv1.OfferReplicaRequest{Workspace: ws.GetId(), Agent: ws.GetAgent(), Epoch: b.GetEpoch(), Bundle: true, Final: true})
-	if connect.IsWireError(err) && connect.CodeOf(err) != connect.CodeUnavailable {
+	// Damage waits for its repair: the replica may lack the last commits.
+	if code := connect.CodeOf(err); connect.IsWireError(err) && code != connect.CodeUnavailable && code != connect.CodeDataLoss {
 		r.Logger.WarnContext(ctx, "handover failed; using the replica", "workspace", ws.GetId(), "error", err)
 		return nil, nil
 	}

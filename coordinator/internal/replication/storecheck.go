@@ -122,5 +122,9 @@ func movesBundles(view state.Reader, from, to *links.Link) bool {
 
 // CheckRunnerStore checks every copy that a runner should have.
 func (m *Mover) CheckRunnerStore(ctx context.Context, l *links.Link) error {
-	return m.checkStore(ctx, l, expectedOn(m.Store.Read(), l.Name))
+	err := m.checkStore(ctx, l, expectedOn(m.Store.Read(), l.Name))
+	if err == nil {
+		m.Replicator.refreshDamage(ctx, l)
+	}
+	return err
 }

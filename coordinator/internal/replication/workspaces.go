@@ -79,7 +79,7 @@ func (s *WorkspaceService) current(ctx context.Context, ws *raftlogv1.Workspace)
 	if live.GetId() != ws.GetId() {
 		return known
 	}
-	live.Replication, live.DeletionId = known.GetReplication(), known.GetDeletionId()
+	live.Replication, live.DeletionId, live.Damage = known.GetReplication(), known.GetDeletionId(), known.GetDamage()
 	return live
 }
 
@@ -101,6 +101,7 @@ func (s *WorkspaceService) apiWorkspace(ws *raftlogv1.Workspace) *skerryv1.Works
 	out := &skerryv1.Workspace{Id: ws.GetId(), Agent: ws.GetAgent(), Runner: ws.GetRunner(), Epoch: ws.GetEpoch(),
 		State: skerryv1.WorkspaceReady}
 	out.Replication = s.Replicator.replicationOf(ws)
+	out.Damage = s.Replicator.Damage.Of(ws.GetRunner(), skerryv1.CopyWorkspace, ws.GetId()).String()
 	out.DeletionId = cmp.Or(ws.GetDeletion(), s.Store.Read().Agent(ws.GetAgent()).GetDeletion())
 	head := ws.GetHead()
 	if head == nil {

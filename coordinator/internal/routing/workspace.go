@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -127,9 +128,18 @@ func (c *Router) formerWorkspaces(view state.Reader, agent string) []*raftlogv1.
 	return out
 }
 
+const remedyMark = "; to continue: "
+
+// RestoreDetail is the detail of a workspace whose restore cannot finish.
+func RestoreDetail(cause, remedy string) string { return cause + remedyMark + remedy }
+
 func moving(ws *raftlogv1.Workspace) *problem.Error {
-	return problem.New(connect.CodeUnavailable, problem.WorkspaceMoving, "repeat the call a little later; the restore waits for runners that are down",
+	e := problem.New(connect.CodeUnavailable, problem.WorkspaceMoving, "repeat the call a little later; the restore waits for runners that are down",
 		"workspace %s is being restored on runner %q from the copy on runner %q", ws.GetId(), ws.GetRunner(), cmp.Or(ws.GetRestore().GetRunner(), ws.GetRunner())).Retry()
+	if cause, remedy, ok := strings.Cut(ws.GetHead().GetDetail(), remedyMark); ok {
+		e.Message, e.Remedy = e.Message+", but "+cause, remedy
+	}
+	return e
 }
 
 func lostWorkspace(ws *raftlogv1.Workspace) *problem.Error {

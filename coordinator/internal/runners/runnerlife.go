@@ -115,6 +115,10 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 	if view.Runner(name) == nil {
 		return nil, routing.UnknownRunner(view, auth.Caller(ctx), name, "runner")
 	}
+	if id := s.onlyGoodCopy(view, name); id != "" && !req.Msg.GetForce() {
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "keep it up until the repair has finished, or use --force and lose what is damaged",
+			"runner %q has %s, whose other copies are damaged", name, id)
+	}
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: name, Force: req.Msg.GetForce()}}})
 	if err != nil {
 		return nil, removalRefused(err)

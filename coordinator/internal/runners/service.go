@@ -22,6 +22,7 @@ import (
 type Service struct {
 	Store   statestore.Store
 	Links   links.Directory
+	Damage  *links.Damage
 	Placer  placer
 	Version string
 	Policy  string
@@ -44,6 +45,7 @@ func (s *Service) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {
 	out := &skerryv1.Runner{Name: r.GetName(), Number: r.GetNumber(), State: skerryv1.RunnerDown, Tier: r.GetTier(),
 		Labels: r.GetLabels(), Version: r.GetVersion(), Slots: r.GetSlots(), LastSeen: r.GetChanged(), Schedule: r.GetSchedule(), ScheduleReason: r.GetScheduleReason(),
 		StorageOnly: r.GetStorageOnly(), Pool: s.Store.Read().Pilot(r.GetName()).GetPool(), Drain: apiDrain(r, live), VersionSkew: versionSkew(s.Version, r.GetVersion())}
+	out.Damage = s.Damage.OfRunner(r.GetName()).String()
 	if live != nil {
 		told := live.Inventory()
 		out.Devices, out.Environments, out.Room, out.LaunchProblem = told.Devices, told.Environments, told.Room, told.LaunchProblem

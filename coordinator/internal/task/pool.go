@@ -12,11 +12,18 @@ type Pool struct {
 	Size int
 	// Retry is how long an id is skipped after its job failed.
 	Retry time.Duration
+	// MaxRetry, if set, is the limit up to which Retry doubles with each failure in a row.
+	MaxRetry time.Duration
 
 	wg     sync.WaitGroup
 	mu     sync.Mutex
 	busy   map[string]bool
-	failed map[string]time.Time
+	failed map[string]failure
+}
+
+type failure struct {
+	until time.Time
+	pause time.Duration
 }
 
 // Go starts job unless its id is running or failed recently. full reports that
@@ -25,15 +32,16 @@ func (p *Pool) Go(id string, job func() error) (started, full bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.busy == nil {
-		p.busy, p.failed = map[string]bool{}, map[string]time.Time{}
+		p.busy, p.failed = map[string]bool{}, map[string]failure{}
 	}
-	if p.busy[id] || time.Since(p.failed[id]) < p.Retry {
+	if p.busy[id] || time.Now().Before(p.failed[id].until) {
 		return false, false
 	}
 	if p.Size > 0 && len(p.busy) >= p.Size {
 		return false, true
 	}
 	p.busy[id] = true
+	pause := max(p.Retry, min(2*p.failed[id].pause, p.MaxRetry))
 	delete(p.failed, id)
 	p.wg.Go(func() {
 		err := job()
@@ -41,8 +49,8 @@ func (p *Pool) Go(id string, job func() error) (started, full bool) {
 		defer p.mu.Unlock()
 		delete(p.busy, id)
 		if err != nil {
-			maps.DeleteFunc(p.failed, func(_ string, at time.Time) bool { return time.Since(at) >= p.Retry })
-			p.failed[id] = time.Now()
+			maps.DeleteFunc(p.failed, func(_ string, f failure) bool { return time.Since(f.until) >= p.MaxRetry })
+			p.failed[id] = failure{time.Now().Add(pause), pause}
 		}
 	})
 	return true, false

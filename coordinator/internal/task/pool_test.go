@@ -2,6 +2,7 @@ package task
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,5 +28,22 @@ func TestPoolSkipsRunningAndFailedJobs(t *testing.T) {
 		finish(nil)
 		try("a", true, false)
 		finish(nil)
+	})
+}
+
+func TestPoolDoublesThePauseUpToMaxRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, began := &Pool{Retry: time.Second, MaxRetry: 4 * time.Second}, time.Now()
+		var starts []int
+		for range 13 {
+			if started, _ := p.Go("a", func() error { return errors.New("no") }); started {
+				starts = append(starts, int(time.Since(began).Seconds()))
+			}
+			p.Wait()
+			time.Sleep(time.Second)
+		}
+		if want := []int{0, 1, 3, 7, 11}; !slices.Equal(starts, want) {
+			t.Errorf("started at %v, want %v", starts, want)
+		}
 	})
 }

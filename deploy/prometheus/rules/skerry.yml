@@ -156,6 +156,14 @@ groups:
           summary: The store or a workspace of runner {{ $labels.instance }} is damaged
           description: Records don't have the digest that they were stored under, or files changed behind their time stamps. A disk or memory is failing.
           runbook: docs/monitoring.md#skerrystoredamaged
+      - alert: SkerryDamageNotRepaired
+        expr: skerry_runner_store_damaged_objects > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Runner {{ $labels.instance }} has damage that is not repaired
+          description: The cluster has not replaced {{ $value }} damaged objects that snapshots, environments, replicas or artifacts need.
+          runbook: docs/monitoring.md#skerrydamagenotrepaired
       - alert: SkerryUpkeepFails
         expr: increase(skerry_runner_store_collections_total{result="error"}[3h]) > 0
         labels: {severity: warning}
@@ -237,6 +245,14 @@ groups:
           summary: Replication in {{ $labels.cluster }} does not get on
           description: At least {{ $value }} workspaces have had no replica of their head for half an hour, and attempts fail. What a lost runner has beyond the replicas would be lost.
           runbook: docs/monitoring.md#skerryreplicasbehind
+      - alert: SkerryRestoreBlocked
+        expr: max by (cluster) (skerry_coordinator_restores_blocked) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: Workspaces in {{ $labels.cluster }} cannot be restored
+          description: The restores of {{ $value }} workspaces fail or wait, so their agents cannot work.
+          runbook: docs/monitoring.md#skerryrestoreblocked
 
   - name: skerry-daemons
     rules:

@@ -443,6 +443,22 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryReplicasBehind"}', value: 1}
 
+  - name: damage and a restore that stay, and damage that is repaired
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_store_damaged_objects{cluster="m", instance="r1", job="skerry-runner"}', values: '2x30'}
+      - {series: 'skerry_runner_store_damaged_objects{cluster="m", instance="r2", job="skerry-runner"}', values: '1x2 0x28'}
+      - {series: 'skerry_coordinator_restores_blocked{cluster="m", instance="c1", job="skerry-coordinator"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SkerryDamageNotRepaired"}', value: 1}
+          - {labels: '{alertname="SkerryRestoreBlocked"}', value: 1}
+
   - name: replication that lags but succeeds
     interval: 1m
     input_series:

@@ -14,6 +14,7 @@ var storage = board{uid: "skerry-storage", title: "Skerry storage and environmen
 				[]query{
 					{`increase(skerry_runner_store_refused_total{RUNNERS}[15m])`, "{{instance}} refused"},
 					{`increase(skerry_runner_store_damaged_records_total{RUNNERS}[15m])`, "{{instance}} damaged"},
+					{`skerry_runner_store_damaged_objects{RUNNERS}`, "{{instance}} not repaired"},
 					{`increase(skerry_runner_store_collections_total{RUNNERS, result="error"}[15m])`, "{{instance}} collections failed"},
 				}},
 			{graph, "Garbage collection and scrubbing", "Bps", "",
@@ -47,6 +48,8 @@ var storage = board{uid: "skerry-storage", title: "Skerry storage and environmen
 			{graph, "Workspaces without a replica of their head", "short", "",
 				[]query{
 					{`sum(skerry_coordinator_replicas_behind{COORDINATORS})`, "behind"},
+					{`max(skerry_coordinator_restores_blocked{COORDINATORS})`, "restores blocked"},
+					{`sum(skerry_coordinator_damaged_runners{COORDINATORS})`, "runners with damage"},
 					{`sum by (result) (rate(skerry_coordinator_replications_total{COORDINATORS}[RATE]))`, "{{result}} attempts/s"},
 				}},
 			{graph, "Age of the oldest replica that is behind", "s", "The work that the loss of a runner could cost.",

@@ -155,10 +155,12 @@ type ArtifactVersion struct {
 	// Runners that have the bytes.
 	Runners []string `protobuf:"bytes,10,rep,name=runners,proto3" json:"runners,omitempty"`
 	// "available", "unreachable" while none of them is connected, or "lost" when
-	// every runner that had it was removed or has lost it.
-	State         string `protobuf:"bytes,11,opt,name=state,proto3" json:"state,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// every runner that had it was removed or has lost it. "damaged" if all copies are.
+	State string `protobuf:"bytes,11,opt,name=state,proto3" json:"state,omitempty"`
+	// Runners whose copy is damaged and not repaired yet. They are not in runners.
+	DamagedRunners []string `protobuf:"bytes,12,rep,name=damaged_runners,json=damagedRunners,proto3" json:"damaged_runners,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ArtifactVersion) Reset() {
@@ -266,6 +268,13 @@ func (x *ArtifactVersion) GetState() string {
 		return x.State
 	}
 	return ""
+}
+
+func (x *ArtifactVersion) GetDamagedRunners() []string {
+	if x != nil {
+		return x.DamagedRunners
+	}
+	return nil
 }
 
 // ArtifactOrigin is the committed file that a version was made of.
@@ -1556,7 +1565,7 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\acreated\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x122\n" +
 	"\x06latest\x18\a \x01(\v2\x1a.skerry.v1.ArtifactVersionR\x06latest\x12\x1a\n" +
 	"\bversions\x18\b \x01(\rR\bversions\x12\x14\n" +
-	"\x05bytes\x18\t \x01(\x04R\x05bytes\"\xdf\x02\n" +
+	"\x05bytes\x18\t \x01(\x04R\x05bytes\"\x88\x03\n" +
 	"\x0fArtifactVersion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
@@ -1570,7 +1579,8 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x0fbase_version_id\x18\t \x01(\tR\rbaseVersionId\x12\x18\n" +
 	"\arunners\x18\n" +
 	" \x03(\tR\arunners\x12\x14\n" +
-	"\x05state\x18\v \x01(\tR\x05state\"\x8c\x01\n" +
+	"\x05state\x18\v \x01(\tR\x05state\x12'\n" +
+	"\x0fdamaged_runners\x18\f \x03(\tR\x0edamagedRunners\"\x8c\x01\n" +
 	"\x0eArtifactOrigin\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +

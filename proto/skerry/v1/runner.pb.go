@@ -861,7 +861,9 @@ type Runner struct {
 	// It stores data and executes nothing.
 	StorageOnly bool `protobuf:"varint,29,opt,name=storage_only,json=storageOnly,proto3" json:"storage_only,omitempty"`
 	// The pool of a pilot.
-	Pool          string `protobuf:"bytes,30,opt,name=pool,proto3" json:"pool,omitempty"`
+	Pool string `protobuf:"bytes,30,opt,name=pool,proto3" json:"pool,omitempty"`
+	// Describes damage in its store that is not repaired yet. Empty if none is known.
+	Damage        string `protobuf:"bytes,31,opt,name=damage,proto3" json:"damage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1039,6 +1041,13 @@ func (x *Runner) GetStorageOnly() bool {
 func (x *Runner) GetPool() string {
 	if x != nil {
 		return x.Pool
+	}
+	return ""
+}
+
+func (x *Runner) GetDamage() string {
+	if x != nil {
+		return x.Damage
 	}
 	return ""
 }
@@ -2145,10 +2154,12 @@ type WatchWorkspacesResponse struct {
 	// As in Runner. Part of the inventory.
 	LaunchProblem string `protobuf:"bytes,25,opt,name=launch_problem,json=launchProblem,proto3" json:"launch_problem,omitempty"`
 	// Part of the inventory.
-	Volumes       []*Volume `protobuf:"bytes,26,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	Capacity      *Capacity `protobuf:"bytes,27,opt,name=capacity,proto3" json:"capacity,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Volumes  []*Volume `protobuf:"bytes,26,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Capacity *Capacity `protobuf:"bytes,27,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	// The revision of ListDamageResponse. Part of the inventory.
+	DamageRevision uint64 `protobuf:"varint,28,opt,name=damage_revision,json=damageRevision,proto3" json:"damage_revision,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WatchWorkspacesResponse) Reset() {
@@ -2256,6 +2267,13 @@ func (x *WatchWorkspacesResponse) GetCapacity() *Capacity {
 		return x.Capacity
 	}
 	return nil
+}
+
+func (x *WatchWorkspacesResponse) GetDamageRevision() uint64 {
+	if x != nil {
+		return x.DamageRevision
+	}
+	return 0
 }
 
 type RunnerMigration struct {
@@ -2458,7 +2476,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\"\x14\n" +
 	"\x12ListRunnersRequest\"B\n" +
 	"\x13ListRunnersResponse\x12+\n" +
-	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\x8f\x06\n" +
+	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\xa7\x06\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -2481,7 +2499,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0elaunch_problem\x18\x1b \x01(\tR\rlaunchProblem\x12/\n" +
 	"\bcapacity\x18\x1c \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x12!\n" +
 	"\fstorage_only\x18\x1d \x01(\bR\vstorageOnly\x12\x12\n" +
-	"\x04pool\x18\x1e \x01(\tR\x04pool\x1a9\n" +
+	"\x04pool\x18\x1e \x01(\tR\x04pool\x12\x16\n" +
+	"\x06damage\x18\x1f \x01(\tR\x06damage\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc7\x01\n" +
@@ -2561,7 +2580,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x1b\n" +
 	"\tapi_level\x18\x03 \x01(\rR\bapiLevel\"\x18\n" +
-	"\x16WatchWorkspacesRequest\"\xbb\x03\n" +
+	"\x16WatchWorkspacesRequest\"\xe4\x03\n" +
 	"\x17WatchWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
@@ -2575,7 +2594,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x04room\x18\x18 \x01(\v2\x13.skerry.v1.HostRoomR\x04room\x12%\n" +
 	"\x0elaunch_problem\x18\x19 \x01(\tR\rlaunchProblem\x12+\n" +
 	"\avolumes\x18\x1a \x03(\v2\x11.skerry.v1.VolumeR\avolumes\x12/\n" +
-	"\bcapacity\x18\x1b \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\"\xbd\x01\n" +
+	"\bcapacity\x18\x1b \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x12'\n" +
+	"\x0fdamage_revision\x18\x1c \x01(\x04R\x0edamageRevision\"\xbd\x01\n" +
 	"\x0fRunnerMigration\x12\x1e\n" +
 	"\n" +
 	"workspaces\x18\x01 \x01(\rR\n" +

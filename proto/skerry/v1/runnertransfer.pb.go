@@ -1019,7 +1019,9 @@ type OfferReplicaRequest struct {
 	// The workspace is fenced. Wait for its writers and offer a bundle of its final head.
 	Final bool `protobuf:"varint,8,opt,name=final,proto3" json:"final,omitempty"`
 	// Offer the bundle of a fork instead.
-	Fork          *ForkOffer `protobuf:"bytes,9,opt,name=fork,proto3" json:"fork,omitempty"`
+	Fork *ForkOffer `protobuf:"bytes,9,opt,name=fork,proto3" json:"fork,omitempty"`
+	// The copy is damaged. Offer a bundle of what is intact in it.
+	Salvage       bool `protobuf:"varint,10,opt,name=salvage,proto3" json:"salvage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1117,6 +1119,13 @@ func (x *OfferReplicaRequest) GetFork() *ForkOffer {
 	return nil
 }
 
+func (x *OfferReplicaRequest) GetSalvage() bool {
+	if x != nil {
+		return x.Salvage
+	}
+	return false
+}
+
 // ForkOffer asks for a bundle with one snapshot and copies of the environments.
 type ForkOffer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1209,8 +1218,12 @@ type OfferReplicaResponse struct {
 	Head *Snapshot `protobuf:"bytes,4,opt,name=head,proto3" json:"head,omitempty"`
 	// For a fork: the ids of its environments, by the ids of the originals.
 	EnvironmentCopies map[string]string `protobuf:"bytes,5,rep,name=environment_copies,json=environmentCopies,proto3" json:"environment_copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// What a salvaged bundle lacks, in words.
+	Omitted []string `protobuf:"bytes,6,rep,name=omitted,proto3" json:"omitted,omitempty"`
+	// The store has known damage, which may have cut the bundle's history short.
+	StoreDamaged  bool `protobuf:"varint,7,opt,name=store_damaged,json=storeDamaged,proto3" json:"store_damaged,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OfferReplicaResponse) Reset() {
@@ -1276,6 +1289,20 @@ func (x *OfferReplicaResponse) GetEnvironmentCopies() map[string]string {
 		return x.EnvironmentCopies
 	}
 	return nil
+}
+
+func (x *OfferReplicaResponse) GetOmitted() []string {
+	if x != nil {
+		return x.Omitted
+	}
+	return nil
+}
+
+func (x *OfferReplicaResponse) GetStoreDamaged() bool {
+	if x != nil {
+		return x.StoreDamaged
+	}
+	return false
 }
 
 type PullReplicaRequest struct {
@@ -1510,7 +1537,9 @@ type AdoptWorkspaceRequest struct {
 	// As in PullReplicaRequest.
 	Bundle string `protobuf:"bytes,8,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	// The parent workspace, if this is a fork. It starts a new history.
-	ForkOf        string `protobuf:"bytes,9,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`
+	ForkOf string `protobuf:"bytes,9,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`
+	// The bundle was salvaged from a damaged copy, and may have no history.
+	Salvaged      bool `protobuf:"varint,10,opt,name=salvaged,proto3" json:"salvaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1606,6 +1635,13 @@ func (x *AdoptWorkspaceRequest) GetForkOf() string {
 		return x.ForkOf
 	}
 	return ""
+}
+
+func (x *AdoptWorkspaceRequest) GetSalvaged() bool {
+	if x != nil {
+		return x.Salvaged
+	}
+	return false
 }
 
 type AdoptWorkspaceResponse struct {
@@ -2132,7 +2168,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x19ListTransferFilesResponse\x121\n" +
 	"\x06status\x18\x01 \x01(\v2\x19.skerry.v1.TransferStatusR\x06status\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.skerry.v1.TransferFileR\x05files\x12\x12\n" +
-	"\x04next\x18\x03 \x01(\x04R\x04next\"\xfd\x01\n" +
+	"\x04next\x18\x03 \x01(\x04R\x04next\"\x97\x02\n" +
 	"\x13OfferReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
@@ -2142,19 +2178,23 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x06bundle\x18\x06 \x01(\bR\x06bundle\x12\x16\n" +
 	"\x06commit\x18\a \x01(\tR\x06commit\x12\x14\n" +
 	"\x05final\x18\b \x01(\bR\x05final\x12(\n" +
-	"\x04fork\x18\t \x01(\v2\x14.skerry.v1.ForkOfferR\x04fork\"\x8d\x01\n" +
+	"\x04fork\x18\t \x01(\v2\x14.skerry.v1.ForkOfferR\x04fork\x12\x18\n" +
+	"\asalvage\x18\n" +
+	" \x01(\bR\asalvage\"\x8d\x01\n" +
 	"\tForkOffer\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
 	"\x06bundle\x18\x04 \x01(\tR\x06bundle\x12\x18\n" +
-	"\arelease\x18\x05 \x01(\bR\arelease\"\xe1\x02\n" +
+	"\arelease\x18\x05 \x01(\bR\arelease\"\xa0\x03\n" +
 	"\x14OfferReplicaResponse\x12*\n" +
 	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x16\n" +
 	"\x06bundle\x18\x02 \x01(\tR\x06bundle\x12/\n" +
 	"\x13environments_digest\x18\x03 \x01(\tR\x12environmentsDigest\x12'\n" +
 	"\x04head\x18\x04 \x01(\v2\x13.skerry.v1.SnapshotR\x04head\x12e\n" +
-	"\x12environment_copies\x18\x05 \x03(\v26.skerry.v1.OfferReplicaResponse.EnvironmentCopiesEntryR\x11environmentCopies\x1aD\n" +
+	"\x12environment_copies\x18\x05 \x03(\v26.skerry.v1.OfferReplicaResponse.EnvironmentCopiesEntryR\x11environmentCopies\x12\x18\n" +
+	"\aomitted\x18\x06 \x03(\tR\aomitted\x12#\n" +
+	"\rstore_damaged\x18\a \x01(\bR\fstoreDamaged\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +
@@ -2170,7 +2210,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x05route\x18\x02 \x01(\tR\x05route\"2\n" +
 	"\x12DropReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"\x15\n" +
-	"\x13DropReplicaResponse\"\xff\x01\n" +
+	"\x13DropReplicaResponse\"\x9b\x02\n" +
 	"\x15AdoptWorkspaceRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x14\n" +
@@ -2180,7 +2220,9 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12-\n" +
 	"\x06source\x18\a \x01(\v2\x15.skerry.v1.PullSourceR\x06source\x12\x16\n" +
 	"\x06bundle\x18\b \x01(\tR\x06bundle\x12\x17\n" +
-	"\afork_of\x18\t \x01(\tR\x06forkOf\"u\n" +
+	"\afork_of\x18\t \x01(\tR\x06forkOf\x12\x1a\n" +
+	"\bsalvaged\x18\n" +
+	" \x01(\bR\bsalvaged\"u\n" +
 	"\x16AdoptWorkspaceResponse\x122\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12'\n" +
 	"\x0fenvironment_ids\x18\x02 \x03(\tR\x0eenvironmentIds\"B\n" +

@@ -100,6 +100,7 @@ const (
 	ArtifactAvailable   = "available"
 	ArtifactUnreachable = "unreachable"
 	ArtifactLost        = "lost"
+	ArtifactDamaged     = "damaged"
 )
 
 // States of a branch.
@@ -182,6 +183,13 @@ const (
 	CopyWorkspace = "workspace"
 	CopyBranch    = "branch"
 	CopyReplica   = "replica"
+)
+
+// Further kinds of a DamagedCopy.
+const (
+	CopyFork     = "fork"
+	CopyArtifact = "artifact"
+	CopyOther    = "other"
 )
 
 // AllProjects in Volume.Projects admits every agent.

@@ -128,7 +128,9 @@ type Branch struct {
 	State   string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`
 	Created *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=created,proto3" json:"created,omitempty"`
 	// The deletion that will remove it, during the undo period.
-	DeletionId    string `protobuf:"bytes,20,opt,name=deletion_id,json=deletionId,proto3" json:"deletion_id,omitempty"`
+	DeletionId string `protobuf:"bytes,20,opt,name=deletion_id,json=deletionId,proto3" json:"deletion_id,omitempty"`
+	// As in Workspace.
+	Damage        string `protobuf:"bytes,21,opt,name=damage,proto3" json:"damage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -222,6 +224,13 @@ func (x *Branch) GetCreated() *timestamppb.Timestamp {
 func (x *Branch) GetDeletionId() string {
 	if x != nil {
 		return x.DeletionId
+	}
+	return ""
+}
+
+func (x *Branch) GetDamage() string {
+	if x != nil {
+		return x.Damage
 	}
 	return ""
 }
@@ -474,8 +483,11 @@ type Replication struct {
 	Time   *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=time,proto3" json:"time,omitempty"`
 	// As in Workspace, for the environments that the replica has.
 	EnvironmentsDigest string `protobuf:"bytes,8,opt,name=environments_digest,json=environmentsDigest,proto3" json:"environments_digest,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Describes damage in the replica that is not repaired yet. Meanwhile the replica counts
+	// as behind: digest, seq and environments_digest are unset.
+	Damage        string `protobuf:"bytes,9,opt,name=damage,proto3" json:"damage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Replication) Reset() {
@@ -560,6 +572,13 @@ func (x *Replication) GetTime() *timestamppb.Timestamp {
 func (x *Replication) GetEnvironmentsDigest() string {
 	if x != nil {
 		return x.EnvironmentsDigest
+	}
+	return ""
+}
+
+func (x *Replication) GetDamage() string {
+	if x != nil {
+		return x.Damage
 	}
 	return ""
 }
@@ -1311,7 +1330,9 @@ type Workspace struct {
 	// The deletion that will remove it, during the undo period.
 	DeletionId string `protobuf:"bytes,42,opt,name=deletion_id,json=deletionId,proto3" json:"deletion_id,omitempty"`
 	// Its directory was dropped while idle, and is restored on the next use. Unset where the runner was not asked.
-	Dormant       bool `protobuf:"varint,43,opt,name=dormant,proto3" json:"dormant,omitempty"`
+	Dormant bool `protobuf:"varint,43,opt,name=dormant,proto3" json:"dormant,omitempty"`
+	// Describes damage in its snapshots or environments that is not repaired yet.
+	Damage        string `protobuf:"bytes,44,opt,name=damage,proto3" json:"damage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1428,6 +1449,13 @@ func (x *Workspace) GetDormant() bool {
 		return x.Dormant
 	}
 	return false
+}
+
+func (x *Workspace) GetDamage() string {
+	if x != nil {
+		return x.Damage
+	}
+	return ""
 }
 
 // Snapshot is a committed Merkle tree.
@@ -1870,7 +1898,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x13ListBranchesRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\"E\n" +
 	"\x14ListBranchesResponse\x12-\n" +
-	"\bbranches\x18\x01 \x03(\v2\x11.skerry.v1.BranchR\bbranches\"\x90\x02\n" +
+	"\bbranches\x18\x01 \x03(\v2\x11.skerry.v1.BranchR\bbranches\"\xa8\x02\n" +
 	"\x06Branch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
@@ -1881,7 +1909,8 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x05state\x18\a \x01(\tR\x05state\x124\n" +
 	"\acreated\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x1f\n" +
 	"\vdeletion_id\x18\x14 \x01(\tR\n" +
-	"deletionId\"\x84\x01\n" +
+	"deletionId\x12\x16\n" +
+	"\x06damage\x18\x15 \x01(\tR\x06damage\"\x84\x01\n" +
 	"\x15SetReplicationRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x16\n" +
 	"\x06policy\x18\x02 \x01(\tR\x06policy\x12\x1d\n" +
@@ -1897,7 +1926,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"acceptLoss\"z\n" +
 	"\x19ReassignWorkspaceResponse\x122\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12)\n" +
-	"\x06branch\x18\x02 \x01(\v2\x11.skerry.v1.BranchR\x06branch\"\xff\x01\n" +
+	"\x06branch\x18\x02 \x01(\v2\x11.skerry.v1.BranchR\x06branch\"\x97\x02\n" +
 	"\vReplication\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x1d\n" +
 	"\n" +
@@ -1907,7 +1936,8 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x06digest\x18\x05 \x01(\tR\x06digest\x12\x10\n" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12.\n" +
 	"\x04time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12/\n" +
-	"\x13environments_digest\x18\b \x01(\tR\x12environmentsDigest\"\x98\x01\n" +
+	"\x13environments_digest\x18\b \x01(\tR\x12environmentsDigest\x12\x16\n" +
+	"\x06damage\x18\t \x01(\tR\x06damage\"\x98\x01\n" +
 	"\x15ListWorkspacesRequest\x12 \n" +
 	"\vdescendants\x18\x14 \x01(\bR\vdescendants\x12\x10\n" +
 	"\x03all\x18\x15 \x01(\bR\x03all\x12\x16\n" +
@@ -1958,7 +1988,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x03 \x01(\x04R\bmaxBytes\x12\x1f\n" +
 	"\vmax_entries\x18\x04 \x01(\x04R\n" +
 	"maxEntries\x12\x12\n" +
-	"\x04over\x18\x05 \x01(\tR\x04over\"\x8d\x03\n" +
+	"\x04over\x18\x05 \x01(\tR\x04over\"\xa5\x03\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -1972,7 +2002,8 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x13environments_digest\x18) \x01(\tR\x12environmentsDigest\x12\x1f\n" +
 	"\vdeletion_id\x18* \x01(\tR\n" +
 	"deletionId\x12\x18\n" +
-	"\adormant\x18+ \x01(\bR\adormant\"\xf9\x02\n" +
+	"\adormant\x18+ \x01(\bR\adormant\x12\x16\n" +
+	"\x06damage\x18, \x01(\tR\x06damage\"\xf9\x02\n" +
 	"\bSnapshot\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\tR\x06parent\x12\x16\n" +

@@ -115,9 +115,8 @@ func (b Bundle) History(ctx context.Context, workspace string, commit cas.Digest
 	return x.Digest, err
 }
 
-// Environments returns the records. They come from another runner, so it checks
-// that they are the agent's own and name only trees of this bundle.
-func (b Bundle) Environments(ctx context.Context, agent string) ([]envmgr.Portable, error) {
+// Records returns the records of the environments, unchecked.
+func (b Bundle) Records(ctx context.Context) ([]envmgr.Portable, error) {
 	x, err := b.Store.Lookup(ctx, b.Root, recordsName)
 	if err != nil {
 		return nil, err
@@ -130,6 +129,16 @@ func (b Bundle) Environments(ctx context.Context, agent string) ([]envmgr.Portab
 	var envs []envmgr.Portable
 	if err := json.NewDecoder(io.LimitReader(f, maxRecords)).Decode(&envs); err != nil {
 		return nil, fmt.Errorf("read environments of bundle: %w", err)
+	}
+	return envs, nil
+}
+
+// Environments returns the records. They come from another runner, so it checks
+// that they are the agent's own and name only trees of this bundle.
+func (b Bundle) Environments(ctx context.Context, agent string) ([]envmgr.Portable, error) {
+	envs, err := b.Records(ctx)
+	if err != nil {
+		return nil, err
 	}
 	for _, p := range envs {
 		if err := b.check(ctx, agent, p); err != nil {

@@ -14,13 +14,30 @@ import (
 // Adopt restores a workspace that was assigned to this runner. An older copy on
 // this runner stays readable as a branch.
 func (m Mover) Adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) (*skerryv1.AdoptWorkspaceResponse, error) {
-	// Pin the source first: it can be the copy that is set aside below.
-	if req.GetTree() != "" || req.GetBundle() != "" {
-		pull := &skerryv1.PullReplicaRequest{Workspace: req.GetWorkspace(), Tree: req.GetTree(), Bundle: req.GetBundle(), Source: req.GetSource()}
-		if _, err := m.Transfers.PullReplica(ctx, pull); err != nil {
-			return nil, err
-		}
+	// Keep the source first: it can be the copy that is set aside.
+	if err := m.keepSource(ctx, req); err != nil {
+		return nil, m.damaged(err)
 	}
+	out, err := m.adopt(ctx, req)
+	if err == nil && req.GetSalvaged() {
+		err = m.endLease(ctx, salvageLease(req.GetWorkspace()))
+	}
+	return out, m.damaged(err)
+}
+
+func (m Mover) keepSource(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) error {
+	root, err := digest("bundle", req.GetBundle())
+	switch {
+	case err != nil:
+	case req.GetSalvaged(): // the replica's pins stay, so that a failed attempt can be repeated
+		err = m.Transfers.Bring(ctx, salvageLease(req.GetWorkspace()), root, req.GetSource())
+	case req.GetTree() != "" || req.GetBundle() != "":
+		_, err = m.Transfers.PullReplica(ctx, &skerryv1.PullReplicaRequest{Workspace: req.GetWorkspace(), Tree: req.GetTree(), Bundle: req.GetBundle(), Source: req.GetSource()})
+	}
+	return err
+}
+
+func (m Mover) adopt(ctx context.Context, req *skerryv1.AdoptWorkspaceRequest) (*skerryv1.AdoptWorkspaceResponse, error) {
 	if old := m.Workspaces.Open(req.GetWorkspace()); old != nil && old.Epoch() < req.GetEpoch() {
 		if err := m.Drain(ctx, old); err != nil {
 			return nil, err
@@ -66,6 +83,9 @@ func (m Mover) unpack(ctx context.Context, w *workspace.Workspace, req *skerryv1
 		return err
 	}
 	history, err := b.History(ctx, w.ID, commit)
+	if req.GetSalvaged() && errors.Is(err, cas.ErrNotFound) {
+		return w.ForgetHistory(ctx)
+	}
 	if err != nil {
 		return err
 	}

@@ -58,6 +58,10 @@ func (m Mover) checkWorkspace(ctx context.Context, want *skerryv1.ExpectedCopy, 
 		}
 	}
 	descends, err := w.Descends(ctx, want.GetHead())
+	if head := w.Head(); errors.Is(err, cas.ErrCorrupt) && !replaced {
+		// A damaged commit hides the ancestry. That calls for a repair, and is no loss.
+		descends = head.Seq > want.GetHead().GetSeq() || head.Commit.String() == want.GetHead().GetCommit()
+	}
 	status := m.Status(ctx, w)
 	// Digests have no order. In the journal that reported one, a different one is newer.
 	suspect := want.GetMissing() || m.Suspect != nil && m.Suspect()
@@ -73,7 +77,8 @@ func (m Mover) hasBranch(ctx context.Context, want *skerryv1.ExpectedCopy) (bool
 	if w == nil {
 		return false, err
 	}
-	return w.Descends(ctx, want.GetHead())
+	descends, err := w.Descends(ctx, want.GetHead())
+	return descends || errors.Is(err, cas.ErrCorrupt) && w.Head().Seq >= want.GetHead().GetSeq(), err
 }
 
 func (m Mover) hasReplica(ctx context.Context, want *skerryv1.ExpectedCopy) (bool, error) {

@@ -34,6 +34,9 @@ func (m Mover) offerFork(ctx context.Context, req *skerryv1.OfferReplicaRequest)
 	if err == nil {
 		err = m.Store.Lease(ctx, lease, root, forkCollections)
 	}
+	if kept, _ := m.Store.LeasedTree(ctx, lease); kept == root { // also if there is neither yet
+		err = m.damaged(err)
+	}
 	if errors.Is(err, cas.ErrNotFound) {
 		return nil, problem.Missing("snapshot", "the runner no longer has the snapshot").Because(err)
 	}
@@ -44,7 +47,7 @@ func (m Mover) offerFork(ctx context.Context, req *skerryv1.OfferReplicaRequest)
 // Release drops what keeps a deleted workspace in the store: its replica, or the
 // bundle that it was to be forked from.
 func (m Mover) Release(ctx context.Context, id string) error {
-	return errors.Join(m.Transfers.DropReplica(ctx, id), m.endLease(ctx, forkLease(id)))
+	return errors.Join(m.Transfers.DropReplica(ctx, id), m.endLease(ctx, forkLease(id)), m.endLease(ctx, salvageLease(id)))
 }
 
 func forkLease(id string) string { return "fork-out:" + id }

@@ -20,10 +20,17 @@ const drainWait = 10 * time.Second
 
 // Offer prepares a workspace, or a replica of one, for another runner to pull.
 func (m Mover) Offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*skerryv1.OfferReplicaResponse, error) {
+	out, err := m.offer(ctx, req)
+	return out, m.damaged(err)
+}
+
+func (m Mover) offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) (*skerryv1.OfferReplicaResponse, error) {
 	commit, err := digest("commit", req.GetCommit())
 	switch {
 	case err != nil:
 		return nil, err
+	case req.GetSalvage():
+		return m.offerSalvage(ctx, req)
 	case req.GetFork() != nil:
 		return m.offerFork(ctx, req)
 	case !req.GetBundle():
@@ -77,7 +84,7 @@ func (m Mover) offerWorkspace(ctx context.Context, w *workspace.Workspace, commi
 	if err != nil {
 		return nil, err
 	}
-	out := &skerryv1.OfferReplicaResponse{Peer: m.Transfers.Address(), Bundle: root.String(),
+	out := &skerryv1.OfferReplicaResponse{Peer: m.Transfers.Address(), Bundle: root.String(), StoreDamaged: !m.Store.Sound(),
 		Head: &skerryv1.Snapshot{Digest: head.Tree.String(), Commit: head.Digest.String(), Seq: head.Seq}}
 	out.EnvironmentsDigest, err = envmgr.DigestOf(envs)
 	return out, err

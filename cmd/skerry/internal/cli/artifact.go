@@ -131,6 +131,9 @@ func artifactShow(a *app) *cobra.Command {
 				rows := [][]string{{"VERSION", "ID", "DECLARED", "SIZE", "DIGEST", "BY", "FROM", "KEPT ON", "STATE"}}
 				for _, v := range res.Versions {
 					o := v.GetOrigin()
+					for _, runner := range v.DamagedRunners {
+						v.Runners = append(v.Runners, runner+" (damaged)")
+					}
 					rows = append(rows, []string{fmt.Sprint(v.Number), v.Id, display.Stamp(v.Created), fmt.Sprint(v.Size), short(v.Digest), o.GetAgent(),
 						o.GetWorkspace() + ":" + o.GetPath(), display.OrDash(strings.Join(v.Runners, ", ")), v.State})
 				}

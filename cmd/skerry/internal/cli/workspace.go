@@ -46,7 +46,7 @@ func workspaceList(a *app) *cobra.Command {
 				rows[i+1] = append(rows[i+1], display.Size(w.GetUsage().GetBytes()), display.OrDash(w.DeletionId))
 			}
 			rows[0] = append(rows[0], "SIZE", "DELETION")
-			return a.table(rows)
+			return a.table(withProblems(rows, res.Workspaces))
 		}),
 	}
 	c.Flags().BoolVar(&req.All, "all", false, "list all agents' workspaces, as last reported (admin only)")

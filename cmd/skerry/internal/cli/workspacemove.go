@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,6 +37,9 @@ func workspaceReplicate(a *app) *cobra.Command {
 				if r.GetRunner() == "" {
 					return a.printf("%s: policy %s, no replica\n", args[0], r.GetPolicy())
 				}
+				if r.GetDamage() != "" {
+					return a.printf("%s: policy %s, the replica is behind: %s\n", args[0], r.GetPolicy(), r.GetDamage())
+				}
 				return a.printf("%s: policy %s, commit %d is replicated on %s\n", args[0], r.GetPolicy(), r.GetSeq(), r.GetRunner())
 			})
 		}),
@@ -51,7 +56,7 @@ func workspaceReassign(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "reassign WORKSPACE", Short: "Move a workspace to another runner, or recover a lost one (admin only)",
 		Long: "Files, retained history and environments move together. Running commands are cancelled.\n" +
-			"If the old runner is down or has lost the workspace, the best remaining copy is used; an outdated one needs --accept-loss.\n" +
+			"If the old runner is down or has lost the workspace, the best remaining copy is used; an outdated or damaged one needs --accept-loss.\n" +
 			"What the old runner has stays readable as a branch.",
 		Example: "  skerry workspace reassign ws_01...\n  skerry workspace reassign ws_01... --to node18 --accept-loss", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
@@ -62,7 +67,9 @@ func workspaceReassign(a *app) *cobra.Command {
 				if b != nil {
 					text += fmt.Sprintf("; the copy on %s is branch %s", b.Runner, b.Id)
 				}
-				if w.State == skerryv1.WorkspaceRestoring {
+				if w.State == skerryv1.WorkspaceRestoring && w.Detail != "" {
+					fmt.Fprintln(a.stderr, "The restore has not finished:", w.Detail)
+				} else if w.State == skerryv1.WorkspaceRestoring {
 					fmt.Fprintln(a.stderr, "The restore is in progress. Keep the runners up until skerry workspace list --all shows it as ready.")
 				}
 				return a.println(text)
@@ -70,7 +77,7 @@ func workspaceReassign(a *app) *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&req.To, "to", "", "destination runner (default: the replica's runner, or chosen automatically)")
-	c.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "continue from an outdated copy, or empty if there is none")
+	c.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "continue from an outdated copy, without damaged files, or empty if there is none")
 	return c
 }
 
@@ -88,10 +95,40 @@ func workspaceBranches(a *app) *cobra.Command {
 				for _, b := range res.Branches {
 					rows = append(rows, []string{b.Id, b.Workspace, b.Runner, b.State, fmt.Sprint(b.Epoch), fmt.Sprint(b.GetHead().GetSeq()), short(b.GetHead().GetDigest()), display.Stamp(b.Created),
 						display.Size(b.GetHead().GetBytes()), display.OrDash(b.DeletionId)})
+					if b.Damage != "" {
+						fmt.Fprintf(a.stderr, "%s is damaged: %s\n", b.Id, b.Damage)
+					}
 				}
 				return a.table(rows)
 			})
 		}),
 	}
 	return c
+}
+
+// workspaceProblems describes why a workspace is not ready, and its damage.
+func workspaceProblems(w *skerryv1.Workspace) string {
+	var notes []string
+	if w.GetDetail() != "" {
+		notes = append(notes, w.GetDetail())
+	}
+	if w.GetDamage() != "" {
+		notes = append(notes, w.GetDamage())
+	}
+	if damage := w.GetReplication().GetDamage(); damage != "" {
+		notes = append(notes, "the replica is behind: "+damage)
+	}
+	return strings.Join(notes, "; ")
+}
+
+// withProblems adds a column to the table of workspaces if any of them has a problem.
+func withProblems(rows [][]string, all []*skerryv1.Workspace) [][]string {
+	if !slices.ContainsFunc(all, func(w *skerryv1.Workspace) bool { return workspaceProblems(w) != "" }) {
+		return rows
+	}
+	rows[0] = append(rows[0], "PROBLEM")
+	for i, w := range all {
+		rows[i+1] = append(rows[i+1], display.OrDash(workspaceProblems(w)))
+	}
+	return rows
 }

@@ -63,7 +63,7 @@ func RunnerWarning(r *skerryv1.Runner) string {
 	default:
 		notes = append(notes, fmt.Sprintf("%d executions until %s", d.GetRemaining(), Stamp(d.GetDeadline())))
 	}
-	for _, text := range []string{r.GetLaunchProblem(), r.GetScheduleReason(), r.GetVersionSkew()} {
+	for _, text := range []string{r.GetLaunchProblem(), r.GetDamage(), r.GetScheduleReason(), r.GetVersionSkew()} {
 		if text != "" {
 			notes = append(notes, text)
 		}

@@ -95,7 +95,10 @@ class ArtifactVersion(Message):
 
     state: str = ""
     """"available", "unreachable" while none of them is connected, or "lost" when
-    every runner that had it was removed or has lost it."""
+    every runner that had it was removed or has lost it. "damaged" if all copies are."""
+
+    damaged_runners: Sequence[str] = ()
+    """Runners whose copy is damaged and not repaired yet. They are not in runners."""
 
 
 class Artifact(Message):
@@ -1563,6 +1566,10 @@ class Replication(Message):
     environments_digest: str = ""
     """As in Workspace, for the environments that the replica has."""
 
+    damage: str = ""
+    """Describes damage in the replica that is not repaired yet. Meanwhile the replica counts
+    as behind: digest, seq and environments_digest are unset."""
+
 
 class Workspace(Message):
     """Workspace is the persistent directory of one agent on one runner."""
@@ -1598,6 +1605,9 @@ class Workspace(Message):
 
     dormant: bool = False
     """Its directory was dropped while idle, and is restored on the next use. Unset where the runner was not asked."""
+
+    damage: str = ""
+    """Describes damage in its snapshots or environments that is not repaired yet."""
 
 
 class AllowedCommand(Message):
@@ -2212,6 +2222,9 @@ class Runner(Message):
 
     pool: str = ""
     """The pool of a pilot."""
+
+    damage: str = ""
+    """Describes damage in its store that is not repaired yet. Empty if none is known."""
 
 
 class ListRunnersResponse(Message):
@@ -2872,6 +2885,9 @@ class Branch(Message):
 
     deletion_id: str = ""
     """The deletion that will remove it, during the undo period."""
+
+    damage: str = ""
+    """As in Workspace."""
 
 
 class ListBranchesResponse(Message):
