@@ -36,6 +36,8 @@ type scenario interface {
 	records() map[string]any
 	// use continues to work with the data.
 	use()
+	// restore restores the backup that the release saved.
+	restore()
 }
 
 // scenarios has the features of each release, in the order of testdata/releases.
@@ -76,9 +78,12 @@ func checkUpgrade(c *cluster, writers []func(*cluster) scenario) {
 			c.t.Errorf("%s = %v, was %v before the upgrade", path, after[path], want)
 		}
 	}
-	// The first scenario ends by restoring a backup that is older than the others' data.
-	for _, s := range slices.Backward(written) {
+	for _, s := range written {
 		s.use()
+	}
+	// Last, because a restore disconnects the runners.
+	for _, s := range slices.Backward(written) {
+		s.restore()
 	}
 	c.stop()
 	for _, runner := range c.runners {
@@ -176,7 +181,10 @@ func (s *stored) useRecords() {
 	s.expect("fired", s.agent, "inbox")
 	s.skerry(s.agent, "timer", "cancel", s.timer)
 	s.refused("UNAUTHENTICATED", s.revoked, "token", "show")
-	// The release's backup still restores, and brings the timer back.
+}
+
+// restore brings the timer back.
+func (s *stored) restore() {
 	s.skerry(s.admin, "cluster", "restore", s.dir+"/backup")
 	s.await(s.timer, s.agent, "timer", "list")
 }

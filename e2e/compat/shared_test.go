@@ -130,7 +130,10 @@ func (s *shared) use() {
 	s.usePool()
 	s.skerry(s.admin, "audit", "verify", "--anchor", s.anchor)
 	s.expect(`UndoDeletion`, s.admin, "audit")
-	// The release's backup still restores, and brings the quota back.
+}
+
+// restore brings the quota back.
+func (s *shared) restore() {
 	s.skerry(s.admin, "cluster", "restore", s.dir+"/shared-backup")
 	s.await(`cal`, s.admin, "quota", "list")
 }
