@@ -61,6 +61,7 @@ func (s *Store) collectEntries(f *os.File, seq uint64, end int64) ([]packindex.E
 				return
 			}
 			s.warnDamage(seq, d)
+			s.raiseDoubt()
 			if e, ok := d.Indexable(seq); ok {
 				entries = append(entries, e)
 			}

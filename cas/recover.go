@@ -95,6 +95,7 @@ func (s *Store) recoverOpenPack(seq uint64, metaLost bool) error {
 	}
 	if size < durable {
 		s.log.Error("pack is shorter than what was committed", "pack", packfile.Name(seq), "size", size, "committed", durable)
+		s.raiseDoubt()
 	}
 	end, damaged, err := s.scanOpenPack(f, seq, durable, size)
 	if err == nil {
@@ -141,7 +142,9 @@ func (s *Store) scanOpenPack(f *os.File, seq uint64, durable, size int64) (end i
 			s.warnDamage(seq, d)
 			if e, ok := d.Indexable(seq); ok {
 				s.index.Add(e.Digest, e.Loc)
+				s.noteDamage(Digest{e.Digest}, e.Loc)
 			}
+			s.raiseDoubt()
 			if sc.Off > d.Off {
 				continue
 			}

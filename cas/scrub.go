@@ -146,6 +146,8 @@ func (c *scrubber) damage(seq uint64, d *packfile.Damage) {
 		c.store.noteDamage(Digest{digest}, l)
 	} else if ok && !c.store.isDamaged(Digest{digest}) {
 		return // a good record has replaced it
+	} else if !ok {
+		c.store.raiseDoubt() // what it held is missing, and may be needed
 	}
 	c.report(&Damage{Digest{digest}, seq, d.Off, d.Reason})
 }

@@ -135,6 +135,24 @@ func TestWhollyDamagedReplicaIsRepairedAfterGarbageCollection(t *testing.T) {
 	m.restoreSnapshot(t, first.Snapshot.Digest)
 }
 
+// Objects whose records are gone are in no index, so no read can find them damaged.
+func TestCutOffPackIsRepaired(t *testing.T) {
+	t.Parallel()
+	a := newScrubbed(t, onCommit, "store: {scrub_every: 0s}\n", "one", "two")
+	m := a.mover("ada")
+	id := m.on(t, "one", "echo kept > f").Workspace
+	a.replicated(m, id)
+	for _, pair := range [][2]string{{"two", "one"}, {"one", "two"}} {
+		damaged, source := pair[0], pair[1]
+		a.crash(source)
+		a.restartAfter(damaged, "truncate -s 100 "+damaged+"/cas/packs/*.pack; rm -rf "+damaged+"/workspaces/*/tree")
+		a.awaitDamage(damaged, noGoodCopy)
+		a.nodes[source].start()
+		a.awaitDamage(damaged, "")
+	}
+	m.wantOutput(t, "cat f", nil, "kept\n")
+}
+
 func TestDamageThatAReadFindsIsRepaired(t *testing.T) {
 	t.Parallel()
 	a := newScrubbed(t, "", "store: {scrub_every: 0s}\n", "one", "two")

@@ -193,6 +193,11 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 	return w, nil
 }
 
+// damaged reports whether an error comes from an object that is known to be damaged or lost.
+func (m *Manager) damaged(err error) bool {
+	return errors.Is(err, cas.ErrCorrupt) || errors.Is(err, cas.ErrNotFound) && !m.store.Sound()
+}
+
 // readHead loads the head of that name from the store, if it exists.
 func (w *Workspace) readHead(ctx context.Context, name string) error {
 	head, err := w.manager.store.Head(ctx, name)
@@ -203,7 +208,7 @@ func (w *Workspace) readHead(ctx context.Context, name string) error {
 		return err
 	}
 	last, err := w.manager.store.ReadCommit(ctx, head.Commit)
-	if errors.Is(err, cas.ErrCorrupt) { // the daemon must start, so that the commit can be repaired
+	if w.manager.damaged(err) { // the daemon must start, so that the commit can be repaired
 		last, err = cas.Commit{Digest: head.Commit, Head: w.ID, Tree: head.Tree, Epoch: head.Epoch, Seq: head.Seq, Source: head.Source}, nil
 	}
 	if err != nil {
@@ -238,7 +243,7 @@ func (w *Workspace) makeDirs(ctx context.Context) error {
 	// No agent can remove the directory itself. An empty one would be committed.
 	if !w.Shown() && w.head.Seq > 0 && !w.Fenced() {
 		w.manager.log.Warn("workspace directory is missing; restoring it from the last snapshot", "workspace", w.ID)
-		if err := w.restoreAll(ctx, w.head.Tree); errors.Is(err, cas.ErrCorrupt) {
+		if err := w.restoreAll(ctx, w.head.Tree); w.manager.damaged(err) {
 			w.idle.dormant.Store(true) // its next use tries again, after a repair
 			return nil
 		} else if err != nil {

@@ -216,6 +216,8 @@ func (s *scheduler) obstacle(l *line) string {
 	switch ws := l.ws; {
 	case ws.GetLost():
 		return "its workspace, which is lost"
+	case ws.GetRestore() != nil && ws.GetHead().GetDetail() != "":
+		return "its workspace to arrive on " + ws.GetRunner() + ": " + ws.GetHead().GetDetail()
 	case ws.GetRestore() != nil:
 		return "its workspace to arrive on " + ws.GetRunner()
 	case s.Links.Get(ws.GetHome()) == nil:

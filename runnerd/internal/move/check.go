@@ -58,6 +58,7 @@ func (m Mover) checkWorkspace(ctx context.Context, want *skerryv1.ExpectedCopy, 
 		}
 	}
 	descends, err := w.Descends(ctx, want.GetHead())
+	err = m.damaged(err)
 	if head := w.Head(); errors.Is(err, cas.ErrCorrupt) && !replaced {
 		// A damaged commit hides the ancestry. That calls for a repair, and is no loss.
 		descends = head.Seq > want.GetHead().GetSeq() || head.Commit.String() == want.GetHead().GetCommit()
@@ -78,6 +79,7 @@ func (m Mover) hasBranch(ctx context.Context, want *skerryv1.ExpectedCopy) (bool
 		return false, err
 	}
 	descends, err := w.Descends(ctx, want.GetHead())
+	err = m.damaged(err)
 	return descends || errors.Is(err, cas.ErrCorrupt) && w.Head().Seq >= want.GetHead().GetSeq(), err
 }
 
@@ -88,7 +90,8 @@ func (m Mover) hasReplica(ctx context.Context, want *skerryv1.ExpectedCopy) (boo
 	}
 	if !commit.IsZero() { // the usual case needs no look at the history
 		_, err := m.Transfers.Offer(ctx, &skerryv1.OfferReplicaRequest{Workspace: want.GetWorkspace(), Tree: want.GetHead().GetDigest(), Replica: true})
-		if has, _ := m.Store.Has(ctx, commit); err == nil && (has || !m.hasBundle(ctx, want.GetWorkspace())) {
+		// A commit that is missing from a damaged store is left to the repair.
+		if has, _ := m.Store.Has(ctx, commit); err == nil && (has || !m.Store.Sound() || !m.hasBundle(ctx, want.GetWorkspace())) {
 			return true, nil
 		}
 	}
