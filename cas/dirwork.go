@@ -68,6 +68,7 @@ func (w *walker) scanKid(d *dirWork, held, dropped bool) {
 		d.cannotOpen(w, err)
 		return
 	}
+	w.unlock(parent, pfd, d.ref.name, &d.id)
 	fd, err := w.tree.openDirAt(pfd, d.ref.name)
 	parent.release()
 	if err != nil {
@@ -187,7 +188,7 @@ func (w *walker) look(d *dirWork, fd, i int) bool {
 	case id.isDir():
 		w.addKid(d, i, &id)
 		return false
-	case n.dir == nil && n.id == id && !n.racy && (n.skip == 0 || n.skip == SkipSpecial) && n.id.mode != 0:
+	case w.unchanged(d, fd, n, &id):
 		if w.recheck.chosen(n) {
 			w.recheckEntry(d, fd, i)
 		}
@@ -203,6 +204,14 @@ func (w *walker) look(d *dirWork, fd, i int) bool {
 		d.entries[i] = node{name: n.name, id: id, skip: SkipSpecial}
 		return false
 	}
+}
+
+// unchanged reports whether the cached entry n is still right for a file with status id.
+func (w *walker) unchanged(d *dirWork, fd int, n *node, id *statID) bool {
+	if n.dir != nil || n.id != *id || n.racy || n.skip != 0 && n.skip != SkipSpecial || n.id.mode == 0 {
+		return false
+	}
+	return w.stamped || !id.isRegular() || id.size == 0 || d.tracked.untouched(fd, n)
 }
 
 func (w *walker) addKid(d *dirWork, i int, id *statID) {

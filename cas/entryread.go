@@ -45,6 +45,10 @@ func lstatAt(dirfd int, name string) (statID, error) {
 
 // listNames returns the sorted names in a directory.
 func listNames(fd int) ([]string, error) {
+	// Btrfs omits the names that were added after the last open or seek.
+	if _, err := unix.Seek(fd, 0, unix.SEEK_SET); err != nil {
+		return nil, err
+	}
 	buf := make([]byte, 32<<10)
 	var names []string
 	for {
@@ -68,6 +72,7 @@ func listNames(fd int) ([]string, error) {
 func (w *walker) read(d *dirWork, fd, i int) {
 	n := &d.entries[i]
 	now := w.clock() // before the content is read: see statID.racy
+	w.unlock(d.ref, fd, n.name, &n.id)
 	for try := 1; ; try++ {
 		stable, err := w.readOnce(n, fd)
 		var store *object.StoreError
@@ -76,7 +81,7 @@ func (w *walker) read(d *dirWork, fd, i int) {
 			return
 		}
 		if err == nil && stable {
-			n.racy = n.id.racy(now)
+			n.racy = n.id.racy(now) || w.opt.Writers.mayHaveOpen(n.id.ino)
 			return
 		}
 		if try < readTries && !errors.Is(err, errBeingWritten) {

@@ -3,6 +3,7 @@ package cas
 import (
 	"errors"
 	"fmt"
+	"syscall"
 
 	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/cas/internal/object"
@@ -161,3 +162,17 @@ func (e *MetaError) Error() string { return (*metadb.MetaError)(e).Error() }
 
 // Unwrap makes errors.Is(err, ErrCorrupt) true.
 func (e *MetaError) Unwrap() error { return ErrCorrupt }
+
+// SpaceError says that a snapshot reached SnapshotOptions.KeepFree. It matches ENOSPC.
+type SpaceError struct {
+	// Need is an amount of free space, in bytes, that is known to be too little.
+	Need int64
+}
+
+// Error implements error.
+func (e *SpaceError) Error() string {
+	return fmt.Sprintf("more than %d bytes of free space are needed", e.Need)
+}
+
+// Unwrap returns ENOSPC.
+func (e *SpaceError) Unwrap() error { return syscall.ENOSPC }

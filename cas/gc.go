@@ -24,6 +24,8 @@ type GCOptions struct {
 	// be needed for the pack to stay as it is; default 50. What is needed of
 	// others is moved to the open pack.
 	RewriteBelow int
+	// KeepLeases keeps this collection from counting against leases.
+	KeepLeases bool
 }
 
 // GCReport says what a collection did.
@@ -55,7 +57,7 @@ func (s *Store) GC(ctx context.Context, o GCOptions) (GCReport, error) {
 		o.RewriteBelow = 50
 	}
 	start, doubts := time.Now(), s.doubt.times.Load()
-	g := &collection{store: s, opt: o, stop: ctx.Err}
+	g := &collection{store: s, opt: o, stop: ctx.Err, aged: o.KeepLeases}
 	defer g.finish()
 	err = s.onIndex(g.run)
 	var lack *LackError
@@ -74,20 +76,21 @@ func (s *Store) GC(ctx context.Context, o GCOptions) (GCReport, error) {
 
 // collection is one run of GC.
 type collection struct {
-	store   *Store
-	opt     GCOptions
-	stop    func() error
-	report  GCReport
-	marker  *marker
-	mark    uint64 // the highest pack that was there at the start
-	before  uint64 // packs up to this one are in question
-	shallow map[Digest]bool
-	stale   map[Digest]bool // the shallow commits that shallow replaces
-	aged    bool            // leases were counted down
+	store    *Store
+	opt      GCOptions
+	stop     func() error
+	report   GCReport
+	marker   *marker
+	mark     uint64 // the highest pack that was there at the start
+	before   uint64 // packs up to this one are in question
+	shallow  map[Digest]bool
+	stale    map[Digest]bool // the shallow commits that shallow replaces
+	released bool            // the reserve
+	aged     bool            // leases were counted down
 }
 
 func (g *collection) run() error {
-	g.report.LowSpace = g.store.useReserve()
+	g.report.LowSpace, g.released = g.store.useReserve()
 	if err := g.store.emptyTrash(); err != nil { // of earlier collections
 		return err
 	}
@@ -114,7 +117,7 @@ func (g *collection) run() error {
 }
 
 func (g *collection) finish() {
-	g.store.keepReserve()
+	g.store.keepReserve(g.released)
 	g.store.merger.poke()
 }
 

@@ -123,7 +123,7 @@ func (m *marker) push(d Digest, r role) {
 // kind name nothing: anybody may ask for a file's digest as if it were a
 // directory's, and must not keep collections from working with it.
 func (m *marker) follow(x freshTouch) error {
-	err := m.names(x)
+	err := m.store.named(x, m.push)
 	var bad *CorruptError
 	unlike := (errors.Is(err, ErrCorrupt) || errors.Is(err, ErrInvalid) || errors.Is(err, ErrVersion)) && !errors.As(err, &bad)
 	if unlike && (m.touching || !errors.Is(err, ErrVersion)) {
@@ -133,43 +133,43 @@ func (m *marker) follow(x freshTouch) error {
 	return err
 }
 
-// names pushes what an object names as what it is needed.
-func (m *marker) names(x freshTouch) error {
+// named calls push for each object that x names, with the role that it has there.
+func (s *Store) named(x freshTouch, push func(Digest, role)) error {
 	switch x.role {
 	case roleDir:
-		dir, err := m.store.readDir(x.d)
+		dir, err := s.readDir(x.d)
 		if err != nil {
 			return err
 		}
 		for i := range dir.Entries {
-			m.entry(&dir.Entries[i])
+			dir.Entries[i].named(push)
 		}
 	case roleList:
-		list, err := m.store.readChunkList(x.d)
+		list, err := s.readChunkList(x.d)
 		if err != nil {
 			return err
 		}
 		for _, c := range list.Chunks {
-			m.push(Digest{c.Digest}, roleBlob)
+			push(Digest{c.Digest}, roleBlob)
 		}
 	case roleCommit:
-		c, err := m.store.readCommit(x.d)
+		c, err := s.readCommit(x.d)
 		if err != nil {
 			return err
 		}
-		m.push(c.Tree, roleDir)
+		push(c.Tree, roleDir)
 	}
 	return nil
 }
 
-func (m *marker) entry(x *Entry) {
+func (x *Entry) named(push func(Digest, role)) {
 	switch {
 	case x.Type == TypeDir:
-		m.push(x.Digest, roleDir)
+		push(x.Digest, roleDir)
 	case x.Type == TypeFile && !x.Chunks.IsZero():
-		m.push(x.Chunks, roleList)
+		push(x.Chunks, roleList)
 	case x.Type == TypeFile && x.Size > 0:
-		m.push(x.Digest, roleBlob)
+		push(x.Digest, roleBlob)
 	}
 }
 

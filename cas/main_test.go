@@ -16,6 +16,7 @@ var childRoles = map[string]func() error{
 	"committer": childCommitter,
 	"zoo":       childZoo,
 	"collector": childCollector,
+	"unlock":    childUnlock,
 }
 
 func TestMain(m *testing.M) {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -89,24 +88,7 @@ func TestRestoreClones(t *testing.T) {
 // tree by one that differs little writes little. The test above shows that
 // the content is right; this one is for the system call.
 func TestRestoreClonesOnXFS(t *testing.T) {
-	requireRoot(t)
-	mkfs, err := exec.LookPath("mkfs.xfs")
-	if err != nil {
-		missing(t, "mkfs.xfs is not installed (package xfsprogs)")
-	}
-	base := t.TempDir()
-	image, mount := filepath.Join(base, "image"), filepath.Join(base, "mount")
-	writeFile(t, image, "")
-	if err := errors.Join(os.Mkdir(mount, 0o755), os.Truncate(image, 320<<20)); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.CommandContext(t.Context(), mkfs, "-q", "-m", "reflink=1", image).CombinedOutput(); err != nil {
-		t.Fatalf("mkfs.xfs: %v: %s", err, out)
-	}
-	if out, err := exec.CommandContext(t.Context(), "mount", "-o", "loop", image, mount).CombinedOutput(); err != nil {
-		missing(t, fmt.Sprintf("cannot mount an image: %v: %s", err, out))
-	}
-	t.Cleanup(func() { _ = unix.Unmount(mount, unix.MNT_DETACH) })
+	base, mount := t.TempDir(), mountImage(t, "xfs", "-m", "reflink=1")
 	work, dest := filepath.Join(mount, "work"), filepath.Join(mount, "dest")
 	content := randomBytes(1, 8<<20)
 	writeFile(t, filepath.Join(work, "f"), string(content))

@@ -28,6 +28,14 @@ type SnapshotOptions struct {
 	// examine only what changed. Writes through a mapping are seen once it is
 	// unmapped and closed. Track has no effect with MaxFiles or MaxBytes.
 	Track bool
+	// Unlock lets a process that is not root read its own files and directories whose
+	// modes forbid that. It adds the owner's permission during the walk, unless there
+	// are active Writers. A crash can leave the permission in place.
+	Unlock bool
+
+	// KeepFree is the free space, in bytes, at which a snapshot that has stored a
+	// mebibyte or more ends with a SpaceError. It may always use half of what is free.
+	KeepFree int64
 
 	MaxFiles int64 // most entries of all kinds; 0: no limit
 	MaxBytes int64 // most bytes of all files' sizes, holes included; 0: no limit

@@ -37,6 +37,11 @@ type SnapshotResult struct {
 	NewBytes int64
 	NewFiles int64 // files that were read, rather than known from the stat cache
 
+	// Omitted counts the skipped entries that have content, which special files do
+	// not. FirstOmitted is one of them.
+	Omitted      int64
+	FirstOmitted Skipped
+
 	Skipped       []Skipped
 	Unstable      []string // files that changed each time they were read
 	UnstableTotal int64
@@ -73,6 +78,11 @@ func (r *SnapshotResult) report(above []string, d *dirNode) {
 		path := func() string { return strings.Join(append(above, n.name), "/") }
 		if n.skip != 0 && len(r.Skipped) < maxReported {
 			r.Skipped = append(r.Skipped, Skipped{path(), n.id.skipKind(), n.skip})
+		}
+		if n.skip != 0 && n.skip != SkipSpecial {
+			if r.Omitted++; r.Omitted == 1 {
+				r.FirstOmitted = Skipped{path(), n.id.skipKind(), n.skip}
+			}
 		}
 		if n.unstable() {
 			if r.UnstableTotal++; len(r.Unstable) < maxReported {

@@ -215,6 +215,16 @@ func (d *trackedDir) lstat(fd int, n *node) (statID, error) {
 	return lstatAt(fd, n.name)
 }
 
+// untouched reports whether a file has been watched since it was read, and nobody
+// has closed it for writing since. d may be nil.
+func (d *trackedDir) untouched(fd int, n *node) bool {
+	if d == nil || !n.id.ctime.Before(d.watched) {
+		return false
+	}
+	key := d.add(fd, n.name)
+	return key != 0 && !d.tree.events.Reported(key)
+}
+
 // settle records the result of a walk.
 func (d *trackedDir) settle(n *dirNode) {
 	d.node, d.changed, d.visit = n, false, false

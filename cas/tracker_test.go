@@ -18,6 +18,8 @@ type trackedFixture struct {
 	s    *Store
 	dir  string
 	last Digest
+	// untracked: every snapshot is a full walk.
+	untracked bool
 }
 
 func eachTracking(t *testing.T, test func(*testing.T, Config)) {
@@ -47,7 +49,11 @@ func mountMemory(t *testing.T, kind, dir string) {
 
 // newTracked returns a tracked tree of 64 files, named 0/0/0 to 3/3/3.
 func newTracked(t *testing.T, cfg Config) *trackedFixture {
-	f := &trackedFixture{t: t, dir: trackableDir(t) + "/tree", s: openStore(t, t.TempDir(), cfg)}
+	return newTrackedIn(t, cfg, trackableDir(t))
+}
+
+func newTrackedIn(t *testing.T, cfg Config, base string) *trackedFixture {
+	f := &trackedFixture{t: t, dir: base + "/tree", s: openStore(t, t.TempDir(), cfg)}
 	for i := range 64 {
 		writeFile(t, fmt.Sprintf("%s/%d/%d/%d", f.dir, i/16, i/4%4, i%4), fmt.Sprintf("%016d", i))
 	}

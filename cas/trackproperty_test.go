@@ -112,19 +112,25 @@ var churnOperations = []struct {
 			return firstError(unix.Linkat(unix.AT_FDCWD, fmt.Sprint("/proc/self/fd/", fd), unix.AT_FDCWD, c.name(), unix.AT_SYMLINK_FOLLOW), c.fill(fd))
 		})
 	}},
-	{"mmap", func(c churn) error {
-		m, err := mapShared(c.file())
-		if err != nil {
-			return err
+	{"mmap", func(c churn) error { return c.writeMapped(c.file(), false) }},
+	{"mmap after a read", func(c churn) error { return c.writeMapped(c.file(), true) }},
+}
+
+// writeMapped uses system calls, which return an error for an empty file where a store would fault.
+func (c churn) writeMapped(path string, readFirst bool) error {
+	m, err := mapShared(path)
+	if err != nil {
+		return err
+	}
+	err = withFile(c.outside, unix.O_TMPFILE, func(fd int) (read error) {
+		filled := c.fill(fd)
+		if readFirst {
+			_, read = unix.Write(fd, m)
 		}
-		// A system call returns an error for an empty file, where a store would fault.
-		err = withFile(c.outside, unix.O_TMPFILE, func(fd int) error {
-			filled := c.fill(fd)
-			_, err := unix.Pread(fd, m, 0)
-			return firstError(filled, err)
-		})
-		return firstError(err, unix.Munmap(m))
-	}},
+		_, err := unix.Pread(fd, m, 0)
+		return firstError(filled, read, err)
+	})
+	return firstError(err, unix.Munmap(m))
 }
 
 func (c churn) step() (string, error) {
@@ -176,7 +182,7 @@ func churnAndCompare(t *testing.T, f *trackedFixture, seed uint64, succeeded map
 				done, succeeded[name] = append(done, name), true
 			}
 		}
-		if round == rounds/2 && f.s.tracker.inotify != nil {
+		if round == rounds/2 && f.s.tracker.inotify != nil && !f.untracked {
 			f.overflow(func() { _, _ = c.step() })
 		}
 		if round > rounds*2/3 && round%3 == 0 { // earlier rounds depend on the seed alone
@@ -186,7 +192,7 @@ func churnAndCompare(t *testing.T, f *trackedFixture, seed uint64, succeeded map
 			incremental++
 		}
 	}
-	if incremental < rounds/2 {
+	if incremental < rounds/2 && !f.untracked {
 		t.Errorf("only %d snapshots were incremental", incremental)
 	}
 }

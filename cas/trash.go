@@ -153,18 +153,16 @@ func sweeping(m *metadb.DB) (gone *packindex.DeadRecords, err error) {
 }
 
 // useReserve gives the reserve back to the disk if there is little space, and
-// reports whether there is.
-func (s *Store) useReserve() bool {
-	if !s.isLow() {
-		return false
-	}
-	_ = os.Remove(s.reservePath())
-	return true
+// reports whether there is and whether it did.
+func (s *Store) useReserve() (low, released bool) {
+	low = s.isLow()
+	return low, low && os.Remove(s.reservePath()) == nil
 }
 
-// keepReserve sets the reserve aside again, if there is room for it.
-func (s *Store) keepReserve() {
-	if s.isLow() {
+// keepReserve sets the reserve aside again, if there is room for it. One that was just
+// released is taken back even from a full disk, or the next collection could not start.
+func (s *Store) keepReserve(released bool) {
+	if !released && s.isLow() {
 		return
 	}
 	f, err := os.OpenFile(s.reservePath(), os.O_RDWR|os.O_CREATE, 0o600)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -25,14 +26,17 @@ type walker struct {
 
 	tracked *trackedDir // the root; nil: changes are not tracked
 	compact bool        // see dirNode.compacted
+	stamped bool        // see stampsMappedWrites
 
 	clock    func() object.Stamp
+	floor    func() int64 // see SnapshotOptions.KeepFree
 	entries  atomic.Int64
 	bytes    atomic.Int64
 	newBytes atomic.Int64
 	newFiles atomic.Int64
 	links    atomic.Int64 // names with a link count over 1
 	recheck  recheck
+	unlocked unlocked
 
 	unstable      []string // see keepStable
 	unstableTotal int64
@@ -44,6 +48,7 @@ type walker struct {
 func newWalker(ctx context.Context, s *Store, root int, o SnapshotOptions) *walker {
 	w := &walker{workPool: newWorkPool(ctx, s.cfg.Workers), store: s, opt: o, tree: newDirTree(root)}
 	w.clock = sync.OnceValue(fsClock{root}.now)
+	w.floor = sync.OnceValue(func() int64 { return min(o.KeepFree, s.freeBytes()/2) })
 	return w
 }
 
@@ -55,7 +60,7 @@ func (w *walker) run(old *dirNode) (*dirNode, error) {
 	if err := unix.Fstat(w.tree.root, &st); err != nil {
 		return nil, fmt.Errorf("stat root: %w", err)
 	}
-	w.dev = st.Dev
+	w.dev, w.stamped = st.Dev, old == nil || stampsMappedWrites(w.tree.root)
 	var self unix.Stat_t
 	if err := unix.Stat(w.store.dir, &self); err != nil {
 		return nil, fmt.Errorf("stat store: %w", err)
@@ -70,7 +75,9 @@ func (w *walker) run(old *dirNode) (*dirNode, error) {
 	}
 	root := &dirWork{ref: &dirRef{tree: w.tree, dev: w.dev, ino: st.Ino}, old: old, id: statIDOf(&st)}
 	root.track(w.tracked)
-	if err := w.workPool.run(func(dropped bool) { w.scanRoot(root, dropped) }); err != nil {
+	err := w.workPool.run(func(dropped bool) { w.scanRoot(root, dropped) })
+	w.relock(root)
+	if err != nil {
 		return nil, err
 	}
 	if root.skip != 0 {
@@ -111,8 +118,25 @@ func (w *walker) admit(d *dirWork, name string, id *statID) bool {
 
 func (w *walker) put(kind Kind, d Digest, content []byte) error {
 	fresh, err := w.store.put(kind, d, content)
-	if fresh {
-		w.newBytes.Add(int64(len(content)))
+	if !fresh || err != nil {
+		return err
 	}
-	return err
+	size := int64(len(content))
+	stored := w.newBytes.Add(size)
+	if w.opt.KeepFree <= 0 || stored>>20 == (stored-size)>>20 {
+		return nil
+	}
+	if floor := w.floor(); w.store.freeBytes() < floor {
+		return &SpaceError{Need: floor + stored}
+	}
+	return nil
+}
+
+// freeBytes returns the largest number if the free space is unknown.
+func (s *Store) freeBytes() int64 {
+	var fs unix.Statfs_t
+	if unix.Statfs(s.dir, &fs) != nil {
+		return math.MaxInt64
+	}
+	return int64(fs.Bavail) * fs.Bsize
 }

@@ -31,6 +31,10 @@ func (w *Writers) hasOpen(fd int, inode uint64) bool {
 	return w.active() && !w.Complete[inode] && openfile.Written(fd)
 }
 
+// mayHaveOpen reports whether a file is stored although a writer may have it mapped.
+// Further writes to a dirty page change no timestamp.
+func (w *Writers) mayHaveOpen(inode uint64) bool { return w != nil && w.Complete[inode] && w.Active() }
+
 // keepStable replaces the entries of d that were being written.
 func (w *walker) keepStable(d *dirWork) error {
 	if !slices.ContainsFunc(d.entries, func(n node) bool { return n.inFlux }) {

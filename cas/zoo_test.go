@@ -291,7 +291,10 @@ func TestZoo(t *testing.T) {
 
 // TestZooUnprivileged does the same under an ordinary user: what its mode
 // forbids to read is skipped and named, and nothing fails.
-func TestZooUnprivileged(t *testing.T) {
+func TestZooUnprivileged(t *testing.T) { runUnprivileged(t, "zoo") }
+
+// runUnprivileged runs a child role as an ordinary user, with a directory of its own in BASE.
+func runUnprivileged(t *testing.T, role string) {
 	requireRoot(t)
 	const nobody = 65534
 	base, err := os.MkdirTemp("/tmp", "cas-zoo-")
@@ -302,7 +305,7 @@ func TestZooUnprivileged(t *testing.T) {
 	if err := os.Chown(base, nobody, nobody); err != nil {
 		t.Fatal(err)
 	}
-	cmd := reexec(t, "zoo", "BASE="+base)
+	cmd := reexec(t, role, "BASE="+base)
 	exe := filepath.Join(base, "cas.test") // where the user can reach it
 	if err := os.Link(cmd.Path, exe); err != nil {
 		b, readErr := os.ReadFile(cmd.Path)

@@ -39,6 +39,7 @@ for_test() {
 	PATH=$PATH:/usr/sbin:/sbin command -v mkfs.ext4 >/dev/null || need+=(e2fsprogs)
 	PATH=$PATH:/usr/sbin:/sbin command -v fsfreeze >/dev/null || need+=(util-linux)
 	PATH=$PATH:/usr/sbin command -v mkfs.xfs >/dev/null || need+=(xfsprogs)
+	PATH=$PATH:/usr/sbin:/sbin command -v mkfs.btrfs >/dev/null || need+=(btrfs-progs)
 	[ -e /etc/ssl/certs/ca-certificates.crt ] || need+=(ca-certificates)
 	[ -d /usr/share/zoneinfo ] || need+=(tzdata)
 	command -v promtool >/dev/null && command -v prometheus >/dev/null || programs+=(prometheus)

@@ -104,9 +104,9 @@ func (q *Queue) drain() {
 
 func (q *Queue) changed(k Key) {
 	if g := q.first[k]; g != nil {
-		g.tree.changed[g] = true
+		g.tree.changed[g], g.tree.inodes[k] = true, true
 		for _, g := range q.others[k] {
-			g.tree.changed[g] = true
+			g.tree.changed[g], g.tree.inodes[k] = true, true
 		}
 	}
 }

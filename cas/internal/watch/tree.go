@@ -19,6 +19,8 @@ var (
 type Tree struct {
 	queue   *Queue // its mu guards the rest
 	changed map[*Group]bool
+	inodes  map[Key]bool // with an event since the last Take
+	taken   map[Key]bool // with an event before it
 	losses  uint64
 }
 
@@ -77,8 +79,13 @@ func (t *Tree) Take() (owners []any, complete bool) {
 	}
 	complete = t.losses == q.losses
 	t.changed, t.losses = map[*Group]bool{}, q.losses
+	t.taken, t.inodes = t.inodes, map[Key]bool{}
 	return owners, complete
 }
+
+// Reported says whether the last Take included an event of the inode. It must not
+// be called concurrently with Take.
+func (t *Tree) Reported(k Key) bool { return t.taken[k] }
 
 // Group is a set of inodes whose changes are reported together. One goroutine at a
 // time may use it.
