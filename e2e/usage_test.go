@@ -3,7 +3,6 @@ package e2e
 import (
 	"math"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -100,7 +99,5 @@ func TestQuotasOfHoursAndStorage(t *testing.T) {
 	d.prints(child, "QUOTA_EXCEEDED", "file", "put", "usage_test.go", "upload")
 	d.prints(child, "", "file", "rm", "big")
 	d.mcpHTTP(t, child).good("run_shell", map[string]any{"command": "rm other"})
-	d.eventually("commands run again", func() bool {
-		return strings.HasPrefix(d.command([]string{"SKERRY_TOKEN=" + child}, "sh", "echo free"), "free")
-	})
+	d.client(child).wantOutput(t, "echo free", nil, "free\n") // immediately, before the head is recorded
 }

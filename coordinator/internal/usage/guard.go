@@ -4,19 +4,20 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/cleanup"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -30,6 +31,8 @@ const statusTTL = time.Second
 type Guard struct {
 	Store     statestore.Store
 	Collector *Collector
+	// Live returns a workspace as its runner has it now, or nil.
+	Live func(ctx context.Context, ws *raftlogv1.Workspace, timeout time.Duration) *skerryv1.Workspace
 
 	mu       sync.Mutex
 	statuses map[*raftlogv1.Record]*skerryv1.QuotaStatus
@@ -77,19 +80,60 @@ func (g *Guard) WrapStreamingClient(next connect.StreamingClientFunc) connect.St
 // Check returns an error if a quota of the caller forbids a call.
 func (g *Guard) Check(ctx context.Context, procedure string, req any) *problem.Error {
 	agent, needs := auth.Caller(ctx).Agent, limitsOf(procedure, req)
-	if agent == nil || len(needs) == 0 {
+	if agent == nil || len(needs) == 0 || cleanup.Request(req) {
 		return nil
 	}
 	view := g.Store.Read()
 	for _, record := range applicable(view, agent) {
 		status := g.status(view, record)
 		for _, field := range status.GetExceeded() {
-			if slices.Contains(needs, field) && !freesSpace(req) {
+			if !slices.Contains(needs, field) {
+				continue
+			}
+			if field == storageBytes {
+				status = g.withLiveStorage(ctx, status.GetQuota(), agent.GetName())
+			}
+			if field != storageBytes || status.GetUsed().GetStorageBytes() >= status.GetQuota().GetStorageBytes() {
 				return exceeded(status, field)
 			}
 		}
 	}
 	return nil
+}
+
+// maxAsked limits the workspaces whose runners one refusal asks.
+const maxAsked = 16
+
+// withLiveStorage sums a quota's storage again before a call is refused, because recorded
+// heads lag behind deletions. It asks the runners of the caller's workspaces, and of the
+// largest other ones.
+func (g *Guard) withLiveStorage(ctx context.Context, q *skerryv1.Quota, caller string) *skerryv1.QuotaStatus {
+	view := g.Store.Read()
+	var own, others []*raftlogv1.Workspace
+	for _, agent := range agentsUnder(view, q) {
+		if counted := countedWorkspaces(view, agent); agent == caller {
+			own = counted
+		} else {
+			others = append(others, counted...)
+		}
+	}
+	slices.SortFunc(others, func(a, b *raftlogv1.Workspace) int {
+		return cmp.Compare(b.GetHead().GetBytes(), a.GetHead().GetBytes())
+	})
+	var used atomic.Uint64
+	var asked sync.WaitGroup
+	used.Store(storageUsed(view, q))
+	for i, ws := range slices.Concat(own, others) {
+		if i < maxAsked && g.Live != nil {
+			asked.Go(func() {
+				if live := g.Live(ctx, ws, links.CurrentTimeout); live != nil {
+					used.Add(live.GetUsage().GetBytes() - ws.GetHead().GetBytes()) // wraps around for a decrease
+				}
+			})
+		}
+	}
+	asked.Wait()
+	return &skerryv1.QuotaStatus{Quota: q, Used: &skerryv1.UsageAmounts{StorageBytes: used.Load()}}
 }
 
 // status caches by record. A changed quota is another record, so it applies immediately.
@@ -125,33 +169,6 @@ func limitsOf(procedure string, req any) []string {
 		return []string{storageBytes}
 	}
 	return nil
-}
-
-var (
-	cleanupPrograms = []string{"rm", "rmdir", "du", "ls"}
-	// plainWords has no redirection, substitution or second command.
-	plainWords = regexp.MustCompile(`^[\pL\pN _./*?@%+=,:'"-]+$`)
-)
-
-// freesSpace reports whether a request only finds or removes files. Agents that use
-// MCP have no other way to delete them.
-func freesSpace(req any) bool {
-	run, ok := req.(runRequest)
-	if !ok {
-		return false
-	}
-	if o := run.GetOptions(); len(o.GetEnv()) > 0 || o.GetEnvironmentId() != "" || o.GetImage() != "" || o.GetNpu() > 0 {
-		return false // these could replace the program, or hold devices
-	}
-	switch req := req.(type) {
-	case *skerryv1.RunCommandRequest:
-		return slices.Contains(cleanupPrograms, req.GetProgram())
-	case *skerryv1.RunShellRequest:
-		command := strings.TrimSpace(req.GetCommand())
-		program, _, _ := strings.Cut(command, " ")
-		return slices.Contains(cleanupPrograms, program) && plainWords.MatchString(command)
-	}
-	return false
 }
 
 // mayBeRepeat reports whether the runner can look up the request's idempotency key

@@ -97,17 +97,25 @@ func hoursUsed(view state.Reader, q *skerryv1.Quota, now time.Time) *skerryv1.Us
 	return used
 }
 
-func storageUsed(view state.Reader, q *skerryv1.Quota) (bytes uint64) {
+// agentsUnder lists the agents whose storage counts toward a quota.
+func agentsUnder(view state.Reader, q *skerryv1.Quota) (names []string) {
 	if q.GetAgent() != "" {
 		for _, child := range view.Descendants(q.GetAgent()) {
-			bytes += storageOf(view, child.GetName())
+			names = append(names, child.GetName())
 		}
-		return bytes + storageOf(view, q.GetAgent())
+		return append(names, q.GetAgent())
 	}
 	for _, agent := range view.Agents() {
 		if agent.GetProject() == q.GetProject() {
-			bytes += storageOf(view, agent.GetName())
+			names = append(names, agent.GetName())
 		}
+	}
+	return names
+}
+
+func storageUsed(view state.Reader, q *skerryv1.Quota) (bytes uint64) {
+	for _, agent := range agentsUnder(view, q) {
+		bytes += storageOf(view, agent)
 	}
 	return bytes
 }

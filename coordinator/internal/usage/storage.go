@@ -13,12 +13,15 @@ import (
 
 const storageEvery = 10 * time.Minute
 
+// countedWorkspaces lists those of an agent that count as its storage.
+func countedWorkspaces(view state.Reader, agent string) []*raftlogv1.Workspace {
+	return slices.DeleteFunc(view.WorkspacesOfAgent(agent), func(ws *raftlogv1.Workspace) bool { return ws.GetLost() || ws.GetDeletion() != "" })
+}
+
 // storageOf returns the bytes of an agent's workspaces and artifacts.
 func storageOf(view state.Reader, agent string) (bytes uint64) {
-	for _, ws := range view.WorkspacesOfAgent(agent) {
-		if !ws.GetLost() && ws.GetDeletion() == "" {
-			bytes += ws.GetHead().GetBytes()
-		}
+	for _, ws := range countedWorkspaces(view, agent) {
+		bytes += ws.GetHead().GetBytes()
 	}
 	for _, version := range view.ArtifactsBy(agent) {
 		bytes += version.GetSize()
