@@ -124,6 +124,7 @@ func Open(cfg Config, st *state.State, logger *slog.Logger) (*Node, error) {
 	n := &Node{ID: raft.ServerID(cfg.Name), Lone: cfg.Address == "", Store: store, log: logStore{store, path}, state: st, Diverged: newDivergence(),
 		logger: logger, commits: cfg.Commits, clock: cfg.Clock, restart: make(chan struct{}, 1), Removed: make(chan struct{}),
 		applyTimeout: cfg.ApplyTimeout, Stall: newStall(cfg.StallTimeout), Disk: diskhealth.New(cfg.DataDir, logger), changes: make(chan bool, maxChanges)}
+	n.Disk.Reserve(path)
 	n.openTransport(cfg, RaftLogger(logger), logger)
 	if err := n.start(cfg, logger); err != nil {
 		return nil, errors.Join(err, n.transport.Close(), store.Close())

@@ -27,6 +27,9 @@ type Monitor struct {
 	logger *slog.Logger
 	// The results of the latest writes.
 	log, term atomic.Pointer[error]
+	// logFile is the path of the log, or ""; reserved is when reserve last ran.
+	logFile  string
+	reserved atomic.Pointer[time.Time]
 }
 
 // New returns a Monitor for dir.
@@ -85,6 +88,7 @@ func (s logStore) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.L
 func (s logStore) StoreLogs(entries []*raft.Log) error {
 	err := s.LogStore.StoreLogs(entries)
 	s.monitor.log.Store(&err)
+	s.monitor.reserve()
 	return err
 }
 
