@@ -129,7 +129,7 @@ func (c *Coordinator) wireRunners() {
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
-	c.guard = &usage.Guard{Store: c.node, Collector: c.collector}
+	c.guard = &usage.Guard{Store: c.node, Collector: c.collector, Live: c.router.LiveWorkspace}
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: routing.Pooling(c.router), Mover: migrator, Logger: c.logger,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check})
@@ -171,6 +171,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewAuditServiceHandler(audits, opts...))
 	calls.Handle(rpc.NewMemberAuditServiceHandler(audits, opts...))
 	calls.Handle(rpc.NewUsageServiceHandler(&usage.Service{Store: c.node}, opts...))
+	calls.Handle(rpc.NewStorageServiceHandler(routing.StorageService{Router: c.router}, opts...))
 	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))

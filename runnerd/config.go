@@ -156,7 +156,8 @@ type Store struct {
 	MaxBytes config.Bytes `yaml:"max_bytes"`
 	// Maximum number of objects in the store. 0 means unlimited.
 	MaxObjects uint64 `yaml:"max_objects"`
-	// New work is refused when the file system of data_dir has less free space than this.
+	// New work is refused when the file system of data_dir has less free space than this. Agents that use much of it are refused earlier, and others
+	// may then continue down to a quarter of it; see docs/disk-space.md.
 	MinFree config.Bytes `yaml:"min_free"`
 	// New work is refused when that file system has fewer free inodes than this.
 	MinFreeInodes uint64 `yaml:"min_free_inodes"`

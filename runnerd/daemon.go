@@ -31,6 +31,7 @@ import (
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/allocation"
 	"skerry.internal/runnerd/internal/damage"
+	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -89,6 +90,10 @@ type Daemon struct {
 	tracer       *tracing.Tracer // nil: tracing is off
 	suspect      atomic.Bool     // see rpc.Config
 	releaseQueue func()          // see Engine.HoldRecovered
+	// diskGuard admits new work; see watchDisk for the tasks.
+	diskGuard     *diskuse.Guard
+	diskTasks     sync.WaitGroup
+	stopDiskTasks func()
 	// refresh asks for the next certificate.
 	refresh chan struct{}
 
@@ -210,6 +215,7 @@ func (d *Daemon) openState(ctx context.Context) (err error) {
 	}
 	registerStore(d.deps.Metrics, d.store)
 	d.keeper = upkeep.New(d.store, d.journal, dir, d.cfg.Store.upkeep(), d.deps.Logger, d.deps.Metrics)
+	d.diskGuard = diskuse.NewGuard(d.keeper, d.deps.Logger)
 	d.workspaces, err = workspace.NewManager(filepath.Join(dir, "workspaces"), d.store, d.journal, d.workspaceConfig(), d.deps.Logger, d.deps.Metrics)
 	return err
 }
@@ -221,7 +227,7 @@ func (d *Daemon) openCalls() error {
 	if err != nil {
 		return err
 	}
-	calls := rpc.Config{Outputs: results, Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: launcher.Tier(),
+	calls := rpc.Config{Outputs: results, Storage: d.watchDisk(results), Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: launcher.Tier(),
 		TierAtLeast: launcher.atLeast, ResolveImage: launcher.images.Resolve,
 		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, Journal: d.journal,
 		Damage: d.damage, Workers: d.workers, ToolServices: cfg.toolServices(),
@@ -259,7 +265,7 @@ func (d *Daemon) serveCache(ctx context.Context) (err error) {
 
 func (d *Daemon) workspaceConfig() workspace.Config {
 	c := workspace.Config{MaxQueue: d.cfg.Limits.WorkspaceQueue, MaxChangedPaths: maxChangedPaths,
-		Admit: d.keeper.Admit, Floor: workspace.Floor{AllowSecrets: d.cfg.AllowSecretPaths}, Step: d.deps.Step}
+		AdmitAgent: d.diskGuard.Admit, KeepFree: int64(d.cfg.Store.MinFree) / 2, Floor: workspace.Floor{AllowSecrets: d.cfg.AllowSecretPaths}, Step: d.deps.Step}
 	c.MaxFileBytes, c.Quota = d.workspaceLimits(d.cfg.Limits)
 	if os.Geteuid() == 0 {
 		agents := d.cfg.agents()
@@ -304,6 +310,10 @@ func (d *Daemon) recover(ctx context.Context) error {
 
 // Close releases everything. Running executions go on under their supervisors.
 func (d *Daemon) Close() error {
+	if d.stopDiskTasks != nil {
+		d.stopDiskTasks()
+		d.diskTasks.Wait()
+	}
 	errs := []error{d.closeTransfers()}
 	if d.engine != nil {
 		d.engine.Stop()

@@ -33,6 +33,13 @@ var toolTerms = [][2]string{
 	{"agent_defaults", `[GS]etAgentDefaults|skerry agent defaults`},
 	{"timer_cancel", `skerry timer cancel`},
 	{"read_inbox", `skerry inbox`},
+	{"workspace_prune with keep_snapshots 1", `skerry workspace prune --keep 1`},
+	{"workspace_prune with logs", `skerry workspace prune --logs`},
+	{"workspace_prune with worker_files", `skerry workspace prune --worker-files`},
+	{"workspace_storage", `skerry workspace storage`},
+	{"delete_file", `skerry file rm`},
+	{"environment_delete", `skerry env delete`},
+	{"ask an admin to free space", `ask an admin to free space \(skerry runner storage\)`},
 	{askAdmin + "repair the workspace", `RepairWorkspace( \(skerry workspace repair\))?|skerry workspace repair`},
 	{"a reassignment of workspace", `skerry workspace reassign`},
 	{"the removal of runner", `skerry runner remove --force`},
@@ -52,7 +59,7 @@ var toolTerms = [][2]string{
 }
 
 // apiField matches request fields whose parameters are in snake case.
-const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|checkpointEvery|persistentHome|shellMode)|options\.(runner|cwd|network|npu|background|environmentId)`
+const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|checkpointEvery|persistentHome|shellMode|keepSnapshots|workerFiles)|options\.(runner|cwd|network|npu|background|environmentId)`
 
 // termPatterns has one pattern per row of toolTerms, then one for apiField. A term
 // must stand alone, so that paths such as src/ReadFile.go do not match.

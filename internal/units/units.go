@@ -113,3 +113,16 @@ func roundUp(text string, r *big.Rat) (int64, error) {
 // Decimal removes the leading zeros for which YAML and Go would read an integer
 // as octal. It returns any other text unchanged.
 func Decimal(text string) string { return leadingZeros.ReplaceAllString(text, "$1$2") }
+
+// FormatSize formats a number of bytes for people, such as "1.5 GiB".
+func FormatSize(n uint64) string {
+	names := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	f, u := float64(n), 0
+	for ; f >= 1024 && u < len(names)-1; u++ {
+		f /= 1024
+	}
+	if u == 0 {
+		return fmt.Sprintf("%d B", n)
+	}
+	return fmt.Sprintf("%.1f %s", f, names[u])
+}

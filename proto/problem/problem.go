@@ -49,8 +49,8 @@ const (
 	// WorkspaceBusy (unavailable): An execution holds the workspace. Remedy: Set concurrent, retry after it ends, or cancel it.
 	WorkspaceBusy = "WORKSPACE_BUSY"
 	// WorkspaceNeedsRepair (failed_precondition): A commit failed because of a full disk or a damaged store. The files are intact,
-	// but writes and commands are refused. Remedy: Fix the cause (`skerry file rm` still works), then run `skerry workspace repair`
-	// as that agent.
+	// but writes and commands are refused. Remedy: Fix the cause (`skerry file rm` and `skerry workspace prune` still work). The runner
+	// retries by itself, and `skerry workspace repair` does so immediately.
 	WorkspaceNeedsRepair = "WORKSPACE_NEEDS_REPAIR"
 	// WorkspaceQueueFull (resource_exhausted): Too many requests are waiting for the workspace. Remedy: Retry later, or raise
 	// limits.workspace_queue.
@@ -142,6 +142,9 @@ const (
 	// ReplicaBehind (failed_precondition): Some commits exist only on the old runner. Remedy: Bring that runner back, or reassign
 	// with --accept-loss.
 	ReplicaBehind = "REPLICA_BEHIND"
+	// SnapshotIncomplete (failed_precondition): A move would leave behind files that the runner cannot store, such as directories
+	// nested too deep. Remedy: Remove the files or make them readable, or reassign with --accept-loss.
+	SnapshotIncomplete = "SNAPSHOT_INCOMPLETE"
 	// SourceNotAllowed (permission_denied): The runner does not allow this package source. Remedy: Use another, or extend
 	// environments.allow_indexes or environments.allow_channels.
 	SourceNotAllowed = "SOURCE_NOT_ALLOWED"

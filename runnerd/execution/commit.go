@@ -3,9 +3,11 @@ package execution
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -57,8 +59,8 @@ func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspa
 		}
 		e.metrics.commitFailures.Inc()
 		x.update(func(r *skerryv1.Execution) {
-			r.Problem = "the command ended (" + string(exit.Kind) + ") but its workspace could not be committed: " + workspace.CommitCause(err) +
-				"; fix the cause, then run: skerry workspace repair"
+			cause := workspace.CommitCause(err)
+			r.Problem = "the command ended (" + string(exit.Kind) + ") but its workspace could not be committed: " + cause + "; " + workspace.RepairRemedy(cause)
 		})
 		freeSlot()
 		if !x.w.AwaitRepair(e.ctx) {
@@ -88,7 +90,20 @@ func (e *Engine) checkpoints(x *live) (stop func()) {
 	return func() { cancel(); loop.Wait() }
 }
 
+// crowding says why x's agent may not add to the disk now, or returns "".
+func crowding(ctx context.Context, workspaces *workspace.Manager, x *live) string {
+	var refused *problem.Error
+	if err := workspaces.Admit(ctx, x.w.Agent); !x.launch.Cleanup && errors.Is(err, workspace.ErrCrowding) && errors.As(err, &refused) {
+		return refused.Message + "; " + refused.Remedy
+	}
+	return ""
+}
+
 func (e *Engine) checkpoint(ctx context.Context, x *live) {
+	if why := crowding(ctx, e.workspaces, x); why != "" {
+		x.update(func(r *skerryv1.Execution) { r.Problem = "checkpoints are paused: " + why })
+		return
+	}
 	lock := x.w.LockCommits()
 	defer lock.Release()
 	if lock.Wait(ctx) != nil {

@@ -157,7 +157,7 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if first, err := e.known(ctx, record, hash); err != nil || first != "" {
 		return first, err
 	}
-	if err := w.Admit(ctx); err != nil {
+	if err := w.Admit(ctx); err != nil && (!l.Cleanup || w.Writable() != nil) {
 		return "", err
 	}
 	l.Trace = traceparent.Of(ctx)

@@ -36,6 +36,8 @@ type Launch struct {
 	Build *Build `json:"build,omitempty"`
 	// Concurrent executions neither wait for the workspace's other writers nor block them.
 	Concurrent bool `json:"concurrent,omitempty"`
+	// Cleanup executions only find or remove files, so they run when space is short.
+	Cleanup bool `json:"cleanup,omitempty"`
 	// CheckpointEvery is the interval between commits while it runs; 0 means none.
 	CheckpointEvery time.Duration `json:"checkpoint_every,omitempty"`
 	// Resources are what it reserves on the runner.

@@ -1,6 +1,8 @@
 package execution
 
 import (
+	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -54,6 +56,11 @@ func (e *Engine) retain() {
 			gone = append(gone, name)
 		}
 	}
+	e.trim(gone)
+}
+
+// trim removes the text from the records of executions whose logs are gone.
+func (e *Engine) trim(gone []string) {
 	if len(gone) == 0 {
 		return
 	}
@@ -68,4 +75,30 @@ func (e *Engine) discard(entry fs.DirEntry) bool {
 		e.log.Error("retention", "execution", entry.Name(), "err", err)
 	}
 	return err == nil
+}
+
+// Logs returns the host paths of the executions' logs, by agent.
+func (e *Engine) Logs(ctx context.Context) (map[string][]string, error) {
+	entries, err := os.ReadDir(e.cfg.Dir)
+	paths := map[string][]string{}
+	for _, entry := range entries {
+		id, _, _ := strings.Cut(entry.Name(), ".")
+		if agent, _, err := e.Owner(ctx, id); err == nil { // prepared sandboxes have none
+			paths[agent] = append(paths[agent], filepath.Join(e.cfg.Dir, entry.Name()))
+		}
+	}
+	return paths, errors.Join(err, ctx.Err())
+}
+
+// DropLogs removes the logs of an agent's finished executions, as retention would.
+func (e *Engine) DropLogs(ctx context.Context, agent string) error {
+	logs, err := e.Logs(ctx)
+	var gone []string
+	for _, path := range logs[agent] {
+		if id, _, _ := strings.Cut(filepath.Base(path), "."); !e.Live(id) {
+			err, gone = errors.Join(err, os.RemoveAll(path)), append(gone, id)
+		}
+	}
+	e.trim(gone)
+	return err
 }

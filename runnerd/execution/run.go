@@ -195,6 +195,9 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 	if x.refused != nil {
 		return nil, x.refused
 	}
+	if why := crowding(e.ctx, e.workspaces, x); why != "" { // it may have been queued long ago
+		return nil, &RefusedError{Detail: why}
+	}
 	id := x.record.Id
 	spec, err := e.launcher.Spec(e.ctx, id, x.w, x.withInterpreter(e.ctx))
 	if err != nil {
@@ -283,7 +286,7 @@ func (e *Engine) forgetInputs(x *live) {
 
 // record retries: an execution must not be terminal before that is durable.
 func (e *Engine) record(x *live, r *skerryv1.Execution) bool {
-	for delay := 100 * time.Millisecond; ; delay = min(2*delay, 10*time.Second) {
+	for delay := 100 * time.Millisecond; ; delay = min(2*delay, 2*time.Second) {
 		err := e.journal.Finish(context.WithoutCancel(e.ctx), r)
 		if err == nil {
 			return true

@@ -6,6 +6,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/cleanup"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -67,6 +68,7 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 		}
 		return nil, err
 	}
+	l.Cleanup = cleanup.Request(req.Any())
 	id, err := s.begin(ctx, req, w, record, l)
 	if err != nil {
 		return nil, err

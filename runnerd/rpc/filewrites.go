@@ -110,6 +110,9 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 	if _, err := w.Check(write); err != nil {
 		return nil, err
 	}
+	if err := w.Admit(ctx); err != nil { // before the content takes space
+		return nil, err
+	}
 	staged, err := w.Stage()
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -14,6 +15,8 @@ import (
 const (
 	logPage    = 64 << 10
 	maxLogPage = 1 << 20
+	// problemCheck is how soon a follower learns that a commit has failed.
+	problemCheck = 250 * time.Millisecond
 )
 
 // ReadExecutionLogs implements ExecutionService.
@@ -100,6 +103,9 @@ func (s executions) FollowExecutionLogs(ctx context.Context, req *connect.Reques
 			return err
 		}
 	}
+	if err := s.followProblems(ctx, agent, id, cursor, stream); err != nil {
+		return err
+	}
 	e, err := s.engine.AwaitEnd(ctx, agent, id)
 	if err != nil {
 		return err
@@ -110,6 +116,21 @@ func (s executions) FollowExecutionLogs(ctx context.Context, req *connect.Reques
 	// Retention may have removed the whole log.
 	end := max(cursor, e.GetStdout().GetTotalBytes()+e.GetStderr().GetTotalBytes())
 	return stream.Send(&skerryv1.FollowExecutionLogsResponse{NextCursor: end, DroppedBytes: end - cursor, End: true, Execution: e})
+}
+
+// followProblems reports why an execution whose output has ended does not finish.
+func (s executions) followProblems(ctx context.Context, agent, id string, cursor uint64, stream *connect.ServerStream[skerryv1.FollowExecutionLogsResponse]) error {
+	for sent := ""; s.engine.Live(id) && !s.engine.Stopped(); {
+		e, err := s.engine.Await(ctx, agent, id, problemCheck)
+		if err == nil && e.GetProblem() != "" && e.GetProblem() != sent {
+			sent = e.GetProblem()
+			err = stream.Send(&skerryv1.FollowExecutionLogsResponse{NextCursor: cursor, Problem: sent})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func streamName(s supervisor.Stream) string {

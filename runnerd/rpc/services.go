@@ -27,6 +27,7 @@ import (
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/allocation"
 	"skerry.internal/runnerd/internal/damage"
+	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/erase"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -104,6 +105,8 @@ type Config struct {
 	// Allocation is the time that the runner has. It may be nil, and else needs Journal.
 	Allocation *allocation.Clock
 	Journal    *journal.Journal
+	// Storage serves StorageService. It may be nil.
+	Storage *diskuse.Service
 	// Report serves DaemonControlService. It may be nil.
 	Report func(context.Context, *skerryv1.ReportDaemonRequest) *skerryv1.ReportDaemonResponse
 }
@@ -154,6 +157,11 @@ func (s *Services) Handler() http.Handler {
 	}
 	if s.cfg.StorageOnly {
 		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{s}, options...))
+	}
+	if s.cfg.Storage != nil {
+		storage := *s.cfg.Storage
+		storage.Workspace = s.committedOf
+		mux.Handle(skerryv1connect.NewStorageServiceHandler(storage, options...))
 	}
 	if s.cfg.Report != nil {
 		mux.Handle(skerryv1connect.NewDaemonControlServiceHandler(control{s}, options...))

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 
 	"connectrpc.com/connect"
 
@@ -52,6 +53,9 @@ func (s workspaces) Diff(ctx context.Context, req *connect.Request[skerryv1.Diff
 		return nil, named(err, "from")
 	}
 	changes, err := workspace.Changes(ctx, s.store, from, to.Tree, limit)
+	if errors.Is(err, cas.ErrNotFound) && req.Msg.From == "" {
+		return nil, problem.Missing("from", "the snapshot before %s is no longer kept", to.Digest())
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +111,7 @@ func (s workspaces) RepairWorkspace(ctx context.Context, req *connect.Request[sk
 		return nil, err
 	}
 	if err := w.Repair(ctx); err != nil {
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceNeedsRepair, "fix the cause and repair again",
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceNeedsRepair, workspace.RepairRemedy(w.Status().Detail),
 			"the workspace still cannot be committed: %s", w.Status().Detail).Because(err)
 	}
 	return connect.NewResponse(&skerryv1.RepairWorkspaceResponse{Workspace: s.status(w)}), nil

@@ -248,7 +248,7 @@ func (j *job) commit(w *workspace.Workspace, errs []error) error {
 		}
 		j.update(func(s *skerryv1.TransferStatus) {
 			s.Problem = &skerryv1.TransferProblem{Reason: problem.WorkspaceNeedsRepair,
-				Message: "files are written but cannot be committed: " + workspace.CommitCause(err) + "; fix the cause, then run: skerry workspace repair"}
+				Message: "files are written but cannot be committed: " + workspace.CommitCause(err) + "; " + workspace.RepairRemedy(workspace.CommitCause(err))}
 		})
 		if !w.AwaitRepair(j.m.ctx) {
 			return errStopping

@@ -4,118 +4,145 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 )
 
-// spaceWatch knows how much room is left. What it read counts for spaceTTL, so
-// that asking costs a busy runner nothing.
+// spaceWatch knows how much room is left. What it read counts for a multiple of the
+// time that reading took, so that asking costs a busy runner little.
 type spaceWatch struct {
 	keeper *Keeper
 
-	mu   sync.Mutex
-	read time.Time
-	now  space
+	mu      sync.Mutex
+	expires time.Time
+	limits  []Limit
 }
 
-const spaceTTL = time.Second
+const spaceTTL, spaceTTLFactor = time.Second, 100
 
-// space is the room that is left, in bytes and inodes.
-type space struct {
-	free, inodes int64
-	stored       int64 // bytes of the store's packs
-	objects      int64 // in the store
-}
-
-func (s *spaceWatch) get(ctx context.Context) (space, error) {
+func (s *spaceWatch) get(ctx context.Context) (_ []Limit, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.read.IsZero() && time.Since(s.read) < spaceTTL {
-		return s.now, nil
+	if began := time.Now(); began.After(s.expires) {
+		if s.limits, err = s.read(ctx); err == nil {
+			s.expires = time.Now().Add(min(spaceTTL, spaceTTLFactor*time.Since(began)))
+		}
 	}
+	return s.limits, err
+}
+
+func (s *spaceWatch) read(ctx context.Context) (limits []Limit, err error) {
+	cfg := &s.keeper.cfg
 	var fs unix.Statfs_t
 	if err := unix.Statfs(s.keeper.dir, &fs); err != nil {
-		return space{}, fmt.Errorf("free space: %w", err)
+		return nil, fmt.Errorf("free space: %w", err)
 	}
-	now := space{free: int64(min(fs.Bavail, math.MaxInt64/uint64(fs.Bsize)) * uint64(fs.Bsize)), inodes: int64(min(fs.Ffree, math.MaxInt64))}
-	if fs.Files == 0 { // a file system that makes inodes as it needs them
-		now.inodes = math.MaxInt64
-	}
-	if s.keeper.cfg.MaxBytes > 0 || s.keeper.cfg.MaxObjects > 0 {
-		stats, err := s.keeper.store.Stats(ctx)
-		if err != nil {
-			return space{}, fmt.Errorf("size of the store: %w", err)
+	var stats cas.Stats
+	if cfg.MaxBytes > 0 || cfg.MaxObjects > 0 {
+		if stats, err = s.keeper.store.Stats(ctx); err != nil {
+			return nil, fmt.Errorf("size of the store: %w", err)
 		}
-		now.stored, now.objects = stats.PackBytes, stats.Objects
 	}
-	s.now, s.read = now, time.Now()
-	s.keeper.metrics.free.Set(float64(now.free))
-	return now, nil
+	times := func(n uint64, size int64) int64 { return int64(min(n, math.MaxInt64/2/uint64(size))) * size }
+	disk := func(unit, key string, reserve, used, free int64) {
+		if reserve > 0 {
+			limits = append(limits, Limit{Text: fmt.Sprintf("%d %s kept free on the runner's disk (store.%s)", reserve, unit, key),
+				Counts: unit != "bytes", Unit: unit, Used: used, Left: free - reserve, Low: reserve / 2, Reserve: reserve})
+		}
+	}
+	store := func(unit, format string, most, used int64) {
+		if most > 0 {
+			limits = append(limits, Limit{Text: fmt.Sprintf(format, most), Store: true, Counts: unit != "bytes", Unit: unit, Used: used, Left: most - used, Low: most / 10})
+		}
+	}
+	s.keeper.metrics.free.Set(float64(times(fs.Bavail, fs.Bsize)))
+	disk("bytes", "min_free", cfg.MinFree, times(fs.Blocks-fs.Bfree, fs.Bsize), times(fs.Bavail, fs.Bsize))
+	if fs.Files > 0 { // others make inodes as they need them
+		disk("inodes", "min_free_inodes", cfg.MinFreeInodes, times(fs.Files-fs.Ffree, 1), times(fs.Ffree, 1))
+	}
+	store("bytes", "%d bytes of the runner's store (store.max_bytes)", cfg.MaxBytes, stats.PackBytes)
+	store("objects", "%d objects in the runner's store (store.max_objects)", cfg.MaxObjects, stats.Objects)
+	return limits, nil
 }
 
 // forget makes the next get read anew.
 func (s *spaceWatch) forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.read = time.Time{}
+	s.expires = time.Time{}
 }
+
+// Limit is the state of one of the limits in Config, in its own unit.
+type Limit struct {
+	// Text names the limit and its key for errors.
+	Text string
+	// Store limits apply to the store, the others to the file system. Counts limits
+	// count objects or inodes, which Unit names, instead of bytes.
+	Store, Counts bool
+	Unit          string
+	// Left is what can be added before the limit; it is negative beyond it. Space
+	// is low when Left is less than Low.
+	Used, Left, Low int64
+	// Reserve is what a limit of the file system keeps free.
+	Reserve int64
+}
+
+// Refusal is the retryable error for work beyond the limit.
+func (l Limit) Refusal() *problem.Error {
+	e := problem.New(connect.CodeResourceExhausted, problem.LimitExceeded,
+		"try again later, use another runner, or ask an admin to free space (skerry runner storage)",
+		"the runner has no free space for new work: it has reached the limit of %s", l.Text).Retry()
+	e.Limit = l.Text
+	return e
+}
+
+// Limits returns the limits that are set, always in the same order.
+func (k *Keeper) Limits(ctx context.Context) ([]Limit, error) { return k.space.get(ctx) }
+
+// Refused counts work that was refused for lack of space.
+func (k *Keeper) Refused() { k.metrics.refused.Inc() }
 
 // tight reports that a collection should make room: well before work is refused.
 func (s *spaceWatch) tight(ctx context.Context) bool {
-	now, err := s.get(ctx)
-	if err != nil {
-		return false // Admit tells
-	}
-	cfg := &s.keeper.cfg
-	near := func(have, most int64) bool { return most > 0 && have > most-most/10 }
-	return (cfg.MinFree > 0 && now.free < cfg.MinFree+cfg.MinFree/2) || near(now.stored, cfg.MaxBytes) || near(now.objects, cfg.MaxObjects)
+	limits, _ := s.get(ctx) // Admit tells
+	return slices.ContainsFunc(limits, func(l Limit) bool { return l.Left < l.Low })
 }
 
 // Admit refuses new work when the host has too little room for it: a typed,
 // retryable error that says which limit.
 func (k *Keeper) Admit(ctx context.Context) error {
 	limit, err := k.passed(ctx)
-	if limit != "" { // by figures of a moment ago: somebody may have made room since
+	if limit != nil { // by figures of a moment ago: somebody may have made room since
 		k.space.forget()
 		limit, err = k.passed(ctx)
 	}
-	if err != nil || limit == "" {
+	if err != nil || limit == nil {
 		return err
 	}
-	k.metrics.refused.Inc()
-	e := problem.New(connect.CodeResourceExhausted, problem.LimitExceeded,
-		"wait for garbage collection, use another runner, or ask its operator to free space",
-		"the runner has no free space for new work: it has reached the limit of %s", limit).Retry()
-	e.Limit = limit
-	return e
+	k.Refused()
+	return limit.Refusal()
 }
 
 // Exceeded returns the limit for which Admit refuses work, or "" if none is known.
 func (k *Keeper) Exceeded(ctx context.Context) string {
-	limit, _ := k.passed(ctx)
-	return limit
+	if limit, _ := k.passed(ctx); limit != nil {
+		return limit.Text
+	}
+	return ""
 }
 
-// passed words the limit that the host's room passes; "": none.
-func (k *Keeper) passed(ctx context.Context) (limit string, err error) {
-	now, err := k.space.get(ctx)
-	if err != nil {
-		return "", err
+// passed returns the first limit that is passed, or nil.
+func (k *Keeper) passed(ctx context.Context) (*Limit, error) {
+	limits, err := k.space.get(ctx)
+	if i := slices.IndexFunc(limits, func(l Limit) bool { return l.Left < 0 }); i >= 0 {
+		return &limits[i], nil
 	}
-	switch cfg := &k.cfg; {
-	case cfg.MinFree > 0 && now.free < cfg.MinFree:
-		limit = fmt.Sprintf("%d bytes kept free on the runner's disk (store.min_free)", cfg.MinFree)
-	case cfg.MinFreeInodes > 0 && now.inodes < cfg.MinFreeInodes:
-		limit = fmt.Sprintf("%d inodes kept free on the runner's disk (store.min_free_inodes)", cfg.MinFreeInodes)
-	case cfg.MaxBytes > 0 && now.stored > cfg.MaxBytes:
-		limit = fmt.Sprintf("%d bytes of the runner's store (store.max_bytes)", cfg.MaxBytes)
-	case cfg.MaxObjects > 0 && now.objects > cfg.MaxObjects:
-		limit = fmt.Sprintf("%d objects in the runner's store (store.max_objects)", cfg.MaxObjects)
-	}
-	return limit, nil
+	return nil, err
 }

@@ -80,13 +80,16 @@ type Keeper struct {
 	requested atomic.Pointer[func()]
 	release   func()
 	erased    bool
+	// reclaimAt holds the earliest time for the next Reclaim, unless one is running.
+	reclaimAt chan time.Time
 }
 
 // New makes a keeper of the store that lies on dir's file system. Nothing
 // happens before Start.
 func New(store *cas.Store, record Record, dir string, cfg Config, log *slog.Logger, reg prometheus.Registerer) *Keeper {
 	k := &Keeper{store: store, record: record, dir: dir, cfg: cfg, log: log, metrics: newMetrics(reg)}
-	k.space = spaceWatch{keeper: k}
+	k.space, k.reclaimAt = spaceWatch{keeper: k}, make(chan time.Time, 1)
+	k.reclaimAt <- time.Time{}
 	return k
 }
 

@@ -33,20 +33,20 @@ type Committed struct {
 // Running execution is writing keeps its last version.
 // Committing the same source again, after a crash, gives the first result's
 // snapshot. A failure leaves the files as they are and the workspace refusing
-// writers until Repair.
+// writers until Repair, which RetryCommits calls.
 func (w *Workspace) Commit(ctx context.Context, source string) (Committed, error) {
 	defer w.noteTried()
 	if w.aside.Load() {
 		return Committed{}, fencedError(w.ID)
 	}
 	c, err := w.commit(ctx, source)
-	if err != nil {
+	if w.noteFailure(err); err != nil {
 		w.manager.log.Error("commit failed", "workspace", w.ID, "source", source, "err", err)
 		w.setState(ctx, skerryv1.WorkspaceNeedsRepair, CommitCause(err))
 		return Committed{}, fmt.Errorf("commit workspace %s: %w", w.ID, err)
 	}
 	if w.Writable() != nil && !w.Fenced() {
-		w.setState(ctx, skerryv1.WorkspaceReady, "")
+		w.setState(ctx, skerryv1.WorkspaceReady, w.Omitted())
 	}
 	w.manager.publish(w)
 	return c, nil
@@ -88,6 +88,7 @@ func (w *Workspace) commit(ctx context.Context, source string) (Committed, error
 	}
 	w.manager.cfg.step("head moved")
 	ctx = context.WithoutCancel(ctx) // w.head must follow
+	w.noteOmitted(ctx, shot)
 	last, err := store.ReadCommit(ctx, head.Commit)
 	if err != nil {
 		return Committed{}, err
@@ -99,10 +100,14 @@ func (w *Workspace) commit(ctx context.Context, source string) (Committed, error
 	// before a crash.
 	var paths touched
 	changes, err := changes(ctx, store, last.ParentTree, head.Tree, w.manager.cfg.MaxChangedPaths, paths.add)
-	if err != nil {
+	switch {
+	case err == nil:
+		w.notePaths(last.Digest, last.Parent, paths)
+	case errors.Is(err, cas.ErrNotFound): // the parent was pruned
+		changes.Truncated = true
+	default:
 		return Committed{}, err
 	}
-	w.notePaths(last.Digest, last.Parent, paths)
 	w.mu.Lock()
 	w.head, w.last = head, last
 	w.mu.Unlock()
@@ -151,7 +156,7 @@ func (w *Workspace) snapshotOptions(source string) cas.SnapshotOptions {
 	defer w.mu.Unlock()
 	writers := &cas.Writers{Base: w.head.Tree, Complete: w.complete, Active: func() bool { return len(w.Running.besides(source)) > 0 }}
 	w.complete = nil
-	return cas.SnapshotOptions{CacheKey: w.ID, Writers: writers, Track: !w.manager.cfg.Scratch}
+	return cas.SnapshotOptions{CacheKey: w.ID, Writers: writers, Track: !w.manager.cfg.Scratch, Unlock: true, KeepFree: w.manager.cfg.KeepFree}
 }
 
 // Settle commits what a crash left between a write and its commit, as a
@@ -167,15 +172,42 @@ func (w *Workspace) Settle(ctx context.Context) error {
 	}
 	defer func() { _ = dir.Close() }()
 	shot, err := w.manager.store.Snapshot(ctx, dir, w.snapshotOptions(""))
-	if err != nil {
+	if err != nil && !diskFull(err) { // Commit records a full disk, so that it is retried
 		return err
 	}
 	w.manager.metrics.observe(shot)
-	if head := w.Head(); shot.Tree == head.Tree || (head.Seq == 0 && shot.TreeStats == cas.TreeStats{}) {
+	if head := w.Head(); err == nil && (shot.Tree == head.Tree || head.Seq == 0 && shot.TreeStats == cas.TreeStats{}) {
+		w.noteOmitted(ctx, shot)
 		return nil
 	}
 	_, err = w.Commit(ctx, "recovery:")
 	return err
+}
+
+// noteOmitted records the files that the head lacks. They are the detail of a ready
+// workspace, where a coordinator looks before it moves one.
+func (w *Workspace) noteOmitted(ctx context.Context, shot cas.SnapshotResult) {
+	text := ""
+	if first := shot.FirstOmitted; shot.Omitted > 0 {
+		text = fmt.Sprintf("its snapshot lacks %.200q (%s)", first.Path, first.Reason)
+	}
+	if shot.Omitted > 1 {
+		text += fmt.Sprintf(" and %d more", shot.Omitted-1)
+	}
+	w.mu.Lock()
+	news := w.state == skerryv1.WorkspaceReady && w.detail != text
+	w.omitted = text
+	w.mu.Unlock()
+	if news {
+		w.setState(ctx, skerryv1.WorkspaceReady, text)
+	}
+}
+
+// Omitted names the files that the last commit could not store, or returns "".
+func (w *Workspace) Omitted() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.omitted
 }
 
 func snapshotProto(c cas.Commit, shot cas.SnapshotResult) *skerryv1.Snapshot {

@@ -54,6 +54,9 @@ func (w *Workspace) Delete(asked string, recursive bool) error {
 	if err := w.takeOut(parent, name); err != nil {
 		return pathError(fmt.Errorf("delete %s: %w", name, err))
 	}
+	if w.stuck() {
+		w.retrySoon()
+	}
 	if err := parent.Sync(); err != nil {
 		return fmt.Errorf("delete %s: %w", name, err)
 	}

@@ -64,10 +64,7 @@ func (w *Workspace) wake(ctx context.Context) error {
 // DropIdle removes the directories of workspaces that were not used for so long,
 // if the store has all of their content. Persistent homes stay.
 func (m *Manager) DropIdle(ctx context.Context, after time.Duration) {
-	m.mu.Lock()
-	all := m.list()
-	m.mu.Unlock()
-	for _, w := range all {
+	for _, w := range m.All() {
 		if err := w.dropIfIdle(ctx, after); err != nil && ctx.Err() == nil {
 			m.log.Warn("directory of an idle workspace not dropped", "workspace", w.ID, "err", err)
 		}
@@ -113,7 +110,7 @@ func (w *Workspace) notInStore(ctx context.Context) (reason string, err error) {
 		return "", err
 	}
 	defer func() { _ = dir.Close() }()
-	shot, err := w.manager.store.Snapshot(ctx, dir, cas.SnapshotOptions{CacheKey: w.ID})
+	shot, err := w.manager.store.Snapshot(ctx, dir, cas.SnapshotOptions{CacheKey: w.ID, Unlock: true})
 	switch {
 	case err != nil:
 		return "", err

@@ -105,7 +105,7 @@ func CommitCause(err error) string {
 	case errors.As(err, &unstable):
 		return unstable.Error()
 	case diskFull(err):
-		return "the runner's disk is full"
+		return causeDiskFull
 	case errors.Is(err, cas.ErrFenced):
 		return "the workspace was reassigned"
 	case errors.Is(err, cas.ErrCorrupt):
@@ -116,6 +116,16 @@ func CommitCause(err error) string {
 		return "the runner may not read the workspace's directory"
 	}
 	return "an error; see the runner's log"
+}
+
+const causeDiskFull = "the runner's disk is full"
+
+// RepairRemedy says what to do about a commit that failed with a CommitCause.
+func RepairRemedy(cause string) string {
+	if cause == causeDiskFull {
+		return "no file is lost, and the runner retries when space returns; to free some, use skerry file rm or skerry workspace prune --keep 1"
+	}
+	return "no file is lost, and the runner keeps retrying; fix the cause, then run: skerry workspace repair"
 }
 
 func diskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }

@@ -15,10 +15,8 @@ func (w *Workspace) Fork(ctx context.Context, tree cas.Digest, parent string) er
 		if w.Adopted() || tree.IsZero() {
 			return w.endAdoption(ctx)
 		}
-		if admit := w.manager.cfg.Admit; admit != nil {
-			if err := admit(ctx); err != nil {
-				return err
-			}
+		if err := w.manager.Admit(ctx, w.Agent); err != nil {
+			return err
 		}
 		w.setState(ctx, skerryv1.WorkspaceRestoring, "it is being copied from its parent")
 		options := cas.RestoreOptions{CacheKey: w.ID, Replace: true}

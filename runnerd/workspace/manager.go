@@ -41,7 +41,11 @@ type Config struct {
 	Quota Quota
 	// Admit refuses new writers when the host has no room for them. May be nil.
 	Admit func(context.Context) error
-	Floor Floor
+	// AdmitAgent replaces Admit if it is set. See ErrCrowding.
+	AdmitAgent func(ctx context.Context, agent string) error
+	// KeepFree is the free space, in bytes, that large commits and uploads leave to others.
+	KeepFree int64
+	Floor    Floor
 	// Step is told of each step of a commit after which the daemon may crash. It
 	// is for tests, which crash there; nil: nobody is.
 	Step func(step string)
@@ -67,6 +71,9 @@ type Manager struct {
 	owners    owners
 	erased    sync.Map // workspace id to the last epoch that this process erased
 	reloaded  atomic.Pointer[limits]
+	// The state of RetryCommits. abandoned: a failed commit has left garbage.
+	retryNow            chan struct{}
+	retrying, abandoned atomic.Bool
 
 	mu       sync.Mutex
 	open     map[string]*Workspace
@@ -85,9 +92,12 @@ func NewManager(dir string, store *cas.Store, j *journal.Journal, cfg Config, lo
 	if cfg.Kind == "" {
 		cfg.Kind = ids.Workspace
 	}
-	return &Manager{dir: dir, store: store, journal: j, cfg: cfg, log: log, metrics: newMetrics(reg, store),
+	m := &Manager{dir: dir, store: store, journal: j, cfg: cfg, log: log, metrics: newMetrics(reg, store),
 		searching: make(chan struct{}, runtime.GOMAXPROCS(0)), skimmers: sync.Pool{New: func() any { return store.Skimmer() }},
-		open: map[string]*Workspace{}, watchers: map[chan *Workspace]struct{}{}, stopped: make(chan struct{})}, nil
+		open: map[string]*Workspace{}, watchers: map[chan *Workspace]struct{}{}, stopped: make(chan struct{}), retryNow: make(chan struct{}, 1)}
+	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_workspaces_stuck",
+		Help: "Workspaces with changes that could not be committed."}, m.countStuck))
+	return m, nil
 }
 
 // Get opens the workspace that the coordinator assigned, creating it when new.
@@ -294,9 +304,7 @@ func (m *Manager) drain(ch chan *Workspace, first *Workspace) []*Workspace {
 		for len(ch) > 0 {
 			<-ch
 		}
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		return m.list()
+		return m.All()
 	}
 	seen := map[*Workspace]bool{first: true}
 	all := []*Workspace{first}
@@ -307,6 +315,13 @@ func (m *Manager) drain(ch chan *Workspace, first *Workspace) []*Workspace {
 		}
 	}
 	return all
+}
+
+// All lists the open workspaces, including branches.
+func (m *Manager) All() []*Workspace {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.list()
 }
 
 func (m *Manager) list() []*Workspace {
@@ -323,10 +338,7 @@ func (w *Workspace) Announce() { w.manager.publish(w) }
 
 // AnnounceAgent announces each open workspace of an agent.
 func (m *Manager) AnnounceAgent(agent string) {
-	m.mu.Lock()
-	all := m.list()
-	m.mu.Unlock()
-	for _, w := range all {
+	for _, w := range m.All() {
 		if w.Agent == agent {
 			w.Announce()
 		}

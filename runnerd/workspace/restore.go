@@ -56,6 +56,8 @@ func (w *Workspace) restoreAll(ctx context.Context, tree cas.Digest) error {
 	return err
 }
 
+const partlyRestored = "a restore replaced only some files; restore again after the repair"
+
 // restoreChanges restores the directory p by writing only what differs. If it
 // returns false, the caller must replace all of p.
 func (w *Workspace) restoreChanges(ctx context.Context, tree cas.Digest, p string) bool {
@@ -69,7 +71,7 @@ func (w *Workspace) restoreChanges(ctx context.Context, tree cas.Digest, p strin
 	uid, gid := w.Owner()
 	err = w.manager.store.RestoreChanges(ctx, have, tree, w.Tree(), cas.ChangeOptions{UID: uid, GID: gid, Path: p})
 	if errors.Is(err, cas.ErrPartlyRestored) && w.Writable() == nil { // until the caller commits
-		w.setState(ctx, skerryv1.WorkspaceNeedsRepair, "a restore replaced only some files; restore again after the repair")
+		w.setState(ctx, skerryv1.WorkspaceNeedsRepair, partlyRestored)
 	}
 	if err != nil {
 		w.manager.log.Info("restore rewrites all files", "workspace", w.ID, "reason", err)
@@ -84,7 +86,9 @@ func (w *Workspace) liveTree(ctx context.Context) (cas.SnapshotResult, error) {
 		return cas.SnapshotResult{}, err
 	}
 	defer func() { _ = dir.Close() }()
-	shot, err := w.manager.store.Snapshot(ctx, dir, w.snapshotOptions(""))
+	options := w.snapshotOptions("")
+	options.Unlock = false // the restore could not enter such directories
+	shot, err := w.manager.store.Snapshot(ctx, dir, options)
 	if err == nil {
 		w.manager.metrics.observe(shot)
 	}

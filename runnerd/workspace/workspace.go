@@ -42,6 +42,8 @@ type Workspace struct {
 	// aside: the directory, head and record now belong to a later epoch.
 	aside atomic.Bool
 	idle  dormancy
+	// retrying: RetryCommits is repairing it.
+	retrying atomic.Bool
 
 	mu       sync.Mutex
 	tried    chan struct{} // closed and renewed at the end of each Commit
@@ -53,6 +55,8 @@ type Workspace struct {
 	detail   string
 	from     cas.Commit      // what an adopted workspace's first commit goes on from
 	complete map[uint64]bool // see markComplete
+	failure  failure
+	omitted  string // see noteOmitted
 }
 
 // Tree is the host path of the directory that sandboxes see as /workspace.
@@ -111,18 +115,32 @@ func (w *Workspace) Writable() error {
 		return problem.New(connect.CodeUnavailable, problem.WorkspaceMoving, "repeat the call a little later", "the workspace is being restored on this runner").Retry()
 	}
 	return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceNeedsRepair,
-		"fix the cause, then call RepairWorkspace (skerry workspace repair); no file is lost",
-		"the last commit of this workspace failed: %s", w.detail)
+		RepairRemedy(w.detail), "the last commit of this workspace failed: %s", w.detail)
 }
 
 // Admit says whether new work may be accepted: the workspace is Writable and
 // the host has room.
 func (w *Workspace) Admit(ctx context.Context) error {
+	if w.Writable() != nil {
+		w.awaitRetry(ctx)
+	}
 	if err := w.Writable(); err != nil {
 		return err
 	}
-	if admit := w.manager.cfg.Admit; admit != nil {
-		return admit(ctx)
+	return w.manager.Admit(ctx, w.Agent)
+}
+
+// ErrCrowding is matched by a refusal of Config.AdmitAgent for the agent's own use of
+// the disk. It also stops queued commands and checkpoints.
+var ErrCrowding = errors.New("the agent uses too much of the remaining space")
+
+// Admit says whether the host has room for new work of an agent.
+func (m *Manager) Admit(ctx context.Context, agent string) error {
+	switch {
+	case m.cfg.AdmitAgent != nil:
+		return m.cfg.AdmitAgent(ctx, agent)
+	case m.cfg.Admit != nil:
+		return m.cfg.Admit(ctx)
 	}
 	return nil
 }

@@ -89,7 +89,12 @@ func (s *Staged) Write(p []byte) (int, error) {
 	if most := s.w.manager.limits().MaxFileBytes; s.Bytes+int64(len(p)) > most {
 		return 0, tooLarge(most)
 	}
-	n, err := s.file.Write(p)
+	var n int
+	err := error(unix.ENOSPC)
+	// Like a commit, a large upload stops before it takes the space of others.
+	if m := s.w.manager; s.Bytes>>20 == (s.Bytes+int64(len(p)))>>20 || m.hasFree(min(m.cfg.KeepFree, s.Bytes)) {
+		n, err = s.file.Write(p)
+	}
 	s.Bytes += int64(n)
 	s.sum.Write(p[:n])
 	if errors.Is(err, unix.ENOSPC) {

@@ -187,8 +187,7 @@ func (m *Migrator) moveWorkspace(ctx context.Context, from *raftlogv1.Runner, id
 	case ws.GetRestore() != nil:
 		return routing.Usable(ws)
 	case ws.GetHead().GetState() == skerryv1.WorkspaceNeedsRepair:
-		return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceNeedsRepair, "fix the cause, then run: skerry workspace repair",
-			"it has files that are not committed: %s", ws.GetHead().GetDetail())
+		return leftBehind(ws)
 	}
 	to, err := m.workspaceDestination(from, ws)
 	if err != nil {

@@ -40,6 +40,9 @@ func (m *Migrator) MoveIdle(ctx context.Context, ws *raftlogv1.Workspace, to str
 	}
 	defer release()
 	_, _, err := m.Mover.ReassignWorkspace(ctx, ws.GetId(), to, false)
+	if err != nil && force && leftBehind(m.Mover.Store.Read().Workspace(ws.GetId())) != nil { // a pilot that ends hands over what it can
+		_, _, err = m.Mover.ReassignWorkspace(ctx, ws.GetId(), to, true)
+	}
 	return err
 }
 

@@ -52,6 +52,8 @@ func (m *Mover) ReassignWorkspace(ctx context.Context, id, to string, acceptLoss
 		if ws, done, err = m.salvageInPlace(ctx, ws, to); done || err != nil {
 			return ws, nil, err
 		}
+	} else if err := leftBehind(ws); err != nil {
+		return nil, nil, err
 	}
 	home, err := m.newHome(ws, to)
 	if err != nil {

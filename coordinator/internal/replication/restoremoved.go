@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -39,6 +40,7 @@ type Restorer struct {
 	Router     router
 	Logger     *slog.Logger
 	restoring  task.KeyLock // by workspace
+	omitted    sync.Map     // the handovers whose omissions were reported
 }
 
 // RestoreWorkspaces is a leader's task.
@@ -164,6 +166,9 @@ func (r *Restorer) fromHandover(ctx context.Context, ws *raftlogv1.Workspace, to
 	if code := connect.CodeOf(err); connect.IsWireError(err) && code != connect.CodeUnavailable && code != connect.CodeDataLoss {
 		r.Logger.WarnContext(ctx, "handover failed; using the replica", "workspace", ws.GetId(), "error", err)
 		return nil, nil
+	}
+	if err == nil {
+		err = r.reportNotStored(ctx, ws, old.Name, offered.GetNotStored())
 	}
 	return adoption(offered.GetHead(), offered, source), err
 }

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
@@ -43,6 +44,15 @@ func (s *WorkspaceService) ListWorkspaces(ctx context.Context, req *connect.Requ
 		}
 	}
 	return connect.NewResponse(out), nil
+}
+
+// RepairWorkspace implements WorkspaceServiceHandler.
+func (s *WorkspaceService) RepairWorkspace(ctx context.Context, req *connect.Request[skerryv1.RepairWorkspaceRequest]) (*connect.Response[skerryv1.RepairWorkspaceResponse], error) {
+	to, err := s.Router.RouteMaintenance(ctx, req.Msg.GetWorkspace())
+	if err != nil {
+		return nil, err
+	}
+	return routing.Forward(ctx, to, req.Msg, to.Link.Workspaces.RepairWorkspace, routing.Repeatable)
 }
 
 const (

@@ -24,15 +24,15 @@ var expected = map[access]string{
 		RotateAuthority SetQuota TransferLeadership UncordonRunner DecideApproval
 		UpdatePool DeletePool CreatePilot EndPilot`,
 	{"admin", "", true}: `ListPools ListDeletions GetDiagnostics ListDaemons ListScheduledSnapshots
-		ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals`,
+		ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals ListStorage`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput DraftSkill
-		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval`,
+		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval PruneStorage`,
 	{"agent admin", "", true}: `Diff DownloadArtifact DownloadFile ExplainPlacement FileHistory FollowExecutionLogs
 		GetArtifact GetExecution GetFileProvenance GetOwnToken GetProgress GlobFiles GrepFiles History ListSkills ReadSkill
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
-		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords`,
+		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords GetStorage`,
 	{"agent admin", "environments", false}: `CancelChange CreateEnvironment DeleteEnvironment InstallPackages PinRevision
 		RebuildEnvironment RollbackEnvironment ShipEnvironment UninstallPackages`,
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,

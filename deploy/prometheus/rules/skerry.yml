@@ -132,8 +132,16 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Workspaces on {{ $labels.instance }} can't be committed
-          description: Their files are safe, but they refuse writers until they are repaired.
+          description: Their files are safe, but they refuse writers until a retry succeeds.
           runbook: docs/monitoring.md#skerrycommitfailures
+      - alert: SkerryWorkspacesStuck
+        expr: skerry_runner_workspaces_stuck > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} workspaces on {{ $labels.instance }} have changes that cannot be committed"
+          description: Their commands do not finish, and they refuse new work until a commit succeeds.
+          runbook: docs/monitoring.md#skerryworkspacesstuck
       - alert: SkerryStoreShortOfRoom
         expr: skerry_runner_store_disk_free_bytes < 2 * 1024 ^ 3 or predict_linear(skerry_runner_store_disk_free_bytes[1h], 4 * 3600) < 0
         for: 10m

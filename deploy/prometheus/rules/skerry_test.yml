@@ -327,6 +327,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryCommitFailures"}', value: 1}
 
+  - name: a workspace stays stuck
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_workspaces_stuck{cluster="m", instance="r1", job="skerry-runner"}', values: '0x10 1x2 0x10 2x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="SkerryWorkspacesStuck"}', value: 1}
+
   - name: a disk is nearly full
     interval: 1m
     input_series:

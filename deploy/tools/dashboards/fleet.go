@@ -86,6 +86,7 @@ var fleet = board{uid: "skerry", title: "Skerry fleet", coordinators: true,
 			{graph, "Commit failures, mismatches", "short", "Per 15 minutes. Normally 0.",
 				[]query{
 					{`increase(skerry_runner_commit_failures_total{RUNNERS}[15m])`, "{{instance}} commits failed"},
+					{`skerry_runner_workspaces_stuck{RUNNERS}`, "{{instance}} workspaces stuck"},
 					{`increase(skerry_runner_cache_mismatches_total{RUNNERS}[15m])`, "{{instance}} files changed unseen"},
 				}},
 		}},

@@ -1196,7 +1196,9 @@ type FollowExecutionLogsResponse struct {
 	DroppedBytes uint64                 `protobuf:"varint,3,opt,name=dropped_bytes,json=droppedBytes,proto3" json:"dropped_bytes,omitempty"`
 	End          bool                   `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
 	// Set with end: the terminal execution.
-	Execution     *Execution `protobuf:"bytes,5,opt,name=execution,proto3" json:"execution,omitempty"`
+	Execution *Execution `protobuf:"bytes,5,opt,name=execution,proto3" json:"execution,omitempty"`
+	// Why the execution does not finish although its command has ended. Sent when it changes.
+	Problem       string `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1264,6 +1266,13 @@ func (x *FollowExecutionLogsResponse) GetExecution() *Execution {
 		return x.Execution
 	}
 	return nil
+}
+
+func (x *FollowExecutionLogsResponse) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
 }
 
 type CancelExecutionRequest struct {
@@ -2900,14 +2909,15 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x1aFollowExecutionLogsRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12\x16\n" +
-	"\x06stream\x18\x03 \x01(\tR\x06stream\"\xd9\x01\n" +
+	"\x06stream\x18\x03 \x01(\tR\x06stream\"\xf3\x01\n" +
 	"\x1bFollowExecutionLogsResponse\x12.\n" +
 	"\arecords\x18\x01 \x03(\v2\x14.skerry.v1.LogRecordR\arecords\x12\x1f\n" +
 	"\vnext_cursor\x18\x02 \x01(\x04R\n" +
 	"nextCursor\x12#\n" +
 	"\rdropped_bytes\x18\x03 \x01(\x04R\fdroppedBytes\x12\x10\n" +
 	"\x03end\x18\x04 \x01(\bR\x03end\x122\n" +
-	"\texecution\x18\x05 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\"}\n" +
+	"\texecution\x18\x05 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\x12\x18\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem\"}\n" +
 	"\x16CancelExecutionRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +

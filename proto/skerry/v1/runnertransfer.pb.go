@@ -1221,7 +1221,9 @@ type OfferReplicaResponse struct {
 	// What a salvaged bundle lacks, in words.
 	Omitted []string `protobuf:"bytes,6,rep,name=omitted,proto3" json:"omitted,omitempty"`
 	// The store has known damage, which may have cut the bundle's history short.
-	StoreDamaged  bool `protobuf:"varint,7,opt,name=store_damaged,json=storeDamaged,proto3" json:"store_damaged,omitempty"`
+	StoreDamaged bool `protobuf:"varint,7,opt,name=store_damaged,json=storeDamaged,proto3" json:"store_damaged,omitempty"`
+	// Names the files of the directory that the head lacks, if any.
+	NotStored     string `protobuf:"bytes,8,opt,name=not_stored,json=notStored,proto3" json:"not_stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1303,6 +1305,13 @@ func (x *OfferReplicaResponse) GetStoreDamaged() bool {
 		return x.StoreDamaged
 	}
 	return false
+}
+
+func (x *OfferReplicaResponse) GetNotStored() string {
+	if x != nil {
+		return x.NotStored
+	}
+	return ""
 }
 
 type PullReplicaRequest struct {
@@ -2186,7 +2195,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
 	"\x06bundle\x18\x04 \x01(\tR\x06bundle\x12\x18\n" +
-	"\arelease\x18\x05 \x01(\bR\arelease\"\xa0\x03\n" +
+	"\arelease\x18\x05 \x01(\bR\arelease\"\xbf\x03\n" +
 	"\x14OfferReplicaResponse\x12*\n" +
 	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x16\n" +
 	"\x06bundle\x18\x02 \x01(\tR\x06bundle\x12/\n" +
@@ -2194,7 +2203,9 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x04head\x18\x04 \x01(\v2\x13.skerry.v1.SnapshotR\x04head\x12e\n" +
 	"\x12environment_copies\x18\x05 \x03(\v26.skerry.v1.OfferReplicaResponse.EnvironmentCopiesEntryR\x11environmentCopies\x12\x18\n" +
 	"\aomitted\x18\x06 \x03(\tR\aomitted\x12#\n" +
-	"\rstore_damaged\x18\a \x01(\bR\fstoreDamaged\x1aD\n" +
+	"\rstore_damaged\x18\a \x01(\bR\fstoreDamaged\x12\x1d\n" +
+	"\n" +
+	"not_stored\x18\b \x01(\tR\tnotStored\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +

@@ -1320,7 +1320,7 @@ type Workspace struct {
 	// "ready", "needs_repair", "restoring" (after it was assigned anew) or "fenced" (a branch);
 	// in lists also "unreachable" (its runner is not connected) and "lost" (its runner was removed or lost the data).
 	State string `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`
-	// Why it is not ready.
+	// Why it is not ready. If it is ready: the files that its snapshot lacks, if any.
 	Detail string `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Where the runner was not asked, it has only bytes and entries, as last reported.
 	Usage       *WorkspaceUsage `protobuf:"bytes,8,opt,name=usage,proto3" json:"usage,omitempty"`
@@ -2048,7 +2048,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\aHistory\x12\x19.skerry.v1.HistoryRequest\x1a\x1a.skerry.v1.HistoryResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12d\n" +
 	"\x0fRepairWorkspace\x12!.skerry.v1.RepairWorkspaceRequest\x1a\".skerry.v1.RepairWorkspaceResponse\"\n" +
-	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x04\x12g\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x03\x12g\n" +
 	"\x10RestoreWorkspace\x12\".skerry.v1.RestoreWorkspaceRequest\x1a#.skerry.v1.RestoreWorkspaceResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x04\x12[\n" +
 	"\fListBranches\x12\x1e.skerry.v1.ListBranchesRequest\x1a\x1f.skerry.v1.ListBranchesResponse\"\n" +

@@ -86,6 +86,7 @@ func (m Mover) offerWorkspace(ctx context.Context, w *workspace.Workspace, commi
 	}
 	out := &skerryv1.OfferReplicaResponse{Peer: m.Transfers.Address(), Bundle: root.String(), StoreDamaged: !m.Store.Sound(),
 		Head: &skerryv1.Snapshot{Digest: head.Tree.String(), Commit: head.Digest.String(), Seq: head.Seq}}
+	out.NotStored = w.Omitted()
 	out.EnvironmentsDigest, err = envmgr.DigestOf(envs)
 	return out, err
 }

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -102,7 +103,12 @@ func (p *logPrinter) read(ctx context.Context, tail *uint32) error {
 // broken connection it resumes at the same byte.
 func (p *logPrinter) follow(ctx context.Context) (*skerryv1.Execution, error) {
 	final, err := p.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: p.id, Cursor: p.cursor, Stream: p.stream},
-		func(page *skerryv1.FollowExecutionLogsResponse) error { return p.print(page) })
+		func(page *skerryv1.FollowExecutionLogsResponse) error {
+			if page.GetProblem() != "" && !p.app.json {
+				_, _ = fmt.Fprintf(p.app.stderr, "skerry: execution %s: %s\n", p.id, display.OneLine(page.GetProblem()))
+			}
+			return p.print(page)
+		})
 	if errors.Is(err, client.ErrInterrupted) {
 		err = fmt.Errorf("%w; resume with: skerry exec logs --follow --cursor %d %s", err, p.cursor, p.id)
 	}

@@ -52,6 +52,9 @@ func overlapRows(e *skerryv1.Execution) [][]string {
 
 // waitingSuffix says what a queued execution waits for.
 func waitingSuffix(e *skerryv1.Execution) string {
+	if e.GetProblem() != "" {
+		return " (" + display.OneLine(e.GetProblem()) + ")"
+	}
 	if e.GetWaitingFor() == "" {
 		return ""
 	}

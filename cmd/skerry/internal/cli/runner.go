@@ -18,7 +18,7 @@ import (
 
 func runnerCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "runner", Short: "List, cordon, drain and remove runners", Example: "  skerry runner list"}
-	c.AddCommand(runnerList(a), runnerExplain(a), runnerCordon(a), runnerUncordon(a), runnerDrain(a), runnerRemove(a))
+	c.AddCommand(runnerList(a), runnerExplain(a), runnerStorage(a), runnerCordon(a), runnerUncordon(a), runnerDrain(a), runnerRemove(a))
 	return group(c)
 }
 

@@ -17,7 +17,7 @@ func workspaceCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "workspace", Short: "Inspect, restore, replicate, move and delete workspaces", Example: "  skerry workspace history"}
 	of := workspaceFlags(c)
 	c.AddCommand(workspaceList(a), workspaceHistory(a, of), workspaceDiff(a, of), workspaceRestore(a, of), workspaceRepair(a, of),
-		workspaceReplicate(a), workspaceReassign(a), workspaceBranches(a), workspaceDelete(a), workspaceDeleteBranch(a))
+		workspaceStorage(a, of), workspacePrune(a, of), workspaceReplicate(a), workspaceReassign(a), workspaceBranches(a), workspaceDelete(a), workspaceDeleteBranch(a))
 	return group(c)
 }
 
@@ -138,6 +138,7 @@ func workspaceRestore(a *app, of selector) *cobra.Command {
 func workspaceRepair(a *app, of selector) *cobra.Command {
 	return &cobra.Command{
 		Use: "repair", Short: "Retry a failed commit and make the workspace writable again",
+		Long:    "Retry a failed commit now, and make the workspace writable again. The runner also retries by itself. An admin can name any workspace with --workspace.",
 		Example: "  skerry workspace repair", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Workspaces.RepairWorkspace, &skerryv1.RepairWorkspaceRequest{Workspace: of()}, func(res *skerryv1.RepairWorkspaceResponse) error {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/charmbracelet/x/ansi"
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/internal/units"
 )
 
 // OneLine makes text that agents chose harmless for a terminal and a table.
@@ -41,17 +43,7 @@ func Stamp(t *timestamppb.Timestamp) string {
 }
 
 // Size is a count of bytes for people.
-func Size(n uint64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	f, u := float64(n), 0
-	for ; f >= 1024 && u < len(units)-1; u++ {
-		f /= 1024
-	}
-	if u == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%.1f %s", f, units[u])
-}
+func Size(n uint64) string { return units.FormatSize(n) }
 
 // Gibibytes formats a memory size; 0 means unknown.
 func Gibibytes(n uint64) string {

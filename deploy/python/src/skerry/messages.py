@@ -1187,6 +1187,9 @@ class FollowExecutionLogsResponse(Message):
     execution: Execution = unset(Execution)
     """Set with end: the terminal execution."""
 
+    problem: str = ""
+    """Why the execution does not finish although its command has ended. Sent when it changes."""
+
 
 class CancelExecutionResponse(Message):
     """CancelExecutionResponse."""
@@ -1590,7 +1593,7 @@ class Workspace(Message):
     in lists also "unreachable" (its runner is not connected) and "lost" (its runner was removed or lost the data)."""
 
     detail: str = ""
-    """Why it is not ready."""
+    """Why it is not ready. If it is ready: the files that its snapshot lacks, if any."""
 
     usage: WorkspaceUsage = unset(WorkspaceUsage)
     """Where the runner was not asked, it has only bytes and entries, as last reported."""
@@ -1698,7 +1701,7 @@ class InboxEntry(Message):
     time: datetime.datetime | None = None
 
     kind: str = ""
-    """"execution_end", "environment_end", "timer", "transfer_end", "workspace_lost" or "workspace_restored"."""
+    """"execution_end", "environment_end", "timer", "transfer_end", "workspace_lost", "workspace_restored" or "workspace_pruned"."""
 
     text: str = ""
 
@@ -2357,6 +2360,91 @@ class SkillSelector(Message):
 
 class DeleteSkillResponse(Message):
     """DeleteSkillResponse."""
+
+
+class AgentStorage(Message):
+    """AgentStorage is the disk space that an agent uses on one runner. Sizes in the store
+    are after compression. Content that several agents have counts for each of them."""
+
+    agent: str = ""
+
+    workspace: str = ""
+    """Its current workspace on the runner. Empty if it has only branches."""
+
+    total_bytes: int = 0
+
+    file_bytes: int = 0
+    """The workspace's directory and the persistent home."""
+
+    snapshot_bytes: int = 0
+    """The latest snapshot in the store."""
+
+    history_bytes: int = 0
+    """What only older snapshots need."""
+
+    environment_bytes: int = 0
+    """Its own environments: all revisions in the store, and each head unpacked."""
+
+    log_bytes: int = 0
+    """Logs of executions, and saved tool outputs."""
+
+    worker_bytes: int = 0
+    """Files of tool workers."""
+
+    branch_bytes: int = 0
+    """Directories and snapshots of workspaces that moved away."""
+
+    snapshots: int = 0
+    """Snapshots that the workspace retains, including the latest."""
+
+    refusal: str = ""
+    """Why the runner refuses the agent's new work, with the remedy. Empty if it does not."""
+
+
+class RunnerStorage(Message):
+    """RunnerStorage describes the file system of a runner's data directory."""
+
+    runner: str = ""
+
+    total_bytes: int = 0
+
+    free_bytes: int = 0
+
+    replica_bytes: int = 0
+    """Only in ListStorage: what replicas and artifacts take in the store."""
+
+    artifact_bytes: int = 0
+
+
+class GetStorageResponse(Message):
+    """GetStorageResponse."""
+
+    agent: AgentStorage = unset(AgentStorage)
+
+    runner: RunnerStorage = unset(RunnerStorage)
+
+
+class ListStorageResponse(Message):
+    """ListStorageResponse."""
+
+    agents: Sequence[AgentStorage] = ()
+    """Largest first."""
+
+    runner: RunnerStorage = unset(RunnerStorage)
+
+
+class PruneStorageResponse(Message):
+    """PruneStorageResponse."""
+
+    agent: AgentStorage = unset(AgentStorage)
+    """The agent's use afterwards."""
+
+    runner: RunnerStorage = unset(RunnerStorage)
+
+    removed_snapshots: int = 0
+
+    freed_bytes: int = 0
+    """By how much the agent's use fell."""
 
 
 class Timer(Message):

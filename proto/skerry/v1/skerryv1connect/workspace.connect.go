@@ -67,7 +67,7 @@ type WorkspaceServiceClient interface {
 	// History lists commits, newest first.
 	History(context.Context, *connect.Request[v1.HistoryRequest]) (*connect.Response[v1.HistoryResponse], error)
 	// RepairWorkspace commits the current content of a workspace whose last commit
-	// failed, and allows writes again.
+	// failed, and allows writes again. An admin can name any workspace by id.
 	RepairWorkspace(context.Context, *connect.Request[v1.RepairWorkspaceRequest]) (*connect.Response[v1.RepairWorkspaceResponse], error)
 	// RestoreWorkspace restores a workspace, or one path, from an earlier snapshot and
 	// commits. It waits up to 10 s for running commands.
@@ -205,7 +205,7 @@ type WorkspaceServiceHandler interface {
 	// History lists commits, newest first.
 	History(context.Context, *connect.Request[v1.HistoryRequest]) (*connect.Response[v1.HistoryResponse], error)
 	// RepairWorkspace commits the current content of a workspace whose last commit
-	// failed, and allows writes again.
+	// failed, and allows writes again. An admin can name any workspace by id.
 	RepairWorkspace(context.Context, *connect.Request[v1.RepairWorkspaceRequest]) (*connect.Response[v1.RepairWorkspaceResponse], error)
 	// RestoreWorkspace restores a workspace, or one path, from an earlier snapshot and
 	// commits. It waits up to 10 s for running commands.

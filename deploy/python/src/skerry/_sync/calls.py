@@ -1847,6 +1847,69 @@ class SkillService:
         )
 
 
+class StorageService:
+    """StorageService shows and frees the disk space that agents use on runners. It works
+    on a full disk."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def get_storage(
+        self,
+        *,
+        workspace: m.WorkspaceSelector | None = None,
+    ) -> m.GetStorageResponse:
+        """GetStorage measures what a workspace's agent uses on its runner. An admin can
+        name any workspace by id."""
+        return self._link.call(
+            "skerry.v1.StorageService/GetStorage",
+            {
+                "workspace": workspace,
+            },
+            m.GetStorageResponse,
+        )
+
+    def list_storage(
+        self,
+        *,
+        runner: str = "",
+    ) -> m.ListStorageResponse:
+        """ListStorage measures what every agent uses on a runner."""
+        return self._link.call(
+            "skerry.v1.StorageService/ListStorage",
+            {
+                "runner": runner or None,
+            },
+            m.ListStorageResponse,
+        )
+
+    def prune_storage(
+        self,
+        *,
+        workspace: m.WorkspaceSelector | None = None,
+        keep_snapshots: int | None = None,
+        logs: bool = False,
+        worker_files: bool = False,
+    ) -> m.PruneStorageResponse:
+        """PruneStorage removes old snapshots, logs or worker files for good, and returns
+        when their space is free. An admin can name any workspace by id.
+
+        keep_snapshots: Keep only so many of the latest snapshots, at least 1. Unset: keep the history.
+        logs: Remove the logs of the agent's finished executions, and its saved tool outputs.
+        worker_files: Stop the workspace's tool workers and remove their files.
+        """
+        return self._link.call(
+            "skerry.v1.StorageService/PruneStorage",
+            {
+                "workspace": workspace,
+                "keepSnapshots": keep_snapshots,
+                "logs": logs or None,
+                "workerFiles": worker_files or None,
+            },
+            m.PruneStorageResponse,
+        )
+
+
 class TimerService:
     """TimerService manages reminders. A timer adds one inbox entry when it is due by the
     leader's clock, even across a failover."""
@@ -2474,7 +2537,7 @@ class WorkspaceService:
         workspace: m.WorkspaceSelector | None = None,
     ) -> m.RepairWorkspaceResponse:
         """RepairWorkspace commits the current content of a workspace whose last commit
-        failed, and allows writes again."""
+        failed, and allows writes again. An admin can name any workspace by id."""
         return self._link.call(
             "skerry.v1.WorkspaceService/RepairWorkspace",
             {
@@ -2594,6 +2657,7 @@ class Calls:
         self.progress = ProgressService(link)
         self.runners = RunnerService(link)
         self.skills = SkillService(link)
+        self.storages = StorageService(link)
         self.timers = TimerService(link)
         self.tokens = TokenService(link)
         self.tools = ToolService(link)

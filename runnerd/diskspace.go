@@ -1,0 +1,39 @@
+package runnerd
+
+import (
+	"context"
+	"slices"
+
+	"skerry.internal/runnerd/internal/diskuse"
+	"skerry.internal/runnerd/outputs"
+	"skerry.internal/runnerd/workspace"
+)
+
+// concurrentMeasurements limits the directory walks that storage calls cause.
+const concurrentMeasurements = 2
+
+// watchDisk starts the tasks that keep one agent from filling the disk for the others
+// and that recover when space returns. They run until Close.
+func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
+	ctx, cancel := context.WithCancel(context.Background())
+	d.stopDiskTasks = cancel
+	log := d.deps.Logger
+	meter := diskuse.Meter{Store: d.store, Workspaces: d.workspaces, Engine: d.engine, Outputs: results, Environments: d.environments, Workers: d.workers}
+	brake := diskuse.Brake{Space: d.keeper, Log: log,
+		Workspaces: func() []*workspace.Workspace { return slices.Concat(d.workspaces.All(), d.revisions.All()) },
+		Cancel:     func(agent, reason string) { d.engine.CancelAgents([]string{agent}, false, reason) }}
+	reclaim := func(ctx context.Context, head string, keep int) error {
+		return d.keeper.Reclaim(ctx, head, keep, d.transfers.ForgetServed)
+	}
+	d.diskTasks.Go(func() { d.diskGuard.Run(ctx, meter.Measure) })
+	d.diskTasks.Go(func() { brake.Run(ctx) })
+	d.diskTasks.Go(func() {
+		d.workspaces.RetryCommits(ctx, func(ctx context.Context) {
+			if err := reclaim(ctx, "", 0); err != nil && ctx.Err() == nil {
+				log.Error("collection failed", "err", err)
+			}
+		})
+	})
+	return &diskuse.Service{Meter: meter, Guard: d.diskGuard, Runner: d.cfg.Name, Dir: d.cfg.DataDir, Reclaim: reclaim,
+		Measuring: make(chan struct{}, concurrentMeasurements)}
+}

@@ -1,0 +1,49 @@
+package upkeep
+
+import (
+	"context"
+	"time"
+
+	"skerry.internal/cas"
+)
+
+// reclaimPause is the time between two calls of Reclaim, in multiples of the first one's duration.
+const reclaimPause = 4
+
+// Reclaim frees all garbage now. With a head, it first drops all but keep of that
+// head's commits. release is as in CollectSoon. Agents can cause this, so the calls
+// are spaced and do not count against leases.
+func (k *Keeper) Reclaim(ctx context.Context, head string, keep int, release func()) error {
+	select {
+	case next := <-k.reclaimAt:
+		defer func() { k.reclaimAt <- next }()
+		select {
+		case <-time.After(time.Until(next)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		began := time.Now()
+		defer func() { next = time.Now().Add(reclaimPause * time.Since(began)) }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer k.space.forget()
+	options := cas.GCOptions{RewriteBelow: rewriteAfterErasure, KeepLeases: true, Keep: func(name string) int {
+		if name == head {
+			return keep
+		}
+		return 0
+	}}
+	for range passesAfterErasure {
+		release()
+		rep, err := k.store.GC(ctx, options)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if k.metrics.collection(rep, err); err != nil {
+			return err
+		}
+		options.Keep = nil // the first pass recorded the cut
+	}
+	return nil
+}
