@@ -53,9 +53,8 @@ func checkUnlock(ctx context.Context, base string, mode Tracking) error {
 	defer s.Close()
 	take := func(path string, o SnapshotOptions) SnapshotResult {
 		dir, openErr := os.Open(base + path)
-		defer dir.Close()
 		res, shotErr := s.Snapshot(ctx, dir, o)
-		err = errors.Join(err, openErr, shotErr)
+		err = errors.Join(err, openErr, shotErr, dir.Close())
 		return res
 	}
 	options := SnapshotOptions{Unlock: true, CacheKey: "k", Track: true, Writers: &Writers{Active: func() bool { return true }}}
