@@ -90,7 +90,7 @@ type collection struct {
 }
 
 func (g *collection) run() error {
-	g.report.LowSpace, g.released = g.store.useReserve()
+	g.report.LowSpace, g.released = g.store.reserve().Release()
 	if err := g.store.emptyTrash(); err != nil { // of earlier collections
 		return err
 	}
@@ -117,7 +117,7 @@ func (g *collection) run() error {
 }
 
 func (g *collection) finish() {
-	g.store.keepReserve(g.released)
+	g.store.reserve().Keep(g.released)
 	g.store.merger.poke()
 }
 

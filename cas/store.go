@@ -162,7 +162,7 @@ func Open(ctx context.Context, dir string, cfg Config) (_ *Store, err error) {
 		return nil, err
 	}
 	s.merger = newIndexMerger(s)
-	s.keepReserve(false)
+	s.reserve().Keep(false)
 	return s, nil
 }
 

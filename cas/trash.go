@@ -7,23 +7,17 @@ import (
 	"path/filepath"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
 	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
 	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/ballast"
 )
 
 const (
 	// reserveBytes are kept back so that a collection can work on a full disk:
 	// its first step is to write the index run of the open pack.
 	reserveBytes = packfile.MaxOpenObjects*packindex.EntrySize + 4<<20
-	// lowSpace is how little may be free before a collection uses the
-	// reserve, and frees at once instead of filling the trash.
-	lowSpace = 64 << 20
-	// lowInodes is the same for inodes: the reserve holds one too.
-	lowInodes = 16
 )
 
 func (s *Store) trashDir() string    { return filepath.Join(s.dir, "trash") }
@@ -152,37 +146,8 @@ func sweeping(m *metadb.DB) (gone *packindex.DeadRecords, err error) {
 	return gone, err
 }
 
-// useReserve gives the reserve back to the disk if there is little space, and
-// reports whether there is and whether it did.
-func (s *Store) useReserve() (low, released bool) {
-	low = s.isLow()
-	return low, low && os.Remove(s.reservePath()) == nil
-}
-
-// keepReserve sets the reserve aside again, if there is room for it. One that was just
-// released is taken back even from a full disk, or the next collection could not start.
-func (s *Store) keepReserve(released bool) {
-	if !released && s.isLow() {
-		return
-	}
-	f, err := os.OpenFile(s.reservePath(), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	if info, err := f.Stat(); err != nil || info.Size() >= reserveBytes {
-		return
-	}
-	if unix.Fallocate(int(f.Fd()), 0, 0, reserveBytes) != nil {
-		_ = os.Remove(f.Name())
-	}
-}
-
-// isLow reports whether the disk has little left for us.
-func (s *Store) isLow() bool {
-	var fs unix.Statfs_t
-	if unix.Statfs(s.dir, &fs) != nil {
-		return false
-	}
-	return int64(fs.Bavail)*fs.Bsize < lowSpace || fs.Files > 0 && fs.Ffree < lowInodes // some count no inodes
+// reserve is released by a collection on a nearly full disk, which also frees packs
+// immediately instead of filling the trash.
+func (s *Store) reserve() ballast.File {
+	return ballast.File{Path: s.reservePath(), Size: reserveBytes}
 }

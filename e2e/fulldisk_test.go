@@ -16,19 +16,24 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// newDevOnTmpfs starts skerry dev on a file system of its own.
-func newDevOnTmpfs(t *testing.T, size string, env ...string) *dev {
+func mountTmpfs(t *testing.T, dir, size string) {
 	t.Helper()
-	d := &dev{t: t, extra: env, dir: t.TempDir()}
-	if err := unix.Mount("small", d.dir, "tmpfs", 0, "mode=755,size="+size); err != nil {
+	if err := unix.Mount("small", dir, "tmpfs", 0, "mode=755,size="+size); err != nil {
 		if os.Geteuid() == 0 {
 			t.Fatal(err)
 		}
 		t.Skip("no small disk without root: ", err)
 	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+}
+
+// newDevOnTmpfs starts skerry dev on a file system of its own.
+func newDevOnTmpfs(t *testing.T, size string, env ...string) *dev {
+	t.Helper()
+	d := &dev{t: t, extra: env, dir: t.TempDir()}
+	mountTmpfs(t, d.dir, size)
 	t.Cleanup(func() {
 		d.kill()
-		_ = unix.Unmount(d.dir, unix.MNT_DETACH)
 		if t.Failed() {
 			t.Logf("skerry dev said:\n%s", d.log.String())
 		}
@@ -87,16 +92,7 @@ func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 	e := b.start(t, "head -c 3M /dev/urandom > result; echo written; until [ -e go ]; do sleep 0.05; done", background())
 	d.eventually("the command has written", func() bool { return b.get(t, e.Id).GetStdout().GetText() != "" })
 	filler := d.dir + "/filler"
-	fill := func() {
-		f, err := os.OpenFile(filler, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-		for block := make([]byte, 64<<10); err == nil; {
-			_, err = f.Write(block)
-		}
-		if _ = f.Close(); !errors.Is(err, unix.ENOSPC) {
-			t.Fatal(err)
-		}
-	}
-	fill()
+	fillDisk(t, filler)
 	if err := os.WriteFile(d.dir+"/data/runner/workspaces/"+e.Workspace+"/tree/go", nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -126,6 +122,46 @@ func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 	b.wantOutput(t, "wc -c < result", nil, "3145728\n")
 	if stuck := d.scrape(t, "skerry_runner_workspaces_stuck"); stuck != "0" {
 		t.Errorf("%q stuck workspaces afterwards", stuck)
+	}
+}
+
+// fillDisk appends to a file until no space is left.
+func fillDisk(t *testing.T, path string) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	for block := make([]byte, 64<<10); err == nil; {
+		_, err = f.Write(block)
+	}
+	if _ = f.Close(); !errors.Is(err, unix.ENOSPC) {
+		t.Fatal(err)
+	}
+}
+
+func TestI10RunnerStartsAndPrunesOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	a := newApart(t, "")
+	disk := a.dir + "/one"
+	if err := os.Mkdir(disk, 0o711); err != nil {
+		t.Fatal(err)
+	}
+	mountTmpfs(t, disk, "160m")
+	a.more = map[string]string{"one": "store: {min_free: 1MiB}\n"}
+	a.node("one")
+	a.up("one")
+	ada := a.mover("ada")
+	var id string
+	for range 4 {
+		id = ada.on(t, "one", "head -c 4M /dev/urandom > f").Workspace
+	}
+	for _, keep := range []string{"3", "2"} { // the reserves must come back
+		a.crash("one")
+		fillDisk(t, disk+"/filler")
+		a.nodes["one"].start()
+		a.up("one")
+		fillDisk(t, disk+"/filler")
+		if res := operateJSON[skerryv1.PruneStorageResponse](a, "workspace", "prune", "--keep", keep, "--workspace", id); res.FreedBytes < 4<<20 {
+			t.Fatalf("pruned: %v", res)
+		}
 	}
 }
 

@@ -128,6 +128,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Daemon, error) {
 	d := &Daemon{cfg: s.Config, deps: deps, changed: make(chan struct{}), refresh: make(chan struct{}, 1)}
 	expires, _ := cfg.Pilot.expires() // Validate has checked it
 	d.allocation = allocation.New(expires, cfg.Pilot.Handover.D())
+	defer releaseForStart(d.cfg.DataDir)()
 	if err := d.open(ctx, s); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}

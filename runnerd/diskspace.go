@@ -2,8 +2,10 @@ package runnerd
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 
+	"skerry.internal/internal/ballast"
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/workspace"
@@ -11,6 +13,13 @@ import (
 
 // concurrentMeasurements limits the directory walks that storage calls cause.
 const concurrentMeasurements = 2
+
+// releaseForStart frees the space that a start needs on a full disk, until keep is called.
+func releaseForStart(dataDir string) (keep func()) {
+	reserve := ballast.File{Path: filepath.Join(dataDir, "start-reserve"), Size: 16 << 20}
+	_, released := reserve.Release()
+	return func() { reserve.Keep(released) }
+}
 
 // watchDisk starts the tasks that keep one agent from filling the disk for the others
 // and that recover when space returns. They run until Close.

@@ -90,7 +90,7 @@ func tooLarge(l upkeep.Limit, u *Use) *problem.Error {
 		used = fmt.Sprint(u.share(l).used, " ", l.Unit)
 	}
 	e := problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, remedy+"; for the sizes, see: skerry workspace storage",
-		"the runner is short of space, and agent %s uses %s, much of it for %s", u.Agent, used, what).Because(workspace.ErrCrowding)
+		"the runner is near its limit of %s, and agent %s uses %s, much of it for %s", l.Text, u.Agent, used, what).Because(workspace.ErrCrowding)
 	e.Limit = l.Text
 	return e
 }

@@ -146,7 +146,7 @@ func fileRemove(a *app, workspace selector) *cobra.Command {
 			req.Workspace, req.Path = workspace(), args[0]
 			return call(cmd, a, c.Files.DeleteFile, req, func(res *skerryv1.DeleteFileResponse) (err error) {
 				if res.Snapshot == nil {
-					_, err = fmt.Fprintln(a.stderr, "deleted; now run: skerry workspace repair")
+					_, err = fmt.Fprintln(a.stderr, "deleted; the runner retries the failed commit (to do so now, run: skerry workspace repair)")
 				}
 				return err
 			})
