@@ -52,7 +52,7 @@ func area(path string) string {
 	if !ok {
 		return ""
 	}
-	if rest == "internal/resources" || rest == "internal/wspath" { // they validate API fields, so the rules of proto apply
+	if rest == "internal/resources" || rest == "internal/wspath" || rest == "internal/cleanup" { // they validate API fields, so the rules of proto apply
 		return "proto"
 	}
 	first, _, _ := strings.Cut(rest, "/")

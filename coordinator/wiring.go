@@ -165,13 +165,14 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, TraceArtifacts: artifact.TraceArtifacts}, opts...))
 	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router}, opts...))
 	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Seen: c.seen}, opts...))
-	workspaces := &replication.WorkspaceService{Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
+	storage := routing.StorageService{Router: c.router}
+	workspaces := &replication.WorkspaceService{Storage: storage, Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
 	calls.Handle(rpc.NewForkServiceHandler(&replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}, opts...))
 	audits := &audit.Service{Store: c.node, Logs: c.auditLogs, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name}
 	calls.Handle(rpc.NewAuditServiceHandler(audits, opts...))
 	calls.Handle(rpc.NewMemberAuditServiceHandler(audits, opts...))
 	calls.Handle(rpc.NewUsageServiceHandler(&usage.Service{Store: c.node}, opts...))
-	calls.Handle(rpc.NewStorageServiceHandler(routing.StorageService{Router: c.router}, opts...))
+	calls.Handle(rpc.NewStorageServiceHandler(storage, opts...))
 	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))

@@ -167,9 +167,9 @@ func TestI10RunnerStartsAndPrunesOnAFullDisk(t *testing.T) {
 
 func TestI10RunningWriterIsStoppedBeforeTheDiskIsFull(t *testing.T) {
 	t.Parallel()
-	d := newDevOnTmpfs(t, "300m")
+	d := newDevOnTmpfs(t, "160m", "SKERRY_RUNNERD_STORE_MIN_FREE=80MiB")
 	a, _ := d.agent("ann")
-	e := a.sh(t, "while :; do head -c 2M /dev/zero >> big || true; sleep 0.1; done")
+	e := a.sh(t, "while :; do head -c 1M /dev/zero >> big || true; sleep 0.1; done")
 	if e.State != skerryv1.StateCancelled || !strings.Contains(e.Verdict.GetDetail(), "about to fill") {
 		t.Errorf("the writer: %s %v", e.State, e.Verdict)
 	}

@@ -65,7 +65,7 @@ func TestF34HostileSteps(t *testing.T) {
 		"other JSON":           {"echo '[1,2]' > result.json", "no result that can be read"},
 		"endless name":         {`printf '{"packages":[{"name":"%s","version":"1"}]}' $(head -c 100000 /dev/zero | tr '\0' a) > result.json; touch /opt/env/there`, "is not as it should be"},
 		"control characters":   {`printf '{"problems":[{"package":"\\u001b[2J","detail":"x\\u0007"}]}' > result.json`, "x"},
-		"many packages":        {`python3 -c 'import json; print(json.dumps({"packages":[{"name":"a%d"%i,"version":"1","manager":"shell"} for i in range(100001)]}))' > result.json`, "is not as it should be"},
+		"many packages":        {`python3 -c 'import json; print(json.dumps({"packages":[{"name":"a%d"%i,"version":"1","manager":"shell"} for i in range(100001)]}))' > result.json`, "over the limit of 250000 items"},
 		"fills the disk":       {"head -c 200M /dev/zero > /opt/env/big" + good, "quota_exceeded"},
 		"says less than that":  {`echo '{"problems":[{"detail":"the tool exited with -9"}]}' > result.json; head -c 200M /dev/zero > /opt/env/big; sleep 60`, "quota_exceeded"},
 		"fills its scratch":    {"head -c 200M /dev/zero > /workspace/big; sleep 60" + good, "quota_exceeded"},

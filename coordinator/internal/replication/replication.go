@@ -27,6 +27,5 @@ type router interface {
 	AwaitRestore(ctx context.Context, ws *raftlogv1.Workspace, limit time.Duration) *raftlogv1.Workspace
 	LiveWorkspace(ctx context.Context, ws *raftlogv1.Workspace, timeout time.Duration) *skerryv1.Workspace
 	Reach(ws *raftlogv1.Workspace) (routing.Target, error)
-	RouteMaintenance(ctx context.Context, sel *skerryv1.WorkspaceSelector) (routing.Target, error)
 	Restorable(ws *raftlogv1.Workspace) bool
 }

@@ -26,6 +26,7 @@ type WorkspaceService struct {
 	Mover                                    *Mover
 	Replicator                               *Replicator
 	Router                                   router
+	Storage                                  routing.StorageService
 }
 
 // ListWorkspaces implements WorkspaceServiceHandler. A runner that is linked
@@ -48,7 +49,7 @@ func (s *WorkspaceService) ListWorkspaces(ctx context.Context, req *connect.Requ
 
 // RepairWorkspace implements WorkspaceServiceHandler.
 func (s *WorkspaceService) RepairWorkspace(ctx context.Context, req *connect.Request[skerryv1.RepairWorkspaceRequest]) (*connect.Response[skerryv1.RepairWorkspaceResponse], error) {
-	to, err := s.Router.RouteMaintenance(ctx, req.Msg.GetWorkspace())
+	to, err := s.Storage.RouteMaintenance(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err
 	}

@@ -174,10 +174,10 @@ func (c *Router) RouteSelector(ctx context.Context, sel *skerryv1.WorkspaceSelec
 	if !auth.Caller(ctx).MayUse(c.Store.Read(), ws) {
 		return Target{}, problem.Missing("workspace.id", "no such workspace")
 	}
-	return c.enterSelected(ctx, sel, ws)
+	return enterSelected(ctx, c, sel, ws)
 }
 
-func (c *Router) enterSelected(ctx context.Context, sel *skerryv1.WorkspaceSelector, ws *raftlogv1.Workspace) (Target, error) {
+func enterSelected(ctx context.Context, c *Router, sel *skerryv1.WorkspaceSelector, ws *raftlogv1.Workspace) (Target, error) {
 	if sel.GetRunner() != "" && sel.GetRunner() != ws.GetRunner() {
 		return Target{}, problem.Invalid("workspace.runner", "name only one of id and runner", "the workspace is on another runner")
 	}

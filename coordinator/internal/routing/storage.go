@@ -16,18 +16,19 @@ import (
 	"skerry.internal/proto/wire"
 )
 
+// StorageService implements skerry.v1.StorageService.
+type StorageService struct{ Router *Router }
+
 // RouteMaintenance is RouteSelector for calls that show no file, with which an admin
 // can name any agent's workspace.
-func (c *Router) RouteMaintenance(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
+func (s StorageService) RouteMaintenance(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
+	c := s.Router
 	id, ws := auth.Caller(ctx), c.Store.Read().Workspace(sel.GetId())
 	if id.Role != skerryv1.RoleAdmin || ws == nil || !id.Allows(ws.GetRunner()) || sel.GetBranch() != "" {
 		return c.RouteSelector(ctx, sel)
 	}
-	return c.enterSelected(ctx, sel, ws)
+	return enterSelected(ctx, c, sel, ws)
 }
-
-// StorageService implements skerry.v1.StorageService.
-type StorageService struct{ Router *Router }
 
 // forwardStorage forwards the method that call selects.
 func forwardStorage[Req, Res any](ctx context.Context, to Target, req *Req, e effect,
@@ -47,7 +48,7 @@ func forwardStorage[Req, Res any](ctx context.Context, to Target, req *Req, e ef
 
 // GetStorage implements StorageServiceHandler.
 func (s StorageService) GetStorage(ctx context.Context, req *connect.Request[skerryv1.GetStorageRequest]) (*connect.Response[skerryv1.GetStorageResponse], error) {
-	to, err := s.Router.RouteMaintenance(ctx, req.Msg.GetWorkspace())
+	to, err := s.RouteMaintenance(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +75,7 @@ func (s StorageService) PruneStorage(ctx context.Context, req *connect.Request[s
 	if err != nil {
 		return nil, err
 	}
-	to, err := s.Router.RouteMaintenance(ctx, req.Msg.GetWorkspace())
+	to, err := s.RouteMaintenance(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err
 	}
