@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
+	"log/slog"
 
 	"connectrpc.com/connect"
 
@@ -12,13 +13,18 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	keeper "skerry.internal/runnerd/artifacts"
+	"skerry.internal/runnerd/transfer"
 	"skerry.internal/runnerd/workspace"
 )
 
 // artifacts is ArtifactControlService.
 type artifacts struct {
-	*Services
-	kept *keeper.Keeper
+	name       string
+	kept       *keeper.Keeper
+	store      *cas.Store
+	transfers  *transfer.Manager
+	workspaces *workspace.Manager
+	log        *slog.Logger
 }
 
 // KeepArtifacts implements ArtifactControlService.
@@ -37,10 +43,10 @@ func (s artifacts) PullArtifact(ctx context.Context, req *connect.Request[skerry
 	if err != nil || tree.IsZero() {
 		return nil, problem.Invalid("tree", "call through a coordinator", "is not a digest")
 	}
-	if req.Msg.GetSource().GetRunner() == s.cfg.Name { // another version has the same content
+	if req.Msg.GetSource().GetRunner() == s.name { // another version has the same content
 		return answer(&skerryv1.PullArtifactResponse{}, s.store.Pin(ctx, pin, tree))
 	}
-	route, n, err := s.cfg.Transfers.PullPinned(ctx, pin, tree, req.Msg.GetSource())
+	route, n, err := s.transfers.PullPinned(ctx, pin, tree, req.Msg.GetSource())
 	return answer(&skerryv1.PullArtifactResponse{Bytes: uint64(n), Route: route}, err)
 }
 
@@ -57,7 +63,7 @@ func (s artifacts) DropArtifacts(ctx context.Context, req *connect.Request[skerr
 
 // OfferArtifact implements ArtifactControlService.
 func (s artifacts) OfferArtifact(ctx context.Context, req *connect.Request[skerryv1.OfferArtifactRequest]) (*connect.Response[skerryv1.OfferArtifactResponse], error) {
-	return answer(&skerryv1.OfferArtifactResponse{Peer: s.cfg.Transfers.Address()}, s.kept.Check(ctx, req.Msg.GetVersionId()))
+	return answer(&skerryv1.OfferArtifactResponse{Peer: s.transfers.Address()}, s.kept.Check(ctx, req.Msg.GetVersionId()))
 }
 
 // ReadKeptArtifact implements ArtifactControlService.
@@ -72,10 +78,7 @@ func (s artifacts) ReadKeptArtifact(ctx context.Context, req *connect.Request[sk
 	}
 	defer func() { _ = file.Close() }()
 	page, err := workspace.ReadContent(ctx, file, info, &skerryv1.ReadFileRequest{Offset: req.Msg.GetOffset(), Limit: uint32(limit), Encoding: req.Msg.GetEncoding(), Media: req.Msg.GetMedia()})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.ReadKeptArtifactResponse{Page: page}), nil
+	return answer(&skerryv1.ReadKeptArtifactResponse{Page: page}, err)
 }
 
 // DownloadKeptArtifact implements ArtifactControlService.
@@ -130,7 +133,7 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 	if err != nil || tree.IsZero() {
 		return nil, problem.Invalid("tree", "call through a coordinator", "is not a digest")
 	}
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +146,7 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 		return nil, err
 	}
 	lease := "artifact-in:" + rand.Text()
-	if err := s.cfg.Transfers.Bring(ctx, lease, tree, req.Msg.GetSource()); err != nil {
+	if err := s.transfers.Bring(ctx, lease, tree, req.Msg.GetSource()); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -155,7 +158,7 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 	if err != nil {
 		return nil, err
 	}
-	file, snapshot, err := files{s.Services}.change(ctx, w, req.Msg.GetConcurrent(), path, "artifact:"+req.Msg.GetVersionId(), func() error {
+	file, snapshot, err := changeFile(ctx, w, req.Msg.GetConcurrent(), path, "artifact:"+req.Msg.GetVersionId(), func() error {
 		if err := w.CatchUp(ctx); err != nil {
 			return err
 		}
@@ -165,10 +168,7 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 		}
 		return asked(errs[0])
 	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.PlaceArtifactResponse{File: file, Snapshot: snapshot}), nil
+	return answer(&skerryv1.PlaceArtifactResponse{File: file, Snapshot: snapshot}, err)
 }
 
 // asked words a conflict by the parameter that settles it here.

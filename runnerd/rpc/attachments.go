@@ -15,18 +15,17 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
 
 // joinWait is how long a join waits for a queued execution to start.
 const joinWait = 3 * time.Second
 
-func (s *Services) applyAttachments(ctx context.Context, sub submission) error {
+func (s *submitter) applyAttachments(ctx context.Context, sub submission) error {
 	a := execution.Attachments{Join: sub.join, PersistentHome: sub.options.GetPersistentHome(), Project: sub.header.Get(skerryv1.HeaderProject),
 		Volumes: slices.Compact(slices.Sorted(slices.Values(sub.options.GetVolumes())))}
 	if set := sub.header.Get(skerryv1.HeaderSkills); set != "" {
-		dir, ok := skillsets.In(s.cfg.Data).Use(set)
+		dir, ok := s.skillSets.Use(set)
 		if !ok {
 			return problem.New(connect.CodeUnavailable, problem.StoreFailed, "repeat the call", "the skills were evicted from the runner's cache").Retry()
 		}
@@ -44,7 +43,7 @@ func (s *Services) applyAttachments(ctx context.Context, sub submission) error {
 }
 
 // checkVolumes treats another project's volume like one that does not exist.
-func (s *Services) checkVolumes(field string, a execution.Attachments) error {
+func (s *submitter) checkVolumes(field string, a execution.Attachments) error {
 	var allowed []string
 	for _, v := range s.current().Volumes {
 		if slices.Contains(v.Projects, a.Project) || slices.Contains(v.Projects, skerryv1.AllProjects) {
@@ -55,7 +54,7 @@ func (s *Services) checkVolumes(field string, a execution.Attachments) error {
 		if slices.Contains(allowed, name) {
 			continue
 		}
-		e := problem.Missing(field, "runner %s has no volume %.64q for your project", s.cfg.Name, name)
+		e := problem.Missing(field, "runner %s has no volume %.64q for your project", s.name, name)
 		e.Remedy = "use another runner, or ask the operator to add it"
 		if len(allowed) > 0 {
 			e.Remedy = "use one of: " + strings.Join(allowed, ", ")
@@ -67,11 +66,11 @@ func (s *Services) checkVolumes(field string, a execution.Attachments) error {
 
 // applyOwner gives the workspace to the project's host user. Only volumes depend
 // on that, so other commands can keep the previous user while it is in use.
-func (s *Services) applyOwner(ctx context.Context, sub submission) error {
-	if s.cfg.Owner == nil {
+func (s *submitter) applyOwner(ctx context.Context, sub submission) error {
+	if s.owner == nil {
 		return nil
 	}
-	uid, gid := s.cfg.Owner(sub.launch.Attachments.Project, sub.workspace)
+	uid, gid := s.owner(sub.launch.Attachments.Project, sub.workspace)
 	if err := sub.workspace.SetOwner(ctx, uid, gid); !errors.Is(err, workspace.ErrOwnerInUse) {
 		return err
 	}
@@ -86,7 +85,7 @@ func (s *Services) applyOwner(ctx context.Context, sub submission) error {
 
 // checkJoin requires equal network policies: the proxy listens on the shared
 // loopback, so each side could use the other's.
-func (s *Services) checkJoin(ctx context.Context, sub submission) error {
+func (s *submitter) checkJoin(ctx context.Context, sub submission) error {
 	if sub.join == "" {
 		return nil
 	}
@@ -116,7 +115,7 @@ func (s *Services) checkJoin(ctx context.Context, sub submission) error {
 	return nil
 }
 
-func (s *Services) joinTarget(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
+func (s *submitter) joinTarget(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
 	deadline := time.Now().Add(joinWait)
 	target, err := s.engine.Get(ctx, agent, id)
 	for err == nil && ctx.Err() == nil && target.State == skerryv1.StateQueued && time.Now().Before(deadline) {

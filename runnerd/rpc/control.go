@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"sync"
 	"time"
@@ -11,29 +12,40 @@ import (
 
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"
 )
 
-type control struct{ *Services }
+type control struct {
+	runner           *skerryv1.Runner // without its number and load
+	instance         string
+	attached         func(ctx context.Context, cluster string, number uint32, former ...string) error
+	watched, refresh func()
+	coordinators     func([]string)
+	inventory        inventory
+	engine           *execution.Engine
+	workspaces       *workspace.Manager
+	status           func(*workspace.Workspace) *skerryv1.Workspace
+	log              *slog.Logger
+}
 
 // Attach implements RunnerControlService.
 func (s control) Attach(ctx context.Context, req *connect.Request[skerryv1.AttachRequest]) (*connect.Response[skerryv1.AttachResponse], error) {
-	if err := s.cfg.Attached(ctx, req.Msg.ClusterId, req.Msg.RunnerNumber, strings.Split(req.Header().Get(link.HeaderFormer), ",")...); err != nil {
+	if err := s.attached(ctx, req.Msg.ClusterId, req.Msg.RunnerNumber, strings.Split(req.Header().Get(link.HeaderFormer), ",")...); err != nil {
 		// The operator of this host must know: the coordinator just ends the link.
 		s.log.Error("coordinator refused", "cluster", req.Msg.ClusterId, "err", err)
 		return nil, err
 	}
-	running, queued := s.load()
-	return connect.NewResponse(&skerryv1.AttachResponse{Instance: s.cfg.Instance, ApiLevel: skerryv1.APILevel, Runner: &skerryv1.Runner{
-		Name: s.cfg.Name, Number: req.Msg.RunnerNumber, State: skerryv1.RunnerUp, Tier: s.cfg.Tier, Labels: s.cfg.Labels,
-		StorageOnly: s.cfg.StorageOnly, Version: s.cfg.Version, Slots: uint32(s.cfg.Slots), Running: uint32(running), Queued: uint32(queued),
-	}}), nil
+	running, queued := s.inventory.load()
+	runner := proto.CloneOf(s.runner)
+	runner.Number, runner.Running, runner.Queued = req.Msg.RunnerNumber, uint32(running), uint32(queued)
+	return connect.NewResponse(&skerryv1.AttachResponse{Instance: s.instance, ApiLevel: skerryv1.APILevel, Runner: runner}), nil
 }
 
 // WatchWorkspaces implements RunnerControlService.
 func (s control) WatchWorkspaces(ctx context.Context, _ *connect.Request[skerryv1.WatchWorkspacesRequest], stream *connect.ServerStream[skerryv1.WatchWorkspacesResponse]) error {
-	s.cfg.Watched()
-	told := &loadTeller{services: s.Services, stream: stream}
+	s.watched()
+	told := &loadTeller{runner: s.inventory, stream: stream}
 	ctx, cancel := context.WithCancel(ctx)
 	var telling sync.WaitGroup
 	defer telling.Wait()
@@ -55,8 +67,8 @@ const loadEvery = time.Second
 // loadTeller sends the load with each change of a workspace, and when it has
 // changed alone.
 type loadTeller struct {
-	services *Services
-	stream   *connect.ServerStream[skerryv1.WatchWorkspacesResponse]
+	runner inventory
+	stream *connect.ServerStream[skerryv1.WatchWorkspacesResponse]
 
 	mu              sync.Mutex
 	running, queued uint32
@@ -69,17 +81,10 @@ type loadTeller struct {
 func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	running, queued := t.services.load()
+	running, queued := t.runner.load()
 	out.Running, out.Queued = uint32(running), uint32(queued)
-	now := &skerryv1.WatchWorkspacesResponse{Environments: t.services.bases(), Devices: t.services.deviceCounts(), Serves: t.services.serves(), Room: t.room.get(t.services.cfg.Data), Inventory: true}
-	now.Volumes = t.services.current().Volumes
-	if check := t.services.cfg.LaunchProblem; check != nil {
-		now.LaunchProblem = check()
-	}
-	now.Capacity = t.services.capacity()
-	if monitor := t.services.cfg.Damage; monitor != nil {
-		now.DamageRevision = monitor.Revision()
-	}
+	now := t.runner.get()
+	now.Room = t.room.get(t.runner.data)
 	news := !proto.Equal(now, t.inventory)
 	if !always && !news && out.GetRunning() == t.running && out.GetQueued() == t.queued {
 		return nil
@@ -90,38 +95,6 @@ func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) er
 	}
 	t.running, t.queued = out.GetRunning(), out.GetQueued()
 	return t.stream.Send(out)
-}
-
-// bases are the names of the environments that all agents may use.
-func (s *Services) bases() []string {
-	if s.cfg.Environments == nil {
-		return nil
-	}
-	return s.cfg.Environments.Bases()
-}
-
-// serves are the permissions whose calls this runner can do something for.
-func (s *Services) serves() []string {
-	all := []string{skerryv1.PermissionFiles, skerryv1.PermissionShell, skerryv1.PermissionTransfer}
-	if s.cfg.Environments != nil {
-		all = append(all, skerryv1.PermissionEnvironments)
-	}
-	if s.cfg.Devices != nil { // and then it has the built-in workloads at least
-		all = append(all, skerryv1.PermissionNPU)
-	}
-	if s.cfg.Workers != nil {
-		all = append(all, s.cfg.ToolServices...)
-	}
-	return all
-}
-
-// deviceCounts are the runner's accelerators, as placement counts them.
-func (s *Services) deviceCounts() []*skerryv1.DeviceCount {
-	if s.cfg.Devices == nil {
-		return nil
-	}
-	total, free := s.cfg.Devices.Free()
-	return []*skerryv1.DeviceCount{{Kind: skerryv1.DeviceNPU, Count: uint32(total), Free: uint32(free)}}
 }
 
 func (t *loadTeller) run(ctx context.Context) {
@@ -149,10 +122,7 @@ func (s control) WatchEnds(ctx context.Context, req *connect.Request[skerryv1.Wa
 // FindExecution implements RunnerControlService.
 func (s control) FindExecution(ctx context.Context, req *connect.Request[skerryv1.FindExecutionRequest]) (*connect.Response[skerryv1.FindExecutionResponse], error) {
 	agent, workspace, err := s.engine.Owner(ctx, req.Msg.ExecutionId)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.FindExecutionResponse{Agent: agent, Workspace: workspace}), nil
+	return answer(&skerryv1.FindExecutionResponse{Agent: agent, Workspace: workspace}, err)
 }
 
 // CountLive implements RunnerControlService.
@@ -167,12 +137,12 @@ func (s control) CountLive(_ context.Context, req *connect.Request[skerryv1.Coun
 
 // RefreshCertificate implements RunnerControlService.
 func (s control) RefreshCertificate(context.Context, *connect.Request[skerryv1.RefreshCertificateRequest]) (*connect.Response[skerryv1.RefreshCertificateResponse], error) {
-	s.cfg.Refresh()
+	s.refresh()
 	return connect.NewResponse(&skerryv1.RefreshCertificateResponse{}), nil
 }
 
 // TellCoordinators implements RunnerControlService.
 func (s control) TellCoordinators(_ context.Context, req *connect.Request[skerryv1.TellCoordinatorsRequest]) (*connect.Response[skerryv1.TellCoordinatorsResponse], error) {
-	s.cfg.Coordinators(link.Endpoints(req.Msg.Endpoints))
+	s.coordinators(link.Endpoints(req.Msg.Endpoints))
 	return connect.NewResponse(&skerryv1.TellCoordinatorsResponse{}), nil
 }

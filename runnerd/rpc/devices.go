@@ -17,14 +17,23 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/workspace"
 )
 
 // npuCalls serve NPUService.
-type npuCalls struct{ *Services }
+type npuCalls struct {
+	name       string
+	devices    *devices.Devices
+	workloads  *devices.Workloads
+	current    func() settings
+	submitter  *submitter
+	engine     *execution.Engine
+	workspaces *workspace.Manager
+}
 
 // useDevices gives a launch the devices that a call asks for, when its host can
 // ever have as many.
-func (s *Services) useDevices(ctx context.Context, h http.Header, o *skerryv1.RunOptions, l *execution.Launch) error {
+func (s *submitter) useDevices(ctx context.Context, h http.Header, o *skerryv1.RunOptions, l *execution.Launch) error {
 	if o.GetNpu() == 0 {
 		if o.GetNpuKind() != "" {
 			return problem.Invalid("options.npuKind", "set options.npu too", "is set, but no chips are asked for")
@@ -42,21 +51,21 @@ func (s *Services) useDevices(ctx context.Context, h http.Header, o *skerryv1.Ru
 // firstScan bounds how long a call waits for the host's tools after a start.
 const firstScan = 20 * time.Second
 
-func (s *Services) checkDevices(ctx context.Context, field string, h http.Header, want execution.Devices) error {
-	if s.cfg.Devices == nil {
+func (s *submitter) checkDevices(ctx context.Context, field string, h http.Header, want execution.Devices) error {
+	if s.devices == nil {
 		return noDevices(field, "this runner has no accelerators")
 	}
 	ctx, done := context.WithTimeout(ctx, firstScan)
 	defer done()
 	record := &skerryv1.Execution{Id: "?", Agent: h.Get(skerryv1.HeaderAgent), Times: &skerryv1.Times{Accepted: timestamppb.Now()}}
-	err := s.cfg.Devices.Check(ctx, devices.Request(record, want, time.Second))
+	err := s.devices.Check(ctx, devices.Request(record, want, time.Second))
 	var full *npu.LimitError
 	switch {
 	case errors.As(err, &full):
 		return problem.Limit(field, fmt.Sprintf("%d waiting requests (%s)", full.Bound, full.Limit), "wait for some to end").Retry()
 	case errors.Is(err, npu.ErrImpossible):
 		message := strings.TrimPrefix(err.Error(), "npu: ")
-		for driver, fault := range s.cfg.Devices.Faults() {
+		for driver, fault := range s.devices.Faults() {
 			message += fmt.Sprintf("; the devices of %s can't be read: %s", driver, fault.Reason)
 		}
 		return noDevices(field, message)
@@ -76,17 +85,17 @@ func (s npuCalls) ListDevices(_ context.Context, req *connect.Request[skerryv1.L
 	if err != nil {
 		return nil, err
 	}
-	out := &skerryv1.ListDevicesResponse{Runner: s.cfg.Name}
-	if s.cfg.Devices == nil {
+	out := &skerryv1.ListDevicesResponse{Runner: s.name}
+	if s.devices == nil {
 		return connect.NewResponse(out), nil
 	}
-	out.Queued = uint32(s.cfg.Devices.Queued())
-	for _, d := range s.cfg.Devices.Devices() {
+	out.Queued = uint32(s.devices.Queued())
+	for _, d := range s.devices.Devices() {
 		out.Devices = append(out.Devices, apiDevice(d, c.Agent, c.Admin))
 	}
 	if c.Admin {
 		out.Faults = map[string]string{}
-		for driver, fault := range s.cfg.Devices.Faults() {
+		for driver, fault := range s.devices.Faults() {
 			out.Faults[driver] = fault.Error()
 		}
 	}
@@ -104,14 +113,14 @@ func (s npuCalls) DrainDevice(_ context.Context, req *connect.Request[skerryv1.D
 	}
 	id := npu.DeviceID(req.Msg.DeviceId)
 	known := false
-	if s.cfg.Devices != nil {
-		known, err = s.cfg.Devices.Drain(id, req.Msg.Drained)
+	if s.devices != nil {
+		known, err = s.devices.Drain(id, req.Msg.Drained)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if known {
-		for _, d := range s.cfg.Devices.Devices() {
+		for _, d := range s.devices.Devices() {
 			if d.ID == id {
 				return connect.NewResponse(&skerryv1.DrainDeviceResponse{Device: apiDevice(d, c.Agent, true)}), nil
 			}
@@ -141,14 +150,14 @@ func (s npuCalls) GetDeviceUsage(ctx context.Context, req *connect.Request[skerr
 		return nil, problem.Invalid("from", "give a time before to", "is not before to")
 	}
 	out := &skerryv1.GetDeviceUsageResponse{}
-	if s.cfg.Devices == nil {
+	if s.devices == nil {
 		return connect.NewResponse(out), nil
 	}
 	agent := c.Agent
 	if c.Admin {
 		agent = ""
 	}
-	all, err := s.cfg.Devices.Usage(ctx, agent, from, to)
+	all, err := s.devices.Usage(ctx, agent, from, to)
 	for _, u := range all {
 		out.Usage = append(out.Usage, &skerryv1.DeviceUsage{Agent: u.Agent, WorkloadId: u.Workload, Leases: uint64(u.Leases), DeviceSeconds: u.Seconds})
 	}

@@ -93,7 +93,7 @@ func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m p
 	if h.Get(skerryv1.HeaderWorkspace) == "" {
 		return nil, "", problem.Missing("file", "no such file: you have no workspace on this runner yet")
 	}
-	v, err := files(s).view(ctx, h, "")
+	v, err := viewOf(ctx, s.workspaces, h, "")
 	if err != nil {
 		return nil, "", err
 	}

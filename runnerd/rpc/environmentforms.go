@@ -66,13 +66,13 @@ func timestamp(t time.Time) *timestamppb.Timestamp {
 }
 
 // environment is one in the API's form.
-func (s *Services) environment(ctx context.Context, env envmgr.Environment) (*skerryv1.Environment, error) {
-	e := &skerryv1.Environment{Id: env.ID, Name: env.Name, Agent: env.Agent, Runner: s.cfg.Name, Language: string(env.Language), Manager: env.Manager,
+func (s environmentCalls) environment(ctx context.Context, env envmgr.Environment) (*skerryv1.Environment, error) {
+	e := &skerryv1.Environment{Id: env.ID, Name: env.Name, Agent: env.Agent, Runner: s.name, Language: string(env.Language), Manager: env.Manager,
 		Shared: env.Shared, State: string(envmgr.Ready), Head: env.Head, Created: timestamp(env.Created), Origin: env.Origin}
 	for _, m := range env.Moves {
 		e.Moves = append(e.Moves, &skerryv1.EnvironmentMove{Time: timestamp(m.Time), RevisionId: m.Revision, Operation: string(m.Operation)})
 	}
-	number, state, err := s.cfg.Environments.HeadNumber(ctx, env)
+	number, state, err := s.environments.HeadNumber(ctx, env)
 	e.HeadNumber, e.State = number, string(state)
 	return e, err
 }

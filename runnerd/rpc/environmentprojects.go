@@ -58,7 +58,7 @@ func (s environmentCalls) addWorkspacePackage(ctx context.Context, h http.Header
 	case slices.ContainsFunc(wheels, func(other envmgr.Wheel) bool { return other.Name == w.Name }):
 		return wheels, problem.Invalid(field, "remove one of them", "an earlier entry has the same file name")
 	}
-	v, err := files(s).view(ctx, h, "")
+	v, err := viewOf(ctx, s.workspaces, h, "")
 	if err == nil {
 		err = store(ctx, v, field, e.Path, &w)
 	}
@@ -74,7 +74,7 @@ func (s environmentCalls) storePackageFile(ctx context.Context, v *workspace.Vie
 		return err
 	}
 	defer func() { _ = content.Close() }()
-	w.SHA256, w.Bytes, err = s.cfg.Wheels.Put(content, maxWheel)
+	w.SHA256, w.Bytes, err = s.wheels.Put(content, maxWheel)
 	return err
 }
 
@@ -87,7 +87,7 @@ func (s environmentCalls) storeProject(ctx context.Context, v *workspace.View, f
 	var writer sync.WaitGroup
 	writer.Go(func() { _ = to.CloseWithError(project.Archive(ctx, to)) })
 	w.Project = project.Dir
-	w.SHA256, w.Bytes, err = s.cfg.Wheels.Put(from, maxWheel)
+	w.SHA256, w.Bytes, err = s.wheels.Put(from, maxWheel)
 	_ = from.Close()
 	writer.Wait()
 	return err

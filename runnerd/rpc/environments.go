@@ -10,9 +10,16 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/workspace"
 )
 
-type environmentCalls struct{ *Services }
+type environmentCalls struct {
+	name         string
+	environments *envmgr.Service
+	wheels       *environments.Wheels
+	workspaces   *workspace.Manager
+}
 
 // environmentCaller reads who calls; the coordinator says so.
 func environmentCaller(h http.Header) (envmgr.Caller, error) {
@@ -23,20 +30,20 @@ func environmentCaller(h http.Header) (envmgr.Caller, error) {
 // mayBegin refuses new changes while the runner is drained; a repeat of a key is
 // answered all the same.
 func (s environmentCalls) mayBegin(ctx context.Context, h http.Header, agent, key string) error {
-	if key != "" && !keyPattern.MatchString(key) {
-		return problem.Invalid("idempotencyKey", "use 1 to 128 of A-Z a-z 0-9 . _ : -", "is not a valid key")
+	if err := checkKey("idempotencyKey", key); err != nil {
+		return err
 	}
 	// An open workspace reports its environments, which gets them replicated.
 	if id := h.Get(skerryv1.HeaderWorkspace); id != "" && s.workspaces.Open(id) == nil {
-		if _, err := s.workspaceOf(ctx, h); err != nil {
+		if _, err := workspaceOf(ctx, s.workspaces, h); err != nil {
 			return err
 		}
 	}
 	why := h.Get(skerryv1.HeaderOnlyKnown)
-	if why == "" || s.cfg.Environments.Known(ctx, agent, key) {
+	if why == "" || s.environments.Known(ctx, agent, key) {
 		return nil
 	}
-	return problem.Draining(s.cfg.Name, why)
+	return problem.Draining(s.name, why)
 }
 
 // answered waits for a change and gives it in the API's form.
@@ -45,7 +52,7 @@ func (s environmentCalls) answered(ctx context.Context, c envmgr.Caller, rev env
 	if err != nil {
 		return nil, nil, err
 	}
-	env, rev, err := s.cfg.Environments.Await(ctx, c, rev.ID, d)
+	env, rev, err := s.environments.Await(ctx, c, rev.ID, d)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -59,7 +66,7 @@ func (s environmentCalls) ListEnvironments(ctx context.Context, req *connect.Req
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.cfg.Environments.List(ctx, c)
+	all, err := s.environments.List(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +102,7 @@ func (s environmentCalls) CreateEnvironment(ctx context.Context, req *connect.Re
 		return nil, err
 	}
 	r.Packages, r.Wheels, r.File = asked.packages, asked.wheels, asked.file
-	_, rev, err := s.cfg.Environments.Create(ctx, c, r)
+	_, rev, err := s.environments.Create(ctx, c, r)
 	s.letGo(ctx, r.Wheels, err)
 	if err != nil {
 		return nil, err
@@ -162,7 +169,7 @@ func (s environmentCalls) change(ctx context.Context, h http.Header, r envmgr.Ch
 	}
 	var rev envmgr.Revision
 	if err == nil {
-		_, rev, err = s.cfg.Environments.Change(ctx, c, r)
+		_, rev, err = s.environments.Change(ctx, c, r)
 	}
 	s.letGo(ctx, r.Wheels, err)
 	if err != nil {
@@ -175,10 +182,10 @@ func (s environmentCalls) change(ctx context.Context, h http.Header, r envmgr.Ch
 // an agent could fill the disk with them.
 func (s environmentCalls) letGo(ctx context.Context, wheels []envmgr.Wheel, refused error) {
 	for _, w := range wheels {
-		s.cfg.Wheels.Release(w.SHA256)
+		s.wheels.Release(w.SHA256)
 	}
 	if refused != nil && len(wheels) > 0 {
-		_ = s.cfg.Environments.Collect(context.WithoutCancel(ctx)) // else the next collection does
+		_ = s.environments.Collect(context.WithoutCancel(ctx)) // else the next collection does
 	}
 }
 
@@ -201,7 +208,7 @@ func (s environmentCalls) ListRevisions(ctx context.Context, req *connect.Reques
 	if err != nil {
 		return nil, err
 	}
-	env, all, err := s.cfg.Environments.History(ctx, c, req.Msg.EnvironmentId)
+	env, all, err := s.environments.History(ctx, c, req.Msg.EnvironmentId)
 	if err != nil {
 		return nil, err
 	}
@@ -221,11 +228,11 @@ func (s environmentCalls) DiffRevisions(ctx context.Context, req *connect.Reques
 	if err != nil {
 		return nil, err
 	}
-	_, before, err := s.cfg.Environments.Revision(ctx, c, req.Msg.Before)
+	_, before, err := s.environments.Revision(ctx, c, req.Msg.Before)
 	if err != nil {
 		return nil, inField("before", err)
 	}
-	_, after, err := s.cfg.Environments.Revision(ctx, c, req.Msg.After)
+	_, after, err := s.environments.Revision(ctx, c, req.Msg.After)
 	if err != nil {
 		return nil, inField("after", err)
 	}
@@ -242,7 +249,7 @@ func (s environmentCalls) RollbackEnvironment(ctx context.Context, req *connect.
 	if err != nil {
 		return nil, err
 	}
-	env, err := s.cfg.Environments.Rollback(ctx, c, req.Msg.EnvironmentId, req.Msg.RevisionId)
+	env, err := s.environments.Rollback(ctx, c, req.Msg.EnvironmentId, req.Msg.RevisionId)
 	if err != nil {
 		return nil, err
 	}
@@ -256,7 +263,7 @@ func (s environmentCalls) ExportEnvironment(ctx context.Context, req *connect.Re
 	if err != nil {
 		return nil, err
 	}
-	env, rev, err := s.cfg.Environments.Of(ctx, c, req.Msg.EnvironmentId, req.Msg.RevisionId)
+	env, rev, err := s.environments.Of(ctx, c, req.Msg.EnvironmentId, req.Msg.RevisionId)
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +277,7 @@ func (s environmentCalls) PinRevision(ctx context.Context, req *connect.Request[
 	if err != nil {
 		return nil, err
 	}
-	rev, err := s.cfg.Environments.Pin(ctx, c, req.Msg.RevisionId, req.Msg.Pinned)
+	rev, err := s.environments.Pin(ctx, c, req.Msg.RevisionId, req.Msg.Pinned)
 	return connect.NewResponse(&skerryv1.PinRevisionResponse{Revision: apiRevision(rev, true)}), err
 }
 
@@ -278,7 +285,7 @@ func (s environmentCalls) PinRevision(ctx context.Context, req *connect.Request[
 func (s environmentCalls) CancelChange(ctx context.Context, req *connect.Request[skerryv1.CancelChangeRequest]) (*connect.Response[skerryv1.CancelChangeResponse], error) {
 	c, err := environmentCaller(req.Header())
 	if err == nil {
-		err = s.cfg.Environments.Cancel(ctx, c, req.Msg.RevisionId)
+		err = s.environments.Cancel(ctx, c, req.Msg.RevisionId)
 	}
 	if err != nil {
 		return nil, err
@@ -292,7 +299,7 @@ func (s environmentCalls) CancelChange(ctx context.Context, req *connect.Request
 func (s environmentCalls) DeleteEnvironment(ctx context.Context, req *connect.Request[skerryv1.DeleteEnvironmentRequest]) (*connect.Response[skerryv1.DeleteEnvironmentResponse], error) {
 	c, err := environmentCaller(req.Header())
 	if err == nil {
-		err = s.cfg.Environments.Delete(ctx, c, req.Msg.EnvironmentId)
+		err = s.environments.Delete(ctx, c, req.Msg.EnvironmentId)
 	}
 	return connect.NewResponse(&skerryv1.DeleteEnvironmentResponse{}), err
 }

@@ -23,7 +23,7 @@ func (environmentCalls) ShipEnvironment(context.Context, *connect.Request[skerry
 }
 
 func (s transfers) hasEnvironments() error {
-	if s.cfg.Environments == nil {
+	if s.envCalls.environments == nil {
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or ask the runner's admin (environments.enabled)", "this runner keeps no environments")
 	}
 	return nil
@@ -38,7 +38,7 @@ func (s transfers) OfferEnvironment(ctx context.Context, req *connect.Request[sk
 	if err != nil {
 		return nil, err
 	}
-	ship, err := s.cfg.Environments.Offer(ctx, c, req.Msg.EnvironmentId, req.Msg.RevisionId)
+	ship, err := s.envCalls.environments.Offer(ctx, c, req.Msg.EnvironmentId, req.Msg.RevisionId)
 	if err != nil {
 		return nil, err
 	}
@@ -46,18 +46,17 @@ func (s transfers) OfferEnvironment(ctx context.Context, req *connect.Request[sk
 	if err == nil && len(record) > maxShipment {
 		err = problem.Limit("environmentId", fmt.Sprintf("%d bytes of its record", maxShipment), "use an environment of fewer packages")
 	}
-	return answer(&skerryv1.OfferEnvironmentResponse{Record: record, Tree: ship.Tree, Peer: s.cfg.Transfers.Address()}, err)
+	return answer(&skerryv1.OfferEnvironmentResponse{Record: record, Tree: ship.Tree, Peer: s.transfers.Address()}, err)
 }
 
 // AdoptEnvironment implements TransferControlService.
 func (s transfers) AdoptEnvironment(ctx context.Context, req *connect.Request[skerryv1.AdoptEnvironmentRequest]) (*connect.Response[skerryv1.AdoptEnvironmentResponse], error) {
-	calls := environmentCalls(s)
 	c, err := environmentCaller(req.Header())
 	if err == nil {
 		err = s.hasEnvironments()
 	}
 	if err == nil {
-		err = calls.mayBegin(ctx, req.Header(), c.Agent, req.Msg.IdempotencyKey)
+		err = s.envCalls.mayBegin(ctx, req.Header(), c.Agent, req.Msg.IdempotencyKey)
 	}
 	if err != nil {
 		return nil, err
@@ -69,11 +68,11 @@ func (s transfers) AdoptEnvironment(ctx context.Context, req *connect.Request[sk
 	if ship.Source, err = proto.Marshal(req.Msg.Source); err != nil {
 		return nil, err
 	}
-	_, rev, err := s.cfg.Environments.Adopt(ctx, c, ship, req.Msg.Name, req.Msg.IdempotencyKey)
+	_, rev, err := s.envCalls.environments.Adopt(ctx, c, ship, req.Msg.Name, req.Msg.IdempotencyKey)
 	if err != nil {
 		return nil, err
 	}
 	out := &skerryv1.AdoptEnvironmentResponse{}
-	out.Environment, out.Revision, err = calls.answered(ctx, c, rev, req.Msg.WaitMs, defaultWait)
+	out.Environment, out.Revision, err = s.envCalls.answered(ctx, c, rev, req.Msg.WaitMs, defaultWait)
 	return answer(out, err)
 }

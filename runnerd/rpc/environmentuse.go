@@ -12,7 +12,7 @@ import (
 )
 
 // useEnvironment gives a launch the head of an environment; "" gives it none.
-func (s *Services) useEnvironment(ctx context.Context, h http.Header, id string, l *execution.Launch) (*skerryv1.EnvironmentUse, error) {
+func (s *submitter) useEnvironment(ctx context.Context, h http.Header, id string, l *execution.Launch) (*skerryv1.EnvironmentUse, error) {
 	if id == "" {
 		return nil, nil //nolint:nilnil // it asked for none
 	}
@@ -24,8 +24,8 @@ func (s *Services) useEnvironment(ctx context.Context, h http.Header, id string,
 }
 
 // environmentHead finds what a call names in a field, as it is now.
-func (s *Services) environmentHead(ctx context.Context, h http.Header, field, id string) (env envmgr.Environment, rev envmgr.Revision, err error) {
-	if s.cfg.Environments == nil {
+func (s *submitter) environmentHead(ctx context.Context, h http.Header, field, id string) (env envmgr.Environment, rev envmgr.Revision, err error) {
+	if s.environments == nil {
 		return env, rev, unsupported(field, "this runner keeps no environments", "use another runner, or ask the runner's admin (environments.enabled)")
 	}
 	c, err := environmentCaller(h)
@@ -33,11 +33,11 @@ func (s *Services) environmentHead(ctx context.Context, h http.Header, field, id
 		return env, rev, err
 	}
 	if root := (envmgr.Caller{Agent: h.Get(skerryv1.HeaderFamily)}); root.Agent != "" && root.Agent != c.Agent {
-		if e, err := s.cfg.Environments.Get(ctx, root, id); err == nil && strings.HasPrefix(e.Name, skerryv1.InheritedPrefix) {
+		if e, err := s.environments.Get(ctx, root, id); err == nil && strings.HasPrefix(e.Name, skerryv1.InheritedPrefix) {
 			c = root
 		}
 	}
-	if env, rev, err = s.cfg.Environments.Head(ctx, c, id); err == nil {
+	if env, rev, err = s.environments.Head(ctx, c, id); err == nil {
 		err = rev.CheckHost()
 	}
 	if err != nil {

@@ -13,32 +13,32 @@ import (
 	"skerry.internal/runnerd/workspace"
 )
 
-type executions struct{ *Services }
+type executions struct {
+	name       string
+	current    func() settings
+	submitter  *submitter
+	engine     *execution.Engine
+	workspaces *workspace.Manager
+}
 
 // RunShell implements ExecutionService.
 func (s executions) RunShell(ctx context.Context, req *connect.Request[skerryv1.RunShellRequest]) (*connect.Response[skerryv1.RunShellResponse], error) {
-	l, command, err := s.shellLaunch(req.Header(), req.Msg)
+	l, command, err := s.submitter.shellLaunch(req.Header(), req.Msg)
 	if err != nil {
 		return nil, err
 	}
 	e, err := s.submit(ctx, req, req.Msg.Options, command, l)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.RunShellResponse{Execution: e}), nil
+	return answer(&skerryv1.RunShellResponse{Execution: e}, err)
 }
 
 // RunCommand implements ExecutionService.
 func (s executions) RunCommand(ctx context.Context, req *connect.Request[skerryv1.RunCommandRequest]) (*connect.Response[skerryv1.RunCommandResponse], error) {
-	l, command, err := s.commandLaunch(req.Header(), req.Msg)
+	l, command, err := s.submitter.commandLaunch(req.Header(), req.Msg)
 	if err != nil {
 		return nil, err
 	}
 	e, err := s.submit(ctx, req, req.Msg.Options, command, l)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.RunCommandResponse{Execution: e}), nil
+	return answer(&skerryv1.RunCommandResponse{Execution: e}, err)
 }
 
 func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerryv1.RunOptions, command *skerryv1.Command, l execution.Launch) (*skerryv1.Execution, error) {
@@ -49,19 +49,19 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 	if o.GetBackground() {
 		d = 0
 	}
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
-	record := &skerryv1.Execution{Agent: w.Agent, Runner: s.cfg.Name, Command: command, IdempotencyKey: o.GetIdempotencyKey(),
+	record := &skerryv1.Execution{Agent: w.Agent, Runner: s.name, Command: command, IdempotencyKey: o.GetIdempotencyKey(),
 		Interactive: l.Input != nil, Terminal: l.Input != nil && l.Input.Terminal != nil}
-	if record.Environment, err = s.useEnvironment(ctx, req.Header(), o.GetEnvironmentId(), &l); err != nil {
+	if record.Environment, err = s.submitter.useEnvironment(ctx, req.Header(), o.GetEnvironmentId(), &l); err != nil {
 		return nil, err
 	}
-	if err := s.useDevices(ctx, req.Header(), o, &l); err != nil {
+	if err := s.submitter.useDevices(ctx, req.Header(), o, &l); err != nil {
 		return nil, err
 	}
-	if err := s.applyOptions(ctx, submission{req.Header(), w, o, o.GetJoin(), "options.", &l, command}); err != nil {
+	if err := s.submitter.applyOptions(ctx, submission{req.Header(), w, o, o.GetJoin(), "options.", &l, command}); err != nil {
 		// A repeat finds its execution even if the one that it joined has ended.
 		if id, _ := s.engine.Known(ctx, record, callIdentity(req)); id != "" {
 			return s.engine.Await(ctx, w.Agent, id, d)
@@ -69,7 +69,7 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 		return nil, err
 	}
 	l.Cleanup = cleanup.Request(req.Any())
-	id, err := s.begin(ctx, req, w, record, l)
+	id, err := s.submitter.begin(ctx, req, w, record, l)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 
 // begin accepts an execution, or finds the one that used the key before; while
 // the runner is drained it does no more than that.
-func (s executions) begin(ctx context.Context, req connect.AnyRequest, w *workspace.Workspace, record *skerryv1.Execution, l execution.Launch) (string, error) {
+func (s *submitter) begin(ctx context.Context, req connect.AnyRequest, w *workspace.Workspace, record *skerryv1.Execution, l execution.Launch) (string, error) {
 	why := req.Header().Get(skerryv1.HeaderOnlyKnown)
 	if why == "" {
 		if err := s.admit(req, record); err != nil {
@@ -88,7 +88,7 @@ func (s executions) begin(ctx context.Context, req connect.AnyRequest, w *worksp
 	}
 	id, err := s.engine.Known(ctx, record, callIdentity(req))
 	if err == nil && id == "" {
-		err = problem.Draining(s.cfg.Name, why)
+		err = problem.Draining(s.name, why)
 	}
 	return id, err
 }
@@ -122,10 +122,7 @@ func (s executions) GetExecution(ctx context.Context, req *connect.Request[skerr
 		return nil, err
 	}
 	e, err := s.engine.Await(ctx, agent, req.Msg.ExecutionId, d)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.GetExecutionResponse{Execution: e}), nil
+	return answer(&skerryv1.GetExecutionResponse{Execution: e}, err)
 }
 
 // ListExecutions implements ExecutionService.
@@ -175,15 +172,12 @@ func (s executions) CancelExecution(ctx context.Context, req *connect.Request[sk
 	if err != nil {
 		return nil, err
 	}
-	e, err := s.cancel(ctx, agent, req.Msg.ExecutionId, req.Msg.Reason, req.Msg.WaitMs)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.CancelExecutionResponse{Execution: e}), nil
+	e, err := cancelExecution(ctx, s.engine, agent, req.Msg.ExecutionId, req.Msg.Reason, req.Msg.WaitMs)
+	return answer(&skerryv1.CancelExecutionResponse{Execution: e}, err)
 }
 
-// cancel asks for an execution's end and waits for it, if so long.
-func (s *Services) cancel(ctx context.Context, agent, id, reason string, waitMs *uint32) (*skerryv1.Execution, error) {
+// cancelExecution asks for an execution's end and waits for it, if so long.
+func cancelExecution(ctx context.Context, engine *execution.Engine, agent, id, reason string, waitMs *uint32) (*skerryv1.Execution, error) {
 	d, err := wait("waitMs", waitMs, defaultWait)
 	if err != nil {
 		return nil, err
@@ -191,10 +185,10 @@ func (s *Services) cancel(ctx context.Context, agent, id, reason string, waitMs 
 	if len(reason) > maxReason {
 		return nil, problem.Limit("reason", "1000 bytes", "use a shorter reason")
 	}
-	if err := s.engine.Cancel(ctx, agent, id, reason); err != nil {
+	if err := engine.Cancel(ctx, agent, id, reason); err != nil {
 		return nil, err
 	}
-	return s.engine.Await(ctx, agent, id, d)
+	return engine.Await(ctx, agent, id, d)
 }
 
 func waitField(o *skerryv1.RunOptions) *uint32 {

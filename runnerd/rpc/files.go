@@ -13,6 +13,8 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -24,10 +26,14 @@ const (
 	leaseWait = 10 * time.Second
 )
 
-type files struct{ *Services }
+type files struct {
+	workspaces *workspace.Manager
+	skillSets  skillsets.Cache
+	engine     *execution.Engine
+}
 
-func (s files) view(ctx context.Context, h http.Header, snapshot string) (*workspace.View, error) {
-	w, err := s.workspaceOf(ctx, h)
+func viewOf(ctx context.Context, m *workspace.Manager, h http.Header, snapshot string) (*workspace.View, error) {
+	w, err := workspaceOf(ctx, m, h)
 	if err != nil {
 		return nil, err
 	}
@@ -151,13 +157,10 @@ func (s files) FileHistory(ctx context.Context, req *connect.Request[skerryv1.Fi
 	if err != nil {
 		return nil, err
 	}
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
 	found, next, err := w.FileHistory(ctx, req.Msg.Path, req.Msg.PageToken, limit)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.FileHistoryResponse{Revisions: found, NextPageToken: next}), nil
+	return answer(&skerryv1.FileHistoryResponse{Revisions: found, NextPageToken: next}, err)
 }

@@ -39,11 +39,11 @@ func (s files) readView(ctx context.Context, h http.Header, req readRequest, tok
 	if token != "" {
 		live = snapshot == livePage
 	}
-	open := s.committedOf
+	open := committedOf
 	if live {
-		open = s.workspaceOf
+		open = workspaceOf
 	}
-	w, err := open(ctx, h)
+	w, err := open(ctx, s.workspaces, h)
 	if err != nil {
 		return v, err
 	}

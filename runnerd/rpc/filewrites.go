@@ -22,7 +22,7 @@ func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.Writ
 	if len(content) > maxWrite {
 		return nil, problem.Limit("content", "8388608 bytes", "use UploadFile")
 	}
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.Writ
 		return nil, err
 	}
 	defer func() { _ = staged.Close() }()
-	file, snapshot, err := s.change(ctx, w, req.Msg.GetConcurrent(), write.Path, "write:"+write.Path, func() (err error) {
+	file, snapshot, err := changeFile(ctx, w, req.Msg.GetConcurrent(), write.Path, "write:"+write.Path, func() (err error) {
 		if text := req.Msg.GetText(); text != "" {
 			if content, err = w.EncodeText(ctx, write, text, req.Msg.Encoding); err != nil {
 				return err
@@ -52,9 +52,9 @@ func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.Writ
 	return connect.NewResponse(&skerryv1.WriteFileResponse{BytesWritten: uint64(len(content)), File: file, Snapshot: snapshot}), nil
 }
 
-// change takes the workspace's lease, has the file at asked put in and commits,
+// changeFile takes the workspace's lease, has the file at asked put in and commits,
 // with source as what made it.
-func (s files) change(ctx context.Context, w *workspace.Workspace, concurrent bool, asked, source string, put func() error) (*skerryv1.FileInfo, *skerryv1.Snapshot, error) {
+func changeFile(ctx context.Context, w *workspace.Workspace, concurrent bool, asked, source string, put func() error) (*skerryv1.FileInfo, *skerryv1.Snapshot, error) {
 	release, err := lease(ctx, w, fileWrite(concurrent))
 	if err != nil {
 		return nil, nil, err
@@ -93,7 +93,7 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 	if header == nil {
 		return nil, problem.Invalid("header", "send the header in the first message", "is missing")
 	}
-	w, err := s.workspaceOf(ctx, stream.RequestHeader())
+	w, err := workspaceOf(ctx, s.workspaces, stream.RequestHeader())
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 		return nil, err
 	}
 	received := staged.Bytes
-	file, snapshot, err := s.change(ctx, w, header.GetConcurrent(), write.Path, "upload:"+write.Path, func() error { return staged.Install(ctx, write) })
+	file, snapshot, err := changeFile(ctx, w, header.GetConcurrent(), write.Path, "upload:"+write.Path, func() error { return staged.Install(ctx, write) })
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +138,7 @@ func streamEnd(err error) error {
 
 // DeleteFile implements FileService.
 func (s files) DeleteFile(ctx context.Context, req *connect.Request[skerryv1.DeleteFileRequest]) (*connect.Response[skerryv1.DeleteFileResponse], error) {
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (s files) DeleteFile(ctx context.Context, req *connect.Request[skerryv1.Del
 
 // EditFile implements FileService.
 func (s files) EditFile(ctx context.Context, req *connect.Request[skerryv1.EditFileRequest]) (*connect.Response[skerryv1.EditFileResponse], error) {
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func (s files) EditFile(ctx context.Context, req *connect.Request[skerryv1.EditF
 		return nil, err
 	}
 	var count int
-	file, snapshot, err := s.change(ctx, w, req.Msg.GetConcurrent(), edit.Path, "edit:"+edit.Path, func() (err error) {
+	file, snapshot, err := changeFile(ctx, w, req.Msg.GetConcurrent(), edit.Path, "edit:"+edit.Path, func() (err error) {
 		count, err = w.Edit(ctx, edit)
 		return err
 	})

@@ -11,17 +11,23 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/journal"
 )
 
 const heldPage = 500
 
 // held is HoldControlService.
-type held struct{ *Services }
+type held struct {
+	name      string
+	submitter *submitter
+	engine    *execution.Engine
+	journal   *journal.Journal
+}
 
 // HoldExecution implements HoldControlService.
 func (s held) HoldExecution(ctx context.Context, req *connect.Request[skerryv1.HoldExecutionRequest]) (*connect.Response[skerryv1.HoldExecutionResponse], error) {
-	record := &skerryv1.Execution{Agent: req.Msg.GetHeld().GetAgent(), Workspace: req.Msg.GetHeld().GetWorkspace(), Runner: s.cfg.Name}
+	record := &skerryv1.Execution{Agent: req.Msg.GetHeld().GetAgent(), Workspace: req.Msg.GetHeld().GetWorkspace(), Runner: s.name}
 	request, err := s.describe(req.Msg.GetRequest(), record)
 	if err != nil {
 		return nil, err
@@ -30,7 +36,7 @@ func (s held) HoldExecution(ctx context.Context, req *connect.Request[skerryv1.H
 	if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why == "" {
 		out.ExecutionId, out.Known, err = s.engine.Hold(ctx, record, req.Msg, identity(request))
 	} else if out.ExecutionId, err = s.engine.Known(ctx, record, identity(request)); err == nil && out.ExecutionId == "" {
-		err = problem.Draining(s.cfg.Name, why)
+		err = problem.Draining(s.name, why)
 	}
 	return answer(out, err)
 }
@@ -43,14 +49,14 @@ func (s held) describe(req *skerryv1.HeldRequest, record *skerryv1.Execution) (r
 	case *skerryv1.HeldRequest_Shell:
 		portable := proto.CloneOf(r.Shell)
 		request, options, portable.Options = r.Shell, r.Shell.GetOptions(), portableOptions(r.Shell.GetOptions())
-		_, record.Command, err = s.shellLaunch(withoutSkills, portable)
+		_, record.Command, err = s.submitter.shellLaunch(withoutSkills, portable)
 	case *skerryv1.HeldRequest_Command:
 		portable := proto.CloneOf(r.Command)
 		request, options, portable.Options = r.Command, r.Command.GetOptions(), portableOptions(r.Command.GetOptions())
-		_, record.Command, err = s.commandLaunch(withoutSkills, portable)
+		_, record.Command, err = s.submitter.commandLaunch(withoutSkills, portable)
 	case *skerryv1.HeldRequest_Job:
-		if key := r.Job.GetIdempotencyKey(); key != "" && !keyPattern.MatchString(key) {
-			return nil, problem.Invalid("idempotencyKey", "use 1 to 128 of A-Z a-z 0-9 . _ : -", "is not a valid key")
+		if err := checkKey("idempotencyKey", r.Job.GetIdempotencyKey()); err != nil {
+			return nil, err
 		}
 		if len(r.Job.GetWorkloadId())+len(r.Job.GetConfigPath()) > maxProgram {
 			return nil, problem.Limit("configPath", "4096 bytes with workloadId", "shorten them")
@@ -77,13 +83,13 @@ func portableOptions(o *skerryv1.RunOptions) *skerryv1.RunOptions {
 
 // ListHeld implements HoldControlService.
 func (s held) ListHeld(ctx context.Context, req *connect.Request[skerryv1.ListHeldRequest]) (*connect.Response[skerryv1.ListHeldResponse], error) {
-	page, err := s.cfg.Journal.Held(ctx, req.Msg.GetAfter(), heldPage)
+	page, err := s.journal.Held(ctx, req.Msg.GetAfter(), heldPage)
 	return answer(&skerryv1.ListHeldResponse{Held: page}, err)
 }
 
 // AssignHeld implements HoldControlService.
 func (s held) AssignHeld(ctx context.Context, req *connect.Request[skerryv1.AssignHeldRequest]) (*connect.Response[skerryv1.AssignHeldResponse], error) {
-	request, err := s.cfg.Journal.AssignHeld(ctx, req.Msg.GetExecutionId(), req.Msg.GetPilot())
+	request, err := s.journal.AssignHeld(ctx, req.Msg.GetExecutionId(), req.Msg.GetPilot())
 	if errors.Is(err, journal.ErrNotFound) {
 		return nil, problem.Missing("executionId", "the execution does not wait")
 	}
@@ -94,7 +100,7 @@ func (s held) AssignHeld(ctx context.Context, req *connect.Request[skerryv1.Assi
 // EndHeld implements HoldControlService.
 func (s held) EndHeld(ctx context.Context, req *connect.Request[skerryv1.EndHeldRequest]) (*connect.Response[skerryv1.EndHeldResponse], error) {
 	if req.Msg.GetVerdict() == nil {
-		return answer(&skerryv1.EndHeldResponse{}, s.cfg.Journal.DropHeld(ctx, req.Msg.GetExecutionId()))
+		return answer(&skerryv1.EndHeldResponse{}, s.journal.DropHeld(ctx, req.Msg.GetExecutionId()))
 	}
 	return answer(&skerryv1.EndHeldResponse{}, s.engine.EndHeld(ctx, req.Msg.GetExecutionId(), req.Msg.GetState(), req.Msg.GetVerdict()))
 }

@@ -87,7 +87,7 @@ func (s npuCalls) CancelJob(ctx context.Context, req *connect.Request[skerryv1.C
 	if err != nil {
 		return nil, err
 	}
-	if e, err = s.cancel(ctx, agent, e.Id, req.Msg.Reason, req.Msg.WaitMs); err != nil {
+	if e, err = cancelExecution(ctx, s.engine, agent, e.Id, req.Msg.Reason, req.Msg.WaitMs); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&skerryv1.CancelJobResponse{Job: skerryv1.JobOf(e)}), nil
@@ -111,7 +111,7 @@ func (s npuCalls) GetJobResult(ctx context.Context, req *connect.Request[skerryv
 		return nil, problem.New(connect.CodeFailedPrecondition, problem.NotEnded, "wait for its end with GetJob, or read its log", "the job is %s", e.State).Retry()
 	}
 	out := &skerryv1.GetJobResultResponse{Job: skerryv1.JobOf(e)}
-	v, err := files(s).view(ctx, req.Header(), e.GetSnapshot().GetDigest())
+	v, err := viewOf(ctx, s.workspaces, req.Header(), e.GetSnapshot().GetDigest())
 	if err != nil {
 		return nil, err
 	}

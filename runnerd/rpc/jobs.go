@@ -41,20 +41,20 @@ func (s npuCalls) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	if err != nil {
 		return nil, err
 	}
-	if m.IdempotencyKey != "" && !keyPattern.MatchString(m.IdempotencyKey) {
-		return nil, problem.Invalid("idempotencyKey", "use 1 to 128 of A-Z a-z 0-9 . _ : -", "is not a valid key")
+	if err := checkKey("idempotencyKey", m.IdempotencyKey); err != nil {
+		return nil, err
 	}
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
-	record := &skerryv1.Execution{Agent: w.Agent, Runner: s.cfg.Name, IdempotencyKey: m.IdempotencyKey}
+	record := &skerryv1.Execution{Agent: w.Agent, Runner: s.name, IdempotencyKey: m.IdempotencyKey}
 	// A repeat finds its job, whatever has become of the workload and the files.
 	id, err := s.engine.Known(ctx, record, callIdentity(req))
 	if err == nil && id == "" {
 		var l execution.Launch
 		if l, err = s.jobLaunch(ctx, w, req.Header(), m, record); err == nil {
-			id, err = executions(s).begin(ctx, req, w, record, l)
+			id, err = s.submitter.begin(ctx, req, w, record, l)
 		}
 	}
 	if err != nil {
@@ -111,16 +111,16 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 		record.Command.Network = work.ID
 	}
 	record.Workload = &skerryv1.WorkloadUse{WorkloadId: work.ID, ConfigPath: m.ConfigPath, Outputs: work.Outputs, OutputList: work.OutputList}
-	err = s.applyOptions(ctx, submission{h, w, m, "", "", &l, record.Command})
+	err = s.submitter.applyOptions(ctx, submission{h, w, m, "", "", &l, record.Command})
 	return l, err
 }
 
 func (s npuCalls) workload(id string) (*manifest.Workload, error) {
 	const remedy = "see run_npu_job with list_workloads, or skerry npu workloads"
-	if s.cfg.Workloads == nil {
+	if s.workloads == nil {
 		return nil, unsupported("workloadId", "this runner runs no workloads", remedy)
 	}
-	work := s.cfg.Workloads.Catalogue().Workload(id)
+	work := s.workloads.Catalogue().Workload(id)
 	if work == nil {
 		e := problem.Missing("workloadId", "no workload %.64q on this runner", id)
 		e.Remedy = remedy
@@ -162,7 +162,7 @@ func (s npuCalls) jobEnvironment(ctx context.Context, h http.Header, work *manif
 	if _, err := ids.Parse(ids.Revision, id); err == nil {
 		return nil, problem.Invalid(field, "name the environment; its latest revision is used", "is the id of a revision")
 	}
-	env, rev, err := s.environmentHead(ctx, h, field, id)
+	env, rev, err := s.submitter.environmentHead(ctx, h, field, id)
 	if err != nil {
 		return nil, err
 	}
@@ -238,5 +238,5 @@ func (s npuCalls) jobDevices(ctx context.Context, h http.Header, work *manifest.
 	if want.Count < chips.Min || want.Count > chips.Max {
 		return nil, problem.Invalid("devices", "leave it out for the usual number", "is %d; %s runs on %d to %d", m.Devices, work.ID, chips.Min, chips.Max)
 	}
-	return &want, s.checkDevices(ctx, "devices", h, want)
+	return &want, s.submitter.checkDevices(ctx, "devices", h, want)
 }

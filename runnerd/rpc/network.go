@@ -26,7 +26,7 @@ type Networks struct {
 
 // network gives the policy that a call runs under. One that exists but that the
 // caller's token may not name is answered like one that doesn't exist.
-func (s *Services) network(h http.Header, name string) (string, error) {
+func (s *submitter) network(h http.Header, name string) (string, error) {
 	n := s.current().Networks
 	if name == "" {
 		name = n.Default

@@ -33,7 +33,7 @@ func TestNetworkPolicies(t *testing.T) {
 		s.cfg.Networks = Networks{Default: c.preset, All: []string{"conda", "docs", "pypi"}, Public: []string{"docs"}}
 		h := http.Header{}
 		h.Set(skerryv1.HeaderNetworks, c.token)
-		l, command, err := s.shellLaunch(h, &skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Network: c.name}})
+		l, command, err := s.submitter().shellLaunch(h, &skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Network: c.name}})
 		names, refused := strings.CutPrefix(c.want, "! ")
 		p := problem.Of(err)
 		switch {
@@ -49,10 +49,10 @@ func TestNetworkPolicies(t *testing.T) {
 func TestNetworkOfAnUnfitHost(t *testing.T) {
 	s := testServices()
 	s.cfg.Networks = Networks{Default: "docs", All: []string{"docs"}, Public: []string{"docs"}, Missing: errors.New("no loopback")}
-	if _, err := s.network(http.Header{}, "none"); err != nil {
+	if _, err := s.submitter().network(http.Header{}, "none"); err != nil {
 		t.Error(err)
 	}
-	if _, err := s.network(http.Header{}, ""); problem.Of(err).GetReason() != problem.TierUnavailable {
+	if _, err := s.submitter().network(http.Header{}, ""); problem.Of(err).GetReason() != problem.TierUnavailable {
 		t.Errorf("%v", err)
 	}
 }

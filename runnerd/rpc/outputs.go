@@ -8,10 +8,15 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/outputs"
 	"skerry.internal/sandbox/supervisor"
 )
 
-type outputCalls struct{ *Services }
+type outputCalls struct {
+	outputs *outputs.Store
+	engine  *execution.Engine
+}
 
 // SaveOutput implements OutputService.
 func (s outputCalls) SaveOutput(_ context.Context, req *connect.Request[skerryv1.SaveOutputRequest]) (*connect.Response[skerryv1.SaveOutputResponse], error) {
@@ -20,7 +25,7 @@ func (s outputCalls) SaveOutput(_ context.Context, req *connect.Request[skerryv1
 		return nil, err
 	}
 	ref := s.engine.NewID(ids.Output)
-	if err := s.cfg.Outputs.Save(agent, ref, req.Msg.Text); err != nil {
+	if err := s.outputs.Save(agent, ref, req.Msg.Text); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&skerryv1.SaveOutputResponse{Ref: ref}), nil
@@ -33,10 +38,7 @@ func (s outputCalls) ReadOutput(ctx context.Context, req *connect.Request[skerry
 		return nil, err
 	}
 	out, err := s.read(ctx, agent, req.Msg)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(out), nil
+	return answer(out, err)
 }
 
 // read resolves a ref to the agent's execution with the same ID, or to a saved output.
@@ -44,11 +46,11 @@ func (s outputCalls) read(ctx context.Context, agent string, req *skerryv1.ReadO
 	if id, err := ids.Parse(ids.Output, req.Ref); err == nil {
 		e, err := s.engine.Get(ctx, agent, id.As(ids.Execution).String())
 		if err == nil {
-			return s.cfg.Outputs.ReadLog(ctx, func(cursor uint64) (supervisor.LogPage, error) { return s.engine.ReadLog(e, cursor, maxLogPage) }, req)
+			return s.outputs.ReadLog(ctx, func(cursor uint64) (supervisor.LogPage, error) { return s.engine.ReadLog(e, cursor, maxLogPage) }, req)
 		}
 		if p := problem.Of(err); p == nil || p.Reason != problem.NotFound {
 			return nil, err
 		}
 	}
-	return s.cfg.Outputs.Read(agent, req)
+	return s.outputs.Read(agent, req)
 }

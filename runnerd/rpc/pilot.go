@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -9,23 +11,33 @@ import (
 
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/journal"
 )
 
 // pollPage is small, because the coordinator copies a page before it polls again.
 const pollPage = 32
 
 // pilot is PilotControlService.
-type pilot struct{ *Services }
+type pilot struct {
+	allocation *allocation.Clock
+	engine     *execution.Engine
+	journal    *journal.Journal
+	// polled: a coordinator has addressed this runner as a pilot.
+	polled *atomic.Bool
+	log    *slog.Logger
+}
 
 // PollPilot implements PilotControlService.
 func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.PollPilotRequest]) (*connect.Response[skerryv1.PollPilotResponse], error) {
 	s.polled.Store(true)
-	s.cfg.Allocation.Set(time.Time{}, req.Msg.GetLeave().GetReason(), req.Msg.GetLeave().GetMessage())
+	s.allocation.Set(time.Time{}, req.Msg.GetLeave().GetReason(), req.Msg.GetLeave().GetMessage())
 	limit := time.After(min(time.Duration(req.Msg.GetWaitMs())*time.Millisecond, MaxWait))
 	for {
-		more := s.cfg.Journal.Ended()
-		allocation, changed := s.cfg.Allocation.Status()
-		ends, err := s.cfg.Journal.EndsAfter(ctx, req.Msg.GetAfter(), pollPage)
+		more := s.journal.Ended()
+		allocation, changed := s.allocation.Status()
+		ends, err := s.journal.EndsAfter(ctx, req.Msg.GetAfter(), pollPage)
 		out := &skerryv1.PollPilotResponse{Allocation: allocation, Cursor: req.Msg.GetAfter()}
 		for _, end := range ends {
 			out.Cursor = end.Seq
@@ -52,7 +64,7 @@ func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.Poll
 // DismissPilot implements PilotControlService.
 func (s pilot) DismissPilot(context.Context, *connect.Request[skerryv1.DismissPilotRequest]) (*connect.Response[skerryv1.DismissPilotResponse], error) {
 	s.log.Info("handover complete")
-	s.cfg.Allocation.Dismiss()
+	s.allocation.Dismiss()
 	return answer(&skerryv1.DismissPilotResponse{}, nil)
 }
 
@@ -83,26 +95,16 @@ func (s pilot) ImportExecution(ctx context.Context, stream *connect.ClientStream
 
 // admit checks that a new execution fits into the allocation, and gives it the id that
 // a storage runner chose.
-func (s *Services) admit(req connect.AnyRequest, record *skerryv1.Execution) error {
+func (s *submitter) admit(req connect.AnyRequest, record *skerryv1.Execution) error {
 	if id, err := ids.Parse(ids.Execution, req.Header().Get(skerryv1.HeaderExecution)); err == nil {
 		record.Id = id.String()
 	}
-	if s.cfg.Allocation == nil {
+	if s.allocation == nil {
 		return nil
 	}
 	var timeout time.Duration
 	if run, ok := req.Any().(interface{ GetOptions() *skerryv1.RunOptions }); ok {
 		timeout = time.Duration(run.GetOptions().GetTimeoutS()) * time.Second
 	}
-	return s.cfg.Allocation.Admit(timeout)
-}
-
-// load is what the runner reports as its work. A pilot adds its busy tool workers,
-// because it is ended when it has none.
-func (s *Services) load() (running, queued int) {
-	running, queued = s.engine.Load()
-	if s.polled.Load() && s.cfg.Workers != nil {
-		running += s.cfg.Workers.Busy()
-	}
-	return running, queued
+	return s.allocation.Admit(timeout)
 }

@@ -21,7 +21,7 @@ func (s files) GetFileProvenance(ctx context.Context, req *connect.Request[skerr
 	if err != nil {
 		return nil, err
 	}
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}

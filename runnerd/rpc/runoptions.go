@@ -9,12 +9,30 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/envmgr"
 	"skerry.internal/internal/units"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
+
+// submitter checks requests to run commands and jobs, and passes them to the engine.
+type submitter struct {
+	name, tier   string
+	tierAtLeast  func(string) bool
+	resolveImage func(name string) (string, error)
+	owner        func(project string, w *workspace.Workspace) (uid, gid int)
+	current      func() settings
+	skillSets    skillsets.Cache
+	environments *envmgr.Service
+	devices      *devices.Devices
+	allocation   *allocation.Clock
+	engine       *execution.Engine
+}
 
 // sharedOptions are the options that commands and jobs have in common.
 type sharedOptions interface {
@@ -40,7 +58,7 @@ type submission struct {
 }
 
 // applyOptions copies valid options into the launch and the record.
-func (s *Services) applyOptions(ctx context.Context, sub submission) error {
+func (s *submitter) applyOptions(ctx context.Context, sub submission) error {
 	err := cmp.Or(s.applyResources(sub), s.applyConcurrency(sub))
 	if err == nil {
 		err = s.applyAttachments(ctx, sub)
@@ -55,7 +73,7 @@ func (s *Services) applyOptions(ctx context.Context, sub submission) error {
 	return err
 }
 
-func (s *Services) applyConcurrency(sub submission) error {
+func (s *submitter) applyConcurrency(sub submission) error {
 	every, err := units.ParseDuration(cmp.Or(sub.options.GetCheckpointEvery(), "0"))
 	if err != nil {
 		return problem.Invalid(sub.prefix+"checkpointEvery", "use a duration such as 10m", "%v", err)

@@ -30,6 +30,7 @@ import (
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/erase"
 	"skerry.internal/runnerd/internal/move"
+	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/outputs"
@@ -111,7 +112,7 @@ type Config struct {
 	Report func(context.Context, *skerryv1.ReportDaemonRequest) *skerryv1.ReportDaemonResponse
 }
 
-// Services implements the runner's side of the API.
+// Services implements the runner's side of the API. It gives each service what that uses.
 type Services struct {
 	cfg        Config
 	reloaded   atomic.Pointer[Config]
@@ -120,8 +121,7 @@ type Services struct {
 	store      *cas.Store
 	mover      move.Mover
 	log        *slog.Logger
-	// polled: a coordinator has addressed this runner as a pilot.
-	polled atomic.Bool
+	polled     atomic.Bool // see pilot
 }
 
 // New makes the services.
@@ -138,43 +138,67 @@ func (s *Services) Handler() http.Handler {
 		connect.WithInterceptors(errorMapper{s.log}),
 		connect.WithRecover(s.recovered),
 	}, wire.HandlerOptions(s.cfg.MaxRequestBytes)...)
-	mux.Handle(skerryv1connect.NewExecutionServiceHandler(executions{s}, options...))
-	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s}, options...))
-	mux.Handle(skerryv1connect.NewOutputServiceHandler(outputCalls{s}, options...))
-	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{Services: s}, options...))
-	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(control{s}, options...))
-	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(control{s}, options...))
-	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{s}, options...))
+	c, submit, kept := &s.cfg, s.submitter(), keeper.New(s.store, s.workspaces)
+	envCalls := environmentCalls{c.Name, c.Environments, c.Wheels, s.workspaces}
+	mux.Handle(skerryv1connect.NewExecutionServiceHandler(executions{c.Name, s.current, submit, s.engine, s.workspaces}, options...))
+	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s.workspaces, submit.skillSets, s.engine}, options...))
+	mux.Handle(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine}, options...))
+	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{workspaces: s.workspaces, store: s.store, status: s.status}, options...))
+	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(s.control(), options...))
+	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine, c.StorageOnly}, options...))
+	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{c.Name, c.Transfers, s.mover, envCalls, s.workspaces, s.status}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
-	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: s.cfg.Outputs, Workers: s.cfg.Workers, Collect: s.cfg.Collect}, options...))
-	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{s, keeper.New(s.store, s.workspaces)}, options...))
-	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{Services: s, kept: keeper.New(s.store, s.workspaces)}, options...))
-	if s.cfg.Damage != nil {
-		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: s.cfg.Damage, Transfers: s.cfg.Transfers}, options...))
+	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Workers: c.Workers, Collect: c.Collect}, options...))
+	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
+	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine}, options...))
+	if c.Damage != nil {
+		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: c.Damage, Transfers: c.Transfers}, options...))
 	}
-	if s.cfg.Allocation != nil {
-		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{s}, options...))
+	if c.Allocation != nil {
+		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{c.Allocation, s.engine, c.Journal, &s.polled, s.log}, options...))
 	}
-	if s.cfg.StorageOnly {
-		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{s}, options...))
+	if c.StorageOnly {
+		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{c.Name, submit, s.engine, c.Journal}, options...))
 	}
-	if s.cfg.Storage != nil {
-		storage := *s.cfg.Storage
-		storage.Workspace = s.committedOf
+	if c.Storage != nil {
+		storage := *c.Storage
+		storage.Workspace = func(ctx context.Context, h http.Header) (*workspace.Workspace, error) {
+			return committedOf(ctx, s.workspaces, h)
+		}
 		mux.Handle(skerryv1connect.NewStorageServiceHandler(storage, options...))
 	}
-	if s.cfg.Report != nil {
-		mux.Handle(skerryv1connect.NewDaemonControlServiceHandler(control{s}, options...))
+	if c.Report != nil {
+		mux.Handle(skerryv1connect.NewDaemonControlServiceHandler(daemonCalls(c.Report), options...))
 	}
-	if s.cfg.Environments != nil {
-		mux.Handle(skerryv1connect.NewEnvironmentServiceHandler(environmentCalls{s}, options...))
+	if c.Environments != nil {
+		mux.Handle(skerryv1connect.NewEnvironmentServiceHandler(envCalls, options...))
 	}
-	mux.Handle(skerryv1connect.NewNPUServiceHandler(npuCalls{s}, options...))
-	if path := skerryv1connect.ToolServiceCallWorkerProcedure; s.cfg.Workers != nil {
-		mux.Handle(path, connect.NewUnaryHandler(path, s.callWorker, options...))
+	mux.Handle(skerryv1connect.NewNPUServiceHandler(npuCalls{c.Name, c.Devices, c.Workloads, s.current, submit, s.engine, s.workspaces}, options...))
+	if path := skerryv1connect.ToolServiceCallWorkerProcedure; c.Workers != nil {
+		mux.Handle(path, connect.NewUnaryHandler(path, workerCalls{c.Workers, s.workspaces}.callWorker, options...))
 	}
-	mux.Handle(s.cfg.Transfers.PeerHandler(func(r *http.Request) string { return r.Header.Get(skerryv1.HeaderReceiver) }))
+	mux.Handle(c.Transfers.PeerHandler(func(r *http.Request) string { return r.Header.Get(skerryv1.HeaderReceiver) }))
 	return byFamily(mux)
+}
+
+func (s *Services) submitter() *submitter {
+	c := &s.cfg
+	return &submitter{name: c.Name, tier: c.Tier, tierAtLeast: c.TierAtLeast, resolveImage: c.ResolveImage, owner: c.Owner, current: s.current,
+		skillSets: skillsets.In(c.Data), environments: c.Environments, devices: c.Devices, allocation: c.Allocation, engine: s.engine}
+}
+
+func (s *Services) control() control {
+	c := &s.cfg
+	return control{instance: c.Instance, attached: c.Attached, watched: c.Watched, refresh: c.Refresh, coordinators: c.Coordinators,
+		engine: s.engine, workspaces: s.workspaces, status: s.status, log: s.log,
+		runner:    &skerryv1.Runner{Name: c.Name, State: skerryv1.RunnerUp, Tier: c.Tier, Labels: c.Labels, StorageOnly: c.StorageOnly, Version: c.Version, Slots: uint32(c.Slots)},
+		inventory: inventory{c.Data, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, s.current, &s.polled}}
+}
+
+func (s *Services) status(w *workspace.Workspace) *skerryv1.Workspace {
+	status := s.mover.Status(context.Background(), w)
+	status.Runner = s.cfg.Name
+	return status
 }
 
 func (s *Services) recovered(_ context.Context, spec connect.Spec, _ http.Header, cause any) error {
@@ -192,13 +216,13 @@ func agentOf(h http.Header) (string, error) {
 }
 
 // workspaceOf opens the workspace that the coordinator routed the call to.
-func (s *Services) workspaceOf(ctx context.Context, h http.Header) (*workspace.Workspace, error) {
-	return routedTo(ctx, h, s.workspaces.Get)
+func workspaceOf(ctx context.Context, m *workspace.Manager, h http.Header) (*workspace.Workspace, error) {
+	return routedTo(ctx, h, m.Get)
 }
 
 // committedOf is workspaceOf for a call that reads only snapshots.
-func (s *Services) committedOf(ctx context.Context, h http.Header) (*workspace.Workspace, error) {
-	return routedTo(ctx, h, s.workspaces.Committed)
+func committedOf(ctx context.Context, m *workspace.Manager, h http.Header) (*workspace.Workspace, error) {
+	return routedTo(ctx, h, m.Committed)
 }
 
 func routedTo(ctx context.Context, h http.Header, open func(ctx context.Context, id, agent string, epoch uint64) (*workspace.Workspace, error)) (*workspace.Workspace, error) {

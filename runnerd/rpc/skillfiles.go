@@ -13,8 +13,8 @@ import (
 )
 
 // skillsDir returns the host directory of the skills that a call sees.
-func (s *Services) skillsDir(h http.Header, field string) (string, error) {
-	dir, ok := skillsets.In(s.cfg.Data).Use(h.Get(skerryv1.HeaderSkills))
+func skillsDir(cache skillsets.Cache, h http.Header, field string) (string, error) {
+	dir, ok := cache.Use(h.Get(skerryv1.HeaderSkills))
 	if !ok {
 		return "", problem.Missing(field, "no published skill is available to your project")
 	}
@@ -26,11 +26,11 @@ func (s files) viewAt(ctx context.Context, h http.Header, req readRequest, token
 	if *p, v.skills = skillpack.CutDir(*p); !v.skills {
 		return s.readView(ctx, h, req, token)
 	}
-	dir, err := s.skillsDir(h, "path")
+	dir, err := skillsDir(s.skillSets, h, "path")
 	if err != nil {
 		return v, err
 	}
-	w, err := s.workspaceOf(ctx, h)
+	w, err := workspaceOf(ctx, s.workspaces, h)
 	if err != nil {
 		return v, err
 	}
@@ -54,14 +54,14 @@ func (v fileView) located(p string) string {
 }
 
 // scriptPath returns a path relative to the workspace, or an absolute one below /skills.
-func (s *Services) scriptPath(h http.Header, asked string) (string, error) {
+func (s *submitter) scriptPath(h http.Header, asked string) (string, error) {
 	rest, skill := skillpack.CutDir(asked)
 	script, err := workspace.CleanPath("scriptPath", rest)
 	if err != nil || !skill {
 		return script, err
 	}
 	if h.Get(skerryv1.HeaderOnlyKnown) == "" { // the lookup of a key comes without skills
-		_, err = s.skillsDir(h, "scriptPath")
+		_, err = skillsDir(s.skillSets, h, "scriptPath")
 	}
 	return path.Join(skillpack.Dir, script), err
 }

@@ -17,15 +17,20 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	keeper "skerry.internal/runnerd/artifacts"
+	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/skillsets"
+	"skerry.internal/runnerd/transfer"
 )
 
 const maxSkillText = 1 << 20
 
 // skills is SkillControlService.
 type skills struct {
-	*Services
-	kept *keeper.Keeper
+	kept      *keeper.Keeper
+	store     *cas.Store
+	transfers *transfer.Manager
+	skillSets skillsets.Cache
+	engine    *execution.Engine
 }
 
 func badPackage(field string, err error) error {
@@ -78,7 +83,7 @@ func skillText(f skillpack.File) (string, error) {
 // PrepareSkills implements SkillControlService.
 func (s *skills) PrepareSkills(ctx context.Context, req *connect.Request[skerryv1.PrepareSkillsRequest]) (*connect.Response[skerryv1.PrepareSkillsResponse], error) {
 	ready := &skerryv1.PrepareSkillsResponse{Set: skillsets.Name(req.Msg.Project, req.Msg.Trees)}
-	if _, ok := skillsets.In(s.cfg.Data).Use(ready.Set); ok {
+	if _, ok := s.skillSets.Use(ready.Set); ok {
 		return connect.NewResponse(ready), nil
 	}
 	if len(req.Msg.Sources) != len(req.Msg.Trees) {
@@ -91,7 +96,7 @@ func (s *skills) PrepareSkills(ctx context.Context, req *connect.Request[skerryv
 			return nil, problem.Invalid("trees", "call through a coordinator", "is not a digest")
 		}
 		lease := "skill-in:" + rand.Text()
-		if err := s.cfg.Transfers.Bring(ctx, lease, tree, req.Msg.Sources[i]); err != nil {
+		if err := s.transfers.Bring(ctx, lease, tree, req.Msg.Sources[i]); err != nil {
 			return nil, err
 		}
 		defer func() { _ = s.store.EndLease(context.WithoutCancel(ctx), lease) }() // otherwise it expires
@@ -106,14 +111,13 @@ func (s *skills) build(ctx context.Context, set string, trees []cas.Digest) erro
 		return err
 	}
 	defer leave()
-	cache := skillsets.In(s.cfg.Data)
-	if _, ok := cache.Use(set); ok {
+	if _, ok := s.skillSets.Use(set); ok {
 		return nil
 	}
-	if err := cache.Build(set, len(trees), func(i int) ([]skillpack.File, error) { return s.unpack(ctx, trees[i]) }); err != nil {
+	if err := s.skillSets.Build(set, len(trees), func(i int) ([]skillpack.File, error) { return s.unpack(ctx, trees[i]) }); err != nil {
 		return err
 	}
-	return cache.Trim(set, s.engine.Uses)
+	return s.skillSets.Trim(set, s.engine.Uses)
 }
 
 func (s *skills) unpack(ctx context.Context, tree cas.Digest) ([]skillpack.File, error) {

@@ -7,44 +7,53 @@ import (
 	"connectrpc.com/connect"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/transfer"
+	"skerry.internal/runnerd/workspace"
 )
 
 // transfers is TransferControlService.
-type transfers struct{ *Services }
+type transfers struct {
+	name       string
+	transfers  *transfer.Manager
+	mover      move.Mover
+	envCalls   environmentCalls
+	workspaces *workspace.Manager
+	status     func(*workspace.Workspace) *skerryv1.Workspace
+}
 
 // SetGrantKeys implements TransferControlService.
 func (s transfers) SetGrantKeys(ctx context.Context, req *connect.Request[skerryv1.SetGrantKeysRequest]) (*connect.Response[skerryv1.SetGrantKeysResponse], error) {
-	return answer(&skerryv1.SetGrantKeysResponse{}, s.cfg.Transfers.SetGrantKeys(ctx, req.Msg.GetKeys()))
+	return answer(&skerryv1.SetGrantKeysResponse{}, s.transfers.SetGrantKeys(ctx, req.Msg.GetKeys()))
 }
 
 // PrepareTransfer implements TransferControlService.
 func (s transfers) PrepareTransfer(ctx context.Context, req *connect.Request[skerryv1.PrepareTransferRequest]) (*connect.Response[skerryv1.PrepareTransferResponse], error) {
-	res, err := s.cfg.Transfers.Prepare(ctx, req.Msg)
+	res, err := s.transfers.Prepare(ctx, req.Msg)
 	return answer(res, err)
 }
 
 // ReleaseTransfer implements TransferControlService.
 func (s transfers) ReleaseTransfer(ctx context.Context, req *connect.Request[skerryv1.ReleaseTransferRequest]) (*connect.Response[skerryv1.ReleaseTransferResponse], error) {
-	return answer(&skerryv1.ReleaseTransferResponse{}, s.cfg.Transfers.Release(ctx, req.Msg.GetTransferId()))
+	return answer(&skerryv1.ReleaseTransferResponse{}, s.transfers.Release(ctx, req.Msg.GetTransferId()))
 }
 
 // RunTransfer implements TransferControlService.
 func (s transfers) RunTransfer(ctx context.Context, req *connect.Request[skerryv1.RunTransferRequest]) (*connect.Response[skerryv1.RunTransferResponse], error) {
 	wait := min(time.Duration(req.Msg.GetWaitMs())*time.Millisecond, transfer.Wait)
-	status, err := s.cfg.Transfers.Run(ctx, req.Msg, wait)
+	status, err := s.transfers.Run(ctx, req.Msg, wait)
 	return answer(&skerryv1.RunTransferResponse{Status: status}, err)
 }
 
 // StopTransfer implements TransferControlService.
 func (s transfers) StopTransfer(ctx context.Context, req *connect.Request[skerryv1.StopTransferRequest]) (*connect.Response[skerryv1.StopTransferResponse], error) {
-	status, err := s.cfg.Transfers.Stop(ctx, req.Msg.GetTransferId())
+	status, err := s.transfers.Stop(ctx, req.Msg.GetTransferId())
 	return answer(&skerryv1.StopTransferResponse{Status: status}, err)
 }
 
 // ListTransferFiles implements TransferControlService.
 func (s transfers) ListTransferFiles(ctx context.Context, req *connect.Request[skerryv1.ListTransferFilesRequest]) (*connect.Response[skerryv1.ListTransferFilesResponse], error) {
-	res, err := s.cfg.Transfers.Files(ctx, req.Msg)
+	res, err := s.transfers.Files(ctx, req.Msg)
 	return answer(res, err)
 }
 
@@ -56,13 +65,13 @@ func (s transfers) OfferReplica(ctx context.Context, req *connect.Request[skerry
 
 // PullReplica implements TransferControlService.
 func (s transfers) PullReplica(ctx context.Context, req *connect.Request[skerryv1.PullReplicaRequest]) (*connect.Response[skerryv1.PullReplicaResponse], error) {
-	res, err := s.cfg.Transfers.PullReplica(ctx, req.Msg)
+	res, err := s.transfers.PullReplica(ctx, req.Msg)
 	return answer(res, err)
 }
 
 // DropReplica implements TransferControlService.
 func (s transfers) DropReplica(ctx context.Context, req *connect.Request[skerryv1.DropReplicaRequest]) (*connect.Response[skerryv1.DropReplicaResponse], error) {
-	return answer(&skerryv1.DropReplicaResponse{}, s.cfg.Transfers.DropReplica(ctx, req.Msg.GetWorkspace()))
+	return answer(&skerryv1.DropReplicaResponse{}, s.transfers.DropReplica(ctx, req.Msg.GetWorkspace()))
 }
 
 // AdoptWorkspace implements TransferControlService.
@@ -71,7 +80,7 @@ func (s transfers) AdoptWorkspace(ctx context.Context, req *connect.Request[sker
 	if err != nil {
 		return nil, err
 	}
-	res.Workspace.Runner = s.cfg.Name
+	res.Workspace.Runner = s.name
 	return connect.NewResponse(res), nil
 }
 

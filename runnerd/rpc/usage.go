@@ -6,12 +6,19 @@ import (
 	"connectrpc.com/connect"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
 )
 
+// usageCalls is UsageControlService.
+type usageCalls struct {
+	engine      *execution.Engine
+	storageOnly bool
+}
+
 // ReportUsage implements UsageControlService.
-func (s control) ReportUsage(ctx context.Context, req *connect.Request[skerryv1.ReportUsageRequest]) (*connect.Response[skerryv1.ReportUsageResponse], error) {
+func (s usageCalls) ReportUsage(ctx context.Context, req *connect.Request[skerryv1.ReportUsageRequest]) (*connect.Response[skerryv1.ReportUsageResponse], error) {
 	res, err := s.engine.ReportUsage(ctx, req.Msg.GetCursor())
-	if err == nil && s.cfg.StorageOnly {
+	if err == nil && s.storageOnly {
 		res.Rows = nil // the pilots have reported them
 	}
 	return connect.NewResponse(res), err

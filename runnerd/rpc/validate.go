@@ -41,6 +41,13 @@ var (
 	envPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`)
 )
 
+func checkKey(field, key string) error {
+	if key != "" && !keyPattern.MatchString(key) {
+		return problem.Invalid(field, "use 1 to 128 of A-Z a-z 0-9 . _ : -", "is not a valid key")
+	}
+	return nil
+}
+
 func noNUL(field, s string) error {
 	if strings.ContainsRune(s, 0) {
 		return problem.Invalid(field, "remove the NUL byte", "has a NUL byte")
@@ -49,7 +56,7 @@ func noNUL(field, s string) error {
 }
 
 // shellLaunch checks a RunShellRequest and says how to start it.
-func (s *Services) shellLaunch(h http.Header, req *skerryv1.RunShellRequest) (execution.Launch, *skerryv1.Command, error) {
+func (s *submitter) shellLaunch(h http.Header, req *skerryv1.RunShellRequest) (execution.Launch, *skerryv1.Command, error) {
 	var none execution.Launch
 	if (req.Command == "") == (req.ScriptPath == "") {
 		return none, nil, problem.Invalid("command", "give exactly one of command and scriptPath", "command and scriptPath are both set or both empty")
@@ -83,7 +90,7 @@ func (s *Services) shellLaunch(h http.Header, req *skerryv1.RunShellRequest) (ex
 }
 
 // commandLaunch checks a RunCommandRequest and says how to start it.
-func (s *Services) commandLaunch(h http.Header, req *skerryv1.RunCommandRequest) (execution.Launch, *skerryv1.Command, error) {
+func (s *submitter) commandLaunch(h http.Header, req *skerryv1.RunCommandRequest) (execution.Launch, *skerryv1.Command, error) {
 	switch {
 	case req.Program == "":
 		return execution.Launch{}, nil, problem.Invalid("program", "name a program", "is empty")
@@ -124,15 +131,15 @@ func checkArgs(field string, args []string, most, each, total int) error {
 }
 
 // launch checks the options that both calls share.
-func (s *Services) launch(h http.Header, argv []string, o *skerryv1.RunOptions, command *skerryv1.Command) (execution.Launch, error) {
+func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions, command *skerryv1.Command) (execution.Launch, error) {
 	l := execution.Launch{Argv: argv, Env: o.GetEnv(), Stdin: o.GetStdin()}
 	cwd, err := workspace.CleanPath("options.cwd", o.GetCwd())
 	if err != nil {
 		return l, err
 	}
 	l.Cwd, command.Cwd = cwd, cwd
-	if k := o.GetIdempotencyKey(); k != "" && !keyPattern.MatchString(k) {
-		return l, problem.Invalid("options.idempotencyKey", "use 1 to 128 of A-Z a-z 0-9 . _ : -", "is not a valid key")
+	if err := checkKey("options.idempotencyKey", o.GetIdempotencyKey()); err != nil {
+		return l, err
 	}
 	if l.Network, err = s.network(h, o.GetNetwork()); err != nil {
 		return l, err
@@ -163,14 +170,14 @@ func (s *Services) launch(h http.Header, argv []string, o *skerryv1.RunOptions, 
 	return l, err
 }
 
-func (s *Services) image(name string) (string, error) {
+func (s *submitter) image(name string) (string, error) {
 	if name == "" {
 		return "", nil
 	}
-	if s.cfg.ResolveImage == nil {
+	if s.resolveImage == nil {
 		return "", unsupported("options.image", "this runner has no images", "use another runner")
 	}
-	return s.cfg.ResolveImage(name)
+	return s.resolveImage(name)
 }
 
 func checkEnv(env map[string]string) error {
@@ -193,17 +200,17 @@ func checkEnv(env map[string]string) error {
 	return nil
 }
 
-func (s *Services) checkTier(want string) error {
-	if want == "" || s.cfg.TierAtLeast(want) {
+func (s *submitter) checkTier(want string) error {
+	if want == "" || s.tierAtLeast(want) {
 		return nil
 	}
 	e := problem.New(connect.CodeFailedPrecondition, problem.TierUnavailable, "ask for less, or for another runner; skerry doctor shows how to raise the tier",
-		"this runner's sandbox tier is %s, not at least %.64q", s.cfg.Tier, want)
+		"this runner's sandbox tier is %s, not at least %.64q", s.tier, want)
 	e.Field = "options.requireTier"
 	return e
 }
 
-func (s *Services) timeout(seconds uint32) (time.Duration, error) {
+func (s *submitter) timeout(seconds uint32) (time.Duration, error) {
 	if seconds == 0 {
 		return s.current().DefaultTimeout, nil
 	}

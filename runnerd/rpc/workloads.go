@@ -17,10 +17,10 @@ func (s npuCalls) ListWorkloads(_ context.Context, req *connect.Request[skerryv1
 		return nil, err
 	}
 	out := &skerryv1.ListWorkloadsResponse{}
-	if s.cfg.Workloads == nil {
+	if s.workloads == nil {
 		return connect.NewResponse(out), nil
 	}
-	all := s.cfg.Workloads.Catalogue()
+	all := s.workloads.Catalogue()
 	for _, w := range all.Workloads() {
 		out.Workloads = append(out.Workloads, s.apiWorkload(w))
 	}
@@ -36,7 +36,7 @@ func (s npuCalls) apiWorkload(w *manifest.Workload) *skerryv1.Workload {
 	out := &skerryv1.Workload{Id: w.ID, Label: w.Label, Description: w.Description, ConfigSchema: string(w.Schema), ConfigRequired: w.ConfigRequired,
 		EnvironmentRequired: w.Environment.Required, MinDevices: uint32(w.Chips.Min), MaxDevices: uint32(w.Chips.Max), DefaultDevices: uint32(w.Chips.Default),
 		TimeoutS: uint32(min(w.TimeLimit, s.current().MaxTimeout) / time.Second), Unavailable: unavailable(w)}
-	if total, _ := s.cfg.Devices.Free(); out.Unavailable == "" && total < w.Chips.Min {
+	if total, _ := s.devices.Free(); out.Unavailable == "" && total < w.Chips.Min {
 		out.Unavailable = "the runner offers fewer chips than it needs"
 	}
 	return out

@@ -14,24 +14,20 @@ import (
 )
 
 type workspaces struct {
-	*Services
 	// Branches and assignments are the coordinator's affair.
 	skerryv1connect.UnimplementedWorkspaceServiceHandler
+	workspaces *workspace.Manager
+	store      *cas.Store
+	status     func(*workspace.Workspace) *skerryv1.Workspace
 }
 
 // ListWorkspaces implements WorkspaceService: the one that the call is routed to.
 func (s workspaces) ListWorkspaces(ctx context.Context, req *connect.Request[skerryv1.ListWorkspacesRequest]) (*connect.Response[skerryv1.ListWorkspacesResponse], error) {
-	w, err := s.committedOf(ctx, req.Header())
+	w, err := committedOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&skerryv1.ListWorkspacesResponse{Workspaces: []*skerryv1.Workspace{s.status(w)}}), nil
-}
-
-func (s *Services) status(w *workspace.Workspace) *skerryv1.Workspace {
-	status := s.mover.Status(context.Background(), w)
-	status.Runner = s.cfg.Name
-	return status
 }
 
 // Diff implements WorkspaceService.
@@ -40,7 +36,7 @@ func (s workspaces) Diff(ctx context.Context, req *connect.Request[skerryv1.Diff
 	if err != nil {
 		return nil, err
 	}
-	w, err := s.committedOf(ctx, req.Header())
+	w, err := committedOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +85,7 @@ func (s workspaces) History(ctx context.Context, req *connect.Request[skerryv1.H
 	if err != nil {
 		return nil, err
 	}
-	w, err := s.committedOf(ctx, req.Header())
+	w, err := committedOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +102,7 @@ func (s workspaces) History(ctx context.Context, req *connect.Request[skerryv1.H
 
 // RepairWorkspace implements WorkspaceService.
 func (s workspaces) RepairWorkspace(ctx context.Context, req *connect.Request[skerryv1.RepairWorkspaceRequest]) (*connect.Response[skerryv1.RepairWorkspaceResponse], error) {
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +115,7 @@ func (s workspaces) RepairWorkspace(ctx context.Context, req *connect.Request[sk
 
 // RestoreWorkspace implements WorkspaceService.
 func (s workspaces) RestoreWorkspace(ctx context.Context, req *connect.Request[skerryv1.RestoreWorkspaceRequest]) (*connect.Response[skerryv1.RestoreWorkspaceResponse], error) {
-	w, err := s.workspaceOf(ctx, req.Header())
+	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,59 @@
+package rpc
+
+import (
+	"sync/atomic"
+
+	"skerry.internal/envmgr"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/devices"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/damage"
+	"skerry.internal/runnerd/internal/toolhost"
+)
+
+// inventory is what the runner reports to placement.
+type inventory struct {
+	data          string
+	engine        *execution.Engine
+	environments  *envmgr.Service
+	devices       *devices.Devices
+	workers       *toolhost.Host
+	toolServices  []string
+	damage        *damage.Monitor
+	launchProblem func() string
+	current       func() settings
+	polled        *atomic.Bool // see pilot
+}
+
+func (s inventory) get() *skerryv1.WatchWorkspacesResponse {
+	now := &skerryv1.WatchWorkspacesResponse{Inventory: true, Volumes: s.current().Volumes, Capacity: capacity(s.engine, s.current().MaxResources),
+		Serves: []string{skerryv1.PermissionFiles, skerryv1.PermissionShell, skerryv1.PermissionTransfer}}
+	if s.environments != nil {
+		now.Environments, now.Serves = s.environments.Bases(), append(now.Serves, skerryv1.PermissionEnvironments)
+	}
+	if s.devices != nil { // and then it has the built-in workloads at least
+		total, free := s.devices.Free()
+		now.Devices = []*skerryv1.DeviceCount{{Kind: skerryv1.DeviceNPU, Count: uint32(total), Free: uint32(free)}}
+		now.Serves = append(now.Serves, skerryv1.PermissionNPU)
+	}
+	if s.workers != nil {
+		now.Serves = append(now.Serves, s.toolServices...)
+	}
+	if s.launchProblem != nil {
+		now.LaunchProblem = s.launchProblem()
+	}
+	if s.damage != nil {
+		now.DamageRevision = s.damage.Revision()
+	}
+	return now
+}
+
+// load is what the runner reports as its work. A pilot adds its busy tool workers,
+// because it is ended when it has none.
+func (s inventory) load() (running, queued int) {
+	running, queued = s.engine.Load()
+	if s.polled.Load() && s.workers != nil {
+		running += s.workers.Busy()
+	}
+	return running, queued
+}

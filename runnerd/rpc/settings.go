@@ -1,0 +1,30 @@
+package rpc
+
+import (
+	"cmp"
+	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+)
+
+// settings are the fields of Config that Reconfigure changes.
+type settings struct {
+	Networks                                Networks
+	Volumes                                 []*skerryv1.Volume
+	MaxResources                            execution.Resources
+	ForwardIdle, DefaultTimeout, MaxTimeout time.Duration
+}
+
+// Reconfigure changes Networks, Volumes, MaxResources, ForwardIdle and the timeouts
+// for later calls. Calls to it must not overlap.
+func (s *Services) Reconfigure(change func(*Config)) {
+	next := *cmp.Or(s.reloaded.Load(), &s.cfg)
+	change(&next)
+	s.reloaded.Store(&next)
+}
+
+func (s *Services) current() settings {
+	c := cmp.Or(s.reloaded.Load(), &s.cfg)
+	return settings{c.Networks, c.Volumes, c.MaxResources, c.ForwardIdle, c.DefaultTimeout, c.MaxTimeout}
+}
