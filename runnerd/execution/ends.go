@@ -3,7 +3,6 @@ package execution
 import (
 	"cmp"
 	"context"
-	"errors"
 	"strings"
 	"time"
 
@@ -25,8 +24,8 @@ const (
 // WatchEnds sends the ends after a number of a log, then each new one, until ctx
 // ends or the engine stops. after counts only for the log that it came from: for
 // another one all ends are sent. The first message may be empty; it names the log.
-func (e *Engine) WatchEnds(ctx context.Context, log string, after uint64, send func(log string, ends []*skerryv1.ExecutionEnd) error) error {
-	own, err := e.journal.EndLog(ctx)
+func (q *Queries) WatchEnds(ctx context.Context, log string, after uint64, send func(log string, ends []*skerryv1.ExecutionEnd) error) error {
+	own, err := q.journal.EndLog(ctx)
 	if err != nil {
 		return err
 	}
@@ -34,8 +33,8 @@ func (e *Engine) WatchEnds(ctx context.Context, log string, after uint64, send f
 		after = 0
 	}
 	for first := true; ; first = false {
-		more := e.journal.Ended()
-		page, err := e.journal.EndsAfter(ctx, after, endsPage)
+		more := q.journal.Ended()
+		page, err := q.journal.EndsAfter(ctx, after, endsPage)
 		if err != nil {
 			return err
 		}
@@ -52,10 +51,10 @@ func (e *Engine) WatchEnds(ctx context.Context, log string, after uint64, send f
 		}
 		select {
 		case <-more:
-			if time.Sleep(endsDelay); e.Stopped() {
+			if time.Sleep(endsDelay); q.open.Err() != nil {
 				return nil
 			}
-		case <-e.ctx.Done():
+		case <-q.open.Done():
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -81,37 +80,4 @@ func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {
 func commandText(c *skerryv1.Command) string {
 	text := mask.Command(c)
 	return strings.ToValidUTF8(text[:min(len(text), commandBytes)], "")
-}
-
-// Owner tells whose an execution is.
-func (e *Engine) Owner(ctx context.Context, id string) (agent, workspace string, err error) {
-	if x := e.find(id); x != nil {
-		r := x.snapshot()
-		return r.Agent, r.Workspace, nil
-	}
-	r, err := e.journal.Execution(ctx, id)
-	if errors.Is(err, journal.ErrNotFound) {
-		return "", "", missing(id)
-	}
-	return r.GetAgent(), r.GetWorkspace(), err
-}
-
-// CancelAll asks for the end of all that has not ended.
-func (e *Engine) CancelAll(reason string) (told int) {
-	e.mu.Lock()
-	all := make([]*live, 0, len(e.live))
-	for _, x := range e.live {
-		all = append(all, x)
-	}
-	e.mu.Unlock()
-	for _, x := range all {
-		h, first := x.requestCancel(reason)
-		if first {
-			told++
-		}
-		if h != nil {
-			e.tell(x, h, reason)
-		}
-	}
-	return told
 }

@@ -4,6 +4,7 @@
 package execution
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -73,8 +74,14 @@ func (c Config) step(step string) {
 	}
 }
 
-// Engine owns the executions of one runner.
+// Engine runs the executions of one runner. Its exported fields do everything else with them.
 type Engine struct {
+	Queries     *Queries
+	Logs        *Logs
+	Interaction *Interaction
+	Held        *HeldRecords
+	Retention   *Retention
+
 	cfg        Config
 	journal    *journal.Journal
 	workspaces *workspace.Manager
@@ -87,19 +94,14 @@ type Engine struct {
 	settling chan struct{}
 	shims    *supervisor.Launcher
 	pool     *supervisor.Pool
+	live     *liveSet
+	ids      *idSource
 	held     <-chan struct{} // see HoldRecovered
 
 	// ctx ends with Close; waiting stops then, executions go on.
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below
 	stop context.CancelFunc
 	wg   sync.WaitGroup
-
-	mu     sync.Mutex
-	number uint32 // of this runner
-	lastMS int64  // of the last id given out
-	live   map[string]*live
-	closed bool
-	cutOff *skerryv1.PoolProblem // see CutOff
 }
 
 // New makes an engine that has recovered nothing yet.
@@ -115,9 +117,16 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 		warm = 0
 	}
 	e := &Engine{cfg: cfg, journal: j, workspaces: workspaces, launcher: launcher, log: log,
-		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warm), live: map[string]*live{}}
+		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warm),
+		live: &liveSet{byID: map[string]*live{}}, ids: &idSource{now: cfg.Now}}
 	e.pool = supervisor.NewPool(e.shims, cfg.Dir, poolSize, poolIdle)
 	e.ctx, e.stop = context.WithCancel(context.Background())
+	waitingFor := func(x *live) string { return cmp.Or(e.launcher.WaitingFor(x.record.Id), e.slots.waitingFor(x)) }
+	e.Logs = &Logs{root: cfg.Dir, maxBytes: cfg.OutputBytes, maxLines: cfg.OutputLines, live: e.live, log: log, open: e.ctx}
+	e.Queries = &Queries{journal: j, live: e.live, logs: e.Logs, waitingFor: waitingFor, now: cfg.Now, open: e.ctx}
+	e.Interaction = &Interaction{live: e.live, queries: e.Queries, open: e.ctx}
+	e.Held = &HeldRecords{journal: j, live: e.live, logs: e.Logs, ids: e.ids, now: cfg.Now}
+	e.Retention = &Retention{root: cfg.Dir, keepFor: cfg.KeepLogs, keepMost: cfg.KeepExecutions, journal: j, queries: e.Queries, log: log, now: cfg.Now, open: e.ctx}
 	e.metrics = newMetrics(reg, e)
 	return e, nil
 }
@@ -125,9 +134,9 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 // Stop refuses new executions and ends every wait for one. Running ones go on
 // under their supervisors and are found again by Recover.
 func (e *Engine) Stop() {
-	e.mu.Lock()
-	e.closed = true
-	e.mu.Unlock()
+	e.live.mu.Lock()
+	e.live.closed = true
+	e.live.mu.Unlock()
 	e.stop()
 }
 
@@ -139,13 +148,6 @@ func (e *Engine) Close() {
 	e.shims.Close()
 }
 
-// SetNumber sets the runner's number, which goes into every new id.
-func (e *Engine) SetNumber(n uint32) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.number = n
-}
-
 // Submit accepts an execution: when it returns, the execution is durable and
 // will run once, whatever happens to the caller. req identifies the request for
 // idempotency. A repeated idempotency key gives the first execution.
@@ -154,7 +156,7 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if err != nil {
 		return "", err
 	}
-	if first, err := e.known(ctx, record, hash); err != nil || first != "" {
+	if first, err := e.Queries.known(ctx, record, hash); err != nil || first != "" {
 		return first, err
 	}
 	if err := w.Admit(ctx); err != nil && (!l.Cleanup || w.Writable() != nil) {
@@ -171,33 +173,13 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	}
 	first, err := e.journal.Accept(context.WithoutCancel(ctx), journal.Accepted{Record: x.record, KeyHash: hash, Launch: launch})
 	if err != nil || first != "" {
-		e.abandon(x)
+		x.ticket.Release()
+		e.live.remove(x.record.Id)
 		return first, keyError(err)
 	}
 	e.cfg.step("accepted")
 	e.wg.Go(func() { e.run(x, nil) })
 	return x.record.Id, nil
-}
-
-// Known gives the execution that an earlier request with the same idempotency
-// key started; "": there is none.
-func (e *Engine) Known(ctx context.Context, record *skerryv1.Execution, req proto.Message) (string, error) {
-	hash, err := requestHash(req)
-	if err != nil {
-		return "", err
-	}
-	return e.known(ctx, record, hash)
-}
-
-func (e *Engine) known(ctx context.Context, record *skerryv1.Execution, hash []byte) (string, error) {
-	if record.IdempotencyKey == "" {
-		return "", nil
-	}
-	first, err := e.journal.FindKey(ctx, record.Agent, record.IdempotencyKey, hash)
-	if errors.Is(err, journal.ErrNotFound) {
-		return "", nil
-	}
-	return first, keyError(err)
 }
 
 func keyError(err error) error {
@@ -222,19 +204,19 @@ func requestHash(req proto.Message) ([]byte, error) {
 // enqueue gives the execution its id and its place. Both in one step, so that
 // ids sort as the queue does, which is how Recover rebuilds the queue.
 func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l Launch) (*live, error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+	e.live.mu.Lock()
+	defer e.live.mu.Unlock()
 	accepted := e.cfg.Now()
 	switch id, err := ids.Parse(ids.Execution, record.Id); {
-	case e.closed:
+	case e.live.closed:
 		return nil, shuttingDown()
-	case e.cutOff != nil:
+	case e.live.cutOff != nil:
 		return nil, allocation.Refusal()
 	case e.cfg.StorageOnly:
 		return nil, problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "a storage runner executes nothing")
 	case err != nil:
-		record.Id = e.newID(ids.Execution)
-	case e.live[record.Id] != nil:
+		record.Id = e.ids.next(ids.Execution)
+	case e.live.byID[record.Id] != nil:
 		return nil, fmt.Errorf("execution %s was sent twice", record.Id)
 	default: // a storage runner accepted it
 		accepted = id.Time()
@@ -248,39 +230,9 @@ func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l L
 	record.Workspace, record.Epoch = w.ID, w.Epoch()
 	record.Times = &skerryv1.Times{Accepted: timestamppb.New(accepted)}
 	x := newLive(w, ticket, record, l)
-	e.live[record.Id] = x
+	e.live.byID[record.Id] = x
 	return x, nil
 }
-
-// NewID makes an id that carries the runner's number and sorts behind all that
-// were made before.
-func (e *Engine) NewID(kind ids.Kind) string {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.newID(kind)
-}
-
-func (e *Engine) newID(kind ids.Kind) string {
-	e.lastMS = max(e.cfg.Now().UnixMilli(), e.lastMS+1)
-	return ids.New(kind, e.number, time.UnixMilli(e.lastMS)).String()
-}
-
-// abandon forgets an execution that was not accepted after all.
-func (e *Engine) abandon(x *live) {
-	x.ticket.Release()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	delete(e.live, x.record.Id)
-}
-
-func (e *Engine) find(id string) *live {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.live[id]
-}
-
-// Live tells whether the execution has not ended.
-func (e *Engine) Live(id string) bool { return e.find(id) != nil }
 
 // Stopped tells whether the engine was stopped: executions that have not ended
 // are left to the next one.
@@ -288,30 +240,3 @@ func (e *Engine) Stopped() bool { return e.ctx.Err() != nil }
 
 // Done is closed when the engine stops.
 func (e *Engine) Done() <-chan struct{} { return e.ctx.Done() }
-
-// Uses tells whether an execution that has not ended needs the directory of a
-// revision of an environment.
-func (e *Engine) Uses(revision string) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for _, x := range e.live {
-		if x.w.ID == revision || x.launch.uses(revision) {
-			return true
-		}
-	}
-	return false
-}
-
-// Load tells how many executions run and wait.
-func (e *Engine) Load() (running, queued int) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for _, x := range e.live {
-		if x.state() == skerryv1.StateRunning {
-			running++
-		} else {
-			queued++
-		}
-	}
-	return running, queued
-}

@@ -26,8 +26,8 @@ const (
 var logFiles = []string{"log/*", "exit.json"}
 
 // Export sends the record of an agent's finished execution, then its log.
-func (e *Engine) Export(ctx context.Context, agent, id string, send func(*skerryv1.ExecutionPart) error) error {
-	r, err := e.journal.Execution(ctx, id)
+func (h *HeldRecords) Export(ctx context.Context, agent, id string, send func(*skerryv1.ExecutionPart) error) error {
+	r, err := h.journal.Execution(ctx, id)
 	if errors.Is(err, journal.ErrNotFound) || err == nil && (r.Agent != agent || !skerryv1.Terminal(r.State)) {
 		return missing(id)
 	}
@@ -37,7 +37,7 @@ func (e *Engine) Export(ctx context.Context, agent, id string, send func(*skerry
 	if err != nil || outputBytes(r) == 0 {
 		return err
 	}
-	dir := os.DirFS(e.dir(id))
+	dir := os.DirFS(h.logs.dir(id))
 	for _, pattern := range logFiles {
 		names, _ := fs.Glob(dir, pattern) // retention may have removed them
 		for _, name := range names {
@@ -67,22 +67,22 @@ func exportFile(dir fs.FS, name string, send func(*skerryv1.ExecutionPart) error
 }
 
 // Import stores the parts that follow the record r in another runner's Export, and then r.
-func (e *Engine) Import(ctx context.Context, r *skerryv1.Execution, parts iter.Seq2[*skerryv1.ExecutionPart, error]) error {
-	if _, err := ids.Parse(ids.Execution, r.GetId()); err != nil || !skerryv1.Terminal(r.GetState()) || r.GetVerdict() == nil || e.Live(r.GetId()) {
+func (h *HeldRecords) Import(ctx context.Context, r *skerryv1.Execution, parts iter.Seq2[*skerryv1.ExecutionPart, error]) error {
+	if _, err := ids.Parse(ids.Execution, r.GetId()); err != nil || !skerryv1.Terminal(r.GetState()) || r.GetVerdict() == nil || h.live.find(r.GetId()) != nil {
 		return problem.Invalid("record", "call through a coordinator", "is not a finished execution")
 	}
-	known, err := e.journal.Execution(ctx, r.Id)
+	known, err := h.journal.Execution(ctx, r.Id)
 	if err == nil && (skerryv1.Terminal(known.State) || known.Agent != r.Agent) {
 		return nil
 	}
-	dir := filepath.Join(e.cfg.Dir, r.Id)
+	dir := filepath.Join(h.logs.root, r.Id)
 	if err := os.RemoveAll(dir); err != nil { // of an interrupted import
 		return err
 	}
 	if err := importFiles(dir, parts); err != nil {
 		return err
 	}
-	return e.journal.Import(ctx, r)
+	return h.journal.Import(ctx, r)
 }
 
 func importFiles(dir string, parts iter.Seq2[*skerryv1.ExecutionPart, error]) error {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -15,9 +15,19 @@ import (
 	"skerry.internal/runnerd/journal"
 )
 
+// HeldRecords keeps the executions that a storage runner holds for pilots, and copies
+// finished ones between the two.
+type HeldRecords struct {
+	journal *journal.Journal
+	live    *liveSet
+	logs    *Logs
+	ids     *idSource
+	now     func() time.Time
+}
+
 // Hold is Submit on a storage runner: the execution is durable and queued, and the
 // coordinator finds a pilot for it. identity is the request as Submit takes it.
-func (e *Engine) Hold(ctx context.Context, record *skerryv1.Execution, req *skerryv1.HoldExecutionRequest, identity proto.Message) (id string, known bool, err error) {
+func (h *HeldRecords) Hold(ctx context.Context, record *skerryv1.Execution, req *skerryv1.HoldExecutionRequest, identity proto.Message) (id string, known bool, err error) {
 	hash, err := requestHash(identity)
 	if err != nil {
 		return "", false, err
@@ -26,10 +36,10 @@ func (e *Engine) Hold(ctx context.Context, record *skerryv1.Execution, req *sker
 	if err != nil {
 		return "", false, err
 	}
-	record.Id, record.State = e.NewID(ids.Execution), skerryv1.StateQueued
-	record.Times = &skerryv1.Times{Accepted: timestamppb.New(e.cfg.Now())}
+	record.Id, record.State = h.ids.next(ids.Execution), skerryv1.StateQueued
+	record.Times = &skerryv1.Times{Accepted: timestamppb.New(h.now())}
 	req.Held.Id = record.Id
-	first, err := e.journal.Hold(context.WithoutCancel(ctx), journal.Accepted{Record: record, KeyHash: hash, Launch: request}, req.Held)
+	first, err := h.journal.Hold(context.WithoutCancel(ctx), journal.Accepted{Record: record, KeyHash: hash, Launch: request}, req.Held)
 	switch {
 	case errors.Is(err, journal.ErrHeldFull):
 		limit := fmt.Sprintf("%d unfinished commands on pilots per agent, and %d or %d GiB per storage runner", journal.MaxHeldPerAgent, journal.MaxHeld, journal.MaxHeldBytes>>30)
@@ -40,9 +50,9 @@ func (e *Engine) Hold(ctx context.Context, record *skerryv1.Execution, req *sker
 	return record.Id, false, nil
 }
 
-// EndHeld gives a held execution a verdict. It does nothing if the execution has ended.
-func (e *Engine) EndHeld(ctx context.Context, id, state string, verdict *skerryv1.Verdict) error {
-	r, err := e.journal.Execution(ctx, id)
+// End gives a held execution a verdict. It does nothing if the execution has ended.
+func (h *HeldRecords) End(ctx context.Context, id, state string, verdict *skerryv1.Verdict) error {
+	r, err := h.journal.Execution(ctx, id)
 	if errors.Is(err, journal.ErrNotFound) || err == nil && skerryv1.Terminal(r.State) {
 		return nil
 	}
@@ -50,32 +60,6 @@ func (e *Engine) EndHeld(ctx context.Context, id, state string, verdict *skerryv
 		return err
 	}
 	r.State, r.Verdict, r.Stdout, r.Stderr = state, verdict, &skerryv1.Output{}, &skerryv1.Output{}
-	r.Times.Ended = timestamppb.New(e.cfg.Now())
-	return e.journal.Import(ctx, r)
-}
-
-// CutOff cancels all executions at the end of a pilot's allocation, and refuses new ones.
-func (e *Engine) CutOff(why *skerryv1.PoolProblem) {
-	e.mu.Lock()
-	e.cutOff = why
-	e.mu.Unlock()
-	e.CancelAll(cutOffReason)
-}
-
-const cutOffReason = "the pilot's allocation ended"
-
-// markCutOff blames the allocation for an end that nothing else explains. The
-// scheduler may signal a command before the daemon has cancelled it.
-func (e *Engine) markCutOff(x *live, v *skerryv1.Verdict) {
-	e.mu.Lock()
-	why := e.cutOff
-	e.mu.Unlock()
-	reason, _ := x.cancelReason()
-	killed := v.Kind == skerryv1.VerdictSignaled || v.Kind == skerryv1.VerdictLost
-	if why != nil && (killed || v.Kind == skerryv1.VerdictCancelled && (reason == cutOffReason || reason == "")) {
-		v.Reason, v.PilotEnd = problem.AllocationEnded, why.GetReason()
-		// Text clients show only the detail.
-		rest := strings.TrimPrefix(strings.TrimPrefix(v.Detail, cutOffReason), "; ")
-		v.Detail = strings.TrimSuffix(cutOffReason+" ("+v.PilotEnd+"); "+rest, "; ")
-	}
+	r.Times.Ended = timestamppb.New(h.now())
+	return h.journal.Import(ctx, r)
 }

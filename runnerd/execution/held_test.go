@@ -7,7 +7,7 @@ import (
 )
 
 func TestCutOffDetailNamesTheCause(t *testing.T) {
-	e := &Engine{cutOff: &skerryv1.PoolProblem{Reason: "PREEMPTED"}}
+	e := &Engine{live: &liveSet{cutOff: &skerryv1.PoolProblem{Reason: "PREEMPTED"}}}
 	const cause = "the pilot's allocation ended (PREEMPTED)"
 	for _, c := range []struct{ kind, detail, want string }{
 		{skerryv1.VerdictCancelled, cutOffReason + "; the command was ended by SIGTERM", cause + "; the command was ended by SIGTERM"},

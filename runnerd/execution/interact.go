@@ -25,12 +25,19 @@ const (
 	MaxForwards = 64
 )
 
+// Interaction reaches running commands: their input, terminals and ports.
+type Interaction struct {
+	live    *liveSet
+	queries *Queries
+	open    context.Context //nolint:containedctx // ends when the engine stops
+}
+
 // owned finds an execution of the agent without reading its output: live is
 // nil when it has ended.
-func (e *Engine) owned(ctx context.Context, agent, id string) (*live, *skerryv1.Execution, error) {
-	x := e.find(id)
+func (i *Interaction) owned(ctx context.Context, agent, id string) (*live, *skerryv1.Execution, error) {
+	x := i.live.find(id)
 	if x == nil {
-		r, err := e.Get(ctx, agent, id)
+		r, err := i.queries.Get(ctx, agent, id)
 		return nil, r, err
 	}
 	r := x.snapshot()
@@ -43,8 +50,8 @@ func (e *Engine) owned(ctx context.Context, agent, id string) (*live, *skerryv1.
 // WriteInput writes to an interactive execution, whose data may be larger than
 // one chunk of the supervisor. It answers early with what was taken when the
 // command does not read; a chunk may be repeated, see supervisor.InputChunk.
-func (e *Engine) WriteInput(ctx context.Context, agent, id string, c supervisor.InputChunk) (supervisor.InputState, error) {
-	x, r, err := e.owned(ctx, agent, id)
+func (i *Interaction) WriteInput(ctx context.Context, agent, id string, c supervisor.InputChunk) (supervisor.InputState, error) {
+	x, r, err := i.owned(ctx, agent, id)
 	switch {
 	case err != nil:
 		return supervisor.InputState{}, err
@@ -53,9 +60,9 @@ func (e *Engine) WriteInput(ctx context.Context, agent, id string, c supervisor.
 	case x == nil:
 		return supervisor.InputState{Accepted: r.InputAccepted, Closed: true}, nil
 	}
-	ctx, done := e.whileOpen(ctx)
+	ctx, done := whileOpen(ctx, i.open)
 	defer done()
-	h, err := e.started(ctx, x)
+	h, err := started(ctx, x)
 	if err != nil {
 		return supervisor.InputState{}, err
 	}
@@ -109,8 +116,8 @@ func waited(ctx context.Context) bool {
 }
 
 // ResizeTerminal sets the size of an execution's terminal.
-func (e *Engine) ResizeTerminal(ctx context.Context, agent, id string, w supervisor.WindowSize) error {
-	x, r, err := e.owned(ctx, agent, id)
+func (i *Interaction) ResizeTerminal(ctx context.Context, agent, id string, w supervisor.WindowSize) error {
+	x, r, err := i.owned(ctx, agent, id)
 	switch {
 	case err != nil:
 		return err
@@ -119,11 +126,11 @@ func (e *Engine) ResizeTerminal(ctx context.Context, agent, id string, w supervi
 	case x == nil:
 		return inputProblem(supervisor.ErrNotRunning)
 	}
-	ctx, done := e.whileOpen(ctx)
+	ctx, done := whileOpen(ctx, i.open)
 	defer done()
 	limited, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
-	h, err := e.started(limited, x)
+	h, err := started(limited, x)
 	if err != nil {
 		return err
 	}
@@ -135,14 +142,14 @@ func (e *Engine) ResizeTerminal(ctx context.Context, agent, id string, w supervi
 }
 
 // whileOpen ends a call's context when the engine closes, with the reason.
-func (e *Engine) whileOpen(ctx context.Context) (context.Context, func()) {
+func whileOpen(ctx, open context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(e.ctx, func() { cancel(shuttingDown()) })
+	stop := context.AfterFunc(open, func() { cancel(shuttingDown()) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
 // started waits a moment for the supervisor of an execution that is queued.
-func (e *Engine) started(ctx context.Context, x *live) (*supervisor.Handle, error) {
+func started(ctx context.Context, x *live) (*supervisor.Handle, error) {
 	timer := time.NewTimer(startPatience)
 	defer timer.Stop()
 	select {
@@ -235,8 +242,8 @@ func (f *Forward) Finish() error {
 }
 
 // Connect connects to a port of the loopback in an execution's sandbox.
-func (e *Engine) Connect(ctx context.Context, agent, id string, port uint16) (*Forward, error) {
-	x, _, err := e.owned(ctx, agent, id)
+func (i *Interaction) Connect(ctx context.Context, agent, id string, port uint16) (*Forward, error) {
+	x, _, err := i.owned(ctx, agent, id)
 	if err != nil {
 		return nil, err
 	}
@@ -248,22 +255,22 @@ func (e *Engine) Connect(ctx context.Context, agent, id string, port uint16) (*F
 		return nil, tooManyForwards()
 	}
 	release := sync.OnceFunc(func() { x.forwards.Add(-1) })
-	conn, err := e.connect(ctx, x, port)
+	conn, err := i.connect(ctx, x, port)
 	if err != nil {
 		release()
 		return nil, err
 	}
-	return &Forward{TCPConn: conn, Ended: x.done, Closing: e.ctx.Done(), release: release, handle: x.supervisor()}, nil
+	return &Forward{TCPConn: conn, Ended: x.done, Closing: i.open.Done(), release: release, handle: x.supervisor()}, nil
 }
 
 func tooManyForwards() error {
 	return problem.Limit("executionId", strconv.Itoa(MaxForwards)+" connections to one execution", "close some of them first").Retry()
 }
 
-func (e *Engine) connect(ctx context.Context, x *live, port uint16) (*net.TCPConn, error) {
-	ctx, done := e.whileOpen(ctx)
+func (i *Interaction) connect(ctx context.Context, x *live, port uint16) (*net.TCPConn, error) {
+	ctx, done := whileOpen(ctx, i.open)
 	defer done()
-	h, err := e.started(ctx, x)
+	h, err := started(ctx, x)
 	if err != nil {
 		return nil, err
 	}

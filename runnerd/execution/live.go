@@ -1,6 +1,8 @@
 package execution
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -131,4 +133,36 @@ func (x *live) supervisor() *supervisor.Handle {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.handle
+}
+
+// liveSet holds the executions that have not ended, and why no more are accepted.
+type liveSet struct {
+	mu     sync.Mutex
+	byID   map[string]*live
+	closed bool
+	cutOff *skerryv1.PoolProblem // see CutOff
+}
+
+func (s *liveSet) add(x *live) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.byID[x.record.Id] = x
+}
+
+func (s *liveSet) remove(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byID, id)
+}
+
+func (s *liveSet) find(id string) *live {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.byID[id]
+}
+
+func (s *liveSet) all() []*live {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.byID))
 }

@@ -6,18 +6,32 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
+	"strings"
+	"unicode/utf8"
 
+	"skerry.internal/internal/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"
 )
 
+// Logs reads the output of executions from their directories.
+type Logs struct {
+	root               string
+	maxBytes, maxLines int // of each stream's text in a record
+	live               *liveSet
+	log                *slog.Logger
+	open               context.Context //nolint:containedctx // ends when the engine stops
+}
+
 // dir is the execution's directory. An attempt to start that came to nothing,
 // because the daemon died in the middle, is marked void by the supervisor's
 // side and never used again; the next attempt has the next directory.
-func (e *Engine) dir(id string) string {
-	base := filepath.Join(e.cfg.Dir, id)
+func (l *Logs) dir(id string) string {
+	base := filepath.Join(l.root, id)
 	dir := base
 	for n := 1; ; n++ {
 		if _, err := os.Lstat(filepath.Join(dir, "void")); err != nil {
@@ -27,17 +41,17 @@ func (e *Engine) dir(id string) string {
 	}
 }
 
-// ReadLog gives one page of an execution's log. An execution without a log has
+// Read gives one page of an execution's log. An execution without a log has
 // an empty one.
-func (e *Engine) ReadLog(r *skerryv1.Execution, cursor uint64, size int) (supervisor.LogPage, error) {
-	if !hasLog(e.dir(r.Id)) {
+func (l *Logs) Read(r *skerryv1.Execution, cursor uint64, size int) (supervisor.LogPage, error) {
+	if !hasLog(l.dir(r.Id)) {
 		page := supervisor.LogPage{Next: cursor, EOF: skerryv1.Terminal(r.State)}
 		if total := outputBytes(r); page.EOF && cursor < total {
 			page.Dropped, page.Next = total-cursor, total // retention removed the log
 		}
 		return page, nil
 	}
-	return supervisor.OpenLog(e.dir(r.Id)).ReadAt(cursor, size)
+	return supervisor.OpenLog(l.dir(r.Id)).ReadAt(cursor, size)
 }
 
 func outputBytes(r *skerryv1.Execution) uint64 {
@@ -49,12 +63,12 @@ func hasLog(dir string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// LogBytes is how many bytes both streams have so far.
-func (e *Engine) LogBytes(ctx context.Context, r *skerryv1.Execution) (uint64, error) {
+// Bytes is how many bytes both streams have so far.
+func (l *Logs) Bytes(ctx context.Context, r *skerryv1.Execution) (uint64, error) {
 	if skerryv1.Terminal(r.State) {
 		return outputBytes(r), nil
 	}
-	x := e.find(r.Id)
+	x := l.live.find(r.Id)
 	if x == nil {
 		return outputBytes(r), nil
 	}
@@ -66,21 +80,20 @@ func (e *Engine) LogBytes(ctx context.Context, r *skerryv1.Execution) (uint64, e
 	return status.Log.TotalBytes, err
 }
 
-// FollowLog yields the log from cursor on, each byte once, until the command
+// Follow yields the log from cursor on, each byte once, until the command
 // has ended and all was yielded.
-func (e *Engine) FollowLog(ctx context.Context, id string, cursor uint64) iter.Seq2[supervisor.LogPage, error] {
+func (l *Logs) Follow(ctx context.Context, id string, cursor uint64) iter.Seq2[supervisor.LogPage, error] {
 	return func(yield func(supervisor.LogPage, error) bool) {
-		ctx, cancel := context.WithCancelCause(ctx)
-		defer cancel(nil)
-		defer context.AfterFunc(e.ctx, func() { cancel(shuttingDown()) })()
-		if err := e.awaitLaunch(ctx, id); err != nil {
+		ctx, done := whileOpen(ctx, l.open)
+		defer done()
+		if err := l.awaitLaunch(ctx, id); err != nil {
 			yield(supervisor.LogPage{}, err)
 			return
 		}
-		if !hasLog(e.dir(id)) {
+		if !hasLog(l.dir(id)) {
 			return
 		}
-		for page, err := range supervisor.OpenLog(e.dir(id)).Follow(ctx, cursor) {
+		for page, err := range supervisor.OpenLog(l.dir(id)).Follow(ctx, cursor) {
 			if !yield(page, err) {
 				return
 			}
@@ -88,8 +101,8 @@ func (e *Engine) FollowLog(ctx context.Context, id string, cursor uint64) iter.S
 	}
 }
 
-func (e *Engine) awaitLaunch(ctx context.Context, id string) error {
-	x := e.find(id)
+func (l *Logs) awaitLaunch(ctx context.Context, id string) error {
+	x := l.live.find(id)
 	if x == nil {
 		return nil
 	}
@@ -101,4 +114,49 @@ func (e *Engine) awaitLaunch(ctx context.Context, id string) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// output makes the bounded text of both streams from the log.
+func (l *Logs) output(id string) (stdout, stderr *skerryv1.Output) {
+	out, errs, err := supervisor.FilteredSummary(l.dir(id), l.maxBytes, &termtext.Screen{}, &termtext.Screen{})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		l.log.Error("output not readable", "execution", id, "err", err)
+	}
+	return l.text(out), l.text(errs)
+}
+
+func (l *Logs) text(s supervisor.StreamSummary) *skerryv1.Output {
+	o := &skerryv1.Output{TotalBytes: s.Total, OmittedBytes: s.Omitted, CollapsedBytes: s.Filtered}
+	o.Binary = !utf8.Valid(s.Head) || !utf8.Valid(s.Tail)
+	head, tail := strings.ToValidUTF8(string(s.Head), "\uFFFD"), strings.ToValidUTF8(string(s.Tail), "\uFFFD")
+	if s.Omitted == 0 {
+		head, tail = head+tail, ""
+	}
+	head, tail, cut := boundLines(head, tail, l.maxLines)
+	o.OmittedBytes += cut
+	shown := uint64(strings.Count(head, "\n") + strings.Count(tail, "\n"))
+	o.OmittedLines = uint32(min(s.Lines-min(shown, s.Lines), math.MaxUint32))
+	o.Text = head + tail
+	if o.OmittedBytes > 0 {
+		o.Text = head + omission(o.OmittedBytes) + tail
+	}
+	return o
+}
+
+// boundLines keeps the first quarter and the last three quarters of `most` lines.
+func boundLines(head, tail string, most int) (string, string, uint64) {
+	lines := strings.SplitAfter(head, "\n")
+	if tail != "" {
+		lines = append(lines, strings.SplitAfter(tail, "\n")...)
+	}
+	if len(lines) <= most {
+		return head, tail, 0
+	}
+	front, back := most/4, most-most/4
+	cut := strings.Join(lines[front:len(lines)-back], "")
+	return strings.Join(lines[:front], ""), strings.Join(lines[len(lines)-back:], ""), uint64(len(cut))
+}
+
+func omission(bytes uint64) string {
+	return fmt.Sprintf("\n[... %d bytes omitted; the log has them ...]\n", bytes)
 }

@@ -35,9 +35,9 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_prepared_sandboxes", Help: "Sandboxes that wait for a command."},
 			func() float64 { return float64(e.pool.Ready()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_running", Help: "Running executions."},
-			func() float64 { running, _ := e.Load(); return float64(running) }),
+			func() float64 { running, _ := e.Queries.Load(); return float64(running) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_queued", Help: "Queued executions."},
-			func() float64 { _, queued := e.Load(); return float64(queued) }),
+			func() float64 { _, queued := e.Queries.Load(); return float64(queued) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_slots", Help: "Maximum number of concurrent executions."},
 			func() float64 { return float64(e.cfg.Slots) }))
 	for verdict, state := range troubles {

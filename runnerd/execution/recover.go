@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"sync"
 
-	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -24,7 +24,7 @@ func (e *Engine) Recover(ctx context.Context, workspaces map[string]*workspace.W
 	if err != nil {
 		return fmt.Errorf("recover executions: %w", err)
 	}
-	if err := errors.Join(e.resumeIDs(ctx), e.markLost(ctx, open)); err != nil {
+	if err := errors.Join(e.ids.resume(ctx, e.journal), e.markLost(ctx, open)); err != nil {
 		return err
 	}
 	for _, r := range open {
@@ -158,22 +158,6 @@ func (e *Engine) markLost(ctx context.Context, open []*recovered) error {
 	return e.journal.SetMeta(ctx, map[string]string{bootKey: boot, lostKey: strings.Join(lost, " ")})
 }
 
-// resumeIDs keeps new ids behind old ones though the clock went back.
-func (e *Engine) resumeIDs(ctx context.Context) error {
-	last, err := e.journal.LastExecution(ctx)
-	if err != nil || last == "" {
-		return err
-	}
-	id, err := ids.Parse(ids.Execution, last)
-	if err != nil {
-		return fmt.Errorf("recover executions: %w", err)
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.lastMS = id.Time().UnixMilli()
-	return nil
-}
-
 // inspect finds out whether an execution has started.
 func (e *Engine) inspect(ctx context.Context, r *recovered) (err error) {
 	id := r.record.Id
@@ -215,9 +199,7 @@ func (e *Engine) resume(r *recovered) (run func(), err error) {
 		x.found(r.handle)
 		x.free = e.slots.occupy(x)
 	}
-	e.mu.Lock()
-	e.live[r.record.Id] = x
-	e.mu.Unlock()
+	e.live.add(x)
 	if r.lost {
 		return func() { e.runLost(x) }, nil
 	}
@@ -246,7 +228,7 @@ func (e *Engine) runLost(x *live) {
 // abandoned ends the sandbox of an execution whose directory somebody removed.
 // Without a look it would count as never started, and run twice at once (I3, I6).
 func (e *Engine) abandoned(id string) (bool, error) {
-	dir := e.dir(id)
+	dir := e.Logs.dir(id)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -254,9 +236,31 @@ func (e *Engine) abandoned(id string) (bool, error) {
 }
 
 func (e *Engine) attach(ctx context.Context, id string) (*supervisor.Handle, supervisor.State, error) {
-	dir := e.dir(id)
+	dir := e.Logs.dir(id)
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, supervisor.StateNeverStarted, nil
 	}
 	return supervisor.Attach(ctx, dir)
+}
+
+// HoldRecovered makes the executions that Recover queues wait until release. An agent
+// may have been archived while the daemon was down. Call it before Recover.
+func (e *Engine) HoldRecovered() (release func()) {
+	held := make(chan struct{})
+	e.held = held
+	return sync.OnceFunc(func() { close(held) })
+}
+
+// awaitRelease returns false if the engine closes first.
+func (e *Engine) awaitRelease(x *live) bool {
+	if e.held == nil {
+		return true
+	}
+	select {
+	case <-e.held:
+	case <-x.cancelled:
+	case <-e.ctx.Done():
+		return false
+	}
+	return true
 }

@@ -185,7 +185,7 @@ func TestI10LogsAreBounded(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(b.engine.cfg.Dir, old), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	b.engine.retain()
+	b.engine.Retention.retain()
 	left, err := os.ReadDir(b.engine.cfg.Dir)
 	if err != nil || len(left) != 3 || left[0].Name() != made[3] {
 		t.Fatalf("left %v, %v; want the newest three", left, err)

@@ -3,16 +3,131 @@ package execution
 import (
 	"context"
 	"errors"
-	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"skerry.internal/proto/ids"
+	"skerry.internal/runnerd/journal"
 )
 
 const retentionInterval = 10 * time.Minute
+
+// erasePage is how many records are read or deleted in one step.
+const erasePage = 500
+
+// Retention lists and removes the files and records of finished executions.
+type Retention struct {
+	root     string
+	keepFor  time.Duration
+	keepMost int
+	journal  *journal.Journal
+	queries  *Queries
+	log      *slog.Logger
+	now      func() time.Time
+	open     context.Context //nolint:containedctx // ends when the engine stops
+}
+
+// retain looks at directories from the newest to the oldest: their names sort by time.
+func (r *Retention) retain() {
+	entries, err := os.ReadDir(r.root)
+	if err != nil {
+		r.log.Error("retention", "err", err)
+		return
+	}
+	oldest := r.now().Add(-r.keepFor)
+	kept := 0
+	var gone []string
+	for i := len(entries) - 1; i >= 0; i-- {
+		name, _, _ := strings.Cut(entries[i].Name(), ".")
+		id, err := ids.Parse(ids.Execution, name)
+		if err != nil || r.queries.Live(name) {
+			continue
+		}
+		if kept < r.keepMost && id.Time().After(oldest) {
+			kept++
+			continue
+		}
+		if err := os.RemoveAll(filepath.Join(r.root, entries[i].Name())); err != nil {
+			r.log.Error("retention", "execution", entries[i].Name(), "err", err)
+		} else {
+			gone = append(gone, name)
+		}
+	}
+	r.trim(gone)
+}
+
+// trim removes the text from the records of executions whose logs are gone.
+func (r *Retention) trim(gone []string) {
+	if len(gone) == 0 {
+		return
+	}
+	if err := r.journal.Trim(r.open, gone); err != nil && r.open.Err() == nil {
+		r.log.Error("retention", "err", err)
+	}
+}
+
+// Logs returns the host paths of the executions' logs, by agent.
+func (r *Retention) Logs(ctx context.Context) (map[string][]string, error) {
+	entries, err := os.ReadDir(r.root)
+	paths := map[string][]string{}
+	for _, entry := range entries {
+		id, _, _ := strings.Cut(entry.Name(), ".")
+		if agent, _, err := r.queries.Owner(ctx, id); err == nil { // prepared sandboxes have none
+			paths[agent] = append(paths[agent], filepath.Join(r.root, entry.Name()))
+		}
+	}
+	return paths, errors.Join(err, ctx.Err())
+}
+
+// DropLogs removes the logs of an agent's finished executions, as retention would.
+func (r *Retention) DropLogs(ctx context.Context, agent string) error {
+	logs, err := r.Logs(ctx)
+	var gone []string
+	for _, path := range logs[agent] {
+		if id, _, _ := strings.Cut(filepath.Base(path), "."); !r.queries.Live(id) {
+			err, gone = errors.Join(err, os.RemoveAll(path)), append(gone, id)
+		}
+	}
+	r.trim(gone)
+	return err
+}
+
+// Files lists the host paths of the logs and other files of executions.
+func (r *Retention) Files(ids []string) (paths []string, err error) {
+	sorted := slices.Sorted(slices.Values(ids))
+	entries, err := os.ReadDir(r.root)
+	for _, entry := range entries {
+		id, _, _ := strings.Cut(entry.Name(), ".")
+		if _, found := slices.BinarySearch(sorted, id); found {
+			paths = append(paths, filepath.Join(r.root, entry.Name()))
+		}
+	}
+	return paths, err
+}
+
+// Erase removes the files and then the records of an agent's finished executions.
+func (r *Retention) Erase(ctx context.Context, agent string, ids []string) error {
+	ids = slices.DeleteFunc(ids, r.queries.Live)
+	paths, err := r.Files(ids)
+	if err != nil {
+		return err
+	}
+	for _, path := range paths {
+		if err := os.RemoveAll(path); err != nil {
+			return err
+		}
+	}
+	for part := range slices.Chunk(ids, erasePage) {
+		if err := r.journal.DeleteExecutions(ctx, agent, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // StartRetention removes, now and then, the directories (logs) of executions
 // that ended long ago or are beyond the number kept. Of their
@@ -22,7 +137,7 @@ func (e *Engine) StartRetention() {
 		tick := time.NewTicker(retentionInterval)
 		defer tick.Stop()
 		for {
-			e.retain()
+			e.Retention.retain()
 			select {
 			case <-tick.C:
 			case <-e.ctx.Done():
@@ -30,75 +145,4 @@ func (e *Engine) StartRetention() {
 			}
 		}
 	})
-}
-
-// retain looks at directories from the newest to the oldest: their names sort by time.
-func (e *Engine) retain() {
-	entries, err := os.ReadDir(e.cfg.Dir)
-	if err != nil {
-		e.log.Error("retention", "err", err)
-		return
-	}
-	oldest := e.cfg.Now().Add(-e.cfg.KeepLogs)
-	kept := 0
-	var gone []string
-	for i := len(entries) - 1; i >= 0; i-- {
-		name, _, _ := strings.Cut(entries[i].Name(), ".")
-		id, err := ids.Parse(ids.Execution, name)
-		if err != nil || e.find(name) != nil {
-			continue
-		}
-		if kept < e.cfg.KeepExecutions && id.Time().After(oldest) {
-			kept++
-			continue
-		}
-		if e.discard(entries[i]) {
-			gone = append(gone, name)
-		}
-	}
-	e.trim(gone)
-}
-
-// trim removes the text from the records of executions whose logs are gone.
-func (e *Engine) trim(gone []string) {
-	if len(gone) == 0 {
-		return
-	}
-	if err := e.journal.Trim(e.ctx, gone); err != nil && e.ctx.Err() == nil {
-		e.log.Error("retention", "err", err)
-	}
-}
-
-func (e *Engine) discard(entry fs.DirEntry) bool {
-	err := os.RemoveAll(filepath.Join(e.cfg.Dir, entry.Name()))
-	if err != nil {
-		e.log.Error("retention", "execution", entry.Name(), "err", err)
-	}
-	return err == nil
-}
-
-// Logs returns the host paths of the executions' logs, by agent.
-func (e *Engine) Logs(ctx context.Context) (map[string][]string, error) {
-	entries, err := os.ReadDir(e.cfg.Dir)
-	paths := map[string][]string{}
-	for _, entry := range entries {
-		id, _, _ := strings.Cut(entry.Name(), ".")
-		if agent, _, err := e.Owner(ctx, id); err == nil { // prepared sandboxes have none
-			paths[agent] = append(paths[agent], filepath.Join(e.cfg.Dir, entry.Name()))
-		}
-	}
-	return paths, errors.Join(err, ctx.Err())
-}
-
-// DropLogs removes the logs of an agent's finished executions, as retention would.
-func (e *Engine) DropLogs(ctx context.Context, agent string) error {
-	logs, err := e.Logs(ctx)
-	var gone []string
-	for _, path := range logs[agent] {
-		if id, _, _ := strings.Cut(filepath.Base(path), "."); !e.Live(id) {
-			err, gone = errors.Join(err, os.RemoveAll(path)), append(gone, id)
-		}
-	}
-	e.trim(gone)
-	return err
 }

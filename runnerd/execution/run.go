@@ -204,7 +204,7 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 		return nil, fmt.Errorf("build sandbox: %w", err)
 	}
 	e.cfg.step("sandbox made")
-	dir := e.dir(id)
+	dir := e.Logs.dir(id)
 	if len(x.launch.Stdin) > 0 {
 		if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(dir+"/"+stdinFile, x.launch.Stdin, 0o600)); err != nil {
 			return nil, err
@@ -235,7 +235,7 @@ func (e *Engine) tell(x *live, h *supervisor.Handle, reason string) {
 // finish records the end and only then lets waiters and the next writer go on:
 // what the execution left in its workspace is committed already (I1).
 func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Committed) {
-	stdout, stderr := e.output(x.record.Id)
+	stdout, stderr := e.Logs.output(x.record.Id)
 	state, verdict := outcome(exit)
 	e.markCutOff(x, verdict)
 	verdict.Hint = x.strictHint(e.ctx, verdict, stderr.Text)
@@ -253,9 +253,7 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	}
 	e.metrics.ended(record) // who waits for the end may count at once
 	e.cfg.step("recorded")
-	e.mu.Lock()
-	delete(e.live, record.Id)
-	e.mu.Unlock()
+	e.live.remove(record.Id)
 	x.w.Announce() // the commit was told while this one was still counted
 	if !x.w.Fenced() {
 		e.pool.Prepare(e.ctx, x.w.ID, x.spec)
@@ -271,7 +269,7 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 // forgetInputs empties what was needed to start the command: it may hold
 // secrets, and nothing reads it again. Emptying is cheaper than removing.
 func (e *Engine) forgetInputs(x *live) {
-	dir := e.dir(x.record.Id)
+	dir := e.Logs.dir(x.record.Id)
 	check := func(name string, err error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			e.log.Warn("input not removed", "execution", x.record.Id, "file", name, "err", err)

@@ -2,8 +2,6 @@ package execution
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -23,8 +21,8 @@ const (
 
 // ReportUsage returns what was used since a cursor, and the next cursor. The runner keeps
 // no account of its own, so a report that is lost or repeated changes nothing.
-func (e *Engine) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (*skerryv1.ReportUsageResponse, error) {
-	log, err := e.journal.EndLog(ctx)
+func (q *Queries) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (*skerryv1.ReportUsageResponse, error) {
+	log, err := q.journal.EndLog(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -32,11 +30,12 @@ func (e *Engine) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (*
 		from = nil
 	}
 	// An execution leaves this list after its end is in the journal, so it is in one of the two.
-	e.mu.Lock()
-	open := maps.Clone(e.live)
-	e.mu.Unlock()
-	readings := e.readings(ctx, slices.Collect(maps.Values(open)))
-	ends, err := e.journal.EndsAfter(ctx, from.GetAfter(), usagePage)
+	open := map[string]*live{}
+	for _, x := range q.live.all() {
+		open[x.record.Id] = x
+	}
+	readings := q.readings(ctx, open)
+	ends, err := q.journal.EndsAfter(ctx, from.GetAfter(), usagePage)
 	if err != nil {
 		return nil, err
 	}
@@ -63,12 +62,12 @@ func (e *Engine) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (*
 }
 
 // readings measures the executions whose commands are running, by id.
-func (e *Engine) readings(ctx context.Context, all []*live) map[string]meter.Reading {
+func (q *Queries) readings(ctx context.Context, all map[string]*live) map[string]meter.Reading {
 	ctx, cancel := context.WithTimeout(ctx, readingsWait)
 	defer cancel()
 	out, processes := map[string]meter.Reading{}, sync.OnceValue(meter.ScanProcesses)
 	for _, x := range all {
-		h, record, now := x.supervisor(), x.snapshot(), e.cfg.Now()
+		h, record, now := x.supervisor(), x.snapshot(), q.now()
 		if h == nil || record.State != skerryv1.StateRunning || now.Sub(record.GetTimes().GetStarted().AsTime()) < youngest {
 			continue
 		}

@@ -29,7 +29,7 @@ const (
 type files struct {
 	workspaces *workspace.Manager
 	skillSets  skillsets.Cache
-	engine     *execution.Engine
+	queries    *execution.Queries
 }
 
 func viewOf(ctx context.Context, m *workspace.Manager, h http.Header, snapshot string) (*workspace.View, error) {

@@ -21,7 +21,8 @@ const heldPage = 500
 type held struct {
 	name      string
 	submitter *submitter
-	engine    *execution.Engine
+	queries   *execution.Queries
+	records   *execution.HeldRecords
 	journal   *journal.Journal
 }
 
@@ -34,8 +35,8 @@ func (s held) HoldExecution(ctx context.Context, req *connect.Request[skerryv1.H
 	}
 	out := &skerryv1.HoldExecutionResponse{Known: true}
 	if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why == "" {
-		out.ExecutionId, out.Known, err = s.engine.Hold(ctx, record, req.Msg, identity(request))
-	} else if out.ExecutionId, err = s.engine.Known(ctx, record, identity(request)); err == nil && out.ExecutionId == "" {
+		out.ExecutionId, out.Known, err = s.records.Hold(ctx, record, req.Msg, identity(request))
+	} else if out.ExecutionId, err = s.queries.Known(ctx, record, identity(request)); err == nil && out.ExecutionId == "" {
 		err = problem.Draining(s.name, why)
 	}
 	return answer(out, err)
@@ -102,5 +103,5 @@ func (s held) EndHeld(ctx context.Context, req *connect.Request[skerryv1.EndHeld
 	if req.Msg.GetVerdict() == nil {
 		return answer(&skerryv1.EndHeldResponse{}, s.journal.DropHeld(ctx, req.Msg.GetExecutionId()))
 	}
-	return answer(&skerryv1.EndHeldResponse{}, s.engine.EndHeld(ctx, req.Msg.GetExecutionId(), req.Msg.GetState(), req.Msg.GetVerdict()))
+	return answer(&skerryv1.EndHeldResponse{}, s.records.End(ctx, req.Msg.GetExecutionId(), req.Msg.GetState(), req.Msg.GetVerdict()))
 }

@@ -93,7 +93,7 @@ func (s executions) WriteInput(ctx context.Context, req *connect.Request[skerryv
 	if !writerPattern.MatchString(m.Writer) {
 		return nil, problem.Invalid("writer", "use at most 64 of A-Z a-z 0-9 . _ : -", "is not a valid name")
 	}
-	state, err := s.engine.WriteInput(ctx, agent, m.ExecutionId, supervisor.InputChunk{Writer: m.Writer, Offset: m.Offset, Data: m.Data, Close: m.Close})
+	state, err := s.engine.Interaction.WriteInput(ctx, agent, m.ExecutionId, supervisor.InputChunk{Writer: m.Writer, Offset: m.Offset, Data: m.Data, Close: m.Close})
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func (s executions) ResizeTerminal(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
-	if err := s.engine.ResizeTerminal(ctx, agent, req.Msg.ExecutionId, supervisor.WindowSize{Rows: rows, Cols: cols}); err != nil {
+	if err := s.engine.Interaction.ResizeTerminal(ctx, agent, req.Msg.ExecutionId, supervisor.WindowSize{Rows: rows, Cols: cols}); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&skerryv1.ResizeTerminalResponse{}), nil

@@ -39,13 +39,13 @@ func (s executions) ReadExecutionLogs(ctx context.Context, req *connect.Request[
 	}
 	cursor := req.Msg.Cursor
 	if req.Msg.TailBytes != nil {
-		total, err := s.engine.LogBytes(ctx, e)
+		total, err := s.engine.Logs.Bytes(ctx, e)
 		if err != nil {
 			return nil, err
 		}
 		cursor = total - min(uint64(*req.Msg.TailBytes), total)
 	}
-	page, err := s.engine.ReadLog(e, cursor, size)
+	page, err := s.engine.Logs.Read(e, cursor, size)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (s executions) FollowExecutionLogs(ctx context.Context, req *connect.Reques
 	if err := stream.Send(&skerryv1.FollowExecutionLogsResponse{NextCursor: cursor}); err != nil {
 		return err
 	}
-	for page, err := range s.engine.FollowLog(ctx, id, cursor) {
+	for page, err := range s.engine.Logs.Follow(ctx, id, cursor) {
 		if err != nil {
 			return err
 		}
@@ -103,10 +103,7 @@ func (s executions) FollowExecutionLogs(ctx context.Context, req *connect.Reques
 			return err
 		}
 	}
-	if err := s.followProblems(ctx, agent, id, cursor, stream); err != nil {
-		return err
-	}
-	e, err := s.engine.AwaitEnd(ctx, agent, id)
+	e, err := s.awaitEnd(ctx, agent, id, cursor, stream)
 	if err != nil {
 		return err
 	}
@@ -118,19 +115,19 @@ func (s executions) FollowExecutionLogs(ctx context.Context, req *connect.Reques
 	return stream.Send(&skerryv1.FollowExecutionLogsResponse{NextCursor: end, DroppedBytes: end - cursor, End: true, Execution: e})
 }
 
-// followProblems reports why an execution whose output has ended does not finish.
-func (s executions) followProblems(ctx context.Context, agent, id string, cursor uint64, stream *connect.ServerStream[skerryv1.FollowExecutionLogsResponse]) error {
+// awaitEnd returns the final record, and reports meanwhile why the execution does not finish.
+func (s executions) awaitEnd(ctx context.Context, agent, id string, cursor uint64, stream *connect.ServerStream[skerryv1.FollowExecutionLogsResponse]) (*skerryv1.Execution, error) {
 	for sent := ""; s.engine.Live(id) && !s.engine.Stopped(); {
 		e, err := s.engine.Await(ctx, agent, id, problemCheck)
 		if err == nil && e.GetProblem() != "" && e.GetProblem() != sent {
 			sent = e.GetProblem()
 			err = stream.Send(&skerryv1.FollowExecutionLogsResponse{NextCursor: cursor, Problem: sent})
 		}
-		if err != nil {
-			return err
+		if err != nil || skerryv1.Terminal(e.GetState()) && !s.engine.Live(id) {
+			return e, err
 		}
 	}
-	return nil
+	return s.engine.AwaitEnd(ctx, agent, id)
 }
 
 func streamName(s supervisor.Stream) string {

@@ -15,7 +15,9 @@ import (
 
 type outputCalls struct {
 	outputs *outputs.Store
-	engine  *execution.Engine
+	queries *execution.Queries
+	logs    *execution.Logs
+	newID   func(ids.Kind) string
 }
 
 // SaveOutput implements OutputService.
@@ -24,7 +26,7 @@ func (s outputCalls) SaveOutput(_ context.Context, req *connect.Request[skerryv1
 	if err != nil {
 		return nil, err
 	}
-	ref := s.engine.NewID(ids.Output)
+	ref := s.newID(ids.Output)
 	if err := s.outputs.Save(agent, ref, req.Msg.Text); err != nil {
 		return nil, err
 	}
@@ -44,9 +46,9 @@ func (s outputCalls) ReadOutput(ctx context.Context, req *connect.Request[skerry
 // read resolves a ref to the agent's execution with the same ID, or to a saved output.
 func (s outputCalls) read(ctx context.Context, agent string, req *skerryv1.ReadOutputRequest) (*skerryv1.ReadOutputResponse, error) {
 	if id, err := ids.Parse(ids.Output, req.Ref); err == nil {
-		e, err := s.engine.Get(ctx, agent, id.As(ids.Execution).String())
+		e, err := s.queries.Get(ctx, agent, id.As(ids.Execution).String())
 		if err == nil {
-			return s.outputs.ReadLog(ctx, func(cursor uint64) (supervisor.LogPage, error) { return s.engine.ReadLog(e, cursor, maxLogPage) }, req)
+			return s.outputs.ReadLog(ctx, func(cursor uint64) (supervisor.LogPage, error) { return s.logs.Read(e, cursor, maxLogPage) }, req)
 		}
 		if p := problem.Of(err); p == nil || p.Reason != problem.NotFound {
 			return nil, err

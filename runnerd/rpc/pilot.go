@@ -22,7 +22,8 @@ const pollPage = 32
 // pilot is PilotControlService.
 type pilot struct {
 	allocation *allocation.Clock
-	engine     *execution.Engine
+	records    *execution.HeldRecords
+	stopped    <-chan struct{}
 	journal    *journal.Journal
 	// polled: a coordinator has addressed this runner as a pilot.
 	polled *atomic.Bool
@@ -53,7 +54,7 @@ func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.Poll
 		case <-changed:
 		case <-limit:
 			return answer(out, nil)
-		case <-s.engine.Done():
+		case <-s.stopped:
 			return answer(out, nil)
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -70,7 +71,7 @@ func (s pilot) DismissPilot(context.Context, *connect.Request[skerryv1.DismissPi
 
 // ExportExecution implements PilotControlService.
 func (s pilot) ExportExecution(ctx context.Context, req *connect.Request[skerryv1.ExportExecutionRequest], stream *connect.ServerStream[skerryv1.ExportExecutionResponse]) error {
-	return s.engine.Export(ctx, req.Msg.GetAgent(), req.Msg.GetExecutionId(), func(part *skerryv1.ExecutionPart) error {
+	return s.records.Export(ctx, req.Msg.GetAgent(), req.Msg.GetExecutionId(), func(part *skerryv1.ExecutionPart) error {
 		return stream.Send(&skerryv1.ExportExecutionResponse{Part: part})
 	})
 }
@@ -80,7 +81,7 @@ func (s pilot) ImportExecution(ctx context.Context, stream *connect.ClientStream
 	if !stream.Receive() && stream.Err() != nil {
 		return nil, stream.Err()
 	}
-	err := s.engine.Import(ctx, stream.Msg().GetPart().GetRecord(), func(yield func(*skerryv1.ExecutionPart, error) bool) {
+	err := s.records.Import(ctx, stream.Msg().GetPart().GetRecord(), func(yield func(*skerryv1.ExecutionPart, error) bool) {
 		for stream.Receive() {
 			if !yield(stream.Msg().GetPart(), nil) {
 				return

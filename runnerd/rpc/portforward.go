@@ -34,7 +34,7 @@ func (s executions) PortForward(ctx context.Context, stream *forwardStream) erro
 	if first.Port < 1 || first.Port > 65535 {
 		return problem.Invalid("port", "use 1..65535", "%d is not a port", first.Port)
 	}
-	conn, err := s.engine.Connect(ctx, agent, first.ExecutionId, uint16(first.Port))
+	conn, err := s.engine.Interaction.Connect(ctx, agent, first.ExecutionId, uint16(first.Port))
 	if err != nil {
 		return err
 	}

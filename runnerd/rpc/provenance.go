@@ -85,7 +85,7 @@ func (s files) origin(ctx context.Context, agent, path string, r *skerryv1.FileR
 		out.Transfer = &skerryv1.TransferOrigin{TransferId: revision.GetSource()}
 	}
 	for _, id := range workspace.Authors(revision) {
-		e, err := s.engine.Get(ctx, agent, id)
+		e, err := s.queries.Get(ctx, agent, id)
 		if err != nil && problem.Of(err).GetReason() != problem.NotFound { // records expire
 			return nil, err
 		}

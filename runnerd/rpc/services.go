@@ -141,24 +141,24 @@ func (s *Services) Handler() http.Handler {
 	c, submit, kept := &s.cfg, s.submitter(), keeper.New(s.store, s.workspaces)
 	envCalls := environmentCalls{c.Name, c.Environments, c.Wheels, s.workspaces}
 	mux.Handle(skerryv1connect.NewExecutionServiceHandler(executions{c.Name, s.current, submit, s.engine, s.workspaces}, options...))
-	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s.workspaces, submit.skillSets, s.engine}, options...))
-	mux.Handle(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine}, options...))
+	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s.workspaces, submit.skillSets, s.engine.Queries}, options...))
+	mux.Handle(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine.Queries, s.engine.Logs, s.engine.NewID}, options...))
 	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{workspaces: s.workspaces, store: s.store, status: s.status}, options...))
 	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(s.control(), options...))
-	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine, c.StorageOnly}, options...))
+	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine.Queries, c.StorageOnly}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{c.Name, c.Transfers, s.mover, envCalls, s.workspaces, s.status}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Workers: c.Workers, Collect: c.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
-	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine}, options...))
+	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
 	if c.Damage != nil {
 		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: c.Damage, Transfers: c.Transfers}, options...))
 	}
 	if c.Allocation != nil {
-		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{c.Allocation, s.engine, c.Journal, &s.polled, s.log}, options...))
+		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{c.Allocation, s.engine.Held, s.engine.Done(), c.Journal, &s.polled, s.log}, options...))
 	}
 	if c.StorageOnly {
-		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{c.Name, submit, s.engine, c.Journal}, options...))
+		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{c.Name, submit, s.engine.Queries, s.engine.Held, c.Journal}, options...))
 	}
 	if c.Storage != nil {
 		storage := *c.Storage

@@ -30,7 +30,7 @@ type skills struct {
 	store     *cas.Store
 	transfers *transfer.Manager
 	skillSets skillsets.Cache
-	engine    *execution.Engine
+	queries   *execution.Queries
 }
 
 func badPackage(field string, err error) error {
@@ -117,7 +117,7 @@ func (s *skills) build(ctx context.Context, set string, trees []cas.Digest) erro
 	if err := s.skillSets.Build(set, len(trees), func(i int) ([]skillpack.File, error) { return s.unpack(ctx, trees[i]) }); err != nil {
 		return err
 	}
-	return s.skillSets.Trim(set, s.engine.Uses)
+	return s.skillSets.Trim(set, s.queries.Uses)
 }
 
 func (s *skills) unpack(ctx context.Context, tree cas.Digest) ([]skillpack.File, error) {

@@ -11,13 +11,13 @@ import (
 
 // usageCalls is UsageControlService.
 type usageCalls struct {
-	engine      *execution.Engine
+	queries     *execution.Queries
 	storageOnly bool
 }
 
 // ReportUsage implements UsageControlService.
 func (s usageCalls) ReportUsage(ctx context.Context, req *connect.Request[skerryv1.ReportUsageRequest]) (*connect.Response[skerryv1.ReportUsageResponse], error) {
-	res, err := s.engine.ReportUsage(ctx, req.Msg.GetCursor())
+	res, err := s.queries.ReportUsage(ctx, req.Msg.GetCursor())
 	if err == nil && s.storageOnly {
 		res.Rows = nil // the pilots have reported them
 	}

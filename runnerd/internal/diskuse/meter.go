@@ -43,7 +43,7 @@ type Meter struct {
 
 // Measure returns the use of one agent, or of all if only is empty, by name.
 func (m Meter) Measure(ctx context.Context, only string) (map[string]*Use, error) {
-	logs, err := m.Engine.Logs(ctx)
+	logs, err := m.Engine.Retention.Logs(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -112,7 +112,7 @@ func (s Service) prune(ctx context.Context, w *workspace.Workspace, req *skerryv
 	defer s.Guard.Forget()
 	m := s.Meter
 	if req.GetLogs() {
-		err = errors.Join(m.Outputs.Erase(w.Agent), m.Engine.DropLogs(ctx, w.Agent))
+		err = errors.Join(m.Outputs.Erase(w.Agent), m.Engine.Retention.DropLogs(ctx, w.Agent))
 	}
 	if req.GetWorkerFiles() && m.Workers != nil {
 		err = errors.Join(err, m.Workers.Erase(ctx, w.ID))

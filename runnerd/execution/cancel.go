@@ -1,0 +1,94 @@
+package execution
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Cancel asks for the end of an execution; Await tells when it has come.
+// Cancelling one that has ended does nothing.
+func (e *Engine) Cancel(ctx context.Context, agent, id, reason string) error {
+	if _, err := e.Queries.Get(ctx, agent, id); err != nil {
+		return err
+	}
+	x := e.live.find(id)
+	if x == nil {
+		return nil
+	}
+	h, _ := x.requestCancel(reason)
+	if h == nil {
+		return nil
+	}
+	if err := h.Cancel(ctx, reason); err != nil {
+		return fmt.Errorf("cancel %s: %w", id, err)
+	}
+	return nil
+}
+
+// CancelWorkspace asks for the end of all that runs or waits in a workspace.
+func (e *Engine) CancelWorkspace(ctx context.Context, workspace, reason string) error {
+	var errs []error
+	for _, x := range e.live.all() {
+		if x.w.ID == workspace {
+			errs = append(errs, e.Cancel(ctx, x.w.Agent, x.record.Id, reason))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// CancelAll asks for the end of all that has not ended.
+func (e *Engine) CancelAll(reason string) (told int) { return e.cancelEach(e.live.all(), reason) }
+
+// CancelAgents cancels the executions of agents, and counts those that had not been cancelled.
+func (e *Engine) CancelAgents(agents []string, queuedOnly bool, reason string) (cancelled int) {
+	return e.cancelEach(slices.DeleteFunc(e.live.all(), func(x *live) bool {
+		return !slices.Contains(agents, x.w.Agent) || queuedOnly && x.state() != skerryv1.StateQueued
+	}), reason)
+}
+
+func (e *Engine) cancelEach(all []*live, reason string) (cancelled int) {
+	// All are marked before any is stopped, or the next in a queue could start.
+	for _, x := range all {
+		if _, first := x.requestCancel(reason); first {
+			cancelled++
+		}
+	}
+	for _, x := range all {
+		if h := x.supervisor(); h != nil {
+			e.tell(x, h, reason)
+		}
+	}
+	return cancelled
+}
+
+// CutOff cancels all executions at the end of a pilot's allocation, and refuses new ones.
+func (e *Engine) CutOff(why *skerryv1.PoolProblem) {
+	e.live.mu.Lock()
+	e.live.cutOff = why
+	e.live.mu.Unlock()
+	e.CancelAll(cutOffReason)
+}
+
+const cutOffReason = "the pilot's allocation ended"
+
+// markCutOff blames the allocation for an end that nothing else explains. The
+// scheduler may signal a command before the daemon has cancelled it.
+func (e *Engine) markCutOff(x *live, v *skerryv1.Verdict) {
+	e.live.mu.Lock()
+	why := e.live.cutOff
+	e.live.mu.Unlock()
+	reason, _ := x.cancelReason()
+	killed := v.Kind == skerryv1.VerdictSignaled || v.Kind == skerryv1.VerdictLost
+	if why != nil && (killed || v.Kind == skerryv1.VerdictCancelled && (reason == cutOffReason || reason == "")) {
+		v.Reason, v.PilotEnd = problem.AllocationEnded, why.GetReason()
+		// Text clients show only the detail.
+		rest := strings.TrimPrefix(strings.TrimPrefix(v.Detail, cutOffReason), "; ")
+		v.Detail = strings.TrimSuffix(cutOffReason+" ("+v.PilotEnd+"); "+rest, "; ")
+	}
+}

@@ -1,0 +1,266 @@
+package execution
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/journal"
+)
+
+// Queries reads the records of executions, finished or not.
+type Queries struct {
+	journal    *journal.Journal
+	live       *liveSet
+	logs       *Logs
+	waitingFor func(*live) string
+	now        func() time.Time
+	open       context.Context //nolint:containedctx // ends when the engine stops
+}
+
+// Get gives the agent's execution as it is now. Another agent's is not found.
+func (q *Queries) Get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
+	r, err := q.get(ctx, agent, id)
+	if parsed, invalid := ids.Parse(ids.Execution, id); invalid == nil && outputBytes(r) > 0 {
+		r.OutputRef = parsed.As(ids.Output).String()
+	}
+	return r, err
+}
+
+func (q *Queries) get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
+	if x := q.live.find(id); x != nil {
+		r := q.current(x)
+		if r.Agent != agent {
+			return nil, missing(id)
+		}
+		if r.State == skerryv1.StateRunning {
+			r.Stdout, r.Stderr = q.logs.output(id)
+			r.InputAccepted = inputBytes(ctx, x)
+		}
+		return r, nil
+	}
+	r, err := q.journal.Execution(ctx, id)
+	if errors.Is(err, journal.ErrNotFound) || (err == nil && r.Agent != agent) {
+		return nil, missing(id)
+	}
+	return r, err
+}
+
+// current returns x's record with what it waits for.
+func (q *Queries) current(x *live) *skerryv1.Execution {
+	r := x.snapshot()
+	if r.State == skerryv1.StateQueued && r.WaitingFor == "" {
+		r.WaitingFor = q.waitingFor(x)
+	}
+	return r
+}
+
+// inputBytes asks the supervisor of an interactive execution how much input it
+// had; without an answer a writer begins at 0 and is told better.
+func inputBytes(ctx context.Context, x *live) uint64 {
+	h := x.supervisor()
+	if x.launch.Input == nil || h == nil {
+		return 0
+	}
+	status, err := h.Status(ctx)
+	if err != nil {
+		return 0
+	}
+	return status.InputBytes
+}
+
+func missing(id string) error {
+	const most = 40
+	return problem.Missing("executionId", "no execution %.*s", most, id)
+}
+
+// Await waits until the execution is terminal, at most for d, and gives it.
+func (q *Queries) Await(ctx context.Context, agent, id string, d time.Duration) (*skerryv1.Execution, error) {
+	x := q.live.find(id)
+	if x == nil || d <= 0 {
+		return q.Get(ctx, agent, id)
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-x.done:
+	case <-timer.C:
+	case <-q.open.Done():
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	return q.Get(ctx, agent, id)
+}
+
+// AwaitEnd waits until the execution is terminal and gives it.
+func (q *Queries) AwaitEnd(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
+	if x := q.live.find(id); x != nil {
+		select {
+		case <-x.done:
+		case <-q.open.Done():
+			return nil, shuttingDown()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return q.Get(ctx, agent, id)
+}
+
+func shuttingDown() error {
+	return problem.New(connect.CodeUnavailable, problem.ShuttingDown, "try again", "the runner is shutting down").Retry()
+}
+
+// List gives the agent's executions, newest first, without their output text.
+func (q *Queries) List(ctx context.Context, agent, state, before string, limit int) ([]*skerryv1.Execution, error) {
+	// Running is not durable while it lasts: the journal has such records as queued.
+	stored := state
+	if state == skerryv1.StateRunning {
+		stored = skerryv1.StateQueued
+	}
+	var all []*skerryv1.Execution
+	for len(all) < limit {
+		page, err := q.journal.List(ctx, agent, stored, before, limit)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range page {
+			before = r.Id
+			if x := q.live.find(r.Id); x != nil {
+				r = q.current(x)
+			}
+			if (state == "" || r.State == state) && len(all) < limit {
+				all = append(all, withoutText(r))
+			}
+		}
+		if len(page) < limit {
+			break
+		}
+	}
+	return all, nil
+}
+
+// Everybody gives outlines of all agents' executions that are queued or running,
+// newest first.
+func (q *Queries) Everybody(state, before string, limit int) []*skerryv1.Execution {
+	var out []*skerryv1.Execution
+	for _, x := range q.live.all() {
+		r := q.current(x)
+		if (state == "" || r.State == state) && (before == "" || r.Id < before) {
+			out = append(out, skerryv1.Outline(r))
+		}
+	}
+	slices.SortFunc(out, func(a, b *skerryv1.Execution) int { return strings.Compare(b.Id, a.Id) })
+	return out[:min(len(out), limit)]
+}
+
+// Jobs gives the agent's executions of workloads as List does.
+func (q *Queries) Jobs(ctx context.Context, agent, before string, limit int) ([]*skerryv1.Execution, error) {
+	all, err := q.journal.Jobs(ctx, agent, before, limit)
+	for i, r := range all {
+		if x := q.live.find(r.Id); x != nil {
+			r = q.current(x)
+		}
+		all[i] = withoutText(r)
+	}
+	return all, err
+}
+
+func withoutText(r *skerryv1.Execution) *skerryv1.Execution {
+	for _, o := range []*skerryv1.Output{r.Stdout, r.Stderr} {
+		if o != nil {
+			o.Text, o.OmittedBytes, o.CollapsedBytes = "", o.TotalBytes, 0
+		}
+	}
+	return r
+}
+
+// Owner tells whose an execution is.
+func (q *Queries) Owner(ctx context.Context, id string) (agent, workspace string, err error) {
+	if x := q.live.find(id); x != nil {
+		r := x.snapshot()
+		return r.Agent, r.Workspace, nil
+	}
+	r, err := q.journal.Execution(ctx, id)
+	if errors.Is(err, journal.ErrNotFound) {
+		return "", "", missing(id)
+	}
+	return r.GetAgent(), r.GetWorkspace(), err
+}
+
+// Oldest returns the age of an agent's oldest unfinished execution, and whether it has one.
+func (q *Queries) Oldest(agent string) (age time.Duration, busy bool) {
+	for _, x := range q.live.all() {
+		if x.w.Agent != agent {
+			continue
+		}
+		x.mu.Lock()
+		age, busy = max(age, q.now().Sub(x.record.GetTimes().GetAccepted().AsTime())), true
+		x.mu.Unlock()
+	}
+	return age, busy
+}
+
+// Recorded lists the ids of an agent's executions that match.
+func (q *Queries) Recorded(ctx context.Context, agent string, match func(*skerryv1.Execution) bool) (ids []string, err error) {
+	for before := ""; ; {
+		page, err := q.journal.List(ctx, agent, "", before, erasePage)
+		for _, r := range page {
+			if before = r.GetId(); match(r) {
+				ids = append(ids, r.GetId())
+			}
+		}
+		if err != nil || len(page) < erasePage {
+			return ids, err
+		}
+	}
+}
+
+// Live tells whether the execution has not ended.
+func (q *Queries) Live(id string) bool { return q.live.find(id) != nil }
+
+// Uses tells whether an execution that has not ended needs the directory of a
+// revision of an environment.
+func (q *Queries) Uses(revision string) bool {
+	return slices.ContainsFunc(q.live.all(), func(x *live) bool { return x.w.ID == revision || x.launch.uses(revision) })
+}
+
+// Load tells how many executions run and wait.
+func (q *Queries) Load() (running, queued int) {
+	for _, x := range q.live.all() {
+		if x.state() == skerryv1.StateRunning {
+			running++
+		} else {
+			queued++
+		}
+	}
+	return running, queued
+}
+
+// Known gives the execution that an earlier request with the same idempotency
+// key started; "": there is none.
+func (q *Queries) Known(ctx context.Context, record *skerryv1.Execution, req proto.Message) (string, error) {
+	hash, err := requestHash(req)
+	if err != nil {
+		return "", err
+	}
+	return q.known(ctx, record, hash)
+}
+
+func (q *Queries) known(ctx context.Context, record *skerryv1.Execution, hash []byte) (string, error) {
+	if record.IdempotencyKey == "" {
+		return "", nil
+	}
+	first, err := q.journal.FindKey(ctx, record.Agent, record.IdempotencyKey, hash)
+	if errors.Is(err, journal.ErrNotFound) {
+		return "", nil
+	}
+	return first, keyError(err)
+}
