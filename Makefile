@@ -135,7 +135,7 @@ test-hosts: setup ## Test the sandbox with other bubblewrap builds and Linux 4.1
 	@deploy/scripts/test-hosts.sh
 
 .PHONY: race
-RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/...
+RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/... ./internal/adapter/...
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 race: TEST_PARALLEL = 2
 race: setup build ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)

@@ -52,8 +52,12 @@ func area(path string) string {
 	if !ok {
 		return ""
 	}
-	if rest == "internal/resources" || rest == "internal/wspath" || rest == "internal/cleanup" { // they validate API fields, so the rules of proto apply
+	switch rest {
+	case "internal/resources", "internal/wspath", "internal/cleanup", "internal/toolpolicy": // they validate API fields, so the rules of proto apply
 		return "proto"
+	}
+	if strings.HasPrefix(rest, "internal/adapter/") {
+		return "adapter"
 	}
 	first, _, _ := strings.Cut(rest, "/")
 	return first
@@ -71,9 +75,10 @@ var mayImport = map[string][]string{
 	"proto":       {},
 	"envmgr":      {"cas"},
 	"runnerd":     {"sandbox", "npu", "cas", "envmgr", "proto", "config"},
-	"coordinator": {"proto", "config"},
+	"coordinator": {"adapter", "proto", "config"},
+	"adapter":     {"client", "proto", "config"},
 	"client":      {"proto"},
-	"cmd":         {"client", "runnerd", "coordinator", "sandbox", "cas", "proto", "config", "daemon"},
+	"cmd":         {"adapter", "client", "runnerd", "coordinator", "sandbox", "cas", "proto", "config", "daemon"},
 	"deploy":      {"proto"},
 	"e2e":         {"proto"},
 }
@@ -97,7 +102,7 @@ func TestImportRules(t *testing.T) {
 }
 
 // coordinatorLeaves may be imported by every package in coordinator/internal.
-var coordinatorLeaves = []string{"input", "rpcerr", "rules", "statestore", "task", "toolpolicy"}
+var coordinatorLeaves = []string{"input", "rpcerr", "rules", "statestore", "task"}
 
 // coordinatorParts lists what else each may import. A part uses any other through
 // an interface that it declares. Only the parts that list raft may import it.
@@ -188,9 +193,8 @@ func TestCommandsAreClients(t *testing.T) {
 			continue
 		}
 		for _, dep := range p.Imports {
-			portable := slices.Contains([]string{"", "client", "proto", "config", "internal", "cmd"}, area(dep)) || dep == module+"coordinator/mcp"
-			serves := name == "sciencediscovery"
-			if !portable || dep == "net/http" && !serves || dep == commands+"local" {
+			portable := slices.Contains([]string{"", "client", "proto", "config", "internal", "adapter", "cmd"}, area(dep))
+			if !portable || dep == "net/http" || dep == commands+"local" {
 				t.Errorf("%s imports %s: commands reach the daemons through package client", p.ImportPath, dep)
 			}
 		}

@@ -29,7 +29,7 @@ import (
 	"skerry.internal/coordinator/internal/toolservice"
 	"skerry.internal/coordinator/internal/transfer"
 	"skerry.internal/coordinator/internal/usage"
-	"skerry.internal/coordinator/mcp"
+	"skerry.internal/internal/adapter/mcp"
 	"skerry.internal/internal/tracing"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )

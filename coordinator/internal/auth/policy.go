@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/rules"
-	"skerry.internal/coordinator/internal/toolpolicy"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"

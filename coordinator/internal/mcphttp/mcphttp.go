@@ -16,7 +16,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/inbox"
-	"skerry.internal/coordinator/mcp"
+	"skerry.internal/internal/adapter/mcp"
 	"skerry.internal/proto/problem"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
-	"skerry.internal/coordinator/mcp"
+	"skerry.internal/internal/adapter/mcp"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

@@ -10,7 +10,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 	"github.com/spf13/cobra"
 
-	"skerry.internal/coordinator/mcp"
+	"skerry.internal/internal/adapter/mcp"
 )
 
 // toolCommands says by which commands a person does what an agent does with a

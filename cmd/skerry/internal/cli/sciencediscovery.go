@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"skerry.internal/cmd/skerry/internal/sciencediscovery"
+	"skerry.internal/internal/adapter/sciencediscovery"
 	"skerry.internal/internal/textfile"
 )
 

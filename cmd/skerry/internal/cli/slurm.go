@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
-	"skerry.internal/cmd/skerry/internal/provisioner"
+	provisioner "skerry.internal/internal/adapter/slurm"
 	"skerry.internal/internal/slurm"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -13,7 +13,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"skerry.internal/coordinator/internal/toolpolicy"
+	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

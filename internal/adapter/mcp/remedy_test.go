@@ -46,7 +46,7 @@ func TestRemediesNameNoCommandOrRPC(t *testing.T) {
 	mention, found := regexp.MustCompile(`\b(`+strings.Join(names, "|")+`)\b`), 0
 	// Signature prefixes, configuration help and the local admin socket never reach a tool.
 	exempt := regexp.MustCompile(`skerry peer grant|skerry dev|yaml:"`)
-	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto"} {
+	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/toolpolicy"} {
 		for text, file := range stringLiterals(t, dir) {
 			if !strings.Contains(text, " ") || !mention.MatchString(text) || exempt.MatchString(text) {
 				continue
@@ -68,7 +68,7 @@ func TestRemediesNameNoCommandOrRPC(t *testing.T) {
 func stringLiterals(t *testing.T, dir string) map[string]string {
 	root, out := os.DirFS(docstest.Root(t)), map[string]string{}
 	err := fs.WalkDir(root, dir, func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "proto/skerry/") || path == "coordinator/mcp/remedy.go" {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "proto/skerry/") || path == "internal/adapter/mcp/remedy.go" {
 			return err
 		}
 		src, err := fs.ReadFile(root, path)

@@ -12,8 +12,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"skerry.internal/coordinator/internal/toolpolicy"
 	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

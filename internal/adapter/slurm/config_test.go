@@ -1,4 +1,4 @@
-package provisioner
+package slurm
 
 import (
 	"os"
@@ -18,7 +18,7 @@ func load(t *testing.T, text string) (Config, error) {
 }
 
 func TestExample(t *testing.T) {
-	text, err := os.ReadFile("../../../../deploy/examples/pools.yaml")
+	text, err := os.ReadFile("../../../deploy/examples/pools.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/toolpolicy"
+	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/internal/toolspec"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

@@ -11,9 +11,9 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"skerry.internal/coordinator/internal/toolpolicy"
 	"skerry.internal/internal/origin"
 	"skerry.internal/internal/panics"
+	"skerry.internal/internal/toolpolicy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
