@@ -60,7 +60,7 @@ linters:
     rules:
       - path-except: coordinator/state/.*
         linters: [forbidigo]
-      - path: cas/internal/ # exported only to the rest of the store
+      - path: (cas|sandbox/supervisor)/internal/ # exported only to the rest of the store or the supervisor
         linters: [revive]
         text: "^exported: "
       - path: _test\.go

@@ -223,6 +223,41 @@ func TestTestPackagesAreImportedByTestsAlone(t *testing.T) {
 	}
 }
 
+const supervisor = module + "sandbox/supervisor"
+
+// supervisorParts lists what each package in sandbox/supervisor/internal may import of
+// ours. The shim and init are separate processes, and init is inside the sandbox.
+var supervisorParts = map[string][]string{
+	"proc":        {"wire"},
+	"execdir":     {"wire", "proc"},
+	"execlog":     {"wire", "execdir"},
+	"shim":        {"wire", "proc", "execdir", "execlog", "diskquota"},
+	"sandboxinit": {"wire", "proc"},
+}
+
+func TestSupervisorProcessesStayApart(t *testing.T) {
+	for _, p := range packages(t) {
+		from, inside := strings.CutPrefix(p.ImportPath, supervisor+"/internal/")
+		for _, dep := range p.Imports {
+			if inside && area(dep) != "" && !slices.Contains(supervisorParts[from], path.Base(dep)) {
+				t.Errorf("%s imports %s; it may import %v", from, dep, supervisorParts[from])
+			}
+		}
+		if p.ImportPath != supervisor {
+			continue
+		}
+		for _, file := range p.GoFiles {
+			source, err := os.ReadFile(path.Join("sandbox/supervisor", file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if other := regexp.MustCompile(`/internal/(shim|sandboxinit)"`).FindSubmatch(source); other != nil && file != "exports.go" {
+				t.Errorf("%s runs in the daemon, but imports %s", file, other[1])
+			}
+		}
+	}
+}
+
 // The supervisor is started once an execution: it must stay small.
 func TestShimDependsOnNothingLarge(t *testing.T) {
 	for _, p := range packages(t) {
@@ -231,11 +266,9 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 		}
 		for _, dep := range p.Deps {
 			first, _, _ := strings.Cut(dep, "/")
-			outside := strings.Contains(first, ".") && area(dep) == ""
-			if outside && !strings.HasPrefix(dep, "golang.org/x/sys/") {
-				t.Errorf("runnerd-shim depends on %s", dep)
-			}
-			if dep == "net/http" || dep == "net" || dep == "crypto/tls" {
+			standard := !strings.Contains(first, ".")
+			small := strings.HasPrefix(dep, supervisor) || dep == module+"sandbox/diskquota" || dep == "golang.org/x/sys/unix"
+			if !standard && !small || slices.Contains([]string{"net", "os/user", "crypto/tls"}, dep) {
 				t.Errorf("runnerd-shim depends on %s", dep)
 			}
 		}

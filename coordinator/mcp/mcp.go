@@ -14,7 +14,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// A server's settings, and the parts of the API that its tools call.
+// Config and Clients are what a server needs. The other types are their parts.
 type (
 	Config        = mcp.Config
 	Selection     = mcp.Selection

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
 )
 
 // A command that fills the disk that the verdict goes to still has a verdict.
@@ -51,7 +53,7 @@ func TestUnwritableLogIsCounted(t *testing.T) {
 	h := f.start(t)
 	// The shim makes the directory when it is missing as it starts.
 	f.waitForFile(t, "up")
-	log := filepath.Join(f.dir, logDir)
+	log := filepath.Join(f.dir, execdir.LogDir)
 	if err := os.RemoveAll(log); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,9 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // ErrNeverStarted is Wait's answer for an execution whose command was never
@@ -36,10 +39,10 @@ func (h *Handle) Dir() string { return h.dir }
 func (h *Handle) Wait(ctx context.Context) (Exit, error) {
 	for {
 		exit, err := h.wait(ctx)
-		if !scarce(err) {
+		if !execdir.Scarce(err) {
 			return exit, err
 		}
-		if err := waitBlind(ctx); err != nil {
+		if err := execdir.Pause(ctx, execdir.BlindInterval); err != nil {
 			return Exit{}, fmt.Errorf("wait for execution: %w", err)
 		}
 	}
@@ -87,17 +90,17 @@ func (h *Handle) waitWithoutChild(ctx context.Context) (Exit, error) {
 // awaitUnlock returns when no shim holds the lock. The lock's release is an
 // inotify event because the shim holds it open for writing.
 func awaitUnlock(ctx context.Context, dir string) error {
-	w, err := newWatch(watchOn{dir, unix.IN_CLOSE_WRITE})
+	w, err := execdir.NewWatch(execdir.WatchOn{Dir: dir, Mask: unix.IN_CLOSE_WRITE})
 	if err != nil {
 		return err
 	}
-	defer w.close()
+	defer w.Close()
 	for {
-		err := probeLock(dir)
-		if !errors.Is(err, errLocked) {
+		err := execdir.ProbeLock(dir)
+		if !errors.Is(err, execdir.ErrLocked) {
 			return err
 		}
-		if err := w.wait(ctx); err != nil {
+		if err := w.Wait(ctx); err != nil {
 			return err
 		}
 	}
@@ -111,7 +114,7 @@ func (h *Handle) Cancel(ctx context.Context, reason string) error {
 	if _, done, err := ReadExit(h.dir); err != nil || done {
 		return err
 	}
-	if _, err := h.wish(ctx, cancelFile, reason, askCancel); err != nil {
+	if _, err := h.wish(ctx, execdir.CancelFile, reason, wire.AskCancel); err != nil {
 		return fmt.Errorf("cancel execution: %w", err)
 	}
 	return nil
@@ -120,9 +123,9 @@ func (h *Handle) Cancel(ctx context.Context, reason string) error {
 // wish leaves a word in the directory, where the first one stands, and tells the
 // shim to look. The answer is empty if none listens.
 func (h *Handle) wish(ctx context.Context, file, reason, request string) (answer string, err error) {
-	found, err := exists(h.dir, file)
+	found, err := execdir.Exists(h.dir, file)
 	if err == nil && !found {
-		err = writeFileDurably(h.dir, file, []byte(reason))
+		err = execdir.WriteFileDurably(h.dir, file, []byte(reason))
 	}
 	if err != nil {
 		return "", err
@@ -144,10 +147,10 @@ func (h *Handle) Status(ctx context.Context) (Status, error) {
 	if done {
 		return Status{State: stateOf(exit), Started: exit.Started, Log: exit.Log}, nil
 	}
-	if found, err := exists(h.dir, voidFile); err != nil || found {
+	if found, err := execdir.Exists(h.dir, execdir.VoidFile); err != nil || found {
 		return Status{State: StateNeverStarted}, err
 	}
-	b, err := h.ask(ctx, askStatus)
+	b, err := h.ask(ctx, wire.AskStatus)
 	if shimAbsent(err) {
 		return Status{State: StateRunning}, nil
 	}
@@ -182,7 +185,7 @@ func (h *Handle) dialShim() (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	addr := filepath.Join("/proc/self/fd", strconv.Itoa(int(d.Fd())), sockFile)
+	addr := filepath.Join("/proc/self/fd", strconv.Itoa(int(d.Fd())), execdir.SockFile)
 	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: addr}); err != nil {
 		unix.Close(fd)
 		return -1, err
@@ -194,44 +197,37 @@ func (h *Handle) dialShim() (int, error) {
 func (h *Handle) ask(ctx context.Context, request string) (b []byte, err error) {
 	const tries = 4
 	for range tries {
-		if b, err = h.askOnce(ctx, request); !cutOff(err) {
+		if b, _, err = h.askOnce(ctx, request); !cutOff(err) {
 			break
 		}
 	}
 	return b, err
 }
 
-func (h *Handle) askOnce(ctx context.Context, request string) ([]byte, error) {
+// askOnce also returns the descriptor that came with the answer, or -1.
+func (h *Handle) askOnce(ctx context.Context, request string) (answer []byte, file int, err error) {
 	fd, err := h.dialShim()
 	if err != nil {
-		return nil, err
+		return nil, -1, err
 	}
 	defer unix.Close(fd)
 	// A wake-up for ctx: shutting the socket down ends the blocking calls.
 	stop := context.AfterFunc(ctx, func() { _ = unix.Shutdown(fd, unix.SHUT_RDWR) })
 	defer stop()
-	b, err := exchange(fd, request)
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+	buf, n, file := make([]byte, 4096), 0, -1
+	if err = wire.Send(fd, []byte(request)); err == nil {
+		n, _, file, err = wire.Receive(fd, buf, 0)
 	}
-	return b, err
-}
-
-func exchange(fd int, request string) ([]byte, error) {
-	if err := send(fd, []byte(request)); err != nil {
-		return nil, err
-	}
-	buf := make([]byte, 4096)
-	for {
-		n, err := unix.Read(fd, buf)
-		if err == unix.EINTR {
-			continue
+	switch {
+	case ctx.Err() != nil:
+		if file >= 0 {
+			unix.Close(file)
 		}
-		if err == nil && n == 0 {
-			err = errNoAnswer
-		}
-		return buf[:max(n, 0)], err
+		return nil, -1, context.Cause(ctx)
+	case err == nil && n == 0:
+		err = errNoAnswer
 	}
+	return buf[:n], file, err
 }
 
 // complaint gives what the shim said, in parentheses.

@@ -1,8 +1,6 @@
 package supervisor
 
-import (
-	"testing"
-)
+import "testing"
 
 // Input that ends before the terminal is there hangs it up when the command
 // runs: the leader, which waits for its start, must not take the message.

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // What a running execution may answer to input, to a new size and to a request
@@ -75,27 +78,28 @@ const lookAgain = 20 * time.Millisecond
 // does not read, and answers with what it could hand over. To repeat a chunk, at
 // the same offset, is harmless; it is what to do after any other error.
 func (h *Handle) WriteInput(ctx context.Context, c InputChunk) (InputState, error) {
-	request := string(inputRequest{c.Writer, c.Offset, c.Data, c.Close}.encode())
-	var a inputAnswer
+	request := string(wire.InputRequest{Writer: c.Writer, Offset: c.Offset, Data: c.Data, Close: c.Close}.Encode())
+	var a wire.InputAnswer
 	exit, err := h.askRunning(ctx, request, &a)
 	switch {
 	case err != nil:
 		return InputState{}, fmt.Errorf("write input: %w", err)
 	case exit != nil:
 		return InputState{Accepted: exit.InputBytes, Closed: true}, nil
-	case a.Refusal == refusedGap || a.Refusal == refusedConflict:
-		return InputState{}, &InputOffsetError{Accepted: a.Accepted, Gap: a.Refusal == refusedGap}
+	case a.Refusal == wire.RefusedGap || a.Refusal == wire.RefusedConflict:
+		return InputState{}, &InputOffsetError{Accepted: a.Accepted, Gap: a.Refusal == wire.RefusedGap}
 	}
 	return InputState{a.Accepted, a.Written, a.Closed}, refusal(a.Refusal)
 }
 
 // Resize sets the size of the execution's terminal.
 func (h *Handle) Resize(ctx context.Context, w WindowSize) error {
-	if err := w.validate(); err != nil {
+	request, err := wire.ResizeRequest(w)
+	if err != nil {
 		return err
 	}
-	var a connectReply
-	exit, err := h.askRunning(ctx, string(w.request()), &a)
+	var a wire.ConnectReply
+	exit, err := h.askRunning(ctx, request, &a)
 	if err != nil {
 		return fmt.Errorf("resize terminal: %w", err)
 	}
@@ -123,20 +127,9 @@ func (h *Handle) askRunning(ctx context.Context, request string, answer any) (*E
 		if done {
 			return &exit, nil
 		}
-		if err := pause(ctx, lookAgain); err != nil {
+		if err := execdir.Pause(ctx, lookAgain); err != nil {
 			return nil, err
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 
@@ -144,15 +137,15 @@ func refusal(text string) error {
 	switch text {
 	case "":
 		return nil
-	case refusedNotInteractive:
+	case wire.RefusedNotInteractive:
 		return ErrNotInteractive
-	case refusedNoTerminal:
+	case wire.RefusedNoTerminal:
 		return ErrNoTerminal
-	case refusedNotRunning:
+	case wire.RefusedNotRunning:
 		return ErrNotRunning
-	case refusedBusy:
+	case wire.RefusedBusy:
 		return ErrBusy
-	case refusedGateway:
+	case wire.RefusedGateway:
 		return ErrGatewayPort
 	}
 	return fmt.Errorf("the shim refused: %s", text)
@@ -170,53 +163,28 @@ func (h *Handle) Connect(ctx context.Context, port uint16) (*os.File, error) {
 			break
 		}
 	}
-	if err = whileEnding(err); err != nil {
+	if errors.Is(err, fs.ErrNotExist) || cutOff(err) { // no shim yet, or none any more
+		err = ErrNotRunning
+	}
+	if err != nil {
 		return nil, fmt.Errorf("connect to port %d of the sandbox: %w", port, err)
 	}
 	return f, nil
 }
 
 func (h *Handle) connect(ctx context.Context, port uint16) (*os.File, error) {
-	fd, err := h.dialShim()
-	if shimAbsent(err) {
-		return nil, errNoShim
+	answer, fd, err := h.askOnce(ctx, wire.AskConnect+strconv.Itoa(int(port)))
+	if errors.Is(err, unix.ECONNREFUSED) { // by the shim's socket, not by the port
+		return nil, ErrNotRunning
 	}
 	if err != nil {
 		return nil, err
 	}
-	defer unix.Close(fd)
-	stop := context.AfterFunc(ctx, func() { _ = unix.Shutdown(fd, unix.SHUT_RDWR) })
-	defer stop()
-	if err := send(fd, []byte(askConnect+strconv.Itoa(int(port)))); err != nil {
-		return nil, err
-	}
-	buf := make([]byte, 4096)
-	n, got, err := recvFile(fd, buf)
-	if ctx.Err() != nil {
-		if got >= 0 {
-			unix.Close(got)
-		}
-		return nil, context.Cause(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return takeConnection(buf[:n], got)
+	return takeConnection(answer, fd)
 }
-
-// whileEnding words the error of a shim that isn't there: none yet, or no more.
-func whileEnding(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || cutOff(err) || errors.Is(err, errNoShim) {
-		return ErrNotRunning
-	}
-	return err
-}
-
-// errNoShim tells a refused connection to the shim from one to the port.
-var errNoShim = errors.New("no shim listens")
 
 func takeConnection(msg []byte, fd int) (*os.File, error) {
-	var a connectReply
+	var a wire.ConnectReply
 	err := json.Unmarshal(msg, &a)
 	if err == nil {
 		err = refusal(a.Refusal)
@@ -234,47 +202,4 @@ func takeConnection(msg []byte, fd int) (*os.File, error) {
 		return nil, err
 	}
 	return os.NewFile(uintptr(fd), "forward"), nil
-}
-
-// recvFile reads a message and the descriptor with it; -1: there is none.
-func recvFile(fd int, buf []byte) (n, file int, err error) {
-	oob := make([]byte, unix.CmsgSpace(4)*2)
-	for {
-		n, oobn, _, _, err := unix.Recvmsg(fd, buf, oob, unix.MSG_CMSG_CLOEXEC)
-		if err == unix.EINTR {
-			continue
-		}
-		if err != nil {
-			return 0, -1, err
-		}
-		file = firstFile(oob[:oobn])
-		if n == 0 {
-			err = errNoAnswer
-		}
-		return n, file, err
-	}
-}
-
-// firstFile gives the first descriptor among control messages and closes the
-// others.
-func firstFile(oob []byte) int {
-	msgs, err := unix.ParseSocketControlMessage(oob)
-	if err != nil {
-		return -1
-	}
-	file := -1
-	for i := range msgs {
-		fds, err := unix.ParseUnixRights(&msgs[i])
-		if err != nil {
-			continue
-		}
-		for _, fd := range fds {
-			if file < 0 {
-				file = fd
-				continue
-			}
-			unix.Close(fd)
-		}
-	}
-	return file
 }

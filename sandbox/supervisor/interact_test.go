@@ -10,12 +10,14 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // interactive is a fixture whose command takes input.
@@ -27,7 +29,7 @@ func interactive(t testing.TB, terminal *WindowSize, argv ...string) *fixture {
 	return f
 }
 
-var size24x80 = &WindowSize{24, 80}
+var size24x80 = &WindowSize{Rows: 24, Cols: 80}
 
 // typist writes one after the other.
 type typist struct {
@@ -147,7 +149,7 @@ func TestInputWaitsForRoom(t *testing.T) {
 	f.await(t, "up")
 	var offset uint64
 	chunk := bytes.Repeat([]byte("x"), MaxInputChunk)
-	for offset < inputBuffer+64<<10 { // the shim's buffer and the kernel's
+	for offset < wire.InputBuffer+64<<10 { // the shim's buffer and the kernel's
 		s, err := h.WriteInput(t.Context(), InputChunk{Offset: offset, Data: chunk})
 		if err != nil || s.Written == 0 {
 			t.Fatalf("at %d: %+v, %v", offset, s, err)
@@ -209,7 +211,7 @@ func TestInputPendingAtTheEnd(t *testing.T) {
 	f := interactive(t, nil, "sh", "-c", "echo up; while [ ! -e go ]; do sleep 0.02; done; exit 3")
 	h := f.start(t)
 	f.await(t, "up")
-	(&typist{t: t, h: h}).write(strings.Repeat("x", inputBuffer+32<<10))
+	(&typist{t: t, h: h}).write(strings.Repeat("x", wire.InputBuffer+32<<10))
 	if err := os.WriteFile(filepath.Join(f.workspace, "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -225,7 +227,7 @@ func TestInputRefused(t *testing.T) {
 	if _, err := h.WriteInput(t.Context(), InputChunk{Data: []byte("x")}); !errors.Is(err, ErrNotInteractive) {
 		t.Errorf("input: %v", err)
 	}
-	if err := h.Resize(t.Context(), WindowSize{10, 10}); !errors.Is(err, ErrNoTerminal) {
+	if err := h.Resize(t.Context(), WindowSize{Rows: 10, Cols: 10}); !errors.Is(err, ErrNoTerminal) {
 		t.Errorf("resize: %v", err)
 	}
 	g := interactive(t, nil, "cat")
@@ -236,8 +238,8 @@ func TestInputRefused(t *testing.T) {
 	}
 	for name, spec := range map[string]Spec{
 		"stdin too": {Argv: []string{"/x"}, Stdin: "stdin", Input: &Input{}},
-		"no rows":   {Argv: []string{"/x"}, Input: &Input{Terminal: &WindowSize{0, 80}}},
-		"wide":      {Argv: []string{"/x"}, Input: &Input{Terminal: &WindowSize{24, 1001}}},
+		"no rows":   {Argv: []string{"/x"}, Input: &Input{Terminal: &WindowSize{Rows: 0, Cols: 80}}},
+		"wide":      {Argv: []string{"/x"}, Input: &Input{Terminal: &WindowSize{Rows: 24, Cols: 1001}}},
 	} {
 		if _, err := Start(t.Context(), shimBinary, t.TempDir(), spec); !errors.Is(err, ErrSpec) {
 			t.Errorf("%s: %v, want ErrSpec", name, err)
@@ -259,7 +261,7 @@ func TestTerminal(t *testing.T) {
 	// old one: each step waits for the one before.
 	y.write("trap 'echo resized $(stty size)' WINCH; echo trap''set\r")
 	f.await(t, "trapset\r\n$ ")
-	if err := h.Resize(t.Context(), WindowSize{50, 132}); err != nil {
+	if err := h.Resize(t.Context(), WindowSize{Rows: 50, Cols: 132}); err != nil {
 		t.Fatal(err)
 	}
 	y.write("\r")
@@ -507,7 +509,7 @@ func TestAskAgainWhenCutOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
-	if err := unix.Bind(fd, &unix.SockaddrUnix{Name: filepath.Join(dir, sockFile)}); err != nil {
+	if err := unix.Bind(fd, &unix.SockaddrUnix{Name: filepath.Join(dir, execdir.SockFile)}); err != nil {
 		t.Fatal(err)
 	}
 	if err := unix.Listen(fd, 4); err != nil {
@@ -527,13 +529,13 @@ func TestAskAgainWhenCutOff(t *testing.T) {
 			}
 			buf := make([]byte, 64)
 			n, _ := unix.Read(conn, buf)
-			served <- send(conn, buf[:n])
+			served <- wire.Send(conn, buf[:n])
 			unix.Close(conn)
 			return
 		}
 	}()
-	b, err := (&Handle{dir: dir}).ask(t.Context(), askCancel)
-	if err != nil || string(b) != askCancel {
+	b, err := (&Handle{dir: dir}).ask(t.Context(), wire.AskCancel)
+	if err != nil || string(b) != wire.AskCancel {
 		t.Errorf("answer %q, %v", b, err)
 	}
 	if err := <-served; err != nil {
@@ -554,53 +556,4 @@ func TestConnectIsNotForTheProxy(t *testing.T) {
 	if _, err := h.Connect(t.Context(), 3129); !errors.Is(err, unix.ECONNREFUSED) {
 		t.Errorf("another port: %v", err)
 	}
-}
-
-// A port that the kernel also gives to clients may be given to the very socket
-// that looks for a listener there.
-func TestConnectDoesNotReachItself(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root: a network namespace of its own")
-	}
-	done := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread() // the thread ends with its name space
-		done <- func() error {
-			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-				return err
-			}
-			if err := loopbackUp(); err != nil {
-				return err
-			}
-			// Of all ports these two alone are given out.
-			if err := os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("40000 40001"), 0); err != nil {
-				return err
-			}
-			for i := range uint16(32) {
-				c, err := dialLoopback(40000 + i%2)
-				if !errors.Is(err, unix.ECONNREFUSED) {
-					return fmt.Errorf("connection %v: %w", c, err)
-				}
-			}
-			return nil
-		}()
-	}()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
-}
-
-// loopbackUp sets the network name space's only interface up.
-func loopbackUp() error {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	lo, err := unix.NewIfreq("lo")
-	if err != nil {
-		return err
-	}
-	lo.SetUint16(unix.IFF_UP)
-	return unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, lo)
 }

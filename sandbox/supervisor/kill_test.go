@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
 )
 
 // hydra ignores SIGTERM, forks twice, changes session and holds the pipe, and
@@ -25,18 +27,18 @@ touch /workspace/up
 // waitForFile returns when name exists in the workspace.
 func (f *fixture) waitForFile(t testing.TB, name string) {
 	t.Helper()
-	w, err := newWatch(watchOn{f.workspace, unix.IN_CREATE})
+	w, err := execdir.NewWatch(execdir.WatchOn{Dir: f.workspace, Mask: unix.IN_CREATE})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer w.close()
+	defer w.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	for {
 		if _, err := os.Lstat(filepath.Join(f.workspace, name)); err == nil {
 			return
 		}
-		if err := w.wait(ctx); err != nil {
+		if err := w.Wait(ctx); err != nil {
 			t.Fatalf("waiting for %s: %v", name, err)
 		}
 	}
@@ -140,7 +142,7 @@ func TestF08Timeout(t *testing.T) {
 
 func TestCancelBeforeTheStart(t *testing.T) {
 	f := newFixture(t, "touch", "/workspace/ran")
-	if err := os.WriteFile(filepath.Join(f.dir, cancelFile), []byte("changed my mind"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(f.dir, execdir.CancelFile), []byte("changed my mind"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	e := f.run(t)
@@ -201,7 +203,7 @@ func TestF09KilledInitIsNoSuccess(t *testing.T) {
 	f := newFixture(t, "sh", "-c", "touch /workspace/up; sleep 1000")
 	h := f.start(t)
 	f.waitForFile(t, "up")
-	id, found, err := readIdentity(f.dir)
+	id, found, err := execdir.ReadIdentity(f.dir)
 	if err != nil || !found {
 		t.Fatalf("identity: %v %v", found, err)
 	}
@@ -289,7 +291,7 @@ func TestSlowCancelIsObeyed(t *testing.T) {
 	f := newFixture(t, "sh", "-c", "touch up; sleep 1000")
 	h := f.start(t)
 	f.waitForFile(t, "up")
-	if err := writeFileDurably(f.dir, cancelFile, []byte("slow")); err != nil {
+	if err := execdir.WriteFileDurably(f.dir, execdir.CancelFile, []byte("slow")); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(f.dir)
@@ -298,7 +300,7 @@ func TestSlowCancelIsObeyed(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
-	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: sockFile}); err != nil {
+	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: execdir.SockFile}); err != nil {
 		t.Fatal(err)
 	}
 	if e := wait(t, h); e.Kind != KindCancelled || !strings.Contains(e.Detail, "slow") {

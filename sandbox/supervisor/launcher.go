@@ -1,18 +1,15 @@
 package supervisor
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // Launcher starts executions on shims that are running already and wait for
@@ -102,8 +99,13 @@ func (l *Launcher) refill(after *shimEnd) {
 		return
 	}
 	l.pending.Go(func() {
-		if after != nil && !l.pause(after) {
-			return
+		if after != nil {
+			select {
+			case <-after.reaped:
+			case <-time.After(refillDelay):
+			case <-l.closing:
+				return
+			}
 		}
 		s, err := startWarm(l.shimPath)
 		if err != nil {
@@ -117,19 +119,6 @@ func (l *Launcher) refill(after *shimEnd) {
 	})
 }
 
-// pause returns false when the launcher is closed.
-func (l *Launcher) pause(after *shimEnd) bool {
-	timer := time.NewTimer(refillDelay)
-	defer timer.Stop()
-	select {
-	case <-after.reaped:
-	case <-timer.C:
-	case <-l.closing:
-		return false
-	}
-	return true
-}
-
 func startWarm(shimPath string) (*warmShim, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -138,7 +127,7 @@ func startWarm(shimPath string) (*warmShim, error) {
 	_ = unix.SetNonblock(fds[0], true) // for deadlines; the descriptor is valid
 	ours, theirs := os.NewFile(uintptr(fds[0]), "shim"), os.NewFile(uintptr(fds[1]), "daemon")
 	defer theirs.Close()
-	end, err := startShim(shimPath, warmDir, theirs)
+	end, err := startShim(shimPath, wire.WarmDir, theirs)
 	if err != nil {
 		ours.Close()
 		return nil, err
@@ -165,25 +154,4 @@ func (l *Launcher) Close() {
 			return
 		}
 	}
-}
-
-// warmDir stands for a directory that is told on standard input.
-const warmDir = "-"
-
-// awaitDir gets ready and waits for the directory; it is empty if there is no
-// work, which isn't an error.
-func awaitDir() (string, error) {
-	// What is used here for the first time is then fast in earnest.
-	var spec Spec
-	_ = json.Unmarshal([]byte(`{"files":[{"name":"a"}],"log":{},"limits":{}}`), &spec)
-	_, _ = json.Marshal(Exit{})
-	line, err := bufio.NewReader(io.LimitReader(os.Stdin, unix.PathMax+1)).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
-		return "", fmt.Errorf("wait for work: %w", err)
-	}
-	dir, complete := strings.CutSuffix(line, "\n")
-	if !complete {
-		return "", nil // the daemon died, or has no work
-	}
-	return dir, nil
 }

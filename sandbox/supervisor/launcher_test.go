@@ -90,3 +90,14 @@ func TestLauncherCloseLeavesNothing(t *testing.T) {
 	}
 	<-h.end.reaped
 }
+
+// The shim is started for every execution. arch_test.go limits its dependencies.
+func TestShimStaysSmall(t *testing.T) {
+	info, err := os.Stat(shimBinary)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.Size() > 6<<20 {
+		t.Errorf("the shim has %d bytes, want at most 6 MiB", info.Size())
+	}
+}

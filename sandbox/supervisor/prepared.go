@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 const (
@@ -34,7 +37,7 @@ type prepared struct {
 
 func newPrepared(parent string, spec *Spec) *prepared {
 	name := fmt.Sprintf("%s%d_%016x", preparedPrefix, os.Getpid(), rand.Uint64())
-	return &prepared{dir: filepath.Join(parent, name), template: spec.template(name), built: make(chan struct{})}
+	return &prepared{dir: filepath.Join(parent, name), template: template(spec, name), built: make(chan struct{})}
 }
 
 // build returns when the sandbox waits for its command or has failed.
@@ -63,7 +66,7 @@ func (s *prepared) receive() bool {
 
 // matches reports whether a sandbox built for spec now would be the same.
 func (s *prepared) matches(spec *Spec) bool {
-	if !reflect.DeepEqual(s.template, spec.template(s.template.ID)) {
+	if !reflect.DeepEqual(s.template, template(spec, s.template.ID)) {
 		return false
 	}
 	<-s.built
@@ -77,10 +80,10 @@ func (s *prepared) assign(dir string, spec *Spec) *Handle {
 		return nil
 	}
 	defer s.shim.stdin.Close()
-	err := json.NewEncoder(s.shim.stdin).Encode(assignment{dir, spec.Parts.Process, spec.Timeout, spec.Quota})
+	err := json.NewEncoder(s.shim.stdin).Encode(wire.Assignment{Dir: dir, Process: spec.Parts.Process, Timeout: spec.Timeout, Quota: spec.Quota})
 	if err != nil || !s.receive() {
 		// The shim has exited, possibly after its rename.
-		if renamed, err := exists(dir, specFile); !renamed && err == nil {
+		if renamed, err := execdir.Exists(dir, execdir.SpecFile); !renamed && err == nil {
 			return nil
 		}
 	}
@@ -103,11 +106,11 @@ func (s *prepared) discard() {
 // removePrepared removes what a killed shim left. It does not kill by cgroup,
 // because dir may be a copy whose original is in use.
 func removePrepared(dir string) {
-	if _, err := os.Lstat(dir); err != nil || errors.Is(probeLock(dir), errLocked) {
+	if _, err := os.Lstat(dir); err != nil || errors.Is(execdir.ProbeLock(dir), execdir.ErrLocked) {
 		return
 	}
-	_ = killStrays(dir)
-	spec, _ := readSpec(filepath.Join(dir, specFile))
+	_, _ = EndAbandoned(dir)
+	spec, _ := execdir.ReadSpec(dir)
 	for _, c := range spec.Cgroups {
 		for try := 0; errors.Is(unix.Rmdir(c.Path), unix.EBUSY) && try < 500; try++ {
 			time.Sleep(10 * time.Millisecond) // the leader is still exiting

@@ -16,6 +16,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/suitetest"
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/proc"
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // I1: with the shim, everything in the sandbox dies; the verdict is lost.
@@ -49,7 +52,7 @@ func TestShimKilledDuringSetUp(t *testing.T) {
 	for i := range 40 {
 		f := newFixture(t, "sleep", "1000")
 		f.spec.Version = SpecVersion
-		f.spec.applyDefaults()
+		wire.ApplyDefaults(&f.spec)
 		if err := writeSpec(f.dir, f.spec); err != nil {
 			t.Fatal(err)
 		}
@@ -142,18 +145,18 @@ func TestCancelThroughAttach(t *testing.T) {
 // attachRunning waits until the command runs, then attaches.
 func attachRunning(t *testing.T, dir string) *Handle {
 	t.Helper()
-	w, err := newWatch(watchOn{dir, unix.IN_MOVED_TO})
+	w, err := execdir.NewWatch(execdir.WatchOn{Dir: dir, Mask: unix.IN_MOVED_TO})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer w.close()
+	defer w.Close()
 	for {
-		if _, found, err := readIdentity(dir); err != nil {
+		if _, found, err := execdir.ReadIdentity(dir); err != nil {
 			t.Fatal(err)
 		} else if found {
 			break
 		}
-		if err := w.wait(t.Context()); err != nil {
+		if err := w.Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -171,7 +174,7 @@ func TestNeverStartedIsVoid(t *testing.T) {
 			f := newFixture(t, "touch", "/workspace/ran")
 			if withSpec {
 				f.spec.Version = SpecVersion
-				f.spec.applyDefaults()
+				wire.ApplyDefaults(&f.spec)
 				if err := writeSpec(f.dir, f.spec); err != nil {
 					t.Fatal(err)
 				}
@@ -197,21 +200,21 @@ func TestNeverStartedIsVoid(t *testing.T) {
 // A recycled pid is not taken for the sandbox's init, let alone killed.
 func TestF05RecycledPidIsSpared(t *testing.T) {
 	f := newFixture(t, "true")
-	boot, err := bootID()
+	boot, err := proc.BootID()
 	if err != nil {
 		t.Fatal(err)
 	}
-	self, _, err := identify(os.Getpid())
+	self, _, err := proc.Identify(os.Getpid())
 	if err != nil {
 		t.Fatal(err)
 	}
 	self.StartTicks-- // someone who had our pid before us
-	to, err := newPendingFile(f.dir, shimFile)
+	to, err := execdir.NewPendingFile(f.dir, execdir.ShimFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer to.close()
-	if err := (shimIdentity{BootID: boot, Shim: self, Init: self}).publish(to); err != nil {
+	defer to.Close()
+	if err := to.PublishJSON("identity", execdir.Identity{BootID: boot, Shim: self, Init: self}); err != nil {
 		t.Fatal(err)
 	}
 	if _, state, err := Attach(t.Context(), f.dir); err != nil || state != StateLost {
@@ -223,7 +226,7 @@ func TestF05RecycledPidIsSpared(t *testing.T) {
 func TestTornExitIsNone(t *testing.T) {
 	dir := t.TempDir()
 	for _, content := range []string{"", `{"kind":"exi`, "\x00\x00\x00"} {
-		if err := os.WriteFile(filepath.Join(dir, exitFile), []byte(content), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, execdir.ExitFile), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if e, found, err := ReadExit(dir); found || err != nil {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/execlog"
 )
 
 // secretFile is an operator's file, closed to everyone else.
@@ -36,7 +38,7 @@ func TestSecretsReachTheCommandAlone(t *testing.T) {
 	}
 	// No file of the execution but its log has a value.
 	err := filepath.WalkDir(f.dir, func(path string, d os.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() || strings.HasSuffix(path, segmentSuffix) {
+		if err != nil || !d.Type().IsRegular() || strings.HasSuffix(path, execlog.SegmentSuffix) {
 			return err
 		}
 		b, err := os.ReadFile(path)
@@ -80,7 +82,7 @@ func TestBadSecretsStartNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, "touch", "ran")
 			f.spec.Secrets = tc.secrets
-			if err := f.spec.validateSecrets(); err != nil {
+			if err := f.spec.ValidateSecrets(); err != nil {
 				if !strings.Contains(err.Error(), tc.want) {
 					t.Errorf("%v", err)
 				}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // A shim whose command does not read, or is about to end and does not, waits
@@ -23,7 +25,7 @@ func TestFullInputIsNoWork(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				full, offset = s.Written < MaxInputChunk || s.Accepted >= inputBuffer+64<<10, s.Accepted
+				full, offset = s.Written < MaxInputChunk || s.Accepted >= wire.InputBuffer+64<<10, s.Accepted
 			}
 			status, err := h.Status(t.Context())
 			if err != nil {

@@ -3,12 +3,18 @@ package supervisor
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // shimEnv keeps the shim small. Its goroutines mostly sit in system calls; with a
@@ -20,14 +26,7 @@ var shimEnv = []string{"GOMAXPROCS=1", "GOGC=50", "GOMEMLIMIT=16MiB"}
 // (0700), and starts a shim that outlives the caller. ctx bounds the start
 // alone. A shim that was started is reaped here, so none stays as a zombie.
 func Start(ctx context.Context, shimPath, dir string, spec Spec) (*Handle, error) {
-	if err := prepareDir(ctx, dir, spec); err != nil {
-		return nil, err
-	}
-	end, err := startShim(shimPath, dir, nil)
-	if err != nil {
-		return nil, err
-	}
-	return &Handle{dir: dir, end: end}, nil
+	return (&Launcher{shimPath: shimPath}).Start(ctx, dir, spec)
 }
 
 // startShim starts a shim with the given argument and standard input.
@@ -75,7 +74,7 @@ func (e *shimEnd) await(cmd *exec.Cmd, stderr *os.File) {
 // prepareDir makes dir ready for a shim.
 func prepareDir(ctx context.Context, dir string, spec Spec) error {
 	spec.Version = SpecVersion
-	spec.applyDefaults()
+	wire.ApplyDefaults(&spec)
 	if err := spec.Validate(); err != nil {
 		return err
 	}
@@ -93,15 +92,15 @@ func writeSpec(dir string, spec Spec) error {
 	if err != nil {
 		return fmt.Errorf("encode spec: %w", err)
 	}
-	if err := os.Mkdir(filepath.Join(dir, logDir), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(dir, execdir.LogDir), 0o700); err != nil {
 		return err
 	}
-	if spec.connects() {
+	if spec.Launch == LaunchConnect {
 		if err := makeControlDir(dir); err != nil {
 			return err
 		}
 	}
-	return os.WriteFile(filepath.Join(dir, specFile), b, 0o600)
+	return os.WriteFile(filepath.Join(dir, execdir.SpecFile), b, 0o600)
 }
 
 // Attach finds an execution again after a restart of the daemon. It must not
@@ -116,4 +115,23 @@ func Attach(ctx context.Context, dir string) (*Handle, State, error) {
 		return nil, "", fmt.Errorf("attach to %s: %w", dir, err)
 	}
 	return &Handle{dir: dir}, state, nil
+}
+
+// makeControlDir lets the sandbox's user through to the socket. The execution's
+// directory around it stays private.
+func makeControlDir(dir string) error {
+	path := filepath.Join(dir, ControlDir)
+	if err := os.Mkdir(path, 0o711); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return os.Chmod(path, 0o711)
+}
+
+// Literal protects an argument that others chose from being taken for a
+// placeholder in Spec.Argv or FileArg.Args.
+func Literal(arg string) string {
+	if strings.HasPrefix(arg, "{") {
+		return wire.LiteralMark + arg
+	}
+	return arg
 }

@@ -4,48 +4,21 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"time"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/execlog"
+	"skerry.internal/sandbox/supervisor/internal/proc"
 )
-
-// State is what Attach finds in an execution's directory.
-type State string
-
-// The states of an execution's directory.
-const (
-	// StateRunning: a shim holds the lock.
-	StateRunning State = "running"
-	// StateExited: there is a verdict.
-	StateExited State = "exited"
-	// StateNeverStarted: no shim got as far as starting the command, and none
-	// ever will; running it under a new directory is not a repetition.
-	StateNeverStarted State = "never_started"
-	// StateLost: the command was started, its shim is dead (the host went down
-	// or the shim was killed) and its end is not known. Nothing of it is alive.
-	StateLost State = "lost"
-)
-
-// Status is a moment of a running execution.
-type Status struct {
-	State     State     `json:"state"`
-	ShimPID   int       `json:"shimPid,omitempty"`
-	LeaderPID int       `json:"leaderPid,omitempty"` // on the host; 0 before the start
-	Started   time.Time `json:"started,omitzero"`
-	// Awaiting: the sandbox's init has not connected yet (LaunchConnect).
-	Awaiting bool `json:"awaiting,omitempty"`
-	// Stopping is timed_out or cancelled while the command is being ended.
-	Stopping Kind     `json:"stopping,omitempty"`
-	Log      LogStats `json:"log"`
-	// InputBytes is how much input an interactive execution was given.
-	InputBytes uint64 `json:"inputBytes,omitempty"`
-}
 
 // resolve tells the state of dir for good. For an execution without a shim it
 // writes the final word itself: void if the command never started, a lost
 // verdict if it did.
 func resolve(dir string) (State, error) {
-	unlock, err := lockToResolve(dir)
-	if errors.Is(err, errLocked) {
+	unlock, err := execdir.LockToResolve(dir)
+	if errors.Is(err, execdir.ErrLocked) {
 		return StateRunning, nil
 	}
 	if err != nil {
@@ -59,18 +32,18 @@ func resolve(dir string) (State, error) {
 	if found {
 		return stateOf(exit), nil
 	}
-	id, found, err := readIdentity(dir)
+	id, found, err := execdir.ReadIdentity(dir)
 	if err == nil && found {
 		err = checkNotCopied(dir, id)
 	}
 	if err != nil {
 		return "", err
 	}
-	if err := killStrays(dir); err != nil {
+	if _, err := EndAbandoned(dir); err != nil {
 		return "", err
 	}
 	if !found {
-		return StateNeverStarted, writeFileDurably(dir, voidFile, nil)
+		return StateNeverStarted, execdir.WriteFileDurably(dir, execdir.VoidFile, nil)
 	}
 	return StateLost, settleLost(dir, id)
 }
@@ -84,34 +57,29 @@ func stateOf(e Exit) State {
 
 // settleLost makes sure that nothing of a dead shim's sandbox lives on, then
 // writes the verdict.
-func settleLost(dir string, id shimIdentity) error {
-	boot, err := bootID()
+func settleLost(dir string, id execdir.Identity) error {
+	boot, err := proc.BootID()
 	if err != nil {
 		return err
 	}
 	detail := "the host was restarted while the command ran; its outcome is unknown"
 	if boot == id.BootID {
 		detail = "the supervisor died while the command ran; its outcome is unknown"
-		if err := id.Init.killAndWait(); err != nil {
+		if err := id.Init.KillAndWait(); err != nil {
 			return fmt.Errorf("end a lost sandbox: %w", err)
 		}
 	}
-	if spec, err := readSpec(filepath.Join(dir, specFile)); err == nil {
-		cgroups(spec.Cgroups).kill()
-		if err := cgroups(spec.Cgroups).remove(); err != nil {
+	if spec, err := execdir.ReadSpec(dir); err == nil {
+		proc.Cgroups(spec.Cgroups).Kill()
+		if err := proc.Cgroups(spec.Cgroups).Remove(); err != nil {
 			detail += "; " + err.Error()
 		}
 	}
-	stats, err := scanStats(dir)
+	stats, err := execlog.ScanStats(dir)
 	if err != nil {
 		detail += "; " + err.Error()
 	}
-	to, err := newPendingFile(dir, exitFile)
-	if err != nil {
-		return fmt.Errorf("write exit: %w", err)
-	}
-	defer to.close()
-	return Exit{Kind: KindLost, Detail: detail, Ended: time.Now(), Log: stats}.publish(to)
+	return execdir.WriteExit(dir, Exit{Kind: KindLost, Detail: detail, Ended: time.Now(), Log: stats}, nil)
 }
 
 func parseStatus(b []byte) (Status, error) {
@@ -120,4 +88,28 @@ func parseStatus(b []byte) (Status, error) {
 		return s, fmt.Errorf("shim's status: %w", err)
 	}
 	return s, nil
+}
+
+// checkNotCopied returns an error if the shim that dir names is alive and holds the
+// lock of another directory. dir is then a copy, and the sandbox is not ours to end.
+func checkNotCopied(dir string, id execdir.Identity) error {
+	boot, err := proc.BootID()
+	if err != nil {
+		return err
+	}
+	if now, _, _ := proc.Identify(id.Shim.PID); boot != id.BootID || now != id.Shim {
+		return nil
+	}
+	ours, err := os.Stat(filepath.Join(dir, execdir.SpecFile))
+	if err != nil {
+		return err
+	}
+	fds, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", id.Shim.PID))
+	for _, fd := range fds {
+		path, _ := os.Readlink(fd)
+		if theirs, err := os.Stat(fd); err == nil && filepath.Base(path) == execdir.SpecFile && !os.SameFile(ours, theirs) {
+			return fmt.Errorf("it is a copy of %s, whose command still runs under process %d; use the original, or wait for the command to end", filepath.Dir(path), id.Shim.PID)
+		}
+	}
+	return err
 }

@@ -7,25 +7,18 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/proc"
 )
-
-// MarkEnv is set in the environment of the host command, never inside of the
-// sandbox, to the execution's directory.
-const MarkEnv = "SKERRY_EXECUTION_DIR"
-
-func mark(dir string) string { return MarkEnv + "=" + dir }
-
-// killStrays ends what a shim that was killed during the set-up may have left:
-// bubblewrap asks for its child's death together with its own only late, and a
-// child that lost it before waits for ever. No command runs in such a sandbox,
-// but it holds mounts. It returns when they are gone.
-func killStrays(dir string) error {
-	_, err := EndAbandoned(dir)
-	return err
-}
 
 // EndAbandoned ends a sandbox whose execution's directory was removed while it
 // ran, and tells whether there was one: such an execution did start.
+//
+// It also ends what a shim that was killed during the set-up may have left:
+// bubblewrap asks for its child's death together with its own only late, and a
+// child that lost it before waits for ever. No command runs in such a sandbox,
+// but it holds mounts. It returns when they are gone.
 func EndAbandoned(dir string) (found bool, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return false, fmt.Errorf("look for strays: %w", err)
@@ -39,14 +32,14 @@ func EndAbandoned(dir string) (found bool, err error) {
 		if err != nil || !hasMark(pid, dir) {
 			continue
 		}
-		id, _, err := identify(pid)
+		id, _, err := proc.Identify(pid)
 		if err != nil || !hasMark(pid, dir) {
 			continue // gone meanwhile
 		}
 		found = true
 		// Its child, the sandbox's init, dies with it, but a little later.
 		for _, p := range append(childrenOf(pid), id) {
-			if err := p.killAndWait(); err != nil {
+			if err := p.KillAndWait(); err != nil {
 				return found, err
 			}
 		}
@@ -55,7 +48,7 @@ func EndAbandoned(dir string) (found bool, err error) {
 }
 
 // childrenOf a process with one thread, as bubblewrap is.
-func childrenOf(pid int) (all []procID) {
+func childrenOf(pid int) (all []proc.ID) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
 	if err != nil {
 		return nil
@@ -65,7 +58,7 @@ func childrenOf(pid int) (all []procID) {
 		if err != nil {
 			continue
 		}
-		if id, parent, err := identify(n); err == nil && parent == pid {
+		if id, parent, err := proc.Identify(n); err == nil && parent == pid {
 			all = append(all, id)
 		}
 	}
@@ -78,28 +71,24 @@ func hasMark(pid int, dir string) bool {
 		return false
 	}
 	for pair := range bytes.SplitSeq(env, []byte{0}) {
-		if string(pair) == mark(dir) {
+		if string(pair) == execdir.Mark(dir) {
 			return true
 		}
-		if bytes.HasPrefix(pair, []byte(mark(filepath.Join(filepath.Dir(dir), preparedPrefix)))) {
+		if bytes.HasPrefix(pair, []byte(execdir.Mark(filepath.Join(filepath.Dir(dir), preparedPrefix)))) {
 			return parentAssigned(pid, dir)
 		}
 	}
 	return false
 }
 
-// assignedMark names a memory file that a prepared sandbox's shim holds open, because
-// MarkEnv was set before the execution's directory was known.
-func assignedMark(dir string) string { return "execution:" + filepath.Base(dir) }
-
 func parentAssigned(pid int, dir string) bool {
-	_, parent, err := identify(pid)
+	_, parent, err := proc.Identify(pid)
 	if err != nil {
 		return false
 	}
 	fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", parent))
 	return slices.ContainsFunc(fds, func(fd string) bool {
 		target, _ := os.Readlink(fd)
-		return target == "/memfd:"+assignedMark(dir)+" (deleted)"
+		return target == "/memfd:"+execdir.AssignedMark(dir)+" (deleted)"
 	})
 }

@@ -8,28 +8,13 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/proc"
 )
-
-// Parts is a Spec split into sandbox and command, so that a Pool can build the
-// sandbox before it knows the command.
-type Parts struct {
-	// Argv and Files replace those of the Spec. They contain nothing of Process.
-	Argv  []string
-	Files []FileArg
-	// Sources are the mounted host paths that are not in Files.
-	Sources []string
-	Process Process
-}
-
-// Poolable reports whether a Pool can prepare the sandbox. Input, secrets and the
-// network belong to one execution.
-func (s *Spec) Poolable() bool {
-	return s.Parts != nil && s.Stdin == "" && s.Input == nil && s.Forward == nil && s.Join == "" && len(s.Secrets) == 0 && s.Parts.Process.fits()
-}
 
 // template returns the spec of a prepared sandbox with the given name: everything
 // that is not in an assignment.
-func (s *Spec) template(name string) Spec {
+func template(s *Spec, name string) Spec {
 	t := *s
 	t.Version, t.ID, t.Prepared, t.Timeout, t.Quota = SpecVersion, name, true, 0, nil
 	t.Argv, t.Files, t.Parts = s.Parts.Argv, s.Parts.Files, &Parts{Sources: s.Parts.Sources}
@@ -90,6 +75,6 @@ func mountAffects(line string, paths []string) bool {
 	if len(fields) < 6 {
 		return true
 	}
-	point := strings.TrimSuffix(unescapeMountPoint(fields[4]), "/") + "/"
+	point := strings.TrimSuffix(proc.UnescapeMountPoint(fields[4]), "/") + "/"
 	return slices.ContainsFunc(paths, func(path string) bool { return strings.HasPrefix(path, point) || strings.HasPrefix(point, path) })
 }

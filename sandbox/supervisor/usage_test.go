@@ -85,14 +85,3 @@ func TestUsageOfMemory(t *testing.T) {
 		t.Errorf("largest resident set %d of a process that took 100 MiB", rss)
 	}
 }
-
-// What init sends is what the shim reads.
-func TestUsageEncoding(t *testing.T) {
-	want := Usage{UserMicros: 1, SystemMicros: 2, MaxRSSBytes: 3, ReadBytes: 4, WrittenBytes: 5}
-	if got, ok := parseUsage(want.encode()); !ok || got != want {
-		t.Errorf("got %+v, %v", got, ok)
-	}
-	if _, ok := parseUsage([]byte{msgUsage, 1}); ok {
-		t.Error("a short message was taken")
-	}
-}

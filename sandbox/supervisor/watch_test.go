@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/sandboxtest"
+	"skerry.internal/sandbox/supervisor/internal/execdir"
 )
 
 // exhaustInotify takes every inotify instance that the user may have, as many
@@ -93,13 +94,13 @@ func TestWaitOutlastsALackOfDescriptors(t *testing.T) {
 func TestWaitNoticesAnUnlockWithoutAnEvent(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	lock, err := os.Create(filepath.Join(dir, specFile))
+	lock, err := os.Create(filepath.Join(dir, execdir.SpecFile))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer lock.Close()
 	fd := int(lock.Fd())
-	if err := unix.Flock(fd, unix.LOCK_EX); err != nil || !errors.Is(probeLock(dir), errLocked) {
+	if err := unix.Flock(fd, unix.LOCK_EX); err != nil || !errors.Is(execdir.ProbeLock(dir), execdir.ErrLocked) {
 		t.Fatal("not locked: ", err)
 	}
 	time.AfterFunc(200*time.Millisecond, func() { _ = unix.Flock(fd, unix.LOCK_UN) })

@@ -1,0 +1,67 @@
+package execdir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"skerry.internal/sandbox/supervisor/internal/proc"
+)
+
+// Identity is shim.json. Init is pid 1 of the sandbox as the host sees it.
+// The file is written before the command may start, so whoever finds it can
+// tell for certain whether anything of the sandbox is still alive.
+type Identity struct {
+	BootID string  `json:"bootId"`
+	Shim   proc.ID `json:"shim"`
+	Init   proc.ID `json:"init"`
+}
+
+func ReadIdentity(dir string) (Identity, bool, error) {
+	var id Identity
+	b, err := os.ReadFile(filepath.Join(dir, ShimFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return id, false, nil
+	}
+	if err != nil {
+		return id, false, fmt.Errorf("read identity: %w", err)
+	}
+	if err := json.Unmarshal(b, &id); err != nil {
+		return id, false, fmt.Errorf("read identity of %s: %w", dir, err)
+	}
+	return id, true, nil
+}
+
+// ErrJoinEnded means that the execution whose loopback is wanted does not run.
+var ErrJoinEnded = errors.New("the execution to join has ended")
+
+func OpenNamespace(dir, kind string) (*os.File, error) {
+	id, found, err := ReadIdentity(dir)
+	boot, bootErr := proc.BootID()
+	if err := errors.Join(err, bootErr); err != nil {
+		return nil, err
+	}
+	if !found || id.BootID != boot {
+		return nil, ErrJoinEnded
+	}
+	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/%s", id.Init.PID, kind))
+	// Checking the start time afterwards rules out a reused PID.
+	if now, _, _ := proc.Identify(id.Init.PID); now != id.Init || errors.Is(err, os.ErrNotExist) {
+		_ = ns.Close()
+		return nil, ErrJoinEnded
+	}
+	return ns, err
+}
+
+// MarkEnv is set in the environment of the host command, never inside of the
+// sandbox, to the execution's directory.
+const MarkEnv = "SKERRY_EXECUTION_DIR"
+
+func Mark(dir string) string { return MarkEnv + "=" + dir }
+
+// AssignedMark names a memory file that a prepared sandbox's shim holds open, because
+// MarkEnv was set before the execution's directory was known.
+func AssignedMark(dir string) string { return "execution:" + filepath.Base(dir) }

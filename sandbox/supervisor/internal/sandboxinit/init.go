@@ -1,0 +1,240 @@
+// Package sandboxinit is pid 1 inside the sandbox. It starts the command, reaps orphans and
+// reports to the shim. It shares its user and namespaces with the untrusted command, and
+// reaches the shim only through the control socket.
+package sandboxinit
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"syscall"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/proc"
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// Init is pid 1 of the sandbox: "runnerd-shim init CONTROL_FD -- ARGV...", or
+// with "--connect SOCKET" in place of the descriptor. It starts ARGV, reaps every
+// orphan (F04), tells the shim how the leader ended and exits, whereby the kernel
+// kills whatever is left in the namespace.
+//
+// The leader and its children are hostile. They share init's uid, but not its
+// control socket: it is closed on exec, init is not dumpable (no ptrace, no
+// /proc/1/fd), and pidfd_getfd is denied by seccomp. Should they get init
+// killed all the same, the shim sees an end without a report, which is never a
+// success. Init returns only when it could not do its work.
+func Init(args []string) error {
+	m, err := meetShim(args)
+	if err != nil {
+		return err
+	}
+	control, config := m.control, m.config
+	if err := wire.Send(control, []byte{wire.MsgHello}); err != nil {
+		return err
+	}
+	leader, err := m.start()
+	if err != nil {
+		return errors.Join(err, wire.Send(control, asStartFailure(err).Encode()))
+	}
+	go obeyControl(control)
+	if err := reap(control, leader, config.Drain); err != nil {
+		return err
+	}
+	if config.Image > 0 {
+		select {} // until the shim tears the sandbox down or dies
+	}
+	os.Exit(0)
+	return nil
+}
+
+// start sets up what the command needs and returns its pid once it runs.
+func (m *meeting) start() (int, error) {
+	if err := m.settle(); err != nil {
+		return 0, err
+	}
+	if err := receiveSecrets(m.control, m.config.Secrets); err != nil {
+		return 0, err
+	}
+	if m.config.Forward != nil {
+		f, err := listenForward(m.config.Forward)
+		if err != nil {
+			return 0, err
+		}
+		go f.run()
+	}
+	input, err := openInput(m.control, m.config.Input)
+	if err != nil {
+		return 0, err
+	}
+	leader, err := startLeader(m.control, m.argv, m.config, input)
+	if err == nil {
+		input.leaderHasIt()
+	}
+	return leader, err
+}
+
+func parseInitArgs(args []string) (control int, argv []string, err error) {
+	if len(args) < 3 || args[1] != "--" {
+		return 0, nil, errors.New("usage: init CONTROL_FD -- PROGRAM ARGS...")
+	}
+	control, err = strconv.Atoi(args[0])
+	if err != nil || control < 3 {
+		return 0, nil, fmt.Errorf("control descriptor %q: want a number above 2", args[0])
+	}
+	return control, args[2:], nil
+}
+
+// sealInit keeps everything that init holds from its children.
+func sealInit(control int) error {
+	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
+		return fmt.Errorf("become undumpable: %w", err)
+	}
+	err := unix.CloseRange(3, uint(control)-1, unix.CLOSE_RANGE_CLOEXEC)
+	if control == 3 {
+		err = nil
+	}
+	if err == nil {
+		err = unix.CloseRange(uint(control), 1<<31-1, unix.CLOSE_RANGE_CLOEXEC)
+	}
+	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EINVAL) { // before Linux 5.11
+		err = closeOnExecAll()
+	}
+	if err != nil {
+		return fmt.Errorf("close descriptors on exec: %w", err)
+	}
+	return nil
+}
+
+func closeOnExecAll() error {
+	entries, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if fd, err := strconv.Atoi(e.Name()); err == nil && fd > unix.Stderr {
+			unix.CloseOnExec(fd)
+		}
+	}
+	return nil
+}
+
+// ignoreSignals takes away the handlers of the Go runtime. The kernel shields
+// pid 1 from every signal of its own namespace that has no handler, whereas the
+// runtime's would end the process. It also spares os/signal's start, which costs
+// more than all the rest of init.
+func ignoreSignals() {
+	var action [64]byte // an all-zero struct sigaction: SIG_DFL
+	for sig := uintptr(1); sig <= 64; sig++ {
+		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGACTION, sig, uintptr(unsafe.Pointer(&action[0])), 0, 8, 0, 0)
+	}
+}
+
+// obeyControl ends when the shim does, and init with it.
+func obeyControl(control int) {
+	buf := make([]byte, 16)
+	for {
+		n, err := read(control, buf)
+		if err != nil || n == 0 {
+			os.Exit(1)
+		}
+		switch buf[0] {
+		case wire.MsgTerm:
+			signalAll(unix.SIGTERM)
+		case wire.MsgKill:
+			endRest()
+		case wire.MsgHangUp:
+			signalAll(unix.SIGHUP)
+		case wire.MsgConnect:
+			if q, ok := wire.ParseConnectRequest(buf[:n]); ok {
+				go answerConnect(control, q)
+			}
+		}
+	}
+}
+
+// signalAll reaches everything but init itself; a stopped process must see it
+// too.
+func signalAll(sig unix.Signal) {
+	_ = unix.Kill(-1, sig)
+	_ = unix.Kill(-1, unix.SIGCONT)
+}
+
+// reap collects children until none is left or, once the leader has ended, the
+// drain time is over. What all of them used is its last message.
+func reap(control, leader int, drain time.Duration) error {
+	var sum wire.Usage
+	for {
+		var status syscall.WaitStatus
+		var usage syscall.Rusage
+		pid, err := syscall.Wait4(-1, &status, syscall.WALL, &usage)
+		if err == syscall.EINTR {
+			continue
+		}
+		if err != nil { // ECHILD: the namespace is empty
+			return wire.Send(control, wire.EncodeUsage(sum))
+		}
+		if status.Stopped() { // a child called PTRACE_TRACEME; its usage is not final
+			continue
+		}
+		wire.AddUsage(&sum, &usage)
+		if pid != leader {
+			continue
+		}
+		if err := wire.Send(control, wire.LeaderEnd{Status: status, MaxRSS: usage.Maxrss << 10}.Encode()); err != nil {
+			return err
+		}
+		if errors.Is(unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil), unix.ECHILD) {
+			continue // nothing to drain, and a process's first timer is expensive
+		}
+		time.AfterFunc(drain, func() {
+			reportLeftovers(control)
+			endRest()
+		})
+	}
+}
+
+// endRest kills all but init, which then reaps and counts them; the kernel would
+// drop what they used if init ended first. No process escapes a fork during the
+// call. Only one that hangs in the kernel outlives the patience.
+func endRest() {
+	_ = unix.Kill(-1, unix.SIGKILL)
+	time.AfterFunc(wire.KillPatience/2, func() { os.Exit(0) })
+}
+
+func asStartFailure(err error) *wire.StartFailure {
+	if f, ok := errors.AsType[*wire.StartFailure](err); ok {
+		return f
+	}
+	return &wire.StartFailure{Errno: syscall.EIO, What: err.Error()}
+}
+
+// read repeats an interrupted call.
+func read(fd int, buf []byte) (int, error) {
+	for {
+		if n, err := unix.Read(fd, buf); err != unix.EINTR {
+			return n, err
+		}
+	}
+}
+
+// reportLeftovers sends the number of processes that init is about to kill.
+func reportLeftovers(control int) {
+	entries, _ := os.ReadDir("/proc") // the count is only advice
+	var count uint32
+	for _, e := range entries {
+		pid, err := strconv.Atoi(e.Name())
+		if err != nil || pid == 1 {
+			continue
+		}
+		if fields, err := proc.StatFields(pid); err == nil && string(fields[0]) != "Z" {
+			count++
+		}
+	}
+	_ = wire.Send(control, binary.LittleEndian.AppendUint32([]byte{wire.MsgLeftovers}, count))
+}

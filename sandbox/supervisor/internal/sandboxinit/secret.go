@@ -1,0 +1,65 @@
+package sandboxinit
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// receiveSecrets is init's side: n messages follow the configuration.
+func receiveSecrets(control, n int) error {
+	if n == 0 {
+		return nil
+	}
+	buf := make([]byte, wire.MaxSecretBytes+wire.MaxControlMsg)
+	for range n {
+		size, err := read(control, buf)
+		if err != nil {
+			return fmt.Errorf("read secret: %w", err)
+		}
+		if err := applySecret(buf[:size]); err != nil {
+			return err
+		}
+	}
+	clear(buf)
+	return nil
+}
+
+var errSecretMessage = errors.New("secret: not a message of one")
+
+func applySecret(b []byte) error {
+	if len(b) < 4 || b[0] != wire.MsgSecret {
+		return errSecretMessage
+	}
+	length := int(binary.LittleEndian.Uint16(b[2:]))
+	if len(b) < 4+length {
+		return errSecretMessage
+	}
+	name, value := string(b[4:4+length]), b[4+length:]
+	if b[1] == 'E' {
+		return os.Setenv(name, string(value)) // the leader gets init's environment
+	}
+	return writeSecret(name, value)
+}
+
+func writeSecret(path string, value []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return fmt.Errorf("secret: %w", err)
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
+	if err != nil {
+		return fmt.Errorf("secret: %w", err)
+	}
+	_, err = f.Write(value)
+	if cerr := f.Close(); err == nil {
+		err = cerr
+	}
+	if err != nil {
+		return fmt.Errorf("secret: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package shim
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/execlog"
+)
+
+// pump moves output from the pipes into the log until both are at their end.
+// One loop serves both, so that frames stand in the order of arrival.
+type pump struct {
+	log  *execlog.Writer
+	out  int // read ends; the pump closes them
+	err  int
+	stop int // eventfd, or -1: return once the pipes are empty
+	done chan struct{}
+}
+
+func newPump(log *execlog.Writer, out, err int) *pump {
+	return &pump{log: log, out: out, err: err, stop: -1, done: make(chan struct{})}
+}
+
+func (p *pump) run() {
+	defer close(p.done)
+	fds := []unix.PollFd{{Fd: int32(p.out), Events: unix.POLLIN}, {Fd: int32(p.err), Events: unix.POLLIN}, {Fd: int32(p.stop), Events: unix.POLLIN}}
+	streams := []execlog.Stream{execlog.Stdout, execlog.Stderr}
+	stopping := false
+	for open := len(streams); open > 0; {
+		if _, err := unix.Poll(fds, -1); err != nil {
+			continue // EINTR: nothing else can go wrong with valid arguments
+		}
+		// Only a poll that began after the stop proves that the pipes are empty.
+		if stopping && fds[0].Revents|fds[1].Revents == 0 {
+			return
+		}
+		stopping = fds[2].Revents != 0
+		for i := range streams {
+			if fds[i].Revents != 0 && !p.forward(int(fds[i].Fd), streams[i]) {
+				unix.Close(int(fds[i].Fd))
+				fds[i].Fd = -1 // poll ignores it from now on
+				open--
+			}
+		}
+	}
+}
+
+// forward moves what one read gives; false at the end of the stream.
+func (p *pump) forward(fd int, stream execlog.Stream) bool {
+	n, err := unix.Read(fd, p.log.Payload())
+	if err == unix.EINTR || err == unix.EAGAIN {
+		return true
+	}
+	if err != nil || n <= 0 {
+		return false
+	}
+	p.log.Commit(stream, n, time.Now())
+	return true
+}
+
+// wait reports whether the pump reached the end of both streams within d.
+func (p *pump) wait(d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-p.done:
+		return true
+	case <-t.C:
+		return false
+	}
+}

@@ -1,0 +1,247 @@
+// Package wire defines what the daemon, the shim and init exchange: the spec, the verdict,
+// requests to the shim (request.go) and messages between shim and init (control.go).
+//
+// The JSON forms and the requests must stay compatible, because a new daemon adopts
+// the running shims of an older one.
+package wire
+
+import (
+	"cmp"
+	"time"
+)
+
+// SpecVersion is the version of spec.json that this package reads and writes.
+const SpecVersion = 1
+
+// Defaults for the durations and log limits that a Spec leaves at zero.
+const (
+	DefaultGrace        = 5 * time.Second
+	DefaultDrain        = 500 * time.Millisecond
+	DefaultHeadBytes    = 8 << 20
+	DefaultTailBytes    = 24 << 20
+	DefaultSegmentBytes = 4 << 20
+)
+
+// Spec says completely what one supervisor runs. The program in Argv must be
+// bubblewrap (or something with the same manners) that ends up executing
+// "runnerd-shim init" as pid 1 of a new pid namespace; or Launch says that such
+// a process comes by itself.
+type Spec struct {
+	Version int    `json:"version"`
+	ID      string `json:"id"`
+	// Launch is empty or LaunchConnect.
+	Launch string `json:"launch,omitempty"`
+	// Argv is the complete host command, program first. "{fd:NAME}" stands for
+	// the number of the inherited descriptor of the file NAME, "{path:NAME}" for
+	// its path below /proc/self/fd, and "{fd:control}" for the control socket,
+	// which must reach Init. Only whole arguments are placeholders; see Literal.
+	Argv []string `json:"argv"`
+	// Env is the environment of the host command, not of the sandbox.
+	Env   []string  `json:"env,omitempty"`
+	Files []FileArg `json:"files,omitempty"`
+	// Credential is what the host command runs as; nil keeps the caller's own.
+	Credential *Credential `json:"credential,omitempty"`
+	// StageDir, used with Credential, is a directory that every user can reach.
+	// In a mount namespace of its own the shim covers it with a tmpfs and binds
+	// each host path of Files there, so that bubblewrap, which resolves a
+	// descriptor back to a path, need not traverse the real parents.
+	StageDir string `json:"stageDir,omitempty"`
+	// SealMounts stops host mounts from propagating into the sandbox and makes
+	// every mount below a read-only bind read-only, before the command starts.
+	SealMounts bool `json:"sealMounts,omitempty"`
+	// Tmpfs are mounts whose size and mode the shim sets before the command starts.
+	Tmpfs []Tmpfs `json:"tmpfs,omitempty"`
+	// Stdin names a file in the execution's directory; empty is /dev/null.
+	Stdin   string        `json:"stdin,omitempty"`
+	Timeout time.Duration `json:"timeoutNanos,omitempty"`
+	// Grace is the time from SIGTERM to SIGKILL.
+	Grace time.Duration `json:"graceNanos,omitempty"`
+	// Drain is how long processes left behind by the command may go on.
+	Drain   time.Duration `json:"drainNanos,omitempty"`
+	Log     LogLimits     `json:"log"`
+	Limits  Limits        `json:"limits"`
+	Cgroups []CgroupDir   `json:"cgroups,omitempty"`
+	// CPUs are the processors that the command starts on; none: the shim's own.
+	CPUs []int `json:"cpus,omitempty"`
+	// Quota, if set, is watched while the command runs.
+	Quota *Quota `json:"quota,omitempty"`
+	// Forward, if set, is what init listens to inside.
+	Forward *Forward `json:"forward,omitempty"`
+	// Join is the directory of a running execution whose network namespace the
+	// sandbox shares. That execution's init serves Forward.
+	Join string `json:"join,omitempty"`
+	// Nsenter is the path of nsenter(1), which an ordinary user needs for Join.
+	Nsenter string `json:"nsenter,omitempty"`
+	// Input, if set, makes the execution interactive; Stdin is empty then.
+	Input *Input `json:"input,omitempty"`
+	// Secrets that init gives to the command.
+	Secrets []Secret `json:"secrets,omitempty"`
+	// Parts, if set, lets a Pool prepare the sandbox.
+	Parts *Parts `json:"-"`
+	// Prepared is set by a Pool: the shim receives the command later.
+	Prepared bool `json:"prepared,omitempty"`
+}
+
+// LiteralMark begins an argument that is no placeholder, whatever it looks like.
+const LiteralMark = "{=}"
+
+// LaunchConnect as Spec.Launch: the shim starts nothing. Somebody else makes the
+// sandbox, whose pid 1 is "runnerd-shim init --connect SOCKET -- ARGV..." and
+// comes in by a socket below ControlDir. From then on all is as for a sandbox
+// that the shim started.
+const LaunchConnect = "connect"
+
+// Names for LaunchConnect.
+const (
+	// ControlDir in the execution's directory is what the sandbox must show to
+	// its init, read-only; ControlSocket is the socket's name in it.
+	ControlDir    = "control"
+	ControlSocket = "sock"
+	// PlaceFile, of Spec.Files, has as Args the command's working directory and
+	// then its environment. They reach init by its socket, so that the one who
+	// makes the sandbox keeps neither.
+	PlaceFile = "place"
+	// FilterFile, of Spec.Files, has as Data a seccomp program that init loads
+	// before the command starts.
+	FilterFile = "seccomp"
+)
+
+// FileArg is one descriptor that the host command inherits. Exactly one of
+// Path, Data and Args is set.
+type FileArg struct {
+	Name string `json:"name"`
+	// Path is a host path, opened O_PATH without following a final symlink.
+	Path string `json:"path,omitempty"`
+	// Data is handed over as the content of an anonymous file.
+	Data []byte `json:"data,omitempty"`
+	// Args are handed over NUL-terminated (bubblewrap's --args), after their
+	// own placeholders are filled in. This keeps environment values out of the
+	// command line, which every user of the host can read.
+	Args []string `json:"args,omitempty"`
+}
+
+// Credential is a host uid and gid, and the supplementary groups: none but these.
+type Credential struct {
+	UID    uint32   `json:"uid"`
+	GID    uint32   `json:"gid"`
+	Groups []uint32 `json:"groups,omitempty"`
+}
+
+// LogLimits bound what stays on disk, counted in bytes on disk.
+type LogLimits struct {
+	HeadBytes    int64 `json:"headBytes,omitempty"`
+	TailBytes    int64 `json:"tailBytes,omitempty"`
+	SegmentBytes int64 `json:"segmentBytes,omitempty"`
+}
+
+// Limits of the command and all it starts; zero means none. MaxProcs and
+// MemoryBytes become resource limits of each process only where no control
+// group of the spec carries them.
+type Limits struct {
+	MaxProcs    uint64  `json:"maxProcs,omitempty"`
+	MemoryBytes uint64  `json:"memoryBytes,omitempty"`
+	CPUs        float64 `json:"cpus,omitempty"`
+	NoFile      uint64  `json:"noFile,omitempty"`
+	FileSize    uint64  `json:"fileSize,omitempty"`
+	// Core is the core dump limit; zero means that no core is written.
+	Core uint64 `json:"core,omitempty"`
+}
+
+// CgroupDir is one control group directory that the shim creates, fills with
+// the command before it starts, and removes at the end.
+type CgroupDir struct {
+	Path string `json:"path"`
+	// V2 tells the unified hierarchy from a version 1 controller.
+	V2 bool `json:"v2,omitempty"`
+	// Controllers that this directory limits, such as "memory" or "pids".
+	Controllers []string        `json:"controllers,omitempty"`
+	Settings    []CgroupSetting `json:"settings,omitempty"`
+}
+
+// CgroupSetting is one value to write into a file of the directory.
+type CgroupSetting struct {
+	File  string `json:"file"`
+	Value string `json:"value"`
+	// Optional settings may be missing on this kernel (swap accounting).
+	Optional bool `json:"optional,omitempty"`
+}
+
+func ApplyDefaults(s *Spec) {
+	s.Grace = cmp.Or(s.Grace, DefaultGrace)
+	s.Drain = cmp.Or(s.Drain, DefaultDrain)
+	s.Log.HeadBytes = cmp.Or(s.Log.HeadBytes, DefaultHeadBytes)
+	s.Log.TailBytes = cmp.Or(s.Log.TailBytes, DefaultTailBytes)
+	s.Log.SegmentBytes = cmp.Or(s.Log.SegmentBytes, DefaultSegmentBytes)
+}
+
+// Tmpfs is a tmpfs that the sandbox's runtime mounted without a size or mode.
+type Tmpfs struct {
+	Path  string `json:"path"`
+	Bytes uint64 `json:"bytes"`
+	// Mode is the permission bits of its root; zero leaves them.
+	Mode uint32 `json:"mode,omitempty"`
+}
+
+// Quota bounds what the command may leave in a directory tree while it runs.
+type Quota struct {
+	// Dir is the host path of the tree.
+	Dir string `json:"dir"`
+	// Bytes and Entries are the limits; 0 means none.
+	Bytes   int64 `json:"bytes,omitempty"`
+	Entries int64 `json:"entries,omitempty"`
+	// UsedBytes and UsedEntries are what is in it at the start.
+	UsedBytes   int64 `json:"usedBytes,omitempty"`
+	UsedEntries int64 `json:"usedEntries,omitempty"`
+}
+
+// Forward makes init listen on a port of the sandbox's loopback and join each
+// connection to a unix socket: the only way out of a sandbox whose network name
+// space has no interface. Init moves bytes and looks at none of them.
+type Forward struct {
+	// Port on 127.0.0.1 inside the sandbox.
+	Port int `json:"port"`
+	// Socket is a path inside the sandbox.
+	Socket string `json:"socket"`
+}
+
+// Input makes an execution interactive: its standard input is written while it
+// runs, by WriteInput, instead of being a file or /dev/null.
+type Input struct {
+	// Terminal, if set, gives the command a terminal of this size for all three
+	// standard streams, whose output is then one stream, Stdout. Otherwise its
+	// standard input is a pipe.
+	Terminal *WindowSize `json:"terminal,omitempty"`
+}
+
+// WindowSize of a terminal, in characters.
+type WindowSize struct {
+	Rows uint16 `json:"rows"`
+	Cols uint16 `json:"cols"`
+}
+
+// MaxWindow bounds rows and columns.
+const MaxWindow = 1000
+
+// Secret is a value of the operator's that init gives to the command, in a
+// variable or in a file. The spec, which lies on disk, names where the value is;
+// the shim reads it when it launches and hands it to init over the control
+// socket, so that it is in no other file and on no command line.
+type Secret struct {
+	// Path is the host file with the value.
+	Path string `json:"path"`
+	// Env names a variable; one line end after the value is cut off.
+	Env string `json:"env,omitempty"`
+	// File is an absolute path in a place of the sandbox that its user can write.
+	// Init makes it, and its directory, for that user alone.
+	File string `json:"file,omitempty"`
+}
+
+// Bounds of secrets: the messages wait in a socket's buffer until there is an init.
+const (
+	MaxSecretBytes  = 32 << 10
+	MaxSecretsBytes = 64 << 10 // of one execution together
+	MaxSecrets      = 16
+)
+
+// SecretName is what records and errors may tell of a secret.
+func SecretName(s Secret) string { return s.Env + s.File }
