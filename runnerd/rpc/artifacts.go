@@ -29,8 +29,7 @@ type artifacts struct {
 
 // KeepArtifacts implements ArtifactControlService.
 func (s artifacts) KeepArtifacts(ctx context.Context, req *connect.Request[skerryv1.KeepArtifactsRequest]) (*connect.Response[skerryv1.KeepArtifactsResponse], error) {
-	res, err := s.kept.Keep(ctx, req.Msg)
-	return answer(res, err)
+	return answer(s.kept.Keep(ctx, req.Msg))
 }
 
 // PullArtifact implements ArtifactControlService.

@@ -29,8 +29,7 @@ func (s transfers) SetGrantKeys(ctx context.Context, req *connect.Request[skerry
 
 // PrepareTransfer implements TransferControlService.
 func (s transfers) PrepareTransfer(ctx context.Context, req *connect.Request[skerryv1.PrepareTransferRequest]) (*connect.Response[skerryv1.PrepareTransferResponse], error) {
-	res, err := s.transfers.Prepare(ctx, req.Msg)
-	return answer(res, err)
+	return answer(s.transfers.Prepare(ctx, req.Msg))
 }
 
 // ReleaseTransfer implements TransferControlService.
@@ -53,20 +52,17 @@ func (s transfers) StopTransfer(ctx context.Context, req *connect.Request[skerry
 
 // ListTransferFiles implements TransferControlService.
 func (s transfers) ListTransferFiles(ctx context.Context, req *connect.Request[skerryv1.ListTransferFilesRequest]) (*connect.Response[skerryv1.ListTransferFilesResponse], error) {
-	res, err := s.transfers.Files(ctx, req.Msg)
-	return answer(res, err)
+	return answer(s.transfers.Files(ctx, req.Msg))
 }
 
 // OfferReplica implements TransferControlService.
 func (s transfers) OfferReplica(ctx context.Context, req *connect.Request[skerryv1.OfferReplicaRequest]) (*connect.Response[skerryv1.OfferReplicaResponse], error) {
-	res, err := s.mover.Offer(ctx, req.Msg)
-	return answer(res, err)
+	return answer(s.mover.Offer(ctx, req.Msg))
 }
 
 // PullReplica implements TransferControlService.
 func (s transfers) PullReplica(ctx context.Context, req *connect.Request[skerryv1.PullReplicaRequest]) (*connect.Response[skerryv1.PullReplicaResponse], error) {
-	res, err := s.transfers.PullReplica(ctx, req.Msg)
-	return answer(res, err)
+	return answer(s.transfers.PullReplica(ctx, req.Msg))
 }
 
 // DropReplica implements TransferControlService.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"connectrpc.com/connect"
@@ -12,6 +11,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/journal"
 )
 
 func branchName(id string, epoch uint64) string { return fmt.Sprintf("%s@%d", id, epoch) }
@@ -83,8 +83,7 @@ func (m *Manager) AtEpoch(ctx context.Context, id string, epoch uint64) (*Worksp
 	if current == nil || current.Epoch() == epoch {
 		return current, nil
 	}
-	w := &Workspace{ID: id, Agent: current.Agent, UID: current.UID, GID: current.GID, dir: filepath.Join(m.dir, name), manager: m,
-		tried: make(chan struct{}), epoch: epoch, state: skerryv1.WorkspaceFenced}
+	w := newWorkspace(m, journal.Workspace{ID: id, Agent: current.Agent, Epoch: epoch, State: skerryv1.WorkspaceFenced}, name, current.UID)
 	w.aside.Store(true)
 	if err := w.readHead(ctx, name); err != nil || w.head.Seq == 0 {
 		return nil, err
@@ -101,7 +100,7 @@ func (w *Workspace) FenceUnused(ctx context.Context, epoch uint64) error {
 	wait, cancel := context.WithTimeoutCause(ctx, time.Second, inUse)
 	defer cancel()
 	return w.exclusively(wait, func() error {
-		for c, err := range w.commits(ctx) {
+		for c, err := range w.history.commits(ctx) {
 			if err != nil {
 				return err
 			}

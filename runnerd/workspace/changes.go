@@ -17,8 +17,8 @@ func Changes(ctx context.Context, store *cas.Store, a, b cas.Digest, most int) (
 // changes also tells each path.
 func changes(ctx context.Context, store *cas.Store, a, b cas.Digest, most int, each func(path string)) (*skerryv1.Changes, error) {
 	c := &skerryv1.Changes{}
-	m := &Manager{store: store}
-	before, after := &ignorer{source: snapshotSource{m, a}}, &ignorer{source: snapshotSource{m, b}}
+	r := &reader{store: store}
+	before, after := &ignorer{source: snapshotSource{r, a}}, &ignorer{source: snapshotSource{r, b}}
 	ignored := map[*[]string][]string{}
 	err := store.Diff(ctx, a, b, func(d cas.Change) error {
 		each(d.Path)

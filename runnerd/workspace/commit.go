@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,7 +77,7 @@ func (w *Workspace) CatchUp(ctx context.Context) error {
 func (w *Workspace) commit(ctx context.Context, source string) (Committed, error) {
 	began := time.Now()
 	before, epoch := w.Head(), w.Epoch()
-	dir, err := w.openTree()
+	dir, err := w.dir.openTree()
 	if err != nil {
 		return Committed{}, err
 	}
@@ -102,7 +103,7 @@ func (w *Workspace) commit(ctx context.Context, source string) (Committed, error
 	changes, err := changes(ctx, store, last.ParentTree, head.Tree, w.manager.cfg.MaxChangedPaths, paths.add)
 	switch {
 	case err == nil:
-		w.notePaths(last.Digest, last.Parent, paths)
+		w.history.notePaths(last.Digest, last.Parent, paths)
 	case errors.Is(err, cas.ErrNotFound): // the parent was pruned
 		changes.Truncated = true
 	default:
@@ -112,15 +113,11 @@ func (w *Workspace) commit(ctx context.Context, source string) (Committed, error
 	w.head, w.last = head, last
 	w.mu.Unlock()
 	w.manager.metrics.commits.Observe(time.Since(began).Seconds())
-	over := w.manager.limits().Quota.over(last.Stats)
-	_, taken, err := w.measure(dir)
+	_, taken, err := w.meter.measure(dir)
 	if err != nil { // no reason to refuse writers
 		w.manager.log.Warn("workspace not measured", "workspace", w.ID, "err", err)
 	}
-	if over == nil {
-		over = taken
-	}
-	return Committed{Snapshot: snapshotProto(last, shot), Changes: changes, Over: over}, nil
+	return Committed{Snapshot: snapshotProto(last, shot), Changes: changes, Over: cmp.Or(w.meter.passed(last.Stats), taken)}, nil
 }
 
 // record snapshots the directory and commits the snapshot. One that is not
@@ -152,10 +149,7 @@ func (w *Workspace) record(ctx context.Context, dir *os.File, req cas.CommitRequ
 }
 
 func (w *Workspace) snapshotOptions(source string) cas.SnapshotOptions {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	writers := &cas.Writers{Base: w.head.Tree, Complete: w.complete, Active: func() bool { return len(w.Running.besides(source)) > 0 }}
-	w.complete = nil
+	writers := &cas.Writers{Base: w.Head().Tree, Complete: w.writer.takeComplete(), Active: func() bool { return len(w.Running.besides(source)) > 0 }}
 	return cas.SnapshotOptions{CacheKey: w.ID, Writers: writers, Track: !w.manager.cfg.Scratch, Unlock: true, KeepFree: w.manager.cfg.KeepFree}
 }
 
@@ -166,7 +160,7 @@ func (w *Workspace) Settle(ctx context.Context) error {
 	if w.Writable() != nil || w.idle.dormant.Load() {
 		return nil //nolint:nilerr // left to Repair
 	}
-	dir, err := w.openTree()
+	dir, err := w.dir.openTree()
 	if err != nil {
 		return err
 	}

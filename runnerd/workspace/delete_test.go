@@ -33,7 +33,7 @@ func TestDelete(t *testing.T) {
 	if b, err := os.ReadFile(outside + "/victim"); err != nil || string(b) != "safe" {
 		t.Fatalf("outside: %q %v", b, err)
 	}
-	if left, err := os.ReadDir(w.dir + "/tmp"); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(w.dir.path + "/tmp"); err != nil || len(left) > 0 {
 		t.Fatalf("left behind: %v %v", left, err)
 	}
 }

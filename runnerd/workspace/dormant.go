@@ -27,7 +27,7 @@ type dormancy struct {
 	kept bool
 }
 
-func (w *Workspace) marker() string { return w.dir + "/dormant" }
+func (w *Workspace) marker() string { return w.dir.path + "/dormant" }
 
 // resumeDormancy reports whether a workspace that is being opened stays without a directory.
 func (w *Workspace) resumeDormancy() bool {
@@ -105,7 +105,7 @@ func (w *Workspace) notInStore(ctx context.Context) (reason string, err error) {
 		return "it is not ready", nil
 	}
 	w.manager.store.Untrack(ctx, w.ID)
-	dir, err := w.openTree()
+	dir, err := w.dir.openTree()
 	if err != nil {
 		return "", err
 	}
@@ -136,7 +136,7 @@ func (w *Workspace) takeTree(used time.Time, reason string) (gone string, err er
 		w.manager.log.Info("idle workspace keeps its directory", "workspace", w.ID, "reason", reason)
 		return "", nil
 	}
-	if gone, err = os.MkdirTemp(w.dir+"/tmp", "idle-*"); err != nil {
+	if gone, err = w.dir.temp("idle-*"); err != nil {
 		return "", err
 	}
 	if err = atomicfile.Write(w.marker(), nil, 0o600); err == nil {
@@ -146,7 +146,7 @@ func (w *Workspace) takeTree(used time.Time, reason string) (gone string, err er
 		return "", errors.Join(err, os.Remove(gone))
 	}
 	w.idle.dormant.Store(true)
-	if err := atomicfile.SyncDir(w.dir); err != nil {
+	if err := atomicfile.SyncDir(w.dir.path); err != nil {
 		return "", err // a crash could bring back a half-removed directory
 	}
 	return gone, nil

@@ -29,7 +29,7 @@ type Edit struct {
 }
 
 // CheckEdit validates the request's fields.
-func (w *Workspace) CheckEdit(e Edit) error {
+func (w *writer) CheckEdit(e Edit) error {
 	if _, err := w.Check(Write{Path: e.Path}); err != nil {
 		return err
 	}
@@ -43,11 +43,11 @@ func (w *Workspace) CheckEdit(e Edit) error {
 }
 
 // Edit replaces the text and says how many times. The caller holds the lane.
-func (w *Workspace) Edit(ctx context.Context, e Edit) (int, error) {
+func (w *writer) Edit(ctx context.Context, e Edit) (int, error) {
 	if err := w.CheckEdit(e); err != nil {
 		return 0, err
 	}
-	p, err := w.targetPath(e.Path)
+	p, err := targetPath(w.dir.Tree(), e.Path)
 	if err != nil {
 		return 0, err
 	}
@@ -156,7 +156,7 @@ func (e Edit) count(content string) (int, error) {
 	return count, nil
 }
 
-func (w *Workspace) readToEdit(p string, is *unix.Stat_t) ([]byte, error) {
+func (w *writer) readToEdit(p string, is *unix.Stat_t) ([]byte, error) {
 	file, err := w.openToEdit(p, is)
 	if err != nil {
 		return nil, err
@@ -170,27 +170,17 @@ func (w *Workspace) readToEdit(p string, is *unix.Stat_t) ([]byte, error) {
 
 // openToEdit opens a regular file beneath the workspace. Its last component is
 // not followed, as no write does.
-func (w *Workspace) openToEdit(p string, is *unix.Stat_t) (*os.File, error) {
-	root, err := os.OpenRoot(w.Tree())
+func (w *writer) openToEdit(p string, is *unix.Stat_t) (*os.File, error) {
+	parent, err := w.parentOf(p, false)
 	if err != nil {
-		return nil, fmt.Errorf("open workspace: %w", err)
-	}
-	defer func() { _ = root.Close() }()
-	parent, err := root.OpenFile(path.Dir(p), os.O_RDONLY|unix.O_DIRECTORY|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, pathError(err)
-	}
-	defer func() { _ = parent.Close() }()
-	if err := w.checkResolved(root, parent, path.Base(p)); err != nil {
 		return nil, err
 	}
+	defer func() { _ = parent.Close() }()
 	if err := unix.Fstatat(int(parent.Fd()), path.Base(p), is, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return nil, pathError(err)
 	}
 	if is.Mode&unix.S_IFMT != unix.S_IFREG {
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "edit a regular file, or the link's target", "%s is not a regular file", Display(path.Base(p)))
-		e.Field = "path"
-		return nil, e
+		return nil, notAFile("edit a regular file, or the link's target", "%s is not a regular file", Display(path.Base(p)))
 	}
 	return openSame(int(parent.Fd()), path.Base(p), unix.O_RDONLY, is)
 }

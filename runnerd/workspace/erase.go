@@ -10,9 +10,6 @@ import (
 	"skerry.internal/runnerd/journal"
 )
 
-// Home is the host path of the persistent home, which may not exist.
-func (w *Workspace) Home() string { return w.home() }
-
 // OfAgent lists the ids of an agent's workspaces, including branches.
 func (m *Manager) OfAgent(agent string) (ids []string) {
 	m.mu.Lock()

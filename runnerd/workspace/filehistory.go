@@ -3,7 +3,6 @@ package workspace
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
@@ -34,10 +33,10 @@ const (
 // FileHistory lists the commits that changed a path, newest first, from the
 // head or from a page token, and where to go on. The path is taken literally:
 // symlinks on the way are not followed.
-func (w *Workspace) FileHistory(ctx context.Context, asked, pageToken string, limit int) (found []*skerryv1.FileRevision, next string, err error) {
-	p, err := w.targetPath(asked)
+func (h *history) FileHistory(ctx context.Context, asked, pageToken string, limit int) (found []*skerryv1.FileRevision, next string, err error) {
+	p, err := targetPath(h.dir.Tree(), asked)
 	if err == nil {
-		err = w.manager.cfg.Floor.CheckRead("path", p)
+		err = h.floor.CheckRead("path", p)
 	}
 	if err != nil {
 		return nil, "", err
@@ -45,27 +44,27 @@ func (w *Workspace) FileHistory(ctx context.Context, asked, pageToken string, li
 	if p == "" {
 		return nil, "", problem.Invalid("path", "name a file or directory; History lists the workspace's commits", "is the workspace itself")
 	}
-	at := w.Head().Commit
+	at := h.head().Commit
 	if pageToken != "" {
-		c, err := w.commitAt(ctx, pageToken)
+		c, err := h.commitAt(ctx, pageToken)
 		if err != nil {
 			return nil, "", err
 		}
 		at = c.Digest
 	}
-	h := fileHistory{w: w, path: p, known: w.readPaths(), hash: hashPath(p)}
+	f := fileHistory{store: h.store, path: p, known: h.readPaths(), hash: hashPath(p)}
 	began := time.Now()
 	for looked := 0; !at.IsZero() && looked < mostCommits && len(found) < limit; looked++ {
 		if looked > 0 && time.Since(began) > mostTime {
 			break
 		}
-		if at, err = h.skip(ctx, at); err != nil {
+		if at, err = f.skip(ctx, at); err != nil {
 			return nil, "", err
 		}
 		if at.IsZero() {
 			break
 		}
-		rev, parent, err := h.step(ctx, at)
+		rev, parent, err := f.step(ctx, at)
 		if err != nil {
 			return nil, "", err
 		}
@@ -83,11 +82,11 @@ func (w *Workspace) FileHistory(ctx context.Context, asked, pageToken string, li
 // fileHistory remembers what the last look-up found: a commit's parent is the
 // next commit.
 type fileHistory struct {
-	w    *Workspace
-	path string
-	tree cas.Digest
-	at   *cas.Entry
-	seen bool
+	store *cas.Store
+	path  string
+	tree  cas.Digest
+	at    *cas.Entry
+	seen  bool
 	// levels are the directories on the way that were looked into last: most
 	// commits leave some of them as they were.
 	levels []pathLevel
@@ -148,7 +147,7 @@ func (h *fileHistory) descend(ctx context.Context, dir cas.Digest) (*cas.Entry, 
 	for i, name := range names {
 		level := &h.levels[i]
 		if level.dir != dir {
-			d, err := h.w.manager.store.ReadDir(ctx, dir)
+			d, err := h.store.ReadDir(ctx, dir)
 			if errors.Is(err, cas.ErrNotFound) { // collected: step finds out that the commit is, too
 				return nil, nil //nolint:nilnil // no such path, as lookup says
 			}
@@ -156,8 +155,8 @@ func (h *fileHistory) descend(ctx context.Context, dir cas.Digest) (*cas.Entry, 
 				return nil, err
 			}
 			*level = pathLevel{dir: dir}
-			if at, ok := slices.BinarySearchFunc(d.Entries, name, func(e cas.Entry, name string) int { return strings.Compare(e.Name, name) }); ok {
-				level.entry = &d.Entries[at]
+			if x, ok := findEntry(d.Entries, name); ok {
+				level.entry = &x
 			}
 		}
 		if level.entry == nil || i == len(names)-1 {
@@ -174,7 +173,7 @@ func (h *fileHistory) descend(ctx context.Context, dir cas.Digest) (*cas.Entry, 
 // step looks at one commit. It gives the revision when the path changed, and
 // the commit before; the zero digest when there is none or it is not kept.
 func (h *fileHistory) step(ctx context.Context, at cas.Digest) (*skerryv1.FileRevision, cas.Digest, error) {
-	c, err := h.w.manager.store.ReadCommit(ctx, at)
+	c, err := h.store.ReadCommit(ctx, at)
 	if errors.Is(err, cas.ErrNotFound) { // collected since the step before
 		return nil, cas.Digest{}, nil
 	}
@@ -217,7 +216,7 @@ func (h *fileHistory) kept(ctx context.Context, parent cas.Digest) (bool, error)
 	if parent.IsZero() {
 		return true, nil
 	}
-	return h.w.manager.store.Has(ctx, parent)
+	return h.store.Has(ctx, parent)
 }
 
 func changeOf(before, now *cas.Entry) string {

@@ -19,8 +19,6 @@ type Content interface {
 // follows symlinks, so the View can check protected names on the paths it passes.
 type fileSource interface {
 	resolve(ctx context.Context, p string, follow bool) (cas.Entry, string, error)
-	// resolveExact is resolve without printed forms and suggestions.
-	resolveExact(ctx context.Context, p string, follow bool) (cas.Entry, string, error)
 	// readDir returns entries in name order.
 	readDir(ctx context.Context, dir located) ([]cas.Entry, error)
 	// open also returns the entry that describes the opened content.
@@ -31,16 +29,12 @@ type fileSource interface {
 
 // snapshotSource reads a committed tree. Before the first commit, tree is zero.
 type snapshotSource struct {
-	manager *Manager
-	tree    cas.Digest
+	reader *reader
+	tree   cas.Digest
 }
 
 func (s snapshotSource) resolve(ctx context.Context, p string, follow bool) (cas.Entry, string, error) {
-	return resolvePrinted(ctx, s, p, follow)
-}
-
-func (s snapshotSource) resolveExact(ctx context.Context, p string, follow bool) (cas.Entry, string, error) {
-	store := s.manager.store
+	store := s.reader.store
 	switch {
 	case s.tree.IsZero() && p == "":
 		return cas.Entry{Type: cas.TypeDir, Mode: 0o700}, "", nil
@@ -62,7 +56,7 @@ func (s snapshotSource) readDir(ctx context.Context, dir located) ([]cas.Entry, 
 	if s.tree.IsZero() {
 		return nil, nil
 	}
-	d, err := s.manager.store.ReadDir(ctx, dir.entry.Digest)
+	d, err := s.reader.store.ReadDir(ctx, dir.entry.Digest)
 	if err != nil {
 		return nil, err
 	}
@@ -70,12 +64,12 @@ func (s snapshotSource) readDir(ctx context.Context, dir located) ([]cas.Entry, 
 }
 
 func (s snapshotSource) open(ctx context.Context, file located) (Content, cas.Entry, error) {
-	f, err := s.manager.store.OpenFile(ctx, file.entry)
+	f, err := s.reader.store.OpenFile(ctx, file.entry)
 	return f, file.entry, err
 }
 
 func (s snapshotSource) scan(ctx context.Context, b *grepBatch) error {
-	skimmer := s.manager.skimmers.Get().(*cas.Skimmer)
-	defer s.manager.skimmers.Put(skimmer)
+	skimmer := s.reader.skimmers.Get().(*cas.Skimmer)
+	defer s.reader.skimmers.Put(skimmer)
 	return b.skim(ctx, skimmer)
 }

@@ -56,7 +56,7 @@ func (v *View) Grep(ctx context.Context, req Grep) (*GrepPage, error) {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	g := &grep{view: v, req: req, running: &running, batches: make(chan *grepBatch, 4*cap(v.w.manager.searching))}
+	g := &grep{view: v, req: req, running: &running, batches: make(chan *grepBatch, 4*cap(v.reader.searching))}
 	var walkErr error
 	running.Go(func() {
 		defer close(g.batches)
@@ -101,7 +101,7 @@ func (g *grep) walk(ctx context.Context) error {
 
 // start searches the next batch as soon as there is room.
 func (g *grep) start(ctx context.Context) error {
-	b, room := g.next, g.view.w.manager.searching
+	b, room := g.next, g.view.reader.searching
 	g.next = nil
 	select {
 	case room <- struct{}{}:

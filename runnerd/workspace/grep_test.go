@@ -59,11 +59,12 @@ func places(matches []*skerryv1.GrepMatch) string {
 }
 
 func TestGrep(t *testing.T) {
-	v := tree(t, newBed(t).workspace(t), map[string]string{
+	w := newBed(t).workspace(t)
+	v := tree(t, w, map[string]string{
 		"a.txt": "one\nTwo two\nthree", "d/b.csv": "x.y\nxzy\n\u00dcber\n", "d/bin": "two\x00", "control": "\x01two \xfc\n", "empty": "",
 		".ssh/id": "two", ".env": "two", ".env.d/x": "two", ".config/gcloud/x": "two", "e/.config/y": "two\n",
 	})
-	if err := os.Symlink("a.txt", v.w.Tree()+"/link"); err != nil {
+	if err := os.Symlink("a.txt", w.Tree()+"/link"); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -285,7 +286,7 @@ func BenchmarkGrep(b *testing.B) {
 		regex, sensible bool
 		rg              []string
 	}{{"Needle", false, true, []string{"-F"}}, {"needle", false, false, []string{"-F", "-i"}}, {`need[a-z]+\b`, true, false, []string{"-i"}}} {
-		for name, v := range map[string]*View{"": v, "/live": {w: w, live: true}} {
+		for name, v := range map[string]*View{"": v, "/live": w.MountView(w.Tree())} {
 			b.Run(strings.Join(c.rg, "")+name, func(b *testing.B) {
 				before := cpu(unix.RUSAGE_SELF)
 				defer func() { b.ReportMetric((cpu(unix.RUSAGE_SELF)-before)/float64(b.N), "cpu-s/op") }()

@@ -11,11 +11,21 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+// history reads the commits of one workspace.
+type history struct {
+	id         string
+	head       func() cas.Head
+	store      *cas.Store
+	dir        directory // has the path log
+	floor      Floor
+	maxChanged int
+}
+
 // History lists commits, newest first, from the head or from a page token.
-func (w *Workspace) History(ctx context.Context, pageToken string, limit int) (log []cas.Commit, next string, err error) {
-	from := w.Head().Commit
+func (h *history) History(ctx context.Context, pageToken string, limit int) (log []cas.Commit, next string, err error) {
+	from := h.head().Commit
 	if pageToken != "" {
-		c, err := w.commitAt(ctx, pageToken)
+		c, err := h.commitAt(ctx, pageToken)
 		if err != nil {
 			return nil, "", err
 		}
@@ -25,7 +35,7 @@ func (w *Workspace) History(ctx context.Context, pageToken string, limit int) (l
 		return nil, "", nil
 	}
 	// One more tells whether there is one to go on with.
-	log, err = w.manager.store.Log(ctx, from, limit+1)
+	log, err = h.store.Log(ctx, from, limit+1)
 	if pageToken != "" && errors.Is(err, cas.ErrNotFound) { // collected since it was looked at
 		return nil, "", nil
 	}
@@ -39,11 +49,11 @@ func (w *Workspace) History(ctx context.Context, pageToken string, limit int) (l
 }
 
 // commits yields the retained history, newest first.
-func (w *Workspace) commits(ctx context.Context) iter.Seq2[cas.Commit, error] {
+func (h *history) commits(ctx context.Context) iter.Seq2[cas.Commit, error] {
 	return func(yield func(cas.Commit, error) bool) {
-		head := w.Head().Commit
+		head := h.head().Commit
 		for d := head; !d.IsZero(); {
-			c, err := w.manager.store.ReadCommit(ctx, d)
+			c, err := h.store.ReadCommit(ctx, d)
 			if errors.Is(err, cas.ErrNotFound) && d != head {
 				return // older commits have expired
 			}
@@ -56,8 +66,8 @@ func (w *Workspace) commits(ctx context.Context) iter.Seq2[cas.Commit, error] {
 }
 
 // Ancestor returns a commit of the retained history.
-func (w *Workspace) Ancestor(ctx context.Context, commit cas.Digest) (cas.Commit, error) {
-	for c, err := range w.commits(ctx) {
+func (h *history) Ancestor(ctx context.Context, commit cas.Digest) (cas.Commit, error) {
+	for c, err := range h.commits(ctx) {
 		if err != nil || c.Digest == commit {
 			return c, err
 		}
@@ -67,11 +77,11 @@ func (w *Workspace) Ancestor(ctx context.Context, commit cas.Digest) (cas.Commit
 
 // Descends reports whether the head is the given snapshot or follows from it. A
 // snapshot older than the retained history cannot be compared and counts as an ancestor.
-func (w *Workspace) Descends(ctx context.Context, from *skerryv1.Snapshot) (bool, error) {
+func (h *history) Descends(ctx context.Context, from *skerryv1.Snapshot) (bool, error) {
 	if from.GetSeq() == 0 {
 		return true, nil
 	}
-	for c, err := range w.commits(ctx) {
+	for c, err := range h.commits(ctx) {
 		if err != nil {
 			return false, err
 		}
@@ -79,16 +89,16 @@ func (w *Workspace) Descends(ctx context.Context, from *skerryv1.Snapshot) (bool
 			return c.Digest.String() == from.GetCommit() || c.Parent.String() == from.GetCommit(), nil
 		}
 	}
-	return w.Head().Seq > from.GetSeq(), nil
+	return h.head().Seq > from.GetSeq(), nil
 }
 
 // CommitOf finds the newest commit of this workspace that made the tree; the
 // zero Commit for the zero tree.
-func (w *Workspace) CommitOf(ctx context.Context, tree cas.Digest) (cas.Commit, error) {
+func (h *history) CommitOf(ctx context.Context, tree cas.Digest) (cas.Commit, error) {
 	if tree.IsZero() {
 		return cas.Commit{}, nil
 	}
-	for c, err := range w.commits(ctx) {
+	for c, err := range h.commits(ctx) {
 		if err != nil || c.Tree == tree {
 			return c, err
 		}
@@ -109,8 +119,8 @@ func digestPrefix(s string) (string, bool) {
 const minDigestPrefix = 8
 
 // treeWith finds the one tree in this workspace's history whose digest begins so.
-func (w *Workspace) treeWith(ctx context.Context, hex string) (found cas.Digest, err error) {
-	for c, err := range w.commits(ctx) {
+func (h *history) treeWith(ctx context.Context, hex string) (found cas.Digest, err error) {
+	for c, err := range h.commits(ctx) {
 		if err != nil {
 			return cas.Digest{}, err
 		}
@@ -130,14 +140,37 @@ func (w *Workspace) treeWith(ctx context.Context, hex string) (found cas.Digest,
 
 // commitAt gives the commit that a page token names. A digest that is no commit
 // of this workspace tells nothing about others.
-func (w *Workspace) commitAt(ctx context.Context, pageToken string) (cas.Commit, error) {
+func (h *history) commitAt(ctx context.Context, pageToken string) (cas.Commit, error) {
 	at, err := cas.ParseDigest(pageToken)
 	if err != nil {
 		return cas.Commit{}, problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 	}
-	c, err := w.manager.store.ReadCommit(ctx, at)
-	if err != nil || c.Head != w.ID {
+	c, err := h.store.ReadCommit(ctx, at)
+	if err != nil || c.Head != h.id {
 		return cas.Commit{}, problem.Missing("pageToken", "no such commit in this workspace, or it is not kept any more")
 	}
 	return c, nil
+}
+
+// tree finds the snapshot that Workspace.View names.
+func (h *history) tree(ctx context.Context, snapshot string) (cas.Digest, error) {
+	head := h.head()
+	if snapshot == "" {
+		return head.Tree, nil
+	}
+	if hex, ok := digestPrefix(snapshot); ok {
+		return h.treeWith(ctx, hex)
+	}
+	tree, err := cas.ParseDigest(snapshot)
+	if err != nil {
+		return cas.Digest{}, problem.Invalid("snapshot", "use a digest that History shows, or at least its first 8 hexadecimal digits", "%q is not a digest", clip(snapshot))
+	}
+	if tree.IsZero() { // inside, it stands for "nothing committed yet"
+		return cas.Digest{}, problem.Missing("snapshot", "no snapshot %s in this workspace's history", clip(snapshot))
+	}
+	if tree == head.Tree && head.Seq > 0 {
+		return tree, nil
+	}
+	_, err = h.CommitOf(ctx, tree)
+	return tree, err
 }

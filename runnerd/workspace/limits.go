@@ -1,12 +1,6 @@
 package workspace
 
-import (
-	"errors"
-	"maps"
-	"slices"
-
-	"skerry.internal/sandbox/diskquota"
-)
+import "errors"
 
 // limits are the part of Config that SetLimits replaces.
 type limits struct {
@@ -29,17 +23,9 @@ func (m *Manager) SetLimits(maxFileBytes int64, q Quota) error {
 	if q == old {
 		return nil
 	}
-	m.mu.Lock()
-	open := slices.Collect(maps.Values(m.open))
-	m.mu.Unlock()
 	var errs []error
-	for _, w := range open {
-		w.mu.Lock()
-		w.over = nil // the next command measures against the new quota
-		w.mu.Unlock()
-		if q.Project && w.UID > 0 {
-			errs = append(errs, diskquota.SetProject(w.dir, uint32(w.UID), diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries}))
-		}
+	for _, w := range m.All() {
+		errs = append(errs, w.meter.reset())
 	}
 	return errors.Join(errs...)
 }

@@ -5,10 +5,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"connectrpc.com/connect"
-
 	"skerry.internal/cas"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -32,9 +29,7 @@ func (v *View) List(ctx context.Context, req List) (files []*skerryv1.FileInfo, 
 		return nil, false, err
 	}
 	if dir.Type != cas.TypeDir {
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "read it with ReadFile", "%s is a %s, not a directory", Display(resolved), dir.Type)
-		e.Field = "path"
-		return nil, false, e
+		return nil, false, notAFile("read it with ReadFile", "%s is a %s, not a directory", Display(resolved), dir.Type)
 	}
 	walk := treeWalk{view: v, glob: req.Glob, from: req.After, dirs: true, shallow: !req.Recursive, skipIgnored: req.SkipIgnored}
 	walk.visit = func(p string, e cas.Entry) error {

@@ -14,29 +14,11 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/livetree"
 )
 
 // liveBuffer is how much of a live file is read in one call.
 const liveBuffer = 256 << 10
-
-// LiveView reads the directory as it is, without waiting for writers. Its entries
-// have no digests, and a file is read up to the size that it had when opened.
-func (w *Workspace) LiveView() (*View, error) {
-	switch w.Status().GetState() {
-	case skerryv1.WorkspaceFenced:
-		return nil, problem.Invalid("live", "read it without live", "a branch has only committed files")
-	case skerryv1.WorkspaceRestoring:
-		if err := w.Writable(); err != nil {
-			return nil, err
-		}
-	}
-	return &View{w: w, live: true}, nil
-}
-
-// MountView is a live view of a host directory that the workspace's commands mount.
-func (w *Workspace) MountView(dir string) *View { return &View{w: w, live: true, mount: dir} }
 
 // liveSource reads the directory at a host path.
 type liveSource string
@@ -68,11 +50,7 @@ func fileBusy(what string) error {
 	return e.Retry()
 }
 
-func (s liveSource) resolve(ctx context.Context, p string, follow bool) (cas.Entry, string, error) {
-	return resolvePrinted(ctx, s, p, follow)
-}
-
-func (s liveSource) resolveExact(_ context.Context, p string, follow bool) (e cas.Entry, resolved string, err error) {
+func (s liveSource) resolve(_ context.Context, p string, follow bool) (e cas.Entry, resolved string, err error) {
 	err = s.with(func(c *livetree.Cursor) error {
 		e, resolved, err = c.Resolve(p, follow)
 		return err

@@ -27,9 +27,9 @@ func shellIn(t testing.TB, w *Workspace, script string) {
 }
 
 // bothViews commits the files that a script creates.
-func bothViews(t testing.TB, script string) (committed, live *View) {
+func bothViews(t testing.TB, script string) (w *Workspace, committed, live *View) {
 	t.Helper()
-	w := newBed(t).workspace(t)
+	w = newBed(t).workspace(t)
 	shellIn(t, w, script)
 	commit(t, w, "execution:1")
 	committed, err := w.View(t.Context(), "")
@@ -39,7 +39,7 @@ func bothViews(t testing.TB, script string) (committed, live *View) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return committed, live
+	return w, committed, live
 }
 
 // readEveryWay returns the results of all read calls for a path, without digests.
@@ -90,7 +90,7 @@ func readEveryWay(t *testing.T, v *View, p string) string {
 }
 
 func TestLiveReadsMatchCommittedReads(t *testing.T) {
-	committed, live := bothViews(t, `mkdir -p d/e d.x empty .ssh .config/gcloud .envs
+	w, committed, live := bothViews(t, `mkdir -p d/e d.x empty .ssh .config/gcloud .envs
 		for f in f d/f d/e/f d.x/f $'d/\xff' .env .ssh/f .config/gcloud/f .envs/f ../f; do echo "text $f" > "$f"; done
 		seq 60000 > d.x/large; printf 'text\0' > binary; printf 'text\r\ntext' > crlf; : > zero; mkfifo fifo; ln f hard; chmod 4750 f
 		ln -s d/e down; ln -s ../.. d/e/top; ln -s down/../f back; ln -s .. out; ln -s "$PWD/f" abs; ln -s loop loop
@@ -103,7 +103,7 @@ func TestLiveReadsMatchCommittedReads(t *testing.T) {
 			}
 		}
 	}
-	shellIn(t, live.w, "echo uncommitted > f")
+	shellIn(t, w, "echo uncommitted > f")
 	if !strings.Contains(readEveryWay(t, live, "f"), "uncommitted") || strings.Contains(readEveryWay(t, committed, "f"), "uncommitted") {
 		t.Error("only the live view must see an uncommitted write")
 	}
@@ -123,9 +123,9 @@ const swapTargets = `mkdir dir .ssh ../outside; echo text public | tee file > di
 	ln -s ../outside out; ln -s .ssh keys; ln -s "$PWD/../outside/f" abs; ln -s .env vars`
 
 func TestI7LiveReadsUnderASwappingProcess(t *testing.T) {
-	_, live := bothViews(t, swapTargets)
+	w, _, live := bothViews(t, swapTargets)
 	cmd := exec.CommandContext(t.Context(), "python3", "-c", swapper)
-	cmd.Dir = live.w.Tree()
+	cmd.Dir = w.Tree()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestI7LiveReadsUnderASwappingProcess(t *testing.T) {
 
 // A path that passed the checks may be anything by the time it is opened.
 func TestI7LivePathReplacedAfterItsCheck(t *testing.T) {
-	_, live := bothViews(t, swapTargets)
+	_, _, live := bothViews(t, swapTargets)
 	for _, p := range []string{"out", "keys", "out/f", "keys/f", "abs", "vars", "fifo", "fifo/f"} {
 		if _, _, err := live.source().open(t.Context(), located{path: p}); reason(err) != problem.NotFound {
 			t.Errorf("open %s: %v", p, err)
@@ -157,17 +157,17 @@ func TestI7LivePathReplacedAfterItsCheck(t *testing.T) {
 }
 
 func TestLiveFileChangesSizeWhileOpen(t *testing.T) {
-	_, live := bothViews(t, "true")
+	w, _, live := bothViews(t, "true")
 	for _, c := range []struct {
 		from, to int
 		reason   string
 	}{{10, 20, ""}, {10, 0, ""}, {1 << 20, 2 << 20, ""}, {1 << 20, 5, problem.WorkspaceBusy}} {
-		shellIn(t, live.w, fmt.Sprint("truncate f -s ", c.from))
+		shellIn(t, w, fmt.Sprint("truncate f -s ", c.from))
 		f, info, err := live.OpenContent(t.Context(), "f")
 		if err != nil {
 			t.Fatal(err)
 		}
-		shellIn(t, live.w, fmt.Sprint("truncate f -s ", c.to))
+		shellIn(t, w, fmt.Sprint("truncate f -s ", c.to))
 		data, err := io.ReadAll(f)
 		if reason(err) != c.reason || int(info.Size) != c.from || (c.reason == "" && len(data) != c.from) {
 			t.Errorf("%+v: read %d of %d bytes, %v", c, len(data), info.Size, err)
@@ -177,14 +177,14 @@ func TestLiveFileChangesSizeWhileOpen(t *testing.T) {
 }
 
 func TestLiveLogEndingInsideACharacterIsText(t *testing.T) {
-	_, live := bothViews(t, `printf 'text one\n\xe4\xb8' > log`)
+	_, _, live := bothViews(t, `printf 'text one\n\xe4\xb8' > log`)
 	if got := readEveryWay(t, live, "log"); strings.Count(got, "text one") != 2 {
 		t.Errorf("read and grep must both return the line: %s", got)
 	}
 }
 
 func TestLiveArchiveOfChangingFiles(t *testing.T) {
-	_, live := bothViews(t, "echo old | tee a grown removed shrunk")
+	ws, _, live := bothViews(t, "echo old | tee a grown removed shrunk")
 	r, w := io.Pipe()
 	defer r.Close()
 	go func() { w.CloseWithError(live.Export(cas.Entry{Type: cas.TypeDir}, ".").Write(t.Context(), w)) }()
@@ -197,7 +197,7 @@ func TestLiveArchiveOfChangingFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		if h.Name == "a" {
-			shellIn(t, live.w, "echo new >> grown; rm removed; : > shrunk")
+			shellIn(t, ws, "echo new >> grown; rm removed; : > shrunk")
 		}
 		got += fmt.Sprintf("%s:%d ", h.Name, h.Size)
 	}
@@ -207,14 +207,14 @@ func TestLiveArchiveOfChangingFiles(t *testing.T) {
 }
 
 func TestI10LiveDepthLimit(t *testing.T) {
-	_, live := bothViews(t, "mkdir -p "+strings.Repeat("d/", 257))
+	_, _, live := bothViews(t, "mkdir -p "+strings.Repeat("d/", 257))
 	if _, _, err := live.List(t.Context(), List{Recursive: true, Limit: 500}); reason(err) != problem.LimitExceeded {
 		t.Error(err)
 	}
 }
 
 func TestListGlobMatchesDotFilesAtTheRoot(t *testing.T) {
-	committed, _ := bothViews(t, "touch .gitignore gitignore")
+	_, committed, _ := bothViews(t, "touch .gitignore gitignore")
 	glob, _ := ParseGlob("glob", ".git*")
 	if files, _, err := committed.List(t.Context(), List{Glob: glob, Limit: 5}); err != nil || len(files) != 1 {
 		t.Error(files, err)

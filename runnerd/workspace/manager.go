@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,18 +57,16 @@ func (c Config) step(step string) {
 
 // Manager opens workspaces and keeps them open.
 type Manager struct {
-	dir     string
-	store   *cas.Store
-	journal *journal.Journal
-	cfg     Config
-	log     *slog.Logger
-	metrics *metrics
-	// searching has room for as many searches of files as there are processors.
-	searching chan struct{}
-	skimmers  sync.Pool
-	owners    owners
-	erased    sync.Map // workspace id to the last epoch that this process erased
-	reloaded  atomic.Pointer[limits]
+	dir      string
+	store    *cas.Store
+	journal  *journal.Journal
+	cfg      Config
+	log      *slog.Logger
+	metrics  *metrics
+	reader   *reader
+	owners   owners
+	erased   sync.Map // workspace id to the last epoch that this process erased
+	reloaded atomic.Pointer[limits]
 	// The state of RetryCommits. abandoned: a failed commit has left garbage.
 	retryNow            chan struct{}
 	retrying, abandoned atomic.Bool
@@ -92,8 +88,7 @@ func NewManager(dir string, store *cas.Store, j *journal.Journal, cfg Config, lo
 	if cfg.Kind == "" {
 		cfg.Kind = ids.Workspace
 	}
-	m := &Manager{dir: dir, store: store, journal: j, cfg: cfg, log: log, metrics: newMetrics(reg, store),
-		searching: make(chan struct{}, runtime.GOMAXPROCS(0)), skimmers: sync.Pool{New: func() any { return store.Skimmer() }},
+	m := &Manager{dir: dir, store: store, journal: j, cfg: cfg, log: log, metrics: newMetrics(reg, store), owners: owners{journal: j}, reader: newReader(store, cfg.Floor),
 		open: map[string]*Workspace{}, watchers: map[chan *Workspace]struct{}{}, stopped: make(chan struct{}), retryNow: make(chan struct{}, 1)}
 	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_workspaces_stuck",
 		Help: "Workspaces with changes that could not be committed."}, m.countStuck))
@@ -175,26 +170,26 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 		}
 		return w, nil
 	}
-	w := &Workspace{ID: r.ID, Agent: r.Agent, UID: -1, GID: -1, dir: filepath.Join(m.dir, r.ID), manager: m,
-		lane: lane{most: m.cfg.MaxQueue}, repair: make(chan (<-chan struct{})), tried: make(chan struct{}), epoch: r.Epoch, state: r.State, detail: r.Detail}
-	w.idle.used = time.Now()
+	uid := -1
 	if m.cfg.UIDs > 0 {
-		uid, err := m.journal.AgentUID(ctx, r.Agent, m.cfg.FirstUID, m.cfg.UIDs)
+		own, err := m.journal.AgentUID(ctx, r.Agent, m.cfg.FirstUID, m.cfg.UIDs)
+		if err == nil {
+			err = m.owners.load(ctx, r.ID)
+		}
 		if err != nil {
 			return nil, err
 		}
-		w.UID, w.GID = int(uid), int(uid)
-		if err := w.loadOwner(ctx); err != nil {
-			return nil, err
-		}
+		uid = int(own)
 	}
+	w := newWorkspace(m, r, r.ID, uid)
+	w.idle.used = time.Now()
 	err := w.readHead(ctx, r.ID)
 	if err == nil && w.head.Seq == 0 && w.Fenced() { // SetAside may have been interrupted
 		err = w.readHead(ctx, w.BranchName())
 		w.aside.Store(w.head.Seq > 0)
 	}
 	if err == nil {
-		err = errors.Join(w.makeDirs(ctx), w.setProject())
+		err = errors.Join(w.makeDirs(ctx), w.meter.setProject())
 	}
 	if err != nil {
 		return nil, err
@@ -234,14 +229,14 @@ func (w *Workspace) readHead(ctx context.Context, name string) error {
 // parents can be passed by every user but not listed, which saves the sandbox a
 // mount namespace.
 func (w *Workspace) makeDirs(ctx context.Context) error {
-	if err := os.MkdirAll(w.dir, 0o711); err != nil {
+	if err := os.MkdirAll(w.dir.path, 0o711); err != nil {
 		return err
 	}
 	// What a crash left staged belongs to no write any more.
-	if err := cas.RemoveTree(w.dir + "/tmp"); err != nil {
+	if err := cas.RemoveTree(w.dir.path + "/tmp"); err != nil {
 		return err
 	}
-	if err := os.Mkdir(w.dir+"/tmp", 0o700); err != nil {
+	if err := os.Mkdir(w.dir.path+"/tmp", 0o700); err != nil {
 		return err
 	}
 	if err := cas.EndRestores(w.Tree()); err != nil || w.manager.cfg.Scratch {
@@ -262,9 +257,6 @@ func (w *Workspace) makeDirs(ctx context.Context) error {
 	}
 	return w.MakeTree()
 }
-
-// MakeTree makes the directory, the agent's and empty, if it is not there.
-func (w *Workspace) MakeTree() error { return w.makePrivate(w.Tree()) }
 
 // StopWatching ends every Watch without an error.
 func (m *Manager) StopWatching() { m.stop.Do(func() { close(m.stopped) }) }

@@ -100,7 +100,7 @@ func TestIgnoredFilesComeLast(t *testing.T) {
 			t.Errorf("got %q, want %s", got, want)
 		}
 	}
-	for _, v := range []*View{committed, {w: w, live: true}} {
+	for _, v := range []*View{committed, w.MountView(w.Tree())} {
 		var listed, found []string
 		for after, more := "", true; more && len(listed) < 20; {
 			files, next, err := v.List(t.Context(), List{Recursive: true, Limit: 1, After: after})
@@ -128,7 +128,7 @@ func TestIgnoredFilesComeLast(t *testing.T) {
 
 func TestPrintedPaths(t *testing.T) {
 	w, committed := namedTree(t, "src/train.py d\xff/a x\xfe x\xff .netrc", map[string]string{"a\nb": ""})
-	for _, v := range []*View{committed, {w: w, live: true}} {
+	for _, v := range []*View{committed, w.MountView(w.Tree())} {
 		for asked, want := range map[string]string{"/workspace/src/train.py": "src/train.py", "d\uFFFD/a": "d\xff/a", `"x\376"`: "x\xfe", `"a\nb"`: "a\nb"} {
 			if _, got, err := v.Lookup(t.Context(), asked, true); got != want || err != nil {
 				t.Errorf("%q: %q, %v", asked, got, err)
@@ -146,7 +146,7 @@ func TestPrintedPaths(t *testing.T) {
 		}
 	}
 	for asked, want := range map[string]string{"~/a": "", "$HOME/a": "", "./~/a": "~/a", "~$a.docx": "~$a.docx", "d\uFFFD/new": "d\xff/new"} {
-		if got, err := w.targetPath(asked); got != want || (err != nil) != (want == "") {
+		if got, err := targetPath(w.Tree(), asked); got != want || (err != nil) != (want == "") {
 			t.Errorf("%q: %q, %v", asked, got, err)
 		}
 	}
@@ -154,7 +154,7 @@ func TestPrintedPaths(t *testing.T) {
 
 func TestSuggestsPathsPrintedInASubdirectory(t *testing.T) {
 	w, committed := namedTree(t, "proj/src/an.py proj/twice other/twice .venv/src/an.py gcloud/key", map[string]string{})
-	for _, v := range []*View{committed, {w: w, live: true}} {
+	for _, v := range []*View{committed, w.MountView(w.Tree())} {
 		for asked, want := range map[string]string{"src/an.py": "proj/src/an.py", "./src/an.py:7:1": "proj/src/an.py", "twice": "", "key": ""} {
 			_, _, err := v.Lookup(t.Context(), asked, true)
 			if problem.Of(err).GetReason() != problem.NotFound {

@@ -93,10 +93,10 @@ type Span struct {
 
 // SpanOf covers the latest commits that name the execution. The caller has just
 // committed its end and holds the lock.
-func (w *Workspace) SpanOf(ctx context.Context, id string) (span Span, err error) {
+func (h *history) SpanOf(ctx context.Context, id string) (span Span, err error) {
 	var oldest cas.Commit
 	others := map[string]bool{}
-	for c, err := range w.commits(ctx) {
+	for c, err := range h.commits(ctx) {
 		if err != nil {
 			return span, err
 		}
@@ -116,13 +116,13 @@ func (w *Workspace) SpanOf(ctx context.Context, id string) (span Span, err error
 		oldest = c
 	}
 	span.Overlapping = slices.Sorted(maps.Keys(others))
-	head, m := w.Head(), w.manager
+	head := h.head()
 	if oldest.Seq == 0 || oldest.Digest == head.Commit {
 		return span, nil
 	}
-	changes, err := Changes(ctx, m.store, oldest.ParentTree, head.Tree, m.cfg.MaxChangedPaths)
+	changes, err := Changes(ctx, h.store, oldest.ParentTree, head.Tree, h.maxChanged)
 	if errors.Is(err, cas.ErrNotFound) { // the beginning has expired
-		changes, err = Changes(ctx, m.store, oldest.Tree, head.Tree, m.cfg.MaxChangedPaths)
+		changes, err = Changes(ctx, h.store, oldest.Tree, head.Tree, h.maxChanged)
 		changes.Truncated = true
 	}
 	if err == nil {

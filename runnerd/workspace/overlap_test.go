@@ -118,7 +118,7 @@ func TestWritesLoseNothingOfARunningCommand(t *testing.T) {
 	_, _ = log.WriteString("3")
 	large := strings.Repeat("x", 600<<10)
 	startWriting(t, w, "uncommitted", large)
-	w.tally = diskquota.Tally{} // other tests' deletions could hide the growth
+	w.meter.tally = diskquota.Tally{} // other tests' deletions could hide the growth
 	if err := put(t, w, Write{Path: "more"}, large); reason(err) != problem.LimitExceeded {
 		t.Errorf("a write past the quota: %v", err)
 	}

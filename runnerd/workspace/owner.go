@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/runnerd/journal"
 )
 
 // ErrOwnerInUse means that the owner cannot change because the workspace is busy.
@@ -18,8 +20,12 @@ var ErrOwnerInUse = errors.New("the workspace is in use under its previous owner
 // ownerWait limits how long SetOwner waits for other writers.
 const ownerWait = 10 * time.Second
 
+// ownerKey precedes a workspace's id in the journal's metadata.
+const ownerKey = "owner:"
+
 // owners records the workspaces that belong, or once belonged, to a project's user.
 type owners struct {
+	journal *journal.Journal
 	records sync.Map // workspace id to ownerRecord
 	locks   sync.Map // workspace id to *sync.Mutex, held during a change
 }
@@ -30,8 +36,6 @@ type ownerRecord struct {
 	// Partial is set until all files have this owner.
 	Partial bool `json:"partial,omitempty"`
 }
-
-func (w *Workspace) ownerKey() string { return "owner:" + w.ID }
 
 func (w *Workspace) owner() ownerRecord {
 	if r, ok := w.manager.owners.records.Load(w.ID); ok {
@@ -47,8 +51,8 @@ func (w *Workspace) Owner() (uid, gid int) {
 	return r.UID, r.GID
 }
 
-func (w *Workspace) loadOwner(ctx context.Context) error {
-	text, err := w.manager.journal.Meta(ctx, w.ownerKey())
+func (o *owners) load(ctx context.Context, id string) error {
+	text, err := o.journal.Meta(ctx, ownerKey+id)
 	if err != nil || text == "" {
 		return err
 	}
@@ -56,17 +60,17 @@ func (w *Workspace) loadOwner(ctx context.Context) error {
 	if err := json.Unmarshal([]byte(text), &r); err != nil {
 		return fmt.Errorf("read the workspace's owner: %w", err)
 	}
-	w.manager.owners.records.Store(w.ID, r)
+	o.records.Store(id, r)
 	return nil
 }
 
-func (w *Workspace) saveOwner(ctx context.Context, r ownerRecord) error {
+func (o *owners) save(ctx context.Context, id string, r ownerRecord) error {
 	text, err := json.Marshal(r)
 	if err == nil {
-		err = w.manager.journal.SetMeta(context.WithoutCancel(ctx), map[string]string{w.ownerKey(): string(text)})
+		err = o.journal.SetMeta(context.WithoutCancel(ctx), map[string]string{ownerKey + id: string(text)})
 	}
 	if err == nil {
-		w.manager.owners.records.Store(w.ID, r)
+		o.records.Store(id, r)
 	}
 	return err
 }
@@ -90,13 +94,13 @@ func (w *Workspace) SetOwner(ctx context.Context, uid, gid int) error {
 	wait, cancel := context.WithTimeoutCause(ctx, ownerWait, ErrOwnerInUse)
 	defer cancel()
 	return w.exclusively(wait, func() error {
-		if err := w.saveOwner(ctx, ownerRecord{UID: uid, GID: gid, Partial: true}); err != nil {
+		if err := w.manager.owners.save(ctx, w.ID, ownerRecord{UID: uid, GID: gid, Partial: true}); err != nil {
 			return err
 		}
-		if err := errors.Join(chownAll(unix.AT_FDCWD, w.Tree(), uid, gid), chownAll(unix.AT_FDCWD, w.home(), uid, gid)); err != nil {
+		if err := errors.Join(chownAll(unix.AT_FDCWD, w.Tree(), uid, gid), chownAll(unix.AT_FDCWD, w.Home(), uid, gid)); err != nil {
 			return fmt.Errorf("change the workspace's owner: %w", err)
 		}
-		return w.saveOwner(ctx, want)
+		return w.manager.owners.save(ctx, w.ID, want)
 	})
 }
 

@@ -65,10 +65,10 @@ func (t *touched) record(commit, parent cas.Digest) []byte {
 
 // notePaths adds a commit to the log. The caller holds the lane. What is not
 // noted is only slower to find.
-func (w *Workspace) notePaths(commit, parent cas.Digest, t touched) {
-	err := appendPathLog(w.dir+pathLogName, t.record(commit, parent))
+func (h *history) notePaths(commit, parent cas.Digest, t touched) {
+	err := appendPathLog(h.dir.path+pathLogName, t.record(commit, parent))
 	if err != nil {
-		w.manager.log.Warn("changed paths not noted; the history of files gets slower", "workspace", w.ID, "err", err)
+		h.dir.log.Warn("changed paths not noted; the history of files gets slower", "err", err)
 	}
 }
 
@@ -139,11 +139,11 @@ func (r pathRecord) may(hash uint32) bool {
 }
 
 // readPaths reads the log. What follows a damage, as a crash leaves it, is cut off.
-func (w *Workspace) readPaths() map[cas.Digest]pathRecord {
-	all, err := os.ReadFile(w.dir + pathLogName)
+func (h *history) readPaths() map[cas.Digest]pathRecord {
+	all, err := os.ReadFile(h.dir.path + pathLogName)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			w.manager.log.Warn("log of changed paths not read", "workspace", w.ID, "err", err)
+			h.dir.log.Warn("log of changed paths not read", "err", err)
 		}
 		return nil
 	}
@@ -151,8 +151,8 @@ func (w *Workspace) readPaths() map[cas.Digest]pathRecord {
 	for at := 0; at < len(all); {
 		r, n := parsePaths(all[at:])
 		if n == 0 {
-			if err := os.Truncate(w.dir+pathLogName, int64(at)); err != nil {
-				w.manager.log.Warn("log of changed paths not mended", "workspace", w.ID, "err", err)
+			if err := os.Truncate(h.dir.path+pathLogName, int64(at)); err != nil {
+				h.dir.log.Warn("log of changed paths not mended", "err", err)
 			}
 			break
 		}

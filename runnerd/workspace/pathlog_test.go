@@ -61,12 +61,12 @@ func TestPathLogOnlySavesTime(t *testing.T) {
 		}
 		commit(t, w, "execution:1")
 	}
-	name := w.dir + pathLogName
+	name := w.dir.path + pathLogName
 	whole, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := len(w.readPaths())
+	known := len(w.history.readPaths())
 	for _, collected := range []bool{false, true} {
 		if collected {
 			if _, err := w.manager.store.GC(t.Context(), cas.GCOptions{NoGrace: true, Keep: func(string) int { return 40 }}); err != nil {
@@ -95,13 +95,13 @@ func TestPathLogOnlySavesTime(t *testing.T) {
 	}
 	// What was cut off does not hide what comes.
 	commit(t, w, "execution:2")
-	if n := len(w.readPaths()); n != known {
+	if n := len(w.history.readPaths()); n != known {
 		t.Errorf("%d commits known after a torn record and another commit, want %d", n, known)
 	}
 	if err := halvePathLog(name); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(w.readPaths()); n == 0 || n > known*3/4 {
+	if n := len(w.history.readPaths()); n == 0 || n > known*3/4 {
 		t.Errorf("%d commits known in the newer half", n)
 	}
 }

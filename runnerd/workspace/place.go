@@ -31,24 +31,20 @@ type Placement struct {
 // exists with another content is replaced only if overwrite, and a directory
 // never. No symlink is followed, not even one that stays inside. The caller
 // holds the lane, and commits. An error means that none of it was tried.
-func (w *Workspace) Place(ctx context.Context, items []Placement, overwrite bool) ([]error, error) {
-	root, err := os.Open(w.Tree())
+func (w *writer) Place(ctx context.Context, items []Placement, overwrite bool) ([]error, error) {
+	root, err := os.Open(w.dir.Tree())
 	if err != nil {
 		return nil, fmt.Errorf("open workspace: %w", err)
 	}
 	defer func() { _ = root.Close() }()
-	stage, err := os.MkdirTemp(w.dir+"/tmp", "place-*")
+	stage, err := w.dir.temp("place-*")
 	if err != nil {
 		return nil, noRoom(fmt.Errorf("stage files: %w", err))
 	}
-	defer func() {
-		if err := cas.RemoveTree(stage); err != nil { // the next start does
-			w.manager.log.Warn("staged files not removed", "workspace", w.ID, "err", err)
-		}
-	}()
-	p := &placer{w: w, ctx: ctx, root: root, stage: stage, overwrite: overwrite, seen: newTreeView(ctx, w), errs: make([]error, len(items))}
-	p.now, _ = w.usage()
-	p.next = p.now
+	defer w.dir.removeTemp(stage)
+	now, tree := w.meter.head()
+	p := &placer{w: w, ctx: ctx, root: root, stage: stage, overwrite: overwrite, now: now, next: now,
+		seen: &treeView{ctx: ctx, store: w.store, tree: tree, dirs: map[string]*dirView{}}, errs: make([]error, len(items))}
 	p.decide(items)
 	if len(p.put) == 0 {
 		return p.errs, nil
@@ -63,7 +59,7 @@ func (w *Workspace) Place(ctx context.Context, items []Placement, overwrite bool
 
 // placer is one Place.
 type placer struct {
-	w         *Workspace
+	w         *writer
 	ctx       context.Context //nolint:containedctx // lives as long as the call
 	root      *os.File
 	stage     string
@@ -90,14 +86,14 @@ func (p *placer) decide(items []Placement) {
 }
 
 // Placed reports whether Place would accept item without writing, if have is at its path.
-func (w *Workspace) Placed(item Placement, have cas.Entry, overwrite bool) bool {
+func (w *writer) Placed(item Placement, have cas.Entry, overwrite bool) bool {
 	return same(have, item.Entry, overwrite) && w.checkPlacement(item.Path) == nil
 }
 
-func (w *Workspace) checkPlacement(p string) error {
+func (w *writer) checkPlacement(p string) error {
 	clean, err := CleanPath("path", p)
 	if err == nil {
-		err = w.manager.cfg.Floor.CheckWrite("path", clean)
+		err = w.floor.CheckWrite("path", clean)
 	}
 	if err == nil && (clean == "" || clean != p) {
 		return problem.Invalid("path", "name a file below the workspace", "%q is not a clean path", clip(p))
@@ -160,7 +156,7 @@ func (p *placer) account(clean string, want, have cas.Entry, exists bool, missin
 		count(&next, have, -1)
 	}
 	count(&next, want, 1)
-	if err := p.w.grow("content", p.now, next); err != nil {
+	if err := p.w.meter.grow("content", p.now, next); err != nil {
 		return err
 	}
 	p.next = next
@@ -209,13 +205,13 @@ func (p *placer) restore(items []Placement, some []int, name string) error {
 		x.Name = fmt.Sprintf("%08d", at)
 		dir.Entries = append(dir.Entries, x)
 	}
-	store := p.w.manager.store
+	store := p.w.store
 	tree, err := store.PutDirectory(p.ctx, dir)
 	if err != nil {
 		return err
 	}
 	made := p.stage + "/" + name
-	uid, gid := p.w.Owner()
+	uid, gid := p.w.dir.owner()
 	if _, err := store.Restore(p.ctx, tree, made, cas.RestoreOptions{UID: uid, GID: gid}); err != nil {
 		return err
 	}
@@ -354,8 +350,8 @@ func (p *placer) mkdir(parent *os.File, name string, mode uint32) error {
 		return err
 	}
 	defer func() { _ = unix.Close(fd) }()
-	if p.w.UID >= 0 {
-		uid, gid := p.w.Owner()
+	if p.w.dir.uid >= 0 {
+		uid, gid := p.w.dir.owner()
 		if err := unix.Fchown(fd, uid, gid); err != nil {
 			return err
 		}

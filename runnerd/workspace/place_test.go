@@ -28,7 +28,7 @@ func place(t testing.TB, w *Workspace, overwrite bool, items ...Placement) []err
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left, err := os.ReadDir(w.dir + "/tmp"); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(w.dir.path + "/tmp"); err != nil || len(left) > 0 {
 		t.Fatalf("left behind: %v %v", left, err)
 	}
 	return errs

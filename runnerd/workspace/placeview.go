@@ -3,21 +3,17 @@ package workspace
 import (
 	"context"
 	"path"
-	"sort"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"skerry.internal/cas"
-	"skerry.internal/proto/problem"
 )
 
 // treeView is the head's tree with what is going to be put into it.
 type treeView struct {
-	ctx  context.Context //nolint:containedctx // lives as long as the placer
-	w    *Workspace
-	tree cas.Digest
-	dirs map[string]*dirView
+	ctx   context.Context //nolint:containedctx // lives as long as the placer
+	store *cas.Store
+	tree  cas.Digest
+	dirs  map[string]*dirView
 }
 
 // dirView is one directory of a treeView. A missing directory is nil.
@@ -33,10 +29,7 @@ func (d *dirView) find(name string) (cas.Entry, bool) {
 	if x, ok := d.added[name]; ok {
 		return x, true
 	}
-	if i, ok := sort.Find(len(d.stored), func(i int) int { return strings.Compare(name, d.stored[i].Name) }); ok {
-		return d.stored[i], true
-	}
-	return cas.Entry{}, false
+	return findEntry(d.stored, name)
 }
 
 func (d *dirView) add(name string, x cas.Entry) {
@@ -44,11 +37,6 @@ func (d *dirView) add(name string, x cas.Entry) {
 		d.added = map[string]cas.Entry{}
 	}
 	d.added[name] = x
-}
-
-func newTreeView(ctx context.Context, w *Workspace) *treeView {
-	_, tree := w.usage()
-	return &treeView{ctx: ctx, w: w, tree: tree, dirs: map[string]*dirView{}}
 }
 
 // dir gives what a directory has, and how many of it and its parents are missing.
@@ -68,9 +56,7 @@ func (v *treeView) dir(p string) (*dirView, int64, error) {
 	case have.Type == cas.TypeSymlink:
 		return nil, 0, symlinkInPath()
 	case have.Type != cas.TypeDir:
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "choose another target", "a parent of the path is a file")
-		e.Field = "path"
-		return nil, 0, e
+		return nil, 0, notAFile("choose another target", "a parent of the path is a file")
 	}
 	entries, err := v.load(p, have.Digest)
 	return entries, missing, err
@@ -82,7 +68,7 @@ func (v *treeView) load(p string, tree cas.Digest) (*dirView, error) {
 	}
 	entries := &dirView{}
 	if !tree.IsZero() {
-		dir, err := v.w.manager.store.ReadDir(v.ctx, tree)
+		dir, err := v.store.ReadDir(v.ctx, tree)
 		if err != nil {
 			return nil, err
 		}

@@ -1,11 +1,13 @@
 package workspace
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path"
+	"sync/atomic"
 
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
@@ -39,14 +41,48 @@ func (o *Over) Detail() string {
 	return fmt.Sprintf("the workspace holds %d, over its quota of %d (%s); its files are kept: remove some", o.Have, o.Most, o.Limit)
 }
 
-// setProject puts the workspace's directory under a project quota. The commands
-// that run while the daemon starts were under it from their start.
-func (w *Workspace) setProject() error {
-	q := w.manager.limits().Quota
-	if !q.Project || w.UID <= 0 || q.Bytes <= 0 && q.Entries <= 0 {
+// meter holds a directory to its quota.
+type meter struct {
+	dir    directory
+	store  *cas.Store
+	limits func() limits
+	// head returns what the workspace's last commit holds.
+	head func() (cas.TreeStats, cas.Digest)
+
+	tally diskquota.Tally
+	over  atomic.Pointer[Over] // at the last measure
+}
+
+// passed returns the quota that a tree passes, or nil.
+func (m *meter) passed(s cas.TreeStats) *Over { return m.limits().Quota.over(s) }
+
+// usage shows a tree against the quota.
+func (m *meter) usage(s cas.TreeStats) *skerryv1.WorkspaceUsage {
+	q := m.limits().Quota
+	u := &skerryv1.WorkspaceUsage{Bytes: uint64(s.Bytes), Entries: uint64(entries(s)), MaxBytes: uint64(q.Bytes), MaxEntries: uint64(q.Entries)}
+	if o := cmp.Or(q.over(s), m.over.Load()); o != nil {
+		u.Over = o.Limit
+	}
+	return u
+}
+
+// reset applies a changed quota. The next command measures against it.
+func (m *meter) reset() error {
+	m.over.Store(nil)
+	q := m.limits().Quota
+	if !q.Project || m.dir.uid <= 0 {
 		return nil
 	}
-	return diskquota.SetProject(w.dir, uint32(w.UID), diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries})
+	return diskquota.SetProject(m.dir.path, uint32(m.dir.uid), diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries})
+}
+
+// setProject puts the workspace's directory under a project quota. The commands
+// that run while the daemon starts were under it from their start.
+func (m *meter) setProject() error {
+	if q := m.limits().Quota; q.Bytes <= 0 && q.Entries <= 0 {
+		return nil
+	}
+	return m.reset()
 }
 
 func entries(s cas.TreeStats) int64 { return s.Files + s.Dirs + s.Symlinks }
@@ -62,42 +98,33 @@ func (q Quota) over(s cas.TreeStats) *Over {
 	return nil
 }
 
-func (q Quota) usage(s cas.TreeStats, taken *Over) *skerryv1.WorkspaceUsage {
-	u := &skerryv1.WorkspaceUsage{Bytes: uint64(s.Bytes), Entries: uint64(entries(s)), MaxBytes: uint64(q.Bytes), MaxEntries: uint64(q.Entries)}
-	if o := q.over(s); o != nil {
-		u.Over = o.Limit
-	} else if taken != nil {
-		u.Over = taken.Limit
-	}
-	return u
-}
-
-// WatchedQuota is what a command is held to while it runs; nil: no quota.
-func (w *Workspace) WatchedQuota() *supervisor.Quota {
-	q := w.manager.limits().Quota
+// watched is what a command is held to while it runs; nil: no quota. With scratch,
+// that directory counts too.
+func (m *meter) watched(scratch bool) *supervisor.Quota {
+	q := m.limits().Quota
 	if q.Bytes <= 0 && q.Entries <= 0 {
 		return nil
 	}
-	watched := &supervisor.Quota{Dir: w.Tree(), Bytes: q.Bytes, Entries: q.Entries}
-	if w.manager.cfg.Scratch {
-		watched.Dir = w.dir
+	watched := &supervisor.Quota{Dir: m.dir.Tree(), Bytes: q.Bytes, Entries: q.Entries}
+	if scratch {
+		watched.Dir = m.dir.path
 		return watched
 	}
-	if w.hasHome() {
-		watched.Dir = w.dir
+	if m.dir.hasHome() {
+		watched.Dir = m.dir.path
 	}
-	dir, err := w.openTree()
+	dir, err := m.dir.openTree()
 	if err != nil {
 		return watched // the launch, or the watch, will say so
 	}
 	defer func() { _ = dir.Close() }()
-	c, _, err := w.measure(dir)
+	c, _, err := m.measure(dir)
 	if err != nil {
 		return watched // likewise
 	}
 	// Removals by others may have hidden growth, whereas holes and hard links make
 	// sizes more than what is taken: they never raise what the command may take.
-	now, _ := w.usage()
+	now, _ := m.head()
 	watched.UsedBytes, watched.UsedEntries = max(c.Bytes, min(now.Bytes, q.Bytes)), max(c.Entries, entries(now))
 	return watched
 }
@@ -105,21 +132,21 @@ func (w *Workspace) WatchedQuota() *supervisor.Quota {
 // measure tells what the directory takes of the disk, and the quota that it
 // passes thereby, which the sizes in a snapshot may not show. It is approximate
 // while executions run.
-func (w *Workspace) measure(dir *os.File) (diskquota.Count, *Over, error) {
-	q := w.manager.limits().Quota
+func (m *meter) measure(dir *os.File) (diskquota.Count, *Over, error) {
+	q := m.limits().Quota
 	limits := diskquota.Limits{Bytes: q.Bytes, Entries: q.Entries}
 	if limits == (diskquota.Limits{}) {
 		return diskquota.Count{}, nil, nil
 	}
-	if w.hasHome() {
-		both, err := os.Open(w.dir)
+	if m.dir.hasHome() {
+		both, err := os.Open(m.dir.path)
 		if err != nil {
 			return diskquota.Count{}, nil, err
 		}
 		defer both.Close()
 		dir = both
 	}
-	c, err := w.tally.Count(dir, limits)
+	c, err := m.tally.Count(dir, limits)
 	if err != nil {
 		return c, nil, err
 	}
@@ -127,21 +154,19 @@ func (w *Workspace) measure(dir *os.File) (diskquota.Count, *Over, error) {
 	if o, passed := limits.Passed(c); passed {
 		over = &Over{o.Limit, o.Have, o.Most}
 	}
-	w.mu.Lock()
-	w.over = over
-	w.mu.Unlock()
+	m.over.Store(over)
 	return c, over, nil
 }
 
 // room refuses a write of size bytes at p, which is cleaned, that would leave
 // the workspace over a quota and larger than it is. It goes by the head; see also
-// Staged.checkRoom.
-func (w *Workspace) room(ctx context.Context, p string, size int64, appends bool) error {
-	now, tree := w.usage()
+// checkRoom.
+func (m *meter) room(ctx context.Context, p string, size int64, appends bool) error {
+	now, tree := m.head()
 	next := now
 	next.Bytes += size
 	next.Files++
-	old, missing, err := w.lookup(ctx, tree, p)
+	old, missing, err := m.lookup(ctx, tree, p)
 	if err != nil {
 		return err
 	}
@@ -152,60 +177,43 @@ func (w *Workspace) room(ctx context.Context, p string, size int64, appends bool
 			next.Bytes -= old.Size
 		}
 	}
-	return w.grow("content", now, next)
+	return m.grow("content", now, next)
 }
 
 // roomForPath refuses to put the path p of the snapshot in, likewise.
-func (w *Workspace) roomForPath(ctx context.Context, snapshot cas.Digest, p string) error {
-	now, tree := w.usage()
-	if q := w.manager.limits().Quota; q.Bytes <= 0 && q.Entries <= 0 {
+func (m *meter) roomForPath(ctx context.Context, snapshot cas.Digest, p string) error {
+	now, tree := m.head()
+	if q := m.limits().Quota; q.Bytes <= 0 && q.Entries <= 0 {
 		return nil
 	}
 	next := now
-	old, missing, err := w.lookup(ctx, tree, p)
+	old, missing, err := m.lookup(ctx, tree, p)
 	if err == nil && old != nil {
-		err = w.count(ctx, tree, p, *old, &next, -1)
+		err = m.count(ctx, tree, p, *old, &next, -1)
 	}
 	if err != nil {
 		return err
 	}
 	next.Dirs += missing
-	put, err := w.manager.store.Lookup(ctx, snapshot, p)
+	put, err := m.store.Lookup(ctx, snapshot, p)
 	if err == nil {
-		err = w.count(ctx, snapshot, p, put, &next, 1)
+		err = m.count(ctx, snapshot, p, put, &next, 1)
 	}
 	if err != nil {
 		return storeError("path", err)
 	}
-	return w.grow("path", now, next)
-}
-
-// roomForAll refuses to make the workspace what a snapshot of it is, likewise.
-func (w *Workspace) roomForAll(ctx context.Context, snapshot cas.Digest) error {
-	now, _ := w.usage()
-	c, err := w.CommitOf(ctx, snapshot)
-	if err != nil {
-		return err
-	}
-	return w.grow("snapshot", now, c.Stats)
-}
-
-// usage is what the head holds.
-func (w *Workspace) usage() (cas.TreeStats, cas.Digest) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.last.Stats, w.head.Tree
+	return m.grow("path", now, next)
 }
 
 // lookup gives what the tree has at p, nil for nothing, and how many of the
 // directories above p are missing.
-func (w *Workspace) lookup(ctx context.Context, tree cas.Digest, p string) (*cas.Entry, int64, error) {
+func (m *meter) lookup(ctx context.Context, tree cas.Digest, p string) (*cas.Entry, int64, error) {
 	missing := int64(0)
 	for at := p; at != "."; at = path.Dir(at) {
 		err := cas.ErrNotFound
 		var x cas.Entry
 		if !tree.IsZero() {
-			x, err = w.manager.store.Lookup(ctx, tree, at)
+			x, err = m.store.Lookup(ctx, tree, at)
 		}
 		switch {
 		case err == nil && at == p:
@@ -222,40 +230,51 @@ func (w *Workspace) lookup(ctx context.Context, tree cas.Digest, p string) (*cas
 }
 
 // count adds an entry and all below it to s, so many times.
-func (w *Workspace) count(ctx context.Context, tree cas.Digest, p string, x cas.Entry, s *cas.TreeStats, times int64) error {
+func (m *meter) count(ctx context.Context, tree cas.Digest, p string, x cas.Entry, s *cas.TreeStats, times int64) error {
 	one := func(_ string, x cas.Entry) error {
-		switch x.Type {
-		case cas.TypeFile:
-			s.Files += times
-			s.Bytes += times * x.Size
-		case cas.TypeSymlink:
-			s.Symlinks += times
-		case cas.TypeDir:
-			s.Dirs += times
-		}
+		count(s, x, times)
 		return ctx.Err()
 	}
 	if err := one(p, x); err != nil || x.Type != cas.TypeDir {
 		return err
 	}
-	return w.manager.store.Walk(ctx, tree, p, one)
+	return m.store.Walk(ctx, tree, p, one)
 }
 
 // grow refuses a step from one content to another that leaves the workspace
 // over a quota and larger than it is.
-func (w *Workspace) grow(field string, now, next cas.TreeStats) error {
-	o := w.manager.limits().Quota.over(next)
-	if o == nil {
-		w.mu.Lock()
-		o = w.over
-		w.mu.Unlock()
-	}
+func (m *meter) grow(field string, now, next cas.TreeStats) error {
+	o := cmp.Or(m.passed(next), m.over.Load())
 	if o == nil || (next.Bytes <= now.Bytes && entries(next) <= entries(now)) {
 		return nil
 	}
 	remedy := "remove files first, or ask the operator for a larger quota"
-	if w.hasHome() {
+	if m.dir.hasHome() {
 		remedy += "; the persistent home counts too"
 	}
 	return problem.Limit(field, fmt.Sprintf("%d (limits.%s): the workspace would hold %d", o.Most, o.Limit, o.Have), remedy)
+}
+
+// checkRoom refuses a write that would exceed the quota together with what the head
+// lacks: the persistent home, and the files of commands that would be stopped for it.
+func (m *meter) checkRoom(growth, staged int64, busy bool) error {
+	most, home := m.limits().Quota.Bytes, m.dir.hasHome()
+	if most <= 0 || growth <= 0 || !busy && !home {
+		return nil
+	}
+	counted, uncounted := m.dir.Tree(), growth
+	if home { // as in measure; this includes the staged file
+		counted, uncounted = m.dir.path, growth-staged
+	}
+	dir, err := os.Open(counted)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }()
+	now, err := m.tally.Count(dir, diskquota.Limits{Bytes: max(1, most-uncounted)})
+	if err != nil {
+		return err
+	}
+	after := now.Bytes + uncounted
+	return m.grow("content", cas.TreeStats{Bytes: after - growth}, cas.TreeStats{Bytes: after})
 }

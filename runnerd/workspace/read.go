@@ -1,60 +1,49 @@
 package workspace
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"runtime"
+	"sync"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/cas"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
+
+// reader opens the views of one runner, which share its CPUs for searches.
+type reader struct {
+	store     *cas.Store
+	floor     Floor
+	searching chan struct{} // a slot per CPU
+	skimmers  sync.Pool
+}
+
+func newReader(store *cas.Store, floor Floor) *reader {
+	return &reader{store: store, floor: floor, searching: make(chan struct{}, runtime.GOMAXPROCS(0)), skimmers: sync.Pool{New: func() any { return store.Skimmer() }}}
+}
+
+// snapshot opens a tree of the store. The zero digest is the empty tree.
+func (r *reader) snapshot(tree cas.Digest) *View { return &View{reader: r, Tree: tree} }
+
+// live opens a directory of the host.
+func (r *reader) live(dir string) *View { return &View{reader: r, live: true, dir: dir} }
 
 // View reads one committed snapshot of a workspace (I4): what runs in the
 // workspace meanwhile does not show. LiveView returns one of the directory itself.
 type View struct {
-	w     *Workspace
-	Tree  cas.Digest
-	live  bool
-	mount string // read instead of the workspace's directory
+	Tree   cas.Digest
+	reader *reader
+	live   bool
+	dir    string
 }
 
 func (v *View) source() fileSource {
 	if v.live {
-		return liveSource(cmp.Or(v.mount, v.w.Tree()))
+		return liveSource(v.dir)
 	}
-	return snapshotSource{v.w.manager, v.Tree}
-}
-
-// View opens the snapshot with this digest, or the head when it is empty. Only
-// snapshots of this workspace can be opened. The beginning of a digest, as lists
-// show it, is enough where no other snapshot's begins so.
-func (w *Workspace) View(ctx context.Context, snapshot string) (*View, error) {
-	head := w.Head()
-	if snapshot == "" {
-		return &View{w: w, Tree: head.Tree}, nil
-	}
-	if hex, ok := digestPrefix(snapshot); ok {
-		tree, err := w.treeWith(ctx, hex)
-		return &View{w: w, Tree: tree}, err
-	}
-	tree, err := cas.ParseDigest(snapshot)
-	if err != nil {
-		return nil, problem.Invalid("snapshot", "use a digest that History shows, or at least its first 8 hexadecimal digits", "%q is not a digest", clip(snapshot))
-	}
-	if tree.IsZero() { // inside, it stands for "nothing committed yet"
-		return nil, problem.Missing("snapshot", "no snapshot %s in this workspace's history", clip(snapshot))
-	}
-	if tree == head.Tree && head.Seq > 0 {
-		return &View{w: w, Tree: tree}, nil
-	}
-	if _, err := w.CommitOf(ctx, tree); err != nil {
-		return nil, err
-	}
-	return &View{w: w, Tree: tree}, nil
+	return snapshotSource{v.reader, v.Tree}
 }
 
 // Digest is the snapshot's digest; "" for a live view and before the first commit.
@@ -68,11 +57,11 @@ func (v *View) Lookup(ctx context.Context, asked string, follow bool) (cas.Entry
 	if err != nil {
 		return cas.Entry{}, "", err
 	}
-	floor := v.w.manager.cfg.Floor
+	floor := v.reader.floor
 	if err := floor.CheckRead("path", p); err != nil {
 		return cas.Entry{}, "", err
 	}
-	entry, resolved, err := v.source().resolve(ctx, p, follow)
+	entry, resolved, err := resolvePrinted(ctx, v.source(), p, follow)
 	if err != nil {
 		return cas.Entry{}, "", storeError("path", err)
 	}
@@ -96,9 +85,7 @@ func (v *View) OpenContent(ctx context.Context, asked string) (Content, *skerryv
 		return nil, nil, err
 	}
 	if entry.Type != cas.TypeFile {
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "list it with ListFiles", "%s is a %s, not a regular file", Display(resolved), entry.Type)
-		e.Field = "path"
-		return nil, nil, e
+		return nil, nil, notAFile("list it with ListFiles", "%s is a %s, not a regular file", Display(resolved), entry.Type)
 	}
 	file, entry, err := v.source().open(ctx, located{resolved, entry})
 	if err != nil {

@@ -80,3 +80,15 @@ func (w *Workspace) AwaitLock(ctx context.Context, lock *Ticket) error {
 		}
 	}
 }
+
+// Delete takes the path asked out of the directory, with everything below it if
+// recursive. The caller holds the lane, or the workspace needs repair:
+// this is how an agent makes room when a command of its own has
+// filled the disk and no other may start. It commits nothing.
+func (w *Workspace) Delete(asked string, recursive bool) error {
+	return w.writer.Delete(asked, recursive, func() {
+		if w.stuck() {
+			w.retrySoon()
+		}
+	})
+}

@@ -144,7 +144,7 @@ func TestAgentCannotLockTheWorkspace(t *testing.T) {
 		if err := put(t, w, Write{Path: "a"}, "x"); err != nil {
 			t.Fatal(err)
 		}
-		w.UID, w.GID = -1, -1 // as for an ordinary user, also when the test is root
+		w.UID, w.GID, w.dir.uid = -1, -1, -1 // as for an ordinary user, also when the test is root
 		if err := os.Chmod(w.Tree(), mode); err != nil {
 			t.Fatal(err)
 		}

@@ -60,7 +60,7 @@ func TestRestoreBringsEverythingBack(t *testing.T) {
 	if _, err := w.Restore(t.Context(), second.Snapshot.Digest, ""); err != nil {
 		t.Fatalf("undo: %v", err)
 	}
-	if left, err := filepath.Glob(w.dir + "/.skerry-restore-*"); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(w.dir.path + "/.skerry-restore-*"); err != nil || len(left) > 0 {
 		t.Fatalf("left behind: %v %v", left, err)
 	}
 }
@@ -141,7 +141,7 @@ func TestRestoreStaysInside(t *testing.T) {
 	if _, err := other.Restore(t.Context(), first.Snapshot.Digest, ""); reason(err) != problem.NotFound {
 		t.Fatalf("another workspace's snapshot: %v", err)
 	}
-	if left, err := os.ReadDir(w.dir + "/tmp"); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(w.dir.path + "/tmp"); err != nil || len(left) > 0 {
 		t.Fatalf("left behind: %v %v", left, err)
 	}
 }
@@ -154,7 +154,7 @@ func TestInterruptedRestoreIsEnded(t *testing.T) {
 	shell(t, w, scene)
 	commit(t, w, "execution:1")
 	want := listing(t, w)
-	left := w.dir + "/.skerry-restore-" + cas.DigestOf([]byte("tree")).Hex()[:8] + "-AAAA"
+	left := w.dir.path + "/.skerry-restore-" + cas.DigestOf([]byte("tree")).Hex()[:8] + "-AAAA"
 	if err := os.Rename(w.Tree(), left+".old"); err != nil {
 		t.Fatal(err)
 	}
@@ -170,14 +170,14 @@ func TestInterruptedRestoreIsEnded(t *testing.T) {
 	if got := listing(t, w); got != want {
 		t.Fatalf("after the crash:\n%s\nwas:\n%s", got, want)
 	}
-	if left, err := filepath.Glob(w.dir + "/.skerry-restore-*"); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(w.dir.path + "/.skerry-restore-*"); err != nil || len(left) > 0 {
 		t.Fatalf("left behind: %v %v", left, err)
 	}
 }
 
 func TestRestoreNeedsNoWriteRightOnDirectories(t *testing.T) {
 	w := newBed(t).workspace(t)
-	t.Cleanup(func() { _ = cas.RemoveTree(w.dir) }) // the test's own cleaning is kept out by modes
+	t.Cleanup(func() { _ = cas.RemoveTree(w.dir.path) }) // the test's own cleaning is kept out by modes
 	shell(t, w, `mkdir d; echo one > d/a; chmod 500 d`)
 	first := commit(t, w, "execution:1")
 	shell(t, w, `chmod 700 d; echo two > d/a; chmod 500 d`)

@@ -36,7 +36,7 @@ func TestRestoreOverDeepLockedDirectories(t *testing.T) {
 	first := commit(t, w, "execution:1")
 	shell(t, w, deepScene)
 	commit(t, w, "execution:2")
-	t.Cleanup(func() { _ = cas.RemoveTree(w.dir) })
+	t.Cleanup(func() { _ = cas.RemoveTree(w.dir.path) })
 	if _, err := w.Restore(t.Context(), first.Snapshot.Digest, ""); err != nil {
 		t.Errorf("restore: %v", err)
 	}
@@ -161,7 +161,7 @@ func TestRestoreOfWhatIsNoFile(t *testing.T) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
-	if left, err := os.ReadDir(w.dir + "/tmp"); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(w.dir.path + "/tmp"); err != nil || len(left) > 0 {
 		t.Errorf("left %v %v", left, err)
 	}
 }
@@ -207,13 +207,13 @@ func TestRestoreOnAFullDisk(t *testing.T) {
 	}
 	b := newBed(t)
 	w := b.workspace(t)
-	if err := unix.Mount("small", w.dir, "tmpfs", 0, "size=3m,mode=711"); err != nil {
+	if err := unix.Mount("small", w.dir.path, "tmpfs", 0, "size=3m,mode=711"); err != nil {
 		if os.Getenv("SKERRY_REQUIRE_PROBES") == "1" {
 			t.Fatal(err)
 		}
 		t.Skipf("no file system can be mounted here: %v", err)
 	}
-	t.Cleanup(func() { _ = unix.Unmount(w.dir, unix.MNT_DETACH) })
+	t.Cleanup(func() { _ = unix.Unmount(w.dir.path, unix.MNT_DETACH) })
 	if err := w.makeDirs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -230,10 +230,10 @@ func TestRestoreOnAFullDisk(t *testing.T) {
 	if got := listing(t, w); got != want || w.Head().Tree.String() != second.Snapshot.Digest {
 		t.Errorf("%s\nwas\n%s", got, want)
 	}
-	if left, err := filepath.Glob(w.dir + "/.skerry-*"); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(w.dir.path + "/.skerry-*"); err != nil || len(left) > 0 {
 		t.Errorf("left %v %v", left, err)
 	}
-	if left, err := os.ReadDir(w.dir + "/tmp"); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(w.dir.path + "/tmp"); err != nil || len(left) > 0 {
 		t.Errorf("left %v %v", left, err)
 	}
 }

@@ -19,7 +19,7 @@ func (w *Workspace) Seal(ctx context.Context, tree cas.Digest) error {
 	stats, current := w.usage()
 	if tree != current {
 		stats = cas.TreeStats{Dirs: -1} // the root does not count
-		if err := w.count(ctx, tree, "", cas.Entry{Type: cas.TypeDir}, &stats, 1); err != nil {
+		if err := w.meter.count(ctx, tree, "", cas.Entry{Type: cas.TypeDir}, &stats, 1); err != nil {
 			return err
 		}
 	}
@@ -33,5 +33,5 @@ func (w *Workspace) Seal(ctx context.Context, tree cas.Digest) error {
 func (w *Workspace) Unchanged() Committed {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return Committed{Snapshot: headProto(w.last), Changes: &skerryv1.Changes{}, Over: w.manager.limits().Quota.over(w.last.Stats)}
+	return Committed{Snapshot: headProto(w.last), Changes: &skerryv1.Changes{}, Over: w.meter.passed(w.last.Stats)}
 }

@@ -24,7 +24,7 @@ const maxProbed = 64
 // resolvePrinted resolves p literally, or else as a printed form of a path. If
 // neither exists, the error suggests a similar path.
 func resolvePrinted(ctx context.Context, s fileSource, p string, follow bool) (cas.Entry, string, error) {
-	e, resolved, err := s.resolveExact(ctx, p, follow)
+	e, resolved, err := s.resolve(ctx, p, follow)
 	var missing *problem.Error
 	if !errors.As(storeError("path", err), &missing) || missing.Reason != problem.NotFound {
 		return e, resolved, err
@@ -34,7 +34,7 @@ func resolvePrinted(ctx context.Context, s fileSource, p string, follow bool) (c
 		return e, "", err
 	}
 	if raw != p {
-		return s.resolveExact(ctx, raw, follow)
+		return s.resolve(ctx, raw, follow)
 	}
 	if near := suggest(ctx, s, p); near != "" {
 		missing.Message += fmt.Sprintf(" (did you mean %q?)", near)
@@ -44,14 +44,14 @@ func resolvePrinted(ctx context.Context, s fileSource, p string, follow bool) (c
 	return e, "", missing
 }
 
-// targetPath is CleanPath for a call that changes a file. It accepts printed
+// targetPath is CleanPath for a call that changes a file in tree. It accepts printed
 // forms, and refuses shell syntax unless that names an existing entry.
-func (w *Workspace) targetPath(asked string) (string, error) {
+func targetPath(tree, asked string) (string, error) {
 	p, err := CleanPath("path", asked)
 	if err != nil {
 		return "", err
 	}
-	ctx, s := context.Background(), liveSource(w.Tree())
+	ctx, s := context.Background(), liveSource(tree)
 	first, _, _ := strings.Cut(p, "/")
 	if dir, _, ok := strings.Cut(first, `\`); ok && dir != "" && hasPath(ctx, s, dir) && !hasPath(ctx, s, first) && !strings.HasPrefix(asked, "./") {
 		return "", problem.Invalid("path", "separate directories with /, or put ./ before a literal name", "a backslash is not a separator")
@@ -66,7 +66,7 @@ func (w *Workspace) targetPath(asked string) (string, error) {
 }
 
 func hasPath(ctx context.Context, s fileSource, p string) bool {
-	_, _, err := s.resolveExact(ctx, p, false)
+	_, _, err := s.resolve(ctx, p, false)
 	return err == nil
 }
 
@@ -92,7 +92,7 @@ func rawPath(ctx context.Context, s fileSource, p string) (string, error) {
 func respell(ctx context.Context, s fileSource, p string, similar func(have, want string) bool) (found, rival string) {
 	names := strings.Split(p, "/")
 	for i, want := range names[:min(len(names), maxRespelled)] {
-		dir, at, err := s.resolveExact(ctx, path.Join(names[:i]...), true)
+		dir, at, err := s.resolve(ctx, path.Join(names[:i]...), true)
 		if err != nil || dir.Type != cas.TypeDir {
 			break
 		}
@@ -126,7 +126,7 @@ func suggest(ctx context.Context, s fileSource, p string) string {
 	}
 	for _, similar := range []func(a, b string) bool{strings.EqualFold, nearName} {
 		near, _ := respell(ctx, s, bare, similar)
-		if _, at, err := s.resolveExact(ctx, near, false); err == nil && near != p && (Floor{}).CheckRead("", at) == nil {
+		if _, at, err := s.resolve(ctx, near, false); err == nil && near != p && (Floor{}).CheckRead("", at) == nil {
 			return near
 		}
 	}
@@ -136,7 +136,7 @@ func suggest(ctx context.Context, s fileSource, p string) string {
 // belowTopLevel finds p in a top-level directory, because commands print paths
 // relative to their working directory. It returns "" unless exactly one has it.
 func belowTopLevel(ctx context.Context, s fileSource, p string) (found string) {
-	root, _, err := s.resolveExact(ctx, "", true)
+	root, _, err := s.resolve(ctx, "", true)
 	if err != nil || p == "" {
 		return ""
 	}
@@ -153,7 +153,7 @@ func belowTopLevel(ctx context.Context, s fileSource, p string) (found string) {
 			return ""
 		}
 		near := path.Join(e.Name, p)
-		if _, at, err := s.resolveExact(ctx, near, false); err != nil || (Floor{}).CheckRead("", at) != nil {
+		if _, at, err := s.resolve(ctx, near, false); err != nil || (Floor{}).CheckRead("", at) != nil {
 			continue
 		}
 		if found != "" {

@@ -6,7 +6,7 @@ package workspace
 import (
 	"context"
 	"errors"
-	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 
@@ -15,10 +15,10 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/sandbox/diskquota"
+	"skerry.internal/runnerd/journal"
 )
 
-// Workspace is one persistent directory, with its queue of writers.
+// Workspace is the queue of writers, the commits and the epoch of one persistent directory.
 type Workspace struct {
 	// ID, Agent, UID and GID never change. UID is -1 where the daemon is an
 	// ordinary user: files then belong to that user. Create files as Owner, not as UID.
@@ -29,7 +29,10 @@ type Workspace struct {
 	// Running executions can change the directory at any time.
 	Running Running
 
-	dir     string // holds "tree" and "tmp"
+	dir     directory
+	writer  *writer
+	meter   *meter
+	history *history
 	manager *Manager
 	lane    lane
 	// committing is the queue of LockCommits.
@@ -37,30 +40,36 @@ type Workspace struct {
 	// repair hands a Repair over to a writer whose commit failed. The writer sends
 	// the channel that its next try closes.
 	repair chan (<-chan struct{})
-	// tally of what the directory takes of the disk.
-	tally diskquota.Tally
 	// aside: the directory, head and record now belong to a later epoch.
 	aside atomic.Bool
 	idle  dormancy
 	// retrying: RetryCommits is repairing it.
 	retrying atomic.Bool
 
-	mu       sync.Mutex
-	tried    chan struct{} // closed and renewed at the end of each Commit
-	epoch    uint64
-	head     cas.Head
-	last     cas.Commit // that head names
-	over     *Over      // by what the directory took of the disk at the last measure
-	state    string
-	detail   string
-	from     cas.Commit      // what an adopted workspace's first commit goes on from
-	complete map[uint64]bool // see markComplete
-	failure  failure
-	omitted  string // see noteOmitted
+	mu      sync.Mutex
+	tried   chan struct{} // closed and renewed at the end of each Commit
+	epoch   uint64
+	head    cas.Head
+	last    cas.Commit // that head names
+	state   string
+	detail  string
+	from    cas.Commit // what an adopted workspace's first commit goes on from
+	failure failure
+	omitted string // see noteOmitted
 }
 
-// Tree is the host path of the directory that sandboxes see as /workspace.
-func (w *Workspace) Tree() string { return w.dir + "/tree" }
+// newWorkspace assembles a workspace whose directory has that name.
+func newWorkspace(m *Manager, r journal.Workspace, name string, uid int) *Workspace {
+	w := &Workspace{ID: r.ID, Agent: r.Agent, UID: uid, GID: uid, manager: m, lane: lane{most: m.cfg.MaxQueue},
+		repair: make(chan (<-chan struct{})), tried: make(chan struct{}), epoch: r.Epoch, state: r.State, detail: r.Detail}
+	w.dir = directory{path: filepath.Join(m.dir, name), uid: uid, gid: uid, owner: w.Owner, log: m.log.With("workspace", r.ID)}
+	w.meter = &meter{dir: w.dir, store: m.store, limits: m.limits, head: w.usage}
+	w.writer = &writer{dir: w.dir, meter: w.meter, store: m.store, floor: m.cfg.Floor,
+		busy:  func() bool { return len(w.Running.IDs()) > 0 },
+		spare: func(staged int64) bool { return m.hasFree(min(m.cfg.KeepFree, staged)) }}
+	w.history = &history{id: r.ID, head: w.Head, store: m.store, dir: w.dir, floor: m.cfg.Floor, maxChanged: m.cfg.MaxChangedPaths}
+	return w
+}
 
 const exclusiveOwner = "a restore, move or recovery"
 
@@ -93,6 +102,13 @@ func (w *Workspace) Head() cas.Head {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.head
+}
+
+// usage is what the head holds.
+func (w *Workspace) usage() (cas.TreeStats, cas.Digest) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.last.Stats, w.head.Tree
 }
 
 // Epoch gives the epoch under which this runner holds the workspace.
@@ -151,7 +167,7 @@ func (w *Workspace) Status() *skerryv1.Workspace {
 	defer w.mu.Unlock()
 	s := &skerryv1.Workspace{Id: w.ID, Agent: w.Agent, Epoch: w.epoch, State: w.state, Detail: w.detail, Dormant: w.idle.dormant.Load()}
 	s.Head = headProto(w.last)
-	s.Usage = w.manager.limits().Quota.usage(w.last.Stats, w.over)
+	s.Usage = w.meter.usage(w.last.Stats)
 	return s
 }
 
@@ -168,24 +184,6 @@ func headProto(c cas.Commit) *skerryv1.Snapshot {
 	}
 	return &skerryv1.Snapshot{Digest: c.Tree.String(), Parent: c.ParentTree.String(), Commit: c.Digest.String(), Seq: c.Seq,
 		Files: uint64(c.Stats.Files), Bytes: uint64(c.Stats.Bytes), SkippedCount: uint32(c.Stats.Skipped)}
-}
-
-// openTree opens the directory, which belongs to the agent: where the daemon is
-// an ordinary user, a chmod by the agent could lock it out.
-func (w *Workspace) openTree() (*os.File, error) {
-	const owner = 0o700
-	if w.UID < 0 {
-		info, err := os.Lstat(w.Tree())
-		if err != nil {
-			return nil, err
-		}
-		if mode := info.Mode().Perm(); info.IsDir() && mode&owner != owner {
-			if err := os.Chmod(w.Tree(), mode|owner); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return os.Open(w.Tree())
 }
 
 func (w *Workspace) noteTried() {

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"strings"
 
 	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
@@ -42,7 +41,7 @@ type Write struct {
 // Staged is content that lies beside the workspace, ready to be put into it.
 // Its owner must Close it; what was not installed is removed then.
 type Staged struct {
-	w     *Workspace
+	w     *writer
 	file  *os.File
 	name  string
 	sum   hash.Hash
@@ -52,8 +51,8 @@ type Staged struct {
 }
 
 // Check validates the request's fields and gives the cleaned path.
-func (w *Workspace) Check(req Write) (string, error) {
-	p, err := w.targetPath(req.Path)
+func (w *writer) Check(req Write) (string, error) {
+	p, err := targetPath(w.dir.Tree(), req.Path)
 	if err != nil {
 		return "", err
 	}
@@ -69,15 +68,15 @@ func (w *Workspace) Check(req Write) (string, error) {
 		return "", problem.Invalid("mode", "use permission bits up to 0777", "%#o has other bits", req.Mode)
 	}
 	// The kernel takes paths up to PATH_MAX, the host's part included.
-	if most := unix.PathMax - len(w.Tree()) - 2; len(p) > most {
+	if most := unix.PathMax - len(w.dir.Tree()) - 2; len(p) > most {
 		return "", problem.Limit("path", fmt.Sprintf("%d bytes on this runner", most), "use a shorter path")
 	}
-	return p, w.manager.cfg.Floor.CheckWrite("path", p)
+	return p, w.floor.CheckWrite("path", p)
 }
 
 // Stage makes an empty staged file.
-func (w *Workspace) Stage() (*Staged, error) {
-	file, err := os.CreateTemp(w.dir+"/tmp", "write-*")
+func (w *writer) Stage() (*Staged, error) {
+	file, err := os.CreateTemp(w.dir.path+"/tmp", "write-*")
 	if err != nil {
 		return nil, fmt.Errorf("stage write: %w", err)
 	}
@@ -86,13 +85,13 @@ func (w *Workspace) Stage() (*Staged, error) {
 
 // Write adds content.
 func (s *Staged) Write(p []byte) (int, error) {
-	if most := s.w.manager.limits().MaxFileBytes; s.Bytes+int64(len(p)) > most {
+	if most := s.w.meter.limits().MaxFileBytes; s.Bytes+int64(len(p)) > most {
 		return 0, tooLarge(most)
 	}
 	var n int
 	err := error(unix.ENOSPC)
 	// Like a commit, a large upload stops before it takes the space of others.
-	if m := s.w.manager; s.Bytes>>20 == (s.Bytes+int64(len(p)))>>20 || m.hasFree(min(m.cfg.KeepFree, s.Bytes)) {
+	if s.Bytes>>20 == (s.Bytes+int64(len(p)))>>20 || s.w.spare(s.Bytes) {
 		n, err = s.file.Write(p)
 	}
 	s.Bytes += int64(n)
@@ -133,47 +132,15 @@ func (s *Staged) Install(ctx context.Context, req Write) error {
 		e.Field = "digest"
 		return e
 	}
-	if err := s.w.room(ctx, p, s.Bytes, req.IfExists == IfExistsAppend); err != nil {
+	if err := s.w.meter.room(ctx, p, s.Bytes, req.IfExists == IfExistsAppend); err != nil {
 		return err
 	}
-	root, err := os.OpenRoot(s.w.Tree())
-	if err != nil {
-		return fmt.Errorf("open workspace: %w", err)
-	}
-	defer func() { _ = root.Close() }()
-	parent, err := s.w.openParent(root, path.Dir(p))
+	parent, err := s.w.parentOf(p, true)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = parent.Close() }()
-	if err := s.w.checkResolved(root, parent, path.Base(p)); err != nil {
-		return err
-	}
 	return s.into(ctx, parent, path.Base(p), req)
-}
-
-// checkResolved holds the floor against where the parent really is: a symlink
-// to .git/hooks is no way around. The kernel names the opened directories, so
-// that no race helps.
-func (w *Workspace) checkResolved(root *os.Root, parent *os.File, name string) error {
-	top, err := root.Open(".")
-	if err != nil {
-		return fmt.Errorf("open workspace: %w", err)
-	}
-	defer func() { _ = top.Close() }()
-	base, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", top.Fd()))
-	if err != nil {
-		return fmt.Errorf("open workspace: %w", err)
-	}
-	dir, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", parent.Fd()))
-	if err != nil {
-		return fmt.Errorf("open workspace: %w", err)
-	}
-	below, ok := strings.CutPrefix(dir+"/", base+"/")
-	if !ok { // moved away meanwhile
-		return problem.New(connect.CodeAborted, problem.WorkspaceBusy, "try again", "the directory changed meanwhile").Retry()
-	}
-	return w.manager.cfg.Floor.CheckWrite("path", below+name)
 }
 
 // into renames the staged file to name in parent.
@@ -189,14 +156,14 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 	if req.IfExists != IfExistsAppend {
 		growth -= old.Size
 	}
-	if err := s.checkRoom(growth); err != nil {
+	if err := s.w.meter.checkRoom(growth, s.Bytes, s.w.busy()); err != nil {
 		return err
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return pathError(err)
-	case req.IfExists == IfExistsAppend && old.Mode&unix.S_IFMT == unix.S_IFREG && len(s.w.Running.IDs()) > 0:
+	case req.IfExists == IfExistsAppend && old.Mode&unix.S_IFMT == unix.S_IFREG && s.w.busy():
 		return s.appendInPlace(dir, name, &old)
 	default:
 		rename = unix.Renameat
@@ -224,9 +191,7 @@ func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Wri
 // replace decides what an existing entry means.
 func (s *Staged) replace(ctx context.Context, dir int, name string, old *unix.Stat_t, ifExists string) error {
 	if old.Mode&unix.S_IFMT != unix.S_IFREG {
-		e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "write to another path, or to the link's target", "%s exists and is not a regular file", Display(name))
-		e.Field = "path"
-		return e
+		return notAFile("write to another path, or to the link's target", "%s exists and is not a regular file", Display(name))
 	}
 	switch ifExists {
 	case IfExistsOverwrite:
@@ -281,8 +246,8 @@ func openSame(dir int, name string, flags int, want *unix.Stat_t) (*os.File, err
 
 // finish sets owner and mode and flushes the content.
 func (s *Staged) finish(mode fs.FileMode) error {
-	if s.w.UID >= 0 {
-		if err := s.file.Chown(s.w.Owner()); err != nil {
+	if s.w.dir.uid >= 0 {
+		if err := s.file.Chown(s.w.dir.owner()); err != nil {
 			return fmt.Errorf("stage write: %w", err)
 		}
 	}
@@ -293,41 +258,6 @@ func (s *Staged) finish(mode fs.FileMode) error {
 		return fmt.Errorf("stage write: %w", err)
 	}
 	return nil
-}
-
-// openParent opens dir beneath root, creating what is missing. It asks the
-// kernel for a directory: opening a FIFO in its place would wait for ever.
-func (w *Workspace) openParent(root *os.Root, dir string) (*os.File, error) {
-	const flags = os.O_RDONLY | unix.O_DIRECTORY | unix.O_NONBLOCK
-	parent, err := root.OpenFile(dir, flags, 0)
-	if err == nil || !errors.Is(err, fs.ErrNotExist) || dir == "." {
-		return parent, pathError(err)
-	}
-	above, err := w.openParent(root, path.Dir(dir))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = above.Close() }()
-	at, name := int(above.Fd()), path.Base(dir)
-	err = unix.Mkdirat(at, name, 0o755)
-	if errors.Is(err, fs.ErrExist) { // a dangling symlink, or a race
-		parent, err = root.OpenFile(dir, flags, 0)
-		return parent, pathError(err)
-	}
-	if err != nil {
-		return nil, pathError(err)
-	}
-	if w.UID >= 0 {
-		uid, gid := w.Owner()
-		if err := unix.Fchownat(at, name, uid, gid, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-			return nil, pathError(err)
-		}
-	}
-	fd, err := unix.Openat(at, name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, pathError(err)
-	}
-	return os.NewFile(uintptr(fd), name), nil
 }
 
 type contextReader struct {

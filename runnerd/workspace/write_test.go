@@ -47,7 +47,7 @@ func TestWriteModes(t *testing.T) {
 			}
 		}
 	}
-	if left, _ := os.ReadDir(w.dir + "/tmp"); len(left) != 0 {
+	if left, _ := os.ReadDir(w.dir.path + "/tmp"); len(left) != 0 {
 		t.Fatalf("staged files stay behind: %v", left)
 	}
 }
@@ -88,7 +88,7 @@ func TestWriteRefuses(t *testing.T) {
 		if p := problem.Of(err); p == nil || p.Reason != c.reason || p.Field == "" {
 			t.Errorf("%+v: %v (%v), want %s with a field", c.req, err, p, c.reason)
 		}
-		if err != nil && strings.Contains(err.Error(), w.dir) {
+		if err != nil && strings.Contains(err.Error(), w.dir.path) {
 			t.Errorf("%+v: the error shows a host path: %v", c.req, err)
 		}
 	}

@@ -9,15 +9,13 @@ import (
 	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/cas"
 	"skerry.internal/internal/openfile"
 	"skerry.internal/proto/problem"
-	"skerry.internal/sandbox/diskquota"
 )
 
 // markComplete has the next commit store a file that the daemon wrote, even if it
 // is open. A child process holds the daemon's descriptors until it calls exec.
-func (w *Workspace) markComplete(dir int, name string) {
+func (w *writer) markComplete(dir int, name string) {
 	var st unix.Stat_t
 	if unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
 		return // the write fails too
@@ -30,9 +28,17 @@ func (w *Workspace) markComplete(dir int, name string) {
 	w.complete[st.Ino] = true
 }
 
+// takeComplete returns the inodes that markComplete noted since the last call.
+func (w *writer) takeComplete() (inodes map[uint64]bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	inodes, w.complete = w.complete, nil
+	return inodes
+}
+
 // appendInPlace keeps the inode, to which a running command may also be appending.
 func (s *Staged) appendInPlace(dir int, name string, old *unix.Stat_t) error {
-	if most := s.w.manager.limits().MaxFileBytes; old.Size+s.Bytes > most {
+	if most := s.w.meter.limits().MaxFileBytes; old.Size+s.Bytes > most {
 		return tooLarge(most)
 	}
 	out, err := openSame(dir, name, unix.O_WRONLY|unix.O_APPEND, old)
@@ -46,8 +52,8 @@ func (s *Staged) appendInPlace(dir int, name string, old *unix.Stat_t) error {
 
 // checkUnchanged refuses to replace an edited file if that would discard what a
 // running command wrote to it, or is going to.
-func (w *Workspace) checkUnchanged(dir int, name string, read *unix.Stat_t) error {
-	if read == nil || len(w.Running.IDs()) == 0 {
+func (w *writer) checkUnchanged(dir int, name string, read *unix.Stat_t) error {
+	if read == nil || !w.busy() {
 		return nil
 	}
 	file, err := openSame(dir, name, unix.O_RDONLY, read)
@@ -69,29 +75,4 @@ func chmodDir(parent *os.File, name string, mode uint32) error {
 		return err
 	}
 	return errors.Join(unix.Chmod(fmt.Sprintf("/proc/self/fd/%d", fd), mode), unix.Close(fd))
-}
-
-// checkRoom refuses a write that would exceed the quota together with what the head
-// lacks: the persistent home, and the files of commands that would be stopped for it.
-func (s *Staged) checkRoom(growth int64) error {
-	w := s.w
-	most, home := w.manager.limits().Quota.Bytes, w.hasHome()
-	if most <= 0 || growth <= 0 || len(w.Running.IDs()) == 0 && !home {
-		return nil
-	}
-	counted, uncounted := w.Tree(), growth
-	if home { // as in measure; this includes the staged file
-		counted, uncounted = w.dir, growth-s.Bytes
-	}
-	dir, err := os.Open(counted)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = dir.Close() }()
-	now, err := w.tally.Count(dir, diskquota.Limits{Bytes: max(1, most-uncounted)})
-	if err != nil {
-		return err
-	}
-	after := now.Bytes + uncounted
-	return w.grow("content", cas.TreeStats{Bytes: after - growth}, cas.TreeStats{Bytes: after})
 }

@@ -12,7 +12,7 @@ import (
 
 // EncodeText returns the bytes that a write of text must store. Appended text takes
 // the form of the file. The caller holds the workspace's lease.
-func (w *Workspace) EncodeText(ctx context.Context, req Write, text, encoding string) ([]byte, error) {
+func (w *writer) EncodeText(ctx context.Context, req Write, text, encoding string) ([]byte, error) {
 	named, err := textform.Lookup(encoding)
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func (w *Workspace) EncodeText(ctx context.Context, req Write, text, encoding st
 }
 
 // appendedForm has a byte order mark only if the file is missing or empty.
-func (w *Workspace) appendedForm(ctx context.Context, req Write, named textform.Encoding) (textform.Form, error) {
+func (w *writer) appendedForm(ctx context.Context, req Write, named textform.Encoding) (textform.Form, error) {
 	fresh := textform.Form{Encoding: named}
 	p, err := w.Check(req)
 	if err != nil {
