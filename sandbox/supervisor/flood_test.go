@@ -10,6 +10,7 @@ import (
 
 // F13: endless output and an endless line cost neither memory nor disk.
 func TestF13Floods(t *testing.T) {
+	t.Parallel()
 	for name, argv := range map[string][]string{
 		"yes":                   {"timeout", "1", "yes"},
 		"100 MB without a line": {"head", "-c", "100000000", "/dev/zero"},

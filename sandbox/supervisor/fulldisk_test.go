@@ -27,16 +27,7 @@ func TestI2VerdictSurvivesAFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if c := f.spec.Credential; c != nil {
-		if err := os.Chown(f.workspace, int(c.UID), int(c.GID)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for i := range f.spec.Files {
-		if f.spec.Files[i].Name == "workspace" {
-			f.spec.Files[i].Path = f.workspace
-		}
-	}
+	f.useWorkspace(t, f.workspace)
 	exit := f.run(t)
 	if exit.Kind != KindExited || exit.Code == nil || *exit.Code != 7 {
 		t.Fatalf("verdict %+v", exit)

@@ -469,6 +469,7 @@ func TestConnect(t *testing.T) {
 
 // A listener whose queue is full delays only who asks for it.
 func TestConnectToAFullQueue(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, "python3", "-c", `
 import socket, time
 s = socket.socket(); s.bind(("127.0.0.1", 8000)); s.listen(0)

@@ -5,13 +5,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/proc"
 )
 
 // hydra ignores SIGTERM, forks twice, changes session and holds the pipe, and
@@ -61,6 +64,11 @@ func (f *fixture) ghosts(t testing.TB) (left []string) {
 		t.Fatal(err)
 	}
 	for _, path := range tables {
+		// Mount tables are slow to read, and an older process is not the sandbox's.
+		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+		if id, _, _ := proc.Identify(pid); id.StartTicks < f.created {
+			continue
+		}
 		b, err := os.ReadFile(path)
 		if err != nil {
 			continue // gone meanwhile, or a zombie
@@ -121,12 +129,14 @@ func TestDrainLetsBackgroundFinish(t *testing.T) {
 // F08: the time-out fires while the command runs, and its verdict stands even
 // if the command then exits with 0.
 func TestF08Timeout(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct{ script, detail string }{
 		"obeys":   {"trap 'exit 0' TERM; touch /workspace/up; while :; do sleep 0.05; done", "exited with 0"},
 		"ignores": {hydra + "while :; do sleep 1; done", "time limit"},
 		"stopped": {": > up; kill -STOP $$", "SIGTERM"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			f := newFixture(t, "bash", "-c", tc.script)
 			if name != "ignores" {
 				f.spec.Grace = 30 * time.Second
@@ -156,7 +166,8 @@ func TestCancelBeforeTheStart(t *testing.T) {
 
 // A cancel may strike at any moment of the set-up; none leaves anything behind.
 func TestCancelDuringSetUp(t *testing.T) {
-	for i := range 40 {
+	t.Parallel()
+	for i := 0; i < 40; i += suitetest.Size(3, 1) {
 		f := newFixture(t, "sleep", "1000")
 		h := f.start(t)
 		time.Sleep(time.Duration(i) * 300 * time.Microsecond) // the moment is the input
@@ -253,6 +264,7 @@ func TestFileSizeLimitIsNamed(t *testing.T) {
 
 // A fork bomb runs into its limit; init, which is not subject to it, goes on.
 func TestForkBombIsContained(t *testing.T) {
+	t.Parallel()
 	f := newFixture(t, "bash", "-c", "for i in $(seq 200); do sleep 1000 & done 2>/dev/null; echo unreachable?; exit 3")
 	f.spec.Limits.MaxProcs = 20
 	f.spec.Timeout = 3 * time.Second

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
@@ -43,6 +45,7 @@ type fixture struct {
 	dir       string
 	workspace string
 	spec      Spec
+	created   uint64 // in the clock ticks of a process's start time
 }
 
 // newFixture prepares argv to run in a plain sandbox: as an unprivileged user
@@ -52,6 +55,11 @@ func newFixture(t testing.TB, argv ...string) *fixture {
 	sandboxtest.RequireBwrap(t)
 	root := t.TempDir()
 	f := &fixture{dir: filepath.Join(root, "exec"), workspace: filepath.Join(root, "ws")}
+	var uptime unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime); err != nil {
+		t.Fatal(err)
+	}
+	f.created = uint64(uptime.Nano() / int64(10*time.Millisecond))
 	for _, d := range []string{f.dir, f.workspace} {
 		if err := os.Mkdir(d, 0o700); err != nil {
 			t.Fatal(err)
@@ -84,6 +92,17 @@ func newFixture(t testing.TB, argv ...string) *fixture {
 		}
 	}
 	return f
+}
+
+// useWorkspace replaces the workspace with dir.
+func (f *fixture) useWorkspace(t testing.TB, dir string) {
+	t.Helper()
+	f.workspace, f.spec.Files[1].Path = dir, dir
+	if c := f.spec.Credential; c != nil {
+		if err := os.Chown(dir, int(c.UID), int(c.GID)); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // start starts the shim and makes sure that it is gone when the test ends.

@@ -1,17 +1,18 @@
 package supervisor
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // A command that fills its workspace is stopped while it runs, and told why.
 func TestQuotaStopsBombs(t *testing.T) {
+	t.Parallel()
 	const mib = 1 << 20
 	for name, tc := range map[string]struct {
 		script string
@@ -68,8 +69,10 @@ time.sleep(120)'`, Quota{Bytes: 20 * mib}, "workspace_bytes"},
 
 // The watch costs a shim with a large tree neither memory nor much time.
 func TestQuotaWatchIsCheap(t *testing.T) {
+	t.Parallel()
 	const files = 50_000
 	f := newFixture(t, "sh", "-c", "for i in 1 2 3 4; do head -c 2M /dev/zero > $i; sleep 1.1; done; echo; read x < fifo")
+	f.useWorkspace(t, suitetest.MemoryDir(t))
 	for i := range files {
 		if i%500 == 0 {
 			if err := os.Mkdir(fmt.Sprintf("%s/d%d", f.workspace, i/500), 0o755); err != nil {
@@ -96,25 +99,9 @@ func TestQuotaWatchIsCheap(t *testing.T) {
 	if err != nil || s.State != StateRunning {
 		t.Fatalf("%+v %v", s, err)
 	}
-	rss, cpu := residentBytes(t, s.ShimPID), processorTime(t, s.ShimPID)
-	t.Logf("the shim has %d KiB, and used %v", rss>>10, cpu)
+	rss := residentBytes(t, s.ShimPID)
+	t.Logf("the shim has %d KiB, and used %d clock ticks", rss>>10, ticks(t, s.ShimPID))
 	if rss > 8<<20 {
 		t.Errorf("the shim has %d bytes resident, want at most 8 MiB", rss)
 	}
-}
-
-// processorTime has the resolution of a clock tick, 10 ms.
-func processorTime(t *testing.T, pid int) time.Duration {
-	t.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
-	user, err1 := strconv.Atoi(fields[11])
-	system, err2 := strconv.Atoi(fields[12])
-	if err := errors.Join(err1, err2); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(user+system) * 10 * time.Millisecond
 }

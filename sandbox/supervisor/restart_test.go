@@ -49,7 +49,8 @@ func TestShimKilledTakesTheSandboxAlong(t *testing.T) {
 // Whenever the shim is killed, nothing of its sandbox stays, and either the
 // command never ran or its end is unknown.
 func TestShimKilledDuringSetUp(t *testing.T) {
-	for i := range 40 {
+	t.Parallel()
+	for i := 0; i < 40; i += suitetest.Size(3, 1) {
 		f := newFixture(t, "sleep", "1000")
 		f.spec.Version = SpecVersion
 		wire.ApplyDefaults(&f.spec)

@@ -14,8 +14,10 @@ import (
 // A shim whose command does not read, or is about to end and does not, waits
 // without work.
 func TestFullInputIsNoWork(t *testing.T) {
+	t.Parallel()
 	for name, terminal := range map[string]*WindowSize{"pipe": nil, "terminal": size24x80} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			f := interactive(t, terminal, "python3", "-c", "import signal, time, tty, os\nsignal.signal(signal.SIGHUP, signal.SIG_IGN)\nif os.isatty(0): tty.setraw(0)\nprint('up', flush=True)\ntime.sleep(60)")
 			h := f.start(t)
 			f.await(t, "up")

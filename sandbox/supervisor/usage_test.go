@@ -18,6 +18,7 @@ while time.process_time() < %f: pass'`, d.Seconds())
 // What a command uses is told exactly, however its processes end: waited for,
 // orphaned, left behind and killed after it, or killed with it.
 func TestUsageOfProcessorTime(t *testing.T) {
+	t.Parallel()
 	const each = 400 * time.Millisecond
 	forever := `python3 -c 'import signal, time, os
 signal.signal(signal.SIGTERM, signal.SIG_IGN)
@@ -44,7 +45,7 @@ time.sleep(60)'`
 			began := time.Now()
 			var e Exit
 			if tc.kind == KindTimedOut {
-				e = f.runToLimit(t, 6*time.Second, "burnt")
+				e = f.runToLimit(t, 2*time.Second, "burnt")
 			} else {
 				e = f.run(t)
 			}
