@@ -52,7 +52,7 @@ func (q *Queries) WatchEnds(ctx context.Context, log string, after uint64, send 
 		select {
 		case <-more:
 			if time.Sleep(endsDelay); q.open.Err() != nil {
-				return nil
+				return nil //nolint:nilerr // the engine has stopped
 			}
 		case <-q.open.Done():
 			return nil
