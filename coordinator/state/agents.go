@@ -10,7 +10,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-func (p processor) setAgentDefaults(op *raftlogv1.SetAgentDefaults) *raftlogv1.Answer {
+func (p processor) setAgentDefaults(_ *raftlogv1.Command, op *raftlogv1.SetAgentDefaults) *raftlogv1.Answer {
 	agent := proto.CloneOf(p.Agent(op.GetAgent()))
 	if agent == nil {
 		return refuse(problem.NotFound, "agent", "no agent %q", op.GetAgent())

@@ -137,7 +137,7 @@ func artifactRoom(usage *raftlogv1.ArtifactUsage, a *raftlogv1.Artifact, v *raft
 }
 
 // deleteArtifact removes an artifact with all its versions, or one older version.
-func (p processor) deleteArtifact(op *raftlogv1.DeleteArtifact) *raftlogv1.Answer {
+func (p processor) deleteArtifact(_ *raftlogv1.Command, op *raftlogv1.DeleteArtifact) *raftlogv1.Answer {
 	a := p.Artifact(op.GetId())
 	if a == nil {
 		return refuse(problem.NotFound, "artifact", "no such artifact")
@@ -179,7 +179,7 @@ func (p processor) putUsage(usage *raftlogv1.ArtifactUsage) {
 
 // updateCopies takes over what a runner has of versions. Those that there are not
 // any more are left out. A runner that was removed has them no more.
-func (p processor) updateCopies(op *raftlogv1.UpdateArtifactCopies) *raftlogv1.Answer {
+func (p processor) updateCopies(_ *raftlogv1.Command, op *raftlogv1.UpdateArtifactCopies) *raftlogv1.Answer {
 	if p.Runner(op.GetRunner()) == nil && len(op.GetHeld()) > 0 {
 		return refuse(problem.NoRunner, "runner", "no runner %q", op.GetRunner())
 	}

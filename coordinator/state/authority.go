@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -23,34 +22,19 @@ const (
 )
 
 const (
-	tableAuthority  = "authority"
-	tableHolders    = "certificate_holders"
-	tableJoinTokens = "join_tokens"
-
 	// Holders and join tokens that the state keeps at most.
 	maxHolders    = 100_000
 	maxJoinTokens = 10_000
 )
 
-func authoritySchema() []*memdb.TableSchema {
-	holder := byText(indexID, true, 2, func(h *raftlogv1.CertificateHolder) []string { return []string{h.GetRole(), h.GetName()} })
-	return []*memdb.TableSchema{
-		table(tableAuthority, byID(func(*raftlogv1.Authority) string { return metaKey })),
-		table(tableHolders, holder),
-		table(tableJoinTokens, byID((*raftlogv1.JoinToken).GetId)),
-	}
-}
-
 // Authority gives the cluster's certificate authority, nil before it has one.
 func (r Reader) Authority() *raftlogv1.Authority {
-	v, _ := first[raftlogv1.Authority](r.txn, tableAuthority, indexID, metaKey)
-	return v
+	return first[raftlogv1.Authority](r.txn, tableAuthority, indexID, metaKey)
 }
 
 // Holder finds a member's latest certificate.
 func (r Reader) Holder(role, name string) *raftlogv1.CertificateHolder {
-	v, _ := first[raftlogv1.CertificateHolder](r.txn, tableHolders, indexID, role, name)
-	return v
+	return first[raftlogv1.CertificateHolder](r.txn, tableHolders, indexID, role, name)
 }
 
 // Holders lists all members with certificates, by role and name.
@@ -60,8 +44,7 @@ func (r Reader) Holders() []*raftlogv1.CertificateHolder {
 
 // JoinToken finds a join token by id.
 func (r Reader) JoinToken(id string) *raftlogv1.JoinToken {
-	v, _ := first[raftlogv1.JoinToken](r.txn, tableJoinTokens, indexID, id)
-	return v
+	return first[raftlogv1.JoinToken](r.txn, tableJoinTokens, indexID, id)
 }
 
 // JoinTokens lists all join tokens, oldest first.
@@ -128,7 +111,8 @@ func (p processor) revokeJoinTokens(before, now *timestamppb.Timestamp) {
 	}
 }
 
-func (p processor) createJoinToken(cmd *raftlogv1.Command, token *raftlogv1.JoinToken) *raftlogv1.Answer {
+func (p processor) createJoinToken(cmd *raftlogv1.Command, op *raftlogv1.CreateJoinToken) *raftlogv1.Answer {
+	token := op.GetToken()
 	switch {
 	case token.GetId() == "" || len(token.GetHash()) == 0 || token.GetExpires() == nil:
 		return refuse(problem.InvalidArgument, "token", "id, hash or expiry is empty")
@@ -296,17 +280,4 @@ func (p processor) denyMember(cmd *raftlogv1.Command, op *raftlogv1.DenyMember) 
 	}
 	p.put(tableHolders, holder)
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Holder{Holder: holder}}
-}
-
-// writeAuthority adds its records to a snapshot.
-func (s *Snapshot) writeAuthority(out *recordWriter) {
-	each(s.txn, tableAuthority, indexID, func(v *raftlogv1.Authority) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Authority{Authority: v}})
-	})
-	each(s.txn, tableHolders, indexID, func(v *raftlogv1.CertificateHolder) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Holder{Holder: v}})
-	})
-	each(s.txn, tableJoinTokens, indexID, func(v *raftlogv1.JoinToken) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_JoinToken{JoinToken: v}})
-	})
 }

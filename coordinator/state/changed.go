@@ -17,19 +17,14 @@ const (
 	parts
 )
 
-// partOf has the tables of each part; what is in no part is in nobody's way.
-var partOf = map[string]Part{
-	tableTokens:  Tokens,
-	tableRunners: Fleet, tableMembers: Fleet, tableAuthority: Fleet, tableHolders: Fleet, tableJoinTokens: Fleet, tableBranches: Fleet,
-	tablePools: Fleet, tablePilots: Fleet,
-}
-
 // touched are the parts that a batch of commands changes.
 type touched [parts]bool
 
 func (t *touched) mark(table string) {
-	if part, ok := partOf[table]; ok && t != nil {
-		t[part] = true
+	if d := tableByName[table]; d != nil && t != nil {
+		for part, in := range d.parts {
+			t[part] = t[part] || in
+		}
 	}
 }
 

@@ -10,15 +10,12 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const tableDeletions = "deletions"
-
 // Reclaims reports whether all coordinators support deletions, sizes and migrations.
 func (r Reader) Reclaims() bool { return r.ActiveVersion() >= reclaimVersion }
 
 // Deletion finds a deletion by id.
 func (r Reader) Deletion(id string) *raftlogv1.Deletion {
-	v, _ := first[raftlogv1.Deletion](r.txn, tableDeletions, indexID, id)
-	return v
+	return first[raftlogv1.Deletion](r.txn, tableDeletions, indexID, id)
 }
 
 // Deletions lists the unfinished deletions, oldest first.
@@ -96,7 +93,7 @@ func deletionAnswer(d *raftlogv1.Deletion) *raftlogv1.Answer {
 }
 
 // scheduleDeletion starts an undo period, or shortens the one that the target has.
-func (p processor) scheduleDeletion(d *raftlogv1.Deletion) *raftlogv1.Answer {
+func (p processor) scheduleDeletion(_ *raftlogv1.Command, d *raftlogv1.Deletion) *raftlogv1.Answer {
 	if failure := p.CheckDeletion(d); failure != nil {
 		return &raftlogv1.Answer{Result: &raftlogv1.Answer_Failure{Failure: failure}}
 	}
@@ -134,7 +131,7 @@ func (p processor) markTarget(d *raftlogv1.Deletion, id string) {
 	}
 }
 
-func (p processor) undoDeletion(op *raftlogv1.DeletionStep) *raftlogv1.Answer {
+func (p processor) undoDeletion(_ *raftlogv1.Command, op *raftlogv1.DeletionStep) *raftlogv1.Answer {
 	d := p.Deletion(op.GetId())
 	if d == nil || d.GetExecuted() {
 		return refuse(problem.NotFound, "deletionId", "no deletion %.64q is in its undo period", op.GetId())

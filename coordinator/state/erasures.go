@@ -74,7 +74,7 @@ func (p processor) executeDeletion(cmd *raftlogv1.Command, op *raftlogv1.Deletio
 	header.LastDeletion = cmd.GetTime()
 	p.putCluster(header)
 	p.put(tableDeletions, d)
-	return p.confirmErasure(op)
+	return p.confirmErasure(cmd, op)
 }
 
 func (p processor) dropWorkspace(cmd *raftlogv1.Command, w *raftlogv1.Workspace) {
@@ -98,7 +98,7 @@ func (p processor) dropWorkspace(cmd *raftlogv1.Command, w *raftlogv1.Workspace)
 
 // confirmErasure records that a runner is done. After the last one, nothing of the
 // deletion remains.
-func (p processor) confirmErasure(op *raftlogv1.DeletionStep) *raftlogv1.Answer {
+func (p processor) confirmErasure(_ *raftlogv1.Command, op *raftlogv1.DeletionStep) *raftlogv1.Answer {
 	d := proto.CloneOf(p.Deletion(op.GetId()))
 	if !d.GetExecuted() {
 		return counted(0)

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
@@ -25,18 +24,7 @@ const (
 	EntryWorkspaceRestored = "workspace_restored"
 )
 
-const (
-	tableInboxes = "inboxes"
-	tableEntries = "inbox_entries"
-
-	indexAgent = "agent"
-)
-
-func entriesTable() *memdb.TableSchema {
-	return table(tableEntries,
-		&memdb.IndexSchema{Name: indexID, Unique: true, Indexer: entryIndex{}},
-		byText(indexAgent, false, 1, func(e *raftlogv1.InboxEntry) []string { return []string{e.GetAgent()} }))
-}
+const indexAgent = "agent"
 
 // entryIndex orders entries by agent and number.
 type entryIndex struct{}
@@ -63,14 +51,18 @@ func (entryIndex) FromArgs(args ...any) ([]byte, error) {
 	return entryKey(agent, seq), nil
 }
 
+func (entryIndex) argsOf(raw any) []any {
+	e := raw.(*raftlogv1.InboxEntry)
+	return []any{e.GetAgent(), e.GetSeq()}
+}
+
 func entryKey(agent string, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append([]byte(agent), 0), seq)
 }
 
 // Inbox gives the counts of an agent's inbox; nil: it never had an entry.
 func (r Reader) Inbox(agent string) *raftlogv1.Inbox {
-	v, _ := first[raftlogv1.Inbox](r.txn, tableInboxes, indexID, agent)
-	return v
+	return first[raftlogv1.Inbox](r.txn, tableInboxes, indexID, agent)
 }
 
 // Entries lists an agent's entries after a number, oldest first, at most limit;
@@ -118,7 +110,7 @@ func (p processor) deliver(agent string, entry *raftlogv1.InboxEntry) {
 }
 
 // ackInbox removes what an agent has read.
-func (p processor) ackInbox(op *raftlogv1.AckInbox) *raftlogv1.Answer {
+func (p processor) ackInbox(_ *raftlogv1.Command, op *raftlogv1.AckInbox) *raftlogv1.Answer {
 	box := proto.CloneOf(p.Inbox(op.GetAgent()))
 	if op.GetThrough() > box.GetLast() {
 		return refuse(problem.InvalidArgument, "after", "the newest entry is %d", box.GetLast())
@@ -149,22 +141,6 @@ func (p processor) emptyInbox(agent string) {
 	}
 	box.Entries = 0
 	p.put(tableInboxes, box)
-}
-
-// loadEntry refuses an entry that its inbox does not count.
-func loadEntry(txn *memdb.Txn, entry *raftlogv1.InboxEntry) error {
-	box := (Reader{txn: txn}).Inbox(entry.GetAgent())
-	if entry.GetSeq() == 0 || entry.GetSeq() > box.GetLast() {
-		return fmt.Errorf("inbox entry %d of agent %q is beyond its inbox", entry.GetSeq(), entry.GetAgent())
-	}
-	old, err := txn.First(tableEntries, indexID, entry.GetAgent(), entry.GetSeq())
-	if err != nil {
-		return err
-	}
-	if old != nil {
-		return fmt.Errorf("two inbox entries %d of agent %q", entry.GetSeq(), entry.GetAgent())
-	}
-	return txn.Insert(tableEntries, entry)
 }
 
 func (p processor) postNotice(cmd *raftlogv1.Command, e *raftlogv1.InboxEntry) *raftlogv1.Answer {

@@ -28,28 +28,31 @@ func (s *State) KeepCluster(from Reader, lineage string) error {
 	header.CommandVersion = present.GetCommandVersion()
 	header.NextRunnerNumber = max(header.GetNextRunnerNumber(), present.GetNextRunnerNumber())
 	p.putCluster(proto.CloneOf(header))
-	for _, table := range []string{tableMembers, tableAuthority, tableHolders, tableJoinTokens, tablePools, tablePilots} {
-		if _, err := txn.DeleteAll(table, indexID); err != nil {
-			return fmt.Errorf("drop %s of the snapshot: %w", table, err)
-		}
-		it, err := from.txn.Get(table, indexID)
-		if err != nil {
-			return fmt.Errorf("read %s: %w", table, err)
-		}
-		for record := it.Next(); record != nil; record = it.Next() {
-			p.put(table, record)
+	for _, t := range tables {
+		if t.keep == always || t.keep == inSameCluster && same {
+			if err := p.keepTable(from, t.name); err != nil {
+				return err
+			}
 		}
 	}
 	if same {
-		if err := p.keepUsage(from); err != nil {
-			return err
-		}
 		if err := p.keepPlaces(from); err != nil {
 			return err
 		}
 	}
 	p.keepDeletions(from, same)
 	txn.Commit()
+	return nil
+}
+
+// keepTable replaces the rows of a table with the present ones.
+func (p processor) keepTable(from Reader, table string) error {
+	if _, err := p.txn.DeleteAll(table, indexID); err != nil {
+		return fmt.Errorf("drop %s of the snapshot: %w", table, err)
+	}
+	for row := range rows[any](from.txn.Get(table, indexID)) {
+		p.put(table, row)
+	}
 	return nil
 }
 
@@ -77,8 +80,8 @@ func formerOf(h *raftlogv1.SnapshotHeader) []string {
 // snapshot of theirs was restored here.
 func (r Reader) FormerClusters() []string { return formerOf(r.Cluster()) }
 
-// keepPlaces takes over which runners there are, where each workspace lies, and
-// the artifacts, since files don't move back with the state: a workspace would be
+// keepPlaces takes over which runners there are and where each workspace lies,
+// since files don't move back with the state: a workspace would be
 // looked for where it is fenced, or not be known at all.
 func (p processor) keepPlaces(from Reader) error {
 	for _, r := range from.Runners() {
@@ -87,17 +90,10 @@ func (p processor) keepPlaces(from Reader) error {
 		}
 		p.put(tableRunners, r)
 	}
-	if err := p.keepArtifacts(from); err != nil {
+	saved := all[raftlogv1.Workspace](p.txn, tableWorkspaces, indexID)
+	if err := p.keepTable(from, tableWorkspaces); err != nil {
 		return err
 	}
-	saved := all[raftlogv1.Workspace](p.txn, tableWorkspaces, indexID)
-	for _, table := range []string{tableWorkspaces, tableBranches} {
-		if _, err := p.txn.DeleteAll(table, indexID); err != nil {
-			return fmt.Errorf("drop %s of the snapshot: %w", table, err)
-		}
-	}
-	each(from.txn, tableWorkspaces, indexID, func(w *raftlogv1.Workspace) { p.put(tableWorkspaces, w) })
-	each(from.txn, tableBranches, indexID, func(b *raftlogv1.Branch) { p.put(tableBranches, b) })
 	known := make(map[string]bool, len(saved))
 	for _, w := range saved {
 		known[w.GetId()] = true
@@ -106,7 +102,7 @@ func (p processor) keepPlaces(from Reader) error {
 			p.put(tableWorkspaces, w)
 		}
 	}
-	for _, w := range from.workspacesLost() {
+	for _, w := range all[raftlogv1.Workspace](from.txn, tableWorkspaces, indexID) {
 		id, err := ids.Parse(ids.Workspace, w.GetId())
 		if !known[w.GetId()] && err == nil && p.foundAgain(from, w) && p.Runner(w.GetRunner()).GetNumber() == id.Runner() {
 			w = proto.CloneOf(w)
@@ -124,15 +120,6 @@ func (p processor) keepPlaces(from Reader) error {
 // since the snapshot, and is known again by it.
 func (p processor) foundAgain(from Reader, w *raftlogv1.Workspace) bool {
 	return w.GetLost() && from.Runner(w.GetRunner()) == nil && p.Runner(w.GetRunner()) != nil
-}
-
-func (r Reader) workspacesLost() (out []*raftlogv1.Workspace) {
-	each(r.txn, tableWorkspaces, indexID, func(w *raftlogv1.Workspace) {
-		if w.GetLost() {
-			out = append(out, w)
-		}
-	})
-	return out
 }
 
 // keepAgent keeps the runner that an agent uses, and one that has come since, with

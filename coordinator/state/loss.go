@@ -3,7 +3,6 @@ package state
 import (
 	"fmt"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
@@ -12,10 +11,6 @@ import (
 )
 
 const indexReplica = "replica" // workspaces by the runner of their replica
-
-func replicaIndex() *memdb.IndexSchema {
-	return some(byText(indexReplica, false, 1, func(w *raftlogv1.Workspace) []string { return []string{LastReplica(w).GetRunner()} }))
-}
 
 // LastReplica returns the last recorded replica, even if it is missing.
 func LastReplica(w *raftlogv1.Workspace) *raftlogv1.Replica {

@@ -1,29 +1,19 @@
 package state
 
 import (
-	"fmt"
-
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
-const tableMembers = "members"
-
 // MaxMembers bounds the coordinators whose records are kept, removed ones
 // included.
 const MaxMembers = 128
 
-func memberTable() *memdb.TableSchema {
-	return table(tableMembers, byID((*raftlogv1.Member).GetName))
-}
-
 // Member finds a coordinator by name, removed ones included.
 func (r Reader) Member(name string) *raftlogv1.Member {
-	v, _ := first[raftlogv1.Member](r.txn, tableMembers, indexID, name)
-	return v
+	return first[raftlogv1.Member](r.txn, tableMembers, indexID, name)
 }
 
 // Members lists the coordinators that announced themselves by name, without
@@ -40,7 +30,8 @@ func (r Reader) Members() []*raftlogv1.Member {
 
 // putMember stores what a coordinator told of itself. One that was removed
 // stays so; only one that joined anew takes its name.
-func (p processor) putMember(cmd *raftlogv1.Command, told *raftlogv1.Member) *raftlogv1.Answer {
+func (p processor) putMember(cmd *raftlogv1.Command, op *raftlogv1.PutMember) *raftlogv1.Answer {
+	told := op.GetMember()
 	if told.GetName() == "" || told.GetAddress() == "" {
 		return refuse(problem.InvalidArgument, "name", "name or address is empty")
 	}
@@ -73,17 +64,4 @@ func (p processor) removeMember(cmd *raftlogv1.Command, op *raftlogv1.RemoveMemb
 		p.put(tableMembers, member)
 	}
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Member{Member: member}}
-}
-
-func writeMembers(txn *memdb.Txn, out *recordWriter) {
-	each(txn, tableMembers, indexID, func(v *raftlogv1.Member) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Member{Member: v}})
-	})
-}
-
-func loadMember(txn *memdb.Txn, member *raftlogv1.Member) error {
-	if member.GetName() == "" {
-		return fmt.Errorf("a coordinator without a name")
-	}
-	return insertNew(txn, tableMembers, member, member.GetName())
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -32,23 +31,6 @@ const (
 	indexParent  = "parent"
 	indexSubject = "subject"
 )
-
-func tokensTable() *memdb.TableSchema {
-	return table(tableTokens, byID((*raftlogv1.Token).GetId),
-		optional(byText(indexParent, false, 1, func(t *raftlogv1.Token) []string { return []string{t.GetParent()} })),
-		byText(indexSubject, false, 1, func(t *raftlogv1.Token) []string { return []string{t.GetSubject()} }))
-}
-
-func agentsTable() *memdb.TableSchema {
-	return table(tableAgents, byID((*raftlogv1.Agent).GetName),
-		optional(byText(indexParent, false, 1, func(a *raftlogv1.Agent) []string { return []string{a.GetParent()} })))
-}
-
-// optional lets records without the text stay out of the index.
-func optional(index *memdb.IndexSchema) *memdb.IndexSchema {
-	index.AllowMissing = true
-	return index
-}
 
 // Minted lists the tokens that a token minted, oldest first.
 func (r Reader) Minted(token string) []*raftlogv1.Token {

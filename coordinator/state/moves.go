@@ -1,6 +1,9 @@
 package state
 
 import (
+	"cmp"
+	"math"
+
 	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
@@ -20,36 +23,13 @@ const (
 	configured = "configured"
 )
 
-func branchTable() *memdb.TableSchema {
-	type branch = raftlogv1.Branch
-	return table(tableBranches, byID((*branch).GetId),
-		byText(indexWorkspace, true, 2, func(b *branch) []string { return []string{b.GetWorkspace(), b.GetId()} }),
-		byText(indexOwner, false, 2, func(b *branch) []string { return []string{b.GetAgent(), b.GetRunner()} }),
-		byText(indexRunner, false, 1, func(b *branch) []string { return []string{b.GetRunner()} }))
-}
-
 // behindIndex has no workspaces that nobody is to replicate: it would be a fifth
 // of the memory of a large state for nothing.
 func behindIndex(byDefault bool) *memdb.IndexSchema {
-	return some(byText(indexBehind, true, 2, func(w *raftlogv1.Workspace) []string {
+	return some(unique(indexBehind, func(w *raftlogv1.Workspace) string {
 		policy := ReplicationPolicy(w)
-		switch {
-		case !Behind(w) || policy == skerryv1.ReplicateNone || (policy == "" && !byDefault):
-			return []string{""}
-		case policy == "":
-			policy = configured
-		}
-		return []string{policy, w.GetId()}
-	}))
-}
-
-func restoreIndex() *memdb.IndexSchema {
-	return some(byText(indexRestore, true, 1, func(w *raftlogv1.Workspace) []string {
-		if w.GetRestore() == nil {
-			return []string{""}
-		}
-		return []string{w.GetId()}
-	}))
+		return only(Behind(w) && policy != skerryv1.ReplicateNone && (policy != "" || byDefault), cmp.Or(policy, configured))
+	}, (*raftlogv1.Workspace).GetId))
 }
 
 // Behind reports whether the workspace has a commit or an environment that its
@@ -62,21 +42,14 @@ func Behind(w *raftlogv1.Workspace) bool {
 
 // Branch finds a branch by id.
 func (r Reader) Branch(id string) *raftlogv1.Branch {
-	v, _ := first[raftlogv1.Branch](r.txn, tableBranches, indexID, id)
-	return v
+	return first[raftlogv1.Branch](r.txn, tableBranches, indexID, id)
 }
 
 // BranchesOfWorkspace lists a workspace's branches, oldest first.
 func (r Reader) BranchesOfWorkspace(id string) []*raftlogv1.Branch {
-	it, err := r.txn.LowerBound(tableBranches, indexWorkspace, id, "")
-	if err != nil {
-		panic("state: " + err.Error())
-	}
-	var out []*raftlogv1.Branch
-	for raw := it.Next(); raw != nil && raw.(*raftlogv1.Branch).GetWorkspace() == id; raw = it.Next() {
-		out = append(out, raw.(*raftlogv1.Branch))
-	}
-	return out
+	return while(rows[*raftlogv1.Branch](r.txn.LowerBound(tableBranches, indexWorkspace, id, "")), math.MaxInt, func(b *raftlogv1.Branch) bool {
+		return b.GetWorkspace() == id
+	})
 }
 
 // BranchesOfRunner lists what a runner has of workspaces that went on elsewhere.
@@ -87,15 +60,9 @@ func (r Reader) BranchesOfRunner(runner string) []*raftlogv1.Branch {
 // BranchesOfAgent lists what runners have of an agent's workspaces that went on
 // elsewhere, by runner.
 func (r Reader) BranchesOfAgent(agent string) []*raftlogv1.Branch {
-	it, err := r.txn.LowerBound(tableBranches, indexOwner, agent, "")
-	if err != nil {
-		panic("state: " + err.Error())
-	}
-	var out []*raftlogv1.Branch
-	for raw := it.Next(); raw != nil && raw.(*raftlogv1.Branch).GetAgent() == agent; raw = it.Next() {
-		out = append(out, raw.(*raftlogv1.Branch))
-	}
-	return out
+	return while(rows[*raftlogv1.Branch](r.txn.LowerBound(tableBranches, indexOwner, agent, "")), math.MaxInt, func(b *raftlogv1.Branch) bool {
+		return b.GetAgent() == agent
+	})
 }
 
 // RunnersWithBranches are those that have, or had when they were last seen,
@@ -111,8 +78,7 @@ func (r Reader) RunnersWithBranches() map[string]bool {
 // BranchOf finds a branch of an agent on a runner, so that what the runner has
 // of the agent stays addressable.
 func (r Reader) BranchOf(agent, runner string) *raftlogv1.Branch {
-	v, _ := first[raftlogv1.Branch](r.txn, tableBranches, indexOwner, agent, runner)
-	return v
+	return first[raftlogv1.Branch](r.txn, tableBranches, indexOwner, agent, runner)
 }
 
 // Restoring lists the workspaces that their new runner is to restore.
@@ -151,7 +117,7 @@ func workspaceAnswer(w *raftlogv1.Workspace) *raftlogv1.Answer {
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Workspace{Workspace: w}}
 }
 
-func (p processor) setReplication(op *raftlogv1.SetReplication) *raftlogv1.Answer {
+func (p processor) setReplication(_ *raftlogv1.Command, op *raftlogv1.SetReplication) *raftlogv1.Answer {
 	w := p.Workspace(op.GetWorkspace())
 	if w == nil {
 		return refuse(problem.NotFound, "workspace", "no workspace %q", op.GetWorkspace())
@@ -185,7 +151,7 @@ func (p processor) setReplica(cmd *raftlogv1.Command, op *raftlogv1.SetReplica) 
 }
 
 // updateBranches takes over what a runner that returned has.
-func (p processor) updateBranches(op *raftlogv1.UpdateBranches) *raftlogv1.Answer {
+func (p processor) updateBranches(_ *raftlogv1.Command, op *raftlogv1.UpdateBranches) *raftlogv1.Answer {
 	var done raftlogv1.HeadsUpdated
 	for _, head := range op.GetHeads() {
 		if p.updateBranch(op.GetRunner(), head) {

@@ -15,7 +15,7 @@ import (
 const DefaultProject = "default"
 
 // initCluster names the cluster once; later attempts get the first name.
-func (p processor) initCluster(op *raftlogv1.InitCluster) *raftlogv1.Answer {
+func (p processor) initCluster(_ *raftlogv1.Command, op *raftlogv1.InitCluster) *raftlogv1.Answer {
 	header := p.cluster()
 	if header.GetClusterId() == "" {
 		if op.GetClusterId() == "" {
@@ -85,8 +85,8 @@ func (p processor) setRunnerState(cmd *raftlogv1.Command, op *raftlogv1.SetRunne
 }
 
 // createToken stores a token, and the agent that it is for when new.
-func (p processor) createToken(cmd *raftlogv1.Command, token *raftlogv1.Token) *raftlogv1.Answer {
-	return p.storeToken(cmd, token, "")
+func (p processor) createToken(cmd *raftlogv1.Command, op *raftlogv1.CreateToken) *raftlogv1.Answer {
+	return p.storeToken(cmd, op.GetToken(), "")
 }
 
 // storeToken makes a new agent the child of agentParent, when that is set.
@@ -177,7 +177,7 @@ func (p processor) assignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.AssignW
 }
 
 // updateHeads takes over what a runner reports and ignores what is stale (I6).
-func (p processor) updateHeads(op *raftlogv1.UpdateHeads) *raftlogv1.Answer {
+func (p processor) updateHeads(_ *raftlogv1.Command, op *raftlogv1.UpdateHeads) *raftlogv1.Answer {
 	var done raftlogv1.HeadsUpdated
 	for _, head := range op.GetHeads() {
 		ws := p.Workspace(head.GetWorkspaceId())

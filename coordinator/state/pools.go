@@ -3,7 +3,6 @@ package state
 import (
 	"regexp"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/identity"
@@ -13,9 +12,6 @@ import (
 )
 
 const (
-	tablePools  = "pools"
-	tablePilots = "pilots"
-
 	indexPool    = "pool"
 	indexStorage = "storage"
 
@@ -28,26 +24,9 @@ const (
 // certificate of a removed pilot needs no deny record to stay invalid.
 var PilotName = regexp.MustCompile(`-pilot-[0-9a-f]{10}$`)
 
-func poolSchema() []*memdb.TableSchema {
-	return []*memdb.TableSchema{
-		table(tablePools, byID((*raftlogv1.Pool).GetName)),
-		table(tablePilots, byID((*raftlogv1.Pilot).GetName), byText(indexPool, false, 1, func(p *raftlogv1.Pilot) []string { return []string{p.GetPool()} })),
-	}
-}
-
-func storageIndex() *memdb.IndexSchema {
-	return some(byText(indexStorage, true, 1, func(r *raftlogv1.Runner) []string {
-		if !r.GetStorageOnly() {
-			return []string{""}
-		}
-		return []string{r.GetName()}
-	}))
-}
-
 // Pool finds a pool by name.
 func (r Reader) Pool(name string) *raftlogv1.Pool {
-	v, _ := first[raftlogv1.Pool](r.txn, tablePools, indexID, name)
-	return v
+	return first[raftlogv1.Pool](r.txn, tablePools, indexID, name)
 }
 
 // Pools lists all pools by name.
@@ -62,8 +41,7 @@ func PoolSpec(pool *raftlogv1.Pool) *skerryv1.PoolSpec {
 
 // Pilot finds a pilot that has not ended.
 func (r Reader) Pilot(name string) *raftlogv1.Pilot {
-	v, _ := first[raftlogv1.Pilot](r.txn, tablePilots, indexID, name)
-	return v
+	return first[raftlogv1.Pilot](r.txn, tablePilots, indexID, name)
 }
 
 // PilotsOf lists a pool's pilots by name.
@@ -112,26 +90,7 @@ func OnPilot(w *raftlogv1.Workspace) bool {
 	return w.GetHome() != "" && PilotName.MatchString(w.GetRunner())
 }
 
-func (p processor) dispatchPool(cmd *raftlogv1.Command) *raftlogv1.Answer {
-	switch op := cmd.GetOp().(type) {
-	case *raftlogv1.Command_PutPool:
-		return p.putPool(op.PutPool)
-	case *raftlogv1.Command_DeletePool:
-		return p.deletePool(op.DeletePool.GetName())
-	case *raftlogv1.Command_CreatePilot:
-		return p.createPilot(cmd, op.CreatePilot)
-	case *raftlogv1.Command_EndPilot:
-		return p.endPilot(op.EndPilot)
-	case *raftlogv1.Command_RemovePilot:
-		return p.removePilot(cmd, op.RemovePilot)
-	case *raftlogv1.Command_DropBranch:
-		return p.dropBranch(op.DropBranch.GetId())
-	default:
-		return p.dispatchTransfer(cmd)
-	}
-}
-
-func (p processor) putPool(op *raftlogv1.Pool) *raftlogv1.Answer {
+func (p processor) putPool(_ *raftlogv1.Command, op *raftlogv1.Pool) *raftlogv1.Answer {
 	old := p.Pool(op.GetName())
 	switch {
 	case op.GetName() == "":
@@ -143,7 +102,8 @@ func (p processor) putPool(op *raftlogv1.Pool) *raftlogv1.Answer {
 	return counted(1)
 }
 
-func (p processor) deletePool(name string) *raftlogv1.Answer {
+func (p processor) deletePool(_ *raftlogv1.Command, op *raftlogv1.Pool) *raftlogv1.Answer {
+	name := op.GetName()
 	pool := p.Pool(name)
 	if pool == nil {
 		return counted(0)
@@ -165,7 +125,7 @@ func (p processor) createPilot(cmd *raftlogv1.Command, op *raftlogv1.CreatePilot
 	case uint32(len(p.PilotsOf(pool.GetName()))) >= most:
 		return refuse(problem.LimitExceeded, "pool", "pool %q has its maximum of %d pilots", pool.GetName(), most)
 	}
-	if answer := p.createJoinToken(cmd, op.GetToken()); answer.GetFailure() != nil {
+	if answer := p.createJoinToken(cmd, &raftlogv1.CreateJoinToken{Token: op.GetToken()}); answer.GetFailure() != nil {
 		return answer
 	}
 	p.put(tablePilots, &raftlogv1.Pilot{Name: name, Pool: pool.GetName(), Created: cmd.GetTime(), JoinTokenId: op.GetToken().GetId()})
@@ -173,7 +133,7 @@ func (p processor) createPilot(cmd *raftlogv1.Command, op *raftlogv1.CreatePilot
 }
 
 // endPilot keeps the first reason.
-func (p processor) endPilot(op *raftlogv1.Pilot) *raftlogv1.Answer {
+func (p processor) endPilot(_ *raftlogv1.Command, op *raftlogv1.Pilot) *raftlogv1.Answer {
 	pilot := proto.CloneOf(p.Pilot(op.GetName()))
 	if pilot == nil {
 		return counted(0)
@@ -214,8 +174,8 @@ func (p processor) removePilot(cmd *raftlogv1.Command, op *raftlogv1.Pilot) *raf
 	return counted(1)
 }
 
-func (p processor) dropBranch(id string) *raftlogv1.Answer {
-	b := p.Branch(id)
+func (p processor) dropBranch(_ *raftlogv1.Command, op *raftlogv1.Branch) *raftlogv1.Answer {
+	b := p.Branch(op.GetId())
 	if b == nil || p.Workspace(b.GetWorkspace()).GetRestore() != nil {
 		return counted(0)
 	}
@@ -258,13 +218,4 @@ func (p processor) setHome(w *raftlogv1.Workspace) {
 	if p.Runner(w.GetRunner()).GetStorageOnly() {
 		w.Home = w.GetRunner()
 	}
-}
-
-func (s *Snapshot) writePools(out *recordWriter) {
-	each(s.txn, tablePools, indexID, func(v *raftlogv1.Pool) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Pool{Pool: v}})
-	})
-	each(s.txn, tablePilots, indexID, func(v *raftlogv1.Pilot) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Pilot{Pilot: v}})
-	})
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
@@ -14,26 +13,9 @@ import (
 
 const indexEnvironment = "environment" // workspaces by the environments that moved with them
 
-// environmentIndexer avoids the reflection of memdb's own, as textIndex does.
-type environmentIndexer struct{ textIndex[raftlogv1.Workspace] }
-
-// FromObject implements memdb.MultiIndexer.
-func (environmentIndexer) FromObject(raw any) (bool, [][]byte, error) {
-	var keys [][]byte
-	for _, id := range raw.(*raftlogv1.Workspace).GetEnvironmentIds() {
-		keys = append(keys, joined([]string{id}))
-	}
-	return len(keys) > 0, keys, nil
-}
-
-func environmentIndex() *memdb.IndexSchema {
-	return some(&memdb.IndexSchema{Name: indexEnvironment, Indexer: environmentIndexer{textIndex[raftlogv1.Workspace]{parts: 1}}})
-}
-
 // WorkspaceWith finds the workspace that an environment or revision moved with.
 func (r Reader) WorkspaceWith(id string) *raftlogv1.Workspace {
-	v, _ := first[raftlogv1.Workspace](r.txn, tableWorkspaces, indexEnvironment, id)
-	return v
+	return first[raftlogv1.Workspace](r.txn, tableWorkspaces, indexEnvironment, id)
 }
 
 // reassignWorkspace gives a workspace to a runner under the next epoch. What the
@@ -203,7 +185,7 @@ func (p processor) notifyRestore(cmd *raftlogv1.Command, w *raftlogv1.Workspace,
 	p.deliver(w.GetAgent(), &raftlogv1.InboxEntry{Time: cmd.GetTime(), Kind: EntryWorkspaceRestored, Id: w.GetId(), Text: text})
 }
 
-func (p processor) removeWorkspace(op *raftlogv1.RemoveWorkspace) *raftlogv1.Answer {
+func (p processor) removeWorkspace(_ *raftlogv1.Command, op *raftlogv1.RemoveWorkspace) *raftlogv1.Answer {
 	w := p.Workspace(op.GetWorkspace())
 	if w == nil || w.GetEpoch() != op.GetEpoch() || len(p.BranchesOfWorkspace(w.GetId())) > 0 {
 		return refuse(problem.NotFound, "workspace", "workspace %q does not exist or has moved", op.GetWorkspace())

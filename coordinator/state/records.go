@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -14,18 +13,10 @@ import (
 )
 
 const (
-	tableRecords = "records"
-	indexKind    = "kind"
+	indexKind = "kind"
 	// maxRecords limits the records of one kind in one scope.
 	maxRecords = 10_000
 )
-
-func recordsTable() *memdb.TableSchema {
-	return table(tableRecords,
-		byText(indexID, true, 3, func(r *raftlogv1.Record) []string { return []string{r.GetScope(), r.GetKind(), r.GetName()} }),
-		byText(indexKind, false, 2, func(r *raftlogv1.Record) []string { return []string{r.GetScope(), r.GetKind()} }),
-		optional(byText(indexAgent, false, 1, func(r *raftlogv1.Record) []string { return []string{r.GetAgent()} })))
-}
 
 func lapsed(r *raftlogv1.Record, now *timestamppb.Timestamp) bool {
 	return r.GetExpires() != nil && !now.AsTime().Before(r.GetExpires().AsTime())

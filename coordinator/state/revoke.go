@@ -31,7 +31,7 @@ func (p processor) revokeTree(id string, now *timestamppb.Timestamp) {
 }
 
 // pruneTokens forgets tokens that were useless before a time.
-func (p processor) pruneTokens(op *raftlogv1.PruneTokens) *raftlogv1.Answer {
+func (p processor) pruneTokens(_ *raftlogv1.Command, op *raftlogv1.PruneTokens) *raftlogv1.Answer {
 	old := p.UselessTokens(op.GetBefore(), int(op.GetLimit()))
 	for _, token := range old {
 		p.remove(tableTokens, token)

@@ -13,7 +13,7 @@ import (
 
 // scheduleRunner sets what a runner may get. A report about a drain that is no
 // longer under way changes nothing, nor does cordoning what is being drained.
-func (p processor) scheduleRunner(op *raftlogv1.ScheduleRunner) *raftlogv1.Answer {
+func (p processor) scheduleRunner(_ *raftlogv1.Command, op *raftlogv1.ScheduleRunner) *raftlogv1.Answer {
 	runner := p.Runner(op.GetName())
 	if runner == nil {
 		return refuse(problem.NoRunner, "runner", "no runner %q", op.GetName())

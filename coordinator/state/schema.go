@@ -1,23 +1,15 @@
 package state
 
 import (
-	"slices"
-
 	"github.com/hashicorp/go-memdb"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
-// Tables and indexes. The primary index of each is called "id", as memdb wants.
+// Indexes. The primary index of each table is called "id", as memdb wants.
 const (
-	tableMeta       = "meta"
-	tableRunners    = "runners"
-	tableAgents     = "agents"
-	tableTokens     = "tokens"
-	tableWorkspaces = "workspaces"
-	tableTransfers  = "transfers"
-	tableBranches   = "branches"
-
 	indexID     = "id"
 	indexNumber = "number"
 	// By agent and runner; an agent's workspaces stand next to each other.
@@ -33,57 +25,59 @@ type metaRow struct {
 
 const metaKey = "cluster"
 
-func byText[T any](name string, unique bool, parts int, get func(*T) []string) *memdb.IndexSchema {
-	return &memdb.IndexSchema{Name: name, Unique: unique, Indexer: textIndex[T]{parts: parts, get: get}}
+// table describes a table of the state.
+type table struct {
+	name string
+	// record is the field of SnapshotRecord that holds a row.
+	record protoreflect.Name
+	// parts are those whose waiters a change wakes.
+	parts touched
+	keep  keep
+	// check, if set, validates a row of a snapshot against those before it.
+	check func(Reader, proto.Message) error
+	// indexes starts with the primary one, whose indexer is a primaryIndexer.
+	indexes indexes
 }
 
-// some makes an index that has not all records.
-func some(index *memdb.IndexSchema) *memdb.IndexSchema {
-	index.AllowMissing = true
-	return index
+type indexes []*memdb.IndexSchema
+
+// keep says when the present rows replace those of a restored backup.
+type keep int
+
+const (
+	// inSameCluster is for rows that describe what runners have, which a restore does not change.
+	inSameCluster keep = iota + 1
+	// always is for rows that describe the cluster itself.
+	always
+)
+
+func checking[Row proto.Message](check func(Reader, Row) error) func(Reader, proto.Message) error {
+	return func(r Reader, row proto.Message) error { return check(r, row.(Row)) }
 }
 
-// byID is the primary index on one text.
-func byID[T any](get func(*T) string) *memdb.IndexSchema {
-	return byText(indexID, true, 1, func(v *T) []string { return []string{get(v)} })
-}
-
-func table(name string, indexes ...*memdb.IndexSchema) *memdb.TableSchema {
-	t := &memdb.TableSchema{Name: name, Indexes: make(map[string]*memdb.IndexSchema, len(indexes))}
-	for _, index := range indexes {
-		t.Indexes[index.Name] = index
+var tableByName, tableByRecord = func() (map[string]*table, map[protoreflect.Name]*table) {
+	byName, byRecord := map[string]*table{}, map[protoreflect.Name]*table{}
+	for _, t := range tables {
+		byName[t.name], byRecord[t.record] = &t, &t
 	}
-	return t
-}
+	return byName, byRecord
+}()
 
 // newDB makes empty tables. replicates: workspaces without a policy of their own
 // are to be replicated.
 func newDB(replicates bool) *memdb.MemDB {
-	number := &memdb.IndexSchema{Name: indexNumber, Unique: true, Indexer: numberIndex[raftlogv1.Runner]{(*raftlogv1.Runner).GetNumber}}
-	pair := byText(indexPair, true, 2, func(w *raftlogv1.Workspace) []string { return []string{w.GetAgent(), w.GetRunner()} })
-	runner := byText(indexRunner, false, 1, func(w *raftlogv1.Workspace) []string { return []string{w.GetRunner()} })
-	schema := &memdb.DBSchema{Tables: map[string]*memdb.TableSchema{
-		tableMeta:       table(tableMeta, byID(func(m *metaRow) string { return m.Key })),
-		tableRunners:    table(tableRunners, byID((*raftlogv1.Runner).GetName), number, storageIndex()),
-		tableAgents:     agentsTable(),
-		tableTokens:     tokensTable(),
-		tableWorkspaces: table(tableWorkspaces, byID((*raftlogv1.Workspace).GetId), pair, runner, behindIndex(replicates), restoreIndex(), replicaIndex(), environmentIndex()),
-		tableMembers:    memberTable(),
-		tableTimers:     timersTable(),
-		tableInboxes:    table(tableInboxes, byID((*raftlogv1.Inbox).GetAgent)),
-		tableEntries:    entriesTable(),
-		tableTransfers:  transferTable(),
-		tableBranches:   branchTable(),
-		tableUsage:      usageTable(),
-		tableDeletions:  table(tableDeletions, byID((*raftlogv1.Deletion).GetId)),
-		tableRecords:    recordsTable(),
-	}}
-	for _, t := range slices.Concat(authoritySchema(), artifactSchema(), poolSchema()) {
-		schema.Tables[t.Name] = t
+	schema := &memdb.DBSchema{Tables: map[string]*memdb.TableSchema{}}
+	meta := table{name: tableMeta, indexes: indexes{byID(func(m *metaRow) string { return m.Key })}}
+	for _, t := range append([]table{meta}, tables...) {
+		schema.Tables[t.name] = &memdb.TableSchema{Name: t.name, Indexes: map[string]*memdb.IndexSchema{}}
+		for _, index := range t.indexes {
+			schema.Tables[t.name].Indexes[index.Name] = index
+		}
 	}
+	schema.Tables[tableWorkspaces].Indexes[indexBehind] = behindIndex(replicates)
 	db, err := memdb.NewMemDB(schema)
 	if err != nil {
-		// Only a mistake in the lines above can do this.
+		// Only a mistake in the descriptors can do this.
 		panic("state: schema: " + err.Error())
 	}
 	// A snapshot of it, because memdb's own tables tell watchers of single records,

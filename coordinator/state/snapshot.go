@@ -2,14 +2,15 @@ package state
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 
 	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/encoding/protodelim"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
@@ -42,61 +43,21 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	out := &recordWriter{w: bufio.NewWriterSize(w, 256<<10)}
 	header := processor{Reader: Reader{txn: s.txn}}.cluster()
 	header.Version = Version
-	out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Header{Header: header}})
-	each(s.txn, tableRunners, indexID, func(v *raftlogv1.Runner) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Runner{Runner: v}})
-	})
-	each(s.txn, tableAgents, indexID, func(v *raftlogv1.Agent) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Agent{Agent: v}})
-	})
-	each(s.txn, tableTokens, indexID, func(v *raftlogv1.Token) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Token{Token: v}})
-	})
-	each(s.txn, tableWorkspaces, indexID, func(v *raftlogv1.Workspace) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Workspace{Workspace: v}})
-	})
-	writeMembers(s.txn, out)
-	s.writeAuthority(out)
-	s.writeInboxes(out)
-	s.writeTransfers(out)
-	s.writeArtifacts(out)
-	s.writePools(out)
-	each(s.txn, tableDeletions, indexID, func(v *raftlogv1.Deletion) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Deletion{Deletion: v}})
-	})
-	each(s.txn, tableUsage, indexID, func(v *raftlogv1.DailyUsage) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_DailyUsage{DailyUsage: v}})
-	})
-	each(s.txn, tableRecords, indexID, func(v *raftlogv1.Record) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Stored{Stored: v}})
-	})
+	out.write(recordNumber("header"), header)
+	for _, t := range tables {
+		field := recordNumber(t.record)
+		for row := range rows[proto.Message](s.txn.Get(t.name, indexID)) {
+			out.write(field, row)
+		}
+	}
 	for _, v := range s.applied {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Applied{Applied: v}})
+		out.write(recordNumber("applied"), v)
 	}
 	return out.finish()
 }
 
-func each[T any](txn *memdb.Txn, table, index string, visit func(*T)) {
-	it, err := txn.Get(table, index)
-	if err != nil {
-		panic("state: " + err.Error())
-	}
-	for raw := it.Next(); raw != nil; raw = it.Next() {
-		visit(raw.(*T))
-	}
-}
-
-// writeInboxes writes the timers and the inboxes, each before its entries.
-func (s *Snapshot) writeInboxes(out *recordWriter) {
-	each(s.txn, tableTimers, indexID, func(v *raftlogv1.Timer) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Timer{Timer: v}})
-	})
-	each(s.txn, tableInboxes, indexID, func(v *raftlogv1.Inbox) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Inbox{Inbox: v}})
-	})
-	each(s.txn, tableEntries, indexID, func(v *raftlogv1.InboxEntry) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_InboxEntry{InboxEntry: v}})
-	})
+func recordNumber(name protoreflect.Name) protowire.Number {
+	return snapshotRecord.Fields().ByName(name).Number()
 }
 
 // recordWriter keeps the first error, so that callers check once.
@@ -105,18 +66,20 @@ type recordWriter struct {
 	n   int64
 	err error
 	// Used again for each record: a large state has millions.
-	size, raw []byte
+	head, raw []byte
 }
 
-func (r *recordWriter) write(record *raftlogv1.SnapshotRecord) {
+// write writes a SnapshotRecord that has row in one field, without building it.
+func (r *recordWriter) write(field protowire.Number, row proto.Message) {
 	if r.err != nil {
 		return
 	}
-	if r.raw, r.err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(r.raw[:0], record); r.err != nil {
+	if r.raw, r.err = (proto.MarshalOptions{Deterministic: true}).MarshalAppend(r.raw[:0], row); r.err != nil {
 		return
 	}
-	r.size = binary.AppendUvarint(r.size[:0], uint64(len(r.raw)))
-	for _, part := range [][]byte{r.size, r.raw} {
+	r.head = protowire.AppendVarint(r.head[:0], uint64(protowire.SizeTag(field)+protowire.SizeBytes(len(r.raw))))
+	r.head = protowire.AppendVarint(protowire.AppendTag(r.head, field, protowire.BytesType), uint64(len(r.raw)))
+	for _, part := range [][]byte{r.head, r.raw} {
 		n, err := r.w.Write(part)
 		r.n, r.err = r.n+int64(n), errors.Join(r.err, err)
 	}
@@ -160,65 +123,17 @@ func (s *State) Restore(r io.Reader) error {
 }
 
 func load(txn *memdb.Txn, remembered *memory, record *raftlogv1.SnapshotRecord, first bool) error {
-	header, isHeader := record.GetRecord().(*raftlogv1.SnapshotRecord_Header)
-	if first != isHeader {
+	switch name, row := unwrap(record.GetRecord()); {
+	case first != (name == "header"):
 		return errors.New("the header must be the first record, and only that")
-	}
-	switch v := record.GetRecord().(type) {
-	case *raftlogv1.SnapshotRecord_Header:
-		return loadHeader(txn, header.Header)
-	case *raftlogv1.SnapshotRecord_Runner:
-		return loadRunner(txn, v.Runner)
-	case *raftlogv1.SnapshotRecord_Agent:
-		return insertNew(txn, tableAgents, v.Agent, v.Agent.GetName())
-	case *raftlogv1.SnapshotRecord_Token:
-		return insertNew(txn, tableTokens, v.Token, v.Token.GetId())
-	case *raftlogv1.SnapshotRecord_Workspace:
-		if (Reader{txn: txn}).WorkspaceOf(v.Workspace.GetAgent(), v.Workspace.GetRunner()) != nil {
-			return fmt.Errorf("two workspaces of agent %q on runner %q", v.Workspace.GetAgent(), v.Workspace.GetRunner())
-		}
-		return insertNew(txn, tableWorkspaces, v.Workspace, v.Workspace.GetId())
-	case *raftlogv1.SnapshotRecord_Member:
-		return loadMember(txn, v.Member)
-	case *raftlogv1.SnapshotRecord_Authority:
-		return insertNew(txn, tableAuthority, v.Authority, metaKey)
-	case *raftlogv1.SnapshotRecord_Holder:
-		return insertNew(txn, tableHolders, v.Holder, v.Holder.GetRole(), v.Holder.GetName())
-	case *raftlogv1.SnapshotRecord_JoinToken:
-		return insertNew(txn, tableJoinTokens, v.JoinToken, v.JoinToken.GetId())
-	case *raftlogv1.SnapshotRecord_Timer:
-		return insertNew(txn, tableTimers, v.Timer, v.Timer.GetId())
-	case *raftlogv1.SnapshotRecord_Inbox:
-		return insertNew(txn, tableInboxes, v.Inbox, v.Inbox.GetAgent())
-	case *raftlogv1.SnapshotRecord_InboxEntry:
-		return loadEntry(txn, v.InboxEntry)
-	case *raftlogv1.SnapshotRecord_Transfer:
-		return insertNew(txn, tableTransfers, v.Transfer, v.Transfer.GetId())
-	case *raftlogv1.SnapshotRecord_Branch:
-		return insertNew(txn, tableBranches, v.Branch, v.Branch.GetId())
-	case *raftlogv1.SnapshotRecord_Deletion:
-		return insertNew(txn, tableDeletions, v.Deletion, v.Deletion.GetId())
-	case *raftlogv1.SnapshotRecord_Artifact:
-		return insertNew(txn, tableArtifacts, v.Artifact, v.Artifact.GetId())
-	case *raftlogv1.SnapshotRecord_ArtifactVersion:
-		return insertNew(txn, tableArtifactVersions, v.ArtifactVersion, v.ArtifactVersion.GetId())
-	case *raftlogv1.SnapshotRecord_DailyUsage:
-		return insertNew(txn, tableUsage, v.DailyUsage, v.DailyUsage.GetDay(), v.DailyUsage.GetProject(), v.DailyUsage.GetAgent())
-	case *raftlogv1.SnapshotRecord_ArtifactUsage:
-		return insertNew(txn, tableArtifactUsage, v.ArtifactUsage, v.ArtifactUsage.GetProject())
-	case *raftlogv1.SnapshotRecord_Stored:
-		return insertNew(txn, tableRecords, v.Stored, v.Stored.GetScope(), v.Stored.GetKind(), v.Stored.GetName())
-	case *raftlogv1.SnapshotRecord_Pool:
-		return insertNew(txn, tablePools, v.Pool, v.Pool.GetName())
-	case *raftlogv1.SnapshotRecord_Pilot:
-		if (Reader{txn: txn}).Pool(v.Pilot.GetPool()) == nil {
-			return fmt.Errorf("pilot %q has no pool", v.Pilot.GetName())
-		}
-		return insertNew(txn, tablePilots, v.Pilot, v.Pilot.GetName())
-	case *raftlogv1.SnapshotRecord_Applied:
-		return remembered.load(v.Applied)
-	default:
+	case first:
+		return loadHeader(txn, record.GetHeader())
+	case name == "applied":
+		return remembered.load(record.GetApplied())
+	case row == nil:
 		return errors.New("unknown record type; upgrade this coordinator")
+	default:
+		return tableByRecord[name].load(txn, row)
 	}
 }
 
@@ -235,27 +150,20 @@ func loadHeader(txn *memdb.Txn, header *raftlogv1.SnapshotHeader) error {
 	return txn.Insert(tableMeta, &metaRow{Key: metaKey, Header: header})
 }
 
-func loadRunner(txn *memdb.Txn, runner *raftlogv1.Runner) error {
-	view := Reader{txn: txn}
-	number := runner.GetNumber()
-	if number == 0 || number >= view.Cluster().GetNextRunnerNumber() || view.RunnerByNumber(number) != nil {
-		return fmt.Errorf("runner %q has number %d, which is not its own", runner.GetName(), number)
+// load inserts a row of a snapshot. It refuses a second one with the same id.
+func (t *table) load(txn *memdb.Txn, row proto.Message) error {
+	if t.check != nil {
+		if err := t.check(Reader{txn: txn}, row); err != nil {
+			return err
+		}
 	}
-	return insertNew(txn, tableRunners, runner, runner.GetName())
-}
-
-// insertNew refuses a second record with the same id.
-func insertNew(txn *memdb.Txn, table string, record any, id ...string) error {
-	args := make([]any, len(id))
-	for i, part := range id {
-		args[i] = part
-	}
-	old, err := txn.First(table, indexID, args...)
+	id := t.indexes[0].Indexer.(primaryIndexer).argsOf(row)
+	old, err := txn.First(t.name, indexID, id...)
 	if err != nil {
 		return err
 	}
 	if old != nil {
-		return fmt.Errorf("two records %q in %s", id, table)
+		return fmt.Errorf("two records %v in %s", id, t.name)
 	}
-	return txn.Insert(table, record)
+	return txn.Insert(t.name, row)
 }

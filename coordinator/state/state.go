@@ -5,6 +5,9 @@
 package state
 
 import (
+	"iter"
+	"math"
+	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/go-memdb"
@@ -58,7 +61,7 @@ type Reader struct{ txn *memdb.Txn }
 
 // Cluster gives id and counters of the cluster.
 func (r Reader) Cluster() *raftlogv1.SnapshotHeader {
-	row, _ := first[metaRow](r.txn, tableMeta, indexID, metaKey)
+	row := first[metaRow](r.txn, tableMeta, indexID, metaKey)
 	if row == nil {
 		return nil
 	}
@@ -67,14 +70,12 @@ func (r Reader) Cluster() *raftlogv1.SnapshotHeader {
 
 // Runner finds a runner by name.
 func (r Reader) Runner(name string) *raftlogv1.Runner {
-	v, _ := first[raftlogv1.Runner](r.txn, tableRunners, indexID, name)
-	return v
+	return first[raftlogv1.Runner](r.txn, tableRunners, indexID, name)
 }
 
 // RunnerByNumber finds the runner whose number ids carry.
 func (r Reader) RunnerByNumber(number uint32) *raftlogv1.Runner {
-	v, _ := first[raftlogv1.Runner](r.txn, tableRunners, indexNumber, number)
-	return v
+	return first[raftlogv1.Runner](r.txn, tableRunners, indexNumber, number)
 }
 
 // Runners lists all runners by name.
@@ -84,14 +85,12 @@ func (r Reader) Runners() []*raftlogv1.Runner {
 
 // Agent finds an agent by name.
 func (r Reader) Agent(name string) *raftlogv1.Agent {
-	v, _ := first[raftlogv1.Agent](r.txn, tableAgents, indexID, name)
-	return v
+	return first[raftlogv1.Agent](r.txn, tableAgents, indexID, name)
 }
 
 // Token finds a token by id.
 func (r Reader) Token(id string) *raftlogv1.Token {
-	v, _ := first[raftlogv1.Token](r.txn, tableTokens, indexID, id)
-	return v
+	return first[raftlogv1.Token](r.txn, tableTokens, indexID, id)
 }
 
 // Tokens lists all tokens, oldest first.
@@ -99,31 +98,19 @@ func (r Reader) Tokens() []*raftlogv1.Token { return all[raftlogv1.Token](r.txn,
 
 // Workspace finds a workspace by id.
 func (r Reader) Workspace(id string) *raftlogv1.Workspace {
-	v, _ := first[raftlogv1.Workspace](r.txn, tableWorkspaces, indexID, id)
-	return v
+	return first[raftlogv1.Workspace](r.txn, tableWorkspaces, indexID, id)
 }
 
 // WorkspaceOf finds the workspace of an agent on a runner.
 func (r Reader) WorkspaceOf(agent, runner string) *raftlogv1.Workspace {
-	v, _ := first[raftlogv1.Workspace](r.txn, tableWorkspaces, indexPair, agent, runner)
-	return v
+	return first[raftlogv1.Workspace](r.txn, tableWorkspaces, indexPair, agent, runner)
 }
 
 // WorkspacesOfAgent lists an agent's workspaces by runner.
 func (r Reader) WorkspacesOfAgent(agent string) []*raftlogv1.Workspace {
-	it, err := r.txn.LowerBound(tableWorkspaces, indexPair, agent, "")
-	if err != nil {
-		panic("state: " + err.Error())
-	}
-	var out []*raftlogv1.Workspace
-	for raw := it.Next(); raw != nil; raw = it.Next() {
-		ws := raw.(*raftlogv1.Workspace)
-		if ws.GetAgent() != agent {
-			break
-		}
-		out = append(out, ws)
-	}
-	return out
+	return while(rows[*raftlogv1.Workspace](r.txn.LowerBound(tableWorkspaces, indexPair, agent, "")), math.MaxInt, func(w *raftlogv1.Workspace) bool {
+		return w.GetAgent() == agent
+	})
 }
 
 // WorkspacesAfter lists, by id, up to most workspaces whose id comes after one,
@@ -146,23 +133,36 @@ func (r Reader) WorkspacesOfRunner(runner string) []*raftlogv1.Workspace {
 	return all[raftlogv1.Workspace](r.txn, tableWorkspaces, indexRunner, runner)
 }
 
-func first[T any](txn *memdb.Txn, table, index string, args ...any) (*T, error) {
-	raw, err := txn.First(table, index, args...)
-	if err != nil || raw == nil {
-		return nil, err
-	}
-	return raw.(*T), nil
+func first[T any](txn *memdb.Txn, table, index string, args ...any) *T {
+	raw, _ := txn.First(table, index, args...) // only a wrong table or index name fails
+	row, _ := raw.(*T)
+	return row
 }
 
 func all[T any](txn *memdb.Txn, table, index string, args ...any) []*T {
-	it, err := txn.Get(table, index, args...)
+	return slices.Collect(rows[*T](txn.Get(table, index, args...)))
+}
+
+// rows yields the results of a query, once.
+func rows[T any](it memdb.ResultIterator, err error) iter.Seq[T] {
 	if err != nil {
 		// Only a wrong table or index name can do this.
 		panic("state: " + err.Error())
 	}
-	var out []*T
-	for raw := it.Next(); raw != nil; raw = it.Next() {
-		out = append(out, raw.(*T))
+	return func(yield func(T) bool) {
+		for raw := it.Next(); raw != nil && yield(raw.(T)); {
+			raw = it.Next()
+		}
+	}
+}
+
+// while collects rows up to the first that does not match, and at most limit.
+func while[T any](rows iter.Seq[T], limit int, match func(T) bool) (out []T) {
+	for row := range rows {
+		if len(out) >= limit || !match(row) {
+			break
+		}
+		out = append(out, row)
 	}
 	return out
 }

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
@@ -16,18 +16,9 @@ import (
 const MaxTimers = 1000
 
 const (
-	tableTimers = "timers"
-
 	indexDue       = "due"
 	indexExecution = "execution"
 )
-
-func timersTable() *memdb.TableSchema {
-	return table(tableTimers, byID((*raftlogv1.Timer).GetId),
-		byText(indexAgent, false, 1, func(t *raftlogv1.Timer) []string { return []string{t.GetAgent()} }),
-		optional(byText(indexExecution, false, 1, func(t *raftlogv1.Timer) []string { return []string{t.GetExecutionId()} })),
-		&memdb.IndexSchema{Name: indexDue, Indexer: dueIndex{}})
-}
 
 // dueIndex orders timers by when they are due.
 type dueIndex struct{}
@@ -49,8 +40,7 @@ func (dueIndex) FromArgs(...any) ([]byte, error) {
 
 // Timer finds a pending timer by id.
 func (r Reader) Timer(id string) *raftlogv1.Timer {
-	v, _ := first[raftlogv1.Timer](r.txn, tableTimers, indexID, id)
-	return v
+	return first[raftlogv1.Timer](r.txn, tableTimers, indexID, id)
 }
 
 // TimersOf lists an agent's pending timers, oldest first.
@@ -60,32 +50,17 @@ func (r Reader) TimersOf(agent string) []*raftlogv1.Timer {
 
 // NextTimers lists the timers that are due first, at most limit.
 func (r Reader) NextTimers(limit int) []*raftlogv1.Timer {
-	it, err := r.txn.Get(tableTimers, indexDue)
-	if err != nil {
-		panic("state: " + err.Error())
-	}
-	var out []*raftlogv1.Timer
-	for raw := it.Next(); raw != nil && len(out) < limit; raw = it.Next() {
-		out = append(out, raw.(*raftlogv1.Timer))
-	}
-	return out
+	return while(rows[*raftlogv1.Timer](r.txn.Get(tableTimers, indexDue)), limit, func(*raftlogv1.Timer) bool { return true })
 }
 
 // TimersFrom lists the timers whose id is not before from: ids sort by the time
 // of their making.
 func (r Reader) TimersFrom(from string) []*raftlogv1.Timer {
-	it, err := r.txn.LowerBound(tableTimers, indexID, from)
-	if err != nil {
-		panic("state: " + err.Error())
-	}
-	var out []*raftlogv1.Timer
-	for raw := it.Next(); raw != nil; raw = it.Next() {
-		out = append(out, raw.(*raftlogv1.Timer))
-	}
-	return out
+	return slices.Collect(rows[*raftlogv1.Timer](r.txn.LowerBound(tableTimers, indexID, from)))
 }
 
-func (p processor) createTimer(cmd *raftlogv1.Command, timer *raftlogv1.Timer) *raftlogv1.Answer {
+func (p processor) createTimer(cmd *raftlogv1.Command, op *raftlogv1.CreateTimer) *raftlogv1.Answer {
+	timer := op.GetTimer()
 	owner := p.Agent(timer.GetAgent())
 	switch {
 	case timer.GetId() == "" || timer.GetDue().GetSeconds() < 0 || timer.GetDue() == nil:
@@ -103,7 +78,7 @@ func (p processor) createTimer(cmd *raftlogv1.Command, timer *raftlogv1.Timer) *
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Timer{Timer: timer}}
 }
 
-func (p processor) cancelTimer(op *raftlogv1.CancelTimer) *raftlogv1.Answer {
+func (p processor) cancelTimer(_ *raftlogv1.Command, op *raftlogv1.CancelTimer) *raftlogv1.Answer {
 	timer := p.Timer(op.GetId())
 	if timer == nil || timer.GetAgent() != op.GetAgent() {
 		return refuse(problem.NotFound, "timerId", "no such timer is pending")

@@ -3,8 +3,8 @@ package state
 import (
 	"bytes"
 	"fmt"
+	"math"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
@@ -27,61 +27,27 @@ const (
 	indexKey   = "key"   // by agent and idempotency key
 )
 
-func transferTable() *memdb.TableSchema {
-	type transfer = raftlogv1.Transfer
-	return table(tableTransfers, byID((*transfer).GetId),
-		byText(indexOwner, true, 2, func(t *transfer) []string { return []string{t.GetAgent(), t.GetId()} }),
-		some(byText(indexOpen, true, 2, func(t *transfer) []string {
-			if settled(t.GetState()) {
-				return []string{""}
-			}
-			return []string{t.GetTargetRunner(), t.GetId()}
-		})),
-		some(byText(indexKey, false, 2, func(t *transfer) []string { return []string{t.GetAgent(), t.GetIdempotencyKey()} })))
-}
-
 // settled: nothing changes the transfer any more. An unknown one may yet
 // resolve to the truth.
 func settled(state string) bool {
 	return skerryv1.TransferEnded(state) && state != skerryv1.StateUnknown
 }
 
-func (s *Snapshot) writeTransfers(out *recordWriter) {
-	each(s.txn, tableTransfers, indexID, func(v *raftlogv1.Transfer) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Transfer{Transfer: v}})
-	})
-	each(s.txn, tableBranches, indexID, func(v *raftlogv1.Branch) {
-		out.write(&raftlogv1.SnapshotRecord{Record: &raftlogv1.SnapshotRecord_Branch{Branch: v}})
-	})
-}
-
 // Transfer finds a transfer by id.
 func (r Reader) Transfer(id string) *raftlogv1.Transfer {
-	v, _ := first[raftlogv1.Transfer](r.txn, tableTransfers, indexID, id)
-	return v
+	return first[raftlogv1.Transfer](r.txn, tableTransfers, indexID, id)
 }
 
 // TransferByKey finds the transfer that an agent started with an idempotency key.
 func (r Reader) TransferByKey(agent, key string) *raftlogv1.Transfer {
-	v, _ := first[raftlogv1.Transfer](r.txn, tableTransfers, indexKey, agent, key)
-	return v
+	return first[raftlogv1.Transfer](r.txn, tableTransfers, indexKey, agent, key)
 }
 
 // TransfersOfAgent lists an agent's transfers, oldest first.
 func (r Reader) TransfersOfAgent(agent string) []*raftlogv1.Transfer {
-	it, err := r.txn.LowerBound(tableTransfers, indexOwner, agent, "")
-	if err != nil {
-		panic("state: " + err.Error())
-	}
-	var out []*raftlogv1.Transfer
-	for raw := it.Next(); raw != nil; raw = it.Next() {
-		t := raw.(*raftlogv1.Transfer)
-		if t.GetAgent() != agent {
-			break
-		}
-		out = append(out, t)
-	}
-	return out
+	return while(rows[*raftlogv1.Transfer](r.txn.LowerBound(tableTransfers, indexOwner, agent, "")), math.MaxInt, func(t *raftlogv1.Transfer) bool {
+		return t.GetAgent() == agent
+	})
 }
 
 // AllTransfers lists the transfers of all agents, oldest first.
@@ -103,7 +69,8 @@ func transferAnswer(t *raftlogv1.Transfer) *raftlogv1.Answer {
 }
 
 // createTransfer records a transfer, or gives the one that came with the same key.
-func (p processor) createTransfer(cmd *raftlogv1.Command, t *raftlogv1.Transfer) *raftlogv1.Answer {
+func (p processor) createTransfer(cmd *raftlogv1.Command, op *raftlogv1.CreateTransfer) *raftlogv1.Answer {
+	t := op.GetTransfer()
 	if t.GetId() == "" || t.GetAgent() == "" || t.GetTargetRunner() == "" {
 		return refuse(problem.InvalidArgument, "transfer", "id, agent or runner is empty")
 	}

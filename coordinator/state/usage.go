@@ -3,11 +3,10 @@ package state
 import (
 	"bytes"
 	"cmp"
-	"fmt"
+	"math"
 	"slices"
 	"time"
 
-	"github.com/hashicorp/go-memdb"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
@@ -15,7 +14,6 @@ import (
 )
 
 const (
-	tableUsage = "usage"
 	// UsageVersion is the command version that has usage and quotas.
 	UsageVersion = 6
 	// UsageDays is how long usage is kept.
@@ -36,26 +34,16 @@ const (
 // AgentQuota returns the name of the record with an agent's quota.
 func AgentQuota(agent string) string { return "agent/" + agent }
 
-func usageTable() *memdb.TableSchema {
-	return table(tableUsage, byText(indexID, true, 3, func(u *raftlogv1.DailyUsage) []string { return []string{u.GetDay(), u.GetProject(), u.GetAgent()} }))
-}
-
 // Usage lists the rows of a range of days, by day, project and agent.
-func (r Reader) Usage(firstDay, lastDay string) (rows []*raftlogv1.DailyUsage) {
-	it, err := r.txn.LowerBound(tableUsage, indexID, firstDay, "", "")
-	if err != nil {
-		panic("state: " + err.Error())
-	}
-	for raw := it.Next(); raw != nil && raw.(*raftlogv1.DailyUsage).GetDay() <= lastDay; raw = it.Next() {
-		rows = append(rows, raw.(*raftlogv1.DailyUsage))
-	}
-	return rows
+func (r Reader) Usage(firstDay, lastDay string) []*raftlogv1.DailyUsage {
+	return while(rows[*raftlogv1.DailyUsage](r.txn.LowerBound(tableUsage, indexID, firstDay, "", "")), math.MaxInt, func(u *raftlogv1.DailyUsage) bool {
+		return u.GetDay() <= lastDay
+	})
 }
 
 // StoredUsage returns the row with the day, project and agent of key, or nil.
 func (r Reader) StoredUsage(key *raftlogv1.DailyUsage) *raftlogv1.DailyUsage {
-	row, _ := first[raftlogv1.DailyUsage](r.txn, tableUsage, indexID, key.GetDay(), key.GetProject(), key.GetAgent())
-	return row
+	return first[raftlogv1.DailyUsage](r.txn, tableUsage, indexID, key.GetDay(), key.GetProject(), key.GetAgent())
 }
 
 // Ancestors lists an agent's parent, that one's parent, and so on.
@@ -76,7 +64,7 @@ func (r Reader) UsageKey(day, agent string) *raftlogv1.DailyUsage {
 func (r Reader) SharedUsageKey(own *raftlogv1.DailyUsage) *raftlogv1.DailyUsage {
 	line := append([]string{own.GetAgent()}, own.GetAncestors()...)
 	for i, name := range line {
-		if quota, _ := first[raftlogv1.Record](r.txn, tableRecords, indexID, QuotaScope, QuotaKind, AgentQuota(name)); quota != nil {
+		if quota := first[raftlogv1.Record](r.txn, tableRecords, indexID, QuotaScope, QuotaKind, AgentQuota(name)); quota != nil {
 			return &raftlogv1.DailyUsage{Day: own.GetDay(), Project: own.GetProject(), Agent: name, Ancestors: line[i+1:]}
 		}
 	}
@@ -136,13 +124,4 @@ func (p processor) addUsage(key, used *raftlogv1.DailyUsage) {
 // UsageCountsFor reports whether a row is of an agent or of one of its descendants.
 func UsageCountsFor(row *raftlogv1.DailyUsage, agent string) bool {
 	return row.GetAgent() == agent || slices.Contains(row.GetAncestors(), agent)
-}
-
-// keepUsage takes over the present usage, which belongs to the runners' present cursors.
-func (p processor) keepUsage(from Reader) error {
-	if _, err := p.txn.DeleteAll(tableUsage, indexID); err != nil {
-		return fmt.Errorf("drop %s of the snapshot: %w", tableUsage, err)
-	}
-	each(from.txn, tableUsage, indexID, func(u *raftlogv1.DailyUsage) { p.put(tableUsage, u) })
-	return nil
 }
