@@ -8,7 +8,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/coordinator/internal/pools"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -98,7 +97,7 @@ func (m *metrics) watch(c *Coordinator) {
 		func() float64 { return c.snapshots.Policy().Interval.Seconds() })
 	gauge("restores_blocked", "Workspaces whose restore has failed or waits for a runner or a repair.", nil, c.countBlockedRestores)
 	m.watchRaft(c)
-	m.registerer.MustRegister(pools.Collector{Manager: c.pools})
+	m.registerer.MustRegister(c.pools.Collector())
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
 		pki.ExpiryMetric("api", c.settings.certificateExpiry))
 }

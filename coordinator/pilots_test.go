@@ -133,7 +133,7 @@ func TestPilotsLeaveNothingInTheState(t *testing.T) {
 	store := k.join("store")
 	storage.Go(func() { _ = k.simulatedRunner(ctx, store, "store") })
 	k.until("the storage runner", func() bool { return k.links.Get("store") != nil })
-	service := &pools.Service{Manager: k.pools, NewJoinToken: (&membership.JoinService{Store: k.node}).NewRunnerToken}
+	service := k.pools.Service((&membership.JoinService{Store: k.node}).NewRunnerToken)
 	must[skerryv1.UpdatePoolResponse](t)(service.UpdatePool(ctx, connect.NewRequest(&skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "sim", MaxPilots: agents}})))
 	for i := range agents {
 		k.token("agent", fmt.Sprint("agent", i))

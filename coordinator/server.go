@@ -31,7 +31,7 @@ func (c *Coordinator) routes() http.Handler {
 	}, wire.HandlerOptions(maxRequest)...)
 	opts = append(opts, connect.WithInterceptors(bodies, c.guard))
 	calls := c.services(opts)
-	routing.ForwardByRule(calls, c.router, c.seen, opts...)
+	routing.ForwardByRule(calls, c.router, c.executions, c.launcher, c.seen, opts...)
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.relay.ServeFetch())
 	calls.Handle(rules.RecoveryPath, connect.NewUnaryHandler(rules.RecoveryPath, c.recovery.FromMember, opts...))
 	calls.Handle(link.Path, c.acceptor.ServeLink())

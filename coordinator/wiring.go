@@ -57,6 +57,8 @@ type parts struct {
 	authority   *membership.Authority
 	placer      *routing.Placer
 	router      *routing.Router
+	executions  routing.ExecutionRouter
+	launcher    *routing.Launcher
 	grants      *transfer.Grants
 	director    *transfer.Director
 	relay       *transfer.Relay
@@ -125,17 +127,17 @@ func (c *Coordinator) wireRunners() {
 	c.skills = &artifact.Skills{Artifacts: c.artifacts}
 	c.router.Skills = c.skills.Mount
 	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Logger: c.logger}
-	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.router, Logger: c.logger}
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
 	c.guard = &usage.Guard{Store: c.node, Collector: c.collector, Live: c.router.LiveWorkspace}
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}
-	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: routing.Pooling(c.router), Mover: migrator, Logger: c.logger,
+	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check})
-	requests := pools.Requests{Manager: c.pools}
-	c.router.Pools = requests
-	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: requests.CancelAgents}
+	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
+	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
+	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
+	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.Executions.CancelAgents}
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Refuse: c.observer.Refuser(), Logger: c.logger,
@@ -161,10 +163,10 @@ func (c *Coordinator) wireLeader() {
 // services registers the RPCs that have their own handlers.
 func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls := http.NewServeMux()
-	calls.Handle(rpc.NewExecutionServiceHandler(&routing.ExecutionService{Store: c.node, Router: c.router, Seen: c.seen}, opts...))
+	calls.Handle(rpc.NewExecutionServiceHandler(&routing.ExecutionService{Store: c.node, Router: c.router, Executions: c.executions, Launcher: c.launcher, Seen: c.seen}, opts...))
 	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, TraceArtifacts: artifact.TraceArtifacts}, opts...))
-	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router}, opts...))
-	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Seen: c.seen}, opts...))
+	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router, Launcher: c.launcher}, opts...))
+	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Executions: c.executions, Launcher: c.launcher}, opts...))
 	storage := routing.StorageService{Router: c.router}
 	workspaces := &replication.WorkspaceService{Storage: storage, Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
 	calls.Handle(rpc.NewForkServiceHandler(&replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}, opts...))
@@ -185,14 +187,14 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewInboxServiceHandler(c.inboxes, opts...))
 	joins := &membership.JoinService{Store: c.node, Links: c.links, Authority: c.authority, Authorizer: c.authorizer, Logger: c.logger}
 	calls.Handle(rpc.NewJoinServiceHandler(joins, opts...))
-	calls.Handle(rpc.NewPoolServiceHandler(&pools.Service{Manager: c.pools, NewJoinToken: joins.NewRunnerToken}, opts...))
+	calls.Handle(rpc.NewPoolServiceHandler(c.pools.Service(joins.NewRunnerToken), opts...))
 	calls.Handle(rpc.NewClusterServiceHandler(&membership.ClusterService{Backups: c.backups, Node: c.node, Authorizer: c.authorizer, Health: c.health, Members: c.members,
 		Name: c.cfg.Name}, opts...))
 	calls.Handle(rpc.NewDaemonServiceHandler(&daemons.Service{Store: c.node, Links: c.links, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name, Self: c.reporter}, opts...))
 	calls.Handle(rpc.NewDaemonControlServiceHandler(c.reporter, opts...))
 	calls.Handle(rpc.NewMemberServiceHandler(&membership.MemberService{Health: c.health}, opts...))
 	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger}, opts...))
-	tools := &toolservice.Service{Records: records.Table{Store: c.node, Quota: c.quota}, Router: c.router}
+	tools := &toolservice.Service{Records: records.Table{Store: c.node, Quota: c.quota}, Router: c.router, Launcher: c.launcher}
 	calls.Handle(rpc.NewToolServiceHandler(tools, append(slices.Clip(opts), connect.WithInterceptors(toolservice.ToolsOnly()))...))
 	calls.Handle(rpc.NewApprovalServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))

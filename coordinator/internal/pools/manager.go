@@ -6,25 +6,20 @@ package pools
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const (
-	// planEvery notices what changes without a command, such as links and clocks.
-	planEvery = 200 * time.Millisecond
-	jobRetry  = time.Second
-)
+// planEvery notices what changes without a command, such as links and clocks.
+const planEvery = 200 * time.Millisecond
 
-type mover interface {
+type workspaces interface {
 	MoveIdle(ctx context.Context, ws *raftlogv1.Workspace, to string, force bool) error
 	Recover(ctx context.Context, ws *raftlogv1.Workspace, to string) error
 }
@@ -38,7 +33,7 @@ type Config struct {
 	Store  statestore.Store
 	Links  links.Directory
 	Router router
-	Mover  mover
+	Mover  workspaces
 	Logger *slog.Logger
 	// ChooseStorage returns a storage runner for an agent, or "".
 	ChooseStorage func(agent string, scope []string) string
@@ -51,49 +46,51 @@ type Config struct {
 // Manager is the leader's side of pools. It keeps nothing that the next leader could
 // not get from the state, the runners and the provisioners.
 type Manager struct {
-	Config
-	queue
-	copying task.KeyLock // by execution
+	Submitter  *Submitter
+	Executions *Executions
 
-	// queue.mu guards the rest.
-	leading bool
-	pilots  map[string]*pilot
-	pools   map[string]*observation
-	wishes  map[string]*wish // by workspace
-	jobs    map[string]*job  // by the id of what they change
-	running sync.WaitGroup
-}
-
-// job is background work that is running, or has failed recently.
-type job struct {
-	// pilot and amount are what a move has reserved.
-	pilot  string
-	amount amount
-	err    error
-	ended  time.Time
+	store      statestore.Store
+	links      links.Directory
+	mu         *monitor
+	queue      *queue
+	fleet      *fleet
+	jobs       *jobs
+	dispatcher *dispatcher
+	mover      *mover
+	lifecycle  *lifecycle
 }
 
 // New returns a Manager that does nothing before Run.
 func New(cfg Config) *Manager {
-	m := &Manager{Config: cfg, queue: queue{links: cfg.Links, changed: make(chan struct{}), kick: make(chan struct{}, 1)}}
+	m := &Manager{store: cfg.Store, links: cfg.Links, mu: &monitor{changed: make(chan struct{}), kick: make(chan struct{}, 1)}}
+	m.queue = &queue{links: m.links, mu: m.mu}
+	m.fleet = &fleet{store: m.store, links: m.links, mu: m.mu}
+	m.jobs = &jobs{logger: cfg.Logger, mu: m.mu}
+	m.dispatcher = &dispatcher{store: m.store, queue: m.queue, router: cfg.Router, checkQuota: cfg.CheckQuota}
+	m.mover = &mover{store: m.store, links: m.links, workspaces: cfg.Mover, chooseStorage: cfg.ChooseStorage, queue: m.queue, fleet: m.fleet, jobs: m.jobs}
+	m.lifecycle = &lifecycle{store: m.store, links: m.links, logger: cfg.Logger, copyArtifact: cfg.CopyArtifact, collectUsage: cfg.CollectUsage,
+		queue: m.queue, fleet: m.fleet, jobs: m.jobs, mover: m.mover}
+	m.Submitter = &Submitter{store: m.store, queue: m.queue, fleet: m.fleet}
+	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet}
 	m.reset()
 	return m
 }
 
 func (m *Manager) reset() {
-	for _, e := range m.entries {
+	for _, e := range m.queue.entries {
 		e.phase = closed
 	}
-	m.entries, m.loaded, m.leading = map[string]*entry{}, map[string]*links.Link{}, false
-	m.pilots, m.pools, m.wishes, m.jobs = map[string]*pilot{}, map[string]*observation{}, map[string]*wish{}, map[string]*job{}
+	m.queue.entries, m.queue.loaded, m.queue.wishes = map[string]*entry{}, map[string]*links.Link{}, map[string]*wish{}
+	m.fleet.pilots, m.fleet.pools, m.fleet.leading = map[string]*pilot{}, map[string]*observation{}, false
+	m.jobs.byID = map[string]*job{}
 }
 
 // Run is a leader's task.
 func (m *Manager) Run(ctx context.Context) {
-	defer m.update(m.reset)
-	defer m.running.Wait()
+	defer m.mu.update(m.reset)
+	defer m.jobs.running.Wait()
 	for ctx.Err() == nil {
-		changed := m.Store.ChangedIn(state.Fleet)
+		changed := m.store.ChangedIn(state.Fleet)
 		var tick <-chan time.Time
 		if m.round(ctx) {
 			tick = time.After(planEvery)
@@ -101,7 +98,7 @@ func (m *Manager) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-changed:
-		case <-m.kick:
+		case <-m.mu.kick:
 		case <-tick:
 		}
 	}
@@ -111,77 +108,33 @@ func (m *Manager) Run(ctx context.Context) {
 func (m *Manager) round(ctx context.Context) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	defer m.broadcast()
-	m.leading = true
-	view := m.Store.Read()
-	m.forget(view)
+	defer m.mu.broadcast()
+	m.fleet.leading = true
+	view := m.store.Read()
+	m.fleet.forget(view)
+	m.queue.forget(view)
+	m.jobs.forget()
 	for _, r := range view.StorageRunners() {
-		if l := m.Links.Get(r.GetName()); l != nil && m.loaded[l.Name] != l {
-			m.start(ctx, "load "+l.Name, func() error {
-				_, err := m.open(ctx, l.Name)
+		if l := m.links.Get(r.GetName()); l != nil && m.queue.loaded[l.Name] != l {
+			m.jobs.start(ctx, "load "+l.Name, func() error {
+				_, err := m.queue.open(ctx, l.Name)
 				return err
 			})
 		}
 	}
 	for _, pool := range view.Pools() {
 		for _, p := range view.PilotsOf(pool.GetName()) {
-			m.tendPilot(ctx, view, p)
+			m.lifecycle.tendPilot(ctx, view, p)
 		}
 	}
-	m.schedule(ctx, view)
-	m.dropBranches(ctx, view)
+	s := &scheduler{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet, jobs: m.jobs, dispatcher: m.dispatcher, mover: m.mover, lifecycle: m.lifecycle,
+		view: view, machines: map[string]*machine{}, lines: map[string]*line{}}
+	s.schedule(ctx)
+	m.mover.dropBranches(ctx, view)
 	return len(view.Pools())+len(view.StorageRunners()) > 0
 }
 
-// forget drops what belongs to things that no longer exist.
-func (m *Manager) forget(view state.Reader) {
-	for name := range m.pilots {
-		if view.Pilot(name) == nil {
-			delete(m.pilots, name)
-		}
-	}
-	for name := range m.pools {
-		if view.Pool(name) == nil {
-			delete(m.pools, name)
-		}
-	}
-	for name := range m.loaded {
-		if !view.Runner(name).GetStorageOnly() {
-			m.merge(&links.Link{Name: name}, nil)
-			delete(m.loaded, name)
-		}
-	}
-	for id, j := range m.jobs {
-		if j.err != nil && time.Since(j.ended) > 5*jobRetry {
-			delete(m.jobs, id)
-		}
-	}
-}
-
-// start runs do unless a job of that id is running or has just failed. It needs mu,
-// and returns the job if it started.
-func (m *Manager) start(ctx context.Context, id string, do func() error) *job {
-	last := m.jobs[id]
-	if last != nil && (last.ended.IsZero() || time.Since(last.ended) < jobRetry) {
-		return nil
-	}
-	j := &job{}
-	m.jobs[id] = j
-	m.running.Go(func() {
-		err := do()
-		if err != nil && ctx.Err() == nil && (last == nil || last.err.Error() != err.Error()) {
-			m.Logger.InfoContext(ctx, "step of a pool will be retried", "id", id, "error", err)
-		}
-		m.update(func() {
-			if j.err, j.ended = err, time.Now(); err == nil {
-				delete(m.jobs, id)
-			}
-		})
-	})
-	return j
-}
-
-func (m *Manager) apply(ctx context.Context, cmd *raftlogv1.Command) error {
-	_, err := m.Store.Apply(ctx, cmd)
+func apply(ctx context.Context, store statestore.Store, cmd *raftlogv1.Command) error {
+	_, err := store.Apply(ctx, cmd)
 	return err
 }

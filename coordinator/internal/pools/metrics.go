@@ -19,39 +19,40 @@ var (
 	problemMetric = poolMetric("problem", "1 while the provisioner cannot submit or observe jobs.")
 )
 
-// Collector is the Prometheus collector of a Manager. Only the leader reports pools.
-type Collector struct{ *Manager }
+// Collector returns the metrics of pools. Only the leader reports them.
+func (m *Manager) Collector() prometheus.Collector { return collector{m.fleet} }
+
+type collector struct{ fleet *fleet }
 
 // Describe implements prometheus.Collector.
-func (Collector) Describe(out chan<- *prometheus.Desc) {
+func (collector) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{pilotsMetric, waitingMetric, demandMetric, endedMetric, seenMetric, problemMetric} {
 		out <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (d Collector) Collect(out chan<- prometheus.Metric) {
-	for _, metric := range d.metrics() {
+func (c collector) Collect(out chan<- prometheus.Metric) {
+	for _, metric := range c.fleet.metrics() {
 		out <- metric
 	}
 }
 
-func (d Collector) metrics() (all []prometheus.Metric) {
-	m := d.Manager
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !m.leading {
+func (f *fleet) metrics() (all []prometheus.Metric) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.leading {
 		return nil
 	}
-	view := m.Store.Read()
+	view := f.store.Read()
 	for _, pool := range view.Pools() {
-		name, o := pool.GetName(), m.observed(pool.GetName())
+		name, o := pool.GetName(), f.observed(pool.GetName())
 		gauge := func(desc *prometheus.Desc, value float64, labels ...string) {
 			all = append(all, prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, append([]string{name}, labels...)...))
 		}
 		states := map[string]float64{skerryv1.PilotPending: 0, skerryv1.PilotUp: 0, skerryv1.PilotDown: 0, skerryv1.PilotLeaving: 0}
 		for _, p := range view.PilotsOf(name) {
-			states[m.stateOf(view, p)]++
+			states[f.stateOf(view, p)]++
 		}
 		for state, n := range states {
 			gauge(pilotsMetric, n, state)

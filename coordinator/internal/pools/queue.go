@@ -3,7 +3,8 @@ package pools
 import (
 	"cmp"
 	"context"
-	"sync"
+	"maps"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -12,6 +13,8 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -30,7 +33,7 @@ const (
 	closed
 )
 
-// entry is a held execution. The queue's lock guards the fields after storage.
+// entry is a held execution. mu guards the fields after storage.
 type entry struct {
 	*skerryv1.Held
 	storage string
@@ -52,53 +55,23 @@ type entry struct {
 	misfits map[string]bool
 }
 
+// wish is the demand of a call that cannot be held.
+type wish struct {
+	entry
+	asked time.Time
+}
+
 // queue mirrors the held executions of all storage runners. Only the leader changes
 // them, so it reads them once per link.
 type queue struct {
 	links   links.Directory
-	loading task.KeyLock
+	loading task.KeyLock // by storage runner
+	copying task.KeyLock // by execution
 
-	mu      sync.Mutex
+	mu      *monitor
 	entries map[string]*entry
 	loaded  map[string]*links.Link
-	changed chan struct{}
-	// kick requests a plan.
-	kick chan struct{}
-}
-
-// update changes something under the lock, and wakes all who wait.
-func (q *queue) update(change func()) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	change()
-	q.broadcast()
-	select {
-	case q.kick <- struct{}{}:
-	default:
-	}
-}
-
-// broadcast needs mu.
-func (q *queue) broadcast() {
-	close(q.changed)
-	q.changed = make(chan struct{})
-}
-
-// await calls done under the lock until it returns true, or ctx ends.
-func (q *queue) await(ctx context.Context, done func() bool) bool {
-	for {
-		q.mu.Lock()
-		ok, changed := done(), q.changed
-		q.mu.Unlock()
-		if ok {
-			return true
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return false
-		}
-	}
+	wishes  map[string]*wish // by workspace
 }
 
 // open returns a storage runner's link, once its executions are in the mirror.
@@ -122,7 +95,7 @@ func (q *queue) open(ctx context.Context, storage string) (*links.Link, error) {
 	if err != nil {
 		return nil, targetOf(l).Failure(ctx, err, routing.Reads)
 	}
-	q.update(func() { q.merge(l, all) })
+	q.mu.update(func() { q.merge(l, all) })
 	return l, nil
 }
 
@@ -163,6 +136,16 @@ func (q *queue) merge(l *links.Link, all map[string]*skerryv1.Held) {
 	}
 }
 
+// forget drops the executions of runners that no longer store for pools. It needs mu.
+func (q *queue) forget(view state.Reader) {
+	for name := range q.loaded {
+		if !view.Runner(name).GetStorageOnly() {
+			q.merge(&links.Link{Name: name}, nil)
+			delete(q.loaded, name)
+		}
+	}
+}
+
 // close needs mu.
 func (q *queue) close(e *entry) {
 	e.phase = closed
@@ -181,7 +164,7 @@ func (q *queue) take(e *entry, from phase) (ok bool) {
 
 // release undoes take, unless the entry was closed meanwhile.
 func (q *queue) release(e *entry, to phase, pilot string) {
-	q.update(func() {
+	q.mu.update(func() {
 		if e.phase != closed {
 			e.phase, e.pilot = to, pilot
 		}
@@ -195,7 +178,7 @@ func (q *queue) end(ctx context.Context, e *entry, from phase, state string, ver
 		return false, err
 	}
 	_, err = l.Held.EndHeld(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.EndHeldRequest{ExecutionId: e.GetId(), State: state, Verdict: verdict}))
-	q.update(func() {
+	q.mu.update(func() {
 		if err == nil {
 			q.close(e)
 		} else if e.phase != closed {
@@ -220,4 +203,51 @@ func (q *queue) find(id string) *entry {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.entries[id]
+}
+
+// sorted lists the entries, oldest first. It needs mu.
+func (q *queue) sorted() []*entry {
+	return slices.SortedFunc(maps.Values(q.entries), func(a, b *entry) int { return cmp.Compare(a.GetId(), b.GetId()) })
+}
+
+// hasWork reports whether a pilot has a held execution of a workspace, or of any. It needs mu.
+func (q *queue) hasWork(pilot, workspace string) bool {
+	for _, e := range q.entries {
+		if e.pilot == pilot && (workspace == "" || e.GetWorkspace() == workspace && !e.finished) {
+			return true
+		}
+	}
+	return false
+}
+
+// refuse ends a request that cannot start. A submitter that still waits gets the error,
+// and no execution remains.
+func (q *queue) refuse(ctx context.Context, e *entry, from phase, why error) error {
+	verdict := &skerryv1.Verdict{Kind: skerryv1.VerdictStartFailed, Reason: problem.Of(why).GetReason(), Detail: describeError(why)}
+	q.mu.Lock()
+	if e.attended && e.phase == from {
+		e.refusal, verdict = why, nil
+	}
+	q.mu.Unlock()
+	ended, err := q.end(ctx, e, from, skerryv1.StateFailed, verdict)
+	if !ended {
+		q.mu.update(func() { e.refusal = nil })
+	}
+	return err
+}
+
+// cancelUnsent returns when e is closed or certainly on a pilot.
+func (q *queue) cancelUnsent(ctx context.Context, e *entry, reason string) (cancelled bool, err error) {
+	for now := waiting; ; {
+		settled := q.mu.await(ctx, func() bool {
+			now = e.phase
+			return now != changing && (now != unverified || q.links.Get(e.pilot) == nil)
+		})
+		if !settled || now != waiting {
+			return false, ctx.Err()
+		}
+		if cancelled, err = q.cancel(ctx, e, reason); cancelled || err != nil {
+			return cancelled, err
+		}
+	}
 }

@@ -18,41 +18,41 @@ import (
 
 // poll reads a pilot's allocation, and copies a page of its finished executions to
 // their storage runners. A handover so has little left to copy.
-func (m *Manager) poll(ctx context.Context, l *links.Link, p *pilot, req *skerryv1.PollPilotRequest) (more bool, err error) {
-	m.mu.Lock()
+func (c *lifecycle) poll(ctx context.Context, l *links.Link, p *pilot, req *skerryv1.PollPilotRequest) (more bool, err error) {
+	c.fleet.mu.Lock()
 	req.After, req.Known = p.cursor, p.allocation
 	if p.allocation == nil {
 		req.WaitMs = 0
 	}
-	m.mu.Unlock()
+	c.fleet.mu.Unlock()
 	res, err := l.Pilot.PollPilot(ctx, connect.NewRequest(req))
 	if err != nil {
 		return false, err
 	}
-	m.update(func() {
+	c.fleet.mu.update(func() {
 		if now := res.Msg.GetAllocation(); p.allocation.GetLeaving() == nil || now.GetLeaving() != nil || req.GetKnown() == p.allocation {
 			p.allocation = cmp.Or(now, &skerryv1.Allocation{})
 		}
 		for _, x := range res.Msg.GetEnded() {
-			if e := m.entries[x.GetId()]; e != nil && e.pilot == l.Name {
+			if e := c.queue.entries[x.GetId()]; e != nil && e.pilot == l.Name {
 				e.finished = true
 			}
 		}
 	})
 	for _, x := range res.Msg.GetEnded() {
-		if err := m.save(ctx, l, x); err != nil {
+		if err := c.save(ctx, l, x); err != nil {
 			return false, err
 		}
 	}
-	m.update(func() { p.cursor = max(p.cursor, res.Msg.GetCursor()) })
+	c.fleet.mu.update(func() { p.cursor = max(p.cursor, res.Msg.GetCursor()) })
 	return res.Msg.GetCursor() > req.GetAfter(), nil
 }
 
 // save copies an execution to its storage runner. A pilot can report only its own, and
 // those that it was sent.
-func (m *Manager) save(ctx context.Context, pilot *links.Link, x *skerryv1.EndedExecution) error {
+func (c *lifecycle) save(ctx context.Context, pilot *links.Link, x *skerryv1.EndedExecution) error {
 	id, err := ids.Parse(ids.Execution, x.GetId())
-	view := m.Store.Read()
+	view := c.store.Read()
 	own, home := id.Runner() == pilot.Number, view.RunnerByNumber(id.Runner()).GetName()
 	if own {
 		home = view.Homed(x.GetAgent()).GetHome()
@@ -60,19 +60,19 @@ func (m *Manager) save(ctx context.Context, pilot *links.Link, x *skerryv1.Ended
 	if err != nil || !view.Runner(home).GetStorageOnly() {
 		return nil //nolint:nilerr // nobody could ask for it
 	}
-	storage, err := m.open(ctx, home)
+	storage, err := c.queue.open(ctx, home)
 	if err != nil {
 		return err
 	}
-	unlock, err := m.copying.Lock(ctx, x.GetId())
+	unlock, err := c.queue.copying.Lock(ctx, x.GetId())
 	if err != nil {
 		return err
 	}
 	defer unlock()
 	var e *entry
 	held := false
-	if !m.await(ctx, func() bool {
-		e = m.entries[x.GetId()]
+	if !c.queue.mu.await(ctx, func() bool {
+		e = c.queue.entries[x.GetId()]
 		held = e != nil && e.pilot == pilot.Name && e.GetAgent() == x.GetAgent()
 		return e == nil || e.phase != changing // it can end before its start is acknowledged
 	}) || !own && !held {
@@ -85,18 +85,18 @@ func (m *Manager) save(ctx context.Context, pilot *links.Link, x *skerryv1.Ended
 		}
 	}
 	if err == nil && held {
-		m.update(func() { m.close(e) })
+		c.queue.mu.update(func() { c.queue.close(e) })
 	}
 	return err
 }
 
-// Bring implements routing.Pools.
-func (m Requests) Bring(ctx context.Context, ws *raftlogv1.Workspace, id string) error {
-	from, to := m.Links.Get(ws.GetHome()), m.Links.Get(ws.GetRunner())
+// Bring implements routing.HeldExecutions.
+func (r *Executions) Bring(ctx context.Context, ws *raftlogv1.Workspace, id string) error {
+	from, to := r.links.Get(ws.GetHome()), r.links.Get(ws.GetRunner())
 	if from == nil || to == nil {
 		return rpcerr.Unreachable(ws.GetRunner())
 	}
-	unlock, err := m.copying.Lock(ctx, id)
+	unlock, err := r.queue.copying.Lock(ctx, id)
 	if err != nil {
 		return err
 	}

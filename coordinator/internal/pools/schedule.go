@@ -11,6 +11,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -34,23 +36,25 @@ type line struct {
 
 // scheduler is one plan's view. All its methods need mu.
 type scheduler struct {
-	*Manager
+	store      statestore.Store
+	links      links.Directory
+	queue      *queue
+	fleet      *fleet
+	jobs       *jobs
+	dispatcher *dispatcher
+	mover      *mover
+	lifecycle  *lifecycle
+
 	view     state.Reader
 	machines map[string]*machine
 	lines    map[string]*line
 	order    []*line
 }
 
-// sorted lists the entries, oldest first. It needs mu.
-func (m *Manager) sorted() []*entry {
-	return slices.SortedFunc(maps.Values(m.entries), func(a, b *entry) int { return cmp.Compare(a.GetId(), b.GetId()) })
-}
-
-// schedule plans, and starts the jobs that follow. It needs mu.
-func (m *Manager) schedule(ctx context.Context, view state.Reader) {
-	s := &scheduler{Manager: m, view: view, machines: map[string]*machine{}, lines: map[string]*line{}}
+// schedule plans, and starts the jobs that follow.
+func (s *scheduler) schedule(ctx context.Context) {
 	pilots, offers := s.survey()
-	for _, e := range m.sorted() {
+	for _, e := range s.queue.sorted() {
 		s.add(ctx, e)
 	}
 	s.addWishes()
@@ -71,10 +75,10 @@ func (m *Manager) schedule(ctx context.Context, view state.Reader) {
 // survey describes the pilots that accept work, with what moves have reserved, and the pools.
 func (s *scheduler) survey() (pilots []*machine, offers []offer) {
 	for _, pool := range s.view.Pools() {
-		spec, seen := state.PoolSpec(pool), s.observed(pool.GetName())
+		spec, seen := state.PoolSpec(pool), s.fleet.observed(pool.GetName())
 		o := offer{machine: machineOf(spec), vacancies: int(spec.GetMaxPilots()), troubled: seen.problem != nil || time.Since(seen.seen) > provisionerLease}
 		for _, p := range byAge(s.view.PilotsOf(pool.GetName())) {
-			if m := s.accepting(s.view, p.GetName()); m != nil {
+			if m := s.fleet.accepting(s.view, p.GetName()); m != nil {
 				pilots, s.machines[m.name] = append(pilots, m), m
 				o.vacancies--
 			}
@@ -83,7 +87,7 @@ func (s *scheduler) survey() (pilots []*machine, offers []offer) {
 			offers = append(offers, o)
 		}
 	}
-	for _, j := range s.jobs {
+	for _, j := range s.jobs.byID {
 		if m := s.machines[j.pilot]; m != nil && j.ended.IsZero() {
 			m.used = m.used.plus(j.amount)
 		}
@@ -113,16 +117,16 @@ func (s *scheduler) add(ctx context.Context, e *entry) {
 		l.blocked = true
 	case from == waiting:
 		if why := s.revoked(e); why != "" {
-			s.start(ctx, e.GetId(), func() error { _, err := s.cancel(ctx, e, why); return err })
+			s.jobs.start(ctx, e.GetId(), func() error { _, err := s.queue.cancel(ctx, e, why); return err })
 		} else {
 			s.enqueue(e)
 		}
 	case s.view.Pilot(e.pilot) == nil || s.view.Pilot(e.pilot).GetGone():
 		verdict := lostVerdict(s.view, e.pilot)
-		s.start(ctx, e.GetId(), func() error { _, err := s.end(ctx, e, from, skerryv1.StateUnknown, verdict); return err })
+		s.jobs.start(ctx, e.GetId(), func() error { _, err := s.queue.end(ctx, e, from, skerryv1.StateUnknown, verdict); return err })
 	case from == unverified:
-		if pilot := s.Links.Get(e.pilot); pilot != nil {
-			s.start(ctx, e.GetId(), func() error { return s.verify(ctx, e, pilot) })
+		if pilot := s.links.Get(e.pilot); pilot != nil {
+			s.jobs.start(ctx, e.GetId(), func() error { return s.queue.verify(ctx, e, pilot) })
 		}
 		l.blocked = true
 	case !e.finished:
@@ -151,17 +155,17 @@ func (s *scheduler) revoked(e *entry) string {
 		return "the workspace was deleted"
 	case !ws.GetLost() && !s.view.PoolRunner(ws.GetRunner()):
 		return "the workspace was moved to a permanent runner"
-	case !auth.Valid(s.view.Token(e.GetTokenId()), s.Store.Now()):
+	case !auth.Valid(s.view.Token(e.GetTokenId()), s.store.Now()):
 		return "its token was revoked or has expired"
 	}
 	return ""
 }
 
 func (s *scheduler) addWishes() {
-	for _, id := range slices.Sorted(maps.Keys(s.wishes)) {
-		w, ws := s.wishes[id], s.view.Workspace(id)
+	for _, id := range slices.Sorted(maps.Keys(s.queue.wishes)) {
+		w, ws := s.queue.wishes[id], s.view.Workspace(id)
 		if time.Since(w.asked) > wishLife || s.revoked(&w.entry) != "" || s.machines[ws.GetRunner()] != nil && ws.GetRestore() == nil {
-			delete(s.wishes, id)
+			delete(s.queue.wishes, id)
 		} else {
 			s.enqueue(&w.entry)
 		}
@@ -207,7 +211,7 @@ func (s *scheduler) next(l *line) *entry {
 
 // moving reports whether a job is moving the workspace or sending a request to it.
 func (s *scheduler) moving(l *line) bool {
-	j := s.jobs[l.ws.GetId()]
+	j := s.jobs.byID[l.ws.GetId()]
 	return j != nil && j.ended.IsZero()
 }
 
@@ -220,9 +224,9 @@ func (s *scheduler) obstacle(l *line) string {
 		return "its workspace to arrive on " + ws.GetRunner() + ": " + ws.GetHead().GetDetail()
 	case ws.GetRestore() != nil:
 		return "its workspace to arrive on " + ws.GetRunner()
-	case s.Links.Get(ws.GetHome()) == nil:
+	case s.links.Get(ws.GetHome()) == nil:
 		return "storage runner " + ws.GetHome() + ", which is not connected"
-	case s.Links.Get(ws.GetRunner()) == nil:
+	case s.links.Get(ws.GetRunner()) == nil:
 		return "pilot " + ws.GetRunner() + ", which has its workspace and is not connected"
 	case s.machines[ws.GetRunner()] == nil && s.moving(l):
 		return "its workspace to move from " + ws.GetRunner()
@@ -241,15 +245,15 @@ func (s *scheduler) act(ctx context.Context, e *entry, c claim, o outcome) {
 		s.giveUp(ctx, e, c, o)
 		return
 	}
-	do := func() error { return s.send(ctx, e, ws) }
+	do := func() error { return s.dispatcher.send(ctx, e, ws) }
 	if o.pilot != c.on {
 		e.obstacle = "its workspace to arrive on " + o.pilot
-		do = func() error { return s.moveFor(ctx, e, o.pilot) }
+		do = func() error { return s.mover.moveFor(ctx, e, o.pilot) }
 	}
-	if last := s.jobs[ws.GetId()]; last != nil && last.err != nil {
+	if last := s.jobs.byID[ws.GetId()]; last != nil && last.err != nil {
 		e.parked, e.obstacle = true, "pilot "+o.pilot+": "+describeError(last.err)
 	}
-	if j := s.start(ctx, ws.GetId(), do); j != nil {
+	if j := s.jobs.start(ctx, ws.GetId(), do); j != nil {
 		j.pilot, j.amount = o.pilot, amountOf(e.Held)
 	}
 }
@@ -275,7 +279,7 @@ func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 		}
 	}
 	if refusal != nil {
-		s.start(ctx, e.GetId(), func() error { return s.refuse(ctx, e, waiting, refusal) })
+		s.jobs.start(ctx, e.GetId(), func() error { return s.queue.refuse(ctx, e, waiting, refusal) })
 	}
 }
 
@@ -283,32 +287,32 @@ func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 // pilot, which can serve nothing that waits, to make room for a new one.
 func (s *scheduler) publish(ctx context.Context, offers []offer, demand map[string]int) {
 	for _, pool := range s.view.Pools() {
-		o := s.observed(pool.GetName())
+		o := s.fleet.observed(pool.GetName())
 		// A new leader does not know its pilots' capacity until they have connected.
 		if o.waiting = 0; !slices.ContainsFunc(s.view.PilotsOf(pool.GetName()), s.expected) {
 			o.demand = demand[pool.GetName()]
 		}
 	}
-	for _, e := range s.entries {
-		if o := s.pools[e.pool]; o != nil && e.phase == waiting {
+	for _, e := range s.queue.entries {
+		if o := s.fleet.pools[e.pool]; o != nil && e.phase == waiting {
 			o.waiting++
 		}
 	}
-	for name, p := range s.pilots {
-		m, l := s.machines[name], s.Links.Get(name)
+	for name, p := range s.fleet.pilots {
+		m, l := s.machines[name], s.links.Get(name)
 		p.counted = p.counted || m != nil
 		if m == nil || l == nil || m.used.slots > 0 || l.Running.Load()+l.Queued.Load() > 0 {
 			p.idleSince = time.Time{}
 			continue
 		}
-		p.idleSince = cmp.Or(p.idleSince, s.Store.Now())
+		p.idleSince = cmp.Or(p.idleSince, s.store.Now())
 		if i := slices.IndexFunc(offers, func(o offer) bool { return o.pool == m.pool }); i >= 0 && offers[i].vacancies <= 0 && demand[m.pool] > 0 {
 			offers[i].vacancies = 1
-			s.leave(ctx, &raftlogv1.Pilot{Name: name, Reason: skerryv1.PilotReplaced, Message: "a waiting command needs a new pilot, and the pool is full"})
+			s.lifecycle.leave(ctx, &raftlogv1.Pilot{Name: name, Reason: skerryv1.PilotReplaced, Message: "a waiting command needs a new pilot, and the pool is full"})
 		}
 	}
 }
 
 func (s *scheduler) expected(p *raftlogv1.Pilot) bool {
-	return p.GetReason() == "" && s.view.Runner(p.GetName()).GetState() == skerryv1.RunnerUp && s.pilots[p.GetName()].allocation == nil
+	return p.GetReason() == "" && s.view.Runner(p.GetName()).GetState() == skerryv1.RunnerUp && s.fleet.pilots[p.GetName()].allocation == nil
 }

@@ -15,7 +15,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/input"
-	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -37,44 +38,25 @@ const (
 
 var reasonPattern = regexp.MustCompile(`^[A-Z][A-Z0-9_]{0,63}$`)
 
-// observation is what the leader knows of a pool besides the state.
-type observation struct {
-	provisioner     string
-	seen            time.Time
-	problem         *skerryv1.PoolProblem
-	jobs            map[string]*skerryv1.PilotJob
-	waiting, demand int
-	// ends counts pilots by the reason for their end.
-	ends map[string]int
-}
-
-// observed needs mu.
-func (m *Manager) observed(pool string) *observation {
-	if m.pools[pool] == nil {
-		m.pools[pool] = &observation{jobs: map[string]*skerryv1.PilotJob{}, ends: map[string]int{}}
-	}
-	return m.pools[pool]
-}
-
-// countEnd limits the values of a metric's label.
-func (o *observation) countEnd(reason string) {
-	const most = 32
-	if o.ends[reason] == 0 && len(o.ends) >= most {
-		reason = "OTHER"
-	}
-	o.ends[reason]++
-}
-
 // Service implements skerry.v1.PoolService.
 type Service struct {
-	Manager *Manager
-	// NewJoinToken returns a runner's join token, which is not stored yet, and its secret.
-	NewJoinToken func(name string, life time.Duration) (*raftlogv1.JoinToken, string, error)
+	store        statestore.Store
+	fleet        *fleet
+	newJoinToken JoinTokens
+	updating     task.KeyLock // by pool
+}
+
+// JoinTokens returns a runner's join token, which is not stored yet, and its secret.
+type JoinTokens func(name string, life time.Duration) (*raftlogv1.JoinToken, string, error)
+
+// Service returns a new handler of the provisioners' calls.
+func (m *Manager) Service(tokens JoinTokens) *Service {
+	return &Service{store: m.store, fleet: m.fleet, newJoinToken: tokens}
 }
 
 // ListPools implements PoolServiceHandler.
 func (s *Service) ListPools(context.Context, *connect.Request[skerryv1.ListPoolsRequest]) (*connect.Response[skerryv1.ListPoolsResponse], error) {
-	out, view := &skerryv1.ListPoolsResponse{}, s.Manager.Store.Read()
+	out, view := &skerryv1.ListPoolsResponse{}, s.store.Read()
 	for _, pool := range view.Pools() {
 		out.Pools = append(out.Pools, s.apiPool(view, pool))
 	}
@@ -83,12 +65,12 @@ func (s *Service) ListPools(context.Context, *connect.Request[skerryv1.ListPools
 
 // UpdatePool implements PoolServiceHandler.
 func (s *Service) UpdatePool(ctx context.Context, req *connect.Request[skerryv1.UpdatePoolRequest]) (*connect.Response[skerryv1.UpdatePoolResponse], error) {
-	m, spec := s.Manager, req.Msg.GetSpec()
+	spec := req.Msg.GetSpec()
 	if err := checkSpec(spec); err != nil {
 		return nil, err
 	}
 	name, provisioner := spec.GetName(), input.Clip(req.Msg.GetProvisioner(), input.MaxDetail)
-	unlock, err := m.loading.Lock(ctx, "pool "+name)
+	unlock, err := s.updating.Lock(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -96,17 +78,17 @@ func (s *Service) UpdatePool(ctx context.Context, req *connect.Request[skerryv1.
 	if err := s.checkProvisioner(name, provisioner); err != nil {
 		return nil, err
 	}
-	if old := m.Store.Read().Pool(name); old == nil || !proto.Equal(state.PoolSpec(old), spec) {
+	if old := s.store.Read().Pool(name); old == nil || !proto.Equal(state.PoolSpec(old), spec) {
 		encoded, err := proto.Marshal(spec)
 		if err == nil {
-			err = m.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PutPool{PutPool: &raftlogv1.Pool{Name: name, Spec: encoded}}})
+			err = apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_PutPool{PutPool: &raftlogv1.Pool{Name: name, Spec: encoded}}})
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	view := m.Store.Read()
-	m.update(func() { m.observed(name).take(view, provisioner, req.Msg) })
+	view := s.store.Read()
+	s.fleet.mu.update(func() { s.fleet.observed(name).take(view, provisioner, req.Msg) })
 	return connect.NewResponse(&skerryv1.UpdatePoolResponse{Pool: s.apiPool(view, view.Pool(name))}), nil
 }
 
@@ -134,10 +116,9 @@ func checkSpec(spec *skerryv1.PoolSpec) error {
 }
 
 func (s *Service) checkProvisioner(pool, provisioner string) error {
-	m := s.Manager
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if o := m.pools[pool]; o != nil && o.provisioner != provisioner && time.Since(o.seen) < provisionerLease {
+	s.fleet.mu.Lock()
+	defer s.fleet.mu.Unlock()
+	if o := s.fleet.pools[pool]; o != nil && o.provisioner != provisioner && time.Since(o.seen) < provisionerLease {
 		e := problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "stop that one and wait 30 s, or rename the pool", "pool %q has the provisioner %q", pool, o.provisioner)
 		e.Field = "provisioner"
 		return e.Retry()
@@ -166,27 +147,27 @@ func (s *Service) DeletePool(ctx context.Context, req *connect.Request[skerryv1.
 	if !input.NamePattern.MatchString(req.Msg.GetPool()) {
 		return nil, problem.Invalid("pool", input.NameRemedy, "is not a valid name")
 	}
-	err := s.Manager.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DeletePool{DeletePool: &raftlogv1.Pool{Name: req.Msg.GetPool()}}})
+	err := apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_DeletePool{DeletePool: &raftlogv1.Pool{Name: req.Msg.GetPool()}}})
 	return connect.NewResponse(&skerryv1.DeletePoolResponse{}), err
 }
 
 // CreatePilot implements PoolServiceHandler.
 func (s *Service) CreatePilot(ctx context.Context, req *connect.Request[skerryv1.CreatePilotRequest]) (*connect.Response[skerryv1.CreatePilotResponse], error) {
-	m, pool := s.Manager, req.Msg.GetPool()
-	if m.Store.Read().Pool(pool) == nil {
+	pool := req.Msg.GetPool()
+	if s.store.Read().Pool(pool) == nil {
 		return nil, problem.Missing("pool", "no pool %.64q", pool)
 	}
 	var suffix [5]byte
 	_, _ = rand.Read(suffix[:]) // never fails
 	record := &raftlogv1.Pilot{Name: pilotName(pool, hex.EncodeToString(suffix[:])), Pool: pool}
-	token, secret, err := s.NewJoinToken(record.GetName(), joinLife)
+	token, secret, err := s.newJoinToken(record.GetName(), joinLife)
 	if err == nil {
-		err = m.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreatePilot{CreatePilot: &raftlogv1.CreatePilot{Pilot: record, Token: token}}})
+		err = apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_CreatePilot{CreatePilot: &raftlogv1.CreatePilot{Pilot: record, Token: token}}})
 	}
 	if err != nil {
 		return nil, err
 	}
-	created := m.Store.Read().Pilot(record.GetName()).GetCreated()
+	created := s.store.Read().Pilot(record.GetName()).GetCreated()
 	return connect.NewResponse(&skerryv1.CreatePilotResponse{Pilot: &skerryv1.Pilot{Name: record.GetName(), State: skerryv1.PilotPending, Created: created}, JoinToken: secret}), nil
 }
 
@@ -194,7 +175,7 @@ func (s *Service) CreatePilot(ctx context.Context, req *connect.Request[skerryv1
 func (s *Service) EndPilot(ctx context.Context, req *connect.Request[skerryv1.EndPilotRequest]) (*connect.Response[skerryv1.EndPilotResponse], error) {
 	op := &raftlogv1.Pilot{Name: req.Msg.GetPilot(), Reason: cmp.Or(req.Msg.GetReason().GetReason(), "CANCELLED"),
 		Message: input.Clip(req.Msg.GetReason().GetMessage(), input.MaxDetail), Gone: req.Msg.GetGone()}
-	switch known := s.Manager.Store.Read().Pilot(op.GetName()); {
+	switch known := s.store.Read().Pilot(op.GetName()); {
 	case !state.PilotName.MatchString(op.GetName()):
 		return nil, problem.Missing("pilot", "no pilot %.64q", op.GetName())
 	case !reasonPattern.MatchString(op.GetReason()):
@@ -202,19 +183,18 @@ func (s *Service) EndPilot(ctx context.Context, req *connect.Request[skerryv1.En
 	case known == nil || known.GetReason() != "" && (known.GetGone() || !op.GetGone()):
 		return connect.NewResponse(&skerryv1.EndPilotResponse{}), nil
 	}
-	return connect.NewResponse(&skerryv1.EndPilotResponse{}), s.Manager.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_EndPilot{EndPilot: op}})
+	return connect.NewResponse(&skerryv1.EndPilotResponse{}), apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_EndPilot{EndPilot: op}})
 }
 
 func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Pool {
-	m := s.Manager
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	o := m.observed(pool.GetName())
+	s.fleet.mu.Lock()
+	defer s.fleet.mu.Unlock()
+	o := s.fleet.observed(pool.GetName())
 	out := &skerryv1.Pool{Spec: state.PoolSpec(pool), Waiting: uint32(o.waiting), Demand: uint32(o.demand), Problem: o.problem, ProvisionerSeen: stamp(o.seen)}
 	for _, p := range byAge(view.PilotsOf(pool.GetName())) {
 		name := p.GetName()
-		known := cmp.Or(m.pilots[name], &pilot{})
-		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: m.stateOf(view, p), Job: o.jobs[name], Created: p.GetCreated(),
+		known := cmp.Or(s.fleet.pilots[name], &pilot{})
+		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: s.fleet.stateOf(view, p), Job: o.jobs[name], Created: p.GetCreated(),
 			Expires: known.allocation.GetExpires(), IdleSince: stamp(known.idleSince), End: endOf(p), Workspaces: uint32(len(view.WorkspacesOfRunner(name)))})
 	}
 	for _, p := range pool.GetEnded() {
@@ -226,21 +206,6 @@ func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Poo
 		out.Ended = append(out.Ended, &skerryv1.Pilot{Name: p.GetName(), State: skerryv1.PilotEnded, Job: job, Created: p.GetCreated(), End: endOf(p), Ended: p.GetEnded()})
 	}
 	return out
-}
-
-// stateOf reports a pilot as up only once the plan counts it, so that it is never both
-// up and in demand. It needs mu.
-func (m *Manager) stateOf(view state.Reader, p *raftlogv1.Pilot) string {
-	runner, known := view.Runner(p.GetName()), cmp.Or(m.pilots[p.GetName()], &pilot{})
-	switch {
-	case p.GetReason() != "":
-		return skerryv1.PilotLeaving
-	case runner.GetVersion() == "" || !known.counted && m.Store.Now().Sub(runner.GetChanged().AsTime()) < links.AttachTimeout:
-		return skerryv1.PilotPending
-	case m.Links.Get(p.GetName()) != nil:
-		return skerryv1.PilotUp
-	}
-	return skerryv1.PilotDown
 }
 
 func stamp(t time.Time) *timestamppb.Timestamp {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
@@ -20,7 +21,7 @@ var starterBases = []string{"python-base", "r-base"}
 // environmentID converts the id or name of an existing environment to an id. A name
 // is looked up on the caller's usual runner, and then among its own environments
 // on its other runners.
-func (c *Router) environmentID(ctx context.Context, field, text string) (string, error) {
+func (c environmentRouter) environmentID(ctx context.Context, field, text string) (string, error) {
 	if !isEnvironmentName(text) {
 		return ownEnvironment(ctx, text), nil
 	}
@@ -30,11 +31,11 @@ func (c *Router) environmentID(ctx context.Context, field, text string) (string,
 
 // usedEnvironmentID is environmentID for a call that runs where w says. It starts
 // to build a starter base that is missing there.
-func (c *Router) usedEnvironmentID(ctx context.Context, field, text string, w Request) (string, error) {
+func (c environmentRouter) usedEnvironmentID(ctx context.Context, field, text string, w Request) (string, error) {
 	if !isEnvironmentName(text) {
 		return ownEnvironment(ctx, text), nil
 	}
-	to, err := c.routeRunner(ctx, w)
+	to, err := c.Router.routeRunner(ctx, w)
 	if err != nil {
 		return "", err
 	}
@@ -43,7 +44,7 @@ func (c *Router) usedEnvironmentID(ctx context.Context, field, text string, w Re
 	if !unbuilt || !slices.Contains(starterBases, strings.ToLower(text)) {
 		return env.GetId(), err
 	}
-	res, err := begun(ctx, c, to, "", &skerryv1.CreateEnvironmentRequest{Name: text, WaitMs: proto.Uint32(0)}, to.Link.Environments.CreateEnvironment)
+	res, err := begun(ctx, c.Router, to, "", &skerryv1.CreateEnvironmentRequest{Name: text, WaitMs: proto.Uint32(0)}, to.Link.Environments.CreateEnvironment)
 	if problem.Of(err).GetField() == "language" { // a runner without starter bases
 		return "", problem.Missing(field, "no such environment: upgrade runner %s to use starter bases", to.Link.Name)
 	}
@@ -60,8 +61,8 @@ func isEnvironmentName(text string) bool {
 }
 
 // environmentNamed searches one runner, or all of the caller's if runner is empty.
-func (c *Router) environmentNamed(ctx context.Context, field, name, runner string) (*skerryv1.Environment, error) {
-	id, view := auth.Caller(ctx), c.Store.Read()
+func (c environmentRouter) environmentNamed(ctx context.Context, field, name, runner string) (*skerryv1.Environment, error) {
+	id, view := auth.Caller(ctx), c.Router.Store.Read()
 	first := cmp.Or(runner, usualRunner(view, id))
 	if first != "" {
 		if own, base, err := c.environmentsNamed(ctx, first, name); err != nil || own != nil || base != nil {
@@ -92,7 +93,7 @@ func (c *Router) environmentNamed(ctx context.Context, field, name, runner strin
 
 // environmentsNamed returns the caller's environment and the base with this name on
 // a runner. Of several bases, the newest that is ready counts.
-func (c *Router) environmentsNamed(ctx context.Context, runner, name string) (own, base *skerryv1.Environment, err error) {
+func (c environmentRouter) environmentsNamed(ctx context.Context, runner, name string) (own, base *skerryv1.Environment, err error) {
 	res, err := c.listEnvironments(ctx, runner)
 	if err != nil {
 		return nil, nil, err
@@ -107,4 +108,19 @@ func (c *Router) environmentsNamed(ctx context.Context, runner, name string) (ow
 		}
 	}
 	return own, base, nil
+}
+
+func (c environmentRouter) listEnvironments(ctx context.Context, runner string) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
+	if ws := c.Router.Store.Read().WorkspaceOf(auth.Caller(ctx).Subject, runner); ws != nil {
+		ws, err := c.Router.Admit(ctx, ws)
+		if err = cmp.Or(err, Usable(ws)); err != nil {
+			return nil, err
+		}
+		runner = ws.GetRunner()
+	}
+	to, err := c.Router.reachRunner(ctx, runner)
+	if err != nil {
+		return nil, err
+	}
+	return Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{Runner: runner}, to.Link.Environments.ListEnvironments, Reads)
 }

@@ -5,39 +5,41 @@ import (
 	"context"
 
 	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
-// routeByID finds the runner of an environment, a revision or an output: the one
+// environmentRouter resolves the names and ids of environments to their runners.
+type environmentRouter struct{ Router *Router }
+
+func (c *Router) environments() environmentRouter { return environmentRouter{c} }
+
+// routeByID finds the runner of an environment or a revision: the one
 // that its workspace moved to, or else the one whose number the id carries. Ids
 // that are malformed, or of runners that are unknown or not for the token, all get
 // the same error.
-func (c *Router) routeByID(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
-	missing := problem.Missing(field, "no such %s", map[ids.Kind]string{ids.Environment: "environment", ids.Revision: "revision", ids.Output: "output"}[kind])
+func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
+	missing := problem.Missing(field, "no such %s", map[ids.Kind]string{ids.Environment: "environment", ids.Revision: "revision"}[kind])
 	id, err := ids.Parse(kind, text)
 	if err != nil {
 		return Target{}, missing
 	}
-	runner := c.Store.Read().RunnerByNumber(id.Runner()).GetName()
-	if kind == ids.Output {
-		runner = Pooling(c).holderOf(ctx, id)
-	} else if runner, err = c.environmentHome(ctx, text, runner); err != nil {
+	runner, err := c.environmentHome(ctx, text, c.Router.Store.Read().RunnerByNumber(id.Runner()).GetName())
+	if err != nil {
 		return Target{}, err
 	}
 	if runner == "" || !auth.Caller(ctx).Allows(runner) {
 		return Target{}, missing
 	}
-	return c.reachRunner(ctx, runner)
+	return c.Router.reachRunner(ctx, runner)
 }
 
 // environmentHome returns the runner that has an environment or revision that was
 // created on origin. It fails if the caller's workspace there is lost or moving.
-func (c *Router) environmentHome(ctx context.Context, id, origin string) (string, error) {
-	view, agent := c.Store.Read(), auth.Caller(ctx).Subject
+func (c environmentRouter) environmentHome(ctx context.Context, id, origin string) (string, error) {
+	view, agent := c.Router.Store.Read(), auth.Caller(ctx).Subject
 	// Ids are recorded at the end of a move, so wait for one that may carry this id.
 	ws := view.WorkspaceWith(id)
 	if ws == nil {
@@ -50,12 +52,12 @@ func (c *Router) environmentHome(ctx context.Context, id, origin string) (string
 		ws = view.Pooled(agent)
 	}
 	if ws.GetAgent() == agent {
-		ws, err := c.Admit(ctx, ws)
+		ws, err := c.Router.Admit(ctx, ws)
 		if err = cmp.Or(err, Usable(ws)); err != nil {
 			return "", err
 		}
 	}
-	if ws := c.Store.Read().WorkspaceWith(id); ws != nil {
+	if ws := c.Router.Store.Read().WorkspaceWith(id); ws != nil {
 		return ws.GetRunner(), nil
 	}
 	return origin, nil
@@ -81,7 +83,7 @@ func movedFrom(view state.Reader, agent, runner string) *raftlogv1.Workspace {
 
 // environmentRunner is where a command that uses an environment runs. named is
 // the runner that the call names; "" for none.
-func (c *Router) environmentRunner(ctx context.Context, id, named string) (string, error) {
+func (c environmentRouter) environmentRunner(ctx context.Context, id, named string) (string, error) {
 	const field = "options.environmentId"
 	to, err := c.routeByID(ctx, ids.Environment, field, id)
 	if err != nil {
@@ -91,22 +93,20 @@ func (c *Router) environmentRunner(ctx context.Context, id, named string) (strin
 	if named != "" && named != at {
 		return "", problem.Invalid(field, "leave the runner out, or use an environment of "+named, "the environment is on runner %q", at)
 	}
-	if ws := movedFrom(c.Store.Read(), auth.Caller(ctx).Subject, at); ws != nil && named == "" {
+	if ws := movedFrom(c.Router.Store.Read(), auth.Caller(ctx).Subject, at); ws != nil && named == "" {
 		return "", problem.Invalid(field, "ship the environment to "+ws.GetRunner()+", or name runner "+at+" to start a new, empty workspace there",
 			"the workspace moved to runner %q, and this environment of runner %q did not move with it", ws.GetRunner(), at)
 	}
 	return at, nil
 }
 
-// reachRunner is a target on a runner where the caller need not have a workspace.
-func (c *Router) reachRunner(ctx context.Context, runner string) (Target, error) {
-	live := c.Links.Open(runner)
-	if live == nil {
-		return Target{}, rpcerr.Unreachable(runner)
+// findEnvironment returns an environment's id and runner, and leaves the gate again.
+func (c environmentRouter) findEnvironment(ctx context.Context, field, text string) (id, runner string, err error) {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	if id, err = c.environmentID(ctx, field, text); err != nil {
+		return "", "", err
 	}
-	ws := workspaceAt(c.Store.Read(), auth.Caller(ctx).Subject, runner)
-	if ws == nil {
-		ws = &raftlogv1.Workspace{Agent: auth.Caller(ctx).Subject, Runner: runner}
-	}
-	return Target{Link: live, Workspace: ws}, nil
+	to, err := c.routeByID(ctx, ids.Environment, field, id)
+	return id, to.Workspace.GetRunner(), err
 }

@@ -1,7 +1,6 @@
 package routing
 
 import (
-	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -20,6 +19,7 @@ type EnvironmentService struct {
 	Store                                      statestore.Store
 	Grants                                     grants
 	Router                                     *Router
+	Launcher                                   *Launcher
 }
 
 func begun[Req, Res any](ctx context.Context, c *Router, to Target, key string, msg *Req, call unary[Req, Res]) (*connect.Response[Res], error) {
@@ -50,36 +50,21 @@ func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.
 	if view.Runner(name) == nil {
 		return nil, UnknownRunner(view, id, name, "runner")
 	}
-	return s.Router.listEnvironments(ctx, name)
-}
-
-func (c *Router) listEnvironments(ctx context.Context, runner string) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
-	if ws := c.Store.Read().WorkspaceOf(auth.Caller(ctx).Subject, runner); ws != nil {
-		ws, err := c.Admit(ctx, ws)
-		if err = cmp.Or(err, Usable(ws)); err != nil {
-			return nil, err
-		}
-		runner = ws.GetRunner()
-	}
-	to, err := c.reachRunner(ctx, runner)
-	if err != nil {
-		return nil, err
-	}
-	return Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{Runner: runner}, to.Link.Environments.ListEnvironments, Reads)
+	return s.Router.environments().listEnvironments(ctx, name)
 }
 
 // CreateEnvironment implements EnvironmentServiceHandler.
 func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect.Request[skerryv1.CreateEnvironmentRequest]) (*connect.Response[skerryv1.CreateEnvironmentResponse], error) {
-	if err := Pooling(s.Router).Summon(ctx, req.Msg.GetRunner()); err != nil {
+	if err := s.Launcher.Prepare(ctx, req.Msg.GetRunner()); err != nil {
 		return nil, err
 	}
 	w := Request{runner: req.Msg.GetRunner(), field: "runner", executes: true}
-	base, err := s.Router.usedEnvironmentID(ctx, "base", req.Msg.GetBase(), w)
+	base, err := s.Router.environments().usedEnvironmentID(ctx, "base", req.Msg.GetBase(), w)
 	if err != nil {
 		return nil, err
 	}
 	if req.Msg.Base = base; base != "" && w.runner == "" {
-		to, err := s.Router.routeByID(ctx, ids.Environment, "base", base)
+		to, err := s.Router.environments().routeByID(ctx, ids.Environment, "base", base)
 		if err != nil {
 			return nil, err
 		}

@@ -16,14 +16,14 @@ func (s *EnvironmentService) ShipEnvironment(ctx context.Context, req *connect.R
 	m := req.Msg
 	var err error
 	if m.GetRunner() != "" {
-		if err := Pooling(s.Router).Summon(ctx, m.GetRunner()); err != nil {
+		if err := s.Launcher.Prepare(ctx, m.GetRunner()); err != nil {
 			return nil, err
 		}
 	}
-	if m.EnvironmentId, err = s.Router.environmentID(ctx, "environmentId", m.GetEnvironmentId()); err != nil {
+	if m.EnvironmentId, err = s.Router.environments().environmentID(ctx, "environmentId", m.GetEnvironmentId()); err != nil {
 		return nil, err
 	}
-	source, err := s.Router.routeByID(ctx, ids.Environment, "environmentId", m.GetEnvironmentId())
+	source, err := s.Router.environments().routeByID(ctx, ids.Environment, "environmentId", m.GetEnvironmentId())
 	if err != nil {
 		return nil, err
 	}

@@ -26,23 +26,19 @@ type ExecutionService struct {
 	rpc.UnimplementedExecutionServiceHandler // forwarded by rule
 	Store                                    statestore.Store
 	Router                                   *Router
+	Executions                               ExecutionRouter
+	Launcher                                 *Launcher
 	Seen                                     seen
 }
 
 // RunShell implements ExecutionServiceHandler.
 func (s *ExecutionService) RunShell(ctx context.Context, req *connect.Request[skerryv1.RunShellRequest]) (*connect.Response[skerryv1.RunShellResponse], error) {
 	optionsOf(req.Msg) // creates them
-	to, end, held, err := s.start(ctx, req.Msg.GetOptions(), &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Shell{Shell: req.Msg}})
-	if held != nil {
-		return connect.NewResponse(&skerryv1.RunShellResponse{Execution: held}), nil
-	}
+	res, err := s.start(ctx, req.Msg.GetOptions(), &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Shell{Shell: req.Msg}})
 	if err != nil {
 		return nil, err
 	}
-	defer end()
-	return runOnce(ctx, s, to, req.Msg.GetOptions(), func(at Target) (*connect.Response[skerryv1.RunShellResponse], error) {
-		return Forward(ctx, at, req.Msg, at.Link.Executions.RunShell, byKey(req.Msg.GetOptions().GetIdempotencyKey()))
-	})
+	return connect.NewResponse(&skerryv1.RunShellResponse{Execution: res.execution}), nil
 }
 
 // RunCommand implements ExecutionServiceHandler.
@@ -51,77 +47,39 @@ func (s *ExecutionService) RunCommand(ctx context.Context, req *connect.Request[
 		return nil, err
 	}
 	optionsOf(req.Msg) // creates them
-	to, end, held, err := s.start(ctx, req.Msg.GetOptions(), &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Command{Command: req.Msg}})
-	if held != nil {
-		return connect.NewResponse(&skerryv1.RunCommandResponse{Execution: held}), nil
-	}
+	res, err := s.start(ctx, req.Msg.GetOptions(), &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Command{Command: req.Msg}})
 	if err != nil {
 		return nil, err
 	}
-	defer end()
-	return runOnce(ctx, s, to, req.Msg.GetOptions(), func(at Target) (*connect.Response[skerryv1.RunCommandResponse], error) {
-		return Forward(ctx, at, req.Msg, at.Link.Executions.RunCommand, byKey(req.Msg.GetOptions().GetIdempotencyKey()))
-	})
+	return connect.NewResponse(&skerryv1.RunCommandResponse{Execution: res.execution}), nil
 }
 
-// runOnce starts an execution, unless its idempotency key already started one.
-func runOnce[Res any, P interface {
-	*Res
-	GetExecution() *skerryv1.Execution
-}](ctx context.Context, s *ExecutionService, to Target, opts *skerryv1.RunOptions, ask func(Target) (*connect.Response[Res], error)) (*connect.Response[Res], error) {
-	res, err := repeated(ctx, s.Router, to, opts, ask)
-	if res == nil && err == nil {
-		res, err = ask(to)
-	}
-	if err == nil {
-		s.Seen.Saw(ctx, P(res.Msg).GetExecution())
-	}
-	return res, err
-}
-
-// start routes a call that starts an execution, or returns the one that a pool holds for it.
-func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions, req *skerryv1.HeldRequest) (to Target, end func(), held *skerryv1.Execution, err error) {
+func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions, req *skerryv1.HeldRequest) (_ *started, err error) {
 	if opts.GetNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU) {
-		return Target{}, nil, nil, auth.NoPermission(skerryv1.PermissionNPU)
+		return nil, auth.NoPermission(skerryv1.PermissionNPU)
 	}
 	w := Request{runner: opts.GetRunner(), field: "options.runner", npu: opts.GetNpu(), prefix: "options.", executes: true}
 	if w.selector, err = Conditions(opts.GetRunnerSelector(), "options.runnerSelector"); err != nil {
-		return Target{}, nil, nil, err
+		return nil, err
 	}
 	if w.needs, err = needsOf(ctx, w.prefix, opts); err != nil {
-		return Target{}, nil, nil, err
+		return nil, err
 	}
 	if w.runner == "" && opts.GetJoin() != "" { // the runner reports an id that is not the agent's
-		if joined, err := s.Router.RouteOwnExecution(ctx, opts.GetJoin()); err == nil && s.Store.Read().WorkspaceOf(joined.Workspace.GetAgent(), joined.Link.Name) != nil {
+		if joined, err := s.Executions.RouteOwnExecution(ctx, opts.GetJoin()); err == nil && s.Store.Read().WorkspaceOf(joined.Workspace.GetAgent(), joined.Link.Name) != nil {
 			w.runner = joined.Link.Name
 		}
 	}
-	if held, err = Pooling(s.Router).holdCommand(ctx, w, opts, req); held != nil || err != nil {
-		s.Seen.Saw(ctx, held)
-		return Target{}, nil, held, err
-	}
-	if text := opts.GetEnvironmentId(); text != "" {
-		if opts.EnvironmentId, err = s.Router.usedEnvironmentID(ctx, "options.environmentId", text, w); err != nil {
-			return Target{}, nil, nil, err
-		}
-		if w.runner, err = s.Router.environmentRunner(ctx, opts.GetEnvironmentId(), w.runner); err != nil {
-			return Target{}, nil, nil, err
-		}
-	}
-	if to, err = s.Router.routeRunner(ctx, w); err != nil {
-		return Target{}, nil, nil, err
-	}
-	end, err = s.Router.beginStart(&to, opts.GetIdempotencyKey() != "")
-	return to, end, nil, err
+	return s.Launcher.start(ctx, w, req)
 }
 
 // CancelExecution implements ExecutionServiceHandler.
 func (s *ExecutionService) CancelExecution(ctx context.Context, req *connect.Request[skerryv1.CancelExecutionRequest]) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
-	res, err := s.cancelAt(ctx, req.Msg, s.Router.routeExecution)
+	res, err := s.cancelAt(ctx, req.Msg, s.Executions.routeExecution)
 	// An admin with a workspace on that runner hears of it from the runner.
 	foreign := problem.Of(err).GetReason() == problem.NotFound && auth.Caller(ctx).Role == skerryv1.RoleAdmin
 	if foreign {
-		res, err = s.cancelAt(ctx, req.Msg, s.Router.routeForeign)
+		res, err = s.cancelAt(ctx, req.Msg, s.Executions.routeForeign)
 	}
 	switch {
 	case err != nil:
@@ -134,15 +92,8 @@ func (s *ExecutionService) CancelExecution(ctx context.Context, req *connect.Req
 	return res, nil
 }
 
-func (s *ExecutionService) cancelAt(ctx context.Context, req *skerryv1.CancelExecutionRequest, route func(context.Context, string) (Target, error)) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
-	to, err := route(ctx, req.GetExecutionId())
-	if err != nil {
-		return nil, err
-	}
-	again, err := Pooling(s.Router).whileHeld(ctx, to, req)
-	if again && err == nil {
-		to, err = route(ctx, req.GetExecutionId())
-	}
+func (s *ExecutionService) cancelAt(ctx context.Context, req *skerryv1.CancelExecutionRequest, find func(context.Context, string) (Target, error)) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
+	to, err := s.Executions.route(ctx, ids.Execution, executionCall{request: req, id: req.GetExecutionId(), find: find})
 	if err != nil {
 		return nil, err
 	}
@@ -179,14 +130,11 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 		return nil, err
 	}
 	if ask.GetEverybody() && len(s.Store.Read().StorageRunners()) > 0 {
-		pages = append(pages, &skerryv1.ListExecutionsResponse{Executions: slices.DeleteFunc(s.Router.Pools.Waiting(), func(e *skerryv1.Execution) bool {
-			return !slices.Contains([]string{"", e.GetState()}, ask.GetState()) || !slices.Contains([]string{"", e.GetRunner()}, ask.GetRunner()) ||
-				ask.GetPageToken() != "" && e.GetId() >= ask.GetPageToken()
-		})})
+		pages = append(pages, waitingPage(s.Executions.Held, ask))
 	}
 	out := mergePages(pages, int(ask.GetLimit()))
 	// Whether a held execution is still queued is for its pilot to say.
-	out.Executions = slices.DeleteFunc(out.Executions, func(e *skerryv1.Execution) bool { return Pooling(s.Router).describe(e) && ask.GetState() != "" })
+	out.Executions = slices.DeleteFunc(out.Executions, func(e *skerryv1.Execution) bool { return s.Executions.describe(ctx, e) && ask.GetState() != "" })
 	out.UnreachableRunners = missing
 	return connect.NewResponse(out), nil
 }

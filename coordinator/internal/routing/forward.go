@@ -79,3 +79,10 @@ func (t Target) Failure(ctx context.Context, err error, e effect) error {
 	out.Remedy, out.Retryable = e.remedy, e.safe
 	return out
 }
+
+func msgOf[T any](res *connect.Response[T]) *T {
+	if res == nil {
+		return nil
+	}
+	return res.Msg
+}

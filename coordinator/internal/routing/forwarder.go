@@ -52,19 +52,21 @@ func (key contextLink) Do(r *http.Request) (*http.Response, error) {
 
 // forwarder passes one RPC to the runner that its rule selects.
 type forwarder struct {
-	router *Router
-	seen   seen
-	rule   rules.Rule
-	client *connect.Client[message, message]
+	router     *Router
+	executions ExecutionRouter
+	launcher   *Launcher
+	seen       seen
+	rule       rules.Rule
+	client     *connect.Client[message, message]
 }
 
 // ForwardByRule registers every RPC that needs no handler of its own.
-func ForwardByRule(mux *http.ServeMux, router *Router, seen seen, opts ...connect.HandlerOption) {
+func ForwardByRule(mux *http.ServeMux, router *Router, executions ExecutionRouter, launcher *Launcher, seen seen, opts ...connect.HandlerOption) {
 	for path, rule := range rules.All() {
 		if rule.Key == nil {
 			continue
 		}
-		f := forwarder{router, seen, rule, connect.NewClient[message, message](contextLink{}, link.BaseURL+path,
+		f := forwarder{router, executions, launcher, seen, rule, connect.NewClient[message, message](contextLink{}, link.BaseURL+path,
 			append(wire.ClientOptions(), connect.WithResponseInitializer(initializer(rule.Method.Output())))...)}
 		opts := append(slices.Clip(opts), connect.WithRequestInitializer(initializer(rule.Method.Input())))
 		if rule.Method.IsStreamingServer() {
@@ -75,66 +77,33 @@ func ForwardByRule(mux *http.ServeMux, router *Router, seen seen, opts ...connec
 	}
 }
 
-func (f forwarder) route(ctx context.Context, req *message) (Target, error) {
+func (f forwarder) route(ctx context.Context, req *message, send func(proto.Message) error) (Target, error) {
 	key, field := req.ProtoReflect().Get(f.rule.Key), f.rule.Key.JSONName()
+	byID := func(kind ids.Kind, find func(context.Context, string) (Target, error)) (Target, error) {
+		return f.executions.route(ctx, kind, executionCall{request: req.Message, id: key.String(), find: find, send: send})
+	}
 	switch f.rule.GetRoute() {
 	case skerryv1.Route_ROUTE_WORKSPACE:
 		return f.router.RouteSelector(ctx, key.Message().Interface().(*skerryv1.WorkspaceSelector))
 	case skerryv1.Route_ROUTE_EXECUTION:
-		return f.router.routeExecution(ctx, key.String())
+		return byID(ids.Execution, f.executions.routeExecution)
 	case skerryv1.Route_ROUTE_OWN_EXECUTION:
-		return f.router.RouteOwnExecution(ctx, key.String())
+		return byID(ids.Execution, f.executions.RouteOwnExecution)
 	case skerryv1.Route_ROUTE_JOB:
-		return f.router.routeJob(ctx, key.String())
+		return byID(ids.Job, f.executions.routeJob)
 	case skerryv1.Route_ROUTE_ENVIRONMENT:
-		id, err := f.router.environmentID(ctx, field, key.String())
+		id, err := f.router.environments().environmentID(ctx, field, key.String())
 		if err != nil {
 			return Target{}, err
 		}
 		req.ProtoReflect().Set(f.rule.Key, protoreflect.ValueOfString(id))
-		return f.router.routeByID(ctx, ids.Environment, field, id)
+		return f.router.environments().routeByID(ctx, ids.Environment, field, id)
 	case skerryv1.Route_ROUTE_REVISION:
-		return f.router.routeByID(ctx, ids.Revision, field, key.String())
+		return f.router.environments().routeByID(ctx, ids.Revision, field, key.String())
 	case skerryv1.Route_ROUTE_OUTPUT:
-		return f.router.routeByID(ctx, ids.Output, field, key.String())
+		return f.executions.routeOutput(ctx, field, key.String())
 	}
 	return Target{}, fmt.Errorf("cannot forward by %s", f.rule.GetRoute())
-}
-
-// routeHeld is route, after what a call on a held execution needs from its pool.
-func (f forwarder) routeHeld(ctx context.Context, req *message) (Target, error) {
-	to, err := f.route(ctx, req)
-	if err != nil {
-		return to, err
-	}
-	if result, ok := req.Message.(*skerryv1.GetJobResultRequest); ok {
-		return Pooling(f.router).routeJobResult(ctx, to, result.GetJobId())
-	}
-	if again, err := Pooling(f.router).whileHeld(ctx, to, req.Message); err != nil || !again {
-		return to, err
-	}
-	return f.route(ctx, req)
-}
-
-// awaitFollow keeps a follower of a held execution waiting until a pilot has it.
-func (f forwarder) awaitFollow(ctx context.Context, req *message, out *connect.ServerStream[message]) error {
-	follow, _ := req.Message.(*skerryv1.FollowExecutionLogsRequest)
-	id, held := Pooling(f.router).heldBy(follow.GetExecutionId())
-	if !held {
-		return nil
-	}
-	to, err := f.route(ctx, req)
-	if err != nil {
-		return err
-	}
-	if _, err := Forward(ctx, to, &skerryv1.GetExecutionRequest{ExecutionId: id}, to.Link.Executions.GetExecution, Reads); err != nil {
-		return err
-	}
-	if err := out.Send(&message{&skerryv1.FollowExecutionLogsResponse{NextCursor: follow.GetCursor()}}); err != nil {
-		return err
-	}
-	f.router.Pools.Await(ctx, id)
-	return ctx.Err()
 }
 
 func (f forwarder) effect(req *message) effect {
@@ -152,14 +121,14 @@ func (f forwarder) effect(req *message) effect {
 }
 
 // begin routes a call. If it may start an execution, a drain waits for end.
-func (f forwarder) begin(ctx context.Context, req *message) (to Target, end func(), err error) {
+func (f forwarder) begin(ctx context.Context, req *message, send func(proto.Message) error) (to Target, end func(), err error) {
 	starts := f.rule.GetEffect() == skerryv1.Effect_EFFECT_START
 	if starts && f.rule.GetRoute() == skerryv1.Route_ROUTE_ENVIRONMENT {
-		if err := Pooling(f.router).summonFor(ctx, f.rule.Key.JSONName(), req.text(f.rule.Key.Name())); err != nil {
+		if err := f.launcher.prepareEnvironment(ctx, f.rule.Key.JSONName(), req.text(f.rule.Key.Name())); err != nil {
 			return Target{}, nil, err
 		}
 	}
-	if to, err = f.routeHeld(ctx, req); err != nil || !starts {
+	if to, err = f.route(ctx, req, send); err != nil || !starts {
 		return to, func() {}, err
 	}
 	end, err = f.router.beginStart(&to, f.effect(req) == keyed)
@@ -167,14 +136,14 @@ func (f forwarder) begin(ctx context.Context, req *message) (to Target, end func
 }
 
 func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*connect.Response[message], error) {
-	to, end, err := f.begin(ctx, req.Msg)
+	to, end, err := f.begin(ctx, req.Msg, nil)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
 	res, err := Forward(context.WithValue(ctx, contextLink{}, to.Link.Conn), to, req.Msg, f.client.CallUnary, f.effect(req.Msg))
 	if err != nil {
-		return nil, Pooling(f.router).explainMissing(to, cmp.Or(req.Msg.text("execution_id"), req.Msg.text("ref")), err)
+		return nil, explainMissing(f.router.Store.Read(), to, cmp.Or(req.Msg.text("execution_id"), req.Msg.text("ref")), err)
 	}
 	f.noteCompletion(ctx, res.Msg)
 	return res, nil
@@ -182,10 +151,7 @@ func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*c
 
 // stream reads the runner's next message only after the caller took the last one.
 func (f forwarder) stream(ctx context.Context, req *connect.Request[message], out *connect.ServerStream[message]) error {
-	if err := f.awaitFollow(ctx, req.Msg, out); err != nil {
-		return err
-	}
-	to, end, err := f.begin(ctx, req.Msg)
+	to, end, err := f.begin(ctx, req.Msg, func(m proto.Message) error { return out.Send(&message{m}) })
 	if err != nil {
 		return err
 	}
@@ -219,10 +185,10 @@ func (f forwarder) noteCompletion(ctx context.Context, res *message) {
 	}
 	switch res := res.Message.(type) {
 	case interface{ GetExecution() *skerryv1.Execution }:
-		Pooling(f.router).describe(res.GetExecution())
+		f.executions.describe(ctx, res.GetExecution())
 		f.seen.Saw(ctx, res.GetExecution())
 	case interface{ GetJob() *skerryv1.Job }:
-		Pooling(f.router).describe(res.GetJob().GetExecution())
+		f.executions.describe(ctx, res.GetJob().GetExecution())
 		f.seen.Saw(ctx, res.GetJob().GetExecution())
 	}
 }

@@ -22,7 +22,7 @@ func (s *ExecutionService) PortForward(ctx context.Context, stream *forwardStrea
 	if err != nil {
 		return err
 	}
-	to, err := s.Router.RouteOwnExecution(ctx, first.GetExecutionId())
+	to, err := s.Executions.RouteOwnExecution(ctx, first.GetExecutionId())
 	if err != nil {
 		return err
 	}

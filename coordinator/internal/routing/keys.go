@@ -1,8 +1,6 @@
 package routing
 
 import (
-	"context"
-
 	"connectrpc.com/connect"
 
 	"skerry.internal/proto/problem"
@@ -16,7 +14,7 @@ const elsewhere = "not where new executions of the workspace start"
 // its workspace was before it moved: runners keep the keys that they accepted.
 // nil: the key is new, as far as to's runner does not know it. While one of those
 // runners is away nobody knows, and what may have run is not run again (I3).
-func repeated[Res any](ctx context.Context, c *Router, to Target, opts *skerryv1.RunOptions, ask func(Target) (*connect.Response[Res], error)) (*connect.Response[Res], error) {
+func repeated(c *Router, to Target, opts *skerryv1.RunOptions, ask func(Target) (*started, error)) (*started, error) {
 	if opts.GetIdempotencyKey() == "" {
 		return nil, nil
 	}
@@ -47,7 +45,7 @@ func repeated[Res any](ctx context.Context, c *Router, to Target, opts *skerryv1
 }
 
 // knownAt asks a runner for the execution that a key started there; nil: none.
-func knownAt[Res any](at Target, ask func(Target) (*connect.Response[Res], error)) (*connect.Response[Res], error) {
+func knownAt(at Target, ask func(Target) (*started, error)) (*started, error) {
 	at.onlyKnown = elsewhere
 	res, err := ask(at)
 	if problem.Of(err).GetReason() == problem.RunnerDraining {

@@ -10,7 +10,6 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -24,7 +23,8 @@ type NPUService struct {
 	Store                              statestore.Store
 	Links                              links.Directory
 	Router                             *Router
-	Seen                               seen
+	Executions                         ExecutionRouter
+	Launcher                           *Launcher
 }
 
 // deviceRunner is a target on the named runner, else on the one that the agent
@@ -99,7 +99,7 @@ func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1
 	ask := func(ctx context.Context, runner string) (*connect.Response[skerryv1.ListJobsResponse], error) {
 		res, err := onDevices(ctx, s.Router, runner, req.Msg, rpc.NPUServiceClient.ListJobs)
 		for _, job := range msgOf(res).GetJobs() {
-			Pooling(s.Router).describe(job.GetExecution())
+			s.Executions.describe(ctx, job.GetExecution())
 		}
 		return res, err
 	}
@@ -150,33 +150,11 @@ func (s *NPUService) SubmitJob(ctx context.Context, req *connect.Request[skerryv
 		return nil, err
 	}
 	w := Request{runner: req.Msg.GetRunner(), needs: needs, field: "runner", npu: max(req.Msg.GetDevices(), 1), executes: true}
-	job, err := Pooling(s.Router).holdJob(ctx, w, req.Msg)
+	res, err := s.Launcher.start(ctx, w, &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Job{Job: req.Msg}})
 	if err != nil {
 		return nil, err
 	}
-	if job != nil {
-		s.Seen.Saw(ctx, job.GetExecution())
-		return connect.NewResponse(&skerryv1.SubmitJobResponse{Job: job}), nil
-	}
-	if req.Msg.EnvironmentId, err = s.Router.usedEnvironmentID(ctx, "environmentId", req.Msg.GetEnvironmentId(), w); err != nil {
-		return nil, err
-	}
-	if id := req.Msg.GetEnvironmentId(); id != "" {
-		at, err := s.Router.environmentRunner(ctx, id, w.runner)
-		if err != nil {
-			return nil, moveField(err, "environmentId")
-		}
-		w.runner = at
-	}
-	to, err := s.Router.routeRunner(ctx, w)
-	if err != nil {
-		return nil, err
-	}
-	res, err := begun(ctx, s.Router, to, req.Msg.GetIdempotencyKey(), req.Msg, to.Link.NPU.SubmitJob)
-	if err == nil {
-		s.Seen.Saw(ctx, res.Msg.GetJob().GetExecution())
-	}
-	return res, err
+	return connect.NewResponse(&skerryv1.SubmitJobResponse{Job: res.job}), nil
 }
 
 // moveField names an error's field as the call has it.
@@ -184,19 +162,4 @@ func moveField(err error, field string) error {
 	e := rpcerr.From(err)
 	e.Field = field
 	return e
-}
-
-func noJob() *problem.Error { return problem.Missing("jobId", "no such job") }
-
-// routeJob finds the runner of a job, which knows whose it is.
-func (c *Router) routeJob(ctx context.Context, job string) (Target, error) {
-	id, err := ids.Parse(ids.Job, job)
-	if err != nil {
-		return Target{}, noJob()
-	}
-	to, err := c.routeExecution(ctx, id.As(ids.Execution).String())
-	if err != nil && rpcerr.From(err).Reason == problem.NotFound {
-		return Target{}, noJob()
-	}
-	return to, err
 }

@@ -54,113 +54,15 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	h.Set(skerryv1.HeaderEpoch, strconv.FormatUint(t.Workspace.GetEpoch(), 10))
 }
 
-// Router finds the runner and workspace that a call addresses.
+// Router finds the workspace that a call addresses, and its runner.
 type Router struct {
 	Store   statestore.Store
 	Links   links.Directory
 	Placer  *Placer
 	Skills  MountSkills
-	Pools   Pools
 	Gate    Gate
 	Assigns task.KeyLock // by agent: its first workspace
 }
-
-// RouteOwnExecution finds the runner whose number the id carries. Ids that are
-// malformed, of unknown runners, of runners that the token is not for or where
-// the agent has no workspace are all answered alike, so that nobody learns what
-// exists. Whether the execution is the agent's own is for the runner to check.
-func (c *Router) RouteOwnExecution(ctx context.Context, text string) (Target, error) {
-	runner, err := c.executionRunner(ctx, text)
-	if err != nil {
-		return Target{}, err
-	}
-	ws := recordsAt(c.Store.Read(), auth.Caller(ctx).Subject, runner)
-	if ws == nil {
-		return Target{}, noExecution()
-	}
-	return c.Reach(ws)
-}
-
-// routeExecution is routeOwnExecution, for executions of descendants too: the
-// runner is asked whose it is when a descendant has a workspace there.
-func (c *Router) routeExecution(ctx context.Context, text string) (Target, error) {
-	runner, err := c.executionRunner(ctx, text)
-	if err != nil {
-		return Target{}, err
-	}
-	view, agent := c.Store.Read(), auth.Caller(ctx).Subject
-	for _, child := range view.Descendants(agent) {
-		if ws := recordsAt(view, child.GetName(), runner); ws != nil {
-			return c.routeFamily(ctx, view, ws, text)
-		}
-	}
-	return c.RouteOwnExecution(ctx, text)
-}
-
-// routeFamily asks the runner of ws whose an execution is. An older runner does
-// not tell: there only the caller's own are found.
-func (c *Router) routeFamily(ctx context.Context, view state.Reader, ws *raftlogv1.Workspace, text string) (Target, error) {
-	to, err := c.Reach(ws)
-	if err != nil {
-		return Target{}, err
-	}
-	res, err := to.Link.Control.FindExecution(ctx, connect.NewRequest(&skerryv1.FindExecutionRequest{ExecutionId: text}))
-	switch connect.CodeOf(err) {
-	case connect.CodeNotFound:
-		return Target{}, noExecution()
-	case connect.CodeUnimplemented:
-		return c.RouteOwnExecution(ctx, text)
-	}
-	if err != nil {
-		return Target{}, to.Failure(ctx, err, Reads)
-	}
-	owner := res.Msg.GetAgent()
-	if owner != auth.Caller(ctx).Subject && !view.Descends(owner, auth.Caller(ctx).Subject) {
-		return Target{}, noExecution()
-	}
-	if to.Workspace = recordsAt(view, owner, ws.GetRunner()); to.Workspace == nil {
-		return Target{}, noExecution()
-	}
-	return to, nil
-}
-
-// routeForeign finds an execution of any agent, for an admin to end it.
-func (c *Router) routeForeign(ctx context.Context, text string) (Target, error) {
-	runner, err := c.executionRunner(ctx, text)
-	if err != nil {
-		return Target{}, err
-	}
-	to, err := c.reachRunner(ctx, runner)
-	if err != nil {
-		return Target{}, err
-	}
-	res, err := to.Link.Control.FindExecution(ctx, connect.NewRequest(&skerryv1.FindExecutionRequest{ExecutionId: text}))
-	if connect.CodeOf(err) == connect.CodeNotFound {
-		return Target{}, noExecution()
-	}
-	if err != nil {
-		return Target{}, to.Failure(ctx, err, Reads)
-	}
-	if to.Workspace = recordsAt(c.Store.Read(), res.Msg.GetAgent(), runner); to.Workspace == nil {
-		return Target{}, noExecution()
-	}
-	return to, nil
-}
-
-// executionRunner is the name of the runner that an id carries.
-func (c *Router) executionRunner(ctx context.Context, text string) (string, error) {
-	id, err := ids.Parse(ids.Execution, text)
-	if err != nil {
-		return "", noExecution()
-	}
-	runner := Pooling(c).holderOf(ctx, id)
-	if runner == "" || !auth.Caller(ctx).Allows(runner) {
-		return "", noExecution()
-	}
-	return runner, nil
-}
-
-func noExecution() *problem.Error { return problem.Missing("executionId", "no such execution") }
 
 // RouteSelector finds, or makes, the workspace that a selector means.
 func (c *Router) RouteSelector(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
@@ -174,10 +76,10 @@ func (c *Router) RouteSelector(ctx context.Context, sel *skerryv1.WorkspaceSelec
 	if !auth.Caller(ctx).MayUse(c.Store.Read(), ws) {
 		return Target{}, problem.Missing("workspace.id", "no such workspace")
 	}
-	return enterSelected(ctx, c, sel, ws)
+	return c.enterSelected(ctx, sel, ws)
 }
 
-func enterSelected(ctx context.Context, c *Router, sel *skerryv1.WorkspaceSelector, ws *raftlogv1.Workspace) (Target, error) {
+func (c *Router) enterSelected(ctx context.Context, sel *skerryv1.WorkspaceSelector, ws *raftlogv1.Workspace) (Target, error) {
 	if sel.GetRunner() != "" && sel.GetRunner() != ws.GetRunner() {
 		return Target{}, problem.Invalid("workspace.runner", "name only one of id and runner", "the workspace is on another runner")
 	}
@@ -216,7 +118,7 @@ func (c *Router) routeRunner(ctx context.Context, w Request) (Target, error) {
 			return c.enter(ctx, ws)
 		}
 		if namesPool(view, name) {
-			ws, err := Pooling(c).pooledWorkspace(ctx, name)
+			ws, err := c.pooledWorkspace(ctx, name)
 			if err != nil {
 				return Target{}, err
 			}
@@ -266,7 +168,7 @@ func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Targe
 	if ws := view.WorkspaceOf(id.Subject, runner); ws != nil {
 		return c.enter(ctx, ws)
 	}
-	ws, err := createWorkspace(ctx, c, id.Subject, runner)
+	ws, err := c.createWorkspace(ctx, id.Subject, runner)
 	if err != nil {
 		return Target{}, err
 	}
@@ -274,7 +176,7 @@ func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Targe
 }
 
 // createWorkspace commits a new workspace on a runner that is up.
-func createWorkspace(ctx context.Context, c *Router, agent, runner string) (*raftlogv1.Workspace, error) {
+func (c *Router) createWorkspace(ctx context.Context, agent, runner string) (*raftlogv1.Workspace, error) {
 	live := c.Links.Open(runner)
 	if live == nil {
 		return nil, rpcerr.Unreachable(runner)
@@ -351,4 +253,17 @@ func UnknownRunner(view state.Reader, id auth.Identity, name, field string) *pro
 		e.Remedy = "start a runnerd first"
 	}
 	return e
+}
+
+// reachRunner is a target on a runner where the caller need not have a workspace.
+func (c *Router) reachRunner(ctx context.Context, runner string) (Target, error) {
+	live := c.Links.Open(runner)
+	if live == nil {
+		return Target{}, rpcerr.Unreachable(runner)
+	}
+	ws := workspaceAt(c.Store.Read(), auth.Caller(ctx).Subject, runner)
+	if ws == nil {
+		ws = &raftlogv1.Workspace{Agent: auth.Caller(ctx).Subject, Runner: runner}
+	}
+	return Target{Link: live, Workspace: ws}, nil
 }

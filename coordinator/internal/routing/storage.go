@@ -27,7 +27,7 @@ func (s StorageService) RouteMaintenance(ctx context.Context, sel *skerryv1.Work
 	if id.Role != skerryv1.RoleAdmin || ws == nil || !id.Allows(ws.GetRunner()) || sel.GetBranch() != "" {
 		return c.RouteSelector(ctx, sel)
 	}
-	return enterSelected(ctx, c, sel, ws)
+	return c.enterSelected(ctx, sel, ws)
 }
 
 // forwardStorage forwards the method that call selects.

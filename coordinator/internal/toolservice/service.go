@@ -23,8 +23,9 @@ import (
 
 // Service implements skerry.v1.ToolService and skerry.v1.ApprovalService.
 type Service struct {
-	Records records.Table
-	Router  *routing.Router
+	Records  records.Table
+	Router   *routing.Router
+	Launcher *routing.Launcher
 }
 
 // ToolsOnly refuses calls that come neither from a tool's handler nor from a worker.
@@ -41,7 +42,7 @@ func ToolsOnly() connect.UnaryInterceptorFunc {
 
 // CallWorker implements ToolServiceHandler.
 func (s *Service) CallWorker(ctx context.Context, req *connect.Request[skerryv1.CallWorkerRequest]) (*connect.Response[skerryv1.CallWorkerResponse], error) {
-	if err := routing.Pooling(s.Router).Summon(ctx, ""); err != nil {
+	if err := s.Launcher.Prepare(ctx, ""); err != nil {
 		return nil, err
 	}
 	to, err := s.Router.RouteSelector(ctx, nil)

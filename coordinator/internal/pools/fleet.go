@@ -1,0 +1,157 @@
+package pools
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/state"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// fleet is what the leader knows of pools and pilots besides the state.
+type fleet struct {
+	store statestore.Store
+	links links.Directory
+
+	mu      *monitor
+	leading bool
+	pilots  map[string]*pilot
+	pools   map[string]*observation
+}
+
+// pilot is what the leader has learned from one.
+type pilot struct {
+	// allocation is nil before the first poll.
+	allocation *skerryv1.Allocation
+	// cursor is how far its executions are on storage runners.
+	cursor    uint64
+	idleSince time.Time
+	// counted: a plan has known its capacity.
+	counted bool
+}
+
+// observation is what the leader knows of a pool besides the state.
+type observation struct {
+	provisioner     string
+	seen            time.Time
+	problem         *skerryv1.PoolProblem
+	jobs            map[string]*skerryv1.PilotJob
+	waiting, demand int
+	// ends counts pilots by the reason for their end.
+	ends map[string]int
+}
+
+// countEnd limits the values of a metric's label.
+func (o *observation) countEnd(reason string) {
+	const most = 32
+	if o.ends[reason] == 0 && len(o.ends) >= most {
+		reason = "OTHER"
+	}
+	o.ends[reason]++
+}
+
+// forget drops the pools and pilots that no longer exist. It needs mu.
+func (f *fleet) forget(view state.Reader) {
+	maps.DeleteFunc(f.pilots, func(name string, _ *pilot) bool { return view.Pilot(name) == nil })
+	maps.DeleteFunc(f.pools, func(name string, _ *observation) bool { return view.Pool(name) == nil })
+}
+
+// observed needs mu.
+func (f *fleet) observed(pool string) *observation {
+	if f.pools[pool] == nil {
+		f.pools[pool] = &observation{jobs: map[string]*skerryv1.PilotJob{}, ends: map[string]int{}}
+	}
+	return f.pools[pool]
+}
+
+// accepting describes a pilot that takes work, or returns nil. It needs mu.
+func (f *fleet) accepting(view state.Reader, name string) *machine {
+	p, l, runner, record := f.pilots[name], f.links.Open(name), view.Runner(name), view.Pilot(name)
+	if p == nil || l == nil || record == nil || p.allocation == nil || p.allocation.GetLeaving() != nil || record.GetReason() != "" ||
+		runner.GetSchedule() != "" || runner.GetState() != skerryv1.RunnerUp || runner.GetStorageOnly() {
+		return nil
+	}
+	told := l.Inventory()
+	if told.Capacity == nil {
+		return nil
+	}
+	out := &machine{name: name, pool: record.GetPool(), labels: runner.GetLabels(), size: amount{slots: max(runner.GetSlots(), 1), cpus: told.Capacity.GetCpus(), memory: told.Capacity.GetMemory()}}
+	for _, d := range told.Devices {
+		out.size.npus += d.GetCount()
+	}
+	for _, v := range told.Volumes {
+		out.volumes = append(out.volumes, v.GetName())
+	}
+	out.most = amount{1, out.size.npus, told.Capacity.GetMaxCpus(), told.Capacity.GetMaxMemory()}
+	if cutoff := p.allocation.GetCutoff(); cutoff != nil {
+		if out.longest = cutoff.AsTime().Sub(f.store.Now()) - sendTime; out.longest <= 0 {
+			return nil
+		}
+	}
+	return out
+}
+
+// stateOf reports a pilot as up only once the plan counts it, so that it is never both
+// up and in demand. It needs mu.
+func (f *fleet) stateOf(view state.Reader, p *raftlogv1.Pilot) string {
+	runner, known := view.Runner(p.GetName()), cmp.Or(f.pilots[p.GetName()], &pilot{})
+	switch {
+	case p.GetReason() != "":
+		return skerryv1.PilotLeaving
+	case runner.GetVersion() == "" || !known.counted && f.store.Now().Sub(runner.GetChanged().AsTime()) < links.AttachTimeout:
+		return skerryv1.PilotPending
+	case f.links.Get(p.GetName()) != nil:
+		return skerryv1.PilotUp
+	}
+	return skerryv1.PilotDown
+}
+
+// waitingFor needs mu.
+func (f *fleet) waitingFor(e *entry) string {
+	switch {
+	case e.phase > changing:
+		return "pilot " + e.pilot
+	case e.obstacle != "":
+		return e.obstacle
+	case e.pool == "":
+		return "a pilot"
+	}
+	return e.waitsIn(f.progress(f.store.Read(), e.pool))
+}
+
+// progress says why a pool has no pilot with room yet.
+func (f *fleet) progress(view state.Reader, pool string) string {
+	o, pilots := f.observed(pool), view.PilotsOf(pool)
+	switch {
+	case time.Since(o.seen) > provisionerLease:
+		return "its provisioner is not running"
+	case o.problem != nil:
+		return o.problem.GetReason() + ": " + o.problem.GetMessage()
+	}
+	for _, p := range byAge(pilots) {
+		if job := o.jobs[p.GetName()]; job.GetId() != "" && p.GetReason() == "" && view.Runner(p.GetName()).GetVersion() == "" {
+			return strings.TrimSuffix(fmt.Sprintf("job %s is %s (%s)", job.GetId(), job.GetState(), job.GetReason()), " ()")
+		}
+	}
+	up := slices.DeleteFunc(pilots, func(p *raftlogv1.Pilot) bool { return view.Runner(p.GetName()) == nil })
+	if most := state.PoolSpec(view.Pool(pool)).GetMaxPilots(); uint32(len(up)) >= most {
+		return fmt.Sprintf("it has its maximum of %d pilots, and none has the capacity", most)
+	}
+	return "one was requested"
+}
+
+// waitsIn describes a wait for e's pool, which an earlier execution may have chosen.
+func (e *entry) waitsIn(progress string) string {
+	pilot := fmt.Sprintf("a pilot of pool %s: %s", e.pool, progress)
+	if e.ahead == "" {
+		return pilot
+	}
+	return "the earlier execution " + e.ahead + ", which needs " + pilot
+}
