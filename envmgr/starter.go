@@ -5,6 +5,8 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+
+	"skerry.internal/internal/starter"
 )
 
 // starterOwner owns the starter bases. No agent can have this name.
@@ -14,12 +16,12 @@ var pythonStarter = []string{"numpy", "pandas", "scipy", "matplotlib"}
 
 // starters has the ways to build each starter base, in order of preference.
 var starters = map[string][]CreateRequest{
-	"python-base": {
+	starter.Python: {
 		{Language: Python, Manager: "conda", Packages: []string{"numpy", "pandas", "scipy", "matplotlib-base"}}, // without Qt
 		{Language: Python, Manager: "uv", Packages: pythonStarter},
 		{Language: Python, Manager: "pip", Packages: pythonStarter},
 	},
-	"r-base": {
+	starter.R: {
 		{Language: R, Manager: "conda", Packages: []string{"r-data.table", "r-tidyverse"}},
 		{Language: R, Manager: "cran", Packages: []string{"data.table", "tidyverse"}},
 	},

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/resources"
 	"skerry.internal/internal/skillpack"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"
@@ -24,7 +25,7 @@ func (l *launcher) attach(s *settings, w *workspace.Workspace, a execution.Attac
 	}
 	for _, name := range a.Volumes {
 		v := s.Volumes[name]
-		if !v.admits(a.Project) {
+		if !resources.MayMount(a.Project, v.Projects) {
 			return &execution.RefusedError{Detail: fmt.Sprintf("the volume %q is no longer available to your project", name)}
 		}
 		source, err := v.source()

@@ -110,10 +110,6 @@ func reachedThrough(path, dir string) bool {
 	return within(filepath.Dir(resolved(path)), dir)
 }
 
-func (v Volume) admits(project string) bool {
-	return slices.Contains(v.Projects, project) || slices.Contains(v.Projects, skerryv1.AllProjects)
-}
-
 // source returns the directory to mount. The trailing dot triggers an automount.
 func (v Volume) source() (string, error) {
 	if _, err := os.Stat(v.Path + "/."); err != nil && !os.IsPermission(err) { // NFS may deny root

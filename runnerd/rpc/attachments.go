@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -46,7 +47,7 @@ func (s *submitter) applyAttachments(ctx context.Context, sub submission) error 
 func (s *submitter) checkVolumes(field string, a execution.Attachments) error {
 	var allowed []string
 	for _, v := range s.current().Volumes {
-		if slices.Contains(v.Projects, a.Project) || slices.Contains(v.Projects, skerryv1.AllProjects) {
+		if resources.MayMount(a.Project, v.Projects) {
 			allowed = append(allowed, v.Name)
 		}
 	}

@@ -7,12 +7,12 @@ import (
 	"path"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/dustin/go-humanize"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/mask"
+	"skerry.internal/internal/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -46,7 +46,7 @@ func set(q url.Values, name string, value any) {
 func visible(text string) string {
 	var out strings.Builder
 	for _, r := range text {
-		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
+		if r != '\n' && r != '\t' && termtext.IsControl(r) {
 			fmt.Fprintf(&out, "<%U>", r)
 		} else {
 			out.WriteRune(r)

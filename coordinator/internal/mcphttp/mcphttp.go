@@ -3,6 +3,7 @@ package mcphttp
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/inbox"
+	"skerry.internal/coordinator/internal/inprocess"
 	"skerry.internal/internal/adapter/mcp"
 	"skerry.internal/proto/problem"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -61,7 +63,7 @@ type Adapter struct {
 // ServeMCP offers the agents' tools. What a tool does are calls of the API with
 // the caller's own token, which go to calls and are checked there like all.
 func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
-	servers := &mcpServers{c: a, clients: a.mcpClients(inProcess{calls}), known: make(map[string]*sdk.Server)}
+	servers := &mcpServers{c: a, clients: a.mcpClients(asCaller{calls}), known: make(map[string]*sdk.Server)}
 	next := mcp.HTTP(servers.choose)
 	turns, large := newMCPTurns(), newMCPTurns()
 	deliveries := newMCPDeliveries(a.Seen)
@@ -141,14 +143,14 @@ func (s *mcpServers) choose(r *http.Request) *sdk.Server {
 	return s.known[key]
 }
 
-const base = "http://coordinator" // names nothing: there is no connection
+const base = inprocess.BaseURL
 
 // Connection implements mcp.Connector.
-func (p inProcess) Connection() (connect.HTTPClient, string, connect.ClientOption) {
+func (p asCaller) Connection() (connect.HTTPClient, string, connect.ClientOption) {
 	return p, base, connect.WithClientOptions()
 }
 
-func (a *Adapter) mcpClients(h inProcess) mcp.Clients {
+func (a *Adapter) mcpClients(h asCaller) mcp.Clients {
 	executions := rpc.NewExecutionServiceClient(h, base)
 	return mcp.Clients{API: h, Starter: executions, Executions: executions, Files: rpc.NewFileServiceClient(h, base), Timers: rpc.NewTimerServiceClient(h, base),
 		Transfers: rpc.NewTransferServiceClient(h, base), Environments: rpc.NewEnvironmentServiceClient(h, base), NPU: rpc.NewNPUServiceClient(h, base),
@@ -166,40 +168,25 @@ type Follower interface {
 	Follow(ctx context.Context, news func())
 }
 
-// inProcess makes unary calls on a handler, as who made the request whose
+// asCaller makes unary calls on a handler, as who made the request whose
 // context they have.
-type inProcess struct{ handler http.Handler }
+type asCaller struct{ handler http.Handler }
 
 // Do implements connect.HTTPClient.
-func (p inProcess) Do(r *http.Request) (*http.Response, error) {
+func (p asCaller) Do(r *http.Request) (*http.Response, error) {
 	authorization, _ := r.Context().Value(authorizationKey{}).(string)
 	r = r.Clone(auth.FromTool(r.Context()))
 	r.Header.Set("Authorization", authorization)
-	r.Header.Del("Accept-Encoding")
-	r.RequestURI = r.URL.RequestURI()
-	a := &answer{header: make(http.Header), status: http.StatusOK}
-	if err := outOfTurn(r.Context(), func() { p.handler.ServeHTTP(a, r) }); err != nil {
+	var res *http.Response
+	var body []byte
+	var readErr error
+	err := outOfTurn(r.Context(), func() {
+		res = inprocess.Do(p.handler, r)
+		body, readErr = io.ReadAll(res.Body)
+	})
+	if err = cmp.Or(err, r.Context().Err(), readErr); err != nil {
 		return nil, err
 	}
-	if err := r.Context().Err(); err != nil {
-		return nil, err
-	}
-	return &http.Response{Status: http.StatusText(a.status), StatusCode: a.status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
-		Header: a.header, Body: io.NopCloser(&a.body), ContentLength: int64(a.body.Len()), Request: r}, nil
+	res.Body = io.NopCloser(bytes.NewReader(body))
+	return res, nil
 }
-
-// answer is a response in memory.
-type answer struct {
-	header http.Header
-	status int
-	body   bytes.Buffer
-}
-
-// Header implements http.ResponseWriter.
-func (a *answer) Header() http.Header { return a.header }
-
-// WriteHeader implements http.ResponseWriter.
-func (a *answer) WriteHeader(status int) { a.status = status }
-
-// Write implements http.ResponseWriter.
-func (a *answer) Write(p []byte) (int, error) { return a.body.Write(p) }

@@ -12,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -170,7 +171,5 @@ func (r *Restorer) fromSalvage(ctx context.Context, ws *raftlogv1.Workspace, to 
 func (r *Restorer) reportOmitted(ctx context.Context, ws *raftlogv1.Workspace, omitted []string) error {
 	text := input.Clip(fmt.Sprintf("workspace %s continues from a damaged copy, without: %s", ws.GetId(), cmp.Or(strings.Join(omitted, ", "), "damaged older snapshots")), input.MaxPath)
 	r.Logger.WarnContext(ctx, "damaged copy salvaged", "workspace", ws.GetId(), "detail", text)
-	_, err := r.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PostNotice{PostNotice: &raftlogv1.InboxEntry{
-		Agent: ws.GetAgent(), Kind: state.EntryWorkspaceRestored, Id: ws.GetId(), Text: text}}})
-	return err
+	return statestore.PostNotice(ctx, r.Store, &raftlogv1.InboxEntry{Agent: ws.GetAgent(), Kind: state.EntryWorkspaceRestored, Id: ws.GetId(), Text: text})
 }

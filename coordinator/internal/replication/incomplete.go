@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -37,8 +38,7 @@ func (r *Restorer) reportNotStored(ctx context.Context, ws *raftlogv1.Workspace,
 		return nil
 	}
 	text := fmt.Sprintf("workspace %s moved from runner %q to %q, but %s", ws.GetId(), from, ws.GetRunner(), input.Clip(omitted, input.MaxDetail))
-	_, err := r.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PostNotice{PostNotice: &raftlogv1.InboxEntry{
-		Agent: ws.GetAgent(), Kind: state.EntryWorkspaceRestored, Id: ws.GetId(), Text: text}}})
+	err := statestore.PostNotice(ctx, r.Store, &raftlogv1.InboxEntry{Agent: ws.GetAgent(), Kind: state.EntryWorkspaceRestored, Id: ws.GetId(), Text: text})
 	if err == nil {
 		r.omitted.Store(ws.GetHandover(), true)
 	}

@@ -3,20 +3,17 @@ package routing
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/internal/starter"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// starterBases are the names that a runner builds when they are first used.
-var starterBases = []string{"python-base", "r-base"}
 
 // environmentID converts the id or name of an existing environment to an id. A name
 // is looked up on the caller's usual runner, and then among its own environments
@@ -41,7 +38,7 @@ func (c environmentRouter) usedEnvironmentID(ctx context.Context, field, text st
 	}
 	env, err := c.environmentNamed(ctx, field, text, w.runner)
 	unbuilt := env.GetShared() && env.GetHead() == "" || problem.Of(err).GetReason() == problem.NotFound
-	if !unbuilt || !slices.Contains(starterBases, strings.ToLower(text)) {
+	if !unbuilt || !starter.Is(text) {
 		return env.GetId(), err
 	}
 	res, err := begun(ctx, c.Router, to, "", &skerryv1.CreateEnvironmentRequest{Name: text, WaitMs: proto.Uint32(0)}, to.Link.Environments.CreateEnvironment)
@@ -71,7 +68,7 @@ func (c environmentRouter) environmentNamed(ctx context.Context, field, name, ru
 	}
 	var found *skerryv1.Environment
 	for _, ws := range view.WorkspacesOfAgent(id.Subject) {
-		if runner != "" || ws.GetRunner() == first || !id.Allows(ws.GetRunner()) || slices.Contains(starterBases, strings.ToLower(name)) {
+		if runner != "" || ws.GetRunner() == first || !id.Allows(ws.GetRunner()) || starter.Is(name) {
 			continue
 		}
 		own, _, err := c.environmentsNamed(ctx, ws.GetRunner(), name)

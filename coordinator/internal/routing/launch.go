@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/internal/starter"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -121,7 +121,7 @@ func (c *Launcher) executorFor(ctx context.Context, l launch) (executor, error) 
 		return permanent, nil
 	}
 	// A starter base is resolved on the pilot, which may have to build it.
-	if env := l.environment(); *env != "" && !slices.Contains(starterBases, strings.ToLower(*env)) && view.Pooled(id.Subject) != nil && (l.runner == "" || namesPool(view, l.runner)) {
+	if env := l.environment(); *env != "" && !starter.Is(*env) && view.Pooled(id.Subject) != nil && (l.runner == "" || namesPool(view, l.runner)) {
 		found, runner, err := c.Router.environments().findEnvironment(ctx, l.prefix+"environmentId", *env)
 		if err != nil {
 			return nil, err

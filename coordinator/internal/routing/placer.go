@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -43,7 +44,7 @@ func (s *Placer) RunnersFor(view state.Reader, agent string) []placement.Runner 
 			p.Environments, p.LaunchProblem, p.Workspaces = told.Environments, told.LaunchProblem, uint32(max(l.Assigned.Load(), 0))
 			p.Capacity, p.APILevel = told.Capacity, l.APILevel
 			for _, v := range told.Volumes {
-				if mayMount(project, v) {
+				if resources.MayMount(project, v.GetProjects()) {
 					p.Volumes = append(p.Volumes, v.GetName())
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -84,8 +85,8 @@ func (s StorageService) PruneStorage(ctx context.Context, req *connect.Request[s
 	if err != nil || ws.GetAgent() == caller || !store.Read().Reclaims() {
 		return res, err
 	}
-	_, err = store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PostNotice{PostNotice: &raftlogv1.InboxEntry{Agent: ws.GetAgent(),
-		Kind: "workspace_pruned", Id: ws.GetId(), Text: fmt.Sprintf("%s removed %s of workspace %s to free space", caller, what, ws.GetId())}}})
+	err = statestore.PostNotice(ctx, store, &raftlogv1.InboxEntry{Agent: ws.GetAgent(),
+		Kind: "workspace_pruned", Id: ws.GetId(), Text: fmt.Sprintf("%s removed %s of workspace %s to free space", caller, what, ws.GetId())})
 	return res, err
 }
 

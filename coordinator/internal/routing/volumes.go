@@ -11,6 +11,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/internal/resources"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -48,7 +49,7 @@ func (s *VolumeService) ListVolumes(ctx context.Context, req *connect.Request[sk
 func visibleVolumes(id auth.Identity, l *links.Link) (out []*skerryv1.Volume) {
 	admin := id.Role == skerryv1.RoleAdmin
 	for _, v := range l.Inventory().Volumes {
-		if !admin && !mayMount(id.Agent.GetProject(), v) {
+		if !admin && !resources.MayMount(id.Agent.GetProject(), v.GetProjects()) {
 			continue
 		}
 		v = proto.CloneOf(v)
@@ -58,8 +59,4 @@ func visibleVolumes(id auth.Identity, l *links.Link) (out []*skerryv1.Volume) {
 		out = append(out, v)
 	}
 	return out
-}
-
-func mayMount(project string, v *skerryv1.Volume) bool {
-	return slices.Contains(v.GetProjects(), project) || slices.Contains(v.GetProjects(), skerryv1.AllProjects)
 }

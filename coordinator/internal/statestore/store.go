@@ -22,3 +22,9 @@ type Store interface {
 	// coordinators, so measure durations with the monotonic clock.
 	Now() time.Time
 }
+
+// PostNotice puts an entry into the inbox of e.Agent.
+func PostNotice(ctx context.Context, store Store, e *raftlogv1.InboxEntry) error {
+	_, err := store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PostNotice{PostNotice: e}})
+	return err
+}

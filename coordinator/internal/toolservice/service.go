@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -101,6 +102,5 @@ func (s *Service) post(ctx context.Context, e *raftlogv1.InboxEntry) error {
 	if err := s.Records.Quota.MakeRoom(auth.Caller(ctx), e); err != nil {
 		return err
 	}
-	_, err := s.Records.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PostNotice{PostNotice: e}})
-	return err
+	return statestore.PostNotice(ctx, s.Records.Store, e)
 }

@@ -21,7 +21,6 @@ import (
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // statusTTL is how long a quota's use is reused, so that launches do not each sum it.
@@ -149,10 +148,6 @@ func (g *Guard) status(view state.Reader, record *raftlogv1.Record) *skerryv1.Qu
 	return g.statuses[record]
 }
 
-// copying are the RPCs that add storage although their rules do not say so.
-var copying = []string{rpc.ForkServiceForkAgentProcedure, rpc.ArtifactServiceDeclareArtifactsProcedure, rpc.ArtifactServiceCopyArtifactProcedure,
-	rpc.FileServiceEditFileProcedure, rpc.SkillServiceDraftSkillProcedure}
-
 type runRequest interface{ GetOptions() *skerryv1.RunOptions }
 
 // limitsOf returns the limits that a call needs to be within.
@@ -165,7 +160,7 @@ func limitsOf(procedure string, req any) []string {
 		return limitFields
 	case starts && rule.GetPermission() != skerryv1.PermissionTransfer:
 		return []string{cpuHours, memoryHours, storageBytes}
-	case starts, rule.GetEffect() == skerryv1.Effect_EFFECT_WRITE_FILE, slices.Contains(copying, procedure):
+	case starts, rule.GetEffect() == skerryv1.Effect_EFFECT_WRITE_FILE, rule.GetAddsStorage():
 		return []string{storageBytes}
 	}
 	return nil
@@ -179,8 +174,7 @@ func mayBeRepeat(procedure string, req any) bool {
 	}
 	keyed, ok := req.(interface{ GetIdempotencyKey() string })
 	rule := rules.For(procedure)
-	return ok && keyed.GetIdempotencyKey() != "" && rule.GetEffect() == skerryv1.Effect_EFFECT_START &&
-		rule.GetPermission() != skerryv1.PermissionTransfer && procedure != rpc.EnvironmentServiceShipEnvironmentProcedure
+	return ok && keyed.GetIdempotencyKey() != "" && rule.GetEffect() == skerryv1.Effect_EFFECT_START && !rule.GetNoKeyLookup()
 }
 
 func exceeded(status *skerryv1.QuotaStatus, field string) *problem.Error {

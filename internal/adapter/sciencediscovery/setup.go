@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"skerry.internal/internal/starter"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -21,7 +22,7 @@ func (s *setup) register(m router) {
 		}
 		all, err := s.environments.all(r.Context())
 		if err == nil && all["starter-python"].GetHead() == "" {
-			_, err = call(r.Context(), s.environments.api.Environments.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: "python-base", WaitMs: new(uint32(0))})
+			_, err = call(r.Context(), s.environments.api.Environments.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: starter.Python, WaitMs: new(uint32(0))})
 		}
 		if err != nil {
 			return nil, err

@@ -1679,10 +1679,9 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x15DeleteArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\"I\n" +
 	"\x16DeleteArtifactResponse\x12/\n" +
-	"\bartifact\x18\x01 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact2\xbc\x05\n" +
-	"\x0fArtifactService\x12g\n" +
-	"\x10DeclareArtifacts\x12\".skerry.v1.DeclareArtifactsRequest\x1a#.skerry.v1.DeclareArtifactsResponse\"\n" +
-	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x03\x12^\n" +
+	"\bartifact\x18\x01 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact2\xc0\x05\n" +
+	"\x0fArtifactService\x12i\n" +
+	"\x10DeclareArtifacts\x12\".skerry.v1.DeclareArtifactsRequest\x1a#.skerry.v1.DeclareArtifactsResponse\"\f\xe2\x84\x1c\b\b\x01\x18\x02 \x038\x01\x12^\n" +
 	"\rListArtifacts\x12\x1f.skerry.v1.ListArtifactsRequest\x1a .skerry.v1.ListArtifactsResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01\x12X\n" +
 	"\vGetArtifact\x12\x1d.skerry.v1.GetArtifactRequest\x1a\x1e.skerry.v1.GetArtifactResponse\"\n" +
@@ -1690,9 +1689,8 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\fReadArtifact\x12\x1e.skerry.v1.ReadArtifactRequest\x1a\x1f.skerry.v1.ReadArtifactResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x03\x12i\n" +
 	"\x10DownloadArtifact\x12\".skerry.v1.DownloadArtifactRequest\x1a#.skerry.v1.DownloadArtifactResponse\"\n" +
-	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x030\x01\x12[\n" +
-	"\fCopyArtifact\x12\x1e.skerry.v1.CopyArtifactRequest\x1a\x1f.skerry.v1.CopyArtifactResponse\"\n" +
-	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x03\x12a\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x030\x01\x12]\n" +
+	"\fCopyArtifact\x12\x1e.skerry.v1.CopyArtifactRequest\x1a\x1f.skerry.v1.CopyArtifactResponse\"\f\xe2\x84\x1c\b\b\x01\x18\x02 \x038\x01\x12a\n" +
 	"\x0eDeleteArtifact\x12 .skerry.v1.DeleteArtifactRequest\x1a!.skerry.v1.DeleteArtifactResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 

@@ -2892,7 +2892,7 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1f\n" +
 	"\vrevision_id\x18\x03 \x01(\tR\n" +
 	"revisionId\x12\x1a\n" +
-	"\brevision\x18\x04 \x01(\rR\brevision2\xf7\f\n" +
+	"\brevision\x18\x04 \x01(\rR\brevision2\xf9\f\n" +
 	"\x12EnvironmentService\x12u\n" +
 	"\x10ListEnvironments\x12\".skerry.v1.ListEnvironmentsRequest\x1a#.skerry.v1.ListEnvironmentsResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x01 \x03\x12x\n" +
 	"\x11CreateEnvironment\x12#.skerry.v1.CreateEnvironmentRequest\x1a$.skerry.v1.CreateEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x05 \x03\x12r\n" +
@@ -2905,8 +2905,8 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\x13RollbackEnvironment\x12%.skerry.v1.RollbackEnvironmentRequest\x1a&.skerry.v1.RollbackEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \b\x12x\n" +
 	"\x11ExportEnvironment\x12#.skerry.v1.ExportEnvironmentRequest\x1a$.skerry.v1.ExportEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x01 \b\x12f\n" +
 	"\vPinRevision\x12\x1d.skerry.v1.PinRevisionRequest\x1a\x1e.skerry.v1.PinRevisionResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \t\x12i\n" +
-	"\fCancelChange\x12\x1e.skerry.v1.CancelChangeRequest\x1a\x1f.skerry.v1.CancelChangeResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \t\x12r\n" +
-	"\x0fShipEnvironment\x12!.skerry.v1.ShipEnvironmentRequest\x1a\".skerry.v1.ShipEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x05 \x03\x12x\n" +
+	"\fCancelChange\x12\x1e.skerry.v1.CancelChangeRequest\x1a\x1f.skerry.v1.CancelChangeResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \t\x12t\n" +
+	"\x0fShipEnvironment\x12!.skerry.v1.ShipEnvironmentRequest\x1a\".skerry.v1.ShipEnvironmentResponse\"\x1a\xe2\x84\x1c\x16\b\x01\x12\fenvironments\x18\x05 \x03@\x01\x12x\n" +
 	"\x11DeleteEnvironment\x12#.skerry.v1.DeleteEnvironmentRequest\x1a$.skerry.v1.DeleteEnvironmentResponse\"\x18\xe2\x84\x1c\x14\b\x01\x12\fenvironments\x18\x02 \bB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (

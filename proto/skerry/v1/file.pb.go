@@ -2856,7 +2856,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\rsource_runner\x18\x03 \x01(\tR\fsourceRunner\x12\x1f\n" +
 	"\vsource_path\x18\x04 \x01(\tR\n" +
 	"sourcePath\x12'\n" +
-	"\x0fsource_snapshot\x18\x05 \x01(\tR\x0esourceSnapshot2\xd4\a\n" +
+	"\x0fsource_snapshot\x18\x05 \x01(\tR\x0esourceSnapshot2\xd6\a\n" +
 	"\vFileService\x12R\n" +
 	"\tListFiles\x12\x1b.skerry.v1.ListFilesRequest\x1a\x1c.skerry.v1.ListFilesResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12O\n" +
@@ -2873,9 +2873,8 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"DeleteFile\x12\x1c.skerry.v1.DeleteFileRequest\x1a\x1d.skerry.v1.DeleteFileResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x04\x12X\n" +
 	"\vFileHistory\x12\x1d.skerry.v1.FileHistoryRequest\x1a\x1e.skerry.v1.FileHistoryResponse\"\n" +
-	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12O\n" +
-	"\bEditFile\x12\x1a.skerry.v1.EditFileRequest\x1a\x1b.skerry.v1.EditFileResponse\"\n" +
-	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x04\x12R\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12Q\n" +
+	"\bEditFile\x12\x1a.skerry.v1.EditFileRequest\x1a\x1b.skerry.v1.EditFileResponse\"\f\xe2\x84\x1c\b\b\x01\x18\x03 \x048\x01\x12R\n" +
 	"\tGrepFiles\x12\x1b.skerry.v1.GrepFilesRequest\x1a\x1c.skerry.v1.GrepFilesResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x04\x12R\n" +
 	"\tGlobFiles\x12\x1b.skerry.v1.GlobFilesRequest\x1a\x1c.skerry.v1.GlobFilesResponse\"\n" +

@@ -186,10 +186,9 @@ const file_skerry_v1_fork_proto_rawDesc = "" +
 	"\x05agent\x18\x01 \x01(\v2\x10.skerry.v1.AgentR\x05agent\x122\n" +
 	"\tworkspace\x18\x02 \x01(\v2\x14.skerry.v1.WorkspaceR\tworkspace\x12&\n" +
 	"\x05token\x18\x03 \x01(\v2\x10.skerry.v1.TokenR\x05token\x12\x16\n" +
-	"\x06secret\x18\x04 \x01(\tR\x06secret2a\n" +
-	"\vForkService\x12R\n" +
-	"\tForkAgent\x12\x1b.skerry.v1.ForkAgentRequest\x1a\x1c.skerry.v1.ForkAgentResponse\"\n" +
-	"\xe2\x84\x1c\x06\b\x01\x18\x03 \x03B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\x06secret\x18\x04 \x01(\tR\x06secret2c\n" +
+	"\vForkService\x12T\n" +
+	"\tForkAgent\x12\x1b.skerry.v1.ForkAgentRequest\x1a\x1c.skerry.v1.ForkAgentResponse\"\f\xe2\x84\x1c\b\b\x01\x18\x03 \x038\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_fork_proto_rawDescOnce sync.Once

@@ -250,8 +250,13 @@ type Rule struct {
 	// The response has an `execution` or a `job`. If that has finished, its agent
 	// gets no inbox entry for it.
 	ReportsCompletion bool `protobuf:"varint,6,opt,name=reports_completion,json=reportsCompletion,proto3" json:"reports_completion,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The call is refused over a storage quota. EFFECT_WRITE_FILE and EFFECT_START imply it.
+	AddsStorage bool `protobuf:"varint,7,opt,name=adds_storage,json=addsStorage,proto3" json:"adds_storage,omitempty"`
+	// An EFFECT_START call cannot look up its idempotency key without starting work, so
+	// a repeat is also refused over a quota.
+	NoKeyLookup   bool `protobuf:"varint,8,opt,name=no_key_lookup,json=noKeyLookup,proto3" json:"no_key_lookup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rule) Reset() {
@@ -326,6 +331,20 @@ func (x *Rule) GetReportsCompletion() bool {
 	return false
 }
 
+func (x *Rule) GetAddsStorage() bool {
+	if x != nil {
+		return x.AddsStorage
+	}
+	return false
+}
+
+func (x *Rule) GetNoKeyLookup() bool {
+	if x != nil {
+		return x.NoKeyLookup
+	}
+	return false
+}
+
 var file_skerry_v1_rule_proto_extTypes = []protoimpl.ExtensionInfo{
 	{
 		ExtendedType:  (*descriptorpb.MethodOptions)(nil),
@@ -349,7 +368,7 @@ var File_skerry_v1_rule_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_rule_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/rule.proto\x12\tskerry.v1\x1a google/protobuf/descriptor.proto\"\xe3\x01\n" +
+	"\x14skerry/v1/rule.proto\x12\tskerry.v1\x1a google/protobuf/descriptor.proto\"\xaa\x02\n" +
 	"\x04Rule\x12#\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x0f.skerry.v1.RoleR\x04role\x12\x1e\n" +
 	"\n" +
@@ -358,7 +377,9 @@ const file_skerry_v1_rule_proto_rawDesc = "" +
 	"\x06effect\x18\x03 \x01(\x0e2\x11.skerry.v1.EffectR\x06effect\x12&\n" +
 	"\x05route\x18\x04 \x01(\x0e2\x10.skerry.v1.RouteR\x05route\x12\x14\n" +
 	"\x05field\x18\x05 \x01(\tR\x05field\x12-\n" +
-	"\x12reports_completion\x18\x06 \x01(\bR\x11reportsCompletion*r\n" +
+	"\x12reports_completion\x18\x06 \x01(\bR\x11reportsCompletion\x12!\n" +
+	"\fadds_storage\x18\a \x01(\bR\vaddsStorage\x12\"\n" +
+	"\rno_key_lookup\x18\b \x01(\bR\vnoKeyLookup*r\n" +
 	"\x04Role\x12\x14\n" +
 	"\x10ROLE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

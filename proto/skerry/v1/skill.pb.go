@@ -949,11 +949,10 @@ const file_skerry_v1_skill_proto_rawDesc = "" +
 	"\x05trees\x18\x02 \x03(\tR\x05trees\x12/\n" +
 	"\asources\x18\x03 \x03(\v2\x15.skerry.v1.PullSourceR\asources\")\n" +
 	"\x15PrepareSkillsResponse\x12\x10\n" +
-	"\x03set\x18\x01 \x01(\tR\x03set2\xc7\x03\n" +
-	"\fSkillService\x12U\n" +
+	"\x03set\x18\x01 \x01(\tR\x03set2\xc9\x03\n" +
+	"\fSkillService\x12W\n" +
 	"\n" +
-	"DraftSkill\x12\x1c.skerry.v1.DraftSkillRequest\x1a\x1d.skerry.v1.DraftSkillResponse\"\n" +
-	"\xe2\x84\x1c\x06\b\x01\x18\x02 \x03\x12[\n" +
+	"DraftSkill\x12\x1c.skerry.v1.DraftSkillRequest\x1a\x1d.skerry.v1.DraftSkillResponse\"\f\xe2\x84\x1c\b\b\x01\x18\x02 \x038\x01\x12[\n" +
 	"\fPublishSkill\x12\x1e.skerry.v1.PublishSkillRequest\x1a\x1f.skerry.v1.PublishSkillResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x02\x18\x03 \x03\x12U\n" +
 	"\n" +

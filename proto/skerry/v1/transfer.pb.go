@@ -1322,9 +1322,9 @@ const file_skerry_v1_transfer_proto_rawDesc = "" +
 	"\x04type\x18\x03 \x01(\tR\x04type\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\x04R\x04size\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\tR\x05state\x124\n" +
-	"\aproblem\x18\x06 \x01(\v2\x1a.skerry.v1.TransferProblemR\aproblem2\xbc\x04\n" +
-	"\x0fTransferService\x12h\n" +
-	"\rStartTransfer\x12\x1f.skerry.v1.StartTransferRequest\x1a .skerry.v1.StartTransferResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x05 \x01\x12b\n" +
+	"\aproblem\x18\x06 \x01(\v2\x1a.skerry.v1.TransferProblemR\aproblem2\xbe\x04\n" +
+	"\x0fTransferService\x12j\n" +
+	"\rStartTransfer\x12\x1f.skerry.v1.StartTransferRequest\x1a .skerry.v1.StartTransferResponse\"\x16\xe2\x84\x1c\x12\b\x01\x12\btransfer\x18\x05 \x01@\x01\x12b\n" +
 	"\vGetTransfer\x12\x1d.skerry.v1.GetTransferRequest\x1a\x1e.skerry.v1.GetTransferResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x01 \x01\x12h\n" +
 	"\rListTransfers\x12\x1f.skerry.v1.ListTransfersRequest\x1a .skerry.v1.ListTransfersResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x01 \x01\x12k\n" +
 	"\x0eCancelTransfer\x12 .skerry.v1.CancelTransferRequest\x1a!.skerry.v1.CancelTransferResponse\"\x14\xe2\x84\x1c\x10\b\x01\x12\btransfer\x18\x02 \x01\x12\x83\x01\n" +

@@ -7,19 +7,18 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode"
 
 	"github.com/charmbracelet/x/ansi"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/termtext"
 	"skerry.internal/internal/units"
 )
 
 // OneLine makes text that agents chose harmless for a terminal and a table.
 func OneLine(s string) string {
 	return strings.Map(func(r rune) rune {
-		// Controls, and the characters that reorder a line's others.
-		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) || unicode.Is(unicode.Bidi_Control, r) || r == '\u2028' || r == '\u2029' {
+		if termtext.IsControl(r) || r == '\u2028' || r == '\u2029' {
 			return '\u00b7'
 		}
 		return r
