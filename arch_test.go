@@ -1,8 +1,13 @@
 package skerry
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
 	"io"
 	"os"
 	"os/exec"
@@ -145,30 +150,86 @@ func TestCoordinatorPartsKeepTheirBoundaries(t *testing.T) {
 	}
 }
 
+
+// typeIndex describes types, by import path and name.
+type typeIndex map[string]*struct{ methods, embedded []string }
+
+func (h typeIndex) add(typ string, methods, embedded []string) {
+	if h[typ] == nil {
+		h[typ] = &struct{ methods, embedded []string }{}
+	}
+	h[typ].methods, h[typ].embedded = append(h[typ].methods, methods...), append(h[typ].embedded, embedded...)
+}
+
+func (h typeIndex) addFile(pkg string, file *ast.File) {
+	resolve := func(e ast.Expr) string {
+		name, _, _ := strings.Cut(strings.TrimPrefix(types.ExprString(e), "*"), "[")
+		for _, spec := range file.Imports {
+			from := strings.Trim(spec.Path.Value, `"`)
+			if rest, ok := strings.CutPrefix(name, cmp.Or(spec.Name, ast.NewIdent(path.Base(from))).Name+"."); ok {
+				return from + "." + rest
+			}
+		}
+		return pkg + "." + name
+	}
+	ast.Inspect(file, func(n ast.Node) bool {
+		if f, ok := n.(*ast.FuncDecl); ok && f.Recv != nil {
+			h.add(resolve(f.Recv.List[0].Type), []string{f.Name.Name}, nil)
+		}
+		if spec, ok := n.(*ast.TypeSpec); ok {
+			var fields []*ast.Field
+			switch typ := spec.Type.(type) {
+			case *ast.StructType:
+				fields = typ.Fields.List
+			case *ast.InterfaceType:
+				fields = typ.Methods.List
+			}
+			for _, field := range fields {
+				if field.Names == nil {
+					h.add(resolve(spec.Name), nil, []string{resolve(field.Type)})
+				} else if _, ok := spec.Type.(*ast.InterfaceType); ok {
+					h.add(resolve(spec.Name), []string{field.Names[0].Name}, nil)
+				}
+			}
+		}
+		return true
+	})
+}
+
+// methods counts a type's methods, with those of the types that it embeds.
+func (h typeIndex) methods(typ string, visited map[string]bool) int {
+	if h[typ] == nil || visited[typ] {
+		return 0
+	}
+	visited[typ] = true
+	n := len(h[typ].methods)
+	for _, embedded := range h[typ].embedded {
+		n += h.methods(embedded, visited)
+	}
+	return n
+}
+
 func TestCoordinatorTypesStaySmall(t *testing.T) {
-	receiver := regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)`)
-	methods := map[string]int{}
+	all := typeIndex{}
 	for _, p := range packages(t) {
-		dir := strings.TrimPrefix(p.ImportPath, module)
-		if dir != "coordinator" && !strings.HasPrefix(dir, "coordinator/internal/") {
+		if a := area(p.ImportPath); a != "coordinator" && a != "internal" { // generated methods do not count
 			continue
 		}
-		for _, file := range p.GoFiles {
-			source, err := os.ReadFile(path.Join(dir, file))
+		for _, name := range p.GoFiles {
+			file, err := parser.ParseFile(token.NewFileSet(), path.Join(strings.TrimPrefix(p.ImportPath, module), name), nil, parser.SkipObjectResolution)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, m := range receiver.FindAllSubmatch(source, -1) {
-				methods[p.Name+"."+string(m[1])]++
-			}
+			all.addFile(p.ImportPath, file)
 		}
 	}
-	if methods["coordinator.Coordinator"] == 0 {
+	if all[module+"coordinator.Coordinator"] == nil {
 		t.Fatal("found no methods of Coordinator")
 	}
-	for name, n := range methods {
-		if n > 30 {
-			t.Errorf("%s has %d methods; split it to stay within 30", name, n)
+	for typ := range all {
+		limited := strings.HasPrefix(typ, module+"coordinator.") || strings.HasPrefix(typ, module+"coordinator/internal/")
+		if n := all.methods(typ, map[string]bool{}); limited && n > 30 {
+			t.Errorf("%s has %d methods, including embedded ones; split it to stay within 30", typ, n)
 		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/state"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -85,9 +87,10 @@ func (m *metrics) watch(c *Coordinator) {
 		m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, read)
 	}
 	gauge("calls_in_flight", "Calls in flight.", nil, func() float64 { return float64(c.limiter.InFlight.Load()) })
+	count := func() (up, down float64) { return countRunners(c.state.Read(), c.links, c.leadership.Leads()) }
 	const runners = "Runners by state. Followers report 0."
-	gauge("runners", runners, prometheus.Labels{"state": "up"}, func() float64 { up, _ := c.countRunners(); return up })
-	gauge("runners", runners, prometheus.Labels{"state": "down"}, func() float64 { _, down := c.countRunners(); return down })
+	gauge("runners", runners, prometheus.Labels{"state": "up"}, func() float64 { up, _ := count(); return up })
+	gauge("runners", runners, prometheus.Labels{"state": "down"}, func() float64 { _, down := count(); return down })
 	gauge("artifact_versions", "Stored artifact versions across all projects.", nil, func() float64 { return float64(c.state.Read().ArtifactTotals().GetVersions()) })
 	gauge("artifact_bytes", "Total size of stored artifact versions, excluding replicas.", nil, func() float64 { return float64(c.state.Read().ArtifactTotals().GetBytes()) })
 	gauge("disk_free_bytes", "Free space on the file system of data_dir.", nil, func() float64 { return diskFree(c.cfg.DataDir) })
@@ -95,15 +98,15 @@ func (m *metrics) watch(c *Coordinator) {
 		func() float64 { return float64(c.snapshots.Latest().Unix()) })
 	gauge("snapshot_interval_seconds", "Configured time between scheduled snapshots; 0 if they are disabled.", nil,
 		func() float64 { return c.snapshots.Policy().Interval.Seconds() })
-	gauge("restores_blocked", "Workspaces whose restore has failed or waits for a runner or a repair.", nil, c.countBlockedRestores)
+	gauge("restores_blocked", "Workspaces whose restore has failed or waits for a runner or a repair.", nil, func() float64 { return countBlockedRestores(c.state.Read()) })
 	m.watchRaft(c)
 	m.registerer.MustRegister(c.pools.Collector())
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
 		pki.ExpiryMetric("api", c.settings.certificateExpiry))
 }
 
-func (c *Coordinator) countBlockedRestores() (n float64) {
-	for _, ws := range c.state.Read().Restoring() {
+func countBlockedRestores(view state.Reader) (n float64) {
+	for _, ws := range view.Restoring() {
 		if ws.GetHead().GetDetail() != "" {
 			n++
 		}
@@ -111,12 +114,12 @@ func (c *Coordinator) countBlockedRestores() (n float64) {
 	return n
 }
 
-func (c *Coordinator) countRunners() (up, down float64) {
-	if !c.leadership.Leads() {
+func countRunners(view state.Reader, linked links.Directory, leads bool) (up, down float64) {
+	if !leads {
 		return 0, 0
 	}
-	for _, r := range c.state.Read().Runners() {
-		if c.links.Get(r.GetName()) != nil {
+	for _, r := range view.Runners() {
+		if linked.Get(r.GetName()) != nil {
 			up++
 		} else {
 			down++
