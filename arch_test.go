@@ -150,7 +150,6 @@ func TestCoordinatorPartsKeepTheirBoundaries(t *testing.T) {
 	}
 }
 
-
 // typeIndex describes types, by import path and name.
 type typeIndex map[string]*struct{ methods, embedded []string }
 

@@ -183,6 +183,7 @@ func (p asCaller) Do(r *http.Request) (*http.Response, error) {
 	err := outOfTurn(r.Context(), func() {
 		res = inprocess.Do(p.handler, r)
 		body, readErr = io.ReadAll(res.Body)
+		_ = res.Body.Close()
 	})
 	if err = cmp.Or(err, r.Context().Err(), readErr); err != nil {
 		return nil, err
