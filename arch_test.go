@@ -208,6 +208,15 @@ func (h typeIndex) methods(typ string, visited map[string]bool) int {
 	return n
 }
 
+func parseSource(t *testing.T, pkg, name string) *ast.File {
+	t.Helper()
+	file, err := parser.ParseFile(token.NewFileSet(), path.Join(strings.TrimPrefix(pkg, module), name), nil, parser.SkipObjectResolution)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
 func TestCoordinatorTypesStaySmall(t *testing.T) {
 	all := typeIndex{}
 	for _, p := range packages(t) {
@@ -215,11 +224,7 @@ func TestCoordinatorTypesStaySmall(t *testing.T) {
 			continue
 		}
 		for _, name := range p.GoFiles {
-			file, err := parser.ParseFile(token.NewFileSet(), path.Join(strings.TrimPrefix(p.ImportPath, module), name), nil, parser.SkipObjectResolution)
-			if err != nil {
-				t.Fatal(err)
-			}
-			all.addFile(p.ImportPath, file)
+			all.addFile(p.ImportPath, parseSource(t, p.ImportPath, name))
 		}
 	}
 	if all[module+"coordinator.Coordinator"] == nil {
@@ -229,6 +234,66 @@ func TestCoordinatorTypesStaySmall(t *testing.T) {
 		limited := strings.HasPrefix(typ, module+"coordinator.") || strings.HasPrefix(typ, module+"coordinator/internal/")
 		if n := all.methods(typ, map[string]bool{}); limited && n > 30 {
 			t.Errorf("%s has %d methods, including embedded ones; split it to stay within 30", typ, n)
+		}
+	}
+}
+
+// largeRunnerTypes may keep more than 45 methods, but not gain any.
+var largeRunnerTypes = map[string]int{"runnerd/journal.Journal": 62, "runnerd/workspace.Workspace": 73}
+
+// The released methods in forward.go do not count, as long as each only calls another type.
+func TestRunnerTypesStaySmall(t *testing.T) {
+	all := typeIndex{}
+	for _, p := range packages(t) {
+		if area(p.ImportPath) != "runnerd" {
+			continue
+		}
+		for _, name := range p.GoFiles {
+			file := parseSource(t, p.ImportPath, name)
+			file.Decls = slices.DeleteFunc(file.Decls, func(d ast.Decl) bool {
+				f, ok := d.(*ast.FuncDecl)
+				return ok && name == "forward.go" && f.Name.IsExported() && len(f.Body.List) == 1
+			})
+			all.addFile(p.ImportPath, file)
+		}
+	}
+	if all[module+"runnerd/execution.Engine"] == nil {
+		t.Fatal("found no methods of Engine")
+	}
+	for typ := range all {
+		if n, most := all.methods(typ, map[string]bool{}), cmp.Or(largeRunnerTypes[strings.TrimPrefix(typ, module)], 45); n > most {
+			t.Errorf("%s has %d methods, including embedded ones; split it to stay within %d", typ, n, most)
+		}
+	}
+}
+
+// runnerHolders lists, for a package's central types, its other types that may have them
+// in a field. The rest get only what they use.
+var runnerHolders = map[string]map[string][]string{
+	"runnerd/rpc":       {"Services": {}, "Config": {"Services"}},
+	"runnerd/execution": {"Engine": {}, "Config": {"Engine"}},
+	"runnerd/workspace": {"Manager": {"Workspace"}, "Workspace": {"Manager", "Import"}, "Config": {"Manager"}},
+}
+
+func TestRunnerPartsHoldOnlyTheirOwnState(t *testing.T) {
+	for _, p := range packages(t) {
+		holders := runnerHolders[strings.TrimPrefix(p.ImportPath, module)]
+		if holders == nil {
+			continue
+		}
+		for _, name := range p.GoFiles {
+			ast.PreorderStack(parseSource(t, p.ImportPath, name), nil, func(n ast.Node, above []ast.Node) bool {
+				if id, ok := n.(*ast.Ident); ok && holders[id.Name] != nil && len(above) > 2 {
+					if spec, ok := above[2].(*ast.TypeSpec); ok && id != spec.Name && !slices.Contains(holders[id.Name], spec.Name.Name) {
+						t.Errorf("%s.%s holds %s; give it only what it uses", p.Name, spec.Name, id)
+					}
+				}
+				if field, ok := n.(*ast.Field); ok {
+					field.Names = nil // only its type counts
+				}
+				_, imported := n.(*ast.SelectorExpr)
+				return !imported
+			})
 		}
 	}
 }
