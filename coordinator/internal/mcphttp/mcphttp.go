@@ -181,7 +181,7 @@ func (p asCaller) Do(r *http.Request) (*http.Response, error) {
 	var body []byte
 	var readErr error
 	err := outOfTurn(r.Context(), func() {
-		res = inprocess.Do(p.handler, r)
+		res = inprocess.Do(p.handler, r) //nolint:bodyclose // closed below
 		body, readErr = io.ReadAll(res.Body)
 		_ = res.Body.Close()
 	})
