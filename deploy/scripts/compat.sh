@@ -3,40 +3,24 @@
 # e2e/compat/testdata/releases. See docs/compatibility.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-export CGO_ENABLED=0
-module=$(go list -m)
+export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath'
 tools=$PWD/bin/tools
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 mkdir -p "$tools"
-for tool in github.com/bufbuild/buf/cmd/buf golang.org/x/exp/cmd/apidiff; do
+for tool in github.com/bufbuild/buf/cmd/buf ./apibreaks; do
 	if [ deploy/tools/go.mod -nt "$tools/${tool##*/}" ]; then
 		echo "compat: building ${tool##*/}"
-		go -C deploy/tools build -buildvcs=false -ldflags '-s -w' -o "$tools/" "$tool"
+		go -C deploy/tools build -ldflags '-s -w' -o "$tools/" "$tool"
 	fi
 done
 
 # Prints the incompatible changes of importable packages.
 go_breaks() {
-	local api
-	api=$tools/$release-$(go env GOVERSION).api
-	if [ "$tools/apidiff" -nt "$api" ]; then
-		(cd "$work/release" && "$tools/apidiff" -m -w "$work/api" "$module")
-		mv "$work/api" "$api"
-	fi
-	{
-		# This constant names the newest Raft command version, so it must grow.
-		echo "- ./coordinator/state.HighestCommand: value changed"
-		# Commands and test-only packages cannot be imported.
-		go -C "$work/release" list -find -f '{{if or (eq .Name "main") (not .GoFiles)}}{{.ImportPath}}{{end}}' ./... |
-			while read -r package; do
-				echo "- package $package: removed"
-				echo "- .${package#"$module"}."
-			done
-	} >"$work/exempt"
-	"$tools/apidiff" -m -incompatible "$api" "$module" 2>&1 >"$work/changes" | sed '/^Ignoring internal package/d' >&2
-	grep -vFf "$work/exempt" "$work/changes" || [ $? -eq 1 ]
+	"$tools/apibreaks" "$work/release" . >"$work/changes"
+	# This constant names the newest Raft command version, so it must grow.
+	grep -vF 'coordinator/state.HighestCommand: value changed' "$work/changes" || [ $? -eq 1 ]
 }
 
 status=0
