@@ -33,6 +33,8 @@ import (
 	"skerry.internal/runnerd/internal/damage"
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/health"
+	"skerry.internal/runnerd/internal/images"
+	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
@@ -41,6 +43,8 @@ import (
 	"skerry.internal/runnerd/transfer"
 	"skerry.internal/runnerd/upkeep"
 	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/egress"
 )
 
 // Deps are what the daemon gets from its main.
@@ -60,14 +64,22 @@ type Deps struct {
 
 // Daemon is one runner. Its owner calls Run and then Close.
 type Daemon struct {
+	// cfg is the configuration at startup, and settings has the reloadable keys.
 	cfg        Config
+	settings   atomic.Pointer[settings]
 	deps       Deps
 	store      *cas.Store
 	journal    *journal.Journal
 	keeper     *upkeep.Keeper
 	damage     *damage.Monitor
 	cache      *reapi.Server // nil: not served
-	launcher   *launcher
+	launcher   *launch.Launcher
+	shim       string
+	host       *sandbox.Host
+	images     *images.Allowlist
+	gateway    *egress.Gateway
+	accounts   launch.Accounts
+	devices    *devices.Devices   // nil: the host has none
 	workloads  *devices.Workloads // nil: the host has no devices
 	engine     *execution.Engine
 	workspaces *workspace.Manager
@@ -126,16 +138,17 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Daemon, error) {
 		return nil, err
 	}
 	d := &Daemon{cfg: s.Config, deps: deps, changed: make(chan struct{}), refresh: make(chan struct{}, 1)}
+	d.settings.Store(s)
 	expires, _ := cfg.Pilot.expires() // Validate has checked it
 	d.allocation = allocation.New(expires, cfg.Pilot.Handover.D())
 	defer releaseForStart(d.cfg.DataDir)()
-	if err := d.open(ctx, s); err != nil {
+	if err := d.open(ctx); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
 }
 
-func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
+func (d *Daemon) open(ctx context.Context) (err error) {
 	cfg := d.cfg
 	if err := os.MkdirAll(cfg.DataDir, 0o711); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
@@ -143,11 +156,9 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 	for _, warning := range cfg.warnings() {
 		d.deps.Logger.Warn("doubtful configuration", "detail", warning)
 	}
-	launcher, err := newLauncher(ctx, s, d.deps.Logger, d.deps.Metrics)
-	if err != nil {
+	if err := d.openHost(ctx); err != nil {
 		return err
 	}
-	d.launcher = launcher
 	if d.identity, err = identity.Open(filepath.Join(cfg.DataDir, "tls")); err != nil {
 		return err
 	}
@@ -162,7 +173,10 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 	if err := d.openDevices(ctx); err != nil {
 		return err
 	}
-	capacity, err := launcher.reserveMemory()
+	if err := d.openLauncher(); err != nil {
+		return err
+	}
+	capacity, err := d.reserveMemory()
 	if err != nil {
 		return err
 	}
@@ -170,9 +184,9 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 		return err
 	}
 	d.health = health.New(d.tryLaunch, d.deps.Logger)
-	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: launcher.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly,
+	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: d.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly,
 		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step},
-		d.journal, d.workspaces, launcher, d.deps.Logger, d.deps.Metrics)
+		d.journal, d.workspaces, d.launcher, d.deps.Logger, d.deps.Metrics)
 	if err != nil {
 		return err
 	}
@@ -185,8 +199,8 @@ func (d *Daemon) open(ctx context.Context, s *settings) (err error) {
 	if err := d.recover(ctx); err != nil {
 		return err
 	}
-	if launcher.devices != nil {
-		launcher.devices.Start(d.engine.Live)
+	if d.devices != nil {
+		d.devices.Start(d.engine.Live)
 	}
 	if err := d.openTransfers(ctx); err != nil {
 		return err
@@ -223,18 +237,18 @@ func (d *Daemon) openState(ctx context.Context) (err error) {
 
 // openCalls makes what answers a coordinator, of all that is open.
 func (d *Daemon) openCalls() error {
-	cfg, launcher := d.cfg, d.launcher
+	cfg := d.cfg
 	results, err := outputs.Open(filepath.Join(cfg.DataDir, "outputs"), cfg.KeepLogs.D())
 	if err != nil {
 		return err
 	}
-	calls := rpc.Config{Outputs: results, Storage: d.watchDisk(results), Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: launcher.Tier(),
-		TierAtLeast: launcher.atLeast, ResolveImage: launcher.images.Resolve,
+	calls := rpc.Config{Outputs: results, Storage: d.watchDisk(results), Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: d.launcher.Tier(),
+		TierAtLeast: func(tier string) bool { return d.host.Report().Tier.AtLeast(sandbox.Tier(tier)) }, ResolveImage: d.images.Resolve,
 		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, Journal: d.journal,
 		Damage: d.damage, Workers: d.workers, ToolServices: cfg.toolServices(),
-		Owner:    launcher.accounts.owner,
+		Owner:    d.accounts.Owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
-		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.releaseQueue(); d.setAttached(true) }, Collect: d.keeper.CollectSoon, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: launcher.devices, Workloads: d.workloads}
+		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.releaseQueue(); d.setAttached(true) }, Collect: d.keeper.CollectSoon, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: d.devices, Workloads: d.workloads}
 	if d.deps.Report != nil {
 		calls.Report = d.report
 	}
@@ -306,7 +320,7 @@ func (d *Daemon) recover(ctx context.Context) error {
 	if err := d.openWorkers(ctx); err != nil {
 		return err
 	}
-	return d.launcher.sweep(func(id string) bool { return d.engine.Live(id) || d.workers != nil && d.workers.Live(id) })
+	return d.launcher.Sweep(func(id string) bool { return d.engine.Live(id) || d.workers != nil && d.workers.Live(id) })
 }
 
 // Close releases everything. Running executions go on under their supervisors.
@@ -332,12 +346,7 @@ func (d *Daemon) Close() error {
 	if d.prefixes != nil {
 		d.prefixes.Close()
 	}
-	if d.launcher != nil {
-		if d.launcher.devices != nil {
-			d.launcher.devices.Close()
-		}
-		errs = append(errs, d.launcher.close())
-	}
+	errs = append(errs, d.closeHost())
 	if d.cache != nil {
 		errs = append(errs, d.cache.Close())
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/config"
+	"skerry.internal/runnerd/internal/launch"
 )
 
 // warnings describes settings that are valid but probably not what was meant.
@@ -31,7 +32,7 @@ func (c Config) warnings() []string {
 		}
 	}
 	for name, v := range c.Volumes {
-		if _, err := v.source(); err != nil {
+		if _, err := (launch.Volume{Path: v.Path}).Source(); err != nil {
 			warn("volumes.%s.path: %v; commands that request it will fail", name, err)
 		}
 	}

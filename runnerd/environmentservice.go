@@ -28,7 +28,6 @@ func (d *Daemon) openPrefixes() error {
 	d.revisions, err = workspace.NewManager(dir, d.store, d.journal, c, d.deps.Logger, prometheus.NewRegistry())
 	if err == nil {
 		d.prefixes = environments.NewPrefixes(dir, d.revisions, d.engine, d.store, d.journal, d.deps.Logger)
-		d.launcher.prefixes = d.prefixes
 		err = d.prefixes.OpenCaches(int64(d.cfg.Environments.BuildCache), int64(d.cfg.Environments.ArchiveCache))
 	}
 	return err

@@ -13,7 +13,7 @@ const trialTimeout = 30 * time.Second
 
 // tryLaunch runs an empty command with the configured mounts and limits.
 func (d *Daemon) tryLaunch(ctx context.Context) error {
-	return d.launcher.settings.Load().tryLaunch(ctx, d.launcher.host)
+	return d.settings.Load().tryLaunch(ctx, d.host)
 }
 
 func (c Config) tryLaunch(ctx context.Context, host *sandbox.Host) error {

@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/containerd/errdefs"
-
 	"skerry.internal/config"
-	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/images"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/containerd"
@@ -36,18 +33,4 @@ func (s Sandbox) allowedImages(host *sandbox.Host) *images.Allowlist {
 	}
 	from := containerd.Registries{HostsDir: cmp.Or(s.Containerd.HostsDir, "/etc/containerd/certs.d"), AuthFile: s.Containerd.AuthFile}
 	return images.New(names, func(ctx context.Context, name string) error { return host.PullImage(ctx, name, from) })
-}
-
-// pullImage logs the cause of a failure instead of returning it to the agent,
-// because it can contain host paths and signed URLs.
-func (l *launcher) pullImage(ctx context.Context, id, name string) error {
-	err := l.images.Pull(ctx, id, name)
-	if err == nil || ctx.Err() != nil {
-		return err
-	}
-	l.log.Error("image pull failed", "execution", id, "image", name, "err", err)
-	if errdefs.IsNotFound(err) {
-		return &execution.RefusedError{Detail: "the registry has no image " + name + " for this platform; ask the operator to check sandbox.images"}
-	}
-	return &execution.RefusedError{Detail: "the image " + name + " could not be pulled; try again, or ask the operator to check the runner's log"}
 }

@@ -96,7 +96,7 @@ func (m *membership) learn(endpoints []string) {
 func (m *membership) enter(ctx context.Context, token func() (string, error)) (link.RunConfig, func(context.Context), error) {
 	cfg := link.RunConfig{Endpoints: m.d.cfg.Coordinators, Learned: m.told, OnCoordinators: m.learn, Proxy: m.proxy}
 	if !m.d.identity.Ready() && m.d.cfg.JoinTokenFile == "" {
-		trust, err := m.d.launcher.settings.Load().TLS.config()
+		trust, err := m.d.settings.Load().TLS.config()
 		cfg.TLS, cfg.Token = trust, token
 		return cfg, func(context.Context) {}, err
 	}

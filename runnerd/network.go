@@ -10,6 +10,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/internal/textfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/sandbox/egress"
 )
 
@@ -64,8 +65,8 @@ type UpstreamProxy struct {
 }
 
 const (
-	defaultBytesDown = 64 << 30
-	defaultBytesUp   = 8 << 30
+	defaultBytesDown = launch.DefaultBytesDown
+	defaultBytesUp   = launch.DefaultBytesUp
 )
 
 func (n Network) validate() error {

@@ -148,14 +148,15 @@ const defaultFake = 8
 
 // openDevices takes up the leases of devices, where the host has any.
 func (d *Daemon) openDevices(ctx context.Context) (err error) {
-	if len(d.launcher.drivers) == 0 {
+	drivers := d.cfg.NPU.drivers(d.cfg.DataDir)
+	if d.cfg.StorageOnly || len(drivers) == 0 {
 		return nil
 	}
 	n := d.cfg.NPU
 	policy := npu.Policy{Weights: n.Weights, MaxHeld: n.PerAgent, ReserveAfter: n.ReserveAfter.D()}
-	d.launcher.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D()}, d.launcher.drivers, d.journal, devices.Prober(d.launcher.host), d.deps.Logger)
+	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D()}, drivers, d.journal, devices.Prober(d.host), d.deps.Logger)
 	if err == nil {
-		err = d.launcher.devices.Register(d.deps.Metrics, n.MetricsAgents)
+		err = d.devices.Register(d.deps.Metrics, n.MetricsAgents)
 	}
 	if err == nil {
 		d.workloads, err = devices.OpenWorkloads(n.Workloads, manifest.Options{Assets: n.Assets}, d.deps.Logger)

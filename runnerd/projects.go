@@ -1,7 +1,6 @@
 package runnerd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,7 @@ import (
 	"strings"
 
 	"skerry.internal/config"
-	"skerry.internal/runnerd/workspace"
+	"skerry.internal/runnerd/internal/launch"
 )
 
 // Project is the host identity of a project's commands; see docs/volumes.md.
@@ -25,22 +24,8 @@ type Project struct {
 	Groups []string `yaml:"groups"`
 }
 
-// account is a resolved Project. A zero id stands for the agent's own.
-type account struct {
-	uid, gid int
-	groups   []int
-}
-
-// accounts are indexed by project.
-type accounts map[string]account
-
-// owner returns who should own a workspace of the project.
-func (a accounts) owner(project string, w *workspace.Workspace) (uid, gid int) {
-	return cmp.Or(a[project].uid, w.UID), cmp.Or(a[project].gid, w.GID)
-}
-
-func (c Config) accounts(ctx context.Context) (accounts, error) {
-	all := accounts{}
+func (c Config) accounts(ctx context.Context) (launch.Accounts, error) {
+	all := launch.Accounts{}
 	for name, p := range c.Projects {
 		field := "projects." + name
 		if !namePattern.MatchString(name) {
@@ -57,7 +42,7 @@ func (c Config) accounts(ctx context.Context) (accounts, error) {
 	return all, nil
 }
 
-func (p Project) resolve(ctx context.Context, field string, reserved UIDs) (account, error) {
+func (p Project) resolve(ctx context.Context, field string, reserved UIDs) (launch.Account, error) {
 	var errs []error
 	id := func(key, database, name string) int {
 		n, err := hostID(ctx, database, name, reserved)
@@ -66,21 +51,21 @@ func (p Project) resolve(ctx context.Context, field string, reserved UIDs) (acco
 		}
 		return n
 	}
-	var a account
+	var a launch.Account
 	if p.User != "" {
-		a.uid = id(".user", "passwd", p.User)
+		a.UID = id(".user", "passwd", p.User)
 	}
-	if a.uid != 0 && p.Group == "" {
+	if a.UID != 0 && p.Group == "" {
 		var err error
 		if p.Group, err = getent(ctx, "passwd", p.User, 3); err != nil {
 			return a, &config.FieldError{Field: field + ".group", Problem: "is empty, and " + err.Error(), Remedy: "set the primary group"}
 		}
 	}
 	if p.Group != "" {
-		a.gid = id(".group", "group", p.Group)
+		a.GID = id(".group", "group", p.Group)
 	}
 	for _, group := range p.Groups {
-		a.groups = append(a.groups, id(".groups", "group", group))
+		a.Groups = append(a.Groups, id(".groups", "group", group))
 	}
 	return a, errors.Join(errs...)
 }

@@ -4,16 +4,18 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"maps"
+	"slices"
 
 	"skerry.internal/config"
+	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/rpc"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
-	"skerry.internal/sandbox/egress"
 )
 
 // reloadable are the keys that Reload applies; docs/reload.md lists them. Code must
-// read them from launcher.settings. The daemon's main applies log.level.
+// read them from Daemon.settings. The daemon's main applies log.level.
 var reloadable = []string{
 	"log.level", "tls.ca_file", "network.default", "network.policies", "volumes", "default_timeout", "max_timeout", "grace", "forward_idle",
 	"limits.memory", "limits.processes", "limits.cpus", "limits.threads_hint", "limits.open_files", "limits.file_bytes", "limits.tmp_bytes",
@@ -25,14 +27,14 @@ var reloadable = []string{
 type settings struct {
 	Config
 	// loaded is Config as the operator wrote it, without derived values.
-	loaded   Config
-	policies map[string]*egress.Policy
+	loaded Config
+	launch launch.Settings
 }
 
-func newSettings(loaded Config) (*settings, error) {
-	policies, err := loaded.Network.policies()
-	s := &settings{Config: loaded, loaded: loaded, policies: policies}
+func newSettings(loaded Config) (s *settings, err error) {
+	s = &settings{Config: loaded, loaded: loaded}
 	s.Sandbox.ReadOnly = loaded.Sandbox.readOnly()
+	s.launch, err = s.launchSettings()
 	return s, err
 }
 
@@ -43,7 +45,7 @@ func newSettings(loaded Config) (*settings, error) {
 func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error) {
 	d.reloading.Lock()
 	defer d.reloading.Unlock()
-	old := d.launcher.settings.Load()
+	old := d.settings.Load()
 	merged, changes := config.Merge(old.loaded, next, reloadable)
 	if err := merged.Validate(); err != nil {
 		return config.Changes{}, err
@@ -57,14 +59,14 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 		return config.Changes{}, err
 	}
 	if len(s.Volumes) > 0 { // a runner that started without volumes has no mount point for them
-		if err := d.launcher.host.MakePlaces([]sandbox.Bind{{Source: s.DataDir, Target: sandbox.DataDir}}); err != nil {
+		if err := d.host.MakePlaces([]sandbox.Bind{{Source: s.DataDir, Target: sandbox.DataDir}}); err != nil {
 			return config.Changes{}, fmt.Errorf("volumes: %w", err)
 		}
 	}
 	if err := d.reloadCertificates(s.TLS); err != nil {
 		return config.Changes{}, err
 	}
-	d.launcher.settings.Store(s)
+	d.settings.Store(s)
 	d.services.Reconfigure(d.applySettings)
 	if err := d.workspaces.SetLimits(d.workspaceLimits(s.Limits)); err != nil {
 		d.deps.Logger.WarnContext(ctx, "some workspaces keep their old file system quota", "err", err)
@@ -79,7 +81,7 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 // under the old ones.
 func (d *Daemon) tryLimits(ctx context.Context, old, next *settings) error {
 	try := func(s *settings) error {
-		code, err := s.trial(ctx, d.launcher.host)
+		code, err := s.trial(ctx, d.host)
 		if err == nil && code != 0 {
 			return fmt.Errorf("an empty command exits with status %d", code)
 		}
@@ -116,11 +118,13 @@ func (d *Daemon) reloadCertificates(t TLS) (err error) {
 
 // applySettings sets the fields of c that a reload can change.
 func (d *Daemon) applySettings(c *rpc.Config) {
-	s := d.launcher.settings.Load()
+	s := d.settings.Load()
 	c.DefaultTimeout, c.MaxTimeout, c.ForwardIdle = s.DefaultTimeout.D(), s.MaxTimeout.D(), s.ForwardIdle.D()
-	c.MaxResources, c.Networks, c.Volumes = d.maxResources(), d.launcher.networks(), s.volumeList()
+	c.MaxResources, c.Volumes = d.maxResources(), s.volumeList()
+	c.Networks = rpc.Networks{Default: s.Network.Default, All: slices.Sorted(maps.Keys(s.Network.Policies)), Public: s.Network.public(),
+		Missing: d.host.Report().Require(sandbox.NetworkAllowed)}
 }
 
 func (d *Daemon) workspaceLimits(l Limits) (maxFileBytes int64, quota workspace.Quota) {
-	return int64(l.UploadBytes), workspace.Quota{Bytes: int64(l.WorkspaceBytes), Entries: int64(l.WorkspaceEntries), Project: d.launcher.host.Report().Has(sandbox.ProjectQuota)}
+	return int64(l.UploadBytes), workspace.Quota{Bytes: int64(l.WorkspaceBytes), Entries: int64(l.WorkspaceEntries), Project: d.host.Report().Has(sandbox.ProjectQuota)}
 }

@@ -17,10 +17,10 @@ func (d *Daemon) Probe(ctx context.Context) {
 
 // report adds the result of the host's probes at startup to the process's report.
 func (d *Daemon) report(ctx context.Context, req *skerryv1.ReportDaemonRequest) *skerryv1.ReportDaemonResponse {
-	s := d.launcher.settings.Load()
+	s := d.settings.Load()
 	out := d.deps.Report(ctx, req, s.loaded)
 	if out.Files != nil {
-		out.Files["doctor.txt"] = Diagnosis{Report: d.launcher.host.Report(), Warnings: s.warnings()}.String()
+		out.Files["doctor.txt"] = Diagnosis{Report: d.host.Report(), Warnings: s.warnings()}.String()
 	}
 	return out
 }

@@ -8,7 +8,6 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/internal/resources"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/sandbox"
 )
 
 // Resources says what commands may request.
@@ -56,7 +55,7 @@ func (r Resources) capacity(host int64) (execution.Resources, error) {
 
 // maxResources is the most that one command may request.
 func (d *Daemon) maxResources() execution.Resources {
-	s := d.launcher.settings.Load()
+	s := d.settings.Load()
 	r, limits := s.Resources, s.Limits
 	total, _ := d.engine.Capacity()
 	memory := min(cmp.Or(int64(r.MaxMemory), int64(limits.Memory), total.Memory), total.Memory)
@@ -64,24 +63,17 @@ func (d *Daemon) maxResources() execution.Resources {
 }
 
 // reserveMemory sets the host's reserve aside and returns the remaining capacity.
-func (l *launcher) reserveMemory() (execution.Resources, error) {
-	host, err := l.host.Memory()
+func (d *Daemon) reserveMemory() (execution.Resources, error) {
+	host, err := d.host.Memory()
 	if err != nil {
 		return execution.Resources{}, err
 	}
-	capacity, err := l.cfg.Resources.capacity(host)
-	if err != nil || !l.cfg.Resources.EnforceMemory || l.cfg.StorageOnly {
+	capacity, err := d.cfg.Resources.capacity(host)
+	if err != nil || !d.cfg.Resources.EnforceMemory || d.cfg.StorageOnly {
 		return capacity, err
 	}
-	if err := l.host.LimitMemory(capacity.Memory); err != nil {
-		l.log.Warn("the host's memory reserve applies only to commands that request memory", "why", err)
+	if err := d.host.LimitMemory(capacity.Memory); err != nil {
+		d.deps.Logger.Warn("the host's memory reserve applies only to commands that request memory", "why", err)
 	}
 	return capacity, nil
-}
-
-// giveResources replaces the default limits with those that an execution requested.
-func giveResources(policy *sandbox.Policy, r execution.Resources) {
-	policy.Limits.CPUs = cmp.Or(r.CPUs, policy.Limits.CPUs)
-	policy.Limits.MemoryBytes = cmp.Or(r.Memory, policy.Limits.MemoryBytes)
-	policy.ShmBytes = cmp.Or(r.Shm, policy.ShmBytes)
 }

@@ -11,7 +11,6 @@ import (
 
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/toolhost"
-	"skerry.internal/sandbox"
 )
 
 // Tools configures the services behind the optional toolsets; see docs/toolsets.md.
@@ -62,15 +61,15 @@ func (c Config) grant(worker string) (toolhost.Grant, error) {
 }
 
 // toolProgram returns the path of runnerd-tools, or "" if it is not installed.
-func (l *launcher) toolProgram() string {
-	path, _ := filepath.EvalSymlinks(filepath.Join(filepath.Dir(l.shim), "runnerd-tools"))
+func (d *Daemon) toolProgram() string {
+	path, _ := filepath.EvalSymlinks(filepath.Join(filepath.Dir(d.shim), "runnerd-tools"))
 	return path
 }
 
 func (d *Daemon) openWorkers(ctx context.Context) (err error) {
-	if l := d.launcher; l.toolProgram() != "" && !d.cfg.StorageOnly {
-		d.workers, err = toolhost.Open(ctx, toolhost.Config{Dir: filepath.Join(d.cfg.DataDir, "workers"), Program: l.toolProgram(), Shim: l.shim,
-			Base: func() sandbox.Policy { return l.settings.Load().basePolicy() }, Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: d.cfg.grant, Sandboxes: l.host, Gateway: l.net, API: &d.relay, Log: d.deps.Logger})
+	if d.toolProgram() != "" && !d.cfg.StorageOnly {
+		d.workers, err = toolhost.Open(ctx, toolhost.Config{Dir: filepath.Join(d.cfg.DataDir, "workers"),
+			Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: d.cfg.grant, Launcher: d.launcher, API: &d.relay, Log: d.deps.Logger})
 	}
 	return err
 }

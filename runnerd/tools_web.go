@@ -106,7 +106,8 @@ type grantBuilder struct {
 }
 
 func (t Tools) newGrant(worker string) *grantBuilder {
-	g := &grantBuilder{Grant: toolhost.Grant{Egress: &egress.Policy{Name: "tools-" + worker}}}
+	g := &grantBuilder{}
+	g.Egress = &egress.Policy{Name: "tools-" + worker}
 	if t.CAFile != "" {
 		g.requireAbsolute("tools.ca_file", t.CAFile)
 		g.ReadOnly = []sandbox.Bind{{Source: t.CAFile, Target: toolspec.CAFile}}

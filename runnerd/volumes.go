@@ -3,7 +3,6 @@ package runnerd
 import (
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -108,14 +107,6 @@ func reachedThrough(path, dir string) bool {
 		}
 	}
 	return within(filepath.Dir(resolved(path)), dir)
-}
-
-// source returns the directory to mount. The trailing dot triggers an automount.
-func (v Volume) source() (string, error) {
-	if _, err := os.Stat(v.Path + "/."); err != nil && !os.IsPermission(err) { // NFS may deny root
-		return "", err
-	}
-	return filepath.EvalSymlinks(v.Path)
 }
 
 // volumeList returns the volumes without their host paths, sorted by name.

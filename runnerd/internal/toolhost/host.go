@@ -21,8 +21,7 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/sandbox"
-	"skerry.internal/sandbox/egress"
+	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -30,22 +29,17 @@ import (
 type Grant struct {
 	// Settings reach the worker as JSON.
 	Settings any
-	// Egress is nil for no network.
-	Egress   *egress.Policy
-	Secrets  []sandbox.Secret
-	ReadOnly []sandbox.Bind
+	launch.Grant
 	// API lets the worker reach the coordinator.
 	API bool
 }
 
 // Config of a Host.
 type Config struct {
-	Dir, Program, Shim string
-	Base               func() sandbox.Policy
-	Max                int
-	Grant              func(worker string) (Grant, error)
-	Sandboxes          *sandbox.Host
-	Gateway            *egress.Gateway
+	Dir      string
+	Max      int
+	Grant    func(worker string) (Grant, error)
+	Launcher *launch.Launcher
 	// API leads to a coordinator and must add no credentials.
 	API http.RoundTripper
 	Log *slog.Logger

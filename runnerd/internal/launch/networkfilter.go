@@ -1,4 +1,4 @@
-package runnerd
+package launch
 
 import (
 	"net"
@@ -7,19 +7,18 @@ import (
 	"strings"
 
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/egress"
 )
 
-// openFiltered opens the gateway for the part of a policy that the launch's filter
-// allows. A policy that has been removed allows nothing.
-func (l *launcher) openFiltered(s *settings, id string, w *workspace.Workspace, launch execution.Launch) (dir string, err error) {
-	narrowed := egress.Policy{Name: launch.Network}
-	if p := s.policies[launch.Network]; p != nil {
-		narrowed = *p
-		narrowed.Allow, narrowed.AnyName = filterRules(p.Allow, launch.NetworkFilter), false
+// filtered returns the part of a policy that a filter allows. A policy that has been
+// removed allows nothing.
+func filtered(name string, p *egress.Policy, filter *execution.NetworkFilter) *egress.Policy {
+	if p == nil {
+		return &egress.Policy{Name: name}
 	}
-	return l.net.OpenFor(id, &narrowed, gateGroup(w))
+	narrowed := *p
+	narrowed.Allow, narrowed.AnyName = filterRules(p.Allow, filter), false
+	return &narrowed
 }
 
 // filterRules returns rules for the targets that both the policy and the filter allow.

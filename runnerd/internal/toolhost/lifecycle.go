@@ -6,11 +6,10 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"skerry.internal/internal/toolspec"
-	"skerry.internal/sandbox"
+	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -27,63 +26,32 @@ const launchFile = "worker.json"
 
 func (h *Host) runDir(id string) string { return filepath.Join(h.cfg.Dir, "run", id) }
 
-// policy also opens the worker's gateway socket.
-func (h *Host) policy(key Key, grant Grant) (sandbox.Policy, error) {
+func (h *Host) sandbox(key Key, grant Grant) (launch.Worker, error) {
 	settings, err := json.Marshal(grant.Settings)
-	p, gid := h.cfg.Base(), os.Getgid()
-	p.Workspace = filepath.Join(h.cfg.Dir, "state", key.id())
-	p.Args, p.Env = []string{toolspec.Program, "serve", key.Worker}, map[string]string{toolspec.SettingsEnv: string(settings)}
-	p.Secrets, p.DenyPtrace = grant.Secrets, true
-	p.ReadOnly = slices.Concat(p.ReadOnly, grant.ReadOnly, []sandbox.Bind{{Source: h.cfg.Program, Target: toolspec.Program}})
+	w := launch.Worker{ID: key.id(), Files: filepath.Join(h.cfg.Dir, "state", key.id()), Dir: h.runDir(key.id()), UID: key.UID, GID: key.GID,
+		Argv: []string{toolspec.Program, "serve", key.Worker}, Env: map[string]string{toolspec.SettingsEnv: string(settings)}, Grant: grant.Grant}
 	if grant.API {
-		p.ReadOnly = append(p.ReadOnly, sandbox.Bind{Source: filepath.Join(h.cfg.Dir, "api"), Target: filepath.Dir(toolspec.APISocket)})
+		w.API = filepath.Join(h.cfg.Dir, "api")
 	}
-	if key.UID >= 0 {
-		p.HostUID, p.HostGID, gid = uint32(key.UID), uint32(key.GID), key.GID
-	}
-	if grant.Egress != nil && err == nil {
-		p.Network = sandbox.NetworkAllowlist
-		p.Egress, err = h.cfg.Gateway.OpenFor(key.id(), grant.Egress, gid)
-	}
-	return p, err
+	return w, err
 }
 
 func (h *Host) start(ctx context.Context, key Key, grant Grant) (*supervisor.Handle, error) {
-	id := key.id()
-	p, err := h.policy(key, grant)
-	err = errors.Join(err, h.recordOwner(key), os.Mkdir(h.runDir(id), 0o700), os.MkdirAll(p.Workspace, 0o700), os.Chtimes(p.Workspace, time.Time{}, time.Now()), h.cfg.Sandboxes.MakePlaces(grant.ReadOnly))
+	w, err := h.sandbox(key, grant)
+	record, _ := json.Marshal(launched{key, w.Env[toolspec.SettingsEnv]})
+	err = errors.Join(err, h.recordOwner(key), os.Mkdir(w.Dir, 0o700), os.WriteFile(filepath.Join(w.Dir, launchFile), record, 0o600),
+		os.MkdirAll(w.Files, 0o700), os.Chtimes(w.Files, time.Time{}, time.Now()))
 	if key.UID >= 0 {
-		err = errors.Join(err, os.Chown(p.Workspace, key.UID, key.GID))
+		err = errors.Join(err, os.Chown(w.Files, key.UID, key.GID))
 	}
 	if err != nil {
 		return nil, err
 	}
-	spec, err := h.cfg.Sandboxes.Command(id, p)
-	if err != nil {
-		return nil, err
-	}
-	spec.Log = supervisor.LogLimits{HeadBytes: 64 << 10, TailBytes: 1 << 20}
-	handle, err := supervisor.Start(ctx, h.cfg.Shim, h.runDir(id), spec)
-	if err != nil {
-		return nil, err
-	}
-	record, _ := json.Marshal(launched{key, p.Env[toolspec.SettingsEnv]})
-	if err := errors.Join(os.WriteFile(filepath.Join(h.runDir(id), launchFile), record, 0o600), h.cfg.Sandboxes.Begin(ctx, id, handle, p)); err != nil {
-		end(ctx, handle)
-		return nil, err
-	}
-	return handle, nil
-}
-
-func end(ctx context.Context, handle *supervisor.Handle) {
-	if handle.Cancel(ctx, "the worker is replaced") == nil {
-		_, _ = handle.Wait(ctx)
-	}
+	return h.cfg.Launcher.StartWorker(ctx, w)
 }
 
 func (h *Host) remove(ctx context.Context, id string) {
-	h.cfg.Gateway.Release(id)
-	if err := errors.Join(h.cfg.Sandboxes.End(ctx, id), os.RemoveAll(h.runDir(id))); err != nil {
+	if err := errors.Join(h.cfg.Launcher.RemoveWorker(ctx, id), os.RemoveAll(h.runDir(id))); err != nil {
 		h.cfg.Log.Warn("tool worker not removed", "id", id, "err", err)
 	}
 }
@@ -99,7 +67,7 @@ func (h *Host) resume(ctx context.Context) error {
 				h.watch(ctx, key, handle)
 				continue
 			}
-			end(ctx, handle)
+			_ = launch.StopWorker(ctx, handle) // it may just have exited
 		}
 		h.remove(ctx, e.Name())
 	}
@@ -122,8 +90,8 @@ func (h *Host) reopen(handle *supervisor.Handle) (Key, bool) {
 	if err != nil {
 		return was.Key, false
 	}
-	p, err := h.policy(was.Key, grant)
-	return was.Key, err == nil && p.Env[toolspec.SettingsEnv] == was.Settings
+	w, err := h.sandbox(was.Key, grant)
+	return was.Key, err == nil && w.Env[toolspec.SettingsEnv] == was.Settings && h.cfg.Launcher.ResumeWorker(w) == nil
 }
 
 // output returns the start of what a worker printed.

@@ -1,0 +1,98 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+
+	"skerry.internal/internal/resources"
+	"skerry.internal/internal/skillpack"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// Volume is a host directory that commands can request.
+type Volume struct {
+	Path     string
+	Writable bool
+	Projects []string
+}
+
+// Source returns the directory to mount. The trailing dot triggers an automount.
+func (v Volume) Source() (string, error) {
+	if _, err := os.Stat(v.Path + "/."); err != nil && !os.IsPermission(err) { // NFS may deny root
+		return "", err
+	}
+	return filepath.EvalSymlinks(v.Path)
+}
+
+// volumeHook checks access again, because the configuration may have changed while
+// the execution was queued.
+func volumeHook(accounts Accounts, log *slog.Logger) hook {
+	return hook{apply: func(r *request, p *sandbox.Policy) error {
+		project := r.Attachments.Project
+		for _, name := range r.Attachments.Volumes {
+			if uid, gid := accounts.Owner(project, r.workspace); uid >= 0 && (user{uid, gid}) != r.owner {
+				return refuse("the project's host user changed while the command was queued; repeat the call")
+			}
+			v := r.settings.Volumes[name]
+			if !resources.MayMount(project, v.Projects) {
+				return refuse("the volume %q is no longer available to your project", name)
+			}
+			source, err := v.Source()
+			if err != nil {
+				log.Error("volume is unavailable", "volume", name, "err", err)
+				return refuse("the runner cannot open the directory of the volume %q; ask its operator", name)
+			}
+			p.Volumes = append(p.Volumes, sandbox.Volume{Name: name, Source: source, Writable: v.Writable})
+		}
+		return nil
+	}}
+}
+
+func skillHook(host *sandbox.Host) hook {
+	return hook{apply: func(r *request, p *sandbox.Policy) error {
+		if r.Attachments.Skills == "" {
+			return nil
+		}
+		env := map[string]string{skillpack.DirVariable: skillpack.Dir, "SCIENCEDISCOVERY_SKILL_EXTENSIONS_DIR": sandbox.WorkspaceDir}
+		maps.Copy(env, p.Env)
+		bind := sandbox.Bind{Source: r.Attachments.Skills, Target: skillpack.Dir}
+		p.Env, p.ReadOnly = env, append(p.ReadOnly, bind)
+		return host.MakePlaces([]sandbox.Bind{bind})
+	}}
+}
+
+// joinHook shares the loopback interface of another execution.
+func joinHook(executionDir func(id string) string) hook {
+	return hook{
+		prepare: func(ctx context.Context, r *request) error {
+			if r.Attachments.Join == "" {
+				return nil
+			}
+			err := supervisor.AwaitSandbox(ctx, executionDir(r.Attachments.Join))
+			if errors.Is(err, supervisor.ErrJoinEnded) {
+				return refuse("%v", supervisor.ErrJoinEnded)
+			}
+			return err
+		},
+		apply: func(r *request, p *sandbox.Policy) error {
+			if r.Attachments.Join != "" {
+				p.Join = executionDir(r.Attachments.Join)
+			}
+			return nil
+		},
+	}
+}
+
+func homeHook() hook {
+	return hook{apply: func(r *request, p *sandbox.Policy) (err error) {
+		if r.Attachments.PersistentHome {
+			p.Home, err = r.workspace.MakeHome()
+		}
+		return err
+	}}
+}

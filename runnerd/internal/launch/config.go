@@ -1,0 +1,43 @@
+package launch
+
+import (
+	"log/slog"
+	"time"
+
+	"skerry.internal/runnerd/devices"
+	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/internal/images"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/egress"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// Config has what the hooks manage. The caller closes these after the Launcher.
+type Config struct {
+	DataDir, Shim string
+	// ToolProgram returns the path of runnerd-tools, or "" if it is not installed.
+	ToolProgram  func() string
+	ExecutionDir func(id string) string
+	Settings     func() Settings
+	// Prefixes is called only during a launch, because prefixes need the engine.
+	Prefixes func() *environments.Prefixes
+	// BuildLimits has the CPUs and memory of a build step.
+	BuildLimits sandbox.Limits
+	Accounts    Accounts
+	Host        *sandbox.Host
+	CPUs        *sandbox.Processors
+	Images      *images.Allowlist
+	Gateway     *egress.Gateway
+	Devices     *devices.Devices // nil if the host has none
+	Log         *slog.Logger
+}
+
+// Settings are what a reload can change. A launch reads them once.
+type Settings struct {
+	Base  sandbox.Policy
+	Grace time.Duration
+	Log   supervisor.LogLimits
+	// Networks and Volumes are indexed by name.
+	Networks map[string]Network
+	Volumes  map[string]Volume
+}

@@ -1,0 +1,25 @@
+package launch
+
+import (
+	"cmp"
+
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// cpuHook pins an execution to the least used CPUs. Workers are mostly idle, and get none.
+func cpuHook(cpus *sandbox.Processors) hook {
+	return hook{
+		apply: func(r *request, p *sandbox.Policy) error {
+			if r.worker == nil {
+				p.CPUSet = cpus.Take(r.id, p.Limits.CPUs)
+			}
+			return nil
+		},
+		resume: func(r *request) error {
+			cpus.Resume(r.id, supervisor.CPUSet(r.dir), cmp.Or(r.Resources.CPUs, r.settings.Base.Limits.CPUs))
+			return nil
+		},
+		release: cpus.Release,
+	}
+}

@@ -1,0 +1,68 @@
+package launch
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/devices"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/sandbox"
+)
+
+// deviceHook leases accelerators. The broker restores its leases from the journal.
+func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
+	h := hook{
+		acquire: func(ctx context.Context, record *skerryv1.Execution, l execution.Launch) error {
+			switch {
+			case l.Devices == nil:
+				return nil
+			case broker == nil:
+				return refuse("the runner has no devices any more")
+			}
+			return broker.Acquire(ctx, record, l)
+		},
+		apply: func(r *request, p *sandbox.Policy) error {
+			if r.Devices == nil {
+				return nil
+			}
+			needs, err := broker.Needs(r.id)
+			if err != nil {
+				return refuse("its devices can't be used any more: %v", err)
+			}
+			if err := devices.Give(host, p, needs); err != nil {
+				return refuse("its devices can't be used: %v", err)
+			}
+			return nil
+		},
+	}
+	if broker != nil {
+		h.waitingFor, h.release = broker.WaitingFor, broker.Release
+	}
+	return h
+}
+
+// jobHook mounts the files and assets of an operator's workload.
+func jobHook(dataDir string, log *slog.Logger) hook {
+	files := devices.JobFiles{Dir: filepath.Join(dataDir, "jobs"), Log: log}
+	return hook{
+		prepare: func(_ context.Context, r *request) error {
+			if r.Job == nil {
+				return nil
+			}
+			return files.Write(r.id, r.Job, r.owner.uid, r.owner.gid)
+		},
+		apply: func(r *request, p *sandbox.Policy) error {
+			if r.Job != nil {
+				files.Give(r.id, r.Job, p)
+			}
+			return nil
+		},
+		release: files.Remove,
+		sweep: func(live func(string) bool) error {
+			files.Sweep(live)
+			return nil
+		},
+	}
+}

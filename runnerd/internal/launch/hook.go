@@ -1,0 +1,96 @@
+// Package launch turns commands, jobs, build steps and tool workers into sandboxes.
+// All of them pass through the same list of hooks, one for each resource.
+package launch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
+)
+
+// A hook manages one resource of a sandbox. It sets only the phases that it needs.
+// An *execution.RefusedError reaches the agent; other errors are only logged.
+type hook struct {
+	// acquire waits for the resource, before the execution takes a slot.
+	acquire func(context.Context, *skerryv1.Execution, execution.Launch) error
+	// waitingFor describes what acquire waits for, or returns "".
+	waitingFor func(id string) string
+	// prepare runs once, before the first apply.
+	prepare func(context.Context, *request) error
+	// apply adds the resource to the policy. It runs again when containerd creates
+	// the sandbox, possibly in a later daemon, and must give the same result.
+	apply func(*request, *sandbox.Policy) error
+	// resume restores the daemon's state for a sandbox that an earlier daemon started.
+	resume func(*request) error
+	// release frees the resource. It also runs for sandboxes that never had it.
+	release func(id string)
+	// sweep removes what a killed daemon left of sandboxes that are not live.
+	sweep func(live func(id string) bool) error
+}
+
+// hooks lists the resources. Every phase runs in this order.
+func hooks(c Config) []hook {
+	return []hook{
+		imageHook(c.Images, c.Log), // first, so that no device is idle during a download
+		environmentHook(c),
+		cpuHook(c.CPUs),
+		toolHook(c.ToolProgram, c.Host),
+		deviceHook(c.Devices, c.Host),
+		jobHook(c.DataDir, c.Log),
+		identityHook(c.Accounts), // after the environment, which it makes readable
+		volumeHook(c.Accounts, c.Log),
+		skillHook(c.Host),
+		joinHook(c.ExecutionDir),
+		homeHook(),
+		networkHook(c.Gateway),
+	}
+}
+
+// request describes one sandbox to the hooks.
+type request struct {
+	execution.Launch
+	id       string
+	settings Settings
+	// files is the host directory that becomes /workspace, and dir is the supervisor's.
+	files, dir string
+	// agent is the agent's host identity. owner owns the files, and differs if the
+	// project has a host user. Both are negative if the daemon is not root.
+	agent, owner user
+	// Exactly one of workspace and worker is set.
+	workspace *workspace.Workspace
+	worker    *Worker
+}
+
+type user struct{ uid, gid int }
+
+// gatewayGroup is the host group that may reach the gateway's socket.
+func (r *request) gatewayGroup() int {
+	if r.agent.uid < 0 {
+		return os.Getgid()
+	}
+	return r.agent.gid
+}
+
+// policy returns the part of the policy that needs no hook.
+func (r *request) policy() sandbox.Policy {
+	p := r.settings.Base
+	p.Workspace, p.Cwd = r.files, path.Join(sandbox.WorkspaceDir, r.Cwd)
+	p.Args, p.Env = r.Argv, r.Env
+	p.ReadOnly = slices.Clone(p.ReadOnly)
+	p.Limits.CPUs = cmp.Or(r.Resources.CPUs, p.Limits.CPUs)
+	p.Limits.MemoryBytes = cmp.Or(r.Resources.Memory, p.Limits.MemoryBytes)
+	p.ShmBytes = cmp.Or(r.Resources.Shm, p.ShmBytes)
+	return p
+}
+
+func refuse(format string, args ...any) error {
+	return &execution.RefusedError{Detail: fmt.Sprintf(format, args...)}
+}

@@ -1,0 +1,169 @@
+package launch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// Launcher runs the hooks. It implements execution.Launcher.
+type Launcher struct {
+	cfg   Config
+	hooks []hook
+	ends  *ends
+}
+
+// New returns a Launcher, which the caller closes.
+func New(cfg Config) *Launcher {
+	return &Launcher{cfg: cfg, hooks: hooks(cfg), ends: newEnds(cfg.Host.End, cfg.Log)}
+}
+
+// Close leaves all sandboxes running.
+func (l *Launcher) Close() { l.ends.close() }
+
+// Tier implements execution.Launcher.
+func (l *Launcher) Tier() string { return string(l.cfg.Host.Report().Tier) }
+
+// Backend implements execution.Launcher.
+func (l *Launcher) Backend() string { return l.cfg.Host.Backend() }
+
+// Acquire implements execution.Launcher.
+func (l *Launcher) Acquire(ctx context.Context, record *skerryv1.Execution, launch execution.Launch) (err error) {
+	for _, h := range l.hooks {
+		if h.acquire != nil && err == nil {
+			err = h.acquire(ctx, record, launch)
+		}
+	}
+	return err
+}
+
+// WaitingFor implements execution.Launcher.
+func (l *Launcher) WaitingFor(id string) (what string) {
+	for _, h := range l.hooks {
+		if h.waitingFor != nil && what == "" {
+			what = h.waitingFor(id)
+		}
+	}
+	return what
+}
+
+// Held implements execution.Launcher.
+func (l *Launcher) Held(id string) []*skerryv1.DeviceUse {
+	if l.cfg.Devices == nil {
+		return nil
+	}
+	return l.cfg.Devices.Held(id)
+}
+
+func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.Launch) *request {
+	uid, gid := w.Owner()
+	return &request{Launch: launch, id: id, settings: l.cfg.Settings(), files: w.Tree(), dir: l.cfg.ExecutionDir(id),
+		agent: user{w.UID, w.GID}, owner: user{uid, gid}, workspace: w}
+}
+
+// Spec implements execution.Launcher.
+func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch) (supervisor.Spec, error) {
+	r := l.request(id, w, launch)
+	spec, err := l.command(ctx, r)
+	if p, ok := errors.AsType[*sandbox.PolicyError](err); ok && (p.Field == "Volumes" || p.Field == "Home") {
+		return spec, refuse("%s", p.Problem)
+	}
+	spec.Timeout, spec.Grace, spec.Log, spec.Quota = launch.Timeout, r.settings.Grace, r.settings.Log, w.WatchedQuota()
+	if launch.Job != nil {
+		spec.Grace = cmp.Or(launch.Job.Grace, spec.Grace)
+	}
+	return spec, err
+}
+
+func (l *Launcher) command(ctx context.Context, r *request) (supervisor.Spec, error) {
+	for _, h := range l.hooks {
+		if h.prepare != nil {
+			if err := h.prepare(ctx, r); err != nil {
+				return supervisor.Spec{}, err
+			}
+		}
+	}
+	p, err := l.apply(r)
+	if err != nil {
+		return supervisor.Spec{}, err
+	}
+	return l.cfg.Host.Command(r.id, p)
+}
+
+func (l *Launcher) apply(r *request) (p sandbox.Policy, err error) {
+	p = r.policy()
+	for _, h := range l.hooks {
+		if h.apply != nil && err == nil {
+			err = h.apply(r, &p)
+		}
+	}
+	return p, err
+}
+
+// Begin implements execution.Launcher.
+func (l *Launcher) Begin(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch, h *supervisor.Handle, found bool) error {
+	if !h.Connects() || found && h.Begun() {
+		return nil
+	}
+	return l.begin(ctx, l.request(id, w, launch), h, found)
+}
+
+func (l *Launcher) begin(ctx context.Context, r *request, h *supervisor.Handle, found bool) error {
+	p, err := l.apply(r)
+	switch {
+	case err != nil:
+		_, aborted := h.Abort(ctx, err.Error())
+		return errors.Join(err, aborted)
+	case found:
+		return l.cfg.Host.Resume(ctx, r.id, h, p)
+	}
+	return l.cfg.Host.Begin(ctx, r.id, h, p)
+}
+
+// Resume implements execution.Launcher.
+func (l *Launcher) Resume(id string, w *workspace.Workspace, launch execution.Launch) error {
+	return l.resume(l.request(id, w, launch))
+}
+
+func (l *Launcher) resume(r *request) (err error) {
+	for _, h := range l.hooks {
+		if h.resume != nil {
+			err = errors.Join(err, h.resume(r))
+		}
+	}
+	return err
+}
+
+// Release implements execution.Launcher.
+func (l *Launcher) Release(id string) {
+	l.release(id)
+	if l.Backend() != sandbox.Bubblewrap {
+		l.ends.add(id)
+	}
+}
+
+func (l *Launcher) release(id string) {
+	for _, h := range l.hooks {
+		if h.release != nil {
+			h.release(id)
+		}
+	}
+}
+
+// Sweep removes what a killed daemon left of sandboxes that are not live. It removes
+// containers in the background, so that a runtime that hangs blocks no other work.
+func (l *Launcher) Sweep(live func(id string) bool) (err error) {
+	l.ends.until("sandboxes of ended executions not removed", func() error { return l.cfg.Host.Sweep(l.ends.ctx, live) })
+	for _, h := range l.hooks {
+		if h.sweep != nil {
+			err = errors.Join(err, h.sweep(live))
+		}
+	}
+	return err
+}
