@@ -14,7 +14,7 @@ help: ## Show this list
 
 .PHONY: setup
 setup: ## Install what building and testing need (as root; says what it installs)
-	@deploy/scripts/setup.sh
+	@deploy/scripts/setup.sh tools
 
 .PHONY: setup-demo
 setup-demo:
@@ -23,7 +23,7 @@ setup-demo:
 .PHONY: build
 build: ## Build the static binaries into bin/
 	@mkdir -p '$(BIN)'
-	@for b in $(BINARIES); do go build $(GOFLAGS_BUILD) -ldflags '$(LDFLAGS)' -o '$(BIN)'/$$b ./cmd/$$b || exit 1; done
+	@go build $(GOFLAGS_BUILD) -ldflags '$(LDFLAGS)' -o '$(BIN)'/ $(addprefix ./cmd/,$(BINARIES))
 
 # sudo often has no go in its PATH; install then uses the result of make build.
 PREFIX ?= /usr/local
@@ -80,23 +80,33 @@ lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 # run concurrently than there are CPUs. The longest packages start first.
 TEST_JOBS ?= $(shell echo $$(($$(nproc) + 3)))
 TEST_PARALLEL ?= 4
-# Debug information takes a third of the link time; make lint vets.
-TEST_FLAGS = $(GOFLAGS_BUILD) -count=1 -vet=off -ldflags='-s -w' -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 20m
-LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e/cluster ./e2e ./sandbox/supervisor ./sandbox ./cas ./runnerd ./coordinator)
-# As root, a missing prerequisite fails a test. An ordinary user's test skips.
-RUN_TESTS := $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN=$(CURDIR)/bin deploy/scripts/test.sh
-# These tests of ./runnerd spend their time in pip, conda and R, which the race
-# detector does not slow down. CI runs them once, in make race.
-INSTALLER_TESTS := ^Test((Pip|OldestPip|Conda|R)Environment|Conda(WithoutHostPython|Model|Locks|Activation)|RealCondaPackages|LockWithSomeDigests|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision)$$
+LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e ./e2e/cluster ./cas ./sandbox ./runnerd ./coordinator ./sandbox/supervisor ./e2e/compat)
+# As root, a missing prerequisite fails a test, and each package gets its own namespaces.
+# An ordinary user's test skips.
+ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-exec '$(CURDIR)/deploy/scripts/isolate.sh')
+RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN='$(CURDIR)/bin' \
+	bin/testrun -o bin/tests/$@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 20m
+# make test leaves these to make test-tools. They need Slurm, Chromium, Node, other
+# projects' SDKs or R, or they spend their time in pip, uv and conda.
+CLIENT_TESTS := Clients|PythonClient|ConsoleInABrowser|ScaleFromZero|ScriptByHand|OfficialMCPServerAsSource|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore
+INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvironment|Renv|InstallScripts)\w*|LockWithSomeDigests|SameLockIsBuiltOnce|BuildTreeIsReused|ReadOnlyPrefixCanBeChanged|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision
+TOOL_TESTS := Test($(CLIENT_TESTS)|$(INSTALLER_TESTS))
+TOOL_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' '^func $(TOOL_TESTS)\b' .)))
 
 .PHONY: build-tests
-build-tests: setup build
-	@go build $(GOFLAGS_BUILD) -o bin/testcluster ./deploy/testcluster
+build-tests: build
+	@go build $(GOFLAGS_BUILD) -o bin/ ./deploy/testcluster ./deploy/testrun
 
 .PHONY: test
-test: build-tests ## Install what the tests need and run them
-	@$(RUN_TESTS) $(TEST_FLAGS) -skip '$(INSTALLER_TESTS)' $(LONGEST) $(PACKAGES)
-	@echo 'make race adds the longer pip, conda and R tests; make test-long adds load and VM tests'
+test: build-tests ## Install what the tests need and run them, except those of test-tools
+	@deploy/scripts/setup.sh test
+	@$(RUN_TESTS) -skip '^$(TOOL_TESTS)$$' $(LONGEST) $(PACKAGES)
+
+# The race detector does not slow installers down, so their tests run only once, with it.
+.PHONY: test-tools
+test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and package installers (installs them)
+	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
+	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
 .PHONY: test-long test-slurm test-model test-load test-stack test-vm test-packages test-install
 test-long: ## Run test-load, test-slurm, test-stack, test-model, test-vm and test-packages
@@ -106,10 +116,10 @@ test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
 test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e for a part)
 	@deploy/scripts/setup.sh long
-	@SKERRY_LONG=1 $(RUN_TESTS) -tags long $(TEST_FLAGS) -timeout 60m -skip '^TestSlurmFault' $(LONGEST) $(PACKAGES)
+	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^TestSlurmFault' $(LONGEST) $(PACKAGES)
 
-test-slurm: setup build ## Run pilots through Slurm's faults (as root)
-	@$(RUN_TESTS) -tags long $(TEST_FLAGS) ./e2e/slurm
+test-slurm: setup build-tests ## Run pilots through Slurm's faults (as root)
+	@$(RUN_TESTS) -tags long ./e2e/slurm
 
 test-stack: setup build ## Build the scientific stack and the starter bases beside the bare tools (downloads packages)
 	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e
@@ -131,15 +141,17 @@ test-install: setup-demo ## Install into a temporary prefix and run the demo fro
 	@deploy/package/check.sh
 
 .PHONY: test-hosts
-test-hosts: setup ## Test the sandbox with other bubblewrap builds and Linux 4.19's system calls (as root)
+test-hosts: ## Test the sandbox with other bubblewrap builds and Linux 4.19's system calls (as root)
+	@deploy/scripts/setup.sh test
 	@deploy/scripts/test-hosts.sh
 
 .PHONY: race
 RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/... ./internal/adapter/...
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 race: TEST_PARALLEL = 2
-race: setup build ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
-	@CGO_ENABLED=1 $(RUN_TESTS) -race $(TEST_FLAGS) -skip "TestI3KilledAtEveryStep|TestF34|TestREnvironmentOffline|TestUV(Environment|Outside|Keeps)|TestPip(Keeps|Hashes|Rebuilt|Workspace|Git)" $(RACE)
+race: build-tests ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
+	@deploy/scripts/setup.sh test
+	@CGO_ENABLED=1 $(RUN_TESTS) -race -skip '^(TestI3KilledAtEveryStep.*|TestF34.*|$(TOOL_TESTS))$$' $(RACE)
 
 .PHONY: cross
 cross: ## Check that the client compiles for macOS and Windows

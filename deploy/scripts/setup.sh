@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | race | long | lint | vmtest | vmtest-arm64]   (default: test)
+# Usage: setup.sh [demo | test | tools | long | lint | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
 cd "$(dirname "$0")/../.."
-goal=${1:-test}
+goal=${1:-tools}
 need=()
 programs=() # packages of which the programs alone are wanted, and not the service
 
@@ -18,14 +18,10 @@ for_demo() {
 for_test() {
 	for_demo
 	/usr/bin/python3 -m pip --version >/dev/null 2>&1 || need+=(python3-pip)
-	# Environments of R packages, some of which are compiled.
-	[ -x /usr/bin/R ] || need+=(r-base-core)
 	command -v gcc >/dev/null && command -v make >/dev/null || need+=(gcc make libc6-dev)
 	command -v curl >/dev/null || need+=(curl)
-	command -v npm >/dev/null || need+=(nodejs npm)
 	command -v git >/dev/null || need+=(git)
 	command -v pdftotext >/dev/null && [ -d /usr/share/poppler/cMap ] || need+=(poppler-utils poppler-data)
-	command -v chromium >/dev/null || need+=(chromium)
 	command -v qpdf >/dev/null || need+=(qpdf)
 	command -v skopeo >/dev/null || need+=(skopeo)
 	command -v rg >/dev/null || need+=(ripgrep)
@@ -43,6 +39,14 @@ for_test() {
 	[ -e /etc/ssl/certs/ca-certificates.crt ] || need+=(ca-certificates)
 	[ -d /usr/share/zoneinfo ] || need+=(tzdata)
 	command -v promtool >/dev/null && command -v prometheus >/dev/null || programs+=(prometheus)
+}
+
+for_tools() {
+	for_test
+	# Environments of R packages, some of which are compiled.
+	[ -x /usr/bin/R ] || need+=(r-base-core)
+	command -v npm >/dev/null || need+=(nodejs npm)
+	command -v chromium >/dev/null || need+=(chromium)
 	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)
 	[ -x /usr/sbin/munged ] || programs+=(munge)
 }
@@ -68,11 +72,12 @@ for_vmtest_arm64() {
 
 case $goal in
 demo) for_demo ;;
-test | race | long) for_test ;;
+test) for_test ;;
+tools | race | long) for_tools ;;
 lint) for_lint ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | race | long | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -85,7 +90,7 @@ need_root() {
 		return
 	fi
 	echo "setup: installing $* needs root; as root, run: deploy/scripts/setup.sh $goal" >&2
-	[ "$goal" = test ] && [ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+	[[ $goal = test || $goal = tools ]] && [ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 	echo "setup: tests that need a missing tool will be skipped" >&2
 	exit 0
 }
@@ -134,7 +139,7 @@ linters() {
 }
 case $goal in
 lint) linters; exit ;;
-demo | vmtest*) exit ;;
+demo | test | vmtest*) exit ;;
 esac
 
 # Programs of which environments are made, at the versions that the tests know.

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
@@ -31,10 +32,19 @@ var (
 	flagLine       = regexp.MustCompile(`(?m)^  (?:(-\w), |    )(--[\w-]+)( \w+)?`)
 )
 
+var helpTexts sync.Map // by command; two tests read all of them
+
+func helpOf(t *testing.T, bin string, words []string) string {
+	run, _ := helpTexts.LoadOrStore(strings.Join(words, " "), sync.OnceValues(exec.Command(filepath.Join(bin, words[0]), slices.Concat(words[1:], []string{"--help"})...).Output))
+	help, err := run.(func() ([]byte, error))()
+	check(t, err)
+	return string(help)
+}
+
 // flags lists a command, its flags with their types, and its subcommands.
 func flags(t *testing.T, bin string, words ...string) []string {
 	command := strings.Join(words, " ")
-	help := output(t, exec.Command(filepath.Join(bin, words[0]), slices.Concat(words[1:], []string{"--help"})...))
+	help := helpOf(t, bin, words)
 	found := []string{command}
 	_, flagSections, _ := strings.Cut(help, "\nFlags:\n")
 	for _, m := range flagLine.FindAllStringSubmatch(flagSections, -1) {

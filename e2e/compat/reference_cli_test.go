@@ -2,8 +2,6 @@ package compat
 
 import (
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -23,7 +21,7 @@ inherits are described at its parent. For an introduction, see [the skerry comma
 
 // helpPages renders the help of a command and its subcommands.
 func helpPages(t *testing.T, bin string, words ...string) string {
-	help := output(t, exec.Command(filepath.Join(bin, words[0]), slices.Concat(words[1:], []string{"--help"})...))
+	help := helpOf(t, bin, words)
 	own, inherited, _ := strings.Cut(help, "\nGlobal Flags:\n")
 	kept := slices.DeleteFunc(strings.Split(own, "\n"), func(line string) bool {
 		return strings.HasPrefix(line, "  -h, --help") || strings.HasPrefix(line, `Use "`)
