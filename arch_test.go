@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -29,9 +30,11 @@ type pkg struct {
 	GoFiles    []string
 }
 
+var goList = sync.OnceValues(exec.Command("go", "list", "-deps=false", "-json=ImportPath,Name,Doc,Imports,Deps,GoFiles", "./...").Output)
+
 func packages(t *testing.T) []pkg {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-deps=false", "-json=ImportPath,Name,Doc,Imports,Deps,GoFiles", "./...").Output()
+	out, err := goList()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +61,7 @@ func area(path string) string {
 		return ""
 	}
 	switch rest {
-	case "internal/resources", "internal/wspath", "internal/cleanup", "internal/toolpolicy": // they validate API fields, so the rules of proto apply
+	case "internal/resources", "internal/options", "internal/wspath", "internal/cleanup", "internal/toolpolicy": // they validate API fields, so the rules of proto apply
 		return "proto"
 	}
 	if strings.HasPrefix(rest, "internal/adapter/") {

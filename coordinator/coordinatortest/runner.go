@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/options"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -60,7 +61,7 @@ type Runner struct {
 func NewRunner(name string) *Runner {
 	return &Runner{
 		Info:       &skerryv1.Runner{Name: name, Version: "test", Tier: "none", Slots: 2},
-		APILevel:   skerryv1.APILevel,
+		APILevel:   options.Level(),
 		executions: make(map[string]*skerryv1.Execution),
 		files:      make(map[string][]byte),
 		watchers:   make(map[chan *skerryv1.WatchWorkspacesResponse]bool),

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/options"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -39,7 +40,7 @@ func (s control) Attach(ctx context.Context, req *connect.Request[skerryv1.Attac
 	running, queued := s.inventory.load()
 	runner := proto.CloneOf(s.runner)
 	runner.Number, runner.Running, runner.Queued = req.Msg.RunnerNumber, uint32(running), uint32(queued)
-	return connect.NewResponse(&skerryv1.AttachResponse{Instance: s.instance, ApiLevel: skerryv1.APILevel, Runner: runner}), nil
+	return connect.NewResponse(&skerryv1.AttachResponse{Instance: s.instance, ApiLevel: options.Level(), Runner: runner}), nil
 }
 
 // WatchWorkspaces implements RunnerControlService.

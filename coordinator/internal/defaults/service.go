@@ -75,6 +75,10 @@ func (s *Service) SetAgentDefaults(ctx context.Context, req *connect.Request[ske
 
 func edit(d *skerryv1.AgentDefaults, req *skerryv1.SetAgentDefaultsRequest) error {
 	fields := d.ProtoReflect().Descriptor().Fields()
+	var names []string
+	for i := range fields.Len() {
+		names = append(names, fields.Get(i).TextName())
+	}
 	for i, name := range req.GetUnset() {
 		switch field := cmp.Or(fields.ByTextName(strings.ReplaceAll(name, "-", "_")), fields.ByJSONName(name)); {
 		case name == "all":
@@ -82,7 +86,7 @@ func edit(d *skerryv1.AgentDefaults, req *skerryv1.SetAgentDefaultsRequest) erro
 		case name == "volume": // the CLI's flag
 			d.Volumes = nil
 		case field == nil:
-			return problem.Invalid(fmt.Sprintf("unset[%d]", i), "use concurrent, live, persistent_home, checkpoint_every, cpus, memory, shm, shell_mode, volumes or all", "%.64q is not a default", name)
+			return problem.Invalid(fmt.Sprintf("unset[%d]", i), "use "+strings.Join(names, ", ")+" or all", "%.64q is not a default", name)
 		default:
 			d.ProtoReflect().Clear(field)
 		}

@@ -42,7 +42,7 @@ type Link struct {
 	Conn *link.ClientConn
 	// Remote and instance describe the daemon to a duplicate of it.
 	Remote, Instance string
-	// APILevel is the runner's skerryv1.APILevel.
+	// APILevel is the runner's options.Level.
 	APILevel uint32
 	// Checked: the runner supports store checks and bundles.
 	Checked atomic.Bool

@@ -9,28 +9,16 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/placement"
+	declared "skerry.internal/internal/options"
 	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// levelOneOptions are the fields that a runner of API level 0 would silently ignore.
-var levelOneOptions = []string{"image", "concurrent", "live", "join", "checkpoint_every", "cpus", "memory", "shm", "volumes", "persistent_home"}
-
-// levelOneFields are like levelOneOptions, for names that are new in one message only.
-var levelOneFields = map[protoreflect.Name][]string{
-	"CreateEnvironmentRequest": {"file", "file_contents", "packages"},
-	"InstallPackagesRequest":   {"file", "file_contents"},
-}
-
-// levelTwoOptions are the fields that a runner below API level 2 would silently ignore.
-var levelTwoOptions = []string{"shell_mode", "encoding", "media", "skip_ignored"}
 
 // optionsOf returns the part of a request that has its options, and its path.
 func optionsOf(req any) (options proto.Message, prefix string) {
@@ -66,7 +54,7 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	if run, ok := req.(*skerryv1.RunCommandRequest); ok {
 		run.Options.ShellMode = "" // it has no shell
 	}
-	field := unsupportedOption(options.ProtoReflect(), t.Link.APILevel)
+	field := declared.Unsupported(options, t.Link.APILevel)
 	if field == nil {
 		return t.mountSkills(ctx, h, options)
 	}
@@ -75,32 +63,6 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 		e.Message += ", which the agent's defaults set"
 	}
 	return e
-}
-
-// unsupportedOption returns the first option in effect that an API level lacks, or nil.
-func unsupportedOption(m protoreflect.Message, level uint32) protoreflect.FieldDescriptor {
-	var names []string
-	if level < 1 {
-		names = slices.Concat(levelOneOptions, levelOneFields[m.Descriptor().Name()])
-	}
-	if level < 2 {
-		names = append(names, levelTwoOptions...)
-	}
-	if level < 3 {
-		names = append(names, "skills_artifact", "network_filter")
-	}
-	for _, name := range names {
-		if field := m.Descriptor().Fields().ByTextName(name); field != nil && m.Has(field) {
-			value, off := m.Get(field), "0"
-			if name == "shell_mode" {
-				off = skerryv1.ShellStrict
-			}
-			if !value.Equal(protoreflect.ValueOfBool(false)) && !value.Equal(protoreflect.ValueOfString(off)) {
-				return field
-			}
-		}
-	}
-	return nil
 }
 
 // TooOld refuses a feature that a runner's version lacks.
@@ -125,7 +87,7 @@ func needsOf(ctx context.Context, prefix string, options startOptions) (placemen
 	}
 	r, err := resources.Parse(prefix, options)
 	needs := placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: options.GetVolumes()}
-	for unsupportedOption(options.ProtoReflect(), needs.APILevel) != nil {
+	for declared.Unsupported(options, needs.APILevel) != nil {
 		needs.APILevel++
 	}
 	return needs, err

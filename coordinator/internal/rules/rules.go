@@ -9,6 +9,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -58,13 +59,14 @@ type Rule struct {
 	Key protoreflect.FieldDescriptor
 }
 
-var byPath = load()
+// byPath is lazy, because the CLI links this package.
+var byPath = sync.OnceValue(load)
 
 // For returns the rule of a URL path.
-func For(path string) Rule { return byPath[path] }
+func For(path string) Rule { return byPath()[path] }
 
 // All yields every path and its rule.
-func All() iter.Seq2[string, Rule] { return maps.All(byPath) }
+func All() iter.Seq2[string, Rule] { return maps.All(byPath()) }
 
 // Roles returns the roles that may make the call.
 func (r Rule) Roles() []string { return roles[r.GetRole()] }

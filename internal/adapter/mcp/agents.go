@@ -58,13 +58,12 @@ func volumesText(r *skerryv1.ListVolumesResponse) string {
 
 func agentDefaults(ctx context.Context, c Clients, a struct {
 	liveArgs
-	launchArgs
+	optionArgs[skerryv1.AgentDefaults]
 	shellArgs
 	Unset []string `json:"unset,omitempty" jsonschema:"Names of the defaults to remove, or all."`
 }) (*result, error) {
-	res, err := invoke(ctx, skerryv1connect.NewDefaultsServiceClient(c.API.Connection()).SetAgentDefaults, &skerryv1.SetAgentDefaultsRequest{Unset: a.Unset,
-		Defaults: &skerryv1.AgentDefaults{Live: a.Live, Concurrent: a.Concurrent, CheckpointEvery: a.CheckpointEvery,
-			Cpus: a.CPUs, Memory: a.Memory, Shm: a.Shm, Volumes: a.Volumes, PersistentHome: a.PersistentHome, ShellMode: a.ShellMode}})
+	a.Options.Live, a.Options.ShellMode = a.Live, a.ShellMode
+	res, err := invoke(ctx, skerryv1connect.NewDefaultsServiceClient(c.API.Connection()).SetAgentDefaults, &skerryv1.SetAgentDefaultsRequest{Unset: a.Unset, Defaults: a.Options})
 	if err != nil {
 		return nil, err
 	}

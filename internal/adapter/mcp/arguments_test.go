@@ -42,7 +42,11 @@ func TestArgumentForms(t *testing.T) {
 	} {
 		var a args
 		notes, err := decode([]byte(input), paramsOf(reflect.TypeOf(a)), reflect.ValueOf(&a).Elem())
-		text, _ := json.Marshal(a)
+		text, _ := json.Marshal(struct {
+			args
+			Concurrent *bool    `json:"concurrent,omitempty"`
+			Volumes    []string `json:"volumes,omitempty"`
+		}{a, a.Options.Concurrent, a.Options.Volumes})
 		got := string(text) + strings.Join(notes, "")
 		if err != nil {
 			got = problem.Of(err).GetField()

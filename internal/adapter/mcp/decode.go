@@ -30,6 +30,9 @@ func decode(raw json.RawMessage, params []param, v reflect.Value) (notes []strin
 	if given, err = arguments(given, params); err != nil {
 		return nil, err
 	}
+	if f, ok := v.Type().FieldByName(optionsField); ok && f.Tag.Get("json") == "-" {
+		v.FieldByIndex(f.Index).Set(reflect.New(f.Type.Elem()))
+	}
 	for _, p := range params {
 		if given[p.name] != nil {
 			err = p.set(v.FieldByIndex(p.Index), given[p.name])

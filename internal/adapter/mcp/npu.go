@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -41,7 +42,7 @@ type jobArgs struct {
 	Wait        uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"For submit and status: milliseconds to wait for completion. Default: 0."`
 	Key         string `json:"idempotency_key,omitempty" bytes:"128" jsonschema:"For submit: repeating a call with the same key does not start another job."`
 	Devices     uint32 `json:"chips,omitempty" jsonschema:"For submit: number of devices. Default: set by the workload."`
-	launchArgs
+	optionArgs[skerryv1.SubmitJobRequest]
 }
 
 func runNPUJob(ctx context.Context, c Clients, a jobArgs) (*result, error) {
@@ -86,8 +87,9 @@ func workloadText(w *skerryv1.Workload) string {
 func submitJob(ctx context.Context, c NPU, a jobArgs) (*result, error) {
 	key := keyOrNew(ctx, a.Key)
 	r, err := followJob(ctx, c, waiting[*skerryv1.Job]{given: &a.Wait, begin: func(ms *uint32) (*skerryv1.Job, error) {
-		res, err := invoke(ctx, c.SubmitJob, &skerryv1.SubmitJobRequest{WorkloadId: a.Workload, EnvironmentId: a.Environment, ConfigPath: a.Config, IdempotencyKey: key, WaitMs: ms, Devices: a.Devices,
-			Concurrent: a.Concurrent, CheckpointEvery: a.CheckpointEvery, Cpus: a.CPUs, Memory: a.Memory, Shm: a.Shm, Volumes: a.Volumes, PersistentHome: a.PersistentHome})
+		req := &skerryv1.SubmitJobRequest{WorkloadId: a.Workload, EnvironmentId: a.Environment, ConfigPath: a.Config, IdempotencyKey: key, WaitMs: ms, Devices: a.Devices}
+		proto.Merge(req, a.Options)
+		res, err := invoke(ctx, c.SubmitJob, req)
 		return res.GetJob(), err
 	}})
 	if err != nil {

@@ -2,7 +2,14 @@ package mcp
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/internal/options"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // The booleans below are pointers, so that an omitted one uses the agent's default.
@@ -19,15 +26,33 @@ type shellArgs struct {
 	ShellMode string `json:"shell_mode,omitempty" enum:"strict,plain" jsonschema:"strict (the initial default) runs bash with -euo pipefail; plain runs ordinary bash."`
 }
 
-// launchArgs are the options that commands, NPU jobs and agent defaults share.
-type launchArgs struct {
-	concurrentArgs
-	CheckpointEvery string   `json:"checkpoint_every,omitempty" jsonschema:"Commit stable files at this interval while the command runs, such as 10m."`
-	CPUs            float64  `json:"cpus,omitempty" jsonschema:"CPUs to reserve; also the limit."`
-	Memory          string   `json:"memory,omitempty" jsonschema:"Memory to reserve, such as 32G; also the limit."`
-	Shm             string   `json:"shm,omitempty" jsonschema:"Size of /dev/shm, such as 8G."`
-	Volumes         []string `json:"volumes,omitempty" jsonschema:"Names from list_volumes to mount at /data/NAME."`
-	PersistentHome  *bool    `json:"persistent_home,omitempty" jsonschema:"Keep HOME on disk between commands, for caches and settings. Counts toward the quota."`
+// optionArgs has a parameter for each option of the message M that declares a description.
+type optionArgs[M any] struct {
+	Options *M `json:"-"`
+}
+
+const optionsField = "Options"
+
+// optionParams returns the parameters that the Options field stands for.
+func optionParams(f reflect.StructField) (params []param) {
+	for _, o := range options.Of(reflect.Zero(f.Type).Interface().(proto.Message).ProtoReflect().Descriptor()) {
+		if field := o.GoField(f.Type.Elem()); o.Description != "" {
+			field.Index = slices.Concat(f.Index, field.Index)
+			field.Tag = reflect.StructTag(fmt.Sprintf(`json:"%s,omitempty" jsonschema:%q`, o.Field.TextName(), o.Description))
+			params = append(params, param{field, o.Field.TextName(), false})
+		}
+	}
+	return params
+}
+
+// optionFields matches the JSON names of those parameters, if they differ.
+func optionFields() (pattern string) {
+	for _, o := range options.Of((*skerryv1.RunOptions)(nil).ProtoReflect().Descriptor()) {
+		if o.Description != "" && o.Field.JSONName() != o.Field.TextName() {
+			pattern += `|(options\.)?` + o.Field.JSONName()
+		}
+	}
+	return pattern
 }
 
 const homeNote = "HOME is small and is wiped after each command unless persistent_home is set."

@@ -5,19 +5,21 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func TestDecodeLaunchOptions(t *testing.T) {
-	for raw, want := range map[string]*launchArgs{
+	for raw, want := range map[string]*skerryv1.RunOptions{
 		`{"persistent_home": null}`: {}, `{"persistent_home": false}`: {PersistentHome: new(false)},
-		`{"cpus": 0.5}`: {CPUs: 0.5}, `{"cpus": "2"}`: {CPUs: 2},
+		`{"cpus": 0.5}`: {Cpus: 0.5}, `{"cpus": "2"}`: {Cpus: 2},
 		`{"cpus": "NaN"}`: nil, `{"cpus": 1e999}`: nil, `{"cpus": true}`: nil,
 	} {
-		got := &launchArgs{}
-		_, err := decode([]byte(raw), paramsOf(reflect.TypeFor[launchArgs]()), reflect.ValueOf(got).Elem())
-		if (want == nil && problem.Of(err).GetField() != "cpus") || (want != nil && (err != nil || !reflect.DeepEqual(got, want))) {
+		got := &optionArgs[skerryv1.RunOptions]{}
+		_, err := decode([]byte(raw), paramsOf(reflect.TypeOf(*got)), reflect.ValueOf(got).Elem())
+		if (want == nil && problem.Of(err).GetField() != "cpus") || (want != nil && (err != nil || !proto.Equal(got.Options, want))) {
 			t.Errorf("%s: %+v, %v", raw, got, err)
 		}
 	}

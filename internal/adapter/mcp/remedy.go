@@ -59,12 +59,12 @@ var toolTerms = [][2]string{
 }
 
 // apiField matches request fields whose parameters are in snake case.
-const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|checkpointEvery|persistentHome|shellMode|keepSnapshots|workerFiles)|options\.(runner|cwd|network|npu|background|environmentId)`
+const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|shellMode|keepSnapshots|workerFiles)|options\.(runner|cwd|network|npu|background|environmentId)`
 
 // termPatterns has one pattern per row of toolTerms, then one for apiField. A term
 // must stand alone, so that paths such as src/ReadFile.go do not match.
 var termPatterns = sync.OnceValue(func() (patterns []*regexp.Regexp) {
-	for _, row := range append(slices.Clip(toolTerms), [2]string{"", apiField}) {
+	for _, row := range append(slices.Clip(toolTerms), [2]string{"", apiField + optionFields()}) {
 		verb := ""
 		if strings.HasPrefix(row[0], askAdmin) {
 			verb = `(?:(?:see|run|call|use|use one that):? )?`

@@ -5,6 +5,8 @@ import (
 	"context"
 	"crypto/rand"
 
+	"google.golang.org/protobuf/proto"
+
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -17,11 +19,9 @@ type runArgs struct {
 	Background  bool    `json:"background,omitempty" jsonschema:"Return the execution ID immediately."`
 	Timeout     uint32  `json:"timeout_s,omitempty" jsonschema:"Stop the command after this many seconds. If 0 or absent, the runner's default applies."`
 	NPU         uint32  `json:"npu,omitempty" max:"1024" jsonschema:"Number of accelerator devices for exclusive use. The command is queued until they are free."`
-	Image       string  `json:"image,omitempty" jsonschema:"Container image to run in. The operator must allow it."`
 	Network     string  `json:"network,omitempty" jsonschema:"Name of a network policy. Default: none (no network access)."`
 	Key         string  `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first execution instead of starting another. 1 to 128 characters of A-Z a-z 0-9 . _ : -"`
-	Join        string  `json:"join,omitempty" jsonschema:"ID of a running execution whose localhost to share, to call its server. Implies concurrent."`
-	launchArgs
+	optionArgs[skerryv1.RunOptions]
 }
 
 var runTools = []tool{{
@@ -73,9 +73,10 @@ func (a runArgs) start(ctx context.Context, c Executions, begin func(*skerryv1.R
 		w.usual = 0
 	}
 	w.begin = func(ms *uint32) (*skerryv1.Execution, error) {
-		return begin(&skerryv1.RunOptions{Runner: a.Runner, Cwd: a.Cwd, WaitMs: ms, Background: a.Background, TimeoutS: a.Timeout,
-			Network: a.Network, IdempotencyKey: key, FirstUse: a.Key == "", EnvironmentId: a.Environment, Npu: a.NPU, Image: a.Image, Join: a.Join,
-			Concurrent: a.Concurrent, CheckpointEvery: a.CheckpointEvery, Cpus: a.CPUs, Memory: a.Memory, Shm: a.Shm, Volumes: a.Volumes, PersistentHome: a.PersistentHome})
+		o := &skerryv1.RunOptions{Runner: a.Runner, Cwd: a.Cwd, WaitMs: ms, Background: a.Background, TimeoutS: a.Timeout,
+			Network: a.Network, IdempotencyKey: key, FirstUse: a.Key == "", EnvironmentId: a.Environment, Npu: a.NPU}
+		proto.Merge(o, a.Options)
+		return begin(o)
 	}
 	e, err := w.run(ctx)
 	if err != nil {

@@ -32,7 +32,9 @@ type param struct {
 
 func paramsOf(t reflect.Type) (params []param) {
 	for _, f := range reflect.VisibleFields(t) {
-		if name, optional := strings.CutSuffix(f.Tag.Get("json"), ",omitempty"); !f.Anonymous {
+		if name, optional := strings.CutSuffix(f.Tag.Get("json"), ",omitempty"); name == "-" {
+			params = append(params, optionParams(f)...)
+		} else if !f.Anonymous {
 			params = append(params, param{f, name, !optional})
 		}
 	}
@@ -54,14 +56,19 @@ func (p param) enum() []string {
 
 // schemaOf returns the JSON Schema of an argument struct.
 func schemaOf(t reflect.Type) *jsonschema.Schema {
-	s, err := jsonschema.ForType(t, &jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{rawType: {Type: "object"}}})
+	params := paramsOf(t)
+	flat := make([]reflect.StructField, len(params))
+	for i, p := range params {
+		flat[i] = reflect.StructField{Name: "F" + strconv.Itoa(i), Type: p.Type, Tag: p.Tag}
+	}
+	s, err := jsonschema.ForType(reflect.StructOf(flat), &jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{rawType: {Type: "object"}}})
 	if err != nil {
 		panic(err) // a bug in the tool's definition
 	}
 	if s.Properties == nil {
 		s.Properties = map[string]*jsonschema.Schema{}
 	}
-	for _, p := range paramsOf(t) {
+	for _, p := range params {
 		if p.constrain(s.Properties[p.name]); p.configOnly() {
 			s = without(s, p.name)
 		}

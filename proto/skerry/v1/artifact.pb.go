@@ -1628,13 +1628,13 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x13GetArtifactResponse\x12/\n" +
 	"\bartifact\x18\x01 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact\x126\n" +
 	"\bversions\x18\x02 \x03(\v2\x1a.skerry.v1.ArtifactVersionR\bversions\x12&\n" +
-	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xc6\x01\n" +
+	"\x0fnext_page_token\x18\x03 \x01(\tR\rnextPageToken\"\xd6\x01\n" +
 	"\x13ReadArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1a\n" +
-	"\bencoding\x18\x04 \x01(\tR\bencoding\x12\x14\n" +
-	"\x05media\x18\x05 \x01(\bR\x05media\x12\x16\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\"\n" +
+	"\bencoding\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x02R\bencoding\x12\x1c\n" +
+	"\x05media\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\x02R\x05media\x12\x16\n" +
 	"\x06handle\x18\x06 \x01(\tR\x06handle\"\xb6\x03\n" +
 	"\x14ReadArtifactResponse\x128\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x124\n" +

@@ -347,12 +347,12 @@ var File_skerry_v1_defaults_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_defaults_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/defaults.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"\xc9\x02\n" +
+	"\x18skerry/v1/defaults.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"\xd1\x02\n" +
 	"\rAgentDefaults\x12#\n" +
 	"\n" +
 	"concurrent\x18\x01 \x01(\bH\x00R\n" +
-	"concurrent\x88\x01\x01\x12\x17\n" +
-	"\x04live\x18\x02 \x01(\bH\x01R\x04live\x88\x01\x01\x12,\n" +
+	"concurrent\x88\x01\x01\x12\x1f\n" +
+	"\x04live\x18\x02 \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x01R\x04live\x88\x01\x01\x12,\n" +
 	"\x0fpersistent_home\x18\x03 \x01(\bH\x02R\x0epersistentHome\x88\x01\x01\x12)\n" +
 	"\x10checkpoint_every\x18\x04 \x01(\tR\x0fcheckpointEvery\x12\x12\n" +
 	"\x04cpus\x18\x05 \x01(\x01R\x04cpus\x12\x16\n" +

@@ -2665,7 +2665,7 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\x17ListEnvironmentsRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"V\n" +
 	"\x18ListEnvironmentsResponse\x12:\n" +
-	"\fenvironments\x18\x01 \x03(\v2\x16.skerry.v1.EnvironmentR\fenvironments\"\xce\x04\n" +
+	"\fenvironments\x18\x01 \x03(\v2\x16.skerry.v1.EnvironmentR\fenvironments\"\xe6\x04\n" +
 	"\x18CreateEnvironmentRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -2679,10 +2679,10 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\tindex_url\x18\n" +
 	" \x01(\tR\bindexUrl\x12'\n" +
 	"\x0fidempotency_key\x18\v \x01(\tR\x0eidempotencyKey\x12\x1c\n" +
-	"\await_ms\x18\f \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x1a\n" +
-	"\bpackages\x18\r \x03(\tR\bpackages\x12\x12\n" +
-	"\x04file\x18\x0e \x01(\tR\x04file\x12Z\n" +
-	"\rfile_contents\x18\x0f \x03(\v25.skerry.v1.CreateEnvironmentRequest.FileContentsEntryR\ffileContents\x12\x1f\n" +
+	"\await_ms\x18\f \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\"\n" +
+	"\bpackages\x18\r \x03(\tB\x06\xea\x84\x1c\x02\b\x01R\bpackages\x12\x1a\n" +
+	"\x04file\x18\x0e \x01(\tB\x06\xea\x84\x1c\x02\b\x01R\x04file\x12b\n" +
+	"\rfile_contents\x18\x0f \x03(\v25.skerry.v1.CreateEnvironmentRequest.FileContentsEntryB\x06\xea\x84\x1c\x02\b\x01R\ffileContents\x12\x1f\n" +
 	"\vskip_import\x18\x10 \x01(\bR\n" +
 	"skipImport\x1a?\n" +
 	"\x11FileContentsEntry\x12\x10\n" +
@@ -2693,7 +2693,7 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\x19CreateEnvironmentResponse\x128\n" +
 	"\venvironment\x18\x01 \x01(\v2\x16.skerry.v1.EnvironmentR\venvironment\x12:\n" +
 	"\brevision\x18\x02 \x01(\v2\x1e.skerry.v1.EnvironmentRevisionR\brevision\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xf2\x03\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\x82\x04\n" +
 	"\x16InstallPackagesRequest\x12%\n" +
 	"\x0eenvironment_id\x18\x01 \x01(\tR\renvironmentId\x12\x1a\n" +
 	"\bpackages\x18\x02 \x03(\tR\bpackages\x12\x18\n" +
@@ -2705,10 +2705,10 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\vonly_binary\x18\a \x01(\bR\n" +
 	"onlyBinary\x12'\n" +
 	"\x0fidempotency_key\x18\b \x01(\tR\x0eidempotencyKey\x12\x1c\n" +
-	"\await_ms\x18\t \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x12\n" +
+	"\await_ms\x18\t \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x1a\n" +
 	"\x04file\x18\n" +
-	" \x01(\tR\x04file\x12X\n" +
-	"\rfile_contents\x18\v \x03(\v23.skerry.v1.InstallPackagesRequest.FileContentsEntryR\ffileContents\x1a?\n" +
+	" \x01(\tB\x06\xea\x84\x1c\x02\b\x01R\x04file\x12`\n" +
+	"\rfile_contents\x18\v \x03(\v23.skerry.v1.InstallPackagesRequest.FileContentsEntryB\x06\xea\x84\x1c\x02\b\x01R\ffileContents\x1a?\n" +
 	"\x11FileContentsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +

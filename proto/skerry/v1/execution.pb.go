@@ -2802,7 +2802,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x83\b\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xc2\x11\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2823,22 +2823,23 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x03npu\x18\r \x01(\rR\x03npu\x12\x19\n" +
 	"\bnpu_kind\x18\x0e \x01(\tR\anpuKind\x12'\n" +
 	"\x0frunner_selector\x18\x14 \x03(\tR\x0erunnerSelector\x12\x1b\n" +
-	"\tfirst_use\x18\x15 \x01(\bR\bfirstUse\x12\x14\n" +
-	"\x05image\x18\x16 \x01(\tR\x05image\x12#\n" +
+	"\tfirst_use\x18\x15 \x01(\bR\bfirstUse\x12\xbc\x01\n" +
+	"\x05image\x18\x16 \x01(\tB\xa5\x01\xea\x84\x1c\xa0\x01\b\x01\x1adcontainer image to run in, from the runner's sandbox.images (default: the runner's root file system)*6Container image to run in. The operator must allow it.R\x05image\x12\xb0\x01\n" +
 	"\n" +
-	"concurrent\x18\x17 \x01(\bH\x01R\n" +
-	"concurrent\x88\x01\x01\x12\x12\n" +
-	"\x04join\x18\x18 \x01(\tR\x04join\x12)\n" +
-	"\x10checkpoint_every\x18\x19 \x01(\tR\x0fcheckpointEvery\x12\x12\n" +
-	"\x04cpus\x18\x1a \x01(\x01R\x04cpus\x12\x16\n" +
-	"\x06memory\x18\x1b \x01(\tR\x06memory\x12\x10\n" +
-	"\x03shm\x18\x1c \x01(\tR\x03shm\x12\x18\n" +
-	"\avolumes\x18\x1d \x03(\tR\avolumes\x12,\n" +
-	"\x0fpersistent_home\x18\x1e \x01(\bH\x02R\x0epersistentHome\x88\x01\x01\x12\x1d\n" +
+	"concurrent\x18\x17 \x01(\bB\x8a\x01\xea\x84\x1c\x85\x01\b\x01\x1a@do not wait for running executions, and do not block later calls*?Do not wait for running commands, and do not block later calls.H\x01R\n" +
+	"concurrent\x88\x01\x01\x12\xc7\x01\n" +
+	"\x04join\x18\x18 \x01(\tB\xb2\x01\xea\x84\x1c\xad\x01\b\x01\x1aLshare the loopback interface of this running execution; implies --concurrent*[ID of a running execution whose localhost to share, to call its server. Implies concurrent.R\x04join\x12\xc1\x01\n" +
+	"\x10checkpoint_every\x18\x19 \x01(\tB\x95\x01\xea\x84\x1c\x90\x01\b\x01\x1aAcommit stable files at this interval, such as 10m; 0 turns it off*ICommit stable files at this interval while the command runs, such as 10m.R\x0fcheckpointEvery\x12]\n" +
+	"\x04cpus\x18\x1a \x01(\x01BI\xea\x84\x1cE\b\x01\x1a\x1fCPUs to reserve; also the limit* CPUs to reserve; also the limit.R\x04cpus\x12\x7f\n" +
+	"\x06memory\x18\x1b \x01(\tBg\xea\x84\x1cc\b\x01\x1a.memory to reserve, such as 32G; also the limit*/Memory to reserve, such as 32G; also the limit.R\x06memory\x12U\n" +
+	"\x03shm\x18\x1c \x01(\tBC\xea\x84\x1c?\b\x01\x1a\x1csize of /dev/shm, such as 8G*\x1dSize of /dev/shm, such as 8G.R\x03shm\x12\x85\x01\n" +
+	"\avolumes\x18\x1d \x03(\tBk\xea\x84\x1cg\b\x01\x1a*volume to mount at /data/NAME (repeatable)\"\x06volume*/Names from list_volumes to mount at /data/NAME.R\avolumes\x12\xdd\x01\n" +
+	"\x0fpersistent_home\x18\x1e \x01(\bB\xae\x01\xea\x84\x1c\xa9\x01\b\x01\x1aNkeep HOME on disk between commands; otherwise it is small and wiped after each*UKeep HOME on disk between commands, for caches and settings. Counts toward the quota.H\x02R\x0epersistentHome\x88\x01\x01\x12-\n" +
 	"\n" +
-	"shell_mode\x18\x1f \x01(\tR\tshellMode\x12'\n" +
-	"\x0fskills_artifact\x18( \x01(\tR\x0eskillsArtifact\x12?\n" +
-	"\x0enetwork_filter\x18) \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\x1a6\n" +
+	"shell_mode\x18\x1f \x01(\tB\x0e\xea\x84\x1c\n" +
+	"\b\x02\x12\x06strictR\tshellMode\x12/\n" +
+	"\x0fskills_artifact\x18( \x01(\tB\x06\xea\x84\x1c\x02\b\x03R\x0eskillsArtifact\x12G\n" +
+	"\x0enetwork_filter\x18) \x01(\v2\x18.skerry.v1.NetworkFilterB\x06\xea\x84\x1c\x02\b\x03R\rnetworkFilter\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +

@@ -2622,7 +2622,7 @@ var File_skerry_v1_file_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/media.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xc0\x02\n" +
+	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/media.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xd0\x02\n" +
 	"\x10ListFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -2631,9 +2631,9 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x05limit\x18\x05 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x1a\n" +
-	"\bsnapshot\x18\a \x01(\tR\bsnapshot\x12\x17\n" +
-	"\x04live\x18\b \x01(\bH\x00R\x04live\x88\x01\x01\x12&\n" +
-	"\fskip_ignored\x18\t \x01(\bH\x01R\vskipIgnored\x88\x01\x01B\a\n" +
+	"\bsnapshot\x18\a \x01(\tR\bsnapshot\x12\x1f\n" +
+	"\x04live\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01\x12.\n" +
+	"\fskip_ignored\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x02H\x01R\vskipIgnored\x88\x01\x01B\a\n" +
 	"\x05_liveB\x0f\n" +
 	"\r_skip_ignored\"\xb1\x01\n" +
 	"\x11ListFilesResponse\x12)\n" +
@@ -2649,16 +2649,16 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04mode\x18\x05 \x01(\rR\x04mode\x12%\n" +
 	"\x0esymlink_target\x18\x06 \x01(\tR\rsymlinkTarget\x12\x16\n" +
 	"\x06digest\x18\a \x01(\tR\x06digest\x12\x19\n" +
-	"\braw_path\x18\b \x01(\fR\arawPath\"\xff\x01\n" +
+	"\braw_path\x18\b \x01(\fR\arawPath\"\x97\x02\n" +
 	"\x0fReadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1a\n" +
-	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x17\n" +
-	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01\x12\x1a\n" +
-	"\bencoding\x18\a \x01(\tR\bencoding\x12\x14\n" +
-	"\x05media\x18\b \x01(\bR\x05mediaB\a\n" +
+	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x1f\n" +
+	"\x04live\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01\x12\"\n" +
+	"\bencoding\x18\a \x01(\tB\x06\xea\x84\x1c\x02\b\x02R\bencoding\x12\x1c\n" +
+	"\x05media\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x02R\x05mediaB\a\n" +
 	"\x05_live\"\xd5\x03\n" +
 	"\x10ReadFileResponse\x12'\n" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12\x12\n" +
@@ -2678,7 +2678,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x10encoding_guessed\x18\f \x01(\bR\x0fencodingGuessed\x12\x1f\n" +
 	"\vline_ending\x18\r \x01(\tR\n" +
 	"lineEnding\x12&\n" +
-	"\x05media\x18\x0e \x01(\v2\x10.skerry.v1.MediaR\x05media\"\x9a\x02\n" +
+	"\x05media\x18\x0e \x01(\v2\x10.skerry.v1.MediaR\x05media\"\xa2\x02\n" +
 	"\x10WriteFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -2688,8 +2688,8 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04mode\x18\x06 \x01(\rR\x04mode\x12#\n" +
 	"\n" +
 	"concurrent\x18\a \x01(\bH\x01R\n" +
-	"concurrent\x88\x01\x01\x12\x1a\n" +
-	"\bencoding\x18\b \x01(\tR\bencodingB\t\n" +
+	"concurrent\x88\x01\x01\x12\"\n" +
+	"\bencoding\x18\b \x01(\tB\x06\xea\x84\x1c\x02\b\x02R\bencodingB\t\n" +
 	"\acontentB\r\n" +
 	"\v_concurrent\"\x92\x01\n" +
 	"\x11WriteFileResponse\x12#\n" +
@@ -2721,14 +2721,14 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"file_bytes\x18\x02 \x01(\x04R\tfileBytes\x12,\n" +
 	"\askipped\x18\x03 \x03(\v2\x12.skerry.v1.SkippedR\askipped\x12#\n" +
-	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\xd5\x01\n" +
+	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\xdd\x01\n" +
 	"\x13DownloadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x18\n" +
-	"\aarchive\x18\x05 \x01(\bR\aarchive\x12\x17\n" +
-	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01B\a\n" +
+	"\aarchive\x18\x05 \x01(\bR\aarchive\x12\x1f\n" +
+	"\x04live\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01B\a\n" +
 	"\x05_live\"\xc7\x01\n" +
 	"\x14DownloadFileResponse\x12-\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoH\x00R\x06header\x12\x14\n" +
@@ -2760,7 +2760,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x06change\x18\x01 \x01(\tR\x06change\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12'\n" +
 	"\x0fprevious_digest\x18\x03 \x01(\tR\x0epreviousDigest\x12/\n" +
-	"\brevision\x18\x04 \x01(\v2\x13.skerry.v1.RevisionR\brevision\"\x90\x02\n" +
+	"\brevision\x18\x04 \x01(\v2\x13.skerry.v1.RevisionR\brevision\"\x98\x02\n" +
 	"\x0fEditFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1d\n" +
@@ -2772,13 +2772,13 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"replaceAll\x12#\n" +
 	"\n" +
 	"concurrent\x18\x06 \x01(\bH\x00R\n" +
-	"concurrent\x88\x01\x01\x12\x1a\n" +
-	"\bencoding\x18\a \x01(\tR\bencodingB\r\n" +
+	"concurrent\x88\x01\x01\x12\"\n" +
+	"\bencoding\x18\a \x01(\tB\x06\xea\x84\x1c\x02\b\x02R\bencodingB\r\n" +
 	"\v_concurrent\"\x90\x01\n" +
 	"\x10EditFileResponse\x12\"\n" +
 	"\freplacements\x18\x01 \x01(\rR\freplacements\x12'\n" +
 	"\x04file\x18\x02 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12/\n" +
-	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\"\x95\x03\n" +
+	"\bsnapshot\x18\x03 \x01(\v2\x13.skerry.v1.SnapshotR\bsnapshot\"\xad\x03\n" +
 	"\x10GrepFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x14\n" +
@@ -2789,11 +2789,11 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x05limit\x18\a \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\b \x01(\tR\tpageToken\x12\x1a\n" +
-	"\bsnapshot\x18\t \x01(\tR\bsnapshot\x12\x17\n" +
+	"\bsnapshot\x18\t \x01(\tR\bsnapshot\x12\x1f\n" +
 	"\x04live\x18\n" +
-	" \x01(\bH\x00R\x04live\x88\x01\x01\x12&\n" +
-	"\fskip_ignored\x18\v \x01(\bH\x01R\vskipIgnored\x88\x01\x01\x12\x1a\n" +
-	"\bencoding\x18\f \x01(\tR\bencodingB\a\n" +
+	" \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01\x12.\n" +
+	"\fskip_ignored\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x02H\x01R\vskipIgnored\x88\x01\x01\x12\"\n" +
+	"\bencoding\x18\f \x01(\tB\x06\xea\x84\x1c\x02\b\x02R\bencodingB\a\n" +
 	"\x05_liveB\x0f\n" +
 	"\r_skip_ignored\"\x80\x02\n" +
 	"\x11GrepFilesResponse\x12.\n" +
@@ -2808,15 +2808,15 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04line\x18\x02 \x01(\x04R\x04line\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12#\n" +
 	"\romitted_bytes\x18\x04 \x01(\x04R\fomittedBytes\x12\x19\n" +
-	"\braw_path\x18\x05 \x01(\fR\arawPath\"\x89\x02\n" +
+	"\braw_path\x18\x05 \x01(\fR\arawPath\"\x99\x02\n" +
 	"\x10GlobFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x18\n" +
 	"\apattern\x18\x02 \x01(\tR\apattern\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1a\n" +
-	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x17\n" +
-	"\x04live\x18\x06 \x01(\bH\x00R\x04live\x88\x01\x01\x12&\n" +
-	"\fskip_ignored\x18\a \x01(\bH\x01R\vskipIgnored\x88\x01\x01B\a\n" +
+	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x1f\n" +
+	"\x04live\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01\x12.\n" +
+	"\fskip_ignored\x18\a \x01(\bB\x06\xea\x84\x1c\x02\b\x02H\x01R\vskipIgnored\x88\x01\x01B\a\n" +
 	"\x05_liveB\x0f\n" +
 	"\r_skip_ignored\"\x9f\x01\n" +
 	"\x11GlobFilesResponse\x12)\n" +

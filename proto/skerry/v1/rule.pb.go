@@ -236,6 +236,90 @@ func (Route) EnumDescriptor() ([]byte, []int) {
 	return file_skerry_v1_rule_proto_rawDescGZIP(), []int{2}
 }
 
+// RequestOption declares a request field. A field without one has that of the field
+// of the same name in RunOptions.
+type RequestOption struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The API level of the first runner that knows the field. Coordinators refuse to
+	// send it to an older one. 0 is for fields that only coordinators read.
+	Since uint32 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
+	// The value of a string that has no effect, if it is not "0".
+	Off string `protobuf:"bytes,2,opt,name=off,proto3" json:"off,omitempty"`
+	// Help text of the CLI's flag. If it is empty, no flag is derived.
+	Usage string `protobuf:"bytes,3,opt,name=usage,proto3" json:"usage,omitempty"`
+	// The flag's name, if it is not the field's.
+	Flag string `protobuf:"bytes,4,opt,name=flag,proto3" json:"flag,omitempty"`
+	// Description of the MCP tools' parameter. If it is empty, none is derived.
+	Description   string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestOption) Reset() {
+	*x = RequestOption{}
+	mi := &file_skerry_v1_rule_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestOption) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestOption) ProtoMessage() {}
+
+func (x *RequestOption) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_rule_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestOption.ProtoReflect.Descriptor instead.
+func (*RequestOption) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_rule_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *RequestOption) GetSince() uint32 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *RequestOption) GetOff() string {
+	if x != nil {
+		return x.Off
+	}
+	return ""
+}
+
+func (x *RequestOption) GetUsage() string {
+	if x != nil {
+		return x.Usage
+	}
+	return ""
+}
+
+func (x *RequestOption) GetFlag() string {
+	if x != nil {
+		return x.Flag
+	}
+	return ""
+}
+
+func (x *RequestOption) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
 // Rule declares who may call an RPC and where it runs. Authorization, forwarding
 // and docs/reference/rpc.md derive from it.
 type Rule struct {
@@ -261,7 +345,7 @@ type Rule struct {
 
 func (x *Rule) Reset() {
 	*x = Rule{}
-	mi := &file_skerry_v1_rule_proto_msgTypes[0]
+	mi := &file_skerry_v1_rule_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -273,7 +357,7 @@ func (x *Rule) String() string {
 func (*Rule) ProtoMessage() {}
 
 func (x *Rule) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_rule_proto_msgTypes[0]
+	mi := &file_skerry_v1_rule_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -286,7 +370,7 @@ func (x *Rule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rule.ProtoReflect.Descriptor instead.
 func (*Rule) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_rule_proto_rawDescGZIP(), []int{0}
+	return file_skerry_v1_rule_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Rule) GetRole() Role {
@@ -354,6 +438,14 @@ var file_skerry_v1_rule_proto_extTypes = []protoimpl.ExtensionInfo{
 		Tag:           "bytes,57420,opt,name=rule",
 		Filename:      "skerry/v1/rule.proto",
 	},
+	{
+		ExtendedType:  (*descriptorpb.FieldOptions)(nil),
+		ExtensionType: (*RequestOption)(nil),
+		Field:         57421,
+		Name:          "skerry.v1.opt",
+		Tag:           "bytes,57421,opt,name=opt",
+		Filename:      "skerry/v1/rule.proto",
+	},
 }
 
 // Extension fields to descriptorpb.MethodOptions.
@@ -364,11 +456,25 @@ var (
 	E_Rule = &file_skerry_v1_rule_proto_extTypes[0]
 )
 
+// Extension fields to descriptorpb.FieldOptions.
+var (
+	// Every field that is added to a request for a runner needs one.
+	//
+	// optional skerry.v1.RequestOption opt = 57421;
+	E_Opt = &file_skerry_v1_rule_proto_extTypes[1]
+)
+
 var File_skerry_v1_rule_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_rule_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/rule.proto\x12\tskerry.v1\x1a google/protobuf/descriptor.proto\"\xaa\x02\n" +
+	"\x14skerry/v1/rule.proto\x12\tskerry.v1\x1a google/protobuf/descriptor.proto\"\x83\x01\n" +
+	"\rRequestOption\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\rR\x05since\x12\x10\n" +
+	"\x03off\x18\x02 \x01(\tR\x03off\x12\x14\n" +
+	"\x05usage\x18\x03 \x01(\tR\x05usage\x12\x12\n" +
+	"\x04flag\x18\x04 \x01(\tR\x04flag\x12 \n" +
+	"\vdescription\x18\x05 \x01(\tR\vdescription\"\xaa\x02\n" +
 	"\x04Rule\x12#\n" +
 	"\x04role\x18\x01 \x01(\x0e2\x0f.skerry.v1.RoleR\x04role\x12\x1e\n" +
 	"\n" +
@@ -409,7 +515,8 @@ const file_skerry_v1_rule_proto_rawDesc = "" +
 	"\x0eROUTE_REVISION\x10\t\x12\x10\n" +
 	"\fROUTE_OUTPUT\x10\n" +
 	":E\n" +
-	"\x04rule\x12\x1e.google.protobuf.MethodOptions\x18\xcc\xc0\x03 \x01(\v2\x0f.skerry.v1.RuleR\x04ruleB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\x04rule\x12\x1e.google.protobuf.MethodOptions\x18\xcc\xc0\x03 \x01(\v2\x0f.skerry.v1.RuleR\x04rule:K\n" +
+	"\x03opt\x12\x1d.google.protobuf.FieldOptions\x18\xcd\xc0\x03 \x01(\v2\x18.skerry.v1.RequestOptionR\x03optB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_rule_proto_rawDescOnce sync.Once
@@ -424,24 +531,28 @@ func file_skerry_v1_rule_proto_rawDescGZIP() []byte {
 }
 
 var file_skerry_v1_rule_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_skerry_v1_rule_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_skerry_v1_rule_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_skerry_v1_rule_proto_goTypes = []any{
 	(Role)(0),                          // 0: skerry.v1.Role
 	(Effect)(0),                        // 1: skerry.v1.Effect
 	(Route)(0),                         // 2: skerry.v1.Route
-	(*Rule)(nil),                       // 3: skerry.v1.Rule
-	(*descriptorpb.MethodOptions)(nil), // 4: google.protobuf.MethodOptions
+	(*RequestOption)(nil),              // 3: skerry.v1.RequestOption
+	(*Rule)(nil),                       // 4: skerry.v1.Rule
+	(*descriptorpb.MethodOptions)(nil), // 5: google.protobuf.MethodOptions
+	(*descriptorpb.FieldOptions)(nil),  // 6: google.protobuf.FieldOptions
 }
 var file_skerry_v1_rule_proto_depIdxs = []int32{
 	0, // 0: skerry.v1.Rule.role:type_name -> skerry.v1.Role
 	1, // 1: skerry.v1.Rule.effect:type_name -> skerry.v1.Effect
 	2, // 2: skerry.v1.Rule.route:type_name -> skerry.v1.Route
-	4, // 3: skerry.v1.rule:extendee -> google.protobuf.MethodOptions
-	3, // 4: skerry.v1.rule:type_name -> skerry.v1.Rule
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	4, // [4:5] is the sub-list for extension type_name
-	3, // [3:4] is the sub-list for extension extendee
+	5, // 3: skerry.v1.rule:extendee -> google.protobuf.MethodOptions
+	6, // 4: skerry.v1.opt:extendee -> google.protobuf.FieldOptions
+	4, // 5: skerry.v1.rule:type_name -> skerry.v1.Rule
+	3, // 6: skerry.v1.opt:type_name -> skerry.v1.RequestOption
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	5, // [5:7] is the sub-list for extension type_name
+	3, // [3:5] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name
 }
 
@@ -456,8 +567,8 @@ func file_skerry_v1_rule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_rule_proto_rawDesc), len(file_skerry_v1_rule_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   1,
-			NumExtensions: 1,
+			NumMessages:   2,
+			NumExtensions: 2,
 			NumServices:   0,
 		},
 		GoTypes:           file_skerry_v1_rule_proto_goTypes,

@@ -1016,7 +1016,7 @@ var File_skerry_v1_runnerartifact_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnerartifact.proto\x12\tskerry.v1\x1a\x14skerry/v1/file.proto\x1a\x17skerry/v1/problem.proto\x1a\x1eskerry/v1/runnertransfer.proto\x1a\x19skerry/v1/workspace.proto\"\x91\x01\n" +
+	"\x1eskerry/v1/runnerartifact.proto\x12\tskerry.v1\x1a\x14skerry/v1/file.proto\x1a\x17skerry/v1/problem.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnertransfer.proto\x1a\x19skerry/v1/workspace.proto\"\x91\x01\n" +
 	"\x14KeepArtifactsRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
@@ -1059,14 +1059,14 @@ const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\"C\n" +
 	"\x15OfferArtifactResponse\x12*\n" +
-	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"\x98\x01\n" +
+	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"\xa8\x01\n" +
 	"\x17ReadKeptArtifactRequest\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1a\n" +
-	"\bencoding\x18\x04 \x01(\tR\bencoding\x12\x14\n" +
-	"\x05media\x18\x05 \x01(\bR\x05media\"K\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\"\n" +
+	"\bencoding\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x02R\bencoding\x12\x1c\n" +
+	"\x05media\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\x02R\x05media\"K\n" +
 	"\x18ReadKeptArtifactResponse\x12/\n" +
 	"\x04page\x18\x01 \x01(\v2\x1b.skerry.v1.ReadFileResponseR\x04page\"T\n" +
 	"\x1bDownloadKeptArtifactRequest\x12\x1d\n" +
@@ -1179,6 +1179,7 @@ func file_skerry_v1_runnerartifact_proto_init() {
 	}
 	file_skerry_v1_file_proto_init()
 	file_skerry_v1_problem_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_runnertransfer_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runnerartifact_proto_msgTypes[16].OneofWrappers = []any{}

@@ -195,7 +195,8 @@ const (
 // AllProjects in Volume.Projects admits every agent.
 const AllProjects = "*"
 
-// APILevel is the generation of request fields that this runner understands.
+// APILevel is the generation of request fields that runners of d519227 understand.
+// Later levels are declared with the fields; see RequestOption.
 // Level 1 adds images, concurrency, live reads, resources, volumes and forks.
 // Level 2 adds shell modes, encodings, media and skip_ignored.
 // Level 3 adds skills and network filters.

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,6 +8,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/options"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -37,14 +36,14 @@ func agentDefaults(a *app) *cobra.Command {
 // defaultsFlags adds the flags. Its result returns the change that they describe.
 func defaultsFlags(c *cobra.Command) func() *skerryv1.SetAgentDefaultsRequest {
 	d, flags := &skerryv1.AgentDefaults{}, c.Flags()
-	launchFlags(c, d)
+	optionFlags(c, d)
 	shellModeFlag(c, &d.ShellMode)
 	liveFlag(c, &d.Live)
 	unset := flags.StringSlice("unset", nil, "default to remove, or all (repeatable)")
 	return func() *skerryv1.SetAgentDefaultsRequest {
-		for _, name := range []string{"checkpoint-every", "cpus", "memory", "shm", "shell-mode", "volumes"} {
-			if flags.Changed(strings.Replace(name, "volumes", "volume", 1)) { // an empty value removes the default
-				*unset = append(*unset, name)
+		for _, o := range options.Of(d.ProtoReflect().Descriptor()) {
+			if flags.Changed(o.FlagName()) && !o.Field.HasPresence() { // an empty value removes the default
+				*unset = append(*unset, o.Field.TextName())
 			}
 		}
 		return &skerryv1.SetAgentDefaultsRequest{Defaults: d, Unset: *unset}
@@ -52,20 +51,20 @@ func defaultsFlags(c *cobra.Command) func() *skerryv1.SetAgentDefaultsRequest {
 }
 
 func defaultsRows(d *skerryv1.AgentDefaults) [][]string {
-	cpus := "-"
-	if d.GetCpus() > 0 {
-		cpus = fmt.Sprint(d.GetCpus())
+	m, rows := d.ProtoReflect(), [][]string{{"OPTION", "DEFAULT"}}
+	for _, o := range options.Of(m.Descriptor()) {
+		value, text := m.Get(o.Field), o.Off
+		switch {
+		case o.Field.IsList():
+			var items []string
+			for i := range value.List().Len() {
+				items = append(items, value.List().Get(i).String())
+			}
+			text = strings.Join(items, ",")
+		case m.Has(o.Field) || o.Field.HasPresence():
+			text = value.String()
+		}
+		rows = append(rows, []string{strings.ReplaceAll(o.Field.TextName(), "_", "-"), display.OrDash(text)})
 	}
-	return [][]string{
-		{"OPTION", "DEFAULT"},
-		{"concurrent", fmt.Sprint(d.GetConcurrent())},
-		{"live", fmt.Sprint(d.GetLive())},
-		{"persistent-home", fmt.Sprint(d.GetPersistentHome())},
-		{"checkpoint-every", display.OrDash(d.GetCheckpointEvery())},
-		{"cpus", cpus},
-		{"memory", display.OrDash(d.GetMemory())},
-		{"shm", display.OrDash(d.GetShm())},
-		{"volumes", display.OrDash(strings.Join(d.GetVolumes(), ","))},
-		{"shell-mode", cmp.Or(d.GetShellMode(), skerryv1.ShellStrict)},
-	}
+	return rows
 }

@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"fmt"
+	"reflect"
 	"strconv"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
-	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/internal/options"
 )
 
 // overrideFlag adds a boolean flag that leaves *value nil unless it is given, so
@@ -37,15 +40,28 @@ func concurrentFlag(c *cobra.Command, concurrent **bool) {
 	overrideFlag(c, concurrent, "concurrent", "do not wait for running executions, and do not block later calls")
 }
 
-// launchFlags adds the options that commands, NPU jobs and agent defaults share.
-func launchFlags(c *cobra.Command, o *skerryv1.AgentDefaults) {
-	concurrentFlag(c, &o.Concurrent)
-	overrideFlag(c, &o.PersistentHome, "persistent-home", "keep HOME on disk between commands; otherwise it is small and wiped after each")
-	c.Flags().StringVar(&o.CheckpointEvery, "checkpoint-every", "", "commit stable files at this interval, such as 10m; 0 turns it off")
-	c.Flags().Float64Var(&o.Cpus, "cpus", 0, "CPUs to reserve; also the limit")
-	c.Flags().StringVar(&o.Memory, "memory", "", "memory to reserve, such as 32G; also the limit")
-	c.Flags().StringVar(&o.Shm, "shm", "", "size of /dev/shm, such as 8G")
-	c.Flags().StringSliceVar(&o.Volumes, "volume", nil, "volume to mount at /data/NAME (repeatable)")
+// optionFlags adds a flag for each option of m that declares its usage.
+func optionFlags(c *cobra.Command, m proto.Message) {
+	fields := reflect.ValueOf(m).Elem()
+	for _, o := range options.Of(m.ProtoReflect().Descriptor()) {
+		if o.Usage == "" {
+			continue
+		}
+		switch value := fields.FieldByIndex(o.GoField(fields.Type()).Index).Addr().Interface().(type) {
+		case **bool:
+			overrideFlag(c, value, o.FlagName(), o.Usage)
+		case *string:
+			c.Flags().StringVar(value, o.FlagName(), "", o.Usage)
+		case *[]string:
+			c.Flags().StringSliceVar(value, o.FlagName(), nil, o.Usage)
+		case *float64:
+			c.Flags().Float64Var(value, o.FlagName(), 0, o.Usage)
+		case *uint32:
+			c.Flags().Uint32Var(value, o.FlagName(), 0, o.Usage)
+		default:
+			panic(fmt.Sprintf("%s needs a type that has a flag: optional bool, string, repeated string, double or uint32", o.Field.FullName()))
+		}
+	}
 }
 
 func shellModeFlag(c *cobra.Command, mode *string) {

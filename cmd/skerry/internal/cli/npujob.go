@@ -16,7 +16,6 @@ import (
 
 func npuSubmit(a *app) *cobra.Command {
 	req := &skerryv1.SubmitJobRequest{}
-	var launch skerryv1.AgentDefaults
 	var wait time.Duration
 	c := &cobra.Command{
 		Use: "submit WORKLOAD", Short: "Queue a job", Args: cobra.ExactArgs(1),
@@ -25,8 +24,6 @@ func npuSubmit(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ms, deadline := waitMS(wait), time.Now().Add(wait)
 			req.WorkloadId, req.WaitMs = args[0], &ms
-			req.Concurrent, req.CheckpointEvery, req.PersistentHome = launch.Concurrent, launch.CheckpointEvery, launch.PersistentHome
-			req.Cpus, req.Memory, req.Shm, req.Volumes = launch.Cpus, launch.Memory, launch.Shm, launch.Volumes
 			res, err := c.NPU.SubmitJob(cmd.Context(), connect.NewRequest(req))
 			if err != nil {
 				return err
@@ -46,7 +43,7 @@ func npuSubmit(a *app) *cobra.Command {
 		}),
 	}
 	flags := c.Flags()
-	launchFlags(c, &launch)
+	optionFlags(c, req)
 	runnerFlag(c, &req.Runner)
 	flags.StringVar(&req.EnvironmentId, "env", "", "name or ID of the environment to use (see skerry env list)")
 	flags.StringVar(&req.ConfigPath, "config", "", "path of the job's configuration file in the workspace")

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/client"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -19,50 +20,35 @@ import (
 
 // runFlags are what sh and run have in common.
 type runFlags struct {
-	wait        time.Duration
-	background  bool
-	timeout     time.Duration
-	runner      string
-	key         string
-	cwd         string
-	env         []string
-	stdin       bool
-	requireTier string
-	network     string
-	npu         uint32
-	npuKind     string
-	image       string
-	labels      []string
-	join        string
-	launch      skerryv1.AgentDefaults
+	request       skerryv1.RunOptions
+	wait, timeout time.Duration
+	background    bool
+	env           []string
+	stdin         bool
 	interactiveFlags
 }
 
 func (f *runFlags) register(c *cobra.Command) {
 	flags := c.Flags()
 	f.interactiveFlags.register(flags)
-	launchFlags(c, &f.launch)
-	flags.StringVar(&f.join, "join", "", "share the loopback interface of this running execution; implies --concurrent")
+	optionFlags(c, &f.request)
 	flags.DurationVar(&f.wait, "wait", 30*time.Second, "maximum time to wait, unlimited by default with -i or -t; then skerry exits with 124 and the command continues")
 	flags.BoolVar(&f.background, "background", false, "do not wait; print the execution's ID")
 	flags.DurationVar(&f.timeout, "timeout", 0, "wall-clock limit of the command (default: the runner's)")
-	flags.StringVar(&f.runner, "runner", "", "runner to use (default: the agent's current runner)")
-	flags.StringArrayVar(&f.labels, "runner-label", nil, "label selector for the agent's first runner: k=v, k!=v or \"k in (v, w)\" (repeatable)")
-	flags.StringVar(&f.key, "idempotency-key", "", "run at most once for this key")
-	flags.StringVar(&f.cwd, "cwd", "", "working directory, relative to the workspace")
+	flags.StringVar(&f.request.Runner, "runner", "", "runner to use (default: the agent's current runner)")
+	flags.StringArrayVar(&f.request.RunnerSelector, "runner-label", nil, "label selector for the agent's first runner: k=v, k!=v or \"k in (v, w)\" (repeatable)")
+	flags.StringVar(&f.request.IdempotencyKey, "idempotency-key", "", "run at most once for this key")
+	flags.StringVar(&f.request.Cwd, "cwd", "", "working directory, relative to the workspace")
 	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE (repeatable), or the name or ID of an environment to use (see skerry env list)")
 	flags.BoolVar(&f.stdin, "stdin", false, "send standard input, at most 1 MiB (default: the command reads nothing)")
-	flags.StringVar(&f.network, "network", "", "name of a network policy, or none (default: the runner's network.default)")
-	flags.Uint32Var(&f.npu, "npu", 0, "number of accelerator devices to lease; the command waits until they are free")
-	flags.StringVar(&f.npuKind, "npu-kind", "", "kind of device, such as ascend (default: any)")
-	flags.StringVar(&f.image, "image", "", "container image to run in, from the runner's sandbox.images (default: the runner's root file system)")
-	flags.StringVar(&f.requireTier, "require-tier", "", "fail unless the runner's sandbox tier is at least this")
+	flags.StringVar(&f.request.Network, "network", "", "name of a network policy, or none (default: the runner's network.default)")
+	flags.Uint32Var(&f.request.Npu, "npu", 0, "number of accelerator devices to lease; the command waits until they are free")
+	flags.StringVar(&f.request.NpuKind, "npu-kind", "", "kind of device, such as ascend (default: any)")
+	flags.StringVar(&f.request.RequireTier, "require-tier", "", "fail unless the runner's sandbox tier is at least this")
 }
 
 func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
-	o := &skerryv1.RunOptions{Runner: f.runner, Cwd: f.cwd, IdempotencyKey: f.key, RequireTier: f.requireTier, Network: f.network, RunnerSelector: f.labels, Npu: f.npu, NpuKind: f.npuKind, Image: f.image, Join: f.join, ShellMode: f.launch.ShellMode}
-	o.Concurrent, o.CheckpointEvery, o.PersistentHome = f.launch.Concurrent, f.launch.CheckpointEvery, f.launch.PersistentHome
-	o.Cpus, o.Memory, o.Shm, o.Volumes = f.launch.Cpus, f.launch.Memory, f.launch.Shm, f.launch.Volumes
+	o := proto.CloneOf(&f.request)
 	if f.wait < 0 {
 		return nil, errors.New("wait: must not be negative")
 	}
@@ -129,7 +115,7 @@ func shCommand(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&script, "script", false, "COMMAND is the path of a script in the workspace")
-	shellModeFlag(c, &f.launch.ShellMode)
+	shellModeFlag(c, &f.request.ShellMode)
 	f.register(c)
 	c.Flags().SetInterspersed(true)
 	return c
