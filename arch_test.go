@@ -419,3 +419,46 @@ func TestStoreLayers(t *testing.T) {
 		}
 	}
 }
+
+// Exported names are promises, so a package becomes importable only by a deliberate line in this list.
+func TestNoNewImportablePackage(t *testing.T) {
+	list, err := os.ReadFile("e2e/compat/testdata/packages.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range packages(t) {
+		name := strings.TrimPrefix(p.ImportPath, module)
+		importable := p.Name != "main" && len(p.GoFiles) > 0 && !strings.Contains("/"+name+"/", "/internal/")
+		if importable && !slices.Contains(strings.Fields(string(list)), name) {
+			t.Errorf("%s is a new importable package; move it under an internal/", name)
+		}
+	}
+}
+
+// Only package launch turns a policy into a sandbox, so that none bypasses the hooks.
+func TestOneLaunchPath(t *testing.T) {
+	const launch = module + "runnerd/internal/launch"
+	found := false
+	for _, p := range packages(t) {
+		if area(p.ImportPath) != "runnerd" {
+			continue
+		}
+		for _, name := range p.GoFiles {
+			ast.Inspect(parseSource(t, p.ImportPath, name), func(n ast.Node) bool {
+				call, ok := n.(*ast.CallExpr)
+				if !ok {
+					return true
+				}
+				if fun := types.ExprString(call.Fun); fun == "supervisor.Start" || strings.HasSuffix(fun, ".Command") && fun != "exec.Command" {
+					if found = true; p.ImportPath != launch {
+						t.Errorf("%s/%s calls %s; start sandboxes through %s", p.ImportPath, name, fun, launch)
+					}
+				}
+				return true
+			})
+		}
+	}
+	if !found {
+		t.Error("found no launch")
+	}
+}

@@ -34,7 +34,7 @@ func TestVolumesAreChecked(t *testing.T) {
 
 func TestProjectAccounts(t *testing.T) {
 	reserved := DefaultConfig().AgentUIDs
-	if a, err := (Project{User: "nobody", Groups: []string{"77"}}).resolve(t.Context(), "p", reserved); err != nil || a.uid != 65534 || a.gid != 65534 || a.groups[0] != 77 {
+	if a, err := (Project{User: "nobody", Groups: []string{"77"}}).resolve(t.Context(), "p", reserved); err != nil || a.UID != 65534 || a.GID != 65534 || a.Groups[0] != 77 {
 		t.Errorf("%+v, %v", a, err)
 	}
 	for want, p := range map[string]Project{

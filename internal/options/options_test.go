@@ -66,6 +66,9 @@ func TestNewRequestFieldsAreDeclared(t *testing.T) {
 			at := slices.IndexFunc(declared, func(o Option) bool { return o.Field == field })
 			switch {
 			case slices.Contains(released, name), slices.Contains(released, name+"_"):
+				if at >= 0 && declared[at].Since > skerryv1.APILevel {
+					t.Errorf("%s is released, but has the name of a new run option: give it its own (opt).since", name)
+				}
 			case at < 0 || declared[at].Since != 0 && declared[at].Since <= skerryv1.APILevel:
 				t.Errorf("%s is new: declare it with (opt).since = %d, or with 0 if only coordinators read it", name, skerryv1.APILevel+1)
 			}
