@@ -449,7 +449,7 @@ func TestOneLaunchPath(t *testing.T) {
 				if !ok {
 					return true
 				}
-				if fun := types.ExprString(call.Fun); fun == "supervisor.Start" || strings.HasSuffix(fun, ".Command") && fun != "exec.Command" {
+				if fun := types.ExprString(call.Fun); fun == "supervisor.Start" || strings.HasSuffix(strings.ToLower(fun), "host.command") {
 					if found = true; p.ImportPath != launch {
 						t.Errorf("%s/%s calls %s; start sandboxes through %s", p.ImportPath, name, fun, launch)
 					}

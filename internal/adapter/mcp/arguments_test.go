@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -46,7 +47,7 @@ func TestArgumentForms(t *testing.T) {
 			args
 			Concurrent *bool    `json:"concurrent,omitempty"`
 			Volumes    []string `json:"volumes,omitempty"`
-		}{a, a.Options.Concurrent, a.Options.Volumes})
+		}{a, cmp.Or(a.Options, &skerryv1.RunOptions{}).Concurrent, a.Options.GetVolumes()})
 		got := string(text) + strings.Join(notes, "")
 		if err != nil {
 			got = problem.Of(err).GetField()
