@@ -2,6 +2,7 @@ package state
 
 import (
 	"reflect"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -102,23 +103,27 @@ func unwrap(oneof any) (protoreflect.Name, proto.Message) {
 	if oneof == nil {
 		return "", nil
 	}
-	return fieldByWrapper[reflect.TypeOf(oneof)], reflect.ValueOf(oneof).Elem().Field(0).Interface().(proto.Message)
+	return fieldByWrapper()[reflect.TypeOf(oneof)], reflect.ValueOf(oneof).Elem().Field(0).Interface().(proto.Message)
 }
 
-var (
-	commandOp      = (&raftlogv1.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("op")
-	snapshotRecord = (&raftlogv1.SnapshotRecord{}).ProtoReflect().Descriptor().Oneofs().ByName("record")
-)
+func commandOp() protoreflect.OneofDescriptor {
+	return (&raftlogv1.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("op")
+}
 
-var fieldByWrapper = func() map[reflect.Type]protoreflect.Name {
+func snapshotRecord() protoreflect.OneofDescriptor {
+	return (&raftlogv1.SnapshotRecord{}).ProtoReflect().Descriptor().Oneofs().ByName("record")
+}
+
+// fieldByWrapper is lazy, because the CLI links this package.
+var fieldByWrapper = sync.OnceValue(func() map[reflect.Type]protoreflect.Name {
 	names, cmd, record := map[reflect.Type]protoreflect.Name{}, &raftlogv1.Command{}, &raftlogv1.SnapshotRecord{}
-	for i, fields := 0, commandOp.Fields(); i < fields.Len(); i++ {
+	for i, fields := 0, commandOp().Fields(); i < fields.Len(); i++ {
 		cmd.ProtoReflect().Mutable(fields.Get(i))
 		names[reflect.TypeOf(cmd.GetOp())] = fields.Get(i).Name()
 	}
-	for i, fields := 0, snapshotRecord.Fields(); i < fields.Len(); i++ {
+	for i, fields := 0, snapshotRecord().Fields(); i < fields.Len(); i++ {
 		record.ProtoReflect().Mutable(fields.Get(i))
 		names[reflect.TypeOf(record.GetRecord())] = fields.Get(i).Name()
 	}
 	return names
-}()
+})

@@ -10,9 +10,9 @@ import (
 
 // The property tests check that each descriptor has the type of its field.
 func TestEveryCommandAndTableHasADescriptor(t *testing.T) {
-	described := map[protoreflect.OneofDescriptor][]protoreflect.Name{commandOp: slices.Collect(maps.Keys(commands)), snapshotRecord: {"header", "applied"}}
+	described := map[protoreflect.OneofDescriptor][]protoreflect.Name{commandOp(): slices.Collect(maps.Keys(commands)), snapshotRecord(): {"header", "applied"}}
 	for _, table := range tables {
-		described[snapshotRecord] = append(described[snapshotRecord], table.record)
+		described[snapshotRecord()] = append(described[snapshotRecord()], table.record)
 	}
 	for oneof, names := range described {
 		for i := range oneof.Fields().Len() {

@@ -50,14 +50,15 @@ func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
 			out.write(field, row)
 		}
 	}
+	applied := recordNumber("applied")
 	for _, v := range s.applied {
-		out.write(recordNumber("applied"), v)
+		out.write(applied, v)
 	}
 	return out.finish()
 }
 
 func recordNumber(name protoreflect.Name) protowire.Number {
-	return snapshotRecord.Fields().ByName(name).Number()
+	return snapshotRecord().Fields().ByName(name).Number()
 }
 
 // recordWriter keeps the first error, so that callers check once.

@@ -21,17 +21,20 @@ type Option struct {
 	*skerryv1.RequestOption
 }
 
-// Of returns the options of a message. A field without a declaration has that of
-// the field of the same name in RunOptions.
+// Of returns the options of a message.
 func Of(m protoreflect.MessageDescriptor) (all []Option) {
-	run := (*skerryv1.RunOptions)(nil).ProtoReflect().Descriptor().Fields()
 	for i := range m.Fields().Len() {
-		field := m.Fields().Get(i)
-		if d := cmp.Or(declaration(field), declaration(run.ByName(field.Name()))); d != nil {
-			all = append(all, Option{field, d})
+		if o := optionOf(m.Fields().Get(i)); o.RequestOption != nil {
+			all = append(all, o)
 		}
 	}
 	return all
+}
+
+// optionOf gives a field without a declaration that of the field of the same name in RunOptions.
+func optionOf(field protoreflect.FieldDescriptor) Option {
+	run := (*skerryv1.RunOptions)(nil).ProtoReflect().Descriptor().Fields()
+	return Option{field, cmp.Or(declaration(field), declaration(run.ByName(field.Name())))}
 }
 
 func declaration(field protoreflect.FieldDescriptor) *skerryv1.RequestOption {
@@ -58,7 +61,7 @@ func (o Option) GoField(message reflect.Type) reflect.StructField {
 
 func (o Option) inEffect(m protoreflect.Message) bool {
 	value := m.Get(o.Field)
-	return m.Has(o.Field) && !value.Equal(protoreflect.ValueOfBool(false)) && !value.Equal(protoreflect.ValueOfString(cmp.Or(o.Off, "0")))
+	return !value.Equal(protoreflect.ValueOfBool(false)) && !value.Equal(protoreflect.ValueOfString(cmp.Or(o.Off, "0")))
 }
 
 // Unsupported returns the first option in effect that a runner of an API level
@@ -67,8 +70,12 @@ func Unsupported(m proto.Message, level uint32) protoreflect.FieldDescriptor {
 	if level >= Level() {
 		return nil
 	}
-	for _, o := range Of(m.ProtoReflect().Descriptor()) {
-		if o.Since > level && o.inEffect(m.ProtoReflect()) {
+	message := m.ProtoReflect()
+	for i, fields := 0, message.Descriptor().Fields(); i < fields.Len(); i++ {
+		if !message.Has(fields.Get(i)) {
+			continue // each launch comes here, and reading a declaration is slow
+		}
+		if o := optionOf(fields.Get(i)); o.GetSince() > level && o.inEffect(message) {
 			return o.Field
 		}
 	}

@@ -69,5 +69,5 @@ func (p asVisitor) Do(r *http.Request) (*http.Response, error) {
 	r.Header.Set("Authorization", "Bearer "+who.secret)
 	r.Header.Set(origin.Header, origin.Console)
 	r.RemoteAddr = who.address
-	return inprocess.Do(p.handler, r), nil
+	return inprocess.Stream(p.handler, r), nil
 }

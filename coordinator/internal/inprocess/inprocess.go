@@ -2,6 +2,7 @@
 package inprocess
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -14,18 +15,24 @@ import (
 // BaseURL is never resolved.
 const BaseURL = "http://coordinator"
 
-// Do takes ownership of r and streams the response. The handler runs until the
-// response is read or closed, or the request's context ends.
-func Do(handler http.Handler, r *http.Request) *http.Response {
-	r.Header.Del("Accept-Encoding")
-	r.Header.Del("Connect-Accept-Encoding")
-	r.RequestURI = r.URL.RequestURI()
+// Unary takes ownership of r, runs the handler in the calling goroutine, and returns
+// its whole response.
+func Unary(handler http.Handler, r *http.Request) *http.Response {
+	var body bytes.Buffer
+	w := newWriter(&body)
+	serve(handler, w, r)
+	w.Flush()
+	return w.response(r, io.NopCloser(&body))
+}
 
+// Stream takes ownership of r and streams the response. The handler runs until the
+// response is read or closed, or the request's context ends.
+func Stream(handler http.Handler, r *http.Request) *http.Response {
 	body, out := io.Pipe()
-	w := &pipeWriter{PipeWriter: out, header: http.Header{}, response: make(chan *http.Response, 1)}
+	w := newWriter(out)
 	go func() {
 		defer context.AfterFunc(r.Context(), func() { out.CloseWithError(r.Context().Err()) })()
-		defer w.WriteHeader(http.StatusOK)
+		defer w.Flush()
 		defer func() {
 			if value := recover(); value != nil { // as in http.Server; a reverse proxy aborts this way
 				panics.Report(nil, r.URL.Path, value)
@@ -33,36 +40,52 @@ func Do(handler http.Handler, r *http.Request) *http.Response {
 			}
 			_ = out.Close()
 		}()
-		handler.ServeHTTP(w, r)
+		serve(handler, w, r)
 	}()
-	res := <-w.response
+	return w.response(r, body)
+}
+
+func serve(handler http.Handler, w *writer, r *http.Request) {
+	r.Header.Del("Accept-Encoding")
+	r.Header.Del("Connect-Accept-Encoding")
+	r.RequestURI = r.URL.RequestURI()
+	handler.ServeHTTP(w, r)
+}
+
+// writer is the http.ResponseWriter of an in-process call.
+type writer struct {
+	body   io.Writer
+	header http.Header
+	once   sync.Once
+	head   chan *http.Response
+}
+
+func newWriter(body io.Writer) *writer {
+	return &writer{body: body, header: http.Header{}, head: make(chan *http.Response, 1)}
+}
+
+// response waits for the header.
+func (w *writer) response(r *http.Request, body io.ReadCloser) *http.Response {
+	res := <-w.head
 	res.Body, res.Request = body, r
 	return res
 }
 
-// pipeWriter is the http.ResponseWriter of an in-process call.
-type pipeWriter struct {
-	*io.PipeWriter
-	header   http.Header
-	once     sync.Once
-	response chan *http.Response
-}
-
 // Header implements http.ResponseWriter.
-func (w *pipeWriter) Header() http.Header { return w.header }
+func (w *writer) Header() http.Header { return w.header }
 
 // WriteHeader implements http.ResponseWriter.
-func (w *pipeWriter) WriteHeader(status int) {
+func (w *writer) WriteHeader(status int) {
 	w.once.Do(func() {
-		w.response <- &http.Response{StatusCode: status, Status: http.StatusText(status), ProtoMajor: 1, ProtoMinor: 1, Header: w.header.Clone(), ContentLength: -1}
+		w.head <- &http.Response{StatusCode: status, Status: http.StatusText(status), ProtoMajor: 1, ProtoMinor: 1, Header: w.header.Clone(), ContentLength: -1}
 	})
 }
 
 // Write implements http.ResponseWriter.
-func (w *pipeWriter) Write(p []byte) (int, error) {
-	w.WriteHeader(http.StatusOK)
-	return w.PipeWriter.Write(p)
+func (w *writer) Write(p []byte) (int, error) {
+	w.Flush()
+	return w.body.Write(p)
 }
 
 // Flush implements http.Flusher.
-func (w *pipeWriter) Flush() { w.WriteHeader(http.StatusOK) }
+func (w *writer) Flush() { w.WriteHeader(http.StatusOK) }

@@ -178,16 +178,9 @@ func (p asCaller) Do(r *http.Request) (*http.Response, error) {
 	r = r.Clone(auth.FromTool(r.Context()))
 	r.Header.Set("Authorization", authorization)
 	var res *http.Response
-	var body []byte
-	var readErr error
-	err := outOfTurn(r.Context(), func() {
-		res = inprocess.Do(p.handler, r) //nolint:bodyclose // closed below
-		body, readErr = io.ReadAll(res.Body)
-		_ = res.Body.Close()
-	})
-	if err = cmp.Or(err, r.Context().Err(), readErr); err != nil {
+	err := outOfTurn(r.Context(), func() { res = inprocess.Unary(p.handler, r) }) //nolint:bodyclose // Connect closes it
+	if err = cmp.Or(err, r.Context().Err()); err != nil {
 		return nil, err
 	}
-	res.Body = io.NopCloser(bytes.NewReader(body))
 	return res, nil
 }
