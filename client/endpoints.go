@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"skerry.internal/internal/endpoint"
@@ -41,16 +42,8 @@ func checkEndpoints(text string) error {
 
 // within reports whether all endpoints of a list are in another.
 func within(list, all string) bool {
-	known := make(map[string]bool)
-	for _, endpoint := range splitEndpoints(all) {
-		known[endpoint] = true
-	}
-	for _, endpoint := range splitEndpoints(list) {
-		if !known[endpoint] {
-			return false
-		}
-	}
-	return true
+	known := splitEndpoints(all)
+	return !slices.ContainsFunc(splitEndpoints(list), func(endpoint string) bool { return !slices.Contains(known, endpoint) })
 }
 
 // completed gives endpoints a scheme, and trims the token.

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -40,10 +41,8 @@ func (c *Client) FollowLogs(ctx context.Context, req *skerryv1.FollowExecutionLo
 		if time.Since(f.seen) > resumeFor {
 			return nil, fmt.Errorf("%w: %w", ErrInterrupted, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !pause.For(ctx, resumePause) {
 			return nil, ctx.Err()
-		case <-time.After(resumePause):
 		}
 	}
 }

@@ -82,7 +82,7 @@ func TestTokenEndsWhenTheClockJumps(t *testing.T) {
 		ended <- stream.Err()
 	}()
 	k.until("the call is under way", func() bool {
-		return k.authorizer.Calls.Tokens() > 0
+		return len(k.authorizer.Calls.Keys()) > 0
 	})
 	ahead.Store(int64(2 * time.Hour))
 	select {

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"net"
 	"net/url"
 	"time"
@@ -35,10 +36,7 @@ func (c Cluster) Enabled() bool { return c.Listen != "" }
 
 // RaftAddress is where the others reach this coordinator's Raft.
 func (c Cluster) RaftAddress() string {
-	if c.Advertise != "" {
-		return c.Advertise
-	}
-	return c.Listen
+	return cmp.Or(c.Advertise, c.Listen)
 }
 
 const (
@@ -57,9 +55,7 @@ func (c Config) withDefaults() Config {
 	if c.Cluster.Enabled() {
 		timeout = clusterTimeout
 	}
-	if c.Raft.HeartbeatTimeout == 0 {
-		c.Raft.HeartbeatTimeout = config.Duration(timeout)
-	}
+	c.Raft.HeartbeatTimeout = cmp.Or(c.Raft.HeartbeatTimeout, config.Duration(timeout))
 	if c.Raft.ElectionTimeout == 0 {
 		c.Raft.ElectionTimeout = max(config.Duration(timeout), c.Raft.HeartbeatTimeout)
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -70,12 +71,7 @@ func (p processor) artifactFor(project string, op *raftlogv1.DeclareArtifact) (*
 	return a, nil
 }
 
-func nameOf(op *raftlogv1.DeclareArtifact) string {
-	if op.GetName() != "" {
-		return op.GetName()
-	}
-	return op.GetDefaultName()
-}
+func nameOf(op *raftlogv1.DeclareArtifact) string { return cmp.Or(op.GetName(), op.GetDefaultName()) }
 
 // mayFollow refuses a version that would cover one that its agent has not seen:
 // without a base only the same file of the same workspace goes on.
@@ -111,9 +107,7 @@ func (p processor) addVersion(cmd *raftlogv1.Command, project string, a *raftlog
 	v.Project, v.Artifact, v.Number, v.Created, v.Base = project, a.GetId(), a.GetNumber()+1, cmd.GetTime(), a.GetLatest()
 	v.Copies = []string{v.GetRunner()}
 	a.Latest, a.Number = v.GetId(), v.GetNumber()
-	if op.GetDescription() != "" {
-		a.Description = op.GetDescription()
-	}
+	a.Description = cmp.Or(op.GetDescription(), a.GetDescription())
 	a.Versions, a.Bytes = a.GetVersions()+1, a.GetBytes()+v.GetSize()
 	usage.Versions, usage.Bytes = usage.GetVersions()+1, usage.GetBytes()+v.GetSize()
 	p.put(tableArtifactVersions, v)
@@ -210,12 +204,14 @@ func (p processor) setCopy(id, runner string, held bool) int {
 func (p processor) onlyCopies(runner string) string {
 	const most = 1000
 	only := 0
-	p.visitCopies(runner, func(v *raftlogv1.ArtifactVersion) bool {
+	for v := range rows[*raftlogv1.ArtifactVersion](p.txn.Get(tableArtifactVersions, indexCopy, runner)) {
+		if only == most {
+			break
+		}
 		if !slices.ContainsFunc(v.GetCopies(), func(other string) bool { return other != runner && p.Runner(other) != nil }) {
 			only++
 		}
-		return only < most
-	})
+	}
 	switch only {
 	case 0:
 		return ""

@@ -85,17 +85,8 @@ func (r Reader) ArtifactsWith(project, digest string, most int) []*raftlogv1.Art
 }
 
 // ArtifactsAt lists the versions that a runner keeps.
-func (r Reader) ArtifactsAt(runner string) (out []*raftlogv1.ArtifactVersion) {
-	r.visitCopies(runner, func(v *raftlogv1.ArtifactVersion) bool {
-		out = append(out, v)
-		return true
-	})
-	return out
-}
-
-// visitCopies visits the versions that a runner keeps until visit gives false.
-func (r Reader) visitCopies(runner string, visit func(*raftlogv1.ArtifactVersion) bool) {
-	rows[*raftlogv1.ArtifactVersion](r.txn.Get(tableArtifactVersions, indexCopy, runner))(visit)
+func (r Reader) ArtifactsAt(runner string) []*raftlogv1.ArtifactVersion {
+	return all[raftlogv1.ArtifactVersion](r.txn, tableArtifactVersions, indexCopy, runner)
 }
 
 // RemovedWithArtifacts names runners that were removed and have versions in the
@@ -127,13 +118,12 @@ func (r Reader) ArtifactsBy(agent string) []*raftlogv1.ArtifactVersion {
 // SingleArtifacts lists versions that one runner alone has, by id, behind the one
 // named, at most so many.
 func (r Reader) SingleArtifacts(after string, most int) []*raftlogv1.ArtifactVersion {
-	it, err := r.txn.LowerBound(tableArtifactVersions, indexSingle, after)
-	if err != nil {
-		panic("state: " + err.Error())
-	}
 	var out []*raftlogv1.ArtifactVersion
-	for raw := it.Next(); raw != nil && len(out) < most; raw = it.Next() {
-		if v := raw.(*raftlogv1.ArtifactVersion); v.GetId() != after {
+	for v := range rows[*raftlogv1.ArtifactVersion](r.txn.LowerBound(tableArtifactVersions, indexSingle, after)) {
+		if len(out) >= most {
+			break
+		}
+		if v.GetId() != after {
 			out = append(out, v)
 		}
 	}

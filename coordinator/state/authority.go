@@ -2,7 +2,6 @@ package state
 
 import (
 	"bytes"
-	"fmt"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -135,9 +134,7 @@ func (p processor) createJoinToken(cmd *raftlogv1.Command, op *raftlogv1.CreateJ
 func (p processor) forgetJoinTokens(now *timestamppb.Timestamp) {
 	for _, t := range p.JoinTokens() {
 		if !now.AsTime().Before(t.GetExpires().AsTime()) {
-			if err := p.txn.Delete(tableJoinTokens, t); err != nil {
-				panic(fmt.Sprintf("state: delete join token: %v", err))
-			}
+			p.remove(tableJoinTokens, t)
 		}
 	}
 }

@@ -68,14 +68,9 @@ func (r Reader) Inbox(agent string) *raftlogv1.Inbox {
 // Entries lists an agent's entries after a number, oldest first, at most limit;
 // a negative limit: all.
 func (r Reader) Entries(agent string, after uint64, limit int) []*raftlogv1.InboxEntry {
-	it, err := r.txn.LowerBound(tableEntries, indexID, agent, after)
-	if err != nil {
-		panic("state: " + err.Error())
-	}
 	var out []*raftlogv1.InboxEntry
-	for raw := it.Next(); raw != nil && len(out) != limit; raw = it.Next() {
-		entry := raw.(*raftlogv1.InboxEntry)
-		if entry.GetAgent() != agent {
+	for entry := range rows[*raftlogv1.InboxEntry](r.txn.LowerBound(tableEntries, indexID, agent, after)) {
+		if len(out) == limit || entry.GetAgent() != agent {
 			break
 		}
 		if entry.GetSeq() > after {

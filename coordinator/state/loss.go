@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
@@ -14,10 +15,7 @@ const indexReplica = "replica" // workspaces by the runner of their replica
 
 // LastReplica returns the last recorded replica, even if it is missing.
 func LastReplica(w *raftlogv1.Workspace) *raftlogv1.Replica {
-	if w.GetReplica() != nil {
-		return w.GetReplica()
-	}
-	return w.GetMissingReplica()
+	return cmp.Or(w.GetReplica(), w.GetMissingReplica())
 }
 
 // ReplicatedTo lists the workspaces whose LastReplica is on a runner.
@@ -55,9 +53,7 @@ func (p processor) recordStore(cmd *raftlogv1.Command, op *raftlogv1.RecordStore
 	if runner == nil {
 		return refuse(problem.NoRunner, "runner", "no runner %q", op.GetRunner())
 	}
-	if op.GetStoreId() != "" {
-		runner.StoreId = op.GetStoreId()
-	}
+	runner.StoreId = cmp.Or(op.GetStoreId(), runner.GetStoreId())
 	p.put(tableRunners, runner) // also wakes the task that restores workspaces
 	for _, f := range op.GetFindings() {
 		switch w := proto.CloneOf(p.Workspace(f.GetWorkspace())); {

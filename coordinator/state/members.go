@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/problem"
@@ -19,13 +21,7 @@ func (r Reader) Member(name string) *raftlogv1.Member {
 // Members lists the coordinators that announced themselves by name, without
 // removed ones.
 func (r Reader) Members() []*raftlogv1.Member {
-	var out []*raftlogv1.Member
-	for _, m := range all[raftlogv1.Member](r.txn, tableMembers, indexID) {
-		if m.GetRemoved() == nil {
-			out = append(out, m)
-		}
-	}
-	return out
+	return slices.DeleteFunc(all[raftlogv1.Member](r.txn, tableMembers, indexID), func(m *raftlogv1.Member) bool { return m.GetRemoved() != nil })
 }
 
 // putMember stores what a coordinator told of itself. One that was removed

@@ -188,9 +188,7 @@ func narrow(minter, token *raftlogv1.Token) *raftlogv1.Answer {
 	if len(token.GetRunners()) == 0 {
 		token.Runners = minter.GetRunners()
 	}
-	if token.GetExpires() == nil {
-		token.Expires = minter.GetExpires()
-	}
+	token.Expires = cmp.Or(token.GetExpires(), minter.GetExpires())
 	for i, permission := range token.GetPermissions() {
 		if len(minter.GetPermissions()) > 0 && !slices.Contains(minter.GetPermissions(), permission) {
 			return wider("permissions", i, permission)

@@ -89,21 +89,10 @@ func (r Reader) Restoring() []*raftlogv1.Workspace {
 // Unreplicated lists the workspaces of a policy ("": of none of their own) whose
 // head is not replicated, at most so many, behind the one named.
 func (r Reader) Unreplicated(policy, after string, most int) []*raftlogv1.Workspace {
-	if policy == "" {
-		policy = configured
-	}
-	it, err := r.txn.LowerBound(tableWorkspaces, indexBehind, policy, after)
-	if err != nil {
-		panic("state: " + err.Error())
-	}
+	policy = cmp.Or(policy, configured)
 	var out []*raftlogv1.Workspace
-	for raw := it.Next(); raw != nil && len(out) < most; raw = it.Next() {
-		w := raw.(*raftlogv1.Workspace)
-		own := ReplicationPolicy(w)
-		if own == "" {
-			own = configured
-		}
-		if own != policy {
+	for w := range rows[*raftlogv1.Workspace](r.txn.LowerBound(tableWorkspaces, indexBehind, policy, after)) {
+		if len(out) >= most || cmp.Or(ReplicationPolicy(w), configured) != policy {
 			break
 		}
 		if w.GetId() != after {

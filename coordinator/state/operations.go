@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 
 	"google.golang.org/protobuf/proto"
@@ -118,15 +119,11 @@ func (p processor) joinAgent(cmd *raftlogv1.Command, token *raftlogv1.Token, par
 		return beingPurged("subject", agent)
 	}
 	if agent == nil {
-		if token.GetProject() == "" {
-			token.Project = DefaultProject
-		}
+		token.Project = cmp.Or(token.GetProject(), DefaultProject)
 		p.put(tableAgents, &raftlogv1.Agent{Name: token.GetSubject(), Project: token.GetProject(), Created: cmd.GetTime(), Parent: parent})
 		return nil
 	}
-	if token.GetProject() == "" {
-		token.Project = agent.GetProject()
-	}
+	token.Project = cmp.Or(token.GetProject(), agent.GetProject())
 	if token.GetProject() != agent.GetProject() {
 		return refuse(problem.AlreadyExists, "project", "agent %q is in project %q", agent.GetName(), agent.GetProject())
 	}

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -78,10 +79,8 @@ func untilElected(ctx context.Context, call func() (connect.AnyResponse, error))
 		if !transient || time.Now().After(deadline) {
 			return res, err
 		}
-		select {
-		case <-ctx.Done():
+		if !pause.For(ctx, probeInterval/2) {
 			return nil, ctx.Err()
-		case <-time.After(probeInterval / 2):
 		}
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"regexp"
 	"sync/atomic"
 	"syscall"
-	"time"
+
+	"skerry.internal/internal/pause"
 )
 
 // resumedByCaller matches the streams that continue from a cursor after a break.
@@ -23,12 +24,7 @@ type watchdog struct {
 
 // run returns when ctx, the call's context, ends.
 func (w *watchdog) run(ctx context.Context, abandon context.CancelCauseFunc) {
-	for wait := probeInterval; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		}
+	for wait := probeInterval; pause.For(ctx, wait); {
 		if wait = probeInterval - w.on.silence(); wait > 0 {
 			continue
 		}

@@ -88,9 +88,6 @@ type artifactKeeper struct {
 	asked map[*links.Link]time.Time
 	after string          // where the next round of copying goes on
 	fleet <-chan struct{} // closed by the next change of runners; nil: look now
-
-	mu   sync.Mutex
-	soon map[*links.Link]bool // that could not be asked
 }
 
 // Copies tracks, replicates and drops the runners' copies of artifacts.
@@ -142,40 +139,24 @@ func (k *artifactKeeper) forgetRemoved(ctx context.Context) {
 }
 
 func (k *artifactKeeper) settleAll(ctx context.Context, now time.Time) {
-	asked, slots := make(map[*links.Link]time.Time), make(chan struct{}, links.MaxConcurrent)
-	var looked sync.WaitGroup
+	asked := make(map[*links.Link]time.Time)
+	var due []*links.Link
 	for _, l := range k.c.Links.All() {
 		at, ok := k.asked[l]
-		if asked[l] = at; ok && now.Sub(at) < settleEvery {
-			continue
+		if asked[l] = at; !ok || now.Sub(at) >= settleEvery {
+			asked[l], due = now, append(due, l)
 		}
-		asked[l] = now
-		slots <- struct{}{}
-		looked.Go(func() {
-			defer func() { <-slots }()
-			if err := k.c.SettleArtifacts(ctx, l); err != nil && ctx.Err() == nil && connect.CodeOf(err) != connect.CodeUnimplemented { // an older runner has none
-				k.c.Logger.InfoContext(ctx, "artifacts of a runner not looked at", "runner", l.Name, "error", err)
-				k.again(l)
-			}
-		})
 	}
-	looked.Wait()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for l := range k.soon {
-		asked[l] = now.Add(links.ReplicaRetry - settleEvery)
-	}
-	k.asked, k.soon = asked, nil
-}
-
-// again has a runner asked soon.
-func (k *artifactKeeper) again(l *links.Link) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.soon == nil {
-		k.soon = make(map[*links.Link]bool)
-	}
-	k.soon[l] = true
+	var mu sync.Mutex
+	task.Each(due, links.MaxConcurrent, func(_ int, l *links.Link) {
+		if err := k.c.SettleArtifacts(ctx, l); err != nil && ctx.Err() == nil && connect.CodeOf(err) != connect.CodeUnimplemented { // an older runner has none
+			k.c.Logger.InfoContext(ctx, "artifacts of a runner not looked at", "runner", l.Name, "error", err)
+			mu.Lock()
+			defer mu.Unlock()
+			asked[l] = now.Add(links.ReplicaRetry - settleEvery) // ask again soon
+		}
+	})
+	k.asked = asked
 }
 
 // SettleArtifacts compares what a runner keeps with what is recorded. A version

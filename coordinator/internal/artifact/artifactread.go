@@ -1,6 +1,7 @@
 package artifact
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -108,10 +109,7 @@ func pageLimit(asked uint32) (int, error) {
 	if asked > maxListedArts {
 		return 0, problem.Limit("limit", "200 per page", "request fewer and use nextPageToken")
 	}
-	if asked == 0 {
-		return listedArtifacts, nil
-	}
-	return int(asked), nil
+	return cmp.Or(int(asked), listedArtifacts), nil
 }
 
 // GetArtifact implements ArtifactServiceHandler.
@@ -133,7 +131,7 @@ func (s *Service) GetArtifact(ctx context.Context, req *connect.Request[skerryv1
 	below := uint64(0)
 	if token := req.Msg.GetPageToken(); token != "" {
 		if below, err = strconv.ParseUint(token, 10, 32); err != nil || below == 0 {
-			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
+			return nil, rpcerr.BadPageToken()
 		}
 	}
 	list := view.VersionsOfArtifact(a.GetId(), uint32(below), limit+1)

@@ -192,20 +192,35 @@ func (s *Service) commitVersion(ctx context.Context, op *raftlogv1.DeclareArtifa
 	}
 	// To its end though the caller leaves: the version must be known to be recorded
 	// or not.
-	answer, err := s.Store.Apply(context.WithoutCancel(ctx), &raftlogv1.Command{Op: &raftlogv1.Command_DeclareArtifact{DeclareArtifact: op}})
-	if err == nil && answer == nil {
-		err = unanswered()
-	}
+	answer, err := s.apply(context.WithoutCancel(ctx), &raftlogv1.Command{Op: &raftlogv1.Command_DeclareArtifact{DeclareArtifact: op}})
 	if isUnknown(err) {
 		s.Copies.declaring.doubt(op.GetVersion().GetId())
 	}
 	return answer.GetArtifactDeclared(), declareRemedy(err)
 }
 
-// unanswered is for a command whose entry this coordinator did not apply, since its
-// state is not the cluster's any more (ErrDiverged): others may have.
-func unanswered() error {
-	return rpcerr.OutcomeUnknown("this coordinator cannot determine whether the change was applied")
+// apply commits a command. There is no answer if this coordinator did not apply the
+// entry because its state has diverged (ErrDiverged). Others may have applied it.
+func (s *Service) apply(ctx context.Context, cmd *raftlogv1.Command) (*raftlogv1.Answer, error) {
+	answer, err := s.Store.Apply(ctx, cmd)
+	if err == nil && answer == nil {
+		return nil, rpcerr.OutcomeUnknown("this coordinator cannot determine whether the change was applied")
+	}
+	return answer, err
+}
+
+// remove deletes one version of an artifact, or all if version is empty.
+func (s *Service) remove(ctx context.Context, artifact, version string) (left *raftlogv1.Artifact, err error) {
+	view := s.Store.Read()
+	gone := []*raftlogv1.ArtifactVersion{view.ArtifactVersion(version)}
+	if version == "" {
+		gone = view.VersionsOfArtifact(artifact, 0, state.MaxArtifactVersions)
+	}
+	answer, err := s.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DeleteArtifact{DeleteArtifact: &raftlogv1.DeleteArtifact{Id: artifact, VersionId: version}}})
+	if err == nil {
+		s.Copies.dropDeleted(ctx, gone)
+	}
+	return answer.GetArtifact(), err
 }
 
 func declareRemedy(err error) error {
@@ -259,29 +274,22 @@ func (s *Service) DeleteArtifact(ctx context.Context, req *connect.Request[skerr
 	if err != nil {
 		return nil, err
 	}
-	id, view := auth.Caller(ctx), s.Store.Read()
-	if id.Role != skerryv1.RoleAdmin && a.GetAgent() != id.Subject && !view.Descends(a.GetAgent(), id.Subject) {
+	if !auth.Caller(ctx).Oversees(s.Store.Read(), a.GetAgent()) {
 		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "ask that agent, one of its ancestors, or an admin", "the artifact was created by agent %q", a.GetAgent())
 	}
-	op, gone := &raftlogv1.DeleteArtifact{Id: a.GetId()}, []*raftlogv1.ArtifactVersion{v}
+	version := ""
 	if req.Msg.GetArtifact().GetVersion() > 0 {
-		op.VersionId = v.GetId()
-	} else {
-		gone = view.VersionsOfArtifact(a.GetId(), 0, state.MaxArtifactVersions)
+		version = v.GetId()
 	}
-	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DeleteArtifact{DeleteArtifact: op}})
-	if err == nil && answer == nil {
-		err = unanswered()
-	}
+	left, err := s.remove(ctx, a.GetId(), version)
 	if e := problem.Of(err); e.GetReason() == problem.InvalidArgument {
 		return nil, problem.Invalid("artifact.version", "omit version to delete the whole artifact, or declare a newer version first", "the latest version cannot be deleted separately")
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.Copies.dropDeleted(ctx, gone)
 	out := &skerryv1.DeleteArtifactResponse{}
-	if left := answer.GetArtifact(); left.GetVersions() > 0 {
+	if left.GetVersions() > 0 {
 		out.Artifact = s.apiArtifact(left, s.Store.Read().ArtifactVersion(left.GetLatest()))
 	}
 	return connect.NewResponse(out), nil

@@ -82,7 +82,8 @@ func (s *Skills) PublishSkill(ctx context.Context, req *connect.Request[skerryv1
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(out), s.remove(ctx, draft.GetId(), "")
+	_, err = s.Artifacts.remove(ctx, draft.GetId(), "")
+	return connect.NewResponse(out), err
 }
 
 // DeleteSkill implements SkillServiceHandler.
@@ -91,7 +92,8 @@ func (s *Skills) DeleteSkill(ctx context.Context, req *connect.Request[skerryv1.
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.DeleteSkillResponse{}), s.remove(ctx, a.GetId(), "")
+	_, err = s.Artifacts.remove(ctx, a.GetId(), "")
+	return connect.NewResponse(&skerryv1.DeleteSkillResponse{}), err
 }
 
 func (s *Skills) lock(ctx context.Context, named string) (project string, unlock func(), err error) {
@@ -132,7 +134,7 @@ func (s *Skills) add(ctx context.Context, at routing.Target, project, prefix str
 	given, err = s.Artifacts.commitVersion(ctx, &raftlogv1.DeclareArtifact{ArtifactId: ids.New(ids.Artifact, 0, store.Now()).String(), Name: name,
 		Description: content.GetSkill().GetDescription(), MostBytes: s.Artifacts.ProjectBytes.Load(), Version: v})
 	if err == nil && prefix == draftSkills && v.Base != "" && given.GetVersion().GetId() == id {
-		err = s.remove(ctx, given.GetArtifact().GetId(), v.Base)
+		_, err = s.Artifacts.remove(ctx, given.GetArtifact().GetId(), v.Base)
 	}
 	return apiSkill(given.GetArtifact(), given.GetVersion()), err
 }
@@ -146,21 +148,4 @@ func accountable(view state.Reader, project, author string) string {
 		}
 	}
 	return ""
-}
-
-// remove deletes one version of an artifact, or all if version is empty.
-func (s *Skills) remove(ctx context.Context, artifact, version string) error {
-	view := s.Artifacts.Store.Read()
-	gone := []*raftlogv1.ArtifactVersion{view.ArtifactVersion(version)}
-	if version == "" {
-		gone = view.VersionsOfArtifact(artifact, 0, state.MaxArtifactVersions)
-	}
-	answer, err := s.Artifacts.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DeleteArtifact{DeleteArtifact: &raftlogv1.DeleteArtifact{Id: artifact, VersionId: version}}})
-	if err == nil && answer == nil {
-		err = unanswered()
-	}
-	if err == nil {
-		s.Artifacts.Copies.dropDeleted(ctx, gone)
-	}
-	return err
 }

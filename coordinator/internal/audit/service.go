@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -154,7 +155,7 @@ func memberRequest(req *skerryv1.ListAuditRecordsRequest) (*skerryv1.ReadMemberA
 	if req.GetPageToken() != "" {
 		token, err := base64.RawURLEncoding.DecodeString(req.GetPageToken())
 		if err != nil || json.Unmarshal(token, &ask.Before) != nil || ask.Before == nil {
-			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
+			return nil, rpcerr.BadPageToken()
 		}
 	}
 	return ask, nil

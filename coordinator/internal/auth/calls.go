@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -12,6 +11,7 @@ import (
 
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
@@ -25,10 +25,7 @@ const (
 
 // callSet knows the calls and links under way by the token that they came with,
 // so that none outlives its token.
-type callSet struct {
-	mu      sync.Mutex
-	byToken map[string]map[*call]bool
-}
+type callSet struct{ task.Registry[call] }
 
 type call struct{ end context.CancelCauseFunc }
 
@@ -44,42 +41,15 @@ func (s *callSet) enter(ctx context.Context, id Identity, clock func() time.Time
 	if id.TokenID == "" {
 		return ctx, func() { stop(); end(nil) }
 	}
-	c := &call{end: end}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byToken == nil {
-		s.byToken = make(map[string]map[*call]bool)
-	}
-	if s.byToken[id.TokenID] == nil {
-		s.byToken[id.TokenID] = make(map[*call]bool)
-	}
-	s.byToken[id.TokenID][c] = true
-	return ctx, func() { stop(); end(nil); s.leave(id.TokenID, c) }
-}
-
-func (s *callSet) leave(tokenID string, c *call) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.byToken[tokenID], c)
-	if len(s.byToken[tokenID]) == 0 {
-		delete(s.byToken, tokenID)
-	}
-}
-
-// Tokens counts the tokens that have calls in flight.
-func (s *callSet) Tokens() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.byToken)
+	remove := s.Add(id.TokenID, &call{end})
+	return ctx, func() { stop(); end(nil); remove() }
 }
 
 // sweep ends the calls of every token that check refuses.
 func (s *callSet) sweep(check func(tokenID string) *problem.Error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for id, calls := range s.byToken {
+	for _, id := range s.Keys() {
 		if refusal := check(id); refusal != nil {
-			for c := range calls {
+			for _, c := range s.Of(id) {
 				c.end(refusal)
 			}
 		}
@@ -193,7 +163,7 @@ func (i *Issuer) PruneTokens(ctx context.Context) {
 				continue
 			}
 		}
-		if !task.Pause(ctx, pruneEvery) {
+		if !pause.For(ctx, pruneEvery) {
 			return
 		}
 	}

@@ -22,11 +22,20 @@ func (id Identity) May(permission string) bool {
 // Allows reports whether the caller's token may use a runner.
 func (id Identity) Allows(runner string) bool { return state.AllowsRunner(id.Runners, runner) }
 
+// InFamily reports whether an agent is the caller or one of its descendants.
+func (id Identity) InFamily(view state.Reader, agent string) bool {
+	return agent == id.Subject || view.Descends(agent, id.Subject)
+}
+
+// Oversees is InFamily, but true for admins, even if the agent is gone.
+func (id Identity) Oversees(view state.Reader, agent string) bool {
+	return id.Role == skerryv1.RoleAdmin || id.InFamily(view, agent)
+}
+
 // MayUse reports whether a workspace is the caller's, or one of its agent's
 // descendants', on a runner that the token is for.
 func (id Identity) MayUse(view state.Reader, ws *raftlogv1.Workspace) bool {
-	return ws != nil && id.Allows(ws.GetRunner()) &&
-		(ws.GetAgent() == id.Subject || view.Descends(ws.GetAgent(), id.Subject))
+	return ws != nil && id.Allows(ws.GetRunner()) && id.InFamily(view, ws.GetAgent())
 }
 
 // UsableWorkspaces lists those that the caller may use.
@@ -55,7 +64,7 @@ func (id Identity) seesToken(view state.Reader, token *raftlogv1.Token) bool {
 	case view.Token(id.TokenID).GetParent() != "" || token.GetRole() != skerryv1.RoleAgent:
 		return false
 	}
-	return token.GetSubject() == id.Subject || view.Descends(token.GetSubject(), id.Subject)
+	return id.InFamily(view, token.GetSubject())
 }
 
 // NoPermission refuses a call that the token has no permission for.

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -111,18 +112,12 @@ func (i *Issuer) mintToken(ctx context.Context, record *raftlogv1.Token, agentPa
 func (i *Issuer) StoreToken(ctx context.Context, record *raftlogv1.Token) (*raftlogv1.Token, error) {
 	answer, err := i.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreateToken{
 		CreateToken: &raftlogv1.CreateToken{Token: record}}})
-	if err != nil {
-		return nil, err
-	}
-	return answer.GetToken(), nil
+	return answer.GetToken(), err
 }
 
 // NewToken checks req and makes the record and the secret to go with it.
 func NewToken(req *skerryv1.CreateTokenRequest, now time.Time) (*raftlogv1.Token, string, error) {
-	role := req.GetRole()
-	if role == "" {
-		role = skerryv1.RoleAgent
-	}
+	role := cmp.Or(req.GetRole(), skerryv1.RoleAgent)
 	if err := checkToken(role, req); err != nil {
 		return nil, "", err
 	}

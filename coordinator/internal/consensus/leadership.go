@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
@@ -118,7 +118,7 @@ func (l *Leadership) serveTenure(ctx context.Context) {
 			return
 		}
 		l.Logger.WarnContext(ctx, "leader is not ready yet", "term", term, "error", err)
-		task.Pause(ctx, prepareRetry)
+		pause.For(ctx, prepareRetry)
 		term = l.Node.Raft.CurrentTerm()
 	}
 	l.Gained()
@@ -229,7 +229,7 @@ func (l *Leadership) AwaitLeader(ctx context.Context) (endpoint string, err erro
 		if endpoint := l.LeaderEndpoint(); endpoint != "" {
 			return endpoint, nil
 		}
-		if !task.Pause(ctx, LeaderPoll) {
+		if !pause.For(ctx, LeaderPoll) {
 			return "", context.Cause(ctx)
 		}
 	}
@@ -250,7 +250,7 @@ func (l *Leadership) LeaderEndpoint() string {
 // AwaitTenure waits until this coordinator answers calls itself.
 func (l *Leadership) AwaitTenure(ctx context.Context) error {
 	for !l.Leads() {
-		if !task.Pause(ctx, time.Millisecond) {
+		if !pause.For(ctx, time.Millisecond) {
 			return fmt.Errorf("wait for leadership: %w", ctx.Err())
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/pause"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -115,7 +116,7 @@ func (s *raftStream) listen(ctx context.Context, server *tls.Config) {
 		if err != nil {
 			if ctx.Err() == nil {
 				s.logger.WarnContext(ctx, "accept raft connection", "error", err)
-				task.Pause(ctx, 100*time.Millisecond)
+				pause.For(ctx, 100*time.Millisecond)
 			}
 			continue
 		}

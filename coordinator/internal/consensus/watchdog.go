@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 )
 
 // errStalled keeps a leader whose disk does not answer from holding the others
@@ -49,7 +49,7 @@ func (s *stall) update(now time.Time) bool {
 // run watches until ctx ends. giveWay is called when a stall begins; it must
 // not wait.
 func (s *stall) run(ctx context.Context, logger *slog.Logger, giveWay func()) {
-	for task.Pause(ctx, s.timeout/8) {
+	for pause.For(ctx, s.timeout/8) {
 		if !s.update(time.Now()) {
 			continue
 		}
@@ -80,6 +80,7 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 
 // givingTransport sends nothing that would keep the others from electing a
 // leader while this one is stalled: its heartbeats need no disk (F44).
+// AppendEntries is the only way out for them, because openTransport disables pipelines.
 type givingTransport struct {
 	*raft.NetworkTransport
 	stall *stall
@@ -97,29 +98,4 @@ func (t givingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 		return errStalled
 	}
 	return t.NetworkTransport.AppendEntries(id, target, args, resp)
-}
-
-// AppendEntriesPipeline implements raft.Transport.
-func (t givingTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	if t.stall.Stalled.Load() {
-		return nil, errStalled
-	}
-	pipeline, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
-	if err != nil {
-		return nil, err
-	}
-	return givingPipeline{pipeline, t.stall}, nil
-}
-
-type givingPipeline struct {
-	raft.AppendPipeline
-	stall *stall
-}
-
-// AppendEntries implements raft.AppendPipeline.
-func (p givingPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.stall.Stalled.Load() {
-		return nil, errStalled
-	}
-	return p.AppendPipeline.AppendEntries(args, resp)
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/mask"
+	"skerry.internal/internal/outcome"
 	"skerry.internal/internal/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -89,15 +90,12 @@ func stamp(t *timestamppb.Timestamp) string {
 
 func ago(t *timestamppb.Timestamp) string { return humanize.Time(t.AsTime()) }
 
-// elapsed returns the time between two events, or until now if the second has not happened.
+// elapsed formats the time between two events, or until now.
 func elapsed(from, to *timestamppb.Timestamp) string {
 	if from == nil {
 		return "–"
 	}
-	d := time.Since(from.AsTime())
-	if to != nil {
-		d = to.AsTime().Sub(from.AsTime())
-	}
+	d := outcome.Span(from, to)
 	if d < time.Second {
 		return max(d, 0).Round(time.Millisecond).String()
 	}
@@ -105,10 +103,7 @@ func elapsed(from, to *timestamppb.Timestamp) string {
 }
 
 func verdict(v *skerryv1.Verdict) string {
-	if v != nil && v.ExitCode != nil {
-		return fmt.Sprintf("exit code %d", *v.ExitCode)
-	}
-	return strings.Join(strings.Fields(strings.ReplaceAll(v.GetKind(), "_", " ")+" "+v.GetSignal()+" "+v.GetReason()+" "+v.GetPilotEnd()), " ")
+	return outcome.Verdict(v, "exit code", strings.ReplaceAll(v.GetKind(), "_", " "), v.GetSignal(), v.GetReason(), v.GetPilotEnd())
 }
 
 // reading formats a measurement that may be missing.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -97,25 +97,19 @@ func (s *Service) call(ctx context.Context, t target, req *skerryv1.ReportDaemon
 // ask returns one report per target. A daemon that fails has a problem in its report.
 func (s *Service) ask(ctx context.Context, targets []target, req *skerryv1.ReportDaemonRequest) []*skerryv1.ReportDaemonResponse {
 	reports := make([]*skerryv1.ReportDaemonResponse, len(targets))
-	var group errgroup.Group
-	group.SetLimit(maxConcurrent)
-	for i, t := range targets {
-		group.Go(func() error {
-			report := &skerryv1.ReportDaemonResponse{Daemon: &skerryv1.Daemon{}}
-			switch res, err := s.call(ctx, t, req); {
-			case err == nil && res.Msg.GetDaemon() != nil:
-				report = res.Msg
-			case err == nil, connect.CodeOf(err) == connect.CodeUnimplemented:
-				report.Daemon.Problem = "this version does not support the call; upgrade the daemon"
-			default:
-				report.Daemon.Problem = strings.ToValidUTF8(fmt.Sprintf("%.300s", err), "?")
-			}
-			report.Daemon.Kind, report.Daemon.Name = t.kind, t.name
-			reports[i] = report
-			return nil
-		})
-	}
-	_ = group.Wait() // the reports have the errors
+	task.Each(targets, maxConcurrent, func(i int, t target) {
+		report := &skerryv1.ReportDaemonResponse{Daemon: &skerryv1.Daemon{}}
+		switch res, err := s.call(ctx, t, req); {
+		case err == nil && res.Msg.GetDaemon() != nil:
+			report = res.Msg
+		case err == nil, connect.CodeOf(err) == connect.CodeUnimplemented:
+			report.Daemon.Problem = "this version does not support the call; upgrade the daemon"
+		default:
+			report.Daemon.Problem = strings.ToValidUTF8(fmt.Sprintf("%.300s", err), "?")
+		}
+		report.Daemon.Kind, report.Daemon.Name = t.kind, t.name
+		reports[i] = report
+	})
 	return reports
 }
 

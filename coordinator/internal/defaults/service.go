@@ -33,7 +33,7 @@ func (s *Service) agent(ctx context.Context, name string) (*raftlogv1.Agent, err
 	id, view := auth.Caller(ctx), s.Store.Read()
 	name = cmp.Or(name, id.Subject)
 	agent := view.Agent(name)
-	if agent == nil || id.Role != skerryv1.RoleAdmin && name != id.Subject && !view.Descends(name, id.Subject) {
+	if agent == nil || !id.Oversees(view, name) {
 		return nil, problem.Missing("agent", "no agent %.64q", name)
 	}
 	return agent, nil

@@ -18,7 +18,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 )
@@ -101,7 +101,7 @@ func (t *leaderTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if res != nil {
 			_ = res.Body.Close()
 		}
-		task.Pause(waiting, 2*consensus.LeaderPoll)
+		pause.For(waiting, 2*consensus.LeaderPoll)
 		if waiting.Err() != nil {
 			return nil, context.Cause(waiting)
 		}
@@ -150,7 +150,7 @@ func (t *leaderTransport) send(r *http.Request, endpoint string, body *replay) (
 // whileLeading gives a context that ends soon after another coordinator leads.
 func (s *Proxy) whileLeading(ctx context.Context, endpoint string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	forget := s.relayed.add(endpoint, func() { cancel(errLeaderChanged) })
+	forget := s.relayed.Add(endpoint, &cancel)
 	return ctx, func() { forget(); cancel(nil) }
 }
 

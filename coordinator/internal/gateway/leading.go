@@ -11,6 +11,7 @@ import (
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/task"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -34,7 +35,7 @@ type Proxy struct {
 	Logger     *slog.Logger
 	Background context.Context // ends when the coordinator closes
 	LeaderWait time.Duration
-	relayed    relays
+	relayed    task.Registry[context.CancelCauseFunc] // calls passed on, by endpoint
 }
 
 // Leading lets a call pass on the leader, where nobody else can lead at the

@@ -11,42 +11,13 @@ import (
 
 const relaysPoll = 250 * time.Millisecond
 
-// relays are the calls that were passed on to other coordinators.
-type relays struct {
-	mu   sync.Mutex
-	next uint64
-	all  map[uint64]relayedCall
-}
-
-type relayedCall struct {
-	endpoint string
-	cut      func()
-}
-
-// add keeps a call until forget.
-func (r *relays) add(endpoint string, cut func()) (forget func()) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.all == nil {
-		r.all = make(map[uint64]relayedCall)
-	}
-	r.next++
-	id := r.next
-	r.all[id] = relayedCall{endpoint, cut}
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.all, id)
-	}
-}
-
 // cutOthers ends the calls that went to any other coordinator.
-func (r *relays) cutOthers(endpoint string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, call := range r.all {
-		if call.endpoint != endpoint {
-			call.cut()
+func (s *Proxy) cutOthers(endpoint string) {
+	for _, other := range s.relayed.Keys() {
+		if other != endpoint {
+			for _, cancel := range s.relayed.Of(other) {
+				(*cancel)(errLeaderChanged)
+			}
 		}
 	}
 }
@@ -65,7 +36,7 @@ func (s *Proxy) FollowLeader(ctx context.Context) {
 			known, since = endpoint, now
 		}
 		if now.Sub(since) >= deposedGrace {
-			s.relayed.cutOthers(endpoint)
+			s.cutOthers(endpoint)
 		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -50,7 +50,7 @@ func (s *Completions) FollowEnds(ctx context.Context, l *links.Link) {
 		if ctx.Err() == nil {
 			s.Logger.DebugContext(ctx, "stream of ends broke", "runner", l.Name, "error", err)
 		}
-		task.Pause(ctx, endsRetry)
+		pause.For(ctx, endsRetry)
 	}
 }
 
@@ -95,11 +95,11 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 		case <-ctx.Done():
 			return
 		}
-		if len(first.msg.GetEnds()) > 0 && !task.Pause(ctx, time.Until(first.at.Add(endSettle))) {
+		if len(first.msg.GetEnds()) > 0 && !pause.For(ctx, time.Until(first.at.Add(endSettle))) {
 			return
 		}
 		batch := gatherEnds(first, told)
-		if len(batch) > 1 && !task.Pause(ctx, time.Until(batch[len(batch)-1].at.Add(endSettle))) {
+		if len(batch) > 1 && !pause.For(ctx, time.Until(batch[len(batch)-1].at.Add(endSettle))) {
 			return
 		}
 		op := &raftlogv1.RecordEnds{Runner: l.Name, Log: input.Clip(first.msg.GetLog(), 64)}
@@ -116,7 +116,7 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 				break
 			}
 			s.Logger.WarnContext(ctx, "commit ends", "runner", l.Name, "ends", len(op.GetEnds()), "error", err)
-			if !task.Pause(ctx, endsRetry) {
+			if !pause.For(ctx, endsRetry) {
 				return
 			}
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -17,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -172,7 +172,7 @@ func (s *TimerService) FireTimers(ctx context.Context) {
 		_, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_FireTimers{FireTimers: &raftlogv1.FireTimers{Ids: due}}})
 		if err != nil && ctx.Err() == nil {
 			s.Logger.WarnContext(ctx, "fire timers", "timers", len(due), "error", err)
-			task.Pause(ctx, time.Second)
+			pause.For(ctx, time.Second)
 		}
 	}
 }
@@ -192,9 +192,7 @@ func dueTimers(next []*raftlogv1.Timer, now time.Time) (due []string, wait time.
 func (s *TimerService) awaitTimer(ctx context.Context, changed <-chan struct{}, wait time.Duration) {
 	var alarm <-chan time.Time
 	if wait > 0 {
-		timer := time.NewTimer(wait)
-		defer timer.Stop()
-		alarm = timer.C
+		alarm = time.After(wait)
 	}
 	select {
 	case <-ctx.Done():
@@ -215,19 +213,8 @@ const (
 // it, had ended meanwhile.
 func (s *TimerService) RecheckLinked(ctx context.Context) {
 	from := ids.New(ids.Timer, 0, s.Store.Now().Add(-linkedWindow)).String()
-	var all sync.WaitGroup
-	defer all.Wait()
-	turns := make(chan struct{}, 16)
-	for _, t := range s.Store.Read().TimersFrom(from) {
-		if t.GetExecutionId() == "" {
-			continue
-		}
-		turns <- struct{}{}
-		all.Go(func() {
-			defer func() { <-turns }()
-			s.recheck(ctx, t)
-		})
-	}
+	linked := slices.DeleteFunc(s.Store.Read().TimersFrom(from), func(t *raftlogv1.Timer) bool { return t.GetExecutionId() == "" })
+	task.Each(linked, 16, func(_ int, t *raftlogv1.Timer) { s.recheck(ctx, t) })
 }
 
 func (s *TimerService) recheck(ctx context.Context, t *raftlogv1.Timer) {
@@ -238,7 +225,7 @@ func (s *TimerService) recheck(ctx context.Context, t *raftlogv1.Timer) {
 		if problem.Of(err).GetReason() == problem.NotRunning {
 			_, err = s.cancel(ctx, t.GetAgent(), t.GetId())
 		}
-		if err == nil || !rpcerr.RunnerGone(err) || !task.Pause(ctx, time.Second) {
+		if err == nil || !rpcerr.RunnerGone(err) || !pause.For(ctx, time.Second) {
 			return
 		}
 	}

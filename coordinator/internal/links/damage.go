@@ -3,6 +3,7 @@ package links
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 
 	"connectrpc.com/connect"
@@ -104,11 +105,7 @@ func (s *Damage) SetStuck(runner string, revision uint64, why string) {
 func (s *Damage) Retain(keep func(runner string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for runner := range s.byRunner {
-		if !keep(runner) {
-			delete(s.byRunner, runner)
-		}
-	}
+	maps.DeleteFunc(s.byRunner, func(runner string, _ *damageReport) bool { return !keep(runner) })
 }
 
 func (s *Damage) read(runner string, f func(*damageReport)) {

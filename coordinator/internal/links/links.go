@@ -321,13 +321,8 @@ func (s *Set) Drop() {
 func (s *Set) Close(ctx context.Context) error {
 	s.mu.Lock()
 	s.closing = true
-	for name := range s.grace {
-		s.stopGrace(name)
-	}
 	s.mu.Unlock()
-	for _, l := range s.All() {
-		_ = l.Conn.Close()
-	}
+	s.Drop()
 	done := make(chan struct{})
 	go func() { s.work.Wait(); close(done) }()
 	select {

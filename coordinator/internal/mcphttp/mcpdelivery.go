@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
-	"slices"
 	"sync"
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/inbox"
+	"skerry.internal/coordinator/internal/task"
 )
 
 // mcpDelivery writes the response to one MCP request. A tool call can outlive
@@ -61,36 +60,17 @@ func (d *mcpDelivery) Unwrap() http.ResponseWriter { return d.ResponseWriter }
 
 // mcpDeliveries tracks the MCP requests in flight by token.
 type mcpDeliveries struct {
-	seen *inbox.Seen
-
-	mu      sync.Mutex
-	byToken map[string]map[*mcpDelivery]bool
-}
-
-func newMCPDeliveries(seen *inbox.Seen) *mcpDeliveries {
-	return &mcpDeliveries{seen: seen, byToken: make(map[string]map[*mcpDelivery]bool)}
+	seen    *inbox.Seen
+	byToken task.Registry[mcpDelivery]
 }
 
 // begin tracks a request until end is called.
 func (s *mcpDeliveries) begin(ctx context.Context, w http.ResponseWriter, body []byte) (d *mcpDelivery, end func()) {
-	token := auth.Caller(ctx).TokenID
 	ctx, abandon := context.WithCancel(ctx)
 	d = &mcpDelivery{ResponseWriter: w, seen: s.seen, abandon: abandon, abandoned: ctx.Done(),
 		id: sync.OnceValue(func() string { return string(parseMCPEnvelope(body).ID) })}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byToken[token] == nil {
-		s.byToken[token] = make(map[*mcpDelivery]bool)
-	}
-	s.byToken[token][d] = true
-	return d, func() {
-		abandon()
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if delete(s.byToken[token], d); len(s.byToken[token]) == 0 {
-			delete(s.byToken, token)
-		}
-	}
+	remove := s.byToken.Add(auth.Caller(ctx).TokenID, d)
+	return d, func() { abandon(); remove() }
 }
 
 // abandonCancelled handles body if it is a cancellation. A client that times out
@@ -104,10 +84,7 @@ func (s *mcpDeliveries) abandonCancelled(ctx context.Context, body []byte) {
 	if message.Method != "notifications/cancelled" {
 		return
 	}
-	s.mu.Lock()
-	inFlight := slices.Collect(maps.Keys(s.byToken[auth.Caller(ctx).TokenID]))
-	s.mu.Unlock()
-	for _, d := range inFlight {
+	for _, d := range s.byToken.Of(auth.Caller(ctx).TokenID) {
 		if d.id() == string(message.Params.RequestID) {
 			d.abandon()
 		}

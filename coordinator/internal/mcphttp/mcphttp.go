@@ -66,7 +66,7 @@ func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
 	servers := &mcpServers{c: a, clients: a.mcpClients(asCaller{calls}), known: make(map[string]*sdk.Server)}
 	next := mcp.HTTP(servers.choose)
 	turns, large := newMCPTurns(), newMCPTurns()
-	deliveries := newMCPDeliveries(a.Seen)
+	deliveries := &mcpDeliveries{seen: a.Seen}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		selection, err := mcp.ParseSelection(r.URL.Query())
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skerry.internal/coordinator/internal/consensus"
-	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -186,7 +187,7 @@ func (c *Members) AnnounceSelf(ctx context.Context) {
 				c.Logger.InfoContext(ctx, "announce this coordinator", "error", err)
 			}
 		}
-		task.Pause(ctx, announcePoll)
+		pause.For(ctx, announcePoll)
 	}
 }
 
@@ -214,19 +215,10 @@ func (c *Members) Announce(ctx context.Context) error {
 // OtherEndpoints are those of the other coordinators, the leader first.
 func (c *Members) OtherEndpoints() []string {
 	var out []string
-	seen := map[string]bool{c.Advertise: true, "": true}
-	add := func(endpoint string) {
-		if !seen[endpoint] {
-			seen[endpoint] = true
+	for _, endpoint := range slices.Concat([]string{c.Leadership.LeaderEndpoint()}, c.otherMembers(), c.Join) {
+		if endpoint != "" && endpoint != c.Advertise && !slices.Contains(out, endpoint) {
 			out = append(out, endpoint)
 		}
-	}
-	add(c.Leadership.LeaderEndpoint())
-	for _, endpoint := range c.otherMembers() {
-		add(endpoint)
-	}
-	for _, endpoint := range c.Join {
-		add(endpoint)
 	}
 	return out
 }

@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -95,7 +95,7 @@ func (c *Members) transfer(ctx context.Context, name string) (leader string, err
 		if _, id := c.Node.Raft.LeaderWithID(); id != "" && id != c.Node.ID {
 			return string(id), nil
 		}
-		task.Pause(ctx, consensus.LeaderPoll)
+		pause.For(ctx, consensus.LeaderPoll)
 	}
 	return "", rpcerr.NotLeader("no new leader has been elected yet")
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
@@ -37,6 +37,6 @@ func (c *Members) WatchVersions(ctx context.Context) {
 		if err := c.RaiseVersion(ctx); err != nil && ctx.Err() == nil {
 			c.Logger.WarnContext(ctx, "raise command version", "error", err)
 		}
-		task.Pause(ctx, versionsPoll)
+		pause.For(ctx, versionsPoll)
 	}
 }

@@ -4,12 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -17,20 +17,6 @@ import (
 
 // measureTimeout is how long runners get to measure. Then the reported sizes are used.
 const measureTimeout = 20 * time.Second
-
-// each calls fn for 0 to n-1, with limited concurrency.
-func each(n int, fn func(i int)) {
-	slots := make(chan struct{}, links.MaxConcurrent)
-	var all sync.WaitGroup
-	for i := range n {
-		slots <- struct{}{}
-		all.Go(func() {
-			defer func() { <-slots }()
-			fn(i)
-		})
-	}
-	all.Wait()
-}
 
 func eraseRequest(d *raftlogv1.Deletion, e *raftlogv1.Erasure, dryRun bool) *connect.Request[skerryv1.EraseWorkspaceRequest] {
 	return connect.NewRequest(&skerryv1.EraseWorkspaceRequest{Workspace: e.GetWorkspace(), Agent: e.GetAgent(), Epoch: e.GetEpoch(),
@@ -43,8 +29,7 @@ func (s *Service) measure(ctx context.Context, view state.Reader, d *raftlogv1.D
 	defer cancel()
 	erasures := view.Erasures(d)
 	items := make([][]*skerryv1.DeletionItem, len(erasures))
-	each(len(erasures), func(i int) {
-		e := erasures[i]
+	task.Each(erasures, links.MaxConcurrent, func(i int, e *raftlogv1.Erasure) {
 		sizes, measured := reported(view, e), false
 		if l := s.Links.Get(e.GetRunner()); l != nil {
 			if res, err := l.Reclaim.EraseWorkspace(ctx, eraseRequest(d, e, true)); err == nil {

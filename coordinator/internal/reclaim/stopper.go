@@ -45,7 +45,7 @@ func selectAgents(view state.Reader, id auth.Identity, req *skerryv1.CancelWorkR
 	switch {
 	case (name == "") == (project == ""):
 		return nil, problem.Invalid("agent", "name either an agent or a project", "exactly one of agent and project is required")
-	case name != "" && (view.Agent(name) == nil || !admin && name != id.Subject && !view.Descends(name, id.Subject)):
+	case name != "" && (view.Agent(name) == nil || !id.Oversees(view, name)):
 		return nil, problem.Missing("agent", "no agent %.64q", name)
 	case name != "":
 		return family(view, name, req.GetDescendants()), nil
@@ -87,9 +87,9 @@ func (s *Stopper) stop(ctx context.Context, agents []string, allows func(runner 
 	}
 	runners := slices.Sorted(maps.Keys(byRunner))
 	counts, errs := make([]uint32, len(runners)), make([]error, len(runners))
-	each(len(runners), func(i int) {
-		errs[i] = rpcerr.Unreachable(runners[i])
-		if l := s.Links.Get(runners[i]); l != nil {
+	task.Each(runners, links.MaxConcurrent, func(i int, runner string) {
+		errs[i] = rpcerr.Unreachable(runner)
+		if l := s.Links.Get(runner); l != nil {
 			counts[i], errs[i] = stopOn(ctx, l, &skerryv1.StopAgentsRequest{Agents: byRunner[l.Name], QueuedOnly: queuedOnly, Reason: reason})
 		}
 	})
@@ -152,9 +152,9 @@ func (s *Stopper) Introduce(ctx context.Context, l *links.Link) error {
 func (s *Stopper) StopArchived(ctx context.Context) {
 	task.Every(ctx, 2*time.Second, func() {
 		busy := slices.DeleteFunc(slices.Clone(s.Links.All()), func(l *links.Link) bool { return l.Queued.Load() == 0 })
-		each(len(busy), func(i int) {
-			if err := s.Introduce(ctx, busy[i]); err != nil && ctx.Err() == nil {
-				s.Logger.WarnContext(ctx, "queued work of archived agents not cancelled", "runner", busy[i].Name, "error", err)
+		task.Each(busy, links.MaxConcurrent, func(_ int, l *links.Link) {
+			if err := s.Introduce(ctx, l); err != nil && ctx.Err() == nil {
+				s.Logger.WarnContext(ctx, "queued work of archived agents not cancelled", "runner", l.Name, "error", err)
 			}
 		})
 	})

@@ -73,11 +73,8 @@ func (s *WorkspaceService) SetReplication(ctx context.Context, req *connect.Requ
 		return nil, problem.Invalid("policy", "use none, on_commit or interval, or omit it for the cluster's default", "unknown policy")
 	}
 	if to := req.Msg.GetTarget(); to != "" {
-		if !id.Allows(to) {
-			return nil, id.OutOfScope(to, "target")
-		}
-		if view.Runner(to) == nil {
-			return nil, routing.UnknownRunner(view, id, to, "target")
+		if err := routing.CheckRunner(view, id, to, "target"); err != nil {
+			return nil, err
 		}
 		if view.Pilot(to) != nil {
 			return nil, problem.Invalid("target", "name a runner that stays", "%q is a pilot", to)

@@ -72,11 +72,9 @@ func (s *ForkService) destination(ctx context.Context, from routing.Target, name
 		name = cmp.Or(from.Workspace.GetHome(), s.Router.Placer.ChooseStorage(id.Subject, id.Runners))
 		to = s.Links.Get(name)
 	}
-	switch {
-	case !id.Allows(name):
-		return nil, id.OutOfScope(name, "runner")
-	case view.Runner(name) == nil:
-		return nil, routing.UnknownRunner(view, id, name, "runner")
+	switch err := routing.CheckRunner(view, id, name, "runner"); {
+	case err != nil:
+		return nil, err
 	case to == nil:
 		return nil, rpcerr.Unreachable(name)
 	case from.Link.APILevel == 0:

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/pause"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -160,7 +161,7 @@ func (f *headsFeed) commit(ctx context.Context, batch []*raftlogv1.Head) error {
 			return nil
 		}
 		f.c.Logger.WarnContext(ctx, "commit heads", "runner", f.runner, "heads", len(batch), "error", err)
-		if !task.Pause(ctx, headsRetry) {
+		if !pause.For(ctx, headsRetry) {
 			return ctx.Err()
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
@@ -35,7 +35,7 @@ func (m *Migrator) MoveIdle(ctx context.Context, ws *raftlogv1.Workspace, to str
 	release := m.Gate.Hold(ws.GetId())
 	if err := m.awaitQuiet(wait, l, ws); err != nil && !force {
 		release()
-		task.Pause(ctx, lastCalls) // the agent gets time to work between two holds
+		pause.For(ctx, lastCalls) // the agent gets time to work between two holds
 		return inUse("calls in flight")
 	}
 	defer release()

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -50,7 +51,7 @@ func (m *Migrator) quiesce(ctx context.Context, l *links.Link, ws *raftlogv1.Wor
 	}
 	if err != nil {
 		release()
-		task.Pause(ctx, idleWatch) // the agent gets time to work between two holds
+		pause.For(ctx, idleWatch) // the agent gets time to work between two holds
 		return nil, err
 	}
 	return release, nil
@@ -60,7 +61,7 @@ func (m *Migrator) quiesce(ctx context.Context, l *links.Link, ws *raftlogv1.Wor
 func (m *Migrator) awaitQuiet(ctx context.Context, l *links.Link, ws *raftlogv1.Workspace) error {
 	until := time.Now().Add(holdLimit)
 	for m.Gate.InFlight(ws.GetId()) > 0 || m.transferring(ws) {
-		if time.Now().After(until) || !task.Pause(ctx, task.Debounce) {
+		if time.Now().After(until) || !pause.For(ctx, task.Debounce) {
 			return inUse("calls in flight")
 		}
 	}

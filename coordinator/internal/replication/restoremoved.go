@@ -18,6 +18,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/pause"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -58,7 +59,7 @@ func (r *Restorer) RestoreWorkspaces(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
-			task.Pause(ctx, task.ChangeDelay)
+			pause.For(ctx, task.ChangeDelay)
 		case <-again:
 		}
 	}

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -38,9 +39,7 @@ func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.
 	if name != "" && !id.Allows(name) {
 		return nil, id.OutOfScope(name, "runner")
 	}
-	if name == "" {
-		name = usualRunner(view, id)
-	}
+	name = cmp.Or(name, usualRunner(view, id))
 	if name == "" {
 		return connect.NewResponse(&skerryv1.ListEnvironmentsResponse{}), nil
 	}

@@ -127,7 +127,7 @@ func (c ExecutionRouter) routeFamily(ctx context.Context, view state.Reader, ws 
 		return Target{}, to.Failure(ctx, err, Reads)
 	}
 	owner := res.Msg.GetAgent()
-	if owner != auth.Caller(ctx).Subject && !view.Descends(owner, auth.Caller(ctx).Subject) {
+	if !auth.Caller(ctx).InFamily(view, owner) {
 		return Target{}, noExecution()
 	}
 	if to.Workspace = recordsAt(view, owner, ws.GetRunner()); to.Workspace == nil {

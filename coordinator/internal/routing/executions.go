@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -141,16 +142,13 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 
 // pageRequest checks req and fills in the limit.
 func pageRequest(req *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsRequest, error) {
-	out := &skerryv1.ListExecutionsRequest{State: req.GetState(), Runner: req.GetRunner(), Limit: req.GetLimit(), PageToken: req.GetPageToken(), Everybody: req.GetEverybody()}
-	if out.GetLimit() == 0 {
-		out.Limit = defaultExecutions
-	}
+	out := &skerryv1.ListExecutionsRequest{State: req.GetState(), Runner: req.GetRunner(), Limit: cmp.Or(req.GetLimit(), defaultExecutions), PageToken: req.GetPageToken(), Everybody: req.GetEverybody()}
 	if out.GetLimit() > maxExecutions {
 		return nil, problem.Limit("limit", "200 executions", "request fewer and use nextPageToken")
 	}
 	if out.GetPageToken() != "" {
 		if _, err := ids.Parse(ids.Execution, out.GetPageToken()); err != nil {
-			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
+			return nil, rpcerr.BadPageToken()
 		}
 	}
 	switch out.GetState() {
@@ -171,11 +169,8 @@ func (c *Router) runnersToAsk(ctx context.Context, runner string) ([]*raftlogv1.
 			return ws.GetLost() || ws.GetRestore() != nil || !id.Allows(ws.GetRunner())
 		}), nil
 	}
-	if !id.Allows(runner) {
-		return nil, id.OutOfScope(runner, "runner")
-	}
-	if view.Runner(runner) == nil {
-		return nil, UnknownRunner(view, id, runner, "runner")
+	if err := CheckRunner(view, id, runner, "runner"); err != nil {
+		return nil, err
 	}
 	if ws := recordsAt(view, id.Subject, runner); ws != nil && !ws.GetLost() && ws.GetRestore() == nil {
 		return []*raftlogv1.Workspace{ws}, nil

@@ -34,9 +34,7 @@ func (c *Router) deviceRunner(ctx context.Context, name string) (to Target, ok b
 	if name != "" && !id.Allows(name) {
 		return Target{}, false, id.OutOfScope(name, "runner")
 	}
-	if name == "" {
-		name = usualRunner(view, id)
-	}
+	name = cmp.Or(name, usualRunner(view, id))
 	if name == "" {
 		for _, r := range view.Runners() {
 			if l := c.Links.Get(r.GetName()); l != nil && id.Allows(r.GetName()) && len(l.Inventory().Devices) > 0 {

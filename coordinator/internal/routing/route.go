@@ -234,6 +234,17 @@ func (c *Router) Reach(ws *raftlogv1.Workspace) (Target, error) {
 	return Target{Link: live, Workspace: ws, skills: c.Skills, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject()}, nil
 }
 
+// CheckRunner rejects a runner that the caller may not use, or that does not exist.
+func CheckRunner(view state.Reader, id auth.Identity, name, field string) error {
+	switch {
+	case !id.Allows(name):
+		return id.OutOfScope(name, field)
+	case view.Runner(name) == nil:
+		return UnknownRunner(view, id, name, field)
+	}
+	return nil
+}
+
 // UnknownRunner rejects a name and lists the runners that the caller may use.
 func UnknownRunner(view state.Reader, id auth.Identity, name, field string) *problem.Error {
 	const most = 20

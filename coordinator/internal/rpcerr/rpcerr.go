@@ -82,3 +82,8 @@ func Refusal(f *raftlogv1.Failure) *problem.Error {
 func NotLeader(why string) *problem.Error {
 	return problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "%s", why).Retry()
 }
+
+// BadPageToken rejects a page token that the call did not issue.
+func BadPageToken() *problem.Error {
+	return problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
+}

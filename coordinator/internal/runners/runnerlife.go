@@ -1,6 +1,7 @@
 package runners
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/pause"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -171,7 +173,7 @@ func (d *Drainer) DrainRunners(ctx context.Context) {
 		changed := d.Store.ChangedIn(state.Fleet)
 		busy := d.advanceDrains(ctx)
 		if busy {
-			if !task.Pause(ctx, drainPoll) {
+			if !pause.For(ctx, drainPoll) {
 				return
 			}
 			continue
@@ -262,10 +264,7 @@ func (d *Drainer) countLive(ctx context.Context, name string, cancel bool) (live
 	if err != nil {
 		return 0, 0, err
 	}
-	live = res.Msg.GetLive()
-	if live == 0 {
-		live = uint32(starting)
-	}
+	live = cmp.Or(res.Msg.GetLive(), uint32(starting))
 	l.Live.Store(live)
 	return live, res.Msg.GetCancelled(), nil
 }

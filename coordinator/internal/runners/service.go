@@ -1,6 +1,7 @@
 package runners
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -72,11 +73,8 @@ func apiDrain(r *raftlogv1.Runner, live *links.Link) *skerryv1.RunnerDrain {
 // ExplainPlacement implements RunnerServiceHandler.
 func (s *Service) ExplainPlacement(ctx context.Context, req *connect.Request[skerryv1.ExplainPlacementRequest]) (*connect.Response[skerryv1.ExplainPlacementResponse], error) {
 	id, view := auth.Caller(ctx), s.Store.Read()
-	agent := req.Msg.GetAgent()
-	if agent == "" {
-		agent = id.Subject
-	}
-	if id.Role != skerryv1.RoleAdmin && agent != id.Subject && !view.Descends(agent, id.Subject) {
+	agent := cmp.Or(req.Msg.GetAgent(), id.Subject)
+	if !id.Oversees(view, agent) {
 		return nil, problem.Missing("agent", "no agent %.64q", agent)
 	}
 	policy := req.Msg.GetPolicy()

@@ -16,9 +16,9 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/internal/atomicfile"
 	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/pause"
 	"skerry.internal/internal/snapshotfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -51,7 +51,7 @@ type Schedule struct {
 
 // Run saves each snapshot that becomes due until ctx ends.
 func (s *Schedule) Run(ctx context.Context) {
-	for tried := time.Now(); task.Pause(ctx, time.Second); {
+	for tried := time.Now(); pause.For(ctx, time.Second); {
 		p := s.Policy()
 		if p.Interval == 0 || time.Since(tried) < min(p.Interval, settleTime) || s.Now().Sub(s.Latest()) < p.Interval {
 			continue

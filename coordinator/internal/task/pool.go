@@ -65,3 +65,17 @@ func (p *Pool) Idle() bool {
 	defer p.mu.Unlock()
 	return len(p.busy) == 0
 }
+
+// Each calls fn for each item, at most limit at a time, and waits for all.
+func Each[T any](items []T, limit int, fn func(i int, item T)) {
+	slots := make(chan struct{}, limit)
+	var all sync.WaitGroup
+	for i, item := range items {
+		slots <- struct{}{}
+		all.Go(func() {
+			defer func() { <-slots }()
+			fn(i, item)
+		})
+	}
+	all.Wait()
+}

@@ -4,6 +4,8 @@ package task
 import (
 	"context"
 	"time"
+
+	"skerry.internal/internal/pause"
 )
 
 // Every calls round immediately and then at each interval, until ctx ends.
@@ -35,7 +37,7 @@ func WaitChange(ctx context.Context, changed <-chan struct{}) bool {
 		return true
 	case <-changed:
 	}
-	return Pause(ctx, ChangeDelay)
+	return pause.For(ctx, ChangeDelay)
 }
 
 // Debounce is how long a waiting reader lets changes gather.
@@ -49,15 +51,5 @@ func AwaitChange(ctx context.Context, changed <-chan struct{}, moment time.Durat
 		return false
 	case <-changed:
 	}
-	return Pause(ctx, moment)
-}
-
-// Pause waits; false: ctx ended before.
-func Pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
+	return pause.For(ctx, moment)
 }

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -66,7 +67,7 @@ func (d *Director) drive(ctx context.Context, id string) {
 		}
 		if err != nil {
 			d.Logger.DebugContext(ctx, "transfer waits", "transfer", id, "error", err)
-			task.Pause(ctx, directRetry)
+			pause.For(ctx, directRetry)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
@@ -151,9 +152,7 @@ func (s *Service) setEnds(ctx context.Context, t *raftlogv1.Transfer, req *skerr
 			return routing.LostBranch(b)
 		}
 		t.SourceRunner, t.SourceEpoch = b.GetRunner(), b.GetEpoch()
-		if t.Snapshot == "" {
-			t.Snapshot = b.GetDigest()
-		}
+		t.Snapshot = cmp.Or(t.Snapshot, b.GetDigest())
 	} else if err := routing.Usable(source); err != nil {
 		return err
 	}
@@ -222,7 +221,7 @@ func filesRequest(req *skerryv1.GetTransferRequest) (*skerryv1.ListTransferFiles
 	if token := req.GetPageToken(); token != "" {
 		after, err := strconv.ParseUint(token, 10, 63)
 		if err != nil {
-			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
+			return nil, rpcerr.BadPageToken()
 		}
 		ask.After = after
 	}
@@ -235,8 +234,7 @@ func filesRequest(req *skerryv1.GetTransferRequest) (*skerryv1.ListTransferFiles
 
 // awaitTransfer gives a transfer when it has ended, or after wait.
 func (s *Service) awaitTransfer(ctx context.Context, id string, wait time.Duration) (*raftlogv1.Transfer, error) {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
+	timeout := time.After(wait)
 	for {
 		changed := s.Store.Changed()
 		t, err := s.ownTransfer(ctx, id)
@@ -245,7 +243,7 @@ func (s *Service) awaitTransfer(ctx context.Context, id string, wait time.Durati
 		}
 		select {
 		case <-changed:
-		case <-timer.C:
+		case <-timeout:
 			return t, nil
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -305,16 +303,13 @@ func neverBegun(t *raftlogv1.Transfer, ask *skerryv1.ListTransferFilesRequest) [
 
 // ListTransfers implements TransferServiceHandler.
 func (s *Service) ListTransfers(ctx context.Context, req *connect.Request[skerryv1.ListTransfersRequest]) (*connect.Response[skerryv1.ListTransfersResponse], error) {
-	limit := int(req.Msg.GetLimit())
-	if limit == 0 {
-		limit = defaultTransfers
-	}
+	limit := cmp.Or(int(req.Msg.GetLimit()), defaultTransfers)
 	if limit > maxTransfers {
 		return nil, problem.Limit("limit", "200 transfers", "request fewer and use nextPageToken")
 	}
 	if token := req.Msg.GetPageToken(); token != "" {
 		if _, err := ids.Parse(ids.Transfer, token); err != nil {
-			return nil, problem.Invalid("pageToken", "use nextPageToken from the previous page, or omit it", "is not a valid page token for this call")
+			return nil, rpcerr.BadPageToken()
 		}
 	}
 	switch state := req.Msg.GetState(); {

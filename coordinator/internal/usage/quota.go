@@ -140,7 +140,7 @@ func (s *Service) ListQuotas(ctx context.Context, _ *connect.Request[skerryv1.Li
 	view, id, out := s.Store.Read(), auth.Caller(ctx), &skerryv1.ListQuotasResponse{}
 	own := applicable(view, id.Agent)
 	for _, r := range quotaRecords(view, "") {
-		if q := quotaOf(r); slices.Contains(own, r) || sees(view, id, q.GetAgent()) {
+		if q := quotaOf(r); slices.Contains(own, r) || id.Oversees(view, q.GetAgent()) {
 			out.Quotas = append(out.Quotas, statusOf(view, q, s.Store.Now()))
 		}
 	}

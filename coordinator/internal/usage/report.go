@@ -38,7 +38,7 @@ func (s *Service) GetUsage(ctx context.Context, req *connect.Request[skerryv1.Ge
 	if !slices.Contains([]string{"", "agent", "project"}, m.GetBy()) {
 		return nil, problem.Invalid("by", "use agent or project", "%.64q is not a grouping", m.GetBy())
 	}
-	if m.GetAgent() != "" && !sees(view, id, m.GetAgent()) {
+	if m.GetAgent() != "" && !id.Oversees(view, m.GetAgent()) {
 		return nil, problem.Missing("agent", "no agent %.64q", m.GetAgent())
 	}
 	rows := slices.DeleteFunc(rowsOf(view, days, dayOf(s.Store.Now())), func(row *raftlogv1.DailyUsage) bool {
@@ -55,11 +55,6 @@ func (s *Service) GetUsage(ctx context.Context, req *connect.Request[skerryv1.Ge
 		}
 	}
 	return connect.NewResponse(out), nil
-}
-
-// sees is true for admins even if the agent is gone, because its usage remains.
-func sees(view state.Reader, id auth.Identity, agent string) bool {
-	return id.Role == skerryv1.RoleAdmin || agent == id.Subject || view.Descends(agent, id.Subject)
 }
 
 // daysOf lists the days of the requested period.

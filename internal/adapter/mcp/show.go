@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/mask"
+	"skerry.internal/internal/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -102,7 +103,7 @@ func ran(t *skerryv1.Times) time.Duration {
 	if t.GetStarted() == nil || t.GetEnded() == nil {
 		return 0
 	}
-	return t.Ended.AsTime().Sub(t.Started.AsTime()).Round(time.Millisecond)
+	return outcome.Span(t.Started, t.Ended).Round(time.Millisecond)
 }
 
 func writeOverlap(out *strings.Builder, e *skerryv1.Execution) {

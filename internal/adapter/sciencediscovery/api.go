@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -38,13 +39,8 @@ func transient(err error) bool {
 func retry(ctx context.Context, patience time.Duration, try func() error) error {
 	for start := time.Now(); ; {
 		err := try()
-		if err == nil || !transient(err) || time.Since(start) > patience {
+		if err == nil || !transient(err) || time.Since(start) > patience || !pause.For(ctx, retryPause) {
 			return err
-		}
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(retryPause):
 		}
 	}
 }

@@ -10,8 +10,7 @@ import (
 
 func agentCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "agent", Short: "List, fork, configure, stop, archive and purge agents", Example: "  skerry agent list"}
-	c.AddCommand(agentList(a), agentProgress(a), agentFork(a), agentDefaults(a), agentCancel(a), agentArchive(a), agentPurge(a))
-	return group(c)
+	return group(c, agentList(a), agentProgress(a), agentFork(a), agentDefaults(a), agentCancel(a), agentArchive(a), agentPurge(a))
 }
 
 func agentList(a *app) *cobra.Command {

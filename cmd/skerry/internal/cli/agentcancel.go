@@ -21,18 +21,12 @@ func agentCancel(a *app) *cobra.Command {
 			if (len(args) == 0) == (req.Project == "") {
 				return usage(cmd, errors.New("name either an agent or --project"))
 			}
-			if len(args) > 0 {
-				req.Agent = args[0]
-			}
+			req.Agent = optional(args, 0)
 			res, err := c.Work.CancelWork(cmd.Context(), connect.NewRequest(req))
 			if err != nil {
 				return err
 			}
-			if a.json {
-				err = a.printJSON(res.Msg)
-			} else {
-				err = a.printf("%d executions cancelled\n", res.Msg.Cancelled)
-			}
+			err = a.report(res.Msg, "%d executions cancelled\n", res.Msg.Cancelled)
 			if missed := res.Msg.UnreachableRunners; err == nil && len(missed) > 0 {
 				return fmt.Errorf("nothing was cancelled on %s; repeat the command when they are up and upgraded", strings.Join(missed, ", "))
 			}

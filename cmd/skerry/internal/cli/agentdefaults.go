@@ -20,9 +20,7 @@ func agentDefaults(a *app) *cobra.Command {
 	change := defaultsFlags(c)
 	c.RunE = a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 		service, req := c.Defaults, change()
-		if len(args) > 0 {
-			req.Agent = args[0]
-		}
+		req.Agent = optional(args, 0)
 		if len(req.Unset) == 0 && proto.Size(req.Defaults) == 0 {
 			return call(cmd, a, service.GetAgentDefaults, &skerryv1.GetAgentDefaultsRequest{Agent: req.Agent}, func(res *skerryv1.GetAgentDefaultsResponse) error {
 				return a.table(defaultsRows(res.Defaults))

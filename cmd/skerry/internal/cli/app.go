@@ -113,9 +113,10 @@ func (a *app) command() *cobra.Command {
 	return group(root)
 }
 
-// group makes a command that has others below it refuse words that name none
-// of them; without any it shows its help.
-func group(c *cobra.Command) *cobra.Command {
+// group puts commands below c. It refuses words that name none of them, and
+// without any shows its help.
+func group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
+	c.AddCommand(commands...)
 	c.Args, c.SuggestionsMinimumDistance, c.DisableFlagsInUseLine = cobra.ArbitraryArgs, 2, true
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -128,6 +129,14 @@ func group(c *cobra.Command) *cobra.Command {
 		return usage(cmd, err)
 	}
 	return c
+}
+
+// optional returns an argument, or "" if it was omitted.
+func optional(args []string, i int) string {
+	if i >= len(args) {
+		return ""
+	}
+	return args[i]
 }
 
 // usage says where to read what may be typed.
@@ -145,10 +154,7 @@ func versionCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version", Example: "  skerry version", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			if a.json {
-				return a.printJSON(map[string]string{"version": a.Version})
-			}
-			return a.println(a.Version)
+			return a.report(map[string]string{"version": a.Version}, "%s\n", a.Version)
 		},
 	}
 }

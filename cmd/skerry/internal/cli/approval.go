@@ -18,7 +18,7 @@ func approvals(c *client.Client) skerryv1connect.ApprovalServiceClient {
 
 func approvalCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "approval", Short: "Decide tool calls that need a person's approval", Example: "  skerry approval list"}
-	c.AddCommand(approvalDecide(a, "approve", "Allow one call"), approvalDecide(a, "deny", "Refuse a call"), &cobra.Command{
+	return group(c, approvalDecide(a, "approve", "Allow one call"), approvalDecide(a, "deny", "Refuse a call"), &cobra.Command{
 		Use: "list", Short: "List requests with their arguments", Example: "  skerry approval list", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, approvals(c).ListApprovals, &skerryv1.ListApprovalsRequest{}, func(res *skerryv1.ListApprovalsResponse) error {
@@ -33,7 +33,6 @@ func approvalCommand(a *app) *cobra.Command {
 			})
 		}),
 	})
-	return group(c)
 }
 
 func approvalDecide(a *app, verb, short string) *cobra.Command {

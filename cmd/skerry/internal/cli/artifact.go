@@ -24,8 +24,7 @@ import (
 func artifactCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "artifact", Short: "Share versioned result files within a project",
 		Example: "  skerry artifact declare results/report.md\n  skerry artifact list\n  skerry artifact get report.md"}
-	c.AddCommand(artifactDeclare(a), artifactList(a), artifactShow(a), artifactRead(a), artifactGet(a), artifactCopy(a), artifactDelete(a))
-	return group(c)
+	return group(c, artifactDeclare(a), artifactList(a), artifactShow(a), artifactRead(a), artifactGet(a), artifactCopy(a), artifactDelete(a))
 }
 
 // artifactNamed takes the name of an artifact, or its id, which no name looks like.
@@ -79,11 +78,7 @@ func showDeclared(a *app, res *skerryv1.DeclareArtifactsResponse) error {
 		}
 		rows = append(rows, []string{d.Path, d.Artifact.Name, fmt.Sprint(v.Number), v.Id, fmt.Sprint(v.Size), why})
 	}
-	show := func() error { return a.table(rows) }
-	if a.json {
-		show = func() error { return a.printJSON(res) }
-	}
-	if err := show(); err != nil || !failed {
+	if err := a.print(res, func() error { return a.table(rows) }); err != nil || !failed {
 		return err
 	}
 	return &exitError{code: 1}
@@ -152,11 +147,7 @@ func artifactRead(a *app) *cobra.Command {
 		Use: "read NAME", Short: "Print an artifact", Example: "  skerry artifact read report.md --version 2", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if a.json {
-				res, err := c.Artifacts.ReadArtifact(cmd.Context(), connect.NewRequest(&skerryv1.ReadArtifactRequest{Artifact: artifactNamed(args[0], version)}))
-				if err != nil {
-					return err
-				}
-				return a.printJSON(res.Msg)
+				return call(cmd, a, c.Artifacts.ReadArtifact, &skerryv1.ReadArtifactRequest{Artifact: artifactNamed(args[0], version)}, silent)
 			}
 			_, err := downloadArtifact(cmd.Context(), c, artifactNamed(args[0], version), a.stdout)
 			return err
@@ -243,11 +234,7 @@ func artifactDelete(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "delete NAME", Short: "Delete an artifact with all its versions, or one older version", Example: "  skerry artifact delete table.csv --version 1", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			res, err := c.Artifacts.DeleteArtifact(cmd.Context(), connect.NewRequest(&skerryv1.DeleteArtifactRequest{Artifact: artifactNamed(args[0], version)}))
-			if err != nil || !a.json {
-				return err
-			}
-			return a.printJSON(res.Msg)
+			return call(cmd, a, c.Artifacts.DeleteArtifact, &skerryv1.DeleteArtifactRequest{Artifact: artifactNamed(args[0], version)}, silent)
 		}),
 	}
 	versionFlag(c, &version, "delete only this version, which must not be the latest")

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -153,8 +154,8 @@ func attachable(ctx context.Context, c *client.Client, id string) (*skerryv1.Exe
 		if e = res.Msg.Execution; e.State != skerryv1.StateQueued {
 			return e, nil
 		}
-		if err := rest(ctx, time.Second); err != nil {
-			return nil, err
+		if !pause.For(ctx, time.Second) {
+			return nil, ctx.Err()
 		}
 	}
 }

@@ -166,11 +166,7 @@ func auditVerify(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				err = a.printJSON(res.Msg)
-			} else {
-				err = showVerification(a, res.Msg)
-			}
+			err = a.print(res.Msg, func() error { return showVerification(a, res.Msg) })
 			if err != nil || res.Msg.Intact {
 				return err
 			}

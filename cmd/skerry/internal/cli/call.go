@@ -38,11 +38,11 @@ func call[Req, Res any](cmd *cobra.Command, a *app, method unary[Req, Res], req 
 	if err != nil {
 		return err
 	}
-	if a.json {
-		return a.printJSON(res.Msg)
-	}
-	return show(res.Msg)
+	return a.print(res.Msg, func() error { return show(res.Msg) })
 }
+
+// silent is the text form of a response that has none.
+func silent[Res any](*Res) error { return nil }
 
 func pageFlag(c *cobra.Command, token *string) {
 	c.Flags().StringVar(token, "page", "", "page token printed by the previous call")

@@ -11,15 +11,15 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func clusterCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Manage the coordinator cluster (admin only)", Example: "  skerry cluster status"}
-	c.AddCommand(clusterStatus(a), clusterMembers(a), clusterRemove(a), clusterTransfer(a), clusterSnapshot(a), clusterSnapshots(a), clusterRestore(a),
+	return group(c, clusterStatus(a), clusterMembers(a), clusterRemove(a), clusterTransfer(a), clusterSnapshot(a), clusterSnapshots(a), clusterRestore(a),
 		clusterJoinToken(a), clusterDeny(a), clusterCA(a), clusterRotateCA(a))
-	return group(c)
 }
 
 func clusterStatus(a *app) *cobra.Command {
@@ -80,10 +80,7 @@ func clusterRemove(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(res.Msg)
-			}
-			return a.printf("%s removed\n", display.OneLine(args[0]))
+			return a.report(res.Msg, "%s removed\n", display.OneLine(args[0]))
 		}),
 	}
 }
@@ -97,10 +94,8 @@ func removeMember(ctx context.Context, c *client.Client, name string) (*connect.
 		if problem.Of(err).GetReason() != problem.NotLeader || i == attempts {
 			return res, err
 		}
-		select {
-		case <-ctx.Done():
+		if !pause.For(ctx, between) {
 			return nil, errors.Join(err, ctx.Err())
-		case <-time.After(between):
 		}
 	}
 }
@@ -110,10 +105,7 @@ func clusterTransfer(a *app) *cobra.Command {
 		Use: "transfer-leadership [NAME]", Short: "Make another coordinator the leader", Args: cobra.MaximumNArgs(1),
 		Example: "  skerry cluster transfer-leadership coordinator-2",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req := &skerryv1.TransferLeadershipRequest{}
-			if len(args) > 0 {
-				req.Name = args[0]
-			}
+			req := &skerryv1.TransferLeadershipRequest{Name: optional(args, 0)}
 			return call(cmd, a, c.Cluster.TransferLeadership, req, func(res *skerryv1.TransferLeadershipResponse) error {
 				return a.printf("%s leads\n", display.OneLine(res.Leader))
 			})

@@ -31,10 +31,7 @@ func clusterSnapshot(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return a.printJSON(info)
-			}
-			return a.printf("%s: state of cluster %s up to entry %d, %d bytes\n", args[0], info.ClusterId, info.Index, info.Size)
+			return a.report(info, "%s: state of cluster %s up to entry %d, %d bytes\n", args[0], info.ClusterId, info.Index, info.Size)
 		}),
 	}
 }
@@ -91,10 +88,7 @@ func clusterRestore(a *app) *cobra.Command {
 				return err
 			}
 			_, _ = fmt.Fprintln(a.stderr, "skerry: tokens revoked after the snapshot are valid again; revoke them again")
-			if a.json {
-				return a.printJSON(res)
-			}
-			return a.printf("restored, at entry %d\n", res.Index)
+			return a.report(res, "restored, at entry %d\n", res.Index)
 		}),
 	}
 	c.Flags().BoolVar(&force, "force", false, "accept a snapshot of a different cluster")

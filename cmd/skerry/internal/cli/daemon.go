@@ -22,8 +22,7 @@ func daemons(c *client.Client) skerryv1connect.DaemonServiceClient {
 
 func daemonCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "daemon", Short: "Inspect and reload coordinators and runners (admin only)", Example: "  skerry daemon list"}
-	c.AddCommand(daemonList(a), daemonReload(a))
-	return group(c)
+	return group(c, daemonList(a), daemonReload(a))
 }
 
 func daemonList(a *app) *cobra.Command {
@@ -55,11 +54,7 @@ func daemonReload(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				err = a.printJSON(res.Msg)
-			} else {
-				err = printDaemons(a, res.Msg.Daemons)
-			}
+			err = a.print(res.Msg, func() error { return printDaemons(a, res.Msg.Daemons) })
 			for _, d := range res.Msg.Daemons {
 				if err == nil && (d.Problem != "" || d.LastReload.GetError() != "") {
 					err = &exitError{code: 1}

@@ -15,8 +15,7 @@ import (
 
 func debugCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "debug", Short: "Collect information for a bug report (admin only)", Example: "  skerry debug bundle"}
-	c.AddCommand(debugBundle(a))
-	return group(c)
+	return group(c, debugBundle(a))
 }
 
 func debugBundle(a *app) *cobra.Command {

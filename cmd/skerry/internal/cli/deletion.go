@@ -20,8 +20,7 @@ import (
 
 func deletionCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "deletion", Short: "List and undo deletions of workspaces, branches and agents", Example: "  skerry deletion list"}
-	c.AddCommand(deletionList(a), deletionUndo(a))
-	return group(c)
+	return group(c, deletionList(a), deletionUndo(a))
 }
 
 func deletionList(a *app) *cobra.Command {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -19,9 +20,8 @@ func envCommand(a *app) *cobra.Command {
 			"A change is built on a copy and becomes the head only if it passes its checks. Running commands keep their revision.\n" +
 			"ENV is an environment's name or ID. Use one with: skerry sh --env ENV",
 		Example: "  skerry env create --name science --language python\n  skerry env install science 'numpy>=1.26' pandas"}
-	c.AddCommand(envList(a), envCreate(a), envInstall(a), envUninstall(a), envRebuild(a), envHistory(a), envShow(a), envDiff(a),
+	return group(c, envList(a), envCreate(a), envInstall(a), envUninstall(a), envRebuild(a), envHistory(a), envShow(a), envDiff(a),
 		envRollback(a), envExport(a), envPin(a, "pin", true), envPin(a, "unpin", false), envCancel(a), envShip(a), envDelete(a))
-	return group(c)
 }
 
 func envList(a *app) *cobra.Command {
@@ -203,10 +203,7 @@ func envDiff(a *app) *cobra.Command {
 			return call(cmd, a, c.Environments.DiffRevisions, &skerryv1.DiffRevisionsRequest{Before: args[0], After: args[1]}, func(res *skerryv1.DiffRevisionsResponse) error {
 				rows := [][]string{{"PACKAGE", "MANAGER", "BEFORE", "AFTER"}}
 				for _, d := range res.Changes {
-					one := d.After
-					if one == nil {
-						one = d.Before
-					}
+					one := cmp.Or(d.After, d.Before)
 					rows = append(rows, []string{one.GetName(), one.GetManager(), versionText(d.Before), versionText(d.After)})
 				}
 				return a.table(rows)

@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -50,10 +51,7 @@ const changeWait = 2 * time.Second
 // error, and prints the revision. One that did not become ready is an error.
 func changed(ctx context.Context, a *app, c *client.Client, f changeFlags, env *skerryv1.Environment, rev *skerryv1.EnvironmentRevision) error {
 	if f.background {
-		if a.json {
-			return a.printJSON(&skerryv1.GetRevisionResponse{Environment: env, Revision: rev})
-		}
-		return a.printf("%s\n%s\n", env.GetId(), rev.GetId())
+		return a.report(&skerryv1.GetRevisionResponse{Environment: env, Revision: rev}, "%s\n%s\n", env.GetId(), rev.GetId())
 	}
 	steps := *a
 	steps.stdout, steps.json = a.stderr, false
@@ -82,11 +80,7 @@ func changed(ctx context.Context, a *app, c *client.Client, f changeFlags, env *
 		}
 	}
 	line.clear()
-	if a.json {
-		if err := a.printJSON(&skerryv1.GetRevisionResponse{Environment: env, Revision: rev}); err != nil {
-			return err
-		}
-	} else if err := printRevision(a, env, rev); err != nil {
+	if err := a.print(&skerryv1.GetRevisionResponse{Environment: env, Revision: rev}, func() error { return printRevision(a, env, rev) }); err != nil {
 		return err
 	}
 	if rev.GetState() != "ready" {
@@ -185,7 +179,7 @@ func change[Req, Res any, Started interface {
 			shown = wire.Message()
 			_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(strings.TrimSuffix(shown, "; "+problem.Of(err).GetRemedy())))
 		}
-		if rest(ctx, pilotPause) != nil {
+		if !pause.For(ctx, pilotPause) {
 			return err
 		}
 		res, err = start(ctx, connect.NewRequest(req))

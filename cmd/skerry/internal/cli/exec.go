@@ -14,8 +14,7 @@ import (
 
 func execCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "exec", Short: "Inspect, attach to and cancel executions", Example: "  skerry exec list --state running"}
-	c.AddCommand(execList(a), execStatus(a), execLogs(a), execAttach(a), execCancel(a))
-	return group(c)
+	return group(c, execList(a), execStatus(a), execLogs(a), execAttach(a), execCancel(a))
 }
 
 func execList(a *app) *cobra.Command {

@@ -15,12 +15,11 @@ import (
 func fileCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "file", Short: "List, find, read and write workspace files", Example: "  skerry file put data.csv input/data.csv"}
 	of := workspaceFlags(c)
-	c.AddCommand(fileList(a, of), fileCat(a, of), filePut(a, of), fileGet(a, of), fileRemove(a, of), fileHistory(a, of),
+	return group(c, fileList(a, of), fileCat(a, of), filePut(a, of), fileGet(a, of), fileRemove(a, of), fileHistory(a, of),
 		fileEdit(a, of), fileAppend(a, of), fileGrep(a, of), fileGlob(a, of), fileProvenance(a, of))
-	return group(c)
 }
 
-type selector func() *skerryv1.WorkspaceSelector
+type selector = *skerryv1.WorkspaceSelector
 
 // workspaceFlags lets the commands below c choose a workspace.
 func workspaceFlags(c *cobra.Command) selector {
@@ -28,7 +27,7 @@ func workspaceFlags(c *cobra.Command) selector {
 	c.PersistentFlags().StringVar(&s.Runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
 	c.PersistentFlags().StringVar(&s.Id, "workspace", "", "use the workspace with this ID")
 	c.PersistentFlags().StringVar(&s.Branch, "branch", "", "read from this branch (see skerry workspace branches)")
-	return func() *skerryv1.WorkspaceSelector { return s }
+	return s
 }
 
 func fileList(a *app, workspace selector) *cobra.Command {
@@ -36,10 +35,8 @@ func fileList(a *app, workspace selector) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ls [PATH]", Short: "List files in the latest snapshot", Example: "  skerry file ls --recursive --glob '**/*.csv'", Args: cobra.MaximumNArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace = workspace()
-			if len(args) > 0 {
-				req.Path = args[0]
-			}
+			req.Workspace = workspace
+			req.Path = optional(args, 0)
 			return call(cmd, a, c.Files.ListFiles, req, func(res *skerryv1.ListFilesResponse) error {
 				a.warnStale(res.RunningExecutions)
 				var rows [][]string
@@ -69,7 +66,7 @@ func fileCat(a *app, workspace selector) *cobra.Command {
 	c := &cobra.Command{
 		Use: "cat PATH", Short: "Print a file from the latest snapshot", Example: "  skerry file cat result.csv\n  skerry file cat huge.log --offset 100000 --limit 50", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace, req.Path = workspace(), args[0]
+			req.Workspace, req.Path = workspace, args[0]
 			if a.json || req.Offset > 0 || req.Limit > 0 || req.Encoding != "" {
 				return catLines(cmd.Context(), a, c, req)
 			}
@@ -119,7 +116,7 @@ func fileHistory(a *app, workspace selector) *cobra.Command {
 	c := &cobra.Command{
 		Use: "history PATH", Short: "List the snapshots that changed a path, newest first", Example: "  skerry file history results/table.csv", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace, req.Path = workspace(), args[0]
+			req.Workspace, req.Path = workspace, args[0]
 			return call(cmd, a, c.Files.FileHistory, req, func(res *skerryv1.FileHistoryResponse) error {
 				rows := [][]string{{"SEQ", "TIME", "CHANGE", "SIZE", "DIGEST", "SNAPSHOT", "MADE BY"}}
 				for _, r := range res.Revisions {
@@ -143,7 +140,7 @@ func fileRemove(a *app, workspace selector) *cobra.Command {
 			"In that case, run skerry workspace repair afterwards.",
 		Example: "  skerry file rm --recursive scratch", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace, req.Path = workspace(), args[0]
+			req.Workspace, req.Path = workspace, args[0]
 			return call(cmd, a, c.Files.DeleteFile, req, func(res *skerryv1.DeleteFileResponse) (err error) {
 				if res.Snapshot == nil {
 					_, err = fmt.Fprintln(a.stderr, "deleted; the runner retries the failed commit (to do so now, run: skerry workspace repair)")

@@ -82,7 +82,7 @@ func isLocalDir(name string) bool {
 // get copies one source. Its local name comes from the command line, never from
 // the response.
 func (g *getter) get(ctx context.Context, source, dest string, several bool) error {
-	d, err := openDownload(ctx, g.api, &skerryv1.DownloadFileRequest{Workspace: g.workspace(), Path: source, Snapshot: g.snapshot, Archive: g.recursive, Live: g.live})
+	d, err := openDownload(ctx, g.api, &skerryv1.DownloadFileRequest{Workspace: g.workspace, Path: source, Snapshot: g.snapshot, Archive: g.recursive, Live: g.live})
 	if err != nil {
 		return err
 	}

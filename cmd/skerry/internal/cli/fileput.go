@@ -86,7 +86,7 @@ func (p *putter) isDir(ctx context.Context, remote string) (bool, error) {
 	if path.Base(remote) == "." {
 		return true, nil
 	}
-	_, err := p.api.Files.ListFiles(ctx, connect.NewRequest(&skerryv1.ListFilesRequest{Workspace: p.workspace(), Path: remote, Limit: 1, Live: p.concurrent}))
+	_, err := p.api.Files.ListFiles(ctx, connect.NewRequest(&skerryv1.ListFilesRequest{Workspace: p.workspace, Path: remote, Limit: 1, Live: p.concurrent}))
 	if problem.Of(err).GetField() == "path" {
 		return false, nil // if the path is invalid, the upload says so
 	}
@@ -100,7 +100,7 @@ func (p *putter) putFile(ctx context.Context, local, remote string) error {
 	}
 	defer func() { _ = in.Close() }()
 	shown := p.app.progress(remote, info.size)
-	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace(), Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode}, io.TeeReader(in, shown))
+	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode}, io.TeeReader(in, shown))
 	shown.clear()
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func (p *putter) sendArchive(ctx context.Context, label string) (*skerryv1.Uploa
 		defer close(packed)
 		w.CloseWithError(p.packer.Pack(w, shown))
 	}()
-	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace(), IfExists: p.ifExists, Concurrent: p.concurrent, Archive: true}, r)
+	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, IfExists: p.ifExists, Concurrent: p.concurrent, Archive: true}, r)
 	_ = r.Close()
 	<-packed
 	if err != nil && strings.HasPrefix(display.Message(err), "path: is empty") {

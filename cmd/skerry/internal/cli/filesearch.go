@@ -18,10 +18,8 @@ func fileGrep(a *app, workspace selector) *cobra.Command {
 			"Binary files, symlinks and protected names such as .env are skipped.",
 		Example: "  skerry file grep 'out of memory' logs\n  skerry file grep --regex --glob '**/*.py' '^def \\w+'",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace, req.Pattern = workspace(), args[0]
-			if len(args) > 1 {
-				req.Path = args[1]
-			}
+			req.Workspace, req.Pattern = workspace, args[0]
+			req.Path = optional(args, 1)
 			return call(cmd, a, c.Files.GrepFiles, req, func(res *skerryv1.GrepFilesResponse) (err error) {
 				a.warnStale(res.RunningExecutions)
 				for _, m := range res.Matches {
@@ -57,10 +55,8 @@ func fileGlob(a *app, workspace selector) *cobra.Command {
 	c := &cobra.Command{
 		Use: "glob PATTERN [PATH]", Short: "Find files by name in the latest snapshot, newest first", Example: "  skerry file glob '**/*.csv' results", Args: cobra.RangeArgs(1, 2),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace, req.Pattern = workspace(), args[0]
-			if len(args) > 1 {
-				req.Path = args[1]
-			}
+			req.Workspace, req.Pattern = workspace, args[0]
+			req.Path = optional(args, 1)
 			return call(cmd, a, c.Files.GlobFiles, req, func(res *skerryv1.GlobFilesResponse) (err error) {
 				a.warnStale(res.RunningExecutions)
 				for _, f := range res.Files {
@@ -89,7 +85,7 @@ func fileEdit(a *app, workspace selector) *cobra.Command {
 		Long:    "Replace exact text in a file and commit the change. Without --all, the text must occur exactly once.",
 		Example: "  skerry file edit job.yaml --old 'epochs: 10' --new 'epochs: 20'",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace, req.Path = workspace(), args[0]
+			req.Workspace, req.Path = workspace, args[0]
 			return call(cmd, a, c.Files.EditFile, req, func(res *skerryv1.EditFileResponse) error {
 				return a.printf("%s  %d replaced  %s\n", display.OneLine(res.File.Path), res.Replacements, res.File.Digest)
 			})

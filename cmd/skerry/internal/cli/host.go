@@ -89,11 +89,7 @@ func doctorCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.json {
-				err = a.printJSON(report)
-			} else {
-				_, err = fmt.Fprint(a.stdout, report)
-			}
+			err = a.report(report, "%v", report)
 			if err == nil && !usable {
 				err = &exitError{code: exitOwnError}
 			}

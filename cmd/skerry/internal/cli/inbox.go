@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -118,12 +119,7 @@ func (p *patience) again(ctx context.Context, err error) bool {
 	if time.Since(p.failing) > resumeFor {
 		return false
 	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(resumePause):
-		return true
-	}
+	return pause.For(ctx, resumePause)
 }
 
 // stopped is no error when the user ended what would go on for ever.

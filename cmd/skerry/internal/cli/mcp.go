@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/mcp"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -145,7 +146,7 @@ type followedInbox struct {
 
 // Follow implements mcp.Inbox.
 func (f followedInbox) Follow(ctx context.Context, news func()) {
-	const pause = 2 * time.Second // until the next attempt, while no coordinator answers
+	const retry = 2 * time.Second // until the next attempt, while no coordinator answers
 	after := uint64(0)
 	for ctx.Err() == nil {
 		if stream, err := f.WatchInbox(ctx, connect.NewRequest(&skerryv1.WatchInboxRequest{After: after})); err == nil {
@@ -157,9 +158,6 @@ func (f followedInbox) Follow(ctx context.Context, news func()) {
 			}
 			_ = stream.Close()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		pause.For(ctx, retry)
 	}
 }

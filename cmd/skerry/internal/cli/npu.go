@@ -22,9 +22,8 @@ func npuCommand(a *app) *cobra.Command {
 		Long: "Manage accelerator devices (NPU or GPU chips) and jobs. A runner leases each device exclusively to one command\n" +
 			"(skerry sh --npu N) or job. A job runs a workload that the runner's admin has defined.",
 		Example: "  skerry npu devices\n  skerry npu submit npu.smoke_test\n  skerry sh --npu 2 'npu-smi info'"}
-	c.AddCommand(npuDevices(a), npuLeases(a), npuUsage(a), npuDrain(a, "drain", true), npuDrain(a, "undrain", false), npuWorkloads(a),
+	return group(c, npuDevices(a), npuLeases(a), npuUsage(a), npuDrain(a, "drain", true), npuDrain(a, "undrain", false), npuWorkloads(a),
 		npuSubmit(a), npuList(a), npuStatus(a), npuLogs(a), npuResult(a), npuCancel(a))
-	return group(c)
 }
 
 func listDevices(ctx context.Context, a *app, runner string) (*skerryv1.ListDevicesResponse, error) {
@@ -99,10 +98,7 @@ func npuLeases(a *app) *cobra.Command {
 					rows = append(rows, []string{d.Id, l.ExecutionId, l.Agent, display.OrDash(l.WorkloadId), display.Stamp(l.Since)})
 				}
 			}
-			if a.json {
-				return a.printJSON(held)
-			}
-			return a.table(rows)
+			return a.print(held, func() error { return a.table(rows) })
 		},
 	}
 	runnerFlag(c, &runner)

@@ -33,6 +33,19 @@ func (a *app) fail(err error) {
 	_, _ = fmt.Fprintf(a.stderr, "skerry: %s%s\n", display.OneLine(display.Message(err)), display.OneLine(reason))
 }
 
+// print prints v with --json, and otherwise calls text.
+func (a *app) print(v any, text func() error) error {
+	if a.json {
+		return a.printJSON(v)
+	}
+	return text()
+}
+
+// report prints v with --json, and otherwise the formatted text.
+func (a *app) report(v any, format string, args ...any) error {
+	return a.print(v, func() error { return a.printf(format, args...) })
+}
+
 func (a *app) printJSON(v any) error {
 	b, err := json.Marshal(v)
 	if m, ok := v.(proto.Message); ok {
@@ -81,20 +94,14 @@ func brief(s string) string {
 	return out
 }
 
-func clip(s string) string {
-	const most = 100
-	if runes := []rune(s); len(runes) > most {
-		return string(runes[:most]) + "..."
-	}
-	return s
-}
-
 // warnUnreachable reports the runners that a list leaves out.
 func (a *app) warnUnreachable(runners []string) {
 	if len(runners) > 0 {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.WithoutRunners(runners))
 	}
 }
+
+func clip(s string) string { return display.Clip(s, 100) }
 
 func (a *app) printf(format string, args ...any) error {
 	_, err := fmt.Fprintf(a.stdout, format, args...)

@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -109,7 +110,7 @@ func (f *forwarder) watch(ctx context.Context, c *client.Client) {
 		case err == nil && skerryv1.Terminal(res.Msg.Execution.State):
 			f.leave(errEnded)
 			return
-		case err != nil && rest(ctx, resumePause) != nil:
+		case err != nil && !pause.For(ctx, resumePause):
 			return
 		}
 	}

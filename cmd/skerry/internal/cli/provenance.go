@@ -16,7 +16,7 @@ func fileProvenance(a *app, workspace selector) *cobra.Command {
 	c := &cobra.Command{
 		Use: "provenance PATH", Short: "Show what produced each version of a file, newest first", Example: "  skerry file provenance results/table.csv", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace, req.Path = workspace(), args[0]
+			req.Workspace, req.Path = workspace, args[0]
 			return call(cmd, a, c.Files.GetFileProvenance, req, func(res *skerryv1.GetFileProvenanceResponse) error {
 				rows := [][]string{{"TIME", "CHANGE", "DIGEST", "MADE BY", "WITH", "DECLARED AS"}}
 				for _, r := range res.Revisions {

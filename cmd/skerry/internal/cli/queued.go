@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -23,7 +24,7 @@ func tellQueued(ctx context.Context, a *app, c *client.Client, e *skerryv1.Execu
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for shown := ""; rest(ctx, tellAfter) == nil; {
+		for shown := ""; pause.For(ctx, tellAfter); {
 			now, err := refresh(ctx, c, e, 0)
 			if err != nil || now.GetState() != skerryv1.StateQueued {
 				return // the caller reports failures

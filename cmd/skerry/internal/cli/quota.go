@@ -13,7 +13,7 @@ import (
 
 func quotaCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "quota", Short: "Limit the hours and storage of projects and agents", Example: "  skerry quota list"}
-	c.AddCommand(quotaSet(a), quotaUnset(a), &cobra.Command{
+	return group(c, quotaSet(a), quotaUnset(a), &cobra.Command{
 		Use: "list", Short: "List quotas and their use", Example: "  skerry quota list", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, usages(c).ListQuotas, &skerryv1.ListQuotasRequest{}, func(res *skerryv1.ListQuotasResponse) error {
@@ -21,7 +21,6 @@ func quotaCommand(a *app) *cobra.Command {
 			})
 		}),
 	})
-	return group(c)
 }
 
 // quotaChange returns a command that sends the request for its --project or --agent.

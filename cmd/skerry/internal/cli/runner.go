@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,8 +19,7 @@ import (
 
 func runnerCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "runner", Short: "List, cordon, drain and remove runners", Example: "  skerry runner list"}
-	c.AddCommand(runnerList(a), runnerExplain(a), runnerStorage(a), runnerCordon(a), runnerUncordon(a), runnerDrain(a), runnerRemove(a))
-	return group(c)
+	return group(c, runnerList(a), runnerExplain(a), runnerStorage(a), runnerCordon(a), runnerUncordon(a), runnerDrain(a), runnerRemove(a))
 }
 
 func runnerList(a *app) *cobra.Command {
@@ -89,11 +89,9 @@ func runnerCordon(a *app) *cobra.Command {
 		Example: "  skerry runner cordon node17 --reason 'disk is failing'",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Runner = args[0]
-			res, err := c.Runners.CordonRunner(cmd.Context(), connect.NewRequest(req))
-			if err != nil {
-				return err
-			}
-			return printRunner(a, res.Msg, res.Msg.Runner)
+			return call(cmd, a, c.Runners.CordonRunner, req, func(res *skerryv1.CordonRunnerResponse) error {
+				return printRunner(a, res, res.Runner)
+			})
 		}),
 	}
 	c.Flags().StringVar(&req.Reason, "reason", "", "reason to show in skerry runner list")
@@ -105,11 +103,9 @@ func runnerUncordon(a *app) *cobra.Command {
 		Use: "uncordon NAME", Short: "Return a cordoned or drained runner to service", Args: cobra.ExactArgs(1),
 		Example: "  skerry runner uncordon node17",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			res, err := c.Runners.UncordonRunner(cmd.Context(), connect.NewRequest(&skerryv1.UncordonRunnerRequest{Runner: args[0]}))
-			if err != nil {
-				return err
-			}
-			return printRunner(a, res.Msg, res.Msg.Runner)
+			return call(cmd, a, c.Runners.UncordonRunner, &skerryv1.UncordonRunnerRequest{Runner: args[0]}, func(res *skerryv1.UncordonRunnerResponse) error {
+				return printRunner(a, res, res.Runner)
+			})
 		}),
 	}
 }
@@ -162,15 +158,11 @@ func awaitDrain(ctx context.Context, a *app, c *client.Client, name string) erro
 		if seen = time.Now(); err != nil {
 			return err
 		}
-		var found *skerryv1.Runner
-		for _, r := range res.Msg.Runners {
-			if r.Name == name {
-				found = r
-			}
-		}
-		if found == nil {
+		i := slices.IndexFunc(res.Msg.Runners, func(r *skerryv1.Runner) bool { return r.Name == name })
+		if i < 0 {
 			return fmt.Errorf("runner %q was removed during the drain", name)
 		}
+		found := res.Msg.Runners[i]
 		report.update(found)
 		if found.GetSchedule() != skerryv1.RunnerDraining {
 			return cmp.Or(printRunner(a, &skerryv1.DrainRunnerResponse{Runner: found}, found), unmoved(found))

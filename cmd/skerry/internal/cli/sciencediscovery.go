@@ -87,10 +87,6 @@ func (s *scienceListener) serve(ctx context.Context, a *app) (err error) {
 		url = "https://" + l.Addr().String()
 	}
 	return sciencediscovery.Serve(ctx, l, s.cfg, func() {
-		if a.json {
-			_ = a.printJSON(map[string]string{"url": url})
-		} else {
-			_ = a.println("runner listening on " + url)
-		}
+		_ = a.report(map[string]string{"url": url}, "runner listening on %s\n", url)
 	})
 }

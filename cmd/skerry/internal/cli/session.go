@@ -17,6 +17,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -252,8 +253,8 @@ func (s *session) write(ctx context.Context, data []byte, end bool) (closed bool
 		case !client.Temporary(err) || time.Since(seen) > resumeFor:
 			return false, err
 		default:
-			if err := rest(ctx, resumePause); err != nil {
-				return false, err
+			if !pause.For(ctx, resumePause) {
+				return false, ctx.Err()
 			}
 		}
 	}
@@ -268,15 +269,6 @@ func rightOffset(err error) (uint64, bool) {
 	}
 	at, perr := strconv.ParseUint(p.Expected, 10, 64)
 	return at, perr == nil
-}
-
-func rest(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // forwardSize tells the execution of each new size of the window.
@@ -300,7 +292,7 @@ func (s *session) forwardSize(ctx context.Context) {
 			if err := s.resize(ctx, rows, cols); err == nil || !client.Temporary(err) {
 				break
 			}
-			if rest(ctx, resumePause) != nil {
+			if !pause.For(ctx, resumePause) {
 				return
 			}
 		}

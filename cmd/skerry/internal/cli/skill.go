@@ -19,8 +19,7 @@ import (
 func skillCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "skill", Short: "Add, review and publish a project's skills", Example: "  skerry skill add ./plot-style\n  skerry skill list"}
 	project := c.PersistentFlags().String("project", "", "for admins: another project than their own")
-	c.AddCommand(skillAdd(a, project), skillList(a, project), skillDiff(a, project), skillPublish(a, project), skillDelete(a, project))
-	return group(c)
+	return group(c, skillAdd(a, project), skillList(a, project), skillDiff(a, project), skillPublish(a, project), skillDelete(a, project))
 }
 
 func skillsAPI(c *client.Client) skerryv1connect.SkillServiceClient {

@@ -34,13 +34,10 @@ func skillDiff(a *app, project *string) *cobra.Command {
 				return err
 			}
 			text, err := diffSkills(cmd.Context(), before, after)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.json:
-				return a.printJSON(map[string]string{"digest": after.digest, "diff": text})
 			}
-			return a.printf("digest %s\n%s", after.digest, revealed(text))
+			return a.report(map[string]string{"digest": after.digest, "diff": text}, "digest %s\n%s", after.digest, revealed(text))
 		}),
 	}
 	c.Flags().Uint32Var(&from, "from", 0, "older revision (default: the latest)")

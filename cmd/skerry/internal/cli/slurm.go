@@ -18,8 +18,7 @@ import (
 
 func slurmCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "slurm", Short: "Start runners as Slurm jobs when agents need them", Example: "  skerry slurm run --config pools.yaml\n  skerry slurm status"}
-	c.AddCommand(slurmRun(a), slurmStatus(a), slurmScript(a), slurmStop(a), slurmDelete(a))
-	return group(c)
+	return group(c, slurmRun(a), slurmStatus(a), slurmScript(a), slurmStop(a), slurmDelete(a))
 }
 
 func pools(c *client.Client) skerryv1connect.PoolServiceClient {
@@ -102,10 +101,7 @@ func slurmScript(a *app) *cobra.Command {
 }
 
 func (a *app) printScript(pilot, script string) error {
-	if a.json {
-		return a.printJSON(map[string]string{"pilot": pilot, "script": script})
-	}
-	return a.printf("%s", script)
+	return a.report(map[string]string{"pilot": pilot, "script": script}, "%s", script)
 }
 
 func slurmStop(a *app) *cobra.Command {

@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -60,7 +61,7 @@ func pilotRows(pools []*skerryv1.Pool) [][]string {
 			if p.Ended != nil {
 				state += " " + elapsedSince(p.Ended) + " ago"
 			} else if p.Expires != nil {
-				left = display.Elapsed(max(0, time.Until(p.Expires.AsTime())))
+				left = display.Elapsed(time.Until(p.Expires.AsTime()))
 			}
 			if p.End != nil {
 				reason = poolProblem(p.End)
@@ -79,5 +80,5 @@ func poolProblem(p *skerryv1.PoolProblem) string {
 }
 
 func elapsedSince(t *timestamppb.Timestamp) string {
-	return display.Elapsed(max(0, time.Since(t.AsTime())))
+	return display.Elapsed(outcome.Span(t, nil))
 }

@@ -23,7 +23,7 @@ func workspaceStorage(a *app, of selector) *cobra.Command {
 		Long:    "Show the disk space that the agent uses on its runner. An admin can name any workspace with --workspace.",
 		Example: "  skerry workspace storage",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			return call(cmd, a, storageOf(c).GetStorage, &skerryv1.GetStorageRequest{Workspace: of()}, func(res *skerryv1.GetStorageResponse) error {
+			return call(cmd, a, storageOf(c).GetStorage, &skerryv1.GetStorageRequest{Workspace: of}, func(res *skerryv1.GetStorageResponse) error {
 				return printStorage(a, res.GetRunner(), res.GetAgent())
 			})
 		}),
@@ -58,7 +58,7 @@ func workspacePrune(a *app, of selector) *cobra.Command {
 			case !req.GetLogs() && !req.GetWorkerFiles():
 				return usage(cmd, errors.New("say what to remove: --keep N, --logs or --worker-files"))
 			}
-			req.Workspace = of()
+			req.Workspace = of
 			return call(cmd, a, storageOf(c).PruneStorage, req, func(res *skerryv1.PruneStorageResponse) error {
 				return errors.Join(a.printf("freed %s; snapshots removed: %d\n", display.Size(res.GetFreedBytes()), res.GetRemovedSnapshots()),
 					printStorage(a, res.GetRunner(), res.GetAgent()))

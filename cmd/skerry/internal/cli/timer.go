@@ -13,8 +13,7 @@ import (
 
 func timerCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "timer", Short: "Manage reminders, which are delivered to the inbox", Example: "  skerry timer create --after 20m 'look at the training'"}
-	c.AddCommand(timerCreate(a), timerList(a), timerCancel(a))
-	return group(c)
+	return group(c, timerCreate(a), timerList(a), timerCancel(a))
 }
 
 func timerCreate(a *app) *cobra.Command {

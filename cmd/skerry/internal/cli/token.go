@@ -14,8 +14,7 @@ import (
 
 func tokenCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "token", Short: "Create, list and revoke tokens", Example: "  skerry token create --agent alice --expires 720h"}
-	c.AddCommand(tokenCreate(a), tokenShow(a), tokenList(a), tokenRevoke(a))
-	return group(c)
+	return group(c, tokenCreate(a), tokenShow(a), tokenList(a), tokenRevoke(a))
 }
 
 func tokenCreate(a *app) *cobra.Command {

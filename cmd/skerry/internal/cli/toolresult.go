@@ -12,8 +12,7 @@ import (
 
 func outputCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "output", Short: "Read stored results of MCP tool calls", Example: "  skerry output read out_..."}
-	c.AddCommand(outputRead(a))
-	return group(c)
+	return group(c, outputRead(a))
 }
 
 func outputRead(a *app) *cobra.Command {

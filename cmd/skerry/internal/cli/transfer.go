@@ -19,8 +19,7 @@ import (
 func transferCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "transfer", Short: "Copy files between workspaces, from committed snapshots",
 		Example: "  skerry transfer workspaces\n  skerry transfer start ws_01...:results ws_01... --wait"}
-	c.AddCommand(transferStart(a), transferList(a), transferStatus(a), transferCancel(a), transferWorkspaces(a))
-	return group(c)
+	return group(c, transferStart(a), transferList(a), transferStatus(a), transferCancel(a), transferWorkspaces(a))
 }
 
 func transferStart(a *app) *cobra.Command {
@@ -46,10 +45,7 @@ func transferStart(a *app) *cobra.Command {
 			if wait {
 				return awaitTransfer(cmd.Context(), a, c, res.Msg.Transfer.Id)
 			}
-			if a.json {
-				return a.printJSON(res.Msg)
-			}
-			return a.println(res.Msg.Transfer.Id)
+			return a.report(res.Msg, "%s\n", res.Msg.Transfer.Id)
 		}),
 	}
 	f := c.Flags()
@@ -135,12 +131,8 @@ func showTransfer(ctx context.Context, a *app, c *client.Client, id, state strin
 	if p := t.GetProblem(); p != nil {
 		_, _ = fmt.Fprintf(a.stdout, "%s: %s\n", p.Reason, display.OneLine(p.Message))
 	}
-	rows := [][]string{{"PATH", "STATE", "WHY"}}
-	for _, f := range res.Msg.Files {
-		rows = append(rows, []string{f.Path, f.State, display.OrDash(f.GetProblem().GetMessage())})
-	}
-	if len(rows) > 1 {
-		if err := a.table(rows); err != nil {
+	if len(res.Msg.Files) > 0 {
+		if err := a.table(fileRows(res.Msg)); err != nil {
 			return err
 		}
 	}
@@ -192,7 +184,7 @@ func transferStatus(a *app) *cobra.Command {
 					return a.printJSON(res.Msg)
 				}
 				if req.PageToken != "" {
-					return printFiles(a, res.Msg)
+					return a.page(fileRows(res.Msg), res.Msg.NextPageToken)
 				}
 			}
 			return showTransfer(cmd.Context(), a, c, args[0], req.FileState)
@@ -206,12 +198,12 @@ func transferStatus(a *app) *cobra.Command {
 	return c
 }
 
-func printFiles(a *app, res *skerryv1.GetTransferResponse) error {
+func fileRows(res *skerryv1.GetTransferResponse) [][]string {
 	rows := [][]string{{"PATH", "STATE", "WHY"}}
 	for _, f := range res.Files {
 		rows = append(rows, []string{f.Path, f.State, display.OrDash(f.GetProblem().GetMessage())})
 	}
-	return a.page(rows, res.NextPageToken)
+	return rows
 }
 
 func transferCancel(a *app) *cobra.Command {

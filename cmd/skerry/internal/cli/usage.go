@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/csv"
 	"fmt"
 	"io"
@@ -54,10 +55,7 @@ func hours(h float64) string { return strconv.FormatFloat(h, 'f', 3, 64) }
 func usageRows(res *skerryv1.GetUsageResponse) [][]string {
 	rows := [][]string{{"PERIOD", "PROJECT", "AGENT", "CPU HOURS", "MEMORY GiB HOURS", "DEVICE HOURS", "STORAGE", "EXECUTIONS"}}
 	for _, r := range append(res.Rows, &skerryv1.UsageRow{Project: "TOTAL", Used: res.Total}) {
-		period, u := r.Day, r.GetUsed()
-		if period == "" {
-			period = res.FirstDay + ".." + res.LastDay
-		}
+		period, u := cmp.Or(r.Day, res.FirstDay+".."+res.LastDay), r.GetUsed()
 		rows = append(rows, []string{period, r.Project, display.OrDash(r.Agent), hours(u.GetCpuHours()), hours(u.GetMemoryGibHours()), hours(u.GetDeviceHours()),
 			display.Size(u.GetStorageBytes()), fmt.Sprint(u.GetExecutions())})
 	}

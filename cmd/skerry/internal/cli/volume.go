@@ -13,8 +13,7 @@ import (
 
 func volumeCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "volume", Short: "List the host directories that commands can mount", Example: "  skerry volume list"}
-	c.AddCommand(volumeList(a))
-	return group(c)
+	return group(c, volumeList(a))
 }
 
 func volumeList(a *app) *cobra.Command {

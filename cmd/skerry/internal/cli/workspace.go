@@ -16,9 +16,8 @@ import (
 func workspaceCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "workspace", Short: "Inspect, restore, replicate, move and delete workspaces", Example: "  skerry workspace history"}
 	of := workspaceFlags(c)
-	c.AddCommand(workspaceList(a), workspaceHistory(a, of), workspaceDiff(a, of), workspaceRestore(a, of), workspaceRepair(a, of),
+	return group(c, workspaceList(a), workspaceHistory(a, of), workspaceDiff(a, of), workspaceRestore(a, of), workspaceRepair(a, of),
 		workspaceStorage(a, of), workspacePrune(a, of), workspaceReplicate(a), workspaceReassign(a), workspaceBranches(a), workspaceDelete(a), workspaceDeleteBranch(a))
-	return group(c)
 }
 
 func workspaceList(a *app) *cobra.Command {
@@ -74,7 +73,7 @@ func workspaceHistory(a *app, of selector) *cobra.Command {
 	c := &cobra.Command{
 		Use: "history", Short: "List snapshots, newest first, and what made them", Example: "  skerry workspace history --limit 5", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			req.Workspace = of()
+			req.Workspace = of
 			return call(cmd, a, c.Workspaces.History, req, func(res *skerryv1.HistoryResponse) error {
 				rows := [][]string{{"SEQ", "TIME", "SNAPSHOT", "FILES", "BYTES", "MADE BY"}}
 				for _, r := range res.Revisions {
@@ -97,13 +96,9 @@ func workspaceDiff(a *app, of selector) *cobra.Command {
 		Long:    "List files that differ between two snapshots. TO defaults to the latest. Without arguments, list what the latest snapshot changed.",
 		Example: "  skerry workspace diff\n  skerry workspace diff sha256:1f0c... sha256:9ab2...", Args: cobra.MaximumNArgs(2),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Workspace = of()
-			if len(args) > 0 {
-				req.From = args[0]
-			}
-			if len(args) > 1 {
-				req.To = args[1]
-			}
+			req.Workspace = of
+			req.From = optional(args, 0)
+			req.To = optional(args, 1)
 			return call(cmd, a, c.Workspaces.Diff, req, func(res *skerryv1.DiffResponse) error {
 				printChanges(a.stdout, res.Changes)
 				return nil
@@ -124,7 +119,7 @@ func workspaceRestore(a *app, of selector) *cobra.Command {
 			if cmd.Flags().Changed("path") && req.Path == "" {
 				return usage(cmd, errors.New("--path is empty; leave it out to restore the whole workspace"))
 			}
-			req.Workspace, req.Snapshot = of(), args[0]
+			req.Workspace, req.Snapshot = of, args[0]
 			return call(cmd, a, c.Workspaces.RestoreWorkspace, req, func(res *skerryv1.RestoreWorkspaceResponse) error {
 				printChanges(a.stdout, res.Changes)
 				return nil
@@ -141,7 +136,7 @@ func workspaceRepair(a *app, of selector) *cobra.Command {
 		Long:    "Retry a failed commit now, and make the workspace writable again. The runner also retries by itself. An admin can name any workspace with --workspace.",
 		Example: "  skerry workspace repair", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			return call(cmd, a, c.Workspaces.RepairWorkspace, &skerryv1.RepairWorkspaceRequest{Workspace: of()}, func(res *skerryv1.RepairWorkspaceResponse) error {
+			return call(cmd, a, c.Workspaces.RepairWorkspace, &skerryv1.RepairWorkspaceRequest{Workspace: of}, func(res *skerryv1.RepairWorkspaceResponse) error {
 				return a.printf("%s is %s\n", res.Workspace.Id, res.Workspace.State)
 			})
 		}),

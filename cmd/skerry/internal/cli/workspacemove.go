@@ -83,13 +83,11 @@ func workspaceReassign(a *app) *cobra.Command {
 
 func workspaceBranches(a *app) *cobra.Command {
 	req := &skerryv1.ListBranchesRequest{}
-	c := &cobra.Command{
+	return &cobra.Command{
 		Use: "branches [WORKSPACE]", Short: "List the read-only copies that reassigned workspaces left behind",
 		Example: "  skerry workspace branches\n  skerry transfer start ws_01...:results ws_01... --branch br_01...", Args: cobra.MaximumNArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			if len(args) > 0 {
-				req.Workspace = args[0]
-			}
+			req.Workspace = optional(args, 0)
 			return call(cmd, a, c.Workspaces.ListBranches, req, func(res *skerryv1.ListBranchesResponse) error {
 				rows := [][]string{{"ID", "WORKSPACE", "RUNNER", "STATE", "EPOCH", "COMMITS", "HEAD", "SINCE", "SIZE", "DELETION"}}
 				for _, b := range res.Branches {
@@ -103,7 +101,6 @@ func workspaceBranches(a *app) *cobra.Command {
 			})
 		}),
 	}
-	return c
 }
 
 // workspaceProblems describes why a workspace is not ready, and its damage.

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/mask"
+	"skerry.internal/internal/outcome"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -29,25 +30,16 @@ func Message(err error) string {
 
 // CommandStart returns the first characters of a command.
 func CommandStart(c *skerryv1.Command, most int) string {
-	text := mask.Command(c)
-	if r := []rune(text); len(r) > most {
-		text = string(r[:most]) + "..."
-	}
-	return text
+	return Clip(mask.Command(c), most)
 }
 
 // VerdictText summarizes how an execution ended.
 func VerdictText(e *skerryv1.Execution) string {
 	v := e.Verdict
-	switch {
-	case v == nil:
+	if v == nil {
 		return "-"
-	case v.ExitCode != nil:
-		return fmt.Sprintf("%s %d", v.Kind, *v.ExitCode)
-	case v.Signal != "":
-		return v.Kind + " " + v.Signal
 	}
-	return v.Kind
+	return outcome.Verdict(v, v.Kind, v.Kind, v.Signal)
 }
 
 // RunnerWarning is what keeps work away from a runner, or may.

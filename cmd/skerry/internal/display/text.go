@@ -2,6 +2,7 @@
 package display
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -26,12 +27,7 @@ func OneLine(s string) string {
 }
 
 // OrDash shows an empty value as a dash.
-func OrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func OrDash(s string) string { return cmp.Or(s, "-") }
 
 // Stamp formats a time in the local zone.
 func Stamp(t *timestamppb.Timestamp) string {
@@ -58,6 +54,14 @@ func Measured(v *float64, format string) string {
 		return "-"
 	}
 	return fmt.Sprintf(format, *v)
+}
+
+// Clip returns the first characters of a text, and marks a cut.
+func Clip(text string, most int) string {
+	if r := []rune(text); len(r) > most {
+		return string(r[:most]) + "..."
+	}
+	return text
 }
 
 // Fit cuts a line at the width of the terminal, and marks that.

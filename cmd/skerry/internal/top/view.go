@@ -1,6 +1,7 @@
 package top
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -137,10 +138,7 @@ func (v *topView) round() tea.Cmd {
 
 // arrange makes the tables anew; what was chosen stays chosen.
 func (v *topView) arrange() {
-	seen := v.seen
-	if seen == nil {
-		seen = &overview{}
-	}
+	seen := cmp.Or(v.seen, &overview{})
 	for i, p := range seen.parts(v.now) {
 		t := &v.parts[i]
 		before := t.index()
