@@ -64,7 +64,7 @@ func buildRootfs(from, parent string, system System, mountPoints, fileMountPoint
 		return "", fmt.Errorf("build rootfs: %w", err)
 	}
 	defer os.RemoveAll(tmp)
-	b := &rootfsBuilder{from: from, dir: tmp, sum: sha256.New()}
+	b := &rootfsBuilder{from: from, dir: tmp, sum: sha256.New(), made: map[string]bool{}}
 	if err := b.build(system, mountPoints, fileMountPoints); err != nil {
 		return "", fmt.Errorf("build rootfs: %w", err)
 	}
@@ -88,6 +88,7 @@ type rootfsBuilder struct {
 	dir   string
 	sum   hash.Hash
 	bytes int64
+	made  map[string]bool // directories
 }
 
 func (b *rootfsBuilder) build(system System, mountPoints, fileMountPoints []string) error {
@@ -155,6 +156,10 @@ func (b *rootfsBuilder) note(kind, path, content string) {
 
 func (b *rootfsBuilder) mkdir(path string) error {
 	b.note("dir", path, "")
+	if b.made[path] {
+		return nil
+	}
+	b.made[path] = true
 	if err := os.MkdirAll(b.host(path), 0o755); err != nil {
 		return err
 	}
