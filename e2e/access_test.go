@@ -35,7 +35,7 @@ func (d *dev) post(path, token, body string) (int, string) {
 
 func TestHTTPStatus(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	e := d.admin().sh(t, "echo secret")
 	_, other := d.agent("other")
 	const run, get = "/skerry.v1.ExecutionService/RunShell", "/skerry.v1.ExecutionService/GetExecution"
@@ -80,7 +80,7 @@ func TestHTTPStatus(t *testing.T) {
 // The answers to "not yours" and "does not exist" are the same.
 func TestNoExistenceLeak(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	mine := d.admin().sh(t, "true")
 	c, token := d.agent("other")
 	fake := mine.Id[:len(mine.Id)-6] + "000000"

@@ -6,7 +6,7 @@ import (
 )
 
 func TestShellModesOutputAndMasking(t *testing.T) {
-	d := newDev(t)
+	d := sharedDev(t)
 	_, token := d.agent("ann")
 	s := d.mcpHTTP(t, token)
 	type args = map[string]any

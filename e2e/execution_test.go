@@ -62,7 +62,7 @@ func TestMainJob(t *testing.T) {
 
 func TestVerdicts(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	for _, k := range []struct {
 		command     string
@@ -156,7 +156,7 @@ func TestI3F06OneKeyRunsOnce(t *testing.T) {
 // execution is terminal, and the next execution sees no write of it.
 func TestI1F01F03NothingSurvivesACancel(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	hostile := `trap '' TERM HUP INT
 ( trap '' TERM HUP; setsid bash -c 'trap "" TERM HUP; while :; do date +%s%N >> daemon; sleep 0.01; done' & ) &
@@ -187,7 +187,7 @@ while :; do echo alive; sleep 0.01; done`
 
 func TestF02ABackgroundChildDoesNotHoldTheEnd(t *testing.T) {
 	t.Parallel()
-	c := newDev(t).admin()
+	c := sharedDev(t).admin()
 	e := c.sh(t, `sleep 1000 & echo out > >(tee copy); echo first`)
 	wantState(t, e, "completed", "exited")
 	if !strings.Contains(e.Stdout.Text, "first") || c.read(t, "copy") != "out\n" {
@@ -197,7 +197,7 @@ func TestF02ABackgroundChildDoesNotHoldTheEnd(t *testing.T) {
 
 func TestF07StdinIsEmptyUnlessGiven(t *testing.T) {
 	t.Parallel()
-	c := newDev(t).admin()
+	c := sharedDev(t).admin()
 	if e := c.sh(t, "cat; read x || echo eof"); e.Stdout.Text != "eof\n" {
 		t.Fatalf("output %q, verdict %v", e.Stdout.Text, e.Verdict)
 	}
@@ -209,7 +209,7 @@ func TestF07StdinIsEmptyUnlessGiven(t *testing.T) {
 
 func TestQueueIsFIFOAndCancellable(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	first := c.start(t, "echo 1 >> order; echo begun; sleep 300", nil)
 	var ids []string
@@ -233,7 +233,7 @@ func TestQueueIsFIFOAndCancellable(t *testing.T) {
 
 func TestF11F12OutputIsExactAndCounted(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	// 3-byte characters written in pieces of 7 bytes: every edge splits one.
 	e := c.sh(t, `/usr/bin/python3 - <<'P'

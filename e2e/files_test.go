@@ -51,7 +51,7 @@ func (c *client) download(t testing.TB, path string) ([]byte, error) {
 
 func TestUploadDownload(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	content := make([]byte, 5<<20+17)
 	_, _ = rand.Read(content)
@@ -83,7 +83,7 @@ func TestUploadDownload(t *testing.T) {
 // outside is read or written.
 func TestF17HostilePathsAreRefused(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	wantState(t, c.sh(t, `ln -s /etc/passwd abs; ln -s ../../../../../../etc/passwd up; ln -s /etc dir; ln -s loop loop; mkfifo fifo; ln -s / root; mkdir d; ln -s . self`), "completed", "exited")
 	hostile := []string{"/etc/passwd", "../x", "a/../../x", "abs", "up", "dir/passwd", "loop/x", "root/etc/passwd", "a\x00b",
@@ -148,7 +148,7 @@ func TestF17SwapWhileItRuns(t *testing.T) {
 
 func TestAWriteWaitsForTheWorkspaceAndSaysSo(t *testing.T) {
 	t.Parallel() // it waits
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	e := c.start(t, "sleep 300", nil)
 	began := time.Now()
@@ -166,7 +166,7 @@ func TestAWriteWaitsForTheWorkspaceAndSaysSo(t *testing.T) {
 // I4: a reader sees the last committed state while a command writes.
 func TestI4ReadersSeeCommittedState(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	c.write(t, "f", "old")
 	e := c.start(t, "echo -n new > f; echo written; sleep 300", nil)
@@ -186,7 +186,7 @@ func TestI4ReadersSeeCommittedState(t *testing.T) {
 // F27: the zoo that a command can leave behind.
 func TestF27Zoo(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	e := c.sh(t, `/usr/bin/python3 - <<'P'
 import os, socket
@@ -227,7 +227,7 @@ P`)
 // A second header is refused: which of the two would hold is not for us to guess.
 func TestUploadTakesOneHeader(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c, _ := d.agent("a")
 	stream := c.files.UploadFile(t.Context())
 	for range 2 {

@@ -16,7 +16,7 @@ import (
 // calls, streams both ways and errors.
 func TestGRPCClient(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	_, secret := d.agent("grpc")
 	var h2c http.Protocols
 	h2c.SetUnencryptedHTTP2(true)

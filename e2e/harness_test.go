@@ -38,6 +38,7 @@ func testMain(m *testing.M) int {
 		fmt.Println(err)
 		return 1
 	}
+	defer endSharedDev()
 	if binDir = os.Getenv("SKERRY_BIN"); binDir != "" {
 		return m.Run()
 	}
@@ -65,9 +66,11 @@ type dev struct {
 	dir   string
 	extra []string // environment of the daemon
 	args  []string // more of its arguments
-	cmd   *exec.Cmd
-	log   output
-	ready struct {
+	// suffix makes the names of agents unique on the shared daemon.
+	suffix string
+	cmd    *exec.Cmd
+	log    output
+	ready  struct {
 		Endpoint, Token, MetricsURL string
 		PID                         int
 	}
@@ -187,10 +190,12 @@ func (d *dev) stop() {
 // eventually waits for something that no event tells of from outside.
 func (d *dev) eventually(what string, ok func() bool) {
 	d.t.Helper()
-	for deadline := time.Now().Add(60 * time.Second); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	pause := 5 * time.Millisecond
+	for deadline := time.Now().Add(60 * time.Second); time.Now().Before(deadline); time.Sleep(pause) {
 		if ok() {
 			return
 		}
+		pause = min(pause*5/4, 100*time.Millisecond)
 	}
 	d.t.Fatalf("did not come: %s\n%s", what, d.log.String())
 }
@@ -225,7 +230,7 @@ func (d *dev) admin() *client { return d.client(d.ready.Token) }
 // agent makes a new agent and calls as it.
 func (d *dev) agent(name string) (*client, string) {
 	d.t.Helper()
-	res, err := d.admin().tok.CreateToken(context.Background(), connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: name}))
+	res, err := d.admin().tok.CreateToken(context.Background(), connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: name + d.suffix}))
 	if err != nil {
 		d.t.Fatal(err)
 	}

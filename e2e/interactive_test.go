@@ -280,7 +280,7 @@ func TestI2StreamedInputSurvivesKill9(t *testing.T) {
 // The rules of the calls, over plain JSON.
 func TestInteractiveCalls(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	const service = "/skerry.v1.ExecutionService/"
 	c, token := d.agent("typist")
 	_, other := d.agent("other")

@@ -162,7 +162,7 @@ func TestMCPOverStdio(t *testing.T) {
 // A whole session by the endpoint of the coordinator, on a real runner.
 func TestMCPOverHTTP(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	_, token := d.agent("remote")
 	s := d.mcpHTTP(t, token)
 	s.good("write_file", map[string]any{"path": "src/a.py", "content": "def main():\n    print('one')\n"})

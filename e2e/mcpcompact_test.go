@@ -36,7 +36,7 @@ func TestCompactResultsAreSmall(t *testing.T) {
 }
 
 func TestReadInboxReceivesATimer(t *testing.T) {
-	d := newDev(t)
+	d := sharedDev(t)
 	_, token := d.agent("ann")
 	s := d.mcpHTTP(t, token)
 	s.wantReason("INVALID_ARGUMENT", "after_ms", "timer_create", map[string]any{"after_ms": 0, "message": "never"})

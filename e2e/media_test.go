@@ -17,7 +17,7 @@ import (
 
 func TestMediaAndLegacyText(t *testing.T) {
 	type args = map[string]any
-	d := newDev(t)
+	d := sharedDev(t)
 	_, annToken := d.agent("ann")
 	_, bobToken := d.agent("bob")
 	ann, bob := d.mcpHTTP(t, annToken), d.mcpHTTP(t, bobToken)

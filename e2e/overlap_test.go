@@ -18,7 +18,7 @@ func beside() *skerryv1.RunOptions { return &skerryv1.RunOptions{Concurrent: new
 
 func TestConcurrentCallsBesideAnOrderedJob(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	c.write(t, "model", "old")
 	job := c.start(t, "exec 3>model; printf half >&3; touch epoch1; echo up; "+untilGo, nil)
@@ -59,7 +59,7 @@ func TestConcurrentCallsBesideAnOrderedJob(t *testing.T) {
 
 func TestI6RestoreWaitsForConcurrentCommands(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c := d.admin()
 	job := c.start(t, untilGo, beside())
 	before := c.sh(t, "echo old > f") // an ordered command does not wait
@@ -101,7 +101,7 @@ func TestOneAgentRunsEightOneDeviceCommands(t *testing.T) {
 
 func TestCheckpointIntervalIsValidated(t *testing.T) {
 	t.Parallel()
-	c := newDev(t).admin()
+	c := sharedDev(t).admin()
 	for every, want := range map[string]string{"10": "10s, 10m or 10h", "10ms": "use 1s to", "99w": "use 1s to"} {
 		_, err := c.ex.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{CheckpointEvery: every}}))
 		if problem.Of(err).GetField() != "options.checkpointEvery" || !strings.Contains(err.Error(), want) {

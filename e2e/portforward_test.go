@@ -140,7 +140,7 @@ while True: threading.Thread(target=serve, args=(s.accept()[0],), daemon=True).s
 // the execution's end is the end.
 func TestPortForwardCall(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c, token := d.agent("forwarder")
 	_, other := d.agent("other")
 	c.write(t, "server.py", helloServer)

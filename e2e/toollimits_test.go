@@ -11,7 +11,7 @@ import (
 // is one over is refused, with the parameter at fault.
 func TestLimitsOfToolsAtTheirEdges(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	_, token := d.agent("edge")
 	s := d.mcpHTTP(t, token)
 	text := func(n int) string { return strings.Repeat("x", n) }

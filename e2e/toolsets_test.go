@@ -91,7 +91,7 @@ func TestMemoryTools(t *testing.T) {
 
 func TestProfiles(t *testing.T) {
 	t.Parallel()
-	d := newDev(t)
+	d := sharedDev(t)
 	c, token := d.agent("ann")
 	c.sh(t, `mkdir a z; seq 0 4999 >a/n.txt; echo hi >a/o.txt; printf '\0' >a/b; ln -s n.txt a/link; head -c 1048576 <(yes 1234567) >z/big; cd z; touch {1..999}`)
 	d.mcpAt(t, token, "?profile=sciencediscovery").shows("list_files", `{}`, "^a/b\na/n.txt\na/o.txt\n(z/\\d+\n){497}.only")

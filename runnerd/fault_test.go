@@ -314,7 +314,7 @@ func checkSteps(t *testing.T, steps, want []string) {
 // faultDir is below a directory that sandbox users can't pass.
 func faultDir(t *testing.T) string {
 	t.Helper()
-	dir := filepath.Join(t.TempDir(), "private")
+	dir := filepath.Join(suitetest.MemoryDir(t), "private")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

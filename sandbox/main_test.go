@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -41,7 +42,11 @@ const (
 func openHost(t testing.TB, change func(*Config)) *Host {
 	t.Helper()
 	sandboxtest.RequireBwrap(t)
-	config := Config{Shim: shimBinary, StateDir: privateDir(t), ProbeUID: testUID, ProbeGID: testGID}
+	state := privateDir(t)
+	if _, test := t.(*testing.T); test { // on a disk, the root's 1,000 files cost more than most tests
+		state = privateDirIn(t, suitetest.MemoryDir(t))
+	}
+	config := Config{Shim: shimBinary, StateDir: state, ProbeUID: testUID, ProbeGID: testGID}
 	if change != nil {
 		change(&config)
 	}
@@ -57,9 +62,11 @@ func openHost(t testing.TB, change func(*Config)) *Host {
 	return h
 }
 
-func privateDir(t testing.TB) string {
+func privateDir(t testing.TB) string { return privateDirIn(t, t.TempDir()) }
+
+func privateDirIn(t testing.TB, parent string) string {
 	t.Helper()
-	dir := filepath.Join(t.TempDir(), "private", "state")
+	dir := filepath.Join(parent, "private", "state")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -127,12 +128,16 @@ const nextVersion = "9.9.9-next"
 func (b *testbed) upgrade(coordinators []string) {
 	b.t.Helper()
 	bin := b.t.TempDir()
-	for _, name := range []string{"coordinator", "runnerd", "runnerd-shim"} {
-		cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.version="+nextVersion, "-o", filepath.Join(bin, name), "../../cmd/"+name)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			b.t.Fatalf("%s: %v: %s", strings.Join(cmd.Args, " "), err, out)
-		}
+	// go build does not link them again while they are up to date.
+	kept := filepath.Join(cmp.Or(os.Getenv("SKERRY_BIN"), b.t.TempDir()), "next")
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.version="+nextVersion, "-o", kept+"/",
+		"../../cmd/coordinator", "../../cmd/runnerd", "../../cmd/runnerd-shim")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		b.t.Fatalf("%s: %v: %s", strings.Join(cmd.Args, " "), err, out)
+	}
+	if err := os.CopyFS(bin, os.DirFS(kept)); err != nil {
+		b.t.Fatal(err)
 	}
 	if err := os.Chmod(bin, 0o755); err != nil {
 		b.t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -26,22 +27,28 @@ func currentBinaries(t *testing.T) string {
 }
 
 // releasedBinaries builds a release from Git history. The result is kept in the
-// user's cache directory, where go build finds it up to date the next time.
+// user's cache directory.
 func releasedBinaries(t *testing.T, release string) string {
 	t.Helper()
 	if out, err := exec.Command("git", "cat-file", "-e", release).CombinedOutput(); err != nil {
 		suitetest.Require(t, "a Git clone with commit "+release, fmt.Errorf("%w: %s", err, out))
 	}
-	source := t.TempDir()
-	extract := exec.Command("tar", "-x", "-C", source)
-	extract.Stdin = strings.NewReader(output(t, exec.Command("git", "-C", repository, "archive", release)))
-	output(t, extract)
 	cache, err := os.UserCacheDir()
 	dir := filepath.Join(cache, "skerry", release)
 	if err != nil || os.MkdirAll(dir, 0o755) != nil {
 		dir = t.TempDir()
 	}
-	return build(t, source, dir)
+	complete := filepath.Join(dir, "built-with-"+runtime.Version())
+	if _, err := os.Stat(complete); err == nil {
+		return dir
+	}
+	source := t.TempDir()
+	extract := exec.Command("tar", "-x", "-C", source)
+	extract.Stdin = strings.NewReader(output(t, exec.Command("git", "-C", repository, "archive", release)))
+	output(t, extract)
+	build(t, source, dir)
+	check(t, os.WriteFile(complete, nil, 0o644))
+	return dir
 }
 
 func build(t *testing.T, source, dir string) string {
