@@ -2,7 +2,6 @@ package launch
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"os"
@@ -73,11 +72,7 @@ func joinHook(executionDir func(id string) string) hook {
 			if r.Attachments.Join == "" {
 				return nil
 			}
-			err := supervisor.AwaitSandbox(ctx, executionDir(r.Attachments.Join))
-			if errors.Is(err, supervisor.ErrJoinEnded) {
-				return refuse("%v", supervisor.ErrJoinEnded)
-			}
-			return err
+			return supervisor.AwaitSandbox(ctx, executionDir(r.Attachments.Join))
 		},
 		apply: func(r *request, p *sandbox.Policy) error {
 			if r.Attachments.Join != "" {

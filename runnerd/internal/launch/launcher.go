@@ -71,6 +71,9 @@ func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.L
 func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch) (supervisor.Spec, error) {
 	r := l.request(id, w, launch)
 	spec, err := l.command(ctx, r)
+	if errors.Is(err, supervisor.ErrJoinEnded) { // from joinHook, or later from the backend
+		return spec, refuse("%v", supervisor.ErrJoinEnded)
+	}
 	if p, ok := errors.AsType[*sandbox.PolicyError](err); ok && (p.Field == "Volumes" || p.Field == "Home") {
 		return spec, refuse("%s", p.Problem)
 	}
