@@ -3,6 +3,7 @@ package supervisor
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -154,10 +155,14 @@ func (h *Handle) Status(ctx context.Context) (Status, error) {
 	if shimAbsent(err) {
 		return Status{State: StateRunning}, nil
 	}
-	if err != nil {
-		return Status{}, fmt.Errorf("ask shim: %w", err)
+	var s Status
+	if err == nil {
+		err = json.Unmarshal(b, &s)
 	}
-	return parseStatus(b)
+	if err != nil {
+		return s, fmt.Errorf("ask shim: %w", err)
+	}
+	return s, nil
 }
 
 func shimAbsent(err error) bool {
@@ -181,16 +186,7 @@ func (h *Handle) dialShim() (int, error) {
 		return -1, err
 	}
 	defer d.Close()
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return -1, err
-	}
-	addr := filepath.Join("/proc/self/fd", strconv.Itoa(int(d.Fd())), execdir.SockFile)
-	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: addr}); err != nil {
-		unix.Close(fd)
-		return -1, err
-	}
-	return fd, nil
+	return wire.Dial(filepath.Join("/proc/self/fd", strconv.Itoa(int(d.Fd())), execdir.SockFile), unix.SOCK_SEQPACKET)
 }
 
 // ask sends one request, which may be repeated, and reads the answer.

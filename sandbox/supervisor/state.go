@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -80,14 +79,6 @@ func settleLost(dir string, id execdir.Identity) error {
 		detail += "; " + err.Error()
 	}
 	return execdir.WriteExit(dir, Exit{Kind: KindLost, Detail: detail, Ended: time.Now(), Log: stats}, nil)
-}
-
-func parseStatus(b []byte) (Status, error) {
-	var s Status
-	if err := json.Unmarshal(b, &s); err != nil {
-		return s, fmt.Errorf("shim's status: %w", err)
-	}
-	return s, nil
 }
 
 // checkNotCopied returns an error if the shim that dir names is alive and holds the

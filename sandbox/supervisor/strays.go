@@ -23,13 +23,12 @@ func EndAbandoned(dir string) (found bool, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return false, fmt.Errorf("look for strays: %w", err)
 	}
-	entries, err := os.ReadDir("/proc")
+	pids, err := proc.Numbers("/proc")
 	if err != nil {
 		return false, fmt.Errorf("look for strays: %w", err)
 	}
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil || !hasMark(pid, dir) {
+	for _, pid := range pids {
+		if !hasMark(pid, dir) {
 			continue
 		}
 		id, _, err := proc.Identify(pid)
@@ -49,15 +48,7 @@ func EndAbandoned(dir string) (found bool, err error) {
 
 // childrenOf a process with one thread, as bubblewrap is.
 func childrenOf(pid int) (all []proc.ID) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
-	if err != nil {
-		return nil
-	}
-	for field := range bytes.FieldsSeq(b) {
-		n, err := strconv.Atoi(string(field))
-		if err != nil {
-			continue
-		}
+	for _, n := range proc.ReadPIDs(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid)) {
 		if id, parent, err := proc.Identify(n); err == nil && parent == pid {
 			all = append(all, id)
 		}

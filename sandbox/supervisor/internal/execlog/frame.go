@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -62,29 +61,17 @@ func (h frameHeader) time() time.Time { return time.Unix(0, h.nanos) }
 
 // listSegments gives the start cursors of the segments in dir, in order.
 func listSegments(dir string) ([]uint64, error) {
-	d, err := os.Open(dir)
-	if os.IsNotExist(err) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list log: %w", err)
-	}
-	defer d.Close()
-	names, err := d.Readdirnames(-1)
-	if err != nil {
+	entries, err := os.ReadDir(dir) // sorted, and the names have a fixed width
+	if err != nil && !os.IsNotExist(err) {
 		return nil, fmt.Errorf("list log: %w", err)
 	}
 	var starts []uint64
-	for _, name := range names {
-		hex, ok := strings.CutSuffix(name, SegmentSuffix)
-		if !ok || len(hex) != 16 {
-			continue
-		}
-		if start, err := strconv.ParseUint(hex, 16, 64); err == nil {
+	for _, e := range entries {
+		hex, ok := strings.CutSuffix(e.Name(), SegmentSuffix)
+		if start, err := strconv.ParseUint(hex, 16, 64); err == nil && ok && len(hex) == 16 {
 			starts = append(starts, start)
 		}
 	}
-	slices.Sort(starts)
 	return starts, nil
 }
 

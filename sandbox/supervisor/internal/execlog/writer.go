@@ -1,6 +1,7 @@
 package execlog
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"sync"
@@ -51,9 +52,7 @@ func (w *Writer) Commit(stream Stream, n int, at time.Time) {
 	w.count(stream, uint64(n))
 	if err != nil {
 		w.stats.DroppedBytes += uint64(n)
-		if w.failure == nil {
-			w.failure = err
-		}
+		w.failure = cmp.Or(w.failure, err)
 	}
 }
 
@@ -128,9 +127,7 @@ func (w *Writer) dropMiddle() {
 	for len(w.done) > 0 && w.tailSize-w.done[0].size >= w.limits.TailBytes {
 		old := w.done[0]
 		if err := os.Remove(segmentPath(w.dir, old.start)); err != nil {
-			if w.failure == nil {
-				w.failure = fmt.Errorf("drop log segment: %w", err)
-			}
+			w.failure = cmp.Or(w.failure, fmt.Errorf("drop log segment: %w", err))
 			return
 		}
 		w.done = w.done[1:]
@@ -150,9 +147,7 @@ func (w *Writer) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.cur != nil {
-		if err := w.cur.Close(); err != nil && w.failure == nil {
-			w.failure = err
-		}
+		w.failure = cmp.Or(w.failure, w.cur.Close())
 		w.cur = nil
 	}
 	return w.failure

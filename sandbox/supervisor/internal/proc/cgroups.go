@@ -2,6 +2,7 @@ package proc
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -43,10 +44,7 @@ func writeCgroup(dir, file, value string) error {
 		return err
 	}
 	_, err = f.WriteString(value)
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	return err
+	return cmp.Or(err, f.Close())
 }
 
 // Warm moves the host command into the directory above the first group, which
@@ -122,12 +120,8 @@ func (g Cgroups) Kill() {
 		if dir.V2 && writeCgroup(dir.Path, "cgroup.kill", "1") == nil {
 			continue
 		}
-		b, err := os.ReadFile(filepath.Join(dir.Path, "cgroup.procs"))
-		if err != nil {
-			continue
-		}
-		for _, f := range bytes.Fields(b) {
-			if pid, err := strconv.Atoi(string(f)); err == nil && pid > 1 {
+		for _, pid := range ReadPIDs(filepath.Join(dir.Path, "cgroup.procs")) {
+			if pid > 1 {
 				_ = unix.Kill(pid, unix.SIGKILL)
 			}
 		}

@@ -115,3 +115,25 @@ func UnescapeMountPoint(point string) string {
 	}
 	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(point)
 }
+
+// Numbers lists the numeric names in a directory of /proc: processes, threads or descriptors.
+func Numbers(dir string) (numbers []int, err error) {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if n, err := strconv.Atoi(e.Name()); err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers, err
+}
+
+// ReadPIDs returns the processes that a file lists, or none if it cannot be read.
+func ReadPIDs(path string) (pids []int) {
+	text, _ := os.ReadFile(path)
+	for field := range bytes.FieldsSeq(text) {
+		if pid, err := strconv.Atoi(string(field)); err == nil {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}

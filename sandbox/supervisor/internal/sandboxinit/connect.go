@@ -27,10 +27,7 @@ func answerConnect(control int, q wire.ConnectRequest) {
 	if err == nil {
 		return
 	}
-	var errno syscall.Errno
-	if !errors.As(err, &errno) {
-		errno = unix.EIO
-	}
+	errno := errnoOf(err)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		errno = unix.ETIMEDOUT
 	}

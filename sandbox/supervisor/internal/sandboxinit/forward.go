@@ -115,7 +115,7 @@ func (f *forwarder) serve(client *os.File) {
 // dial waits for a gateway that is away for a moment.
 func (f *forwarder) dial() (*os.File, error) {
 	for deadline := time.Now().Add(gatewayPatience); ; time.Sleep(gatewayPoll) {
-		fd, err := connectUnix(f.socket)
+		fd, err := wire.Dial(f.socket, unix.SOCK_STREAM|unix.SOCK_NONBLOCK) // it connects immediately or not at all
 		if err == nil {
 			return os.NewFile(uintptr(fd), "gateway"), nil
 		}
@@ -125,19 +125,6 @@ func (f *forwarder) dial() (*os.File, error) {
 			return nil, err
 		}
 	}
-}
-
-// connectUnix does not wait: a unix socket connects at once or not at all.
-func connectUnix(path string) (int, error) {
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	if err != nil {
-		return -1, err
-	}
-	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: path}); err != nil {
-		unix.Close(fd)
-		return -1, err
-	}
-	return fd, nil
 }
 
 // pipe moves bytes until from ends, and tells to so. What to does not take any

@@ -4,6 +4,7 @@
 package sandboxinit
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -91,17 +92,11 @@ func parseInitArgs(args []string) (control int, argv []string, err error) {
 }
 
 // sealInit keeps everything that init holds from its children.
-func sealInit(control int) error {
+func sealInit() error {
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return fmt.Errorf("become undumpable: %w", err)
 	}
-	err := unix.CloseRange(3, uint(control)-1, unix.CLOSE_RANGE_CLOEXEC)
-	if control == 3 {
-		err = nil
-	}
-	if err == nil {
-		err = unix.CloseRange(uint(control), 1<<31-1, unix.CLOSE_RANGE_CLOEXEC)
-	}
+	err := unix.CloseRange(3, 1<<31-1, unix.CLOSE_RANGE_CLOEXEC)
 	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EINVAL) { // before Linux 5.11
 		err = closeOnExecAll()
 	}
@@ -112,16 +107,13 @@ func sealInit(control int) error {
 }
 
 func closeOnExecAll() error {
-	entries, err := os.ReadDir("/proc/self/fd")
-	if err != nil {
-		return err
-	}
-	for _, e := range entries {
-		if fd, err := strconv.Atoi(e.Name()); err == nil && fd > unix.Stderr {
+	fds, err := proc.Numbers("/proc/self/fd")
+	for _, fd := range fds {
+		if fd > unix.Stderr {
 			unix.CloseOnExec(fd)
 		}
 	}
-	return nil
+	return err
 }
 
 // ignoreSignals takes away the handlers of the Go runtime. The kernel shields
@@ -225,16 +217,18 @@ func read(fd int, buf []byte) (int, error) {
 
 // reportLeftovers sends the number of processes that init is about to kill.
 func reportLeftovers(control int) {
-	entries, _ := os.ReadDir("/proc") // the count is only advice
+	pids, _ := proc.Numbers("/proc") // the count is only advice
 	var count uint32
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil || pid == 1 {
-			continue
-		}
-		if fields, err := proc.StatFields(pid); err == nil && string(fields[0]) != "Z" {
+	for _, pid := range pids {
+		if fields, err := proc.StatFields(pid); err == nil && pid != 1 && string(fields[0]) != "Z" {
 			count++
 		}
 	}
 	_ = wire.Send(control, binary.LittleEndian.AppendUint32([]byte{wire.MsgLeftovers}, count))
+}
+
+// errnoOf returns the number in err, or EIO.
+func errnoOf(err error) syscall.Errno {
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return cmp.Or(errno, syscall.EIO)
 }

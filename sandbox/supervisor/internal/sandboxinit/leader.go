@@ -72,7 +72,7 @@ func startLeader(control int, argv []string, config wire.InitConfig, in leaderIn
 	plan.setInput(in)
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {
-		return 0, &wire.StartFailure{Errno: err.(syscall.Errno), What: "pipe"} //nolint:errorlint // x/sys gives bare numbers
+		return 0, &wire.StartFailure{Errno: errnoOf(err), What: "pipe"}
 	}
 	defer unix.Close(pipe[0])
 	plan.failures = uintptr(pipe[1])

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -44,7 +45,7 @@ func meetShim(args []string) (meeting, error) {
 	if err != nil {
 		return meeting{}, err
 	}
-	if err := sealInit(control); err != nil {
+	if err := sealInit(); err != nil {
 		return meeting{}, err
 	}
 	ignoreSignals()
@@ -67,11 +68,12 @@ func meetByConnection(args []string) (meeting, error) {
 	if err := closeInherited(); err != nil {
 		return meeting{}, err
 	}
-	control, err := connectShim(args[0])
+	// The shim listens before the sandbox is made, and stops only when it is no longer wanted.
+	control, err := wire.Dial(args[0], unix.SOCK_SEQPACKET)
 	if err != nil {
-		return meeting{}, err
+		return meeting{}, fmt.Errorf("connect to supervisor: %w", err)
 	}
-	if err := sealInit(control); err != nil {
+	if err := sealInit(); err != nil {
 		return meeting{}, err
 	}
 	ignoreSignals()
@@ -86,43 +88,16 @@ func meetByConnection(args []string) (meeting, error) {
 // closeInherited closes all but standard streams and what the Go runtime made
 // for itself, which are anonymous inodes.
 func closeInherited() error {
-	d, err := os.Open("/proc/self/fd")
+	fds, err := proc.Numbers("/proc/self/fd")
 	if err != nil {
 		return fmt.Errorf("close inherited descriptors: %w", err)
 	}
-	names, err := d.Readdirnames(-1)
-	own := int(d.Fd())
-	if cerr := d.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
-		return fmt.Errorf("close inherited descriptors: %w", err)
-	}
-	for _, name := range names {
-		fd, err := strconv.Atoi(name)
-		if err != nil || fd < 3 || fd == own {
-			continue
+	for _, fd := range fds {
+		if to, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); err == nil && fd > unix.Stderr && !strings.HasPrefix(to, "anon_inode:[event") {
+			_ = unix.Close(fd)
 		}
-		if to, err := os.Readlink("/proc/self/fd/" + name); err != nil || strings.HasPrefix(to, "anon_inode:[event") {
-			continue
-		}
-		_ = unix.Close(fd)
 	}
 	return nil
-}
-
-// connectShim finds the shim or fails: there is one, which listens, before the
-// sandbox is made, and it goes away only when the sandbox is not wanted any more.
-func connectShim(path string) (int, error) {
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return -1, fmt.Errorf("connect to supervisor: %w", err)
-	}
-	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: path}); err != nil {
-		unix.Close(fd)
-		return -1, fmt.Errorf("connect to supervisor: %w", err)
-	}
-	return fd, nil
 }
 
 // maxRights is standard streams and files.
@@ -193,7 +168,7 @@ func (m *meeting) settle() error {
 
 func takePlace(place []string) error {
 	if err := unix.Chdir(place[0]); err != nil {
-		return &wire.StartFailure{Errno: err.(unix.Errno), What: "change to directory " + place[0]} //nolint:errorlint // x/sys gives bare numbers
+		return &wire.StartFailure{Errno: errnoOf(err), What: "change to directory " + place[0]}
 	}
 	os.Clearenv()
 	for _, pair := range place[1:] {

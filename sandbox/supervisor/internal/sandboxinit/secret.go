@@ -55,10 +55,7 @@ func writeSecret(path string, value []byte) error {
 		return fmt.Errorf("secret: %w", err)
 	}
 	_, err = f.Write(value)
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
+	if err := errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("secret: %w", err)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package sandboxinit
 
 import (
-	"errors"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -28,7 +27,7 @@ func openInput(control int, i *wire.Input) (leaderInput, error) {
 	}
 	ours, theirs, err := makeInput(i)
 	if err != nil {
-		return noInput, inputError(err)
+		return noInput, &wire.StartFailure{Errno: errnoOf(err), What: "open the interactive input"}
 	}
 	defer unix.Close(theirs)
 	if err := wire.Send(control, []byte{wire.MsgStdin}, theirs); err != nil {
@@ -36,14 +35,6 @@ func openInput(control int, i *wire.Input) (leaderInput, error) {
 		return noInput, err
 	}
 	return leaderInput{ours, i.Terminal != nil}, nil
-}
-
-func inputError(err error) error {
-	var errno syscall.Errno
-	if !errors.As(err, &errno) {
-		errno = syscall.EIO
-	}
-	return &wire.StartFailure{Errno: errno, What: "open the interactive input"}
 }
 
 // makeInput gives the command's end and the shim's, of which only the latter

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -106,22 +105,15 @@ func peerPidfd(conn, pid int) (int, error) {
 // has killed and reaped the others.
 func (r *run) superviseGuest() error {
 	r.child = launched{control: -1, out: -1, err: -1}
-	if err := r.prepare(); err != nil {
+	err := r.prepare()
+	if err == nil && !r.killed {
+		r.door, err = openDoor(r.spec.Credential)
+	}
+	if err != nil {
 		r.breakOff(err.Error())
-	} else if !r.killed {
-		r.openDoor()
 	}
 	r.loop()
 	return r.finish("")
-}
-
-func (r *run) openDoor() {
-	d, err := openDoor(r.spec.Credential)
-	if err != nil {
-		r.breakOff(err.Error())
-		return
-	}
-	r.door = d
 }
 
 // deserted: nobody is in the sandbox and nobody can come any more.
@@ -194,7 +186,7 @@ func (r *run) furnish(conn int) error {
 		return err
 	}
 	config := configFor(&r.spec)
-	config.Files = namesInOrder(r.spec.Files)
+	config.Files = table.names
 	fds := make([]int, 0, len(table.files))
 	for _, fd := range table.descriptors() {
 		fds = append(fds, int(fd))
@@ -203,20 +195,4 @@ func (r *run) furnish(conn int) error {
 		return fmt.Errorf("furnish init: %w", err)
 	}
 	return sendSecrets(conn, r.spec.Secrets)
-}
-
-// namesInOrder is the order in which addFiles numbers them.
-func namesInOrder(files []wire.FileArg) []string {
-	var names []string
-	for _, f := range files {
-		if f.Args == nil {
-			names = append(names, f.Name)
-		}
-	}
-	for _, f := range files {
-		if f.Args != nil {
-			names = append(names, f.Name)
-		}
-	}
-	return slices.Clip(names)
 }

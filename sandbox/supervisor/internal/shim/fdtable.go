@@ -15,11 +15,13 @@ import (
 // of their numbers there, and fills them into arguments.
 type fdTable struct {
 	files  []*os.File
+	names  []string          // of the files that have one
 	values map[string]string // by placeholder
 }
 
 func (t *fdTable) add(name string, f *os.File) {
 	if name != "" {
+		t.names = append(t.names, name)
 		n := strconv.Itoa(len(t.files))
 		t.values["{fd:"+name+"}"], t.values["{path:"+name+"}"] = n, "/proc/self/fd/"+n
 	}
@@ -106,12 +108,9 @@ func anonymousFile(name string, data []byte) (*os.File, error) {
 		return nil, fmt.Errorf("create memory file %s: %w", name, err)
 	}
 	f := os.NewFile(uintptr(fd), name)
-	if _, err := f.Write(data); err == nil {
-		_, err = f.Seek(0, 0)
-		if err == nil {
-			return f, nil
-		}
+	if _, err := f.WriteAt(data, 0); err != nil { // the offset stays at the start
+		f.Close()
+		return nil, fmt.Errorf("fill memory file %s: %w", name, err)
 	}
-	f.Close()
-	return nil, fmt.Errorf("fill memory file %s: %w", name, err)
+	return f, nil
 }

@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -22,9 +23,7 @@ func (r *run) finish(broken string) error {
 	if r.standby != nil && r.standby.assigned == nil {
 		return r.discard()
 	}
-	if r.out.broken == "" {
-		r.out.broken = broken
-	}
+	r.out.broken = cmp.Or(r.out.broken, broken)
 	if r.ended.IsZero() {
 		r.ended = time.Now()
 	}

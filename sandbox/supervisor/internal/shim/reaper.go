@@ -1,10 +1,7 @@
 package shim
 
 import (
-	"bytes"
 	"fmt"
-	"os"
-	"strconv"
 	"sync"
 	"syscall"
 
@@ -103,19 +100,10 @@ func (r *reaper) killInit() bool {
 // a child that waits for it for ever. Nobody else reaps children here, so their
 // pids can't be reused meanwhile.
 func killChildren() {
-	tasks, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return
-	}
+	tasks, _ := proc.Numbers("/proc/self/task")
 	for _, task := range tasks {
-		b, err := os.ReadFile("/proc/self/task/" + task.Name() + "/children")
-		if err != nil {
-			continue
-		}
-		for pid := range bytes.FieldsSeq(b) {
-			if n, err := strconv.Atoi(string(pid)); err == nil {
-				_ = unix.Kill(n, unix.SIGKILL)
-			}
+		for _, pid := range proc.ReadPIDs(fmt.Sprintf("/proc/self/task/%d/children", task)) {
+			_ = unix.Kill(pid, unix.SIGKILL)
 		}
 	}
 }

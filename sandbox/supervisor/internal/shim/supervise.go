@@ -6,6 +6,7 @@
 package shim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -293,9 +294,7 @@ func (r *run) checkDeadlines(now time.Time) {
 
 // breakOff gives up on a sandbox that can't be set up.
 func (r *run) breakOff(why string) {
-	if r.out.broken == "" {
-		r.out.broken = why
-	}
+	r.out.broken = cmp.Or(r.out.broken, why)
 	r.kill()
 }
 
@@ -345,11 +344,7 @@ func (r *run) checkCancel() {
 	if err != nil {
 		return
 	}
-	reason := strings.TrimSpace(string(b))
-	if reason == "" {
-		reason = "cancelled"
-	}
-	r.stop(wire.KindCancelled, reason)
+	r.stop(wire.KindCancelled, cmp.Or(strings.TrimSpace(string(b)), "cancelled"))
 }
 
 // checkAbort obeys the abort file, if there is one and it is not too late.

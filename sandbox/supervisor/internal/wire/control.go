@@ -221,3 +221,16 @@ func Receive(fd int, buf []byte, flags int) (n, pid, file int, err error) {
 	}
 	return n, pid, file, err
 }
+
+// Dial connects a new socket of the given type to a path.
+func Dial(path string, socketType int) (int, error) {
+	fd, err := unix.Socket(unix.AF_UNIX, socketType|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return -1, err
+	}
+	if err := unix.Connect(fd, &unix.SockaddrUnix{Name: path}); err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
+}
