@@ -154,12 +154,9 @@ func (q *Queue) AddAccepted(r Request, now time.Time) error {
 // largest is the size of the largest group of devices of a shape, of those that
 // count.
 func (q *Queue) largest(sh shape, counts func(*Slot) bool) int {
-	groups, most := map[string]int{}, 0
-	for _, s := range q.slots {
-		if s.matches(sh) && counts(s) {
-			groups[s.group()]++
-			most = max(most, groups[s.group()])
-		}
+	most := 0
+	for _, group := range q.groups(sh, counts) {
+		most = max(most, len(group))
 	}
 	return most
 }
@@ -193,13 +190,11 @@ func (q *Queue) forget(agent string) {
 // Restore takes over a grant of before a restart. Its devices are held, also those
 // that no scan has found yet.
 func (q *Queue) Restore(g Grant, now time.Time) {
+	slots := make([]*Slot, 0, len(g.Devices))
 	for _, d := range g.Devices {
 		if q.slot(d.ID) == nil {
 			q.Offer(d, StateFree)
 		}
-	}
-	slots := make([]*Slot, 0, len(g.Devices))
-	for _, d := range g.Devices {
 		slots = append(slots, q.slot(d.ID))
 	}
 	q.hold(g, slots, now)

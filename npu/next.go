@@ -1,6 +1,9 @@
 package npu
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Next gives the next grant, if there is one. Its devices are held from then on,
 // until End.
@@ -73,11 +76,7 @@ func (q *Queue) pick(now time.Time) (best, blocked ranking) {
 // kept; and when the reservation is met at the latest. It says whether any shape
 // fits, and whether any is one to keep devices for.
 func (q *Queue) survey(now time.Time) (fits, feasible bool, met time.Time) {
-	free := false
-	for _, s := range q.slots {
-		free = free || s.State == StateFree
-	}
-	if !free {
+	if !slices.ContainsFunc(q.slots, func(s *Slot) bool { return s.State == StateFree }) {
 		return false, false, met
 	}
 	kept, reserved := q.requests[q.reserved]

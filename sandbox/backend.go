@@ -153,21 +153,17 @@ func (h *Host) giveUp(ctx context.Context, id string, execution *supervisor.Hand
 	ctx, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()
 	begun, err := execution.Abort(ctx, "the sandbox could not be made: "+cause.Error())
-	if begun || err != nil {
-		return errors.Join(err, unless(begun, cause))
+	if begun {
+		return err
+	}
+	if err != nil {
+		return errors.Join(err, cause)
 	}
 	err = h.backend.End(ctx, id)
 	if errors.Is(cause, supervisor.ErrNotAwaited) {
 		return err // it was cancelled meanwhile
 	}
 	return errors.Join(fmt.Errorf("make sandbox: %w", cause), err)
-}
-
-func unless(cond bool, err error) error {
-	if cond {
-		return nil
-	}
-	return err
 }
 
 // Resume is Begin for an execution that an earlier daemon started and whose

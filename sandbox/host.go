@@ -141,7 +141,7 @@ func (h *Host) Command(id string, p Policy) (supervisor.Spec, error) {
 // document is the policy's, with what the host decides.
 func (h *Host) document(p Policy) (*specs.Spec, error) {
 	p.Rootfs, p.System, p.Init = h.places.root(), h.system.Dirs, h.config.Shim
-	p.CgroupNamespace = h.report.has(CgroupNamespace)
+	p.CgroupNamespace = h.report.Has(CgroupNamespace)
 	p.DenyPtrace = p.DenyPtrace || h.config.DenyPtrace
 	sys, err := h.sysBinds(p)
 	if err != nil {

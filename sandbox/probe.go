@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,11 +72,7 @@ func (p *prober) add(g Guarantee) {
 
 func (p *prober) findBwrap(ctx context.Context) bool {
 	g := Guarantee{Name: Bubblewrap, Remedy: "install the package bubblewrap (0.4.0 or newer), or set sandbox.bwrap"}
-	path := p.config.Bwrap
-	if path == "" {
-		path = "bwrap"
-	}
-	path, err := exec.LookPath(path)
+	path, err := exec.LookPath(cmp.Or(p.config.Bwrap, "bwrap"))
 	if err == nil {
 		path, err = filepath.Abs(path)
 	}
@@ -231,10 +228,7 @@ func choose(cond bool, yes, no string) string {
 // cure (F15).
 func explainUserns(sysctls string, failure error) (why, remedy string) {
 	read := func(name string) string {
-		b, err := os.ReadFile(filepath.Join(sysctls, name))
-		if errors.Is(err, os.ErrNotExist) {
-			return ""
-		}
+		b, _ := os.ReadFile(filepath.Join(sysctls, name)) // not every kernel has it
 		return strings.TrimSpace(string(b))
 	}
 	switch {

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -54,15 +55,7 @@ func (p *Processors) Take(id string, cpus float64) []int {
 		return s.set
 	}
 	order := slices.Clone(p.allowed)
-	slices.SortStableFunc(order, func(a, b int) int {
-		switch d := p.load[a] - p.load[b]; {
-		case d < 0:
-			return -1
-		case d > 0:
-			return 1
-		}
-		return 0
-	})
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(p.load[a], p.load[b]) })
 	set := order[:n]
 	slices.Sort(set)
 	p.hold(id, set, cpus)

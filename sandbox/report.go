@@ -164,9 +164,7 @@ func (r Report) Get(name string) (Guarantee, bool) {
 }
 
 // Has reports whether the host gives the guarantee.
-func (r Report) Has(name string) bool { return r.has(name) }
-
-func (r Report) has(name string) bool {
+func (r Report) Has(name string) bool {
 	g, _ := r.Get(name)
 	return g.Available
 }
@@ -178,9 +176,9 @@ func (r Report) strength() Tier {
 	switch {
 	case r.Require(needed(r.Backend)...) != nil:
 		return TierNone
-	case !r.has(MemoryLimit) || !r.has(ProcessLimit) || !r.has(CPULimit):
+	case !r.Has(MemoryLimit) || !r.Has(ProcessLimit) || !r.Has(CPULimit):
 		return TierBase
-	case !r.has(UIDSeparation):
+	case !r.Has(UIDSeparation):
 		return TierCgroup
 	}
 	return TierUID

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -44,10 +45,7 @@ func (h *Host) Try(ctx context.Context, p Policy, timeout time.Duration) (exit s
 	}
 	defer os.RemoveAll(dir)
 	exit, stdout, notMade, err := h.tryIn(ctx, dir, p, timeout)
-	if err == nil {
-		err = notMade
-	}
-	return exit, stdout, err
+	return exit, stdout, cmp.Or(err, notMade)
 }
 
 // tryIn is Try in a directory of the caller's. notMade is why the backend could

@@ -1,6 +1,7 @@
 package ascend
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -67,28 +68,12 @@ type numbered struct {
 
 // New makes a driver; it does not look at the host.
 func New(cfg Config) *Driver {
-	set := func(to *string, value string) {
-		if *to == "" {
-			*to = value
-		}
-	}
-	set(&cfg.Dev, "/dev")
-	set(&cfg.Driver, "/usr/local/Ascend/driver")
-	const latest, cann = "/usr/local/Ascend/ascend-toolkit/latest", "/usr/local/Ascend/cann"
-	if !exists(latest) && exists(cann) {
-		set(&cfg.Toolkit, cann)
-	}
-	set(&cfg.Toolkit, latest)
-	set(&cfg.Etc, "/etc")
-	if cfg.SMI == "" {
-		cfg.SMI = "/usr/local/bin/npu-smi"
-		if edge := "/usr/local/sbin/npu-smi"; !exists(cfg.SMI) && exists(edge) {
-			cfg.SMI = edge
-		}
-	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = 15 * time.Second
-	}
+	cfg.Dev = cmp.Or(cfg.Dev, "/dev")
+	cfg.Driver = cmp.Or(cfg.Driver, "/usr/local/Ascend/driver")
+	cfg.Toolkit = cmp.Or(cfg.Toolkit, installed("/usr/local/Ascend/ascend-toolkit/latest", "/usr/local/Ascend/cann"))
+	cfg.Etc = cmp.Or(cfg.Etc, "/etc")
+	cfg.SMI = cmp.Or(cfg.SMI, installed("/usr/local/bin/npu-smi", "/usr/local/sbin/npu-smi"))
+	cfg.Timeout = cmp.Or(cfg.Timeout, 15*time.Second)
 	return &Driver{cfg: cfg, numbers: map[place]numbered{}}
 }
 
@@ -233,7 +218,7 @@ func (d *Driver) locate(dev *npu.Device) {
 	}
 	dev.ID = npu.DeviceID("ascend" + strconv.Itoa(nodeNumber(*dev)))
 	dev.Node = filepath.Join(d.cfg.Dev, chipNode+strconv.Itoa(nodeNumber(*dev)))
-	switch err := characterDevice(dev.Node); {
+	switch _, err := characterDevice(dev.Node); {
 	case err != nil:
 		dev.Fault = npu.Faultf(npu.ReasonNoNode, "%v", err)
 	case !dev.Health.Usable():
@@ -241,19 +226,21 @@ func (d *Driver) locate(dev *npu.Device) {
 	}
 }
 
+// installed returns the first path that exists, or else the first.
+func installed(paths ...string) string { return paths[max(0, slices.IndexFunc(paths, exists))] }
+
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
 // characterDevice is an error where path is none.
-func characterDevice(path string) error {
-	var st unix.Stat_t
+func characterDevice(path string) (st unix.Stat_t, err error) {
 	if err := unix.Stat(path, &st); err != nil {
-		return &os.PathError{Op: "stat", Path: path, Err: err}
+		return st, &os.PathError{Op: "stat", Path: path, Err: err}
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFCHR {
-		return fmt.Errorf("%s is not a character device", path)
+		return st, fmt.Errorf("%s is not a character device", path)
 	}
-	return nil
+	return st, nil
 }

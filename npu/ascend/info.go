@@ -3,6 +3,7 @@ package ascend
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -86,14 +87,7 @@ func (p *infoParser) line(line string) {
 }
 
 func has(header [][]string, name string) bool {
-	for _, names := range header {
-		for _, n := range names {
-			if n == name {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(header, func(names []string) bool { return slices.Contains(names, name) })
 }
 
 // flush reads the rows that have come of a chip.
@@ -244,15 +238,9 @@ func megabytes(s string) (used, total *int64) {
 }
 
 func parseHealth(s string) npu.Health {
-	switch strings.ToLower(s) {
-	case "ok":
-		return npu.HealthOK
-	case "warning":
-		return npu.HealthWarning
-	case "alarm":
-		return npu.HealthAlarm
-	case "critical":
-		return npu.HealthCritical
+	switch h := npu.Health(strings.ToLower(s)); h {
+	case npu.HealthOK, npu.HealthWarning, npu.HealthAlarm, npu.HealthCritical:
+		return h
 	}
 	return npu.HealthUnknown
 }

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"skerry.internal/npu"
 )
 
@@ -92,20 +90,12 @@ func (d *Driver) addSharedNodes(needs *npu.Needs) error {
 
 // needsNode adds a node, and the group that may open it where not everybody may.
 func needsNode(needs *npu.Needs, host, sandbox string) error {
-	if err := characterDevice(host); err != nil {
+	st, err := characterDevice(host)
+	if err != nil {
 		return err
 	}
-	var st unix.Stat_t
-	if err := unix.Stat(host, &st); err != nil {
-		return &os.PathError{Op: "stat", Path: host, Err: err}
-	}
 	needs.Nodes = append(needs.Nodes, npu.Node{Host: host, Sandbox: sandbox})
-	if st.Mode&0o006 != 0o006 && st.Mode&0o060 == 0o060 {
-		for _, g := range needs.Groups {
-			if g == int(st.Gid) {
-				return nil
-			}
-		}
+	if st.Mode&0o006 != 0o006 && st.Mode&0o060 == 0o060 && !slices.Contains(needs.Groups, int(st.Gid)) {
 		needs.Groups = append(needs.Groups, int(st.Gid))
 	}
 	return nil
@@ -171,11 +161,6 @@ func (d *Driver) paths() map[string][]string {
 
 func driverLibraries(driver string) []string {
 	return []string{driver + "/lib64", driver + "/lib64/common", driver + "/lib64/driver"}
-}
-
-// libraries are the paths with which the tool runs on the host.
-func (d *Driver) libraries(driver string) map[string]string {
-	return map[string]string{"LD_LIBRARY_PATH": strings.Join(driverLibraries(driver), ":")}
 }
 
 func environment(n int) map[string]string {

@@ -2,6 +2,7 @@ package ascend
 
 import (
 	"context"
+	"strings"
 
 	"skerry.internal/npu"
 	"skerry.internal/npu/tool"
@@ -13,9 +14,7 @@ const maxOutput = 1 << 20
 // smi runs the tool and gives what it printed.
 func (d *Driver) smi(ctx context.Context, args ...string) (string, *npu.Fault) {
 	c := tool.Command{Path: d.cfg.SMI, Args: args, Timeout: d.cfg.Timeout, MaxOutput: maxOutput, Stuck: &d.stuck}
-	for name, paths := range d.libraries(d.cfg.Driver) {
-		c.Env = append(c.Env, name+"="+paths)
-	}
+	c.Env = []string{"LD_LIBRARY_PATH=" + strings.Join(driverLibraries(d.cfg.Driver), ":")}
 	out, code, fault := c.Run(ctx)
 	if fault == nil {
 		fault = faultOf(code, out)

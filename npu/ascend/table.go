@@ -70,11 +70,7 @@ func values(header [][]string, cells []string) map[string]string {
 		words := strings.Fields(slash.ReplaceAllString(cells[i], "/"))
 		switch {
 		case len(names) == 0:
-		case len(words) == len(names):
-			for j, name := range names {
-				out[name] = words[j]
-			}
-		case len(words) > len(names) && mayHoldBlanks(names[len(names)-1]):
+		case len(words) == len(names), len(words) > len(names) && mayHoldBlanks(names[len(names)-1]):
 			last := len(names) - 1
 			for j, name := range names[:last] {
 				out[name] = words[j]

@@ -1,6 +1,7 @@
 package ascend
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 
@@ -53,9 +54,6 @@ func (d *Driver) setTopology(devices []npu.Device) {
 		}
 	}
 	for i, dev := range devices {
-		devices[i].Topology = detected[model(dev)]
-		if d.cfg.Topology != nil {
-			devices[i].Topology = d.cfg.Topology
-		}
+		devices[i].Topology = cmp.Or(d.cfg.Topology, detected[model(dev)])
 	}
 }

@@ -1,6 +1,7 @@
 package cdi
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"os"
@@ -10,8 +11,9 @@ import (
 	"strconv"
 	"time"
 
-	"skerry.internal/npu"
 	"tags.cncf.io/container-device-interface/pkg/cdi"
+
+	"skerry.internal/npu"
 )
 
 // Config says which specs are used, and how. Zero values are the defaults named
@@ -41,9 +43,7 @@ func New(cfg Config) *Driver {
 	if len(cfg.Dirs) == 0 {
 		cfg.Dirs = []string{"/etc/cdi", "/var/run/cdi"}
 	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = 10 * time.Second
-	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, 10*time.Second)
 	return &Driver{cfg: cfg}
 }
 

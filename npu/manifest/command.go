@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -88,7 +89,7 @@ func (w *Workload) value(r Run, kind, name string) (string, error) {
 	case "config":
 		value = r.Config
 	case "file":
-		value = path.Join(r.files(), name)
+		value = path.Join(cmp.Or(r.Files, FileDir), name)
 	case "asset":
 		if a := w.asset(name); a != nil && a.Host != "" {
 			value = a.Sandbox
@@ -113,13 +114,6 @@ func (w *Workload) value(r Run, kind, name string) (string, error) {
 		return "", fmt.Errorf("%s %q has a NUL byte", kind, clip(value))
 	}
 	return value, nil
-}
-
-func (r Run) files() string {
-	if r.Files == "" {
-		return FileDir
-	}
-	return r.Files
 }
 
 func (r Run) npu(name string) (string, error) {

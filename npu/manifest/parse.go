@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"io/fs"
 	"path"
 	"path/filepath"
@@ -102,12 +103,8 @@ func (p *parser) chips(n *yaml.Node) {
 		c.Min, c.Max, c.Default = count, count, count
 	default:
 		c.Min = max(c.Min, 1)
-		if c.Default == 0 {
-			c.Default = c.Min
-		}
-		if c.Max == 0 {
-			c.Max = c.Default
-		}
+		c.Default = cmp.Or(c.Default, c.Min)
+		c.Max = cmp.Or(c.Max, c.Default)
 		if c.Default < c.Min || c.Default > c.Max {
 			p.fail(n, "default %d is not from min %d to max %d", c.Default, c.Min, c.Max)
 		}

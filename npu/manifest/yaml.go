@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -122,14 +123,7 @@ func (r *reader) object(n *yaml.Node, known fields, required ...string) {
 	}
 }
 
-func keys(known fields) []string {
-	out := make([]string, 0, len(known))
-	for k := range known {
-		out = append(out, k)
-	}
-	slices.Sort(out)
-	return out
-}
+func keys(known fields) []string { return slices.Sorted(maps.Keys(known)) }
 
 func first(required []string, known fields) string {
 	return append(slices.Clone(required), keys(known)...)[0]

@@ -3,6 +3,7 @@ package bubblewrap
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 )
 
@@ -63,11 +64,7 @@ func (t *translation) stageDir() (string, error) {
 		if err != nil || !info.IsDir() || !reachable(dir, 1, 1) {
 			continue
 		}
-		covers := false
-		for _, source := range t.named {
-			covers = covers || under(source, []string{dir})
-		}
-		if !covers {
+		if !slices.ContainsFunc(t.named, func(source string) bool { return under(source, []string{dir}) }) {
 			return dir, nil
 		}
 	}

@@ -1,7 +1,6 @@
 package cgroup
 
 import (
-	"bufio"
 	"fmt"
 	"os"
 	"slices"
@@ -57,18 +56,12 @@ func readOwn(path string) (map[string]string, error) {
 }
 
 func eachLine(path string, do func(string)) error {
-	f, err := os.Open(path)
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("find cgroups: %w", err)
 	}
-	defer f.Close()
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 1<<20)
-	for lines.Scan() {
-		do(lines.Text())
-	}
-	if err := lines.Err(); err != nil {
-		return fmt.Errorf("find cgroups: %w", err)
+	for line := range strings.SplitSeq(string(text), "\n") {
+		do(line)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,11 +97,7 @@ func connect(ctx context.Context) (*systemd.Conn, error) {
 // dialUserBus reaches the bus of the user's own systemd, which is there during a
 // session, or always with lingering on. The library's way might start a bus.
 func dialUserBus(ctx context.Context) (*dbus.Conn, error) {
-	dir := os.Getenv("XDG_RUNTIME_DIR")
-	if dir == "" {
-		dir = "/run/user/" + strconv.Itoa(os.Getuid())
-	}
-	path := filepath.Join(dir, "bus")
+	path := filepath.Join(cmp.Or(os.Getenv("XDG_RUNTIME_DIR"), "/run/user/"+strconv.Itoa(os.Getuid())), "bus")
 	if _, err := os.Stat(path); err != nil {
 		return nil, fmt.Errorf("no systemd of this user (loginctl enable-linger): %w", err)
 	}

@@ -60,19 +60,11 @@ func (b *Backend) createTask(ctx context.Context, id string, mounts []mount.Moun
 		request.Rootfs = append(request.Rootfs, &types.Mount{Type: m.Type, Source: m.Source, Target: m.Target, Options: m.Options})
 	}
 	_, err := b.client.TaskService().Create(ctx, request)
-	return native(err)
+	return errgrpc.ToNative(err)
 }
 
 func (b *Backend) startTask(ctx context.Context, id string) error {
 	_, err := b.client.TaskService().Start(ctx, &tasks.StartRequest{ContainerID: id})
-	return native(err)
-}
-
-// native gives the errors of package errdefs for those of gRPC.
-func native(err error) error {
-	if err == nil {
-		return nil
-	}
 	return errgrpc.ToNative(err)
 }
 
@@ -103,20 +95,20 @@ func (b *Backend) remove(ctx context.Context, id string) error {
 func (b *Backend) removeTask(ctx context.Context, id string) error {
 	service := b.client.TaskService()
 	_, err := service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: id})
-	if err = native(err); err == nil || errdefs.IsNotFound(err) || errdefs.IsUnavailable(err) {
+	if err = errgrpc.ToNative(err); err == nil || errdefs.IsNotFound(err) || errdefs.IsUnavailable(err) {
 		return b.taskRemoved(err, id)
 	}
 	// It runs, or containerd hasn't noticed its end; version 1.6 has no type for
 	// that error.
 	_, err = service.Kill(ctx, &tasks.KillRequest{ContainerID: id, Signal: uint32(unix.SIGKILL), All: true})
-	if err = absent(native(err)); err != nil {
+	if err = absent(errgrpc.ToNative(err)); err != nil {
 		return err
 	}
-	if _, err = service.Wait(ctx, &tasks.WaitRequest{ContainerID: id}); absent(native(err)) != nil {
-		return native(err)
+	if _, err = service.Wait(ctx, &tasks.WaitRequest{ContainerID: id}); absent(errgrpc.ToNative(err)) != nil {
+		return errgrpc.ToNative(err)
 	}
 	_, err = service.Delete(ctx, &tasks.DeleteTaskRequest{ContainerID: id})
-	return b.taskRemoved(native(err), id)
+	return b.taskRemoved(errgrpc.ToNative(err), id)
 }
 
 // taskRemoved takes what containerd said to the removal of a task. One that was
@@ -140,7 +132,7 @@ func absent(err error) error {
 // still waits. With NotBegun, Begin may be called again.
 func (b *Backend) Begun(ctx context.Context, id string) (Progress, error) {
 	r, err := b.client.TaskService().Get(b.within(ctx), &tasks.GetRequest{ContainerID: id})
-	err = native(err)
+	err = errgrpc.ToNative(err)
 	switch {
 	case errdefs.IsNotFound(err):
 		return NotBegun, nil

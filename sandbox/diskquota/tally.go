@@ -38,7 +38,7 @@ func (t *Tally) Count(top *os.File, limits Limits) (Count, error) {
 	t.grown.bytes += max(is.bytes-t.seen.bytes, 0)
 	t.grown.inodes += max(is.inodes-t.seen.inodes, 0)
 	t.seen = is
-	_, over := limits.passed(t.count) // something may be gone since
+	_, over := limits.Passed(t.count) // something may be gone since
 	hidden := !t.ended.IsZero() && time.Since(t.ended) >= max(laterAfter*t.cost, tallyPeriod)
 	if over || hidden || reached(limits.Bytes, t.count.Bytes, t.grown.bytes) || reached(limits.Entries, t.count.Entries, t.grown.inodes) {
 		began := time.Now()
@@ -51,6 +51,3 @@ func (t *Tally) Count(top *os.File, limits Limits) (Count, error) {
 	}
 	return Count{Bytes: t.count.Bytes + t.grown.bytes, Entries: t.count.Entries + t.grown.inodes, Partial: t.count.Partial}, nil
 }
-
-// Passed gives the first limit that c passes.
-func (l Limits) Passed(c Count) (Over, bool) { return l.passed(c) }

@@ -78,7 +78,7 @@ func Walk(top *os.File, limits Limits) (Count, error) {
 	w.count.Bytes = w.extra(st.Blocks)
 	defer w.close()
 	for len(w.levels) > 0 {
-		if _, over := limits.passed(w.count); over || time.Since(w.began) > maxWalk {
+		if _, over := limits.Passed(w.count); over || time.Since(w.began) > maxWalk {
 			w.count.Partial = true
 			break
 		}

@@ -20,8 +20,8 @@ type Over struct {
 	Have, Most int64
 }
 
-// passed gives the first limit that c passes.
-func (l Limits) passed(c Count) (Over, bool) {
+// Passed gives the first limit that c passes.
+func (l Limits) Passed(c Count) (Over, bool) {
 	switch {
 	case l.Bytes > 0 && c.Bytes > l.Bytes:
 		return Over{"workspace_bytes", c.Bytes, l.Bytes}, true
@@ -127,7 +127,7 @@ func (w *Watcher) Walk() (over Over, passed bool, err error) {
 		if w.count, err = w.once(); err != nil {
 			return over, false, err
 		}
-		if over, passed = w.limits.passed(w.count); !passed {
+		if over, passed = w.limits.Passed(w.count); !passed {
 			break
 		}
 	}
@@ -139,7 +139,7 @@ func (w *Watcher) Walk() (over Over, passed bool, err error) {
 
 func (w *Watcher) once() (Count, error) {
 	c, err := Walk(w.top, w.limits)
-	if _, over := w.limits.passed(c); err != nil || over || w.holder == 0 || w.limits.Bytes <= 0 {
+	if _, over := w.limits.Passed(c); err != nil || over || w.holder == 0 || w.limits.Bytes <= 0 {
 		return c, err
 	}
 	held, err := heldUnlinked(w.top, w.holder, w.limits.Bytes-c.Bytes)

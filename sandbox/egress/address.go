@@ -1,6 +1,9 @@
 package egress
 
-import "net/netip"
+import (
+	"cmp"
+	"net/netip"
+)
 
 // globalUnicast is all of IPv6 that is given out as such so far.
 var globalUnicast = netip.MustParsePrefix("2000::/3")
@@ -15,21 +18,14 @@ func classify(addr netip.Addr) string {
 	name := blockOf(addr)
 	if inner, ok := embedded(addr); ok {
 		if worse := blockOf(inner); worse != "" {
-			return worse + " in " + orElse(name, "ISATAP")
+			return worse + " in " + cmp.Or(name, "ISATAP")
 		}
-		return orElse(name, "ISATAP")
+		return cmp.Or(name, "ISATAP")
 	}
 	if name == "" && addr.Is6() && !globalUnicast.Contains(addr) {
 		return "not global unicast"
 	}
 	return name
-}
-
-func orElse(s, other string) string {
-	if s == "" {
-		return other
-	}
-	return s
 }
 
 // blockOf names the most specific special block around addr.

@@ -114,8 +114,13 @@ func sendBody(to, from *flowConn, length int64) error {
 		_, err := io.CopyN(onlyWriter{to}, onlyReader{from}, length)
 		return err
 	}
+	return copyChunked(to, httputil.NewChunkedReader(onlyReader{from}))
+}
+
+// copyChunked omits the last chunk after an error, so the receiver sees that the body is cut off.
+func copyChunked(to io.Writer, from io.Reader) error {
 	chunks := httputil.NewChunkedWriter(to)
-	if _, err := io.Copy(chunks, httputil.NewChunkedReader(onlyReader{from})); err != nil {
+	if _, err := io.Copy(chunks, from); err != nil {
 		return err
 	}
 	if err := chunks.Close(); err != nil {
@@ -148,15 +153,7 @@ func (x *exchange) answer(from, to *flowConn, method string) (started bool, err 
 		_, err := io.Copy(onlyWriter{from}, res.Body)
 		return true, err
 	}
-	chunks := httputil.NewChunkedWriter(from)
-	if _, err := io.Copy(chunks, res.Body); err != nil {
-		return true, err // without the last chunk the client sees that it is cut off
-	}
-	if err := chunks.Close(); err != nil {
-		return true, err
-	}
-	_, err = io.WriteString(from, "\r\n")
-	return true, err
+	return true, copyChunked(from, res.Body)
 }
 
 // readAnswer skips the answers before the answer.
@@ -191,12 +188,7 @@ func checkNames(h http.Header) error {
 }
 
 func answerHead(res *http.Response, length int64, bodiless bool) string {
-	drop := append(slices.Clone(hopByHop), "skerry-egress") // only the gateway speaks for itself
-	for _, value := range res.Header.Values("Connection") {
-		for name := range strings.SplitSeq(value, ",") {
-			drop = append(drop, strings.ToLower(strings.TrimSpace(name)))
-		}
-	}
+	drop := append(notPassedOn(res.Header.Values("Connection")), "skerry-egress") // only the gateway speaks for itself
 	var b strings.Builder
 	fmt.Fprintf(&b, "HTTP/1.1 %03d %s\r\nConnection: close\r\n", res.StatusCode, http.StatusText(res.StatusCode))
 	for name, values := range res.Header {

@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,9 +68,7 @@ func New(cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Gateway, err
 	if err := os.Chmod(cfg.Dir, 0o711); err != nil { // whatever the umask
 		return nil, fmt.Errorf("egress gateway: %w", err)
 	}
-	if cfg.MaxConnections == 0 {
-		cfg.MaxConnections = DefaultMaxConnections
-	}
+	cfg.MaxConnections = cmp.Or(cfg.MaxConnections, DefaultMaxConnections)
 	if cfg.Resolver == nil {
 		cfg.Resolver = newHostResolver()
 	}
@@ -106,11 +105,7 @@ func (g *Gateway) Open(execution, policy string, gid int) (dir string, err error
 	if p == nil {
 		return "", fmt.Errorf("open gateway of %s: %w: %q", execution, ErrNoPolicy, policy)
 	}
-	s, err := g.open(execution, p, gid)
-	if err != nil {
-		return "", fmt.Errorf("open gateway of %s: %w", execution, err)
-	}
-	return s.dir, nil
+	return g.OpenFor(execution, p, gid)
 }
 
 // Resume is Open for an execution that an earlier daemon started: its sandbox

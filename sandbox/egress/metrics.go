@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,10 +39,7 @@ func newMetrics(reg prometheus.Registerer, g *Gateway) *metrics {
 }
 
 func (m *metrics) ended(x *exchange) {
-	method := x.method
-	if method == "" {
-		method = "none" // refused before its head was understood
-	}
+	method := cmp.Or(x.method, "none") // none: refused before its head was understood
 	m.requests.WithLabelValues(x.s.policy.Name, method, string(x.decision), x.reason).Inc()
 	m.seconds.Observe(time.Since(x.began).Seconds())
 }

@@ -1,8 +1,10 @@
 package egress
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -39,15 +41,9 @@ const (
 
 func (p *Policy) withDefaults() *Policy {
 	out := *p
-	if out.MaxConnections == 0 {
-		out.MaxConnections = DefaultConnections
-	}
-	if out.IdleTimeout == 0 {
-		out.IdleTimeout = DefaultIdle
-	}
-	if out.MaxDuration == 0 {
-		out.MaxDuration = DefaultDuration
-	}
+	out.MaxConnections = cmp.Or(p.MaxConnections, DefaultConnections)
+	out.IdleTimeout = cmp.Or(p.IdleTimeout, DefaultIdle)
+	out.MaxDuration = cmp.Or(p.MaxDuration, DefaultDuration)
 	return &out
 }
 
@@ -57,12 +53,7 @@ func removed(name string) *Policy { return (&Policy{Name: name}).withDefaults() 
 
 // allows says whether a rule names the target.
 func (p *Policy) allows(t target) bool {
-	for _, r := range p.Allow {
-		if r.allows(t) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.Allow, func(r Rule) bool { return r.allows(t) })
 }
 
 // lists says whether the operator listed this very address and port.

@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -102,9 +103,7 @@ func (r *refusal) response(p *Policy, runner, where string) string {
 	if r.decision == denied {
 		status = fmt.Sprintf("%d Denied by Skerry network policy %s (%s), do not retry", r.status, p.Name, r.reason)
 	}
-	if where == "" {
-		where = "-"
-	}
+	where = cmp.Or(where, "-")
 	body := fmt.Sprintf("Skerry network policy %q, %s: %s.\n%s\n", p.Name, where, r.why, r.advice(p, runner))
 	var b strings.Builder
 	fmt.Fprintf(&b, "HTTP/1.1 %s\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n", status, len(body))

@@ -255,17 +255,17 @@ var hopByHop = []string{"connection", "keep-alive", "proxy-connection", "proxy-a
 
 // endToEnd are the headers to pass on.
 func (q *request) endToEnd() []field {
+	drop := notPassedOn(q.all("Connection"))
+	return slices.DeleteFunc(slices.Clone(q.header), func(f field) bool { return slices.Contains(drop, strings.ToLower(f.name)) })
+}
+
+// notPassedOn returns hopByHop and the names in a message's Connection headers, in lower case.
+func notPassedOn(connection []string) []string {
 	drop := slices.Clone(hopByHop)
-	for _, value := range q.all("Connection") {
+	for _, value := range connection {
 		for name := range strings.SplitSeq(value, ",") {
 			drop = append(drop, strings.ToLower(strings.TrimSpace(name)))
 		}
 	}
-	var out []field
-	for _, f := range q.header {
-		if !slices.Contains(drop, strings.ToLower(f.name)) {
-			out = append(out, f)
-		}
-	}
-	return out
+	return drop
 }
