@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -74,12 +75,36 @@ func (f *casFlags) withStore(ctx context.Context, create bool, fn func(*cas.Stor
 	return fn(s)
 }
 
-// print writes v as JSON or, by text, for people.
-func (f *casFlags) print(w io.Writer, v any, text func(io.Writer) error) error {
+// printf writes v as JSON, or else the formatted text.
+func (f *casFlags) printf(w io.Writer, v any, format string, args ...any) error {
 	if f.json {
 		return json.NewEncoder(w).Encode(v)
 	}
-	return text(w)
+	_, err := fmt.Fprintf(w, format, args...)
+	return err
+}
+
+// timed runs fn on the store and prints the report, whose time includes closing the store.
+func (f *casFlags) timed(cmd *cobra.Command, create bool, report fmt.Stringer, seconds *float64, fn func(*cas.Store) error) error {
+	start := time.Now()
+	if err := f.withStore(cmd.Context(), create, fn); err != nil {
+		return err
+	}
+	*seconds = time.Since(start).Seconds()
+	return f.printf(cmd.OutOrStdout(), report, "%s", report)
+}
+
+// moveHead commits a tree to a head unless the head has it already.
+func moveHead(ctx context.Context, s *cas.Store, req cas.CommitRequest) (cas.Head, error) {
+	h, err := s.Head(ctx, req.Head)
+	if err != nil && !errors.Is(err, cas.ErrNotFound) {
+		return h, err
+	}
+	if h.Tree == req.Tree {
+		return h, nil
+	}
+	req.Expect, req.Epoch = h.Commit, h.Epoch
+	return s.Commit(ctx, req)
 }
 
 // resolveTree finds the tree that ref means: the digest of a tree or a commit, the

@@ -2,9 +2,7 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -69,7 +67,8 @@ func newVerifyReport(rep *cas.VerifyReport) verifyReport {
 	return r
 }
 
-func (r verifyReport) text(w io.Writer) error {
+func (r verifyReport) String() string {
+	w := &strings.Builder{}
 	for _, seq := range r.LostPacks {
 		fmt.Fprintf(w, "lost: pack %016x\n", seq)
 	}
@@ -85,9 +84,9 @@ func (r verifyReport) text(w io.Writer) error {
 	if r.Meta != "" {
 		fmt.Fprintln(w, "damaged:", r.Meta)
 	}
-	_, err := fmt.Fprintf(w, "%d packs, %d records, %d bytes, %d unindexed; %d heads, %d commits, %d pins, %d leases, %d objects reached; %.3f s\n",
+	fmt.Fprintf(w, "%d packs, %d records, %d bytes, %d unindexed; %d heads, %d commits, %d pins, %d leases, %d objects reached; %.3f s\n",
 		r.Packs, r.Records, r.Bytes, r.Unindexed, r.Heads, r.Commits, r.Pins, r.Leases, r.Reached, r.Seconds)
-	return err
+	return w.String()
 }
 
 func (m *lackLine) root() string {
@@ -129,24 +128,16 @@ func casVerify(f *casFlags) *cobra.Command {
 		Long:    "Read the whole store, check every digest and follow every head, pin and lease. List damaged or missing objects, and fail if there are any.",
 		Example: "  runnerd cas verify --store S --json", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			start := time.Now()
 			var r verifyReport
-			err := f.withStore(cmd.Context(), false, func(s *cas.Store) error {
+			err := f.timed(cmd, false, &r, &r.Seconds, func(s *cas.Store) error {
 				rep, err := s.Verify(cmd.Context(), cas.VerifyOptions{Reachable: true})
 				r = newVerifyReport(&rep)
 				return err
 			})
-			if err != nil {
-				return err
-			}
-			r.Seconds = time.Since(start).Seconds()
-			if err := f.print(cmd.OutOrStdout(), r, r.text); err != nil {
-				return err
-			}
-			if !r.OK {
+			if err == nil && !r.OK {
 				return r.wrong()
 			}
-			return nil
+			return err
 		},
 	}
 }
@@ -197,14 +188,12 @@ func casGC(f *casFlags) *cobra.Command {
 					return err
 				}
 				r := gcReport{rep.Kept, rep.Removed, rep.Missing, rep.PacksRemoved, rep.BytesFreed, rep.BytesMoved, rep.StatCachesDropped, rep.Duration.Seconds()}
-				return f.print(cmd.OutOrStdout(), r, func(w io.Writer) error {
-					_, err := fmt.Fprintf(w, "%d objects removed, %d kept; %d packs removed, %d bytes freed, %d bytes moved; %.3f s\n",
-						r.Removed, r.Kept, r.PacksRemoved, r.BytesFreed, r.BytesMoved, r.Seconds)
-					if err == nil && r.Missing > 0 {
-						_, err = fmt.Fprintf(w, "the content of %d files is missing from the store; `runnerd cas verify` lists them\n", r.Missing)
-					}
-					return err
-				})
+				var missing string
+				if r.Missing > 0 {
+					missing = fmt.Sprintf("the content of %d files is missing from the store; `runnerd cas verify` lists them\n", r.Missing)
+				}
+				return f.printf(cmd.OutOrStdout(), r, "%d objects removed, %d kept; %d packs removed, %d bytes freed, %d bytes moved; %.3f s\n%s",
+					r.Removed, r.Kept, r.PacksRemoved, r.BytesFreed, r.BytesMoved, r.Seconds, missing)
 			})
 		},
 	}
@@ -238,8 +227,5 @@ func (f *casFlags) printStats(cmd *cobra.Command, s *cas.Store) error {
 		return err
 	}
 	r := statsReport{st.UUID, st.Packs, st.PackBytes, st.Objects, st.Heads}
-	return f.print(cmd.OutOrStdout(), r, func(w io.Writer) error {
-		_, err := fmt.Fprintf(w, "store %s: %d packs, %d bytes, %d objects, %d heads\n", r.UUID, r.Packs, r.PackBytes, r.Objects, r.Heads)
-		return err
-	})
+	return f.printf(cmd.OutOrStdout(), r, "store %s: %d packs, %d bytes, %d objects, %d heads\n", r.UUID, r.Packs, r.PackBytes, r.Objects, r.Heads)
 }

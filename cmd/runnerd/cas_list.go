@@ -2,7 +2,7 @@ package main
 
 import (
 	"bufio"
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"io"
 	"time"
@@ -59,13 +59,12 @@ func lineOf(path string, x *cas.Entry) entryLine {
 		Size: x.Size, Digest: x.Digest, MTime: x.MTime, Target: x.Target, Xattrs: xattrs}
 }
 
-func (l *entryLine) text(w io.Writer) error {
+func (l entryLine) String() string {
 	target := ""
 	if l.Target != "" {
 		target = fmt.Sprintf(" -> %q", l.Target)
 	}
-	_, err := fmt.Fprintf(w, "%s %-7s %12d %s %q%s\n", l.Mode, l.Type, l.Size, l.MTime.UTC().Format(time.RFC3339), l.Path, target)
-	return err
+	return fmt.Sprintf("%s %-7s %12d %s %q%s\n", l.Mode, l.Type, l.Size, l.MTime.UTC().Format(time.RFC3339), l.Path, target)
 }
 
 func casList(f *casFlags) *cobra.Command {
@@ -100,7 +99,7 @@ func (f *casFlags) list(cmd *cobra.Command, s *cas.Store, args []string, out io.
 	}
 	return s.Walk(cmd.Context(), tree, prefix, func(path string, x cas.Entry) error {
 		l := lineOf(path, &x)
-		return f.print(out, l, l.text)
+		return f.printf(out, l, "%s", l)
 	})
 }
 
@@ -111,11 +110,7 @@ func (f *casFlags) listHeads(cmd *cobra.Command, s *cas.Store, out io.Writer) er
 	}
 	for _, h := range heads {
 		l := headLine{h.Name, h.Tree, h.Commit, h.Seq, h.Epoch}
-		err := f.print(out, l, func(w io.Writer) error {
-			_, err := fmt.Fprintf(w, "%s %6d %q\n", l.Digest, l.Seq, l.Head)
-			return err
-		})
-		if err != nil {
+		if err := f.printf(out, l, "%s %6d %q\n", l.Digest, l.Seq, l.Head); err != nil {
 			return err
 		}
 	}
@@ -132,11 +127,7 @@ func (f *casFlags) listPinned(cmd *cobra.Command, s *cas.Store, out io.Writer) e
 		if p.Lease {
 			l, kind = pinnedLine{Lease: p.Name, Digest: p.Tree, Collections: p.Collections}, "lease"
 		}
-		err := f.print(out, l, func(w io.Writer) error {
-			_, err := fmt.Fprintf(w, "%s %6s %q\n", p.Tree, kind, p.Name)
-			return err
-		})
-		if err != nil {
+		if err := f.printf(out, l, "%s %6s %q\n", p.Tree, kind, p.Name); err != nil {
 			return err
 		}
 	}
@@ -158,19 +149,10 @@ func casDiff(f *casFlags) *cobra.Command {
 					}
 				}
 				out := bufio.NewWriter(cmd.OutOrStdout())
-				enc := json.NewEncoder(out)
 				err := s.Diff(cmd.Context(), trees[0], trees[1], func(c cas.Change) error {
-					x := c.New
-					if x == nil {
-						x = c.Old
-					}
-					l := lineOf(c.Path, x)
+					l := lineOf(c.Path, cmp.Or(c.New, c.Old))
 					l.Change = c.Kind.String()
-					if f.json {
-						return enc.Encode(l)
-					}
-					_, err := fmt.Fprintf(out, "%-8s %q\n", l.Change, l.Path)
-					return err
+					return f.printf(out, l, "%-8s %q\n", l.Change, l.Path)
 				})
 				if err != nil {
 					return err

@@ -1,12 +1,8 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -34,9 +30,8 @@ func casExport(f *casFlags) *cobra.Command {
 		Example: "  runnerd cas export sha256:... /tmp/layout --tag results --at /workspace --store /var/backups/store\n" +
 			"  skopeo copy oci:/tmp/layout:results docker-archive:results.tar", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			start := time.Now()
 			var r exportReport
-			err := f.withStore(cmd.Context(), false, func(s *cas.Store) error {
+			return f.timed(cmd, false, &r, &r.Seconds, func(s *cas.Store) error {
 				tree, err := resolveTree(cmd.Context(), s, args[0])
 				if err != nil {
 					return err
@@ -46,11 +41,6 @@ func casExport(f *casFlags) *cobra.Command {
 					DiffID: out.DiffID.String(), Tag: o.Tag}
 				return err
 			})
-			if err != nil {
-				return err
-			}
-			r.Seconds = time.Since(start).Seconds()
-			return f.print(cmd.OutOrStdout(), r, r.text)
 		},
 	}
 	c.Flags().StringVar(&o.Tag, "tag", "latest", "name of the image in the layout")
@@ -62,9 +52,8 @@ func casExport(f *casFlags) *cobra.Command {
 	return c
 }
 
-func (r exportReport) text(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%s\n%s: %s, layer of %d bytes, %.3f s\n", r.Manifest, r.Tag, r.Digest, r.LayerBytes, r.Seconds)
-	return err
+func (r exportReport) String() string {
+	return fmt.Sprintf("%s\n%s: %s, layer of %d bytes, %.3f s\n", r.Manifest, r.Tag, r.Digest, r.LayerBytes, r.Seconds)
 }
 
 // importReport is what `cas import --json` prints.
@@ -94,7 +83,6 @@ func casImport(f *casFlags) *cobra.Command {
 		Example: "  skopeo copy docker-archive:image.tar oci:/tmp/layout:image\n" +
 			"  runnerd cas import /tmp/layout --tag image --store /var/backups/store", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			start := time.Now()
 			if head == "" {
 				abs, err := filepath.Abs(args[0])
 				if err != nil {
@@ -103,20 +91,16 @@ func casImport(f *casFlags) *cobra.Command {
 				head = "oci:" + abs + ":" + o.Tag
 			}
 			r := importReport{Head: head}
-			err := f.withStore(cmd.Context(), true, func(s *cas.Store) error {
-				in, err := oci.Import(cmd.Context(), s, args[0], o, func(in oci.Imported) (err error) {
-					r.Commit, err = commitTo(cmd.Context(), s, head, in)
+			return f.timed(cmd, true, &r, &r.Seconds, func(s *cas.Store) error {
+				in, err := oci.Import(cmd.Context(), s, args[0], o, func(in oci.Imported) error {
+					h, err := moveHead(cmd.Context(), s, cas.CommitRequest{Head: head, Tree: in.Tree, Source: "oci:" + in.Manifest.String(), Stats: in.Stats})
+					r.Commit = h.Commit
 					return err
 				})
 				r.Digest, r.Manifest, r.Layers, r.Skipped, r.DroppedBits, r.DroppedXattrs = in.Tree, in.Manifest.String(), in.Layers, in.SkippedTotal, in.DroppedBits, in.DroppedXattrs
 				r.Files, r.Dirs, r.Symlinks, r.Bytes = in.Stats.Files, in.Stats.Dirs, in.Stats.Symlinks, in.Stats.Bytes
 				return err
 			})
-			if err != nil {
-				return err
-			}
-			r.Seconds = time.Since(start).Seconds()
-			return f.print(cmd.OutOrStdout(), r, r.text)
 		},
 	}
 	c.Flags().StringVar(&o.Tag, "tag", "", "the image's tag or digest (default: the only image)")
@@ -127,19 +111,6 @@ func casImport(f *casFlags) *cobra.Command {
 	return c
 }
 
-// commitTo moves the head to an imported tree unless it is there already.
-func commitTo(ctx context.Context, s *cas.Store, head string, in oci.Imported) (cas.Digest, error) {
-	h, err := s.Head(ctx, head)
-	if err != nil && !errors.Is(err, cas.ErrNotFound) {
-		return cas.Digest{}, err
-	}
-	if h.Tree != in.Tree {
-		h, err = s.Commit(ctx, cas.CommitRequest{Head: head, Expect: h.Commit, Epoch: h.Epoch, Tree: in.Tree, Source: "oci:" + in.Manifest.String(), Stats: in.Stats})
-	}
-	return h.Commit, err
-}
-
-func (r importReport) text(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%s\n%s: %d layers, %d files, %d bytes, %d skipped, %.3f s\n", r.Digest, r.Head, r.Layers, r.Files, r.Bytes, r.Skipped, r.Seconds)
-	return err
+func (r importReport) String() string {
+	return fmt.Sprintf("%s\n%s: %d layers, %d files, %d bytes, %d skipped, %.3f s\n", r.Digest, r.Head, r.Layers, r.Files, r.Bytes, r.Skipped, r.Seconds)
 }

@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"strings"
 	"time"
@@ -52,10 +52,7 @@ func casKeygen(f *casFlags) *cobra.Command {
 				return err
 			}
 			r := keyReport{fmt.Sprintf("%x", peer.KeyIDOf(public)), args[0], args[0] + ".pub"}
-			return f.print(cmd.OutOrStdout(), r, func(w io.Writer) error {
-				_, err := fmt.Fprintf(w, "key %s in %s and %s\n", r.KeyID, r.Private, r.Public)
-				return err
-			})
+			return f.printf(cmd.OutOrStdout(), r, "key %s in %s and %s\n", r.KeyID, r.Private, r.Public)
 		},
 	})
 }
@@ -111,10 +108,7 @@ func casGrant(f *casFlags) *cobra.Command {
 				return err
 			}
 			r := grantReport{token, g.ID.String(), root, source, audience, g.NotAfter.UTC(), g.MaxBytes}
-			return f.print(cmd.OutOrStdout(), r, func(w io.Writer) error {
-				_, err := fmt.Fprintln(w, token)
-				return err
-			})
+			return f.printf(cmd.OutOrStdout(), r, "%s\n", token)
 		},
 	})
 	c.Flags().StringVar(&key, "key", "", "file of the signing key; default: the key itself in $"+signingKeyEnv)
@@ -149,10 +143,7 @@ func grantToken(flag string) (string, error) {
 		text, err := textfile.Read(path)
 		return strings.TrimSpace(string(text)), err
 	}
-	if flag == "" {
-		flag = os.Getenv(grantEnv)
-	}
-	if flag == "" {
+	if flag = cmp.Or(flag, os.Getenv(grantEnv)); flag == "" {
 		return "", fmt.Errorf("no grant; give --grant @FILE, --grant TOKEN or $%s", grantEnv)
 	}
 	return flag, nil

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/url"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -44,21 +43,15 @@ func casPull(f *casFlags) *cobra.Command {
 			"resumes it. Without --pin, garbage collection may remove the tree.",
 		Example: "  runnerd cas pull --from http://127.0.0.1:7500 --grant @grant --store S --pin project --json", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			start := time.Now()
 			token, err := grantToken(o.grant)
 			if err != nil {
 				return err
 			}
 			var r pullReport
-			err = f.withStore(cmd.Context(), true, func(s *cas.Store) error {
+			return f.timed(cmd, true, &r, &r.Seconds, func(s *cas.Store) error {
 				r, err = o.pull(cmd.Context(), s, token, cmd.ErrOrStderr())
 				return err
 			})
-			if err != nil {
-				return err
-			}
-			r.Seconds = time.Since(start).Seconds()
-			return f.print(cmd.OutOrStdout(), r, r.text)
 		},
 	}
 	c.Flags().StringVar(&o.from, "from", "", "URL of the source; http:// for loopback only (required)")
@@ -125,8 +118,7 @@ func (o *pullFlags) tlsConfig() (*tls.Config, error) {
 	return &tls.Config{Certificates: certs, RootCAs: pool, MinVersion: tls.VersionTLS13}, err
 }
 
-func (r pullReport) text(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%s\n%d directories, %d chunk lists, %d blobs new, %d bytes received, %.3f s\n",
+func (r pullReport) String() string {
+	return fmt.Sprintf("%s\n%d directories, %d chunk lists, %d blobs new, %d bytes received, %.3f s\n",
 		r.Digest, r.Directories, r.ChunkLists, r.Blobs, r.Bytes, r.Seconds)
-	return err
 }

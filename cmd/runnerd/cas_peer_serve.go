@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -77,10 +76,7 @@ func casServe(f *casFlags) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
 				return o.serve(cmd.Context(), s, func(r serveReport) error {
-					return f.print(cmd.OutOrStdout(), r, func(w io.Writer) error {
-						_, err := fmt.Fprintf(w, "serving %s as %q\n", r.URL, r.Name)
-						return err
-					})
+					return f.printf(cmd.OutOrStdout(), r, "serving %s as %q\n", r.URL, r.Name)
 				})
 			})
 		},

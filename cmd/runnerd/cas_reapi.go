@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -33,10 +31,7 @@ func casREAPI(f *casFlags) *cobra.Command {
 					return err
 				}
 				r := reapiReport{server.Addr()}
-				err = f.print(cmd.OutOrStdout(), r, func(w io.Writer) error {
-					_, err := fmt.Fprintf(w, "serving grpc://%s\n", r.Address)
-					return err
-				})
+				err = f.printf(cmd.OutOrStdout(), r, "serving grpc://%s\n", r.Address)
 				return errors.Join(err, serveREAPI(cmd.Context(), server))
 			})
 		},

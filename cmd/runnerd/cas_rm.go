@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -34,7 +34,7 @@ func casRemove(f *casFlags) *cobra.Command {
 					}
 					return err
 				}
-				return f.print(cmd.OutOrStdout(), r, r.text)
+				return f.printf(cmd.OutOrStdout(), r, "removed %s %q, which kept %s\n", r.kind(), cmp.Or(r.Head, r.Pin, r.Lease), r.Digest)
 			})
 		},
 	}
@@ -68,14 +68,12 @@ func (r *removedLine) remove(ctx context.Context, s *cas.Store) (err error) {
 	return errors.New("the name is empty: give the name of a head, a pin or a lease")
 }
 
-func (r *removedLine) text(w io.Writer) error {
-	kind, name := "head", r.Head
+func (r *removedLine) kind() string {
 	switch {
 	case r.Pin != "":
-		kind, name = "pin", r.Pin
+		return "pin"
 	case r.Lease != "":
-		kind, name = "lease", r.Lease
+		return "lease"
 	}
-	_, err := fmt.Fprintf(w, "removed %s %q, which kept %s\n", kind, name, r.Digest)
-	return err
+	return "head"
 }

@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path"
 	"path/filepath"
-	"time"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -88,21 +87,15 @@ func casSnapshot(f *casFlags) *cobra.Command {
 			"Special and unreadable files are recorded by name and counted as skipped.",
 		Example: "  runnerd cas snapshot ~/project --store /var/backups/store --json", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			start := time.Now()
 			name, err := headName(head, args[0])
 			if err != nil {
 				return err
 			}
 			var r snapshotReport
-			err = f.withStore(cmd.Context(), true, func(s *cas.Store) error {
+			return f.timed(cmd, true, &r, &r.Seconds, func(s *cas.Store) error {
 				r, err = snapshotTo(cmd.Context(), s, args[0], name, trust)
 				return err
 			})
-			if err != nil {
-				return err
-			}
-			r.Seconds = time.Since(start).Seconds()
-			return f.print(cmd.OutOrStdout(), r, r.text)
 		},
 	}
 	c.Flags().StringVar(&head, "head", "", `the head to commit to (default "cli:" and the absolute path of DIR)`)
@@ -130,15 +123,9 @@ func snapshotTo(ctx context.Context, s *cas.Store, from, head string, trust bool
 	if err != nil {
 		return snapshotReport{}, err
 	}
-	h, err := s.Head(ctx, head)
-	if err != nil && !errors.Is(err, cas.ErrNotFound) {
+	h, err := moveHead(ctx, s, cas.CommitRequest{Head: head, Tree: res.Tree, Source: "cli", Stats: res.TreeStats})
+	if err != nil {
 		return snapshotReport{}, err
-	}
-	if h.Tree != res.Tree {
-		h, err = s.Commit(ctx, cas.CommitRequest{Head: head, Expect: h.Commit, Epoch: h.Epoch, Tree: res.Tree, Source: "cli", Stats: res.TreeStats})
-		if err != nil {
-			return snapshotReport{}, err
-		}
 	}
 	return snapshotReport{
 		Digest: res.Tree, Commit: h.Commit, Head: head, Seq: h.Seq, Files: res.Files, Dirs: res.Dirs, Bytes: res.Bytes,
@@ -152,21 +139,22 @@ func snapshotTo(ctx context.Context, s *cas.Store, from, head string, trust bool
 	}, nil
 }
 
-func (r snapshotReport) text(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%s\n%s: commit %d, %d files, %d bytes, %d bytes new, %d skipped, %d unstable, %.3f s\n",
+func (r snapshotReport) String() string {
+	w := &strings.Builder{}
+	fmt.Fprintf(w, "%s\n%s: commit %d, %d files, %d bytes, %d bytes new, %d skipped, %d unstable, %.3f s\n",
 		r.Digest, r.Head, r.Seq, r.Files, r.Bytes, r.NewBytes, r.Skipped, r.Unstable, r.Seconds)
-	if err == nil && r.CacheMismatches > 0 {
-		_, err = fmt.Fprintf(w, "the stat cache was wrong about %q, so every file was read\n", r.CacheMismatch)
+	if r.CacheMismatches > 0 {
+		fmt.Fprintf(w, "the stat cache was wrong about %q, so every file was read\n", r.CacheMismatch)
 	}
-	for _, list := range []struct {
-		what  string
-		lines []droppedLine
-	}{{"skipped", r.SkippedPaths}, {"unstable", r.UnstablePaths}, {"not kept of", r.Dropped}} {
-		for i := 0; i < len(list.lines) && err == nil; i++ {
-			_, err = fmt.Fprintf(w, "%s %q: %s\n", list.what, list.lines[i].Path, list.lines[i].What)
+	list := func(what string, lines []droppedLine) {
+		for _, l := range lines {
+			fmt.Fprintf(w, "%s %q: %s\n", what, l.Path, l.What)
 		}
 	}
-	return err
+	list("skipped", r.SkippedPaths)
+	list("unstable", r.UnstablePaths)
+	list("not kept of", r.Dropped)
+	return w.String()
 }
 
 // restoreReport is what `cas restore --json` prints.
@@ -192,9 +180,8 @@ func casRestore(f *casFlags) *cobra.Command {
 		Example: "  runnerd cas restore sha256:... /tmp/copy --store /var/backups/store\n" +
 			"  runnerd cas restore cli:/home/me/project /tmp/src --path src --store /var/backups/store", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			start := time.Now()
 			var r restoreReport
-			err := f.withStore(cmd.Context(), false, func(s *cas.Store) error {
+			return f.timed(cmd, false, &r, &r.Seconds, func(s *cas.Store) error {
 				tree, err := resolveTree(cmd.Context(), s, args[0])
 				if err != nil {
 					return err
@@ -213,11 +200,6 @@ func casRestore(f *casFlags) *cobra.Command {
 				r = restoreReport{tree, res.Files, res.Dirs, res.Symlinks, res.Links, res.Bytes, res.ClonedBytes, res.SkippedTotal, res.NoXattrsTotal, 0}
 				return errors.Join(err, res.NotRemoved)
 			})
-			if err != nil {
-				return err
-			}
-			r.Seconds = time.Since(start).Seconds()
-			return f.print(cmd.OutOrStdout(), r, r.text)
 		},
 	}
 	c.Flags().BoolVar(&o.Replace, "replace", false, "atomically replace DIR and delete its old contents")
@@ -240,8 +222,7 @@ func oneEntry(ctx context.Context, s *cas.Store, tree cas.Digest, o cas.RestoreO
 	return o, nil
 }
 
-func (r restoreReport) text(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%d files, %d directories, %d symlinks, %d hard links, %d bytes, %d bytes shared, %d skipped in the snapshot, %d without all their attributes, %.3f s\n",
+func (r restoreReport) String() string {
+	return fmt.Sprintf("%d files, %d directories, %d symlinks, %d hard links, %d bytes, %d bytes shared, %d skipped in the snapshot, %d without all their attributes, %.3f s\n",
 		r.Files, r.Dirs, r.Symlinks, r.Links, r.Bytes, r.Cloned, r.Skipped, r.NoXattrs, r.Seconds)
-	return err
 }
