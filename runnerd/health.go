@@ -23,12 +23,8 @@ func (c Config) tryLaunch(ctx context.Context, host *sandbox.Host) error {
 
 // trial returns the exit code of an empty command.
 func (c Config) trial(ctx context.Context, host *sandbox.Host) (int, error) {
-	limits := c.Limits
-	policy := sandbox.Policy{Args: []string{"bash", "-c", ":"}, TmpBytes: int64(limits.TmpBytes), ShmBytes: int64(limits.ShmBytes),
-		Limits: sandbox.Limits{CPUs: limits.CPUs, MemoryBytes: int64(limits.Memory), MaxProcs: int64(limits.Processes), NoFile: limits.OpenFiles}}
-	for _, p := range c.Sandbox.ReadOnly {
-		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: p, Target: p})
-	}
+	policy := c.basePolicy()
+	policy.Args = []string{"bash", "-c", ":"}
 	exit, _, err := host.Try(ctx, policy, trialTimeout)
 	if err == nil && exit.Kind != supervisor.KindExited {
 		err = fmt.Errorf("%s: %s", exit.Kind, exit.Detail)

@@ -1,11 +1,11 @@
 package runnerd
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"skerry.internal/config"
 	"skerry.internal/internal/textfile"
@@ -63,11 +63,6 @@ type UpstreamProxy struct {
 	// Must be true if url is set. It acknowledges that the proxy resolves names, so an allowed name can lead to a private address.
 	AcceptUncheckedAddresses bool `yaml:"accept_unchecked_addresses"`
 }
-
-const (
-	defaultBytesDown = launch.DefaultBytesDown
-	defaultBytesUp   = launch.DefaultBytesUp
-)
 
 func (n Network) validate() error {
 	if n.MaxConnections < 0 {
@@ -136,7 +131,7 @@ func (n Network) policies() (map[string]*egress.Policy, error) {
 	policies := map[string]*egress.Policy{}
 	for name, p := range n.Policies {
 		policy := &egress.Policy{Name: name, MaxConnections: p.MaxConnections, IdleTimeout: p.IdleTimeout.D(), MaxDuration: p.MaxDuration.D(),
-			MaxBytesDown: orDefault(p.MaxBytesDown, defaultBytesDown), MaxBytesUp: orDefault(p.MaxBytesUp, defaultBytesUp)}
+			MaxBytesDown: cmp.Or(int64(p.MaxBytesDown), launch.DefaultBytesDown), MaxBytesUp: cmp.Or(int64(p.MaxBytesUp), launch.DefaultBytesUp)}
 		for _, text := range p.Allow {
 			r, err := egress.ParseRule(text)
 			if err != nil {
@@ -166,21 +161,12 @@ func (n Network) gateway(dir, socket, runner string) (egress.Config, error) {
 	}
 	var auth string
 	if file := n.UpstreamProxy.AuthFile; file != "" {
-		b, err := textfile.Read(file)
-		if err != nil {
+		if auth, err = textfile.Token(file); err != nil {
 			return c, fmt.Errorf("network.upstream_proxy.auth_file: %w", err)
 		}
-		auth = strings.TrimSpace(string(b))
 	}
 	c.Upstream, err = egress.ParseUpstream(n.UpstreamProxy.URL, n.UpstreamProxy.NoProxy, auth)
 	return c, err
-}
-
-func orDefault(b config.Bytes, unset int64) int64 {
-	if b == 0 {
-		return unset
-	}
-	return int64(b)
 }
 
 // public gives the policies that every token may name.

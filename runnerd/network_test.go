@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"skerry.internal/config"
+	"skerry.internal/runnerd/internal/launch"
 )
 
 func load(t *testing.T, yaml string) (Config, error) {
@@ -46,7 +47,7 @@ network:
 		t.Fatal(err)
 	}
 	pypi, docs := g.Policies["pypi"], g.Policies["docs"]
-	if pypi.MaxConnections != 8 || pypi.MaxBytesDown != 1<<30 || pypi.MaxBytesUp != defaultBytesUp || len(pypi.Allow) != 2 || docs.MaxBytesDown != defaultBytesDown || g.Upstream == nil {
+	if pypi.MaxConnections != 8 || pypi.MaxBytesDown != 1<<30 || pypi.MaxBytesUp != launch.DefaultBytesUp || len(pypi.Allow) != 2 || docs.MaxBytesDown != launch.DefaultBytesDown || g.Upstream == nil {
 		t.Errorf("%+v %+v %+v", pypi, docs, g.Upstream)
 	}
 	if len(pypi.Headers) != 1 || pypi.Headers[0].Prefix != "Bearer " || len(g.Site.Deny) != 1 || len(g.Site.NAT64) != 1 {

@@ -74,8 +74,7 @@ func (p Peer) validate() error {
 }
 
 func isLoopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || (ip != nil && ip.IsLoopback())
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 func (t Transfers) validate() error {

@@ -165,7 +165,7 @@ func (s *Steps) await(ctx context.Context, w *workspace.Workspace, agent, id str
 			continue
 		case err != nil:
 			return nil, err
-		case terminal(e.State):
+		case skerryv1.Terminal(e.State):
 			return e, nil
 		}
 		if s.Engine.Stopped() {
@@ -178,10 +178,6 @@ func (s *Steps) await(ctx context.Context, w *workspace.Workspace, agent, id str
 			done()
 		}
 	}
-}
-
-func terminal(state string) bool {
-	return state != skerryv1.StateQueued && state != skerryv1.StateRunning
 }
 
 func ending(e *skerryv1.Execution) string {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
@@ -69,20 +68,10 @@ func (j *Journal) EndsAfter(ctx context.Context, after uint64, limit int) ([]End
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = rows.Close() }()
-	var all []End
-	for rows.Next() {
-		var record []byte
-		end := End{Record: &skerryv1.Execution{}}
-		if err := rows.Scan(&end.Seq, &record); err != nil {
-			return nil, err
-		}
-		if err := proto.Unmarshal(record, end.Record); err != nil {
-			return nil, fmt.Errorf("read execution: %w", err)
-		}
-		all = append(all, end)
-	}
-	return all, rows.Err()
+	return collect(rows, func(row scanner) (end End, err error) {
+		end.Record, err = scanRecord(row, &end.Seq)
+		return end, err
+	})
 }
 
 // Ended is closed after the next end is recorded.

@@ -95,7 +95,7 @@ func (j *Journal) EnvironmentBody(ctx context.Context, id string) ([]byte, error
 
 // EnvironmentBodies gives all records, by id.
 func (j *Journal) EnvironmentBodies(ctx context.Context) ([][]byte, error) {
-	return j.bodies(ctx, "SELECT body FROM environments ORDER BY id")
+	return query(ctx, j, scanBody, "SELECT body FROM environments ORDER BY id")
 }
 
 // RevisionBody gives the record of a revision.
@@ -110,12 +110,12 @@ func (j *Journal) RevisionByKey(ctx context.Context, agent, key string) ([]byte,
 
 // RevisionBodies gives those of an environment, by id.
 func (j *Journal) RevisionBodies(ctx context.Context, environment string) ([][]byte, error) {
-	return j.bodies(ctx, "SELECT body FROM revisions WHERE environment = ? ORDER BY id", environment)
+	return query(ctx, j, scanBody, "SELECT body FROM revisions WHERE environment = ? ORDER BY id", environment)
 }
 
 // BuildingRevisions gives those that are being built, by id.
 func (j *Journal) BuildingRevisions(ctx context.Context) ([][]byte, error) {
-	return j.bodies(ctx, "SELECT body FROM revisions WHERE building = 1 ORDER BY id")
+	return query(ctx, j, scanBody, "SELECT body FROM revisions WHERE building = 1 ORDER BY id")
 }
 
 // DeleteEnvironment forgets an environment and its revisions.
@@ -143,36 +143,16 @@ func (j *Journal) DeleteRevisions(ctx context.Context, ids []string) error {
 
 // RanIn tells whether an agent's execution was ever accepted in a workspace.
 func (j *Journal) RanIn(ctx context.Context, agent, workspace string) (bool, error) {
-	var one int
-	err := j.read.QueryRowContext(ctx, "SELECT 1 FROM executions WHERE agent = ? AND workspace = ? LIMIT 1", agent, workspace).Scan(&one)
-	if errors.Is(err, sql.ErrNoRows) {
-		return false, nil
-	}
-	return err == nil, err
+	var ran bool
+	err := j.read.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM executions WHERE agent = ? AND workspace = ?)", agent, workspace).Scan(&ran)
+	return ran, err
 }
 
-func (j *Journal) body(ctx context.Context, query string, args ...any) ([]byte, error) {
-	var b []byte
-	err := j.read.QueryRowContext(ctx, query, args...).Scan(&b)
-	if errors.Is(err, sql.ErrNoRows) {
-		err = ErrNotFound
-	}
-	return b, err
+func (j *Journal) body(ctx context.Context, text string, args ...any) ([]byte, error) {
+	return scanBody(j.read.QueryRowContext(ctx, text, args...))
 }
 
-func (j *Journal) bodies(ctx context.Context, query string, args ...any) ([][]byte, error) {
-	rows, err := j.read.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }()
-	var all [][]byte
-	for rows.Next() {
-		var b []byte
-		if err := rows.Scan(&b); err != nil {
-			return nil, err
-		}
-		all = append(all, b)
-	}
-	return all, rows.Err()
+func scanBody(row scanner) (body []byte, err error) {
+	err = scanRow(row, &body)
+	return body, err
 }

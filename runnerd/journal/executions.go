@@ -61,10 +61,7 @@ func (j *Journal) FindKey(ctx context.Context, agent, key string, hash []byte) (
 func findKey(row *sql.Row, hash []byte) (string, error) {
 	var id string
 	var have []byte
-	err := row.Scan(&id, &have)
-	switch {
-	case errors.Is(err, sql.ErrNoRows):
-		return "", ErrNotFound
+	switch err := scanRow(row, &id, &have); {
 	case err != nil:
 		return "", err
 	case !bytes.Equal(have, hash):
@@ -113,25 +110,8 @@ func (j *Journal) Execution(ctx context.Context, id string) (*skerryv1.Execution
 // List gives the agent's executions, newest first. before limits to older ids;
 // state "" means all.
 func (j *Journal) List(ctx context.Context, agent, state, before string, limit int) ([]*skerryv1.Execution, error) {
-	rows, err := j.read.QueryContext(ctx, `SELECT record FROM executions
+	return query(ctx, j, scanExecution, `SELECT record FROM executions
 		WHERE agent = ?1 AND (?2 = '' OR state = ?2) AND (?3 = '' OR id < ?3) ORDER BY id DESC LIMIT ?4`, agent, state, before, limit)
-	if err != nil {
-		return nil, err
-	}
-	return scanExecutions(rows)
-}
-
-func scanExecutions(rows *sql.Rows) ([]*skerryv1.Execution, error) {
-	defer func() { _ = rows.Close() }()
-	var all []*skerryv1.Execution
-	for rows.Next() {
-		e, err := scanExecution(rows)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, e)
-	}
-	return all, rows.Err()
 }
 
 // Unfinished is an execution that had not ended when the runner stopped.
@@ -142,33 +122,19 @@ type Unfinished struct {
 
 // Unfinished lists what had not ended, oldest first.
 func (j *Journal) Unfinished(ctx context.Context) ([]Unfinished, error) {
-	rows, err := j.read.QueryContext(ctx, "SELECT record, launch FROM executions WHERE state IN ('queued', 'running') AND id NOT IN (SELECT id FROM held) ORDER BY id")
-	if err != nil {
-		return nil, err
+	scan := func(row scanner) (o Unfinished, err error) {
+		o.Record, err = scanRecord(row, &o.Launch)
+		return o, err
 	}
-	defer func() { _ = rows.Close() }()
-	var all []Unfinished
-	for rows.Next() {
-		var record []byte
-		o := Unfinished{Record: &skerryv1.Execution{}}
-		if err := rows.Scan(&record, &o.Launch); err != nil {
-			return nil, err
-		}
-		if err := proto.Unmarshal(record, o.Record); err != nil {
-			return nil, fmt.Errorf("read execution: %w", err)
-		}
-		all = append(all, o)
-	}
-	return all, rows.Err()
+	return query(ctx, j, scan, "SELECT record, launch FROM executions WHERE state IN ('queued', 'running') AND id NOT IN (SELECT id FROM held) ORDER BY id")
 }
 
-func scanExecution(row scanner) (*skerryv1.Execution, error) {
+func scanExecution(row scanner) (*skerryv1.Execution, error) { return scanRecord(row) }
+
+// scanRecord reads an execution from the first column, and the other columns into rest.
+func scanRecord(row scanner, rest ...any) (*skerryv1.Execution, error) {
 	var record []byte
-	err := row.Scan(&record)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, ErrNotFound
-	}
-	if err != nil {
+	if err := scanRow(row, append([]any{&record}, rest...)...); err != nil {
 		return nil, err
 	}
 	e := &skerryv1.Execution{}

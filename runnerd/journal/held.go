@@ -59,34 +59,23 @@ func (j *Journal) Hold(ctx context.Context, a Accepted, held *skerryv1.Held) (fi
 
 // Held lists held executions after an id, oldest first.
 func (j *Journal) Held(ctx context.Context, after string, limit int) ([]*skerryv1.Held, error) {
-	rows, err := j.read.QueryContext(ctx, "SELECT entry, pilot FROM held WHERE id > ? ORDER BY id LIMIT ?", after, limit)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }()
-	var all []*skerryv1.Held
-	for rows.Next() {
+	scan := func(row scanner) (*skerryv1.Held, error) {
 		var entry []byte
 		var pilot string
 		held := &skerryv1.Held{}
-		if err := errors.Join(rows.Scan(&entry, &pilot), proto.Unmarshal(entry, held)); err != nil {
-			return nil, err
-		}
+		err := errors.Join(row.Scan(&entry, &pilot), proto.Unmarshal(entry, held))
 		held.Pilot = pilot
-		all = append(all, held)
+		return held, err
 	}
-	return all, rows.Err()
+	return query(ctx, j, scan, "SELECT entry, pilot FROM held WHERE id > ? ORDER BY id LIMIT ?", after, limit)
 }
 
 // AssignHeld records the pilot of a held execution, or none, and returns its request.
 // It returns ErrNotFound if the execution has ended or has another pilot.
 func (j *Journal) AssignHeld(ctx context.Context, id, pilot string) (request []byte, err error) {
 	err = j.update(ctx, func(tx *sql.Tx) error {
-		return tx.QueryRow("UPDATE held SET pilot = ?1 WHERE id = ?2 AND (?1 = '' OR pilot IN ('', ?1)) RETURNING request", pilot, id).Scan(&request)
+		return scanRow(tx.QueryRow("UPDATE held SET pilot = ?1 WHERE id = ?2 AND (?1 = '' OR pilot IN ('', ?1)) RETURNING request", pilot, id), &request)
 	})
-	if errors.Is(err, sql.ErrNoRows) {
-		err = ErrNotFound
-	}
 	return request, err
 }
 

@@ -19,10 +19,10 @@ CREATE TABLE IF NOT EXISTS jobs (
 // Jobs gives the agent's executions that run workloads, newest first. before
 // limits to older ids; "" means all.
 func (j *Journal) Jobs(ctx context.Context, agent, before string, limit int) ([]*skerryv1.Execution, error) {
-	rows, err := j.read.QueryContext(ctx, `SELECT e.record FROM jobs JOIN executions e ON e.id = jobs.id
+	all, err := query(ctx, j, scanExecution, `SELECT e.record FROM jobs JOIN executions e ON e.id = jobs.id
 		WHERE jobs.agent = ?1 AND (?2 = '' OR jobs.id < ?2) ORDER BY jobs.id DESC LIMIT ?3`, agent, before, limit)
 	if err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
-	return scanExecutions(rows)
+	return all, nil
 }

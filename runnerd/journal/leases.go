@@ -36,11 +36,8 @@ type Lease struct {
 
 // BeginLease records a lease, or does nothing where it is known.
 func (j *Journal) BeginLease(ctx context.Context, l Lease) error {
-	return j.update(ctx, func(tx *sql.Tx) error {
-		_, err := tx.Exec("INSERT INTO device_leases (id, agent, workload, devices, began, body) VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING",
-			l.ID, l.Agent, l.Workload, l.Devices, l.Began.UnixMilli(), l.Body)
-		return err
-	})
+	return j.exec(ctx, "INSERT INTO device_leases (id, agent, workload, devices, began, body) VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (id) DO NOTHING",
+		l.ID, l.Agent, l.Workload, l.Devices, l.Began.UnixMilli(), l.Body)
 }
 
 // EndLease records the end of a lease that is open, and forgets very old ones.
@@ -56,7 +53,7 @@ func (j *Journal) EndLease(ctx context.Context, id string, at time.Time) error {
 
 // OpenLeases gives the bodies of all that have not ended.
 func (j *Journal) OpenLeases(ctx context.Context) ([][]byte, error) {
-	return j.bodies(ctx, "SELECT body FROM device_leases WHERE ended = 0 ORDER BY id")
+	return query(ctx, j, scanBody, "SELECT body FROM device_leases WHERE ended = 0 ORDER BY id")
 }
 
 // EachEnded gives whose share a lease counts to, device-seconds and end of the leases that ended after a time.
@@ -90,20 +87,15 @@ type Use struct {
 // DeviceUse sums up leases between two times; of open ones what passed until to.
 // agent "": of all.
 func (j *Journal) DeviceUse(ctx context.Context, agent string, from, to time.Time) ([]Use, error) {
-	rows, err := j.read.QueryContext(ctx, `SELECT agent, workload, count(*), sum(devices * (min(CASE ended WHEN 0 THEN ?2 ELSE ended END, ?2) - max(began, ?1))) / 1000.0
+	scan := func(row scanner) (u Use, err error) {
+		err = row.Scan(&u.Agent, &u.Workload, &u.Leases, &u.Seconds)
+		return u, err
+	}
+	all, err := query(ctx, j, scan, `SELECT agent, workload, count(*), sum(devices * (min(CASE ended WHEN 0 THEN ?2 ELSE ended END, ?2) - max(began, ?1))) / 1000.0
 		FROM device_leases WHERE began < ?2 AND (ended = 0 OR ended > ?1) AND (?3 = '' OR agent = ?3) GROUP BY agent, workload ORDER BY agent, workload`,
 		from.UnixMilli(), to.UnixMilli(), agent)
 	if err != nil {
 		return nil, fmt.Errorf("use of devices: %w", err)
 	}
-	defer func() { _ = rows.Close() }()
-	var all []Use
-	for rows.Next() {
-		var u Use
-		if err := rows.Scan(&u.Agent, &u.Workload, &u.Leases, &u.Seconds); err != nil {
-			return nil, fmt.Errorf("use of devices: %w", err)
-		}
-		all = append(all, u)
-	}
-	return all, rows.Err()
+	return all, nil
 }

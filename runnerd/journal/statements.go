@@ -28,8 +28,8 @@ func prepare(ctx context.Context, write, read *sql.DB) (_ statements, failed err
 		findKeyInTx: on(write, findKeyQuery),
 		findKey:     on(read, findKeyQuery),
 		// A bare parameter as the limit would make SQLite plan the query again each time.
-		endsAfter: on(read, `SELECT end_seq, record FROM executions WHERE end_seq > +?1
-			UNION ALL SELECT end_seq, record FROM change_ends WHERE end_seq > +?1 ORDER BY end_seq LIMIT ?2 + 0`),
+		endsAfter: on(read, `SELECT record, end_seq FROM executions WHERE end_seq > +?1
+			UNION ALL SELECT record, end_seq FROM change_ends WHERE end_seq > +?1 ORDER BY end_seq LIMIT ?2 + 0`),
 	}
 	return s, failed
 }

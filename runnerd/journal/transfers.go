@@ -84,11 +84,8 @@ func (j *Journal) AcceptTransfer(ctx context.Context, spec *skerryv1.RunTransfer
 	if err != nil {
 		return err
 	}
-	return j.update(ctx, func(tx *sql.Tx) error {
-		_, err := tx.Exec(`INSERT INTO transfers (id, spec, status) VALUES (?, ?, ?)
+	return j.exec(ctx, `INSERT INTO transfers (id, spec, status) VALUES (?, ?, ?)
 			ON CONFLICT (id) DO UPDATE SET spec = excluded.spec WHERE ended = 0`, spec.TransferId, rawSpec, rawStatus)
-		return err
-	})
 }
 
 const selectTransfer = "SELECT spec, status, ended, cancel, expanded, batch_base, batch_from, batch_to FROM transfers"
@@ -100,20 +97,7 @@ func (j *Journal) Transfer(ctx context.Context, id string) (Transfer, error) {
 
 // OpenTransfers lists the transfers that have not ended, oldest first.
 func (j *Journal) OpenTransfers(ctx context.Context) ([]Transfer, error) {
-	rows, err := j.read.QueryContext(ctx, selectTransfer+" WHERE ended = 0 ORDER BY id")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }()
-	var all []Transfer
-	for rows.Next() {
-		t, err := scanTransfer(rows)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, t)
-	}
-	return all, rows.Err()
+	return query(ctx, j, scanTransfer, selectTransfer+" WHERE ended = 0 ORDER BY id")
 }
 
 func scanTransfer(row scanner) (Transfer, error) {
@@ -121,11 +105,7 @@ func scanTransfer(row scanner) (Transfer, error) {
 	var spec, status []byte
 	var ended int64
 	var base sql.NullString
-	err := row.Scan(&spec, &status, &ended, &t.Cancel, &t.Expanded, &base, &t.Batch.From, &t.Batch.To)
-	if errors.Is(err, sql.ErrNoRows) {
-		return t, ErrNotFound
-	}
-	if err != nil {
+	if err := scanRow(row, &spec, &status, &ended, &t.Cancel, &t.Expanded, &base, &t.Batch.From, &t.Batch.To); err != nil {
 		return t, err
 	}
 	t.Ended, t.Batch.Base = ended > 0, base.String
@@ -143,11 +123,8 @@ func (j *Journal) CancelTransfer(ctx context.Context, id string, now time.Time) 
 	if err != nil {
 		return err
 	}
-	return j.update(ctx, func(tx *sql.Tx) error {
-		_, err := tx.Exec(`INSERT INTO transfers (id, spec, status, ended, cancel, expanded) VALUES (?, ?, ?, ?, 1, 1)
+	return j.exec(ctx, `INSERT INTO transfers (id, spec, status, ended, cancel, expanded) VALUES (?, ?, ?, ?, 1, 1)
 			ON CONFLICT (id) DO UPDATE SET cancel = 1 WHERE ended = 0`, id, spec, status, now.UnixMilli())
-		return err
-	})
 }
 
 // AddTransferFiles records files; the last call has the status that they lead
@@ -183,10 +160,7 @@ func insertFiles(tx *sql.Tx, id string, files []TransferFile) error {
 
 // BeginBatch records what is going to be written.
 func (j *Journal) BeginBatch(ctx context.Context, id string, b Batch) error {
-	return j.update(ctx, func(tx *sql.Tx) error {
-		_, err := tx.Exec("UPDATE transfers SET batch_base = ?, batch_from = ?, batch_to = ? WHERE id = ?", b.Base, b.From, b.To, id)
-		return err
-	})
+	return j.exec(ctx, "UPDATE transfers SET batch_base = ?, batch_from = ?, batch_to = ? WHERE id = ?", b.Base, b.From, b.To, id)
 }
 
 // EndBatch records outcomes, with the status that they lead to, in one step.
@@ -233,23 +207,12 @@ func (j *Journal) EndTransfer(ctx context.Context, id string, added []TransferFi
 
 // TransferFiles gives files behind a place, in their order; state "" means all.
 func (j *Journal) TransferFiles(ctx context.Context, id string, after int64, state string, limit int) ([]TransferFile, error) {
-	rows, err := j.read.QueryContext(ctx, `SELECT seq, mapping, path, type, size, state, reason, message FROM transfer_files
+	scan := func(row scanner) (f TransferFile, err error) {
+		err = row.Scan(&f.Seq, &f.Mapping, &f.Path, &f.Type, &f.Size, &f.State, &f.Reason, &f.Message)
+		return f, err
+	}
+	return query(ctx, j, scan, `SELECT seq, mapping, path, type, size, state, reason, message FROM transfer_files
 		WHERE transfer = ?1 AND seq > ?2 AND (?3 = '' OR state = ?3) ORDER BY seq LIMIT ?4`, id, after, state, limit)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }()
-	var all []TransferFile
-	for rows.Next() {
-		var f TransferFile
-		var path []byte
-		if err := rows.Scan(&f.Seq, &f.Mapping, &path, &f.Type, &f.Size, &f.State, &f.Reason, &f.Message); err != nil {
-			return nil, err
-		}
-		f.Path = string(path)
-		all = append(all, f)
-	}
-	return all, rows.Err()
 }
 
 // PruneTransfers forgets ended transfers, with their files: all but the newest
@@ -264,4 +227,12 @@ func (j *Journal) PruneTransfers(ctx context.Context, keep int, before time.Time
 		_, err := tx.Exec("DELETE FROM transfers WHERE id IN ("+old+")", before.UnixMilli(), keep)
 		return err
 	})
+}
+
+// ResetTransferFiles removes the files that an interrupted expansion recorded.
+func (j *Journal) ResetTransferFiles(ctx context.Context, id string) error {
+	if left, err := j.TransferFiles(ctx, id, 0, "", 1); err != nil || len(left) == 0 {
+		return err
+	}
+	return j.exec(ctx, "DELETE FROM transfer_files WHERE transfer = ?", id)
 }

@@ -52,55 +52,28 @@ func (j *Journal) EnsureWorkspace(ctx context.Context, id, agent string, epoch u
 
 // SetWorkspaceState records that a workspace needs repair, or no longer does.
 func (j *Journal) SetWorkspaceState(ctx context.Context, id, state, detail string) error {
-	return j.update(ctx, func(tx *sql.Tx) error {
-		_, err := tx.Exec("UPDATE workspaces SET state = ?, detail = ? WHERE id = ?", state, detail, id)
-		return err
-	})
+	return j.exec(ctx, "UPDATE workspaces SET state = ?, detail = ? WHERE id = ?", state, detail, id)
 }
 
 // RenewWorkspace records that a fenced workspace is being restored under a later epoch.
 func (j *Journal) RenewWorkspace(ctx context.Context, id string, epoch uint64) error {
-	return j.update(ctx, func(tx *sql.Tx) error {
-		_, err := tx.Exec("UPDATE workspaces SET epoch = ?, state = ?, detail = '' WHERE id = ?", epoch, skerryv1.WorkspaceRestoring, id)
-		return err
-	})
+	return j.exec(ctx, "UPDATE workspaces SET epoch = ?, state = ?, detail = '' WHERE id = ?", epoch, skerryv1.WorkspaceRestoring, id)
 }
 
 // DeleteWorkspace forgets a workspace, if there is one.
 func (j *Journal) DeleteWorkspace(ctx context.Context, id string) error {
-	return j.update(ctx, func(tx *sql.Tx) error {
-		_, err := tx.Exec("DELETE FROM workspaces WHERE id = ?", id)
-		return err
-	})
+	return j.exec(ctx, "DELETE FROM workspaces WHERE id = ?", id)
 }
 
 // Workspaces lists all, by id.
 func (j *Journal) Workspaces(ctx context.Context) ([]Workspace, error) {
-	rows, err := j.read.QueryContext(ctx, selectWorkspace+" ORDER BY id")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = rows.Close() }()
-	var all []Workspace
-	for rows.Next() {
-		w, err := scanWorkspace(rows)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, w)
-	}
-	return all, rows.Err()
+	return query(ctx, j, scanWorkspace, selectWorkspace+" ORDER BY id")
 }
 
 const selectWorkspace = "SELECT id, agent, epoch, state, detail FROM workspaces"
 
-type scanner interface{ Scan(dest ...any) error }
-
 func scanWorkspace(row scanner) (Workspace, error) {
 	var w Workspace
-	err := row.Scan(&w.ID, &w.Agent, &w.Epoch, &w.State, &w.Detail)
-	if errors.Is(err, sql.ErrNoRows) {
-		return w, ErrNotFound
-	}
+	err := scanRow(row, &w.ID, &w.Agent, &w.Epoch, &w.State, &w.Detail)
 	return w, err
 }

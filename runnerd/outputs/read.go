@@ -1,6 +1,7 @@
 package outputs
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -40,21 +41,14 @@ func selectText(text string, req *skerryv1.ReadOutputRequest) *skerryv1.ReadOutp
 	case req.Query != "":
 		search(out, text, req)
 	case byChars(req):
-		readChars(out, text, req.GetCharOffset(), or(req.CharLimit, maxChars))
+		readChars(out, text, req.GetCharOffset(), cmp.Or(int(req.CharLimit), maxChars))
 	default:
-		readLines(out, text, max(req.Offset, 1), or(req.Limit, maxLines))
+		readLines(out, text, max(req.Offset, 1), cmp.Or(int(req.Limit), maxLines))
 	}
 	return out
 }
 
 func byChars(req *skerryv1.ReadOutputRequest) bool { return req.CharOffset != nil || req.CharLimit > 0 }
-
-func or(value uint32, unset int) int {
-	if value == 0 {
-		return unset
-	}
-	return int(value)
-}
 
 func check(req *skerryv1.ReadOutputRequest) error {
 	modes := 0
@@ -160,7 +154,7 @@ func search(out *skerryv1.ReadOutputResponse, text string, req *skerryv1.ReadOut
 	if req.ContextChars != nil {
 		around = uint64(*req.ContextChars)
 	}
-	most, room := or(req.MaxMatches, 20), maxText
+	most, room := cmp.Or(int(req.MaxMatches), 20), maxText
 	seen, line, char := 0, uint64(1), uint64(0) // line and char are those of seen
 	for end := 0; ; {
 		at := query.FindStringIndex(text[end:])

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/internal/atomicfile"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 )
@@ -69,7 +70,7 @@ func (s *Store) Save(agent, ref, text string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("save output: %w", err)
 	}
-	if err := write(filepath.Join(dir, ref), text); err != nil {
+	if err := atomicfile.Write(filepath.Join(dir, ref), []byte(text), 0o600); err != nil {
 		return fmt.Errorf("save output: %w", err)
 	}
 	if now := s.now(); now.Sub(s.swept) >= sweepEvery {
@@ -77,25 +78,6 @@ func (s *Store) Save(agent, ref, text string) error {
 		return s.sweep()
 	}
 	return s.trim(dir)
-}
-
-// write is durable once it returns: a file under its name is whole.
-func write(name, text string) error {
-	f, err := os.OpenFile(name+".new", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(name+".new", name)
-	}
-	if err != nil {
-		_ = os.Remove(name + ".new")
-	}
-	return err
 }
 
 // sweep trims the outputs of all agents.

@@ -81,10 +81,7 @@ func noDevices(field, message string) error {
 
 // ListDevices implements NPUService.
 func (s npuCalls) ListDevices(_ context.Context, req *connect.Request[skerryv1.ListDevicesRequest]) (*connect.Response[skerryv1.ListDevicesResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	out := &skerryv1.ListDevicesResponse{Runner: s.name}
 	if s.devices == nil {
 		return connect.NewResponse(out), nil
@@ -104,14 +101,12 @@ func (s npuCalls) ListDevices(_ context.Context, req *connect.Request[skerryv1.L
 
 // DrainDevice implements NPUService.
 func (s npuCalls) DrainDevice(_ context.Context, req *connect.Request[skerryv1.DrainDeviceRequest]) (*connect.Response[skerryv1.DrainDeviceResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	if !c.Admin {
 		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "ask an admin", "only admins drain devices")
 	}
 	id := npu.DeviceID(req.Msg.DeviceId)
+	var err error
 	known := false
 	if s.devices != nil {
 		known, err = s.devices.Drain(id, req.Msg.Drained)
@@ -134,10 +129,7 @@ const usageBefore = 30 * 24 * time.Hour
 
 // GetDeviceUsage implements NPUService.
 func (s npuCalls) GetDeviceUsage(ctx context.Context, req *connect.Request[skerryv1.GetDeviceUsageRequest]) (*connect.Response[skerryv1.GetDeviceUsageResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	to := time.Now()
 	if req.Msg.To != nil {
 		to = req.Msg.To.AsTime()

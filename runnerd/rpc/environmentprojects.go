@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -32,13 +31,7 @@ func (s environmentCalls) workspacePackages(ctx context.Context, h http.Header, 
 		}
 		if err != nil {
 			s.letGo(ctx, wheels, err)
-			var p *problem.Error
-			if errors.As(err, &p) {
-				moved := *p
-				moved.Field = field
-				err = &moved
-			}
-			return nil, nil, err
+			return nil, nil, inField(field, err)
 		}
 	}
 	return rest, wheels, nil

@@ -21,10 +21,9 @@ type environmentCalls struct {
 	workspaces   *workspace.Manager
 }
 
-// environmentCaller reads who calls; the coordinator says so.
-func environmentCaller(h http.Header) (envmgr.Caller, error) {
-	agent, err := agentOf(h)
-	return envmgr.Caller{Agent: agent, Admin: h.Get(skerryv1.HeaderRole) == skerryv1.RoleAdmin}, err
+// callerOf reads who calls; the coordinator says so.
+func callerOf(h http.Header) envmgr.Caller {
+	return envmgr.Caller{Agent: h.Get(skerryv1.HeaderAgent), Admin: h.Get(skerryv1.HeaderRole) == skerryv1.RoleAdmin}
 }
 
 // mayBegin refuses new changes while the runner is drained; a repeat of a key is
@@ -62,10 +61,7 @@ func (s environmentCalls) answered(ctx context.Context, c envmgr.Caller, rev env
 
 // ListEnvironments implements EnvironmentService.
 func (s environmentCalls) ListEnvironments(ctx context.Context, req *connect.Request[skerryv1.ListEnvironmentsRequest]) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	all, err := s.environments.List(ctx, c)
 	if err != nil {
 		return nil, err
@@ -84,10 +80,8 @@ func (s environmentCalls) ListEnvironments(ctx context.Context, req *connect.Req
 
 // CreateEnvironment implements EnvironmentService.
 func (s environmentCalls) CreateEnvironment(ctx context.Context, req *connect.Request[skerryv1.CreateEnvironmentRequest]) (*connect.Response[skerryv1.CreateEnvironmentResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err == nil {
-		err = s.mayBegin(ctx, req.Header(), c.Agent, req.Msg.IdempotencyKey)
-	}
+	c := callerOf(req.Header())
+	err := s.mayBegin(ctx, req.Header(), c.Agent, req.Msg.IdempotencyKey)
 	if err != nil {
 		return nil, err
 	}
@@ -163,10 +157,8 @@ func (s environmentCalls) RebuildEnvironment(ctx context.Context, req *connect.R
 }
 
 func (s environmentCalls) change(ctx context.Context, h http.Header, r envmgr.ChangeRequest, ms *uint32) (*skerryv1.Environment, *skerryv1.EnvironmentRevision, error) {
-	c, err := environmentCaller(h)
-	if err == nil {
-		err = s.mayBegin(ctx, h, c.Agent, r.Key)
-	}
+	c := callerOf(h)
+	err := s.mayBegin(ctx, h, c.Agent, r.Key)
 	var rev envmgr.Revision
 	if err == nil {
 		_, rev, err = s.environments.Change(ctx, c, r)
@@ -193,21 +185,13 @@ const maxWheel = 8 << 30
 
 // GetRevision implements EnvironmentService.
 func (s environmentCalls) GetRevision(ctx context.Context, req *connect.Request[skerryv1.GetRevisionRequest]) (*connect.Response[skerryv1.GetRevisionResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
-	out := &skerryv1.GetRevisionResponse{}
-	out.Environment, out.Revision, err = s.answered(ctx, c, envmgr.Revision{ID: req.Msg.RevisionId}, req.Msg.WaitMs, 0)
-	return connect.NewResponse(out), err
+	env, rev, err := s.answered(ctx, callerOf(req.Header()), envmgr.Revision{ID: req.Msg.RevisionId}, req.Msg.WaitMs, 0)
+	return answer(&skerryv1.GetRevisionResponse{Environment: env, Revision: rev}, err)
 }
 
 // ListRevisions implements EnvironmentService.
 func (s environmentCalls) ListRevisions(ctx context.Context, req *connect.Request[skerryv1.ListRevisionsRequest]) (*connect.Response[skerryv1.ListRevisionsResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	env, all, err := s.environments.History(ctx, c, req.Msg.EnvironmentId)
 	if err != nil {
 		return nil, err
@@ -224,10 +208,7 @@ func (s environmentCalls) ListRevisions(ctx context.Context, req *connect.Reques
 
 // DiffRevisions implements EnvironmentService.
 func (s environmentCalls) DiffRevisions(ctx context.Context, req *connect.Request[skerryv1.DiffRevisionsRequest]) (*connect.Response[skerryv1.DiffRevisionsResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	_, before, err := s.environments.Revision(ctx, c, req.Msg.Before)
 	if err != nil {
 		return nil, inField("before", err)
@@ -245,10 +226,7 @@ func (s environmentCalls) DiffRevisions(ctx context.Context, req *connect.Reques
 
 // RollbackEnvironment implements EnvironmentService.
 func (s environmentCalls) RollbackEnvironment(ctx context.Context, req *connect.Request[skerryv1.RollbackEnvironmentRequest]) (*connect.Response[skerryv1.RollbackEnvironmentResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	env, err := s.environments.Rollback(ctx, c, req.Msg.EnvironmentId, req.Msg.RevisionId)
 	if err != nil {
 		return nil, err
@@ -259,10 +237,7 @@ func (s environmentCalls) RollbackEnvironment(ctx context.Context, req *connect.
 
 // ExportEnvironment implements EnvironmentService.
 func (s environmentCalls) ExportEnvironment(ctx context.Context, req *connect.Request[skerryv1.ExportEnvironmentRequest]) (*connect.Response[skerryv1.ExportEnvironmentResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	env, rev, err := s.environments.Of(ctx, c, req.Msg.EnvironmentId, req.Msg.RevisionId)
 	if err != nil {
 		return nil, err
@@ -273,20 +248,15 @@ func (s environmentCalls) ExportEnvironment(ctx context.Context, req *connect.Re
 
 // PinRevision implements EnvironmentService.
 func (s environmentCalls) PinRevision(ctx context.Context, req *connect.Request[skerryv1.PinRevisionRequest]) (*connect.Response[skerryv1.PinRevisionResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	rev, err := s.environments.Pin(ctx, c, req.Msg.RevisionId, req.Msg.Pinned)
 	return connect.NewResponse(&skerryv1.PinRevisionResponse{Revision: apiRevision(rev, true)}), err
 }
 
 // CancelChange implements EnvironmentService.
 func (s environmentCalls) CancelChange(ctx context.Context, req *connect.Request[skerryv1.CancelChangeRequest]) (*connect.Response[skerryv1.CancelChangeResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err == nil {
-		err = s.environments.Cancel(ctx, c, req.Msg.RevisionId)
-	}
+	c := callerOf(req.Header())
+	err := s.environments.Cancel(ctx, c, req.Msg.RevisionId)
 	if err != nil {
 		return nil, err
 	}
@@ -297,9 +267,5 @@ func (s environmentCalls) CancelChange(ctx context.Context, req *connect.Request
 
 // DeleteEnvironment implements EnvironmentService.
 func (s environmentCalls) DeleteEnvironment(ctx context.Context, req *connect.Request[skerryv1.DeleteEnvironmentRequest]) (*connect.Response[skerryv1.DeleteEnvironmentResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err == nil {
-		err = s.environments.Delete(ctx, c, req.Msg.EnvironmentId)
-	}
-	return connect.NewResponse(&skerryv1.DeleteEnvironmentResponse{}), err
+	return answer(&skerryv1.DeleteEnvironmentResponse{}, s.environments.Delete(ctx, callerOf(req.Header()), req.Msg.EnvironmentId))
 }

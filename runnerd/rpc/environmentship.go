@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -22,7 +23,11 @@ func (environmentCalls) ShipEnvironment(context.Context, *connect.Request[skerry
 	return nil, problem.New(connect.CodeUnimplemented, problem.Unsupported, "call a coordinator", "only a coordinator can ship an environment")
 }
 
-func (s transfers) hasEnvironments() error {
+// mayShip checks the caller itself, because the service's other calls name no agent.
+func (s transfers) mayShip(h http.Header) error {
+	if err := requireAgent(h); err != nil {
+		return err
+	}
 	if s.envCalls.environments == nil {
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or ask the runner's admin (environments.enabled)", "this runner keeps no environments")
 	}
@@ -31,10 +36,7 @@ func (s transfers) hasEnvironments() error {
 
 // OfferEnvironment implements TransferControlService.
 func (s transfers) OfferEnvironment(ctx context.Context, req *connect.Request[skerryv1.OfferEnvironmentRequest]) (*connect.Response[skerryv1.OfferEnvironmentResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err == nil {
-		err = s.hasEnvironments()
-	}
+	c, err := callerOf(req.Header()), s.mayShip(req.Header())
 	if err != nil {
 		return nil, err
 	}
@@ -51,10 +53,7 @@ func (s transfers) OfferEnvironment(ctx context.Context, req *connect.Request[sk
 
 // AdoptEnvironment implements TransferControlService.
 func (s transfers) AdoptEnvironment(ctx context.Context, req *connect.Request[skerryv1.AdoptEnvironmentRequest]) (*connect.Response[skerryv1.AdoptEnvironmentResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err == nil {
-		err = s.hasEnvironments()
-	}
+	c, err := callerOf(req.Header()), s.mayShip(req.Header())
 	if err == nil {
 		err = s.envCalls.mayBegin(ctx, req.Header(), c.Agent, req.Msg.IdempotencyKey)
 	}

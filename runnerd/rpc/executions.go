@@ -113,10 +113,7 @@ func identity(req any) proto.Message {
 
 // GetExecution implements ExecutionService.
 func (s executions) GetExecution(ctx context.Context, req *connect.Request[skerryv1.GetExecutionRequest]) (*connect.Response[skerryv1.GetExecutionResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	agent := req.Header().Get(skerryv1.HeaderAgent)
 	d, err := wait("waitMs", req.Msg.WaitMs, 0)
 	if err != nil {
 		return nil, err
@@ -127,10 +124,7 @@ func (s executions) GetExecution(ctx context.Context, req *connect.Request[skerr
 
 // ListExecutions implements ExecutionService.
 func (s executions) ListExecutions(ctx context.Context, req *connect.Request[skerryv1.ListExecutionsRequest]) (*connect.Response[skerryv1.ListExecutionsResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	agent := req.Header().Get(skerryv1.HeaderAgent)
 	limit, err := limited("limit", req.Msg.Limit, 50, 200)
 	if err != nil {
 		return nil, err
@@ -168,10 +162,7 @@ func checkState(state string) error {
 
 // CancelExecution implements ExecutionService.
 func (s executions) CancelExecution(ctx context.Context, req *connect.Request[skerryv1.CancelExecutionRequest]) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	agent := req.Header().Get(skerryv1.HeaderAgent)
 	e, err := cancelExecution(ctx, s.engine, agent, req.Msg.ExecutionId, req.Msg.Reason, req.Msg.WaitMs)
 	return answer(&skerryv1.CancelExecutionResponse{Execution: e}, err)
 }

@@ -46,10 +46,7 @@ func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.Writ
 		}
 		return staged.Install(ctx, write)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.WriteFileResponse{BytesWritten: uint64(len(content)), File: file, Snapshot: snapshot}), nil
+	return answer(&skerryv1.WriteFileResponse{BytesWritten: uint64(len(content)), File: file, Snapshot: snapshot}, err)
 }
 
 // changeFile takes the workspace's lease, has the file at asked put in and commits,
@@ -123,10 +120,7 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 	}
 	received := staged.Bytes
 	file, snapshot, err := changeFile(ctx, w, header.GetConcurrent(), write.Path, "upload:"+write.Path, func() error { return staged.Install(ctx, write) })
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.UploadFileResponse{BytesWritten: uint64(received), File: file, Snapshot: snapshot}), nil
+	return answer(&skerryv1.UploadFileResponse{BytesWritten: uint64(received), File: file, Snapshot: snapshot}, err)
 }
 
 func streamEnd(err error) error {
@@ -145,10 +139,7 @@ func (s files) DeleteFile(ctx context.Context, req *connect.Request[skerryv1.Del
 	if err := w.Writable(); err != nil && w.Fenced() {
 		return nil, err
 	} else if err != nil {
-		if err := w.Delete(req.Msg.Path, req.Msg.Recursive); err != nil {
-			return nil, err
-		}
-		return connect.NewResponse(&skerryv1.DeleteFileResponse{}), nil
+		return answer(&skerryv1.DeleteFileResponse{}, w.Delete(req.Msg.Path, req.Msg.Recursive))
 	}
 	release, err := leaseAnyway(ctx, w, fileWrite(req.Msg.GetConcurrent()))
 	if err != nil {
@@ -180,10 +171,7 @@ func (s files) EditFile(ctx context.Context, req *connect.Request[skerryv1.EditF
 		count, err = w.Edit(ctx, edit)
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.EditFileResponse{Replacements: uint32(count), File: file, Snapshot: snapshot}), nil
+	return answer(&skerryv1.EditFileResponse{Replacements: uint32(count), File: file, Snapshot: snapshot}, err)
 }
 
 // uploadArchive receives the whole archive before it takes the workspace's lease.

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -63,9 +64,7 @@ func windowField(field string, value uint32, unset uint16) (uint16, error) {
 
 // setTerm sets the variable, unless the environment that was asked for has it.
 func setTerm(l *execution.Launch, field, term string) error {
-	if term == "" {
-		term = "xterm"
-	}
+	term = cmp.Or(term, "xterm")
 	if !termPattern.MatchString(term) {
 		return problem.Invalid(field, "use 1 to 64 of A-Z a-z 0-9 . _ + -", "is not a terminal name")
 	}
@@ -82,10 +81,7 @@ func setTerm(l *execution.Launch, field, term string) error {
 
 // WriteInput implements ExecutionService.
 func (s executions) WriteInput(ctx context.Context, req *connect.Request[skerryv1.WriteInputRequest]) (*connect.Response[skerryv1.WriteInputResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	agent := req.Header().Get(skerryv1.HeaderAgent)
 	m := req.Msg
 	if len(m.Data) > maxInput {
 		return nil, problem.Limit("data", fmt.Sprintf("%d bytes a call", maxInput), "write it in several calls")
@@ -94,18 +90,12 @@ func (s executions) WriteInput(ctx context.Context, req *connect.Request[skerryv
 		return nil, problem.Invalid("writer", "use at most 64 of A-Z a-z 0-9 . _ : -", "is not a valid name")
 	}
 	state, err := s.engine.Interaction.WriteInput(ctx, agent, m.ExecutionId, supervisor.InputChunk{Writer: m.Writer, Offset: m.Offset, Data: m.Data, Close: m.Close})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.WriteInputResponse{Accepted: state.Accepted, Written: uint32(state.Written), Closed: state.Closed}), nil
+	return answer(&skerryv1.WriteInputResponse{Accepted: state.Accepted, Written: uint32(state.Written), Closed: state.Closed}, err)
 }
 
 // ResizeTerminal implements ExecutionService.
 func (s executions) ResizeTerminal(ctx context.Context, req *connect.Request[skerryv1.ResizeTerminalRequest]) (*connect.Response[skerryv1.ResizeTerminalResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	agent := req.Header().Get(skerryv1.HeaderAgent)
 	rows, err := windowField("rows", req.Msg.Rows, 0)
 	if err != nil {
 		return nil, err
@@ -114,8 +104,6 @@ func (s executions) ResizeTerminal(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
-	if err := s.engine.Interaction.ResizeTerminal(ctx, agent, req.Msg.ExecutionId, supervisor.WindowSize{Rows: rows, Cols: cols}); err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.ResizeTerminalResponse{}), nil
+	err = s.engine.Interaction.ResizeTerminal(ctx, agent, req.Msg.ExecutionId, supervisor.WindowSize{Rows: rows, Cols: cols})
+	return answer(&skerryv1.ResizeTerminalResponse{}, err)
 }

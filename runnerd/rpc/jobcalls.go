@@ -20,17 +20,14 @@ import (
 
 // job finds the agent's own, waiting up to d for its end.
 func (s npuCalls) job(ctx context.Context, h http.Header, job string, d time.Duration) (agent string, e *skerryv1.Execution, err error) {
-	if agent, err = agentOf(h); err != nil {
-		return "", nil, err
-	}
+	agent = h.Get(skerryv1.HeaderAgent)
 	missing := problem.Missing("jobId", "no job %.40s", job)
 	id, err := ids.Parse(ids.Job, job)
 	if err != nil {
 		return "", nil, missing
 	}
 	e, err = s.engine.Await(ctx, agent, id.As(ids.Execution).String(), d)
-	var p *problem.Error
-	if errors.As(err, &p) && p.Reason == problem.NotFound || err == nil && e.Workload == nil {
+	if problem.Of(err).GetReason() == problem.NotFound || err == nil && e.Workload == nil {
 		return "", nil, missing
 	}
 	return agent, e, err
@@ -51,10 +48,7 @@ func (s npuCalls) GetJob(ctx context.Context, req *connect.Request[skerryv1.GetJ
 
 // ListJobs implements NPUService.
 func (s npuCalls) ListJobs(ctx context.Context, req *connect.Request[skerryv1.ListJobsRequest]) (*connect.Response[skerryv1.ListJobsResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	agent := req.Header().Get(skerryv1.HeaderAgent)
 	limit, err := limited("limit", req.Msg.Limit, 50, 200)
 	if err != nil {
 		return nil, err

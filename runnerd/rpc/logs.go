@@ -21,10 +21,7 @@ const (
 
 // ReadExecutionLogs implements ExecutionService.
 func (s executions) ReadExecutionLogs(ctx context.Context, req *connect.Request[skerryv1.ReadExecutionLogsRequest]) (*connect.Response[skerryv1.ReadExecutionLogsResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	agent := req.Header().Get(skerryv1.HeaderAgent)
 	size, err := limited("maxBytes", req.Msg.MaxBytes, logPage, maxLogPage)
 	if err != nil {
 		return nil, err
@@ -77,10 +74,7 @@ func records(page supervisor.LogPage, stream string) []*skerryv1.LogRecord {
 
 // FollowExecutionLogs implements ExecutionService.
 func (s executions) FollowExecutionLogs(ctx context.Context, req *connect.Request[skerryv1.FollowExecutionLogsRequest], stream *connect.ServerStream[skerryv1.FollowExecutionLogsResponse]) error {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return err
-	}
+	agent := req.Header().Get(skerryv1.HeaderAgent)
 	if err := checkStream(req.Msg.Stream); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -28,9 +29,7 @@ type Networks struct {
 // caller's token may not name is answered like one that doesn't exist.
 func (s *submitter) network(h http.Header, name string) (string, error) {
 	n := s.current().Networks
-	if name == "" {
-		name = n.Default
-	}
+	name = cmp.Or(name, n.Default)
 	if name == "" || name == skerryv1.NetworkNone {
 		return skerryv1.NetworkNone, nil
 	}

@@ -22,25 +22,13 @@ type outputCalls struct {
 
 // SaveOutput implements OutputService.
 func (s outputCalls) SaveOutput(_ context.Context, req *connect.Request[skerryv1.SaveOutputRequest]) (*connect.Response[skerryv1.SaveOutputResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
 	ref := s.newID(ids.Output)
-	if err := s.outputs.Save(agent, ref, req.Msg.Text); err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.SaveOutputResponse{Ref: ref}), nil
+	return answer(&skerryv1.SaveOutputResponse{Ref: ref}, s.outputs.Save(req.Header().Get(skerryv1.HeaderAgent), ref, req.Msg.Text))
 }
 
 // ReadOutput implements OutputService.
 func (s outputCalls) ReadOutput(ctx context.Context, req *connect.Request[skerryv1.ReadOutputRequest]) (*connect.Response[skerryv1.ReadOutputResponse], error) {
-	agent, err := agentOf(req.Header())
-	if err != nil {
-		return nil, err
-	}
-	out, err := s.read(ctx, agent, req.Msg)
-	return answer(out, err)
+	return answer(s.read(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg))
 }
 
 // read resolves a ref to the agent's execution with the same ID, or to a saved output.

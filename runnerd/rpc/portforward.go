@@ -20,10 +20,7 @@ type forwardStream = connect.BidiStream[skerryv1.PortForwardRequest, skerryv1.Po
 
 // PortForward implements ExecutionService.
 func (s executions) PortForward(ctx context.Context, stream *forwardStream) error {
-	agent, err := agentOf(stream.RequestHeader())
-	if err != nil {
-		return err
-	}
+	agent := stream.RequestHeader().Get(skerryv1.HeaderAgent)
 	first, err := stream.Receive()
 	if errors.Is(err, io.EOF) {
 		return problem.Invalid("executionId", "name the execution and its port in the first message", "the stream is empty")

@@ -1,12 +1,10 @@
 package rpc
 
 import (
-	"bufio"
-	"os"
-	"strconv"
-	"strings"
+	"cmp"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -27,7 +25,7 @@ func (h *hostRoom) get(dir string) *skerryv1.HostRoom {
 		return h.now
 	}
 	h.now, h.read = &skerryv1.HostRoom{}, time.Now()
-	h.now.Memory, h.now.MemoryFree = memory("/proc/meminfo")
+	h.now.Memory, h.now.MemoryFree = memory()
 	var fs unix.Statfs_t
 	if unix.Statfs(dir, &fs) == nil {
 		h.now.Disk, h.now.DiskFree = fs.Blocks*uint64(fs.Bsize), fs.Bavail*uint64(fs.Bsize)
@@ -46,22 +44,11 @@ func hundredth(part, whole uint64) uint64 {
 }
 
 // memory reads what there is and what new programs can have, in bytes; 0: not known.
-func memory(meminfo string) (all, free uint64) {
-	f, err := os.Open(meminfo)
+func memory() (all, free uint64) {
+	proc, err := procfs.NewDefaultFS()
 	if err != nil {
 		return 0, 0
 	}
-	defer func() { _ = f.Close() }()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		name, rest, _ := strings.Cut(lines.Text(), ":")
-		kib, err := strconv.ParseUint(strings.TrimSuffix(strings.TrimSpace(rest), " kB"), 10, 64)
-		switch {
-		case err != nil:
-		case name == "MemTotal":
-			all = kib << 10
-		case name == "MemAvailable":
-			free = kib << 10
-		}
-	}
-	return all, free
+	info, _ := proc.Meminfo() // empty after an error
+	return *cmp.Or(info.MemTotalBytes, new(uint64)), *cmp.Or(info.MemAvailableBytes, new(uint64))
 }

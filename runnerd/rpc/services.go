@@ -140,9 +140,9 @@ func (s *Services) Handler() http.Handler {
 	}, wire.HandlerOptions(s.cfg.MaxRequestBytes)...)
 	c, submit, kept := &s.cfg, s.submitter(), keeper.New(s.store, s.workspaces)
 	envCalls := environmentCalls{c.Name, c.Environments, c.Wheels, s.workspaces}
-	mux.Handle(skerryv1connect.NewExecutionServiceHandler(executions{c.Name, s.current, submit, s.engine, s.workspaces}, options...))
+	mux.Handle(forAgents(skerryv1connect.NewExecutionServiceHandler(executions{c.Name, s.current, submit, s.engine, s.workspaces}, options...)))
 	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s.workspaces, submit.skillSets, s.engine.Queries}, options...))
-	mux.Handle(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine.Queries, s.engine.Logs, s.engine.NewID}, options...))
+	mux.Handle(forAgents(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine.Queries, s.engine.Logs, s.engine.NewID}, options...)))
 	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{workspaces: s.workspaces, store: s.store, status: s.status}, options...))
 	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(s.control(), options...))
 	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine.Queries, c.StorageOnly}, options...))
@@ -171,9 +171,9 @@ func (s *Services) Handler() http.Handler {
 		mux.Handle(skerryv1connect.NewDaemonControlServiceHandler(daemonCalls(c.Report), options...))
 	}
 	if c.Environments != nil {
-		mux.Handle(skerryv1connect.NewEnvironmentServiceHandler(envCalls, options...))
+		mux.Handle(forAgents(skerryv1connect.NewEnvironmentServiceHandler(envCalls, options...)))
 	}
-	mux.Handle(skerryv1connect.NewNPUServiceHandler(npuCalls{c.Name, c.Devices, c.Workloads, s.current, submit, s.engine, s.workspaces}, options...))
+	mux.Handle(forAgents(skerryv1connect.NewNPUServiceHandler(npuCalls{c.Name, c.Devices, c.Workloads, s.current, submit, s.engine, s.workspaces}, options...)))
 	if path := skerryv1connect.ToolServiceCallWorkerProcedure; c.Workers != nil {
 		mux.Handle(path, connect.NewUnaryHandler(path, workerCalls{c.Workers, s.workspaces}.callWorker, options...))
 	}
@@ -206,13 +206,24 @@ func (s *Services) recovered(_ context.Context, spec connect.Spec, _ http.Header
 	return problem.Connect(problem.New(connect.CodeInternal, problem.Internal, "see the runner's log", "internal error"))
 }
 
-// agentOf reads who calls; the coordinator has authenticated it.
-func agentOf(h http.Header) (string, error) {
-	agent := h.Get(skerryv1.HeaderAgent)
-	if agent == "" {
-		return "", problem.New(connect.CodeUnauthenticated, problem.Unauthenticated, "call through a coordinator", "no agent in the call")
+// requireAgent refuses a call that names no agent. The coordinator has authenticated it.
+func requireAgent(h http.Header) error {
+	if h.Get(skerryv1.HeaderAgent) == "" {
+		return problem.New(connect.CodeUnauthenticated, problem.Unauthenticated, "call through a coordinator", "no agent in the call")
 	}
-	return agent, nil
+	return nil
+}
+
+// forAgents applies requireAgent to every call of a service.
+func forAgents(path string, service http.Handler) (string, http.Handler) {
+	refusals := connect.NewErrorWriter()
+	return path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := requireAgent(r.Header); err != nil {
+			_ = refusals.Write(w, r, problem.Connect(err)) // the caller may have left
+			return
+		}
+		service.ServeHTTP(w, r)
+	})
 }
 
 // workspaceOf opens the workspace that the coordinator routed the call to.
@@ -226,15 +237,14 @@ func committedOf(ctx context.Context, m *workspace.Manager, h http.Header) (*wor
 }
 
 func routedTo(ctx context.Context, h http.Header, open func(ctx context.Context, id, agent string, epoch uint64) (*workspace.Workspace, error)) (*workspace.Workspace, error) {
-	agent, err := agentOf(h)
-	if err != nil {
+	if err := requireAgent(h); err != nil {
 		return nil, err
 	}
 	epoch, err := strconv.ParseUint(h.Get(skerryv1.HeaderEpoch), 10, 64)
 	if err != nil || epoch == 0 {
 		return nil, problem.New(connect.CodeInvalidArgument, problem.InvalidArgument, "call through a coordinator", "no epoch in the call")
 	}
-	return open(ctx, h.Get(skerryv1.HeaderWorkspace), agent, epoch)
+	return open(ctx, h.Get(skerryv1.HeaderWorkspace), h.Get(skerryv1.HeaderAgent), epoch)
 }
 
 // errorMapper turns domain errors into wire errors, and logs those that are

@@ -12,10 +12,7 @@ import (
 
 // ListWorkloads implements NPUService.
 func (s npuCalls) ListWorkloads(_ context.Context, req *connect.Request[skerryv1.ListWorkloadsRequest]) (*connect.Response[skerryv1.ListWorkloadsResponse], error) {
-	c, err := environmentCaller(req.Header())
-	if err != nil {
-		return nil, err
-	}
+	c := callerOf(req.Header())
 	out := &skerryv1.ListWorkloadsResponse{}
 	if s.workloads == nil {
 		return connect.NewResponse(out), nil

@@ -52,10 +52,7 @@ func (s workspaces) Diff(ctx context.Context, req *connect.Request[skerryv1.Diff
 	if errors.Is(err, cas.ErrNotFound) && req.Msg.From == "" {
 		return nil, problem.Missing("from", "the snapshot before %s is no longer kept", to.Digest())
 	}
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.DiffResponse{From: from.String(), To: to.Digest(), Changes: changes}), nil
+	return answer(&skerryv1.DiffResponse{From: from.String(), To: to.Digest(), Changes: changes}, err)
 }
 
 // from finds what to compare with: the named snapshot, or the parent of `to`.
@@ -125,8 +122,5 @@ func (s workspaces) RestoreWorkspace(ctx context.Context, req *connect.Request[s
 	}
 	defer release()
 	committed, err := w.Restore(ctx, req.Msg.Snapshot, req.Msg.Path)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.RestoreWorkspaceResponse{Snapshot: committed.Snapshot, Changes: committed.Changes}), nil
+	return answer(&skerryv1.RestoreWorkspaceResponse{Snapshot: committed.Snapshot, Changes: committed.Changes}, err)
 }

@@ -70,8 +70,7 @@ func (j *job) await(ctx context.Context, wait time.Duration) (*skerryv1.Transfer
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	s, _ := j.look()
-	return s, nil
+	return j.look(), nil
 }
 
 // Stop cancels what is not written yet. It does not wait for the end.
@@ -87,8 +86,7 @@ func (m *Manager) Stop(ctx context.Context, id string) (*skerryv1.TransferStatus
 		return t.Status, err
 	}
 	j.stop()
-	s, _ := j.look()
-	return s, nil
+	return j.look(), nil
 }
 
 func (m *Manager) find(ctx context.Context, id string) (journal.Transfer, error) {
@@ -111,7 +109,7 @@ func (m *Manager) Files(ctx context.Context, req *skerryv1.ListTransferFilesRequ
 	j := m.jobs[req.GetTransferId()]
 	m.mu.Unlock()
 	if j != nil {
-		out.Status, _ = j.look()
+		out.Status = j.look()
 	}
 	limit := int(min(max(req.GetLimit(), 1), most))
 	copying := req.GetState() == skerryv1.FileCopying

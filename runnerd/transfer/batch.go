@@ -2,7 +2,7 @@ package transfer
 
 import (
 	"context"
-	"errors"
+	"slices"
 	"time"
 
 	"skerry.internal/cas"
@@ -89,7 +89,7 @@ func (j *job) enter(admit bool) (*workspace.Workspace, func(), error) {
 		case err == nil:
 			j.waits(nil)
 			return w, release, nil
-		case problemIs(err, problem.Fenced):
+		case problem.Of(err).GetReason() == problem.Fenced:
 			return nil, nil, err
 		}
 		j.waits(err)
@@ -126,11 +126,12 @@ func (j *job) lane(w *workspace.Workspace, admit bool) (release func(), err erro
 		release()
 		return nil, err
 	}
-	check := func() error { return w.Admit(j.m.ctx) }
-	if !admit {
-		check = func() error { return settledDown(w) }
+	if admit {
+		err = w.Admit(j.m.ctx)
+	} else if !w.Fenced() { // the directory must be committed; a branch may be examined too
+		err = w.Writable()
 	}
-	if err := check(); err != nil {
+	if err != nil {
 		release()
 		return nil, err
 	}
@@ -147,20 +148,6 @@ func (j *job) awaitTicket(ticket *workspace.Ticket, admit bool) (bool, error) {
 	case <-j.whenStopped(admit):
 		return false, nil
 	}
-}
-
-// settledDown: what lies in the directory is committed. A branch may be looked
-// into too.
-func settledDown(w *workspace.Workspace) error {
-	if w.Fenced() {
-		return nil
-	}
-	return w.Writable()
-}
-
-func problemIs(err error, reason string) bool {
-	var typed *problem.Error
-	return errors.As(err, &typed) && typed.Reason == reason
 }
 
 // write puts one batch in, commits and records the outcomes.
@@ -185,20 +172,12 @@ func (j *job) write(tree *treeReader, files []journal.TransferFile) error {
 	j.setBatch(b, len(files))
 	errs, err := w.Place(ctx, items, j.spec.GetConflict() == skerryv1.ConflictOverwrite)
 	if err != nil {
-		errs = all(len(items), err)
+		errs = slices.Repeat([]error{err}, len(items))
 	}
 	if err := j.commit(w, errs); err != nil {
 		return err // the next start finds out
 	}
 	return j.outcomes(w, tree, files, errs)
-}
-
-func all(n int, err error) []error {
-	errs := make([]error, n)
-	for i := range errs {
-		errs[i] = err
-	}
-	return errs
 }
 
 func (j *job) setBatch(b journal.Batch, files int) {
@@ -233,11 +212,7 @@ func (j *job) placements(tree *treeReader, files []journal.TransferFile) ([]work
 // commit makes what was put there durable. As long as that fails the lane is
 // kept and a repair is waited for.
 func (j *job) commit(w *workspace.Workspace, errs []error) error {
-	some := false
-	for _, err := range errs {
-		some = some || err == nil
-	}
-	if !some {
+	if !slices.Contains(errs, nil) {
 		return nil
 	}
 	for {

@@ -41,7 +41,6 @@ type job struct {
 	batch   journal.Batch
 	copying int           // files in batch
 	renewed chan struct{} // closed and renewed when the source or grant is told anew
-	changed chan struct{} // likewise when the status changes
 
 	expanded bool
 	entries  map[int64]cas.Entry // of the first pending files by Seq, to save reading their directories again
@@ -50,7 +49,7 @@ type job struct {
 
 func newJob(m *Manager, t journal.Transfer) *job {
 	j := &job{m: m, id: t.Spec.GetTransferId(), done: make(chan struct{}), cancelled: make(chan struct{}), spec: t.Spec, status: t.Status,
-		renewed: make(chan struct{}), changed: make(chan struct{}), expanded: t.Expanded, batch: t.Batch, left: t.Batch}
+		renewed: make(chan struct{}), expanded: t.Expanded, batch: t.Batch, left: t.Batch}
 	j.alive, j.kill = context.WithCancel(m.ctx)
 	if t.Cancel {
 		j.stop()
@@ -89,8 +88,8 @@ func (j *job) source() *skerryv1.PullSource {
 	return j.spec.GetSource()
 }
 
-// look gives a copy of the status and a channel that is closed at its next change.
-func (j *job) look() (*skerryv1.TransferStatus, <-chan struct{}) {
+// look gives a copy of the status.
+func (j *job) look() *skerryv1.TransferStatus {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	s := proto.CloneOf(j.status)
@@ -98,7 +97,7 @@ func (j *job) look() (*skerryv1.TransferStatus, <-chan struct{}) {
 		s.Counts.Pending -= n
 		s.Counts.Copying += n
 	}
-	return s, j.changed
+	return s
 }
 
 // recorded gives a copy of the status as the journal has it: without what is
@@ -113,8 +112,6 @@ func (j *job) update(change func(*skerryv1.TransferStatus)) *skerryv1.TransferSt
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	change(j.status)
-	close(j.changed)
-	j.changed = make(chan struct{})
 	return proto.CloneOf(j.status)
 }
 
@@ -278,8 +275,7 @@ func (j *job) end(err error) {
 		case <-time.After(delay):
 		}
 	}
-	s, _ := j.look()
-	j.m.metrics.ended.WithLabelValues(s.GetState()).Inc()
+	j.m.metrics.ended.WithLabelValues(j.look().GetState()).Inc()
 	ctx := context.WithoutCancel(j.m.ctx)
 	if err := j.m.store.EndLease(ctx, incoming(j.id)); err != nil && !errors.Is(err, cas.ErrNotFound) {
 		j.m.log.Warn("tree of a transfer is kept on", "transfer", j.id, "err", err)
@@ -299,7 +295,7 @@ func (j *job) record(rest journal.TransferFile, cause error) error {
 	if !j.expanded { // of what was never looked into, each mapping is a file
 		files = j.mappingsAsFiles()
 	}
-	s, _ := j.look()
+	s := j.look()
 	c := s.GetCounts()
 	c.Pending += c.GetCopying()
 	if rest.State == skerryv1.StateFailed {
@@ -364,9 +360,7 @@ func outcome(c *skerryv1.TransferCounts, cause error) string {
 	switch {
 	case c.GetUnknown() > 0:
 		return skerryv1.StateUnknown
-	case c.GetCompleted()+c.GetFailed()+c.GetCancelled() == 0 && cause == nil: // an empty directory onto the workspace
-		return skerryv1.StateCompleted
-	case c.GetCompleted() > 0 && c.GetFailed()+c.GetCancelled() == 0 && cause == nil:
+	case c.GetFailed()+c.GetCancelled() == 0 && cause == nil: // also an empty directory onto the workspace
 		return skerryv1.StateCompleted
 	case c.GetCompleted() > 0:
 		return skerryv1.StatePartial

@@ -125,7 +125,8 @@ func New(cfg Config, store *cas.Store, j *journal.Journal, workspaces *workspace
 		cfg.MaxRunning = 4
 	}
 	cfg.Batch = cfg.Batch.withDefaults()
-	m := &Manager{cfg: cfg, store: store, journal: j, workspaces: workspaces, log: log, in: peer.NewLimiter(cfg.Bandwidth), host: bootID(),
+	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // without it, no peer counts as local
+	m := &Manager{cfg: cfg, store: store, journal: j, workspaces: workspaces, log: log, in: peer.NewLimiter(cfg.Bandwidth), host: strings.TrimSpace(string(boot)),
 		slots: make(chan struct{}, cfg.MaxRunning), pulls: make(chan struct{}, pullsAtOnce), copies: make(chan struct{}, copiesAtOnce), jobs: map[string]*job{}}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.server = peer.NewServer(store, peer.ServerConfig{Verifier: peer.Verifier{Current: m.grantKeys, Source: cfg.Name},
@@ -140,14 +141,6 @@ func New(cfg Config, store *cas.Store, j *journal.Journal, workspaces *workspace
 		func() float64 { return float64(len(m.slots)) })
 	m.metrics.begin()
 	return m
-}
-
-func bootID() string {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSpace(string(b))
 }
 
 // Start takes up the transfers that had not ended. The executions of before
@@ -236,6 +229,7 @@ func (m *Manager) SetGrantKeys(ctx context.Context, raw [][]byte) error {
 	return m.journal.SetMeta(ctx, map[string]string{metaKeys: strings.Join(text, " ")})
 }
 
-func (m *Manager) address() *skerryv1.PeerAddress {
+// Address is where other runners read this one's store.
+func (m *Manager) Address() *skerryv1.PeerAddress {
 	return &skerryv1.PeerAddress{Address: m.cfg.Advertise, Host: m.host}
 }

@@ -37,7 +37,7 @@ func (m *Manager) Prepare(ctx context.Context, req *skerryv1.PrepareTransferRequ
 		return nil, err
 	}
 	defer session.End()
-	out := &skerryv1.PrepareTransferResponse{Snapshot: v.Digest(), Peer: m.address()}
+	out := &skerryv1.PrepareTransferResponse{Snapshot: v.Digest(), Peer: m.Address()}
 	root := &cas.Directory{Root: true}
 	for i, mapping := range req.GetMappings() {
 		x, err := m.source(ctx, v, mapping.GetSource())

@@ -73,12 +73,8 @@ func broken(err error) bool {
 		return e.Retryable()
 	}
 	var wire *connect.Error
-	return errors.As(err, &wire) || isNet(err)
-}
-
-func isNet(err error) bool {
-	var n net.Error
-	return errors.As(err, &n)
+	var network net.Error
+	return errors.As(err, &wire) || errors.As(err, &network)
 }
 
 // toSource tells the coordinator whom to ask.

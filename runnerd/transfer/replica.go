@@ -31,7 +31,7 @@ func (m *Manager) Offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) 
 		if err == nil && !kept {
 			err = missing
 		}
-		return &skerryv1.OfferReplicaResponse{Peer: m.address()}, err
+		return &skerryv1.OfferReplicaResponse{Peer: m.Address()}, err
 	}
 	w, err := m.workspaces.Get(ctx, req.GetWorkspace(), req.GetAgent(), req.GetEpoch())
 	if err != nil {
@@ -40,7 +40,7 @@ func (m *Manager) Offer(ctx context.Context, req *skerryv1.OfferReplicaRequest) 
 	if _, err := w.View(ctx, req.GetTree()); err != nil {
 		return nil, err
 	}
-	return &skerryv1.OfferReplicaResponse{Peer: m.address()}, nil
+	return &skerryv1.OfferReplicaResponse{Peer: m.Address()}, nil
 }
 
 // keepsReplica reports whether the tree is the replica, or became part of the
@@ -139,14 +139,8 @@ func (m *Manager) PullObjects(ctx context.Context, offered []cas.Ref, source *sk
 	_, _, err := m.pullWith(ctx, func() *skerryv1.PullSource { return source }, peer.PullOptions{}, func(from peer.Source, o peer.PullOptions) (peer.Result, error) {
 		return peer.PullObjects(ctx, m.store, from, offered, o)
 	})
-	if err != nil {
-		return pullProblem(err)
-	}
-	return nil
+	return pullProblem(err)
 }
-
-// Address is where other runners read this one's store.
-func (m *Manager) Address() *skerryv1.PeerAddress { return m.address() }
 
 // fetch brings a tree here that no transfer waits for, when one of slots is free.
 func (m *Manager) fetch(ctx context.Context, slots chan struct{}, tree cas.Digest, source *skerryv1.PullSource, keep peer.PullOptions) (route string, bytes int64, err error) {
@@ -176,7 +170,7 @@ func (m *Manager) fetch(ctx context.Context, slots chan struct{}, tree cas.Diges
 
 func pullProblem(err error) error {
 	var typed *problem.Error
-	if errors.As(err, &typed) || errors.Is(err, context.Canceled) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+	if err == nil || errors.As(err, &typed) || errors.Is(err, context.Canceled) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return err
 	}
 	p := transferProblem(err)

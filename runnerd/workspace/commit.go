@@ -160,12 +160,7 @@ func (w *Workspace) Settle(ctx context.Context) error {
 	if w.Writable() != nil || w.idle.dormant.Load() {
 		return nil //nolint:nilerr // left to Repair
 	}
-	dir, err := w.dir.openTree()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = dir.Close() }()
-	shot, err := w.manager.store.Snapshot(ctx, dir, w.snapshotOptions(""))
+	shot, err := w.dir.snapshot(ctx, w.manager.store, w.snapshotOptions(""))
 	if err != nil && !diskFull(err) { // Commit records a full disk, so that it is retried
 		return err
 	}

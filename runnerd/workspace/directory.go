@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -11,10 +12,10 @@ import (
 // directory holds a workspace's tree, its persistent home and staged files.
 type directory struct {
 	path string
-	// uid and gid are -1 where the daemon is an ordinary user. Files belong to owner.
-	uid, gid int
-	owner    func() (uid, gid int)
-	log      *slog.Logger
+	// uid is -1 where the daemon is an ordinary user. Files belong to owner.
+	uid   int
+	owner func() (uid, gid int)
+	log   *slog.Logger
 }
 
 // Tree is the host path of the directory that sandboxes see as /workspace.
@@ -31,10 +32,7 @@ func (d directory) ResetScratch() error {
 	if err := d.DropScratch(); err != nil {
 		return err
 	}
-	if err := os.Mkdir(d.Scratch(), 0o700); err != nil || d.uid < 0 {
-		return err
-	}
-	return os.Lchown(d.Scratch(), d.uid, d.gid)
+	return d.makePrivate(d.Scratch())
 }
 
 // DropScratch removes it.
@@ -105,4 +103,14 @@ func (d directory) removeTemp(temp string) {
 	if err := cas.RemoveTree(temp); err != nil {
 		d.log.Warn("staged files not removed", "err", err)
 	}
+}
+
+// snapshot stores the tree without committing it.
+func (d directory) snapshot(ctx context.Context, store *cas.Store, options cas.SnapshotOptions) (cas.SnapshotResult, error) {
+	dir, err := d.openTree()
+	if err != nil {
+		return cas.SnapshotResult{}, err
+	}
+	defer func() { _ = dir.Close() }()
+	return store.Snapshot(ctx, dir, options)
 }

@@ -105,12 +105,7 @@ func (w *Workspace) notInStore(ctx context.Context) (reason string, err error) {
 		return "it is not ready", nil
 	}
 	w.manager.store.Untrack(ctx, w.ID)
-	dir, err := w.dir.openTree()
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = dir.Close() }()
-	shot, err := w.manager.store.Snapshot(ctx, dir, cas.SnapshotOptions{CacheKey: w.ID, Unlock: true})
+	shot, err := w.dir.snapshot(ctx, w.manager.store, cas.SnapshotOptions{CacheKey: w.ID, Unlock: true})
 	switch {
 	case err != nil:
 		return "", err

@@ -44,13 +44,9 @@ func (h *history) FileHistory(ctx context.Context, asked, pageToken string, limi
 	if p == "" {
 		return nil, "", problem.Invalid("path", "name a file or directory; History lists the workspace's commits", "is the workspace itself")
 	}
-	at := h.head().Commit
-	if pageToken != "" {
-		c, err := h.commitAt(ctx, pageToken)
-		if err != nil {
-			return nil, "", err
-		}
-		at = c.Digest
+	at, err := h.start(ctx, pageToken)
+	if err != nil {
+		return nil, "", err
 	}
 	f := fileHistory{store: h.store, path: p, known: h.readPaths(), hash: hashPath(p)}
 	began := time.Now()

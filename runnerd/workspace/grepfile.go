@@ -86,7 +86,7 @@ func (s *fileSearch) addText(p []byte) error {
 // scan searches text, which ends with a line's end unless it is the file's or
 // the line is too long.
 func (s *fileSearch) scan(text []byte) error {
-	hunt := s.pattern.needle.hunt(text)
+	hunt := hunt{s.pattern.needle, text}
 	counted := 0 // s.line is that of this place
 	for at, looked := 0, 1; at < len(text); looked++ {
 		if at = hunt.next(at); at < 0 || (looked%64 == 0 && s.ctx.Err() != nil) {

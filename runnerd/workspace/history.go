@@ -23,16 +23,9 @@ type history struct {
 
 // History lists commits, newest first, from the head or from a page token.
 func (h *history) History(ctx context.Context, pageToken string, limit int) (log []cas.Commit, next string, err error) {
-	from := h.head().Commit
-	if pageToken != "" {
-		c, err := h.commitAt(ctx, pageToken)
-		if err != nil {
-			return nil, "", err
-		}
-		from = c.Digest
-	}
-	if from.IsZero() {
-		return nil, "", nil
+	from, err := h.start(ctx, pageToken)
+	if err != nil || from.IsZero() {
+		return nil, "", err
 	}
 	// One more tells whether there is one to go on with.
 	log, err = h.store.Log(ctx, from, limit+1)
@@ -138,18 +131,20 @@ func (h *history) treeWith(ctx context.Context, hex string) (found cas.Digest, e
 	return found, nil
 }
 
-// commitAt gives the commit that a page token names. A digest that is no commit
-// of this workspace tells nothing about others.
-func (h *history) commitAt(ctx context.Context, pageToken string) (cas.Commit, error) {
+// start returns the commit that a page token names, or the head's. A digest that is no
+// commit of this workspace tells nothing about others.
+func (h *history) start(ctx context.Context, pageToken string) (cas.Digest, error) {
+	if pageToken == "" {
+		return h.head().Commit, nil
+	}
 	at, err := cas.ParseDigest(pageToken)
 	if err != nil {
-		return cas.Commit{}, problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
+		return at, problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 	}
-	c, err := h.store.ReadCommit(ctx, at)
-	if err != nil || c.Head != h.id {
-		return cas.Commit{}, problem.Missing("pageToken", "no such commit in this workspace, or it is not kept any more")
+	if c, err := h.store.ReadCommit(ctx, at); err != nil || c.Head != h.id {
+		return at, problem.Missing("pageToken", "no such commit in this workspace, or it is not kept any more")
 	}
-	return c, nil
+	return at, nil
 }
 
 // tree finds the snapshot that Workspace.View names.

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -113,9 +115,7 @@ func (m *Manager) Committed(ctx context.Context, id, agent string, epoch uint64)
 	if _, err := ids.Parse(m.cfg.Kind, id); err != nil {
 		return nil, problem.Missing("workspace", "no workspace %q", id)
 	}
-	m.mu.Lock()
-	w := m.open[id]
-	m.mu.Unlock()
+	w := m.Open(id)
 	if w != nil && w.Agent == agent && w.Epoch() == epoch {
 		return w, nil
 	}
@@ -267,7 +267,7 @@ func (m *Manager) Watch(ctx context.Context, fn func([]*Workspace) error) error 
 	ch := make(chan *Workspace, 64)
 	m.mu.Lock()
 	m.watchers[ch] = struct{}{}
-	all := m.list()
+	all := slices.Collect(maps.Values(m.open))
 	m.mu.Unlock()
 	defer func() {
 		m.mu.Lock()
@@ -313,15 +313,7 @@ func (m *Manager) drain(ch chan *Workspace, first *Workspace) []*Workspace {
 func (m *Manager) All() []*Workspace {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.list()
-}
-
-func (m *Manager) list() []*Workspace {
-	all := make([]*Workspace, 0, len(m.open))
-	for _, w := range m.open {
-		all = append(all, w)
-	}
-	return all
+	return slices.Collect(maps.Values(m.open))
 }
 
 // Announce tells those that watch that what is told along with the workspace

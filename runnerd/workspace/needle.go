@@ -39,10 +39,6 @@ type hunt struct {
 	in []byte
 }
 
-func (n needle) hunt(in []byte) hunt {
-	return hunt{needle: n, in: in}
-}
-
 // next gives the first occurrence at or behind from, or -1. from never goes back.
 func (h *hunt) next(from int) int {
 	if !h.fold {

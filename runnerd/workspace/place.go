@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -278,10 +279,7 @@ func (p *placer) putOne(item Placement, made string) error {
 // parent opens a directory beneath the workspace, making what is missing. The
 // kernel refuses every symlink on the way.
 func (p *placer) parent(dir string) (*os.File, error) {
-	at := "."
-	if dir != "" {
-		at = dir
-	}
+	at := cmp.Or(dir, ".")
 	f, err := p.openBeneath(at)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) || at == "." {
 		return f, err

@@ -90,14 +90,9 @@ func (w *Workspace) restoreChanges(ctx context.Context, tree cas.Digest, p strin
 
 // liveTree snapshots the directory, which can differ from the head.
 func (w *Workspace) liveTree(ctx context.Context) (cas.SnapshotResult, error) {
-	dir, err := w.dir.openTree()
-	if err != nil {
-		return cas.SnapshotResult{}, err
-	}
-	defer func() { _ = dir.Close() }()
 	options := w.snapshotOptions("")
 	options.Unlock = false // the restore could not enter such directories
-	shot, err := w.manager.store.Snapshot(ctx, dir, options)
+	shot, err := w.dir.snapshot(ctx, w.manager.store, options)
 	if err == nil {
 		w.manager.metrics.observe(shot)
 	}

@@ -1,6 +1,7 @@
 package workspace
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -145,10 +146,7 @@ func (s *Staged) Install(ctx context.Context, req Write) error {
 
 // into renames the staged file to name in parent.
 func (s *Staged) into(ctx context.Context, parent *os.File, name string, req Write) error {
-	mode := fs.FileMode(req.Mode)
-	if mode == 0 {
-		mode = 0o644
-	}
+	mode := fs.FileMode(cmp.Or(req.Mode, 0o644))
 	dir, rename := int(parent.Fd()), atomicfile.RenameNoReplace
 	var old unix.Stat_t
 	err := unix.Fstatat(dir, name, &old, unix.AT_SYMLINK_NOFOLLOW)
@@ -246,15 +244,11 @@ func openSame(dir int, name string, flags int, want *unix.Stat_t) (*os.File, err
 
 // finish sets owner and mode and flushes the content.
 func (s *Staged) finish(mode fs.FileMode) error {
+	var err error
 	if s.w.dir.uid >= 0 {
-		if err := s.file.Chown(s.w.dir.owner()); err != nil {
-			return fmt.Errorf("stage write: %w", err)
-		}
+		err = s.file.Chown(s.w.dir.owner())
 	}
-	if err := s.file.Chmod(mode); err != nil {
-		return fmt.Errorf("stage write: %w", err)
-	}
-	if err := s.file.Sync(); err != nil {
+	if err := cmp.Or(err, s.file.Chmod(mode), s.file.Sync()); err != nil {
 		return fmt.Errorf("stage write: %w", err)
 	}
 	return nil

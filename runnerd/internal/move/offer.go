@@ -99,7 +99,7 @@ func (m Mover) offerReplica(ctx context.Context, req *skerryv1.OfferReplicaReque
 		return &skerryv1.OfferReplicaResponse{Peer: m.Transfers.Address(), Bundle: root.String()}, err
 	}
 	if w := m.Workspaces.Open(req.GetWorkspace()); w != nil {
-		if out, err := m.offerWorkspace(ctx, w, commit); !notFound(err) {
+		if out, err := m.offerWorkspace(ctx, w, commit); problem.Of(err).GetReason() != problem.NotFound {
 			return out, err
 		}
 	}
@@ -117,9 +117,4 @@ func (m Mover) replicaWith(ctx context.Context, id string, commit cas.Digest) (c
 		_, err = bundle.Bundle{Store: m.Store, Root: root}.History(ctx, id, commit)
 	}
 	return root, err
-}
-
-func notFound(err error) bool {
-	var e *problem.Error
-	return errors.As(err, &e) && e.Reason == problem.NotFound
 }
