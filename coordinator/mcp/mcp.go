@@ -14,7 +14,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Config and Clients are what a server needs. The other types are their parts.
+// These are what a server needs: Config, Clients and their parts.
 type (
 	Config        = mcp.Config
 	Selection     = mcp.Selection
