@@ -126,4 +126,3 @@ func (c Config) launchSettings() (launch.Settings, error) {
 	}
 	return s, err
 }
-

@@ -9,6 +9,8 @@ import (
 )
 
 // Spec and its parts say what to run. Package wire documents the fields.
+//
+//nolint:revive // aliases of documented types
 type (
 	Spec          = wire.Spec
 	CgroupDir     = wire.CgroupDir
@@ -28,6 +30,8 @@ type (
 )
 
 // Exit and Status describe an execution. The types of package execlog read its log.
+//
+//nolint:revive // aliases of documented types
 type (
 	Exit          = wire.Exit
 	Kind          = wire.Kind
