@@ -19,8 +19,8 @@ done
 # Prints the incompatible changes of importable packages.
 go_breaks() {
 	"$tools/apibreaks" "$work/release" . >"$work/changes"
-	# This constant names the newest Raft command version, so it must grow.
-	grep -vF 'coordinator/state.HighestCommand: value changed' "$work/changes" || [ $? -eq 1 ]
+	# These constants name the newest versions, so they must grow.
+	grep -vF -e 'coordinator/state.HighestCommand: value changed' -e 'skerry/v1.APILevel: value changed' "$work/changes" || [ $? -eq 1 ]
 }
 
 status=0

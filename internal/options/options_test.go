@@ -1,11 +1,16 @@
 package options
 
 import (
+	"cmp"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 
+	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
@@ -47,42 +52,75 @@ func TestUnsupported(t *testing.T) {
 	}
 }
 
+var update = flag.Bool("update", false, "record the current fields as released")
+
+// levels are the API levels of fields, by message. A field without a declaration has -1.
+type levels map[string]map[string]int
+
+func (l levels) add(m protoreflect.MessageDescriptor) {
+	if l[string(m.Name())] != nil || m.ParentFile().Package() != "skerry.v1" || m.IsMapEntry() {
+		return
+	}
+	fields := map[string]int{}
+	l[string(m.Name())] = fields
+	for i := range m.Fields().Len() {
+		field := m.Fields().Get(i)
+		if fields[field.TextName()] = -1; field.Message() != nil {
+			l.add(field.Message())
+		}
+	}
+	for _, o := range Of(m) {
+		fields[o.Field.TextName()] = int(o.Since)
+	}
+}
+
+// problems lists the fields that a released runner would get without knowing them, or the reverse.
+func (l levels) problems(released levels) (found []string) {
+	for message, old := range released {
+		for field, level := range l[message] {
+			was, known := old[field]
+			switch {
+			case known && max(was, 0) != max(level, 0):
+				found = append(found, fmt.Sprintf("%s.%s is released: declare it with (opt).since = %d", message, field, max(was, 0)))
+			case !known && level != 0 && level <= skerryv1.APILevel:
+				found = append(found, fmt.Sprintf("%s.%s is new: declare it with (opt).since = %d, or with 0 if only coordinators read it", message, field, skerryv1.APILevel+1))
+			}
+		}
+	}
+	return found
+}
+
 // A released runner ignores a field that it does not know, so the coordinator must know of it.
 func TestNewRequestFieldsAreDeclared(t *testing.T) {
-	list, err := os.ReadFile("../../e2e/compat/testdata/python.txt")
-	if err != nil {
+	const file = "testdata/released.yaml"
+	current, released := levels{}, levels{}
+	for _, m := range forwardedRequests() {
+		current.add(m)
+	}
+	if *update {
+		var text string
+		for _, message := range slices.Sorted(maps.Keys(current)) {
+			fields, _ := json.Marshal(current[message])
+			text += fmt.Sprintf("%s: %s\n", message, fields)
+		}
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(file)
+	if err := cmp.Or(err, yaml.Unmarshal(text, &released)); err != nil {
 		t.Fatal(err)
 	}
-	released := strings.Fields(string(list))
-	var check func(protoreflect.MessageDescriptor)
-	check = func(m protoreflect.MessageDescriptor) {
-		if !slices.Contains(released, string(m.Name())) || m.ParentFile().Package() != "skerry.v1" {
-			return
-		}
-		declared := Of(m)
-		for i := range m.Fields().Len() {
-			field := m.Fields().Get(i)
-			name := string(m.Name()) + "." + field.TextName()
-			at := slices.IndexFunc(declared, func(o Option) bool { return o.Field == field })
-			switch {
-			case slices.Contains(released, name), slices.Contains(released, name+"_"):
-				if at >= 0 && declared[at].Since > skerryv1.APILevel {
-					t.Errorf("%s is released, but has the name of a new run option: give it its own (opt).since", name)
-				}
-			case at < 0 || declared[at].Since != 0 && declared[at].Since <= skerryv1.APILevel:
-				t.Errorf("%s is new: declare it with (opt).since = %d, or with 0 if only coordinators read it", name, skerryv1.APILevel+1)
-			}
-			if inner := field.Message(); inner != nil && inner != m {
-				check(inner)
-			}
-		}
+	for _, problem := range current.problems(released) {
+		t.Error(problem)
 	}
-	requests := forwardedRequests()
-	if len(requests) < 30 {
-		t.Fatalf("found only %d requests", len(requests))
-	}
-	for _, m := range requests {
-		check(m)
+
+	before := len(current.problems(released))
+	delete(released["RunOptions"], "cwd")   // as if it were new, and not declared
+	delete(released["RunOptions"], "image") // as if it were new, with an old level
+	current["SubmitJobRequest"]["priority"] = skerryv1.APILevel + 1
+	if got := current.problems(released); len(got) != before+3 {
+		t.Errorf("three planted mistakes give %q", got)
 	}
 }
 

@@ -195,7 +195,7 @@ const (
 // AllProjects in Volume.Projects admits every agent.
 const AllProjects = "*"
 
-// APILevel is the generation of request fields that runners of d519227 understand.
+// APILevel is the generation of request fields that the last release's runners understand.
 // Later levels are declared with the fields; see RequestOption.
 // Level 1 adds images, concurrency, live reads, resources, volumes and forks.
 // Level 2 adds shell modes, encodings, media and skip_ignored.
