@@ -71,12 +71,6 @@ func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.L
 func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch) (supervisor.Spec, error) {
 	r := l.request(id, w, launch)
 	spec, err := l.command(ctx, r)
-	if errors.Is(err, supervisor.ErrJoinEnded) { // from joinHook, or later from the backend
-		return spec, refuse("%v", supervisor.ErrJoinEnded)
-	}
-	if p, ok := errors.AsType[*sandbox.PolicyError](err); ok && (p.Field == "Volumes" || p.Field == "Home") {
-		return spec, refuse("%s", p.Problem)
-	}
 	spec.Timeout, spec.Grace, spec.Log, spec.Quota = launch.Timeout, r.settings.Grace, r.settings.Log, w.WatchedQuota()
 	if launch.Job != nil {
 		spec.Grace = cmp.Or(launch.Job.Grace, spec.Grace)
@@ -84,19 +78,30 @@ func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 	return spec, err
 }
 
-func (l *Launcher) command(ctx context.Context, r *request) (supervisor.Spec, error) {
+func (l *Launcher) command(ctx context.Context, r *request) (spec supervisor.Spec, err error) {
 	for _, h := range l.hooks {
 		if h.prepare != nil {
 			if err := h.prepare(ctx, r); err != nil {
-				return supervisor.Spec{}, err
+				return spec, refusal(err)
 			}
 		}
 	}
 	p, err := l.apply(r)
-	if err != nil {
-		return supervisor.Spec{}, err
+	if err == nil {
+		spec, err = l.cfg.Host.Command(r.id, p)
 	}
-	return l.cfg.Host.Command(r.id, p)
+	return spec, refusal(err)
+}
+
+// refusal converts the sandbox's errors that an agent can act on.
+func refusal(err error) error {
+	if errors.Is(err, supervisor.ErrJoinEnded) {
+		return refuse("%v", supervisor.ErrJoinEnded)
+	}
+	if p, ok := errors.AsType[*sandbox.PolicyError](err); ok && (p.Field == "Volumes" || p.Field == "Home") {
+		return refuse("%s", p.Problem)
+	}
+	return err
 }
 
 func (l *Launcher) apply(r *request) (p sandbox.Policy, err error) {
