@@ -42,7 +42,7 @@ func serve(args []string) error {
 	if workers[kind] == nil {
 		return fmt.Errorf("unknown worker %q", name)
 	}
-	return toolkit.Serve(name, workers[kind])
+	return toolkit.Serve(workers[kind])
 }
 
 func main() {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -61,8 +62,7 @@ func describe(err error, params []param) failed {
 	f := failed{Reason: p.Reason, Field: p.Field, Limit: p.Limit, Remedy: p.Remedy, Retryable: p.Retryable}
 	// The text is "field: message; remedy".
 	f.Message = strings.TrimSuffix(strings.TrimPrefix(errorText(err), p.Field+": "), "; "+p.Remedy)
-	var wire *connect.Error
-	if !errors.As(err, &wire) {
+	if !errors.As(err, new(*connect.Error)) {
 		return f // it is of this package and has the tool's words
 	}
 	f.Field = parameterName(f.Field, params)
@@ -72,12 +72,10 @@ func describe(err error, params []param) failed {
 
 // errorText is an error's message without the code that Connect puts before it.
 func errorText(err error) string {
-	var wire *connect.Error
-	if errors.As(err, &wire) {
+	if wire, ok := errors.AsType[*connect.Error](err); ok {
 		return wire.Message()
 	}
-	var e *problem.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*problem.Error](err); ok {
 		return e.Error()
 	}
 	return err.Error()
@@ -109,10 +107,8 @@ func parameterName(field string, params []param) string {
 	if index != "" {
 		index = "[" + index
 	}
-	for _, p := range params {
-		if p.name == base {
-			return field
-		}
+	if slices.ContainsFunc(params, func(p param) bool { return p.name == base }) {
+		return field
 	}
 	switch base {
 	case "runner":
@@ -141,8 +137,7 @@ func snake(camel string) string {
 
 // unknownOutcome says whether a failed start may have started something.
 func unknownOutcome(err error) bool {
-	p := problem.Of(err)
-	if p != nil {
+	if p := problem.Of(err); p != nil {
 		return p.Reason == problem.OutcomeUnknown || p.Reason == problem.Internal
 	}
 	switch connect.CodeOf(err) {
@@ -153,8 +148,11 @@ func unknownOutcome(err error) bool {
 	}
 }
 
-// outcomeUnknown is the error of such a start: the key makes a repeat safe (I3).
-func outcomeUnknown(err error, key string) error {
+// startError restates the error of such a start: the key makes a repeat safe (I3).
+func startError(err error, key string) error {
+	if !unknownOutcome(err) {
+		return err
+	}
 	f := describe(err, nil)
 	return problem.New(connect.CodeUnknown, problem.OutcomeUnknown,
 		fmt.Sprintf("repeat the call with idempotency_key %q, which runs it at most once; or look for it with execution_status", key),

@@ -80,7 +80,7 @@ func extractPaper(ctx context.Context, c Clients, a paperArgs) (*result, error) 
 	if err != nil {
 		return nil, err
 	}
-	e, err := c.runTool(ctx, &skerryv1.RunOptions{Concurrent: new(true)}, "paper", path)
+	e, err := c.runOwn(ctx, &skerryv1.RunOptions{Concurrent: new(true)}, toolspec.Program, []string{"paper", path})
 	if err != nil {
 		return nil, err
 	}

@@ -81,8 +81,7 @@ func (w waiting[T]) run(ctx context.Context) (T, error) {
 	if p == nil || total <= stepMS {
 		return w.begin(w.given)
 	}
-	first := uint32(stepMS)
-	now, err := w.begin(&first)
+	now, err := w.begin(new(uint32(stepMS)))
 	for err == nil {
 		text, left := w.say(now), int64(total)-time.Since(p.began).Milliseconds()
 		if text == "" || left <= 0 {

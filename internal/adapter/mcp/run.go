@@ -93,10 +93,3 @@ func look(ctx context.Context, c Executions) func(*skerryv1.Execution, uint32) (
 		return res.GetExecution(), err
 	}
 }
-
-func startError(err error, key string) error {
-	if unknownOutcome(err) {
-		return outcomeUnknown(err, key)
-	}
-	return err
-}

@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -24,10 +25,8 @@ func executionResult(e *skerryv1.Execution) (*result, error) {
 	}
 	r, changes := &result{structured: b.json, text: []string{b.text}}, b.execution.GetChanges()
 	r.compact = func() string { return compactExecution(b.execution) }
-	for _, path := range append(append([]string{}, changes.GetCreated()...), changes.GetModified()...) {
-		if len(r.links) == linkedFiles {
-			break
-		}
+	written := slices.Concat(changes.GetCreated(), changes.GetModified())
+	for _, path := range written[:min(len(written), linkedFiles)] {
 		r.links = append(r.links, fileLink(path))
 	}
 	r.addOutputRef(b.execution)

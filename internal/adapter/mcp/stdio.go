@@ -98,10 +98,8 @@ func (d *drained) Close() error {
 func (d *drained) end() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.ended {
-		d.ended = true
-		d.settle()
-	}
+	d.ended = true
+	d.settle()
 }
 
 // settle tells that all is answered. d.mu is held.

@@ -60,24 +60,20 @@ func (s *subscriptions) options(o *sdk.ServerOptions) {
 // resources/subscribe, and when a subscriptions/listen is acknowledged.
 func (s *subscriptions) attach(server *sdk.Server) {
 	s.server = server
-	server.AddReceivingMiddleware(func(next sdk.MethodHandler) sdk.MethodHandler {
+	server.AddReceivingMiddleware(s.beginAfter("resources/subscribe"))
+	server.AddSendingMiddleware(s.beginAfter("notifications/subscriptions/acknowledged"))
+}
+
+func (s *subscriptions) beginAfter(name string) sdk.Middleware {
+	return func(next sdk.MethodHandler) sdk.MethodHandler {
 		return func(ctx context.Context, method string, req sdk.Request) (sdk.Result, error) {
 			res, err := next(ctx, method, req)
-			if session, ok := req.GetSession().(*sdk.ServerSession); ok && method == "resources/subscribe" && err == nil {
+			if session, ok := req.GetSession().(*sdk.ServerSession); ok && method == name && err == nil {
 				s.begin(session)
 			}
 			return res, err
 		}
-	})
-	server.AddSendingMiddleware(func(next sdk.MethodHandler) sdk.MethodHandler {
-		return func(ctx context.Context, method string, req sdk.Request) (sdk.Result, error) {
-			res, err := next(ctx, method, req)
-			if session, ok := req.GetSession().(*sdk.ServerSession); ok && method == "notifications/subscriptions/acknowledged" && err == nil {
-				s.begin(session)
-			}
-			return res, err
-		}
-	})
+	}
 }
 
 // begin follows the inbox for a session that subscribed to it.

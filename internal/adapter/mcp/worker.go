@@ -8,7 +8,6 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/toolpolicy"
-	"skerry.internal/internal/toolspec"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -45,13 +44,8 @@ func (c Clients) toolService() skerryv1connect.ToolServiceClient {
 	return skerryv1connect.NewToolServiceClient(c.API.Connection())
 }
 
-// runTool runs runnerd-tools in the workspace until it ends. A token's allowed
+// runOwn runs a program in the workspace until it ends. A token's allowed
 // commands do not apply, so args must not let the agent run code.
-func (c Clients) runTool(ctx context.Context, o *skerryv1.RunOptions, args ...string) (*skerryv1.Execution, error) {
-	return c.runOwn(ctx, o, toolspec.Program, args)
-}
-
-// runOwn is runTool for any program.
 func (c Clients) runOwn(ctx context.Context, o *skerryv1.RunOptions, program string, args []string) (*skerryv1.Execution, error) {
 	o.IdempotencyKey, o.FirstUse, o.Network = keyOrNew(ctx, ""), true, cmp.Or(o.Network, skerryv1.NetworkNone)
 	req := connect.NewRequest(&skerryv1.RunCommandRequest{Program: program, Args: args, Options: o})

@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -78,9 +79,7 @@ func (s scaler) plan(pool *skerryv1.Pool, surplusSince, now time.Time) (out plan
 		}
 	}
 	if len(c.pending) > needed {
-		if out.surplusSince = surplusSince; surplusSince.IsZero() {
-			out.surplusSince = now
-		}
+		out.surplusSince = cmp.Or(surplusSince, now)
 		if now.Sub(out.surplusSince) >= s.idleTimeout || c.lasting+len(c.pending) > most {
 			out.withdraw = c.pending[needed:] // the oldest keep their place in the queue
 		}

@@ -147,7 +147,7 @@ func (h handlers) send(ctx context.Context, call toolkit.Call, a toolspec.AgentS
 	}
 	found := h.store.findSessions(match)
 	if found == nil {
-		return toolkit.Result{}, missing(field, "call agent_list", "subagent", a.AgentKey+a.Label)
+		return toolkit.Result{}, toolkit.Missing(field, "call agent_list", "no subagent %q", a.AgentKey+a.Label)
 	}
 	return h.submit(ctx, nil, newTask(call, found[0], a.Message), waitOf(a.Timeout, time.Second), "reply")
 }

@@ -122,7 +122,7 @@ func (r *registry) task(id string) (task, error) {
 	if found := r.findTasks(func(t *task) bool { return t.ID == id }); found != nil {
 		return found[0], nil
 	}
-	return task{}, missing("task_id", "call task_list", "task", id)
+	return task{}, toolkit.Missing("task_id", "call task_list", "no task %q", id)
 }
 
 // add stores a new session, a new task, or both. A refusal stores neither.

@@ -67,10 +67,8 @@ func (g schemaGraph) cyclic(pointer string, finished map[string]bool) bool {
 		return !done
 	}
 	finished[pointer] = false
-	for _, next := range g[pointer] {
-		if g.cyclic(next, finished) {
-			return true
-		}
+	if slices.ContainsFunc(g[pointer], func(next string) bool { return g.cyclic(next, finished) }) {
+		return true
 	}
 	finished[pointer] = true
 	return false

@@ -168,9 +168,7 @@ func (s *service) get(ctx context.Context, call toolkit.Call, a toolspec.GetEvol
 		}
 	}
 	if latest.ID == "" {
-		err := problem.Missing("runId", "no such run")
-		err.Remedy = "use an id from create_evolve_run"
-		return toolkit.Result{}, err
+		return toolkit.Result{}, toolkit.Missing("runId", "use an id from create_evolve_run", "no such run")
 	}
 	if (latest.Status == pending || latest.Status == running) && latest.Created.Before(asked) && !slices.Contains(unfinished[:], latest.ID) {
 		latest.Status, latest.Note = stopped, "the run's token is no longer valid, or its workspace has moved to another runner"

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/client"
+	"skerry.internal/cmd/runnerd-tools/internal/remote"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
 	"skerry.internal/internal/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 const (
@@ -57,7 +57,7 @@ func (g *graph) add(label, id string, created *timestamppb.Timestamp, extra map[
 }
 
 func (g *graph) records(ctx context.Context, kind string) error {
-	res, err := skerryv1connect.NewToolServiceClient(g.api.Connection()).ListRecords(ctx, connect.NewRequest(&skerryv1.ListRecordsRequest{Kind: kind, Project: true}))
+	res, err := remote.Tools(g.api).ListRecords(ctx, connect.NewRequest(&skerryv1.ListRecordsRequest{Kind: kind, Project: true}))
 	if err != nil {
 		return err
 	}

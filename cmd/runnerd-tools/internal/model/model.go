@@ -20,6 +20,7 @@ import (
 	"github.com/openai/openai-go/v3/option"
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
+	"skerry.internal/internal/pause"
 	"skerry.internal/internal/textfile"
 	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/problem"
@@ -126,10 +127,8 @@ func (c *Client) Complete(ctx context.Context, req Request) (Reply, error) {
 		if !retry && ctx.Err() == nil {
 			return Reply{}, fmt.Errorf("the model endpoint failed on attempt %d: %.500s", attempt, c.describe(err))
 		}
-		select {
-		case <-ctx.Done():
+		if !pause.For(ctx, delay) {
 			return Reply{}, context.Cause(ctx)
-		case <-time.After(delay):
 		}
 	}
 }

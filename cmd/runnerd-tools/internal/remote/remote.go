@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -25,10 +26,8 @@ func RetryIf(ctx context.Context, temporary func(error) bool, f func() error) er
 	err := f()
 	deadline := time.Now().Add(Outage)
 	for delay := 100 * time.Millisecond; err != nil && temporary(err) && time.Now().Before(deadline); delay = min(2*delay, 2*time.Second) {
-		select {
-		case <-ctx.Done():
+		if !pause.For(ctx, delay) {
 			return context.Cause(ctx)
-		case <-time.After(delay):
 		}
 		err = f()
 	}

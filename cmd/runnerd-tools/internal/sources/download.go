@@ -170,9 +170,7 @@ func destinationError(err error) error {
 func (d *downloader) job(_ context.Context, _ toolkit.Call, a toolspec.DownloadRef) (toolkit.Result, error) {
 	job, ok := d.jobs.Get(a.JobID)
 	if !ok {
-		missing := problem.Missing("artifactJobId", "no recently completed download has the ID %q", a.JobID)
-		missing.Remedy = "give the file's path instead"
-		return toolkit.Result{}, missing
+		return toolkit.Result{}, toolkit.Missing("artifactJobId", "give the file's path instead", "no recently completed download has the ID %q", a.JobID)
 	}
 	return toolkit.Result{Value: job, Text: []string{job.FinalPath}}, nil
 }

@@ -160,9 +160,8 @@ func otherMembers(document []byte) json.RawMessage {
 func (s *source) candidate(_ context.Context, _ toolkit.Call, a toolspec.ArtifactDownload) (toolkit.Result, error) {
 	candidates, ok := s.candidates.Get(a.Invocation)
 	if !ok {
-		missing := problem.Missing("mcpInvocationId", "no recent result with artifacts has the ID %q", a.Invocation)
-		missing.Remedy = "call the source's tool again and use the new invocationId"
-		return toolkit.Result{}, missing
+		return toolkit.Result{}, toolkit.Missing("mcpInvocationId", "call the source's tool again and use the new invocationId",
+			"no recent result with artifacts has the ID %q", a.Invocation)
 	}
 	for _, c := range candidates {
 		if c.ID == a.Candidate {

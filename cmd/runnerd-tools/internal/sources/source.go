@@ -102,9 +102,7 @@ func (s *source) resolve(ctx context.Context, name string) (string, error) {
 	}
 	switch found := matching(tools, name); len(found) {
 	case 0:
-		missing := problem.Missing("tool", "server %s has no tool %q", s.Name, name)
-		missing.Remedy = "find its tools with tool_search"
-		return "", missing
+		return "", toolkit.Missing("tool", "find its tools with tool_search", "server %s has no tool %q", s.Name, name)
 	case 1:
 		return found[0], nil
 	default:

@@ -40,6 +40,13 @@ type Result struct {
 	Text  []string
 }
 
+// Missing is the error for an argument that names something that does not exist.
+func Missing(field, remedy, format string, args ...any) error {
+	err := problem.Missing(field, format, args...)
+	err.Remedy = remedy
+	return err
+}
+
 type handler func(context.Context, Call, []byte) (Result, error)
 
 // Handle registers a tool. The coordinator has checked the tags of its arguments.

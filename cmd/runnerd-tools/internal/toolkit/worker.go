@@ -26,8 +26,6 @@ import (
 
 // Worker serves one agent. Its working directory is private and kept between runs.
 type Worker struct {
-	// Name is KIND or KIND-NAME.
-	Name string
 	// Endpoint is the URL of the coordinator's API, if the worker may reach it.
 	Endpoint string
 	// HTTP sends every request through the egress gateway.
@@ -90,7 +88,7 @@ func (w *Worker) count(change int) {
 }
 
 // Serve runs a worker. The process exits when it has no request or background work.
-func Serve(name string, setup func(*Worker) error) error {
+func Serve(setup func(*Worker) error) error {
 	calls, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: toolspec.Port})
 	if err != nil {
 		return err
@@ -102,7 +100,7 @@ func Serve(name string, setup func(*Worker) error) error {
 	go relay(api)
 	// ProxyFromEnvironment would bypass the gateway for a service on the host's loopback.
 	gateway := func(*http.Request) (*url.URL, error) { return url.Parse(os.Getenv("https_proxy")) }
-	w := &Worker{Name: name, Endpoint: "http://" + api.Addr().String(), busy: 1, onIdle: func() { os.Exit(0) }, changed: make(chan struct{}, 1),
+	w := &Worker{Endpoint: "http://" + api.Addr().String(), busy: 1, onIdle: func() { os.Exit(0) }, changed: make(chan struct{}, 1),
 		HTTP: &http.Client{Transport: &http.Transport{Proxy: gateway, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute}}}
 	if err := setup(w); err != nil {
 		return err
