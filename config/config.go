@@ -121,8 +121,7 @@ func loadFile(doc *document, into any, src Source) error {
 
 // yamlText puts the library's several errors, each with its line, on one line.
 func yamlText(err error) string {
-	var typed *yaml.TypeError
-	if errors.As(err, &typed) {
+	if typed, ok := errors.AsType[*yaml.TypeError](err); ok {
 		return strings.Join(typed.Errors, "; ")
 	}
 	return strings.TrimPrefix(err.Error(), "yaml: ")

@@ -3,6 +3,7 @@ package config
 import (
 	"encoding"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -67,7 +68,7 @@ func applyEnviron(fields []field, prefix string, environ []string) error {
 		f, ok := byName[name]
 		if !ok {
 			return fmt.Errorf("environment variable %s sets no known key; remove it or use one of %s",
-				name, known(byName))
+				name, strings.Join(slices.Sorted(maps.Keys(byName)), ", "))
 		}
 		if err := setText(f.value, text); err != nil {
 			return fmt.Errorf("environment variable %s: %w", name, err)
@@ -87,15 +88,6 @@ func applyFlags(fields []field, flags map[string]string) error {
 		}
 	}
 	return nil
-}
-
-func known(byName map[string]field) string {
-	names := make([]string, 0, len(byName))
-	for name := range byName {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return strings.Join(names, ", ")
 }
 
 // setText sets one value from text. Lists are separated by commas, maps are

@@ -64,8 +64,7 @@ func (f *casFlags) withStore(ctx context.Context, create bool, fn func(*cas.Stor
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	s, err := cas.Open(ctx, f.store, cas.Config{Logger: log, RecoverMeta: f.recoverMeta})
-	var meta *cas.MetaError
-	if errors.Is(err, cas.ErrMetaLost) || errors.As(err, &meta) {
+	if _, damaged := errors.AsType[*cas.MetaError](err); damaged || errors.Is(err, cas.ErrMetaLost) {
 		return fmt.Errorf("%w (here: --recover-meta)", err)
 	}
 	if err != nil {
@@ -73,6 +72,13 @@ func (f *casFlags) withStore(ctx context.Context, create bool, fn func(*cas.Stor
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	return fn(s)
+}
+
+// onStore makes the RunE of a command that does all its work on the open store.
+func (f *casFlags) onStore(create bool, run func(*cobra.Command, []string, *cas.Store) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return f.withStore(cmd.Context(), create, func(s *cas.Store) error { return run(cmd, args, s) })
+	}
 }
 
 // printf writes v as JSON, or else the formatted text.

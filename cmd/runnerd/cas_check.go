@@ -146,14 +146,12 @@ func casRebuild(f *casFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "rebuild", Short: "Rebuild all indexes from the pack files",
 		Example: "  runnerd cas rebuild --store S", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
-				if err := s.Rebuild(cmd.Context()); err != nil {
-					return err
-				}
-				return f.printStats(cmd, s)
-			})
-		},
+		RunE: f.onStore(false, func(cmd *cobra.Command, _ []string, s *cas.Store) error {
+			if err := s.Rebuild(cmd.Context()); err != nil {
+				return err
+			}
+			return f.printStats(cmd, s)
+		}),
 	}
 }
 
@@ -215,9 +213,7 @@ func casStats(f *casFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "stats", Short: "Show the size of the store",
 		Example: "  runnerd cas stats --store S --json", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withStore(cmd.Context(), false, func(s *cas.Store) error { return f.printStats(cmd, s) })
-		},
+		RunE: f.onStore(false, func(cmd *cobra.Command, _ []string, s *cas.Store) error { return f.printStats(cmd, s) }),
 	}
 }
 

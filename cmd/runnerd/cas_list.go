@@ -73,21 +73,19 @@ func casList(f *casFlags) *cobra.Command {
 		Long: "List the store's references (heads, pins and leases), or the contents of a tree below PATH. In all cas commands, DIGEST is\n" +
 			"a tree or commit digest, a head's name, pin:NAME or lease:NAME. With --json, each line is one object.",
 		Example: "  runnerd cas ls --store S\n  runnerd cas ls pin:project --store S\n  runnerd cas ls cli:/home/me/project src --store S", Args: cobra.MaximumNArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
-				out := bufio.NewWriter(cmd.OutOrStdout())
-				if err := f.list(cmd, s, args, out); err != nil {
-					return err
-				}
-				return out.Flush()
-			})
-		},
+		RunE: f.onStore(false, func(cmd *cobra.Command, args []string, s *cas.Store) error {
+			out := bufio.NewWriter(cmd.OutOrStdout())
+			if err := f.list(cmd, s, args, out); err != nil {
+				return err
+			}
+			return out.Flush()
+		}),
 	}
 }
 
 func (f *casFlags) list(cmd *cobra.Command, s *cas.Store, args []string, out io.Writer) error {
 	if len(args) == 0 {
-		return f.listHeads(cmd, s, out)
+		return f.listReferences(cmd, s, out)
 	}
 	tree, err := resolveTree(cmd.Context(), s, args[0])
 	if err != nil {
@@ -103,7 +101,7 @@ func (f *casFlags) list(cmd *cobra.Command, s *cas.Store, args []string, out io.
 	})
 }
 
-func (f *casFlags) listHeads(cmd *cobra.Command, s *cas.Store, out io.Writer) error {
+func (f *casFlags) listReferences(cmd *cobra.Command, s *cas.Store, out io.Writer) error {
 	heads, err := s.Heads(cmd.Context())
 	if err != nil {
 		return err
@@ -114,10 +112,6 @@ func (f *casFlags) listHeads(cmd *cobra.Command, s *cas.Store, out io.Writer) er
 			return err
 		}
 	}
-	return f.listPinned(cmd, s, out)
-}
-
-func (f *casFlags) listPinned(cmd *cobra.Command, s *cas.Store, out io.Writer) error {
 	all, err := s.Pinned(cmd.Context())
 	if err != nil {
 		return err
@@ -139,26 +133,24 @@ func casDiff(f *casFlags) *cobra.Command {
 		Use: "diff OLD NEW", Short: "Compare two trees",
 		Long:    "List what was created, modified or deleted from one tree to another. With --json each line is one object.",
 		Example: "  runnerd cas diff sha256:... cli:/home/me/project --store S", Args: cobra.ExactArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
-				var trees [2]cas.Digest
-				for i := range trees {
-					var err error
-					if trees[i], err = resolveTree(cmd.Context(), s, args[i]); err != nil {
-						return err
-					}
-				}
-				out := bufio.NewWriter(cmd.OutOrStdout())
-				err := s.Diff(cmd.Context(), trees[0], trees[1], func(c cas.Change) error {
-					l := lineOf(c.Path, cmp.Or(c.New, c.Old))
-					l.Change = c.Kind.String()
-					return f.printf(out, l, "%-8s %q\n", l.Change, l.Path)
-				})
-				if err != nil {
+		RunE: f.onStore(false, func(cmd *cobra.Command, args []string, s *cas.Store) error {
+			var trees [2]cas.Digest
+			for i := range trees {
+				var err error
+				if trees[i], err = resolveTree(cmd.Context(), s, args[i]); err != nil {
 					return err
 				}
-				return out.Flush()
+			}
+			out := bufio.NewWriter(cmd.OutOrStdout())
+			err := s.Diff(cmd.Context(), trees[0], trees[1], func(c cas.Change) error {
+				l := lineOf(c.Path, cmp.Or(c.New, c.Old))
+				l.Change = c.Kind.String()
+				return f.printf(out, l, "%-8s %q\n", l.Change, l.Path)
 			})
-		},
+			if err != nil {
+				return err
+			}
+			return out.Flush()
+		}),
 	}
 }

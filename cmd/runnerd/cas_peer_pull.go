@@ -94,12 +94,10 @@ func (o *pullFlags) pull(ctx context.Context, s *cas.Store, token string, progre
 // tlsConfig returns nil for a source in the clear, which must be on loopback.
 func (o *pullFlags) tlsConfig() (*tls.Config, error) {
 	u, err := url.Parse(o.from)
-	if err != nil || u.Host == "" || u.User != nil {
+	if err != nil || u.Host == "" || u.User != nil || (u.Scheme != "http" && u.Scheme != "https") {
 		return nil, fmt.Errorf("--from %.200q: give http://HOST:PORT or https://HOST:PORT", o.from)
 	}
-	switch u.Scheme {
-	case "https":
-	case "http":
+	if u.Scheme == "http" {
 		if ip := net.ParseIP(u.Hostname()); u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
 			return nil, fmt.Errorf("--from %s: the grant would be sent in the clear; use https, or a loopback address", o.from)
 		}
@@ -107,8 +105,6 @@ func (o *pullFlags) tlsConfig() (*tls.Config, error) {
 			return nil, errors.New("--tls-ca, --tls-cert and --tls-key need an https:// URL")
 		}
 		return nil, nil
-	default:
-		return nil, fmt.Errorf("--from %.200q: give http://HOST:PORT or https://HOST:PORT", o.from)
 	}
 	certs, err := o.tls.certificates()
 	if err != nil {

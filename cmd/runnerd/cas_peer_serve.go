@@ -73,13 +73,11 @@ func casServe(f *casFlags) *cobra.Command {
 			"With --tls-client-ca, the common name of a receiver's certificate must match its grant.",
 		Example: "  runnerd cas serve --store S --listen 127.0.0.1:7500 --grant-key grant.key.pub\n" +
 			"  runnerd cas serve --store S --listen :7500 --grant-key grant.key.pub --tls-cert c.pem --tls-key k.pem --tls-client-ca ca.pem", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
-				return o.serve(cmd.Context(), s, func(r serveReport) error {
-					return f.printf(cmd.OutOrStdout(), r, "serving %s as %q\n", r.URL, r.Name)
-				})
+		RunE: f.onStore(false, func(cmd *cobra.Command, _ []string, s *cas.Store) error {
+			return o.serve(cmd.Context(), s, func(r serveReport) error {
+				return f.printf(cmd.OutOrStdout(), r, "serving %s as %q\n", r.URL, r.Name)
 			})
-		},
+		}),
 	}
 	c.Flags().StringVar(&o.listen, "listen", "127.0.0.1:0", "address to listen on; must be loopback without TLS")
 	c.Flags().StringVar(&o.name, "name", "store", "name of this source; grants must match it")

@@ -24,17 +24,15 @@ func casREAPI(f *casFlags) *cobra.Command {
 		Long: "Serve a build cache over the Remote Execution API v2 (ContentAddressableStorage, ByteStream, Capabilities), until interrupted.\n" +
 			"Clients can read only blobs uploaded through this API. Without TLS, only loopback addresses are allowed.",
 		Example: "  (umask 077; head -c 24 /dev/urandom | base64 >token)\n  runnerd cas reapi --store S --listen 127.0.0.1:8980 --token-file token", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withStore(cmd.Context(), true, func(s *cas.Store) error {
-				server, err := reapi.Listen(cmd.Context(), s, o, config.DefaultLog().New(os.Stderr))
-				if err != nil {
-					return err
-				}
-				r := reapiReport{server.Addr()}
-				err = f.printf(cmd.OutOrStdout(), r, "serving grpc://%s\n", r.Address)
-				return errors.Join(err, serveREAPI(cmd.Context(), server))
-			})
-		},
+		RunE: f.onStore(true, func(cmd *cobra.Command, _ []string, s *cas.Store) error {
+			server, err := reapi.Listen(cmd.Context(), s, o, config.DefaultLog().New(os.Stderr))
+			if err != nil {
+				return err
+			}
+			r := reapiReport{server.Addr()}
+			err = f.printf(cmd.OutOrStdout(), r, "serving grpc://%s\n", r.Address)
+			return errors.Join(err, serveREAPI(cmd.Context(), server))
+		}),
 	}
 	c.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:0", "address to listen on; must be loopback without TLS")
 	c.Flags().StringVar(&o.TokenFile, "token-file", "", "file with the token that clients must send (required)")

@@ -26,17 +26,15 @@ func casRemove(f *casFlags) *cobra.Command {
 		Long: "Remove a head, pin or lease. The next garbage collection deletes the objects that nothing else references.\n" +
 			"After permanent data loss, remove the references that runnerd cas verify reports, so that garbage collection can run again.",
 		Example: "  runnerd cas rm --head cli:/home/me/project --store S\n  runnerd cas rm --pin project --store S --json", Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withStore(cmd.Context(), false, func(s *cas.Store) error {
-				if err := r.remove(cmd.Context(), s); err != nil {
-					if errors.Is(err, cas.ErrNotFound) {
-						err = fmt.Errorf("%w; `runnerd cas ls` lists heads, pins and leases", err)
-					}
-					return err
+		RunE: f.onStore(false, func(cmd *cobra.Command, _ []string, s *cas.Store) error {
+			if err := r.remove(cmd.Context(), s); err != nil {
+				if errors.Is(err, cas.ErrNotFound) {
+					err = fmt.Errorf("%w; `runnerd cas ls` lists heads, pins and leases", err)
 				}
-				return f.printf(cmd.OutOrStdout(), r, "removed %s %q, which kept %s\n", r.kind(), cmp.Or(r.Head, r.Pin, r.Lease), r.Digest)
-			})
-		},
+				return err
+			}
+			return f.printf(cmd.OutOrStdout(), r, "removed %s %q, which kept %s\n", r.kind(), cmp.Or(r.Head, r.Pin, r.Lease), r.Digest)
+		}),
 	}
 	c.Flags().StringVar(&r.Head, "head", "", "head to remove")
 	c.Flags().StringVar(&r.Pin, "pin", "", "pin to remove")

@@ -93,10 +93,26 @@ type member struct {
 	Role string `json:"role"`
 }
 
+func (m member) votes() bool { return m.Role == "leader" || m.Role == "voter" }
+
 func (c *cluster) members(ctx context.Context) ([]member, error) {
 	var out struct{ Members []member }
 	err := c.call(ctx, "ClusterService/ListMembers", map[string]any{}, &out)
 	return out.Members, err
+}
+
+// runnersUp lists the names of the runners that are up.
+func (c *cluster) runnersUp(ctx context.Context) (names []string, err error) {
+	var out struct {
+		Runners []struct{ Name, State string }
+	}
+	err = c.call(ctx, "RunnerService/ListRunners", map[string]any{}, &out)
+	for _, r := range out.Runners {
+		if r.State == "up" {
+			names = append(names, r.Name)
+		}
+	}
+	return names, err
 }
 
 // report is what every command prints.
@@ -141,14 +157,11 @@ func (c *cluster) print(ctx context.Context) error {
 }
 
 // logs prints the end of each node's log, for when up fails.
-func (c *cluster) logs() error {
+func (c *cluster) logs() {
 	const most = 2 << 10
 	for _, n := range c.Nodes {
-		text, err := os.ReadFile(n.log())
-		if err != nil {
-			continue
+		if text, err := os.ReadFile(n.log()); err == nil {
+			fmt.Fprintf(os.Stderr, "--- %s\n%s\n", n.Name, text[max(0, len(text)-most):])
 		}
-		fmt.Fprintf(os.Stderr, "--- %s\n%s\n", n.Name, text[max(0, len(text)-most):])
 	}
-	return nil
 }

@@ -145,18 +145,14 @@ func (c *cluster) up(ctx context.Context) error {
 	if err := c.startHub(ctx); err != nil {
 		return fmt.Errorf("hub: %w", err)
 	}
-	coordinators := c.withRole(roleCoordinator)
-	first := coordinators[0]
+	first := c.Nodes[0]
 	if err := c.start(ctx, first); err != nil {
 		return fmt.Errorf("%s: %w", first.Name, err)
 	}
 	if err := c.readAdmin(ctx, first); err != nil {
 		return err
 	}
-	for _, n := range c.Nodes {
-		if n == first {
-			continue
-		}
+	for _, n := range c.Nodes[1:] {
 		if err := c.join(ctx, n); err != nil {
 			return fmt.Errorf("%s: %w", n.Name, err)
 		}
@@ -215,7 +211,7 @@ func (c *cluster) awaitMembers(ctx context.Context) error {
 		}
 		voters := 0
 		for _, m := range members {
-			if m.Role == "leader" || m.Role == "voter" {
+			if m.votes() {
 				voters++
 			}
 		}
@@ -225,20 +221,11 @@ func (c *cluster) awaitMembers(ctx context.Context) error {
 		return nil
 	})
 	return errors.Join(err, await(ctx, "runners", func() error {
-		var out struct{ Runners []struct{ State string } }
-		if err := c.call(ctx, "RunnerService/ListRunners", map[string]any{}, &out); err != nil {
-			return err
+		up, err := c.runnersUp(ctx)
+		if err == nil && len(up) != c.Plan.Runners {
+			return fmt.Errorf("%d of %d are up", len(up), c.Plan.Runners)
 		}
-		up := 0
-		for _, r := range out.Runners {
-			if r.State == "up" {
-				up++
-			}
-		}
-		if up != c.Plan.Runners {
-			return fmt.Errorf("%d of %d are up", up, c.Plan.Runners)
-		}
-		return nil
+		return err
 	}))
 }
 
@@ -249,7 +236,7 @@ func (c *cluster) down() error {
 		if mounted(n.dataDir()) {
 			_ = n.unstall() // an error says that it was not stalled
 		}
-		errs = append(errs, c.endAll(n), n.removeDisk())
+		errs = append(errs, n.endAll(), n.removeDisk())
 	}
 	errs = append(errs, c.Hub.kill(), c.removeNetwork())
 	if err := errors.Join(errs...); err != nil {

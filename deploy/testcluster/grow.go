@@ -51,7 +51,7 @@ func (c *cluster) remove(ctx context.Context, n *node) error {
 	if err := c.forget(ctx, n); err != nil {
 		return err
 	}
-	if err := errors.Join(c.endAll(n), n.removeDisk(), run("ip", "netns", "del", n.Space), os.RemoveAll(n.Dir)); err != nil {
+	if err := errors.Join(n.endAll(), n.removeDisk(), run("ip", "netns", "del", n.Space), os.RemoveAll(n.Dir)); err != nil {
 		return err
 	}
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(other *node) bool { return other == n })
@@ -63,7 +63,7 @@ func (c *cluster) remove(ctx context.Context, n *node) error {
 
 // replace is what an operator does whose node has lost its disk.
 func (c *cluster) replace(ctx context.Context, n *node) error {
-	if err := errors.Join(c.endAll(n), c.forget(ctx, n), n.wipe()); err != nil {
+	if err := errors.Join(n.endAll(), c.forget(ctx, n), n.wipe()); err != nil {
 		return err
 	}
 	n.Founder = false
@@ -102,22 +102,15 @@ func (c *cluster) awaitMember(ctx context.Context, n *node) error {
 			if err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(members, func(m member) bool { return m.Name == n.Name && (m.Role == "voter" || m.Role == "leader") }) {
+			if !slices.ContainsFunc(members, func(m member) bool { return m.Name == n.Name && m.votes() }) {
 				return fmt.Errorf("it does not vote among %v", members)
 			}
 			return nil
 		}
-		var out struct {
-			Runners []struct{ Name, State string }
+		up, err := c.runnersUp(ctx)
+		if err == nil && !slices.Contains(up, n.Name) {
+			return errors.New("it is not up")
 		}
-		if err := c.call(ctx, "RunnerService/ListRunners", map[string]any{}, &out); err != nil {
-			return err
-		}
-		for _, r := range out.Runners {
-			if r.Name == n.Name && r.State == "up" {
-				return nil
-			}
-		}
-		return errors.New("it is not up")
+		return err
 	})
 }

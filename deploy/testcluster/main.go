@@ -5,6 +5,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,10 +35,7 @@ func main() {
 const defaultDir = "/var/tmp/skerry-testcluster"
 
 func command() *cobra.Command {
-	dir := os.Getenv("SKERRY_TESTCLUSTER_DIR")
-	if dir == "" {
-		dir = defaultDir
-	}
+	dir := cmp.Or(os.Getenv("SKERRY_TESTCLUSTER_DIR"), defaultDir)
 	root := &cobra.Command{
 		Use: "testcluster", Short: "Run a cluster of coordinators and runners on this machine (as root)",
 		Long: "Each node is a real daemon in a network namespace of its own; a small process of this program makes the coordinators reachable on\n" +
@@ -55,24 +53,12 @@ func command() *cobra.Command {
 	root.AddCommand(upCommand(&dir), hubCommand(&dir),
 		simple(&dir, "down", "Stop everything and remove namespaces and directory", 0, func(_ context.Context, c *cluster, _ []string) error { return c.down() }),
 		simple(&dir, "status", "Print the cluster", 0, func(context.Context, *cluster, []string) error { return nil }),
-		simple(&dir, "kill NODE...", "Kill nodes with SIGKILL", -1, func(_ context.Context, c *cluster, nodes []string) error {
-			return c.eachNode(nodes, func(n *node) error { return c.end(n, syscall.SIGKILL) })
-		}),
-		simple(&dir, "stop NODE...", "Stop nodes in order", -1, func(_ context.Context, c *cluster, nodes []string) error {
-			return c.eachNode(nodes, func(n *node) error { return c.end(n, syscall.SIGTERM) })
-		}),
-		simple(&dir, "pause NODE...", "Stop nodes' processes from running (SIGSTOP)", -1, func(_ context.Context, c *cluster, nodes []string) error {
-			return c.eachNode(nodes, func(n *node) error { return c.signal(n, syscall.SIGSTOP) })
-		}),
-		simple(&dir, "resume NODE...", "Let paused nodes go on", -1, func(_ context.Context, c *cluster, nodes []string) error {
-			return c.eachNode(nodes, func(n *node) error { return c.signal(n, syscall.SIGCONT) })
-		}),
-		simple(&dir, "stall NODE...", "Let nothing be written to coordinators' disks (needs up --disks)", -1, func(_ context.Context, c *cluster, nodes []string) error {
-			return c.eachNode(nodes, (*node).stall)
-		}),
-		simple(&dir, "unstall NODE...", "Let the disks work again", -1, func(_ context.Context, c *cluster, nodes []string) error {
-			return c.eachNode(nodes, (*node).unstall)
-		}),
+		onNodes(&dir, "kill NODE...", "Kill nodes with SIGKILL", func(n *node) error { return n.end(syscall.SIGKILL) }),
+		onNodes(&dir, "stop NODE...", "Stop nodes in order", func(n *node) error { return n.end(syscall.SIGTERM) }),
+		onNodes(&dir, "pause NODE...", "Stop nodes' processes from running (SIGSTOP)", func(n *node) error { return n.signal(syscall.SIGSTOP) }),
+		onNodes(&dir, "resume NODE...", "Let paused nodes go on", func(n *node) error { return n.signal(syscall.SIGCONT) }),
+		onNodes(&dir, "stall NODE...", "Let nothing be written to coordinators' disks (needs up --disks)", (*node).stall),
+		onNodes(&dir, "unstall NODE...", "Let the disks work again", (*node).unstall),
 		simple(&dir, "clock NODE [--] OFFSET", "Make a coordinator's clock differ from the host's, by 90s or -- -90s; 0: no longer", 2, func(_ context.Context, c *cluster, words []string) error {
 			return c.eachNode(words[:1], func(n *node) error { return n.setClock(words[1]) })
 		}),
@@ -107,6 +93,11 @@ func simple(dir *string, use, short string, args int, run func(context.Context, 
 	}}
 }
 
+// onNodes is a simple command that does the same to each node that it names.
+func onNodes(dir *string, use, short string, do func(*node) error) *cobra.Command {
+	return simple(dir, use, short, -1, func(_ context.Context, c *cluster, nodes []string) error { return c.eachNode(nodes, do) })
+}
+
 func upCommand(dir *string) *cobra.Command {
 	plan := plan{Coordinators: 3, Runners: 3}
 	c := &cobra.Command{Use: "up", Short: "Make a cluster and wait until it takes work", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
@@ -115,7 +106,8 @@ func upCommand(dir *string) *cobra.Command {
 			return err
 		}
 		if err := c.up(cmd.Context()); err != nil {
-			return errors.Join(err, c.logs(), c.down())
+			c.logs()
+			return errors.Join(err, c.down())
 		}
 		return c.print(cmd.Context())
 	}}
@@ -132,9 +124,7 @@ func startCommand(dir *string) *cobra.Command {
 	bin, same := "", false
 	c := simple(dir, "start NODE...", "Start nodes that do not run", -1, func(ctx context.Context, c *cluster, nodes []string) error {
 		return c.eachNode(nodes, func(n *node) error {
-			if bin != "" {
-				n.Bin = bin
-			}
+			n.Bin = cmp.Or(bin, n.Bin)
 			if same {
 				return c.startAsIs(ctx, n)
 			}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,10 +74,7 @@ func (n *node) log() string       { return filepath.Join(n.Dir, "log") }
 
 // program is the daemon and its arguments.
 func (n *node) program() []string {
-	bin := n.Bin
-	if bin == "" {
-		bin = os.Getenv("SKERRY_BIN")
-	}
+	bin := cmp.Or(n.Bin, os.Getenv("SKERRY_BIN"))
 	switch n.Role {
 	case roleCoordinator:
 		return []string{filepath.Join(bin, "coordinator"), "--config", n.config()}
@@ -160,13 +158,6 @@ func (n *node) setClock(offset string) error {
 
 // configOf is a node's configuration with what the plan adds to it.
 func (c *cluster) configOf(n *node) string {
-	if n.Role == roleRunner {
-		return c.ownConfig(n) + c.Plan.RunnerYAML
-	}
-	return c.ownConfig(n)
-}
-
-func (c *cluster) ownConfig(n *node) string {
 	var others []string
 	for _, other := range c.withRole(roleCoordinator) {
 		if other != n {
@@ -183,7 +174,7 @@ metrics_listen: %s:%s
 proxy: %s
 labels: {node: %s}
 peer: {listen: "%s:%s"}
-`, n.Name, n.dataDir(), list, n.joinToken(), n.IP, portMetrics, c.proxyOf(n), n.Name, n.IP, portPeer)
+`, n.Name, n.dataDir(), list, n.joinToken(), n.IP, portMetrics, c.proxyOf(n), n.Name, n.IP, portPeer) + c.Plan.RunnerYAML
 	}
 	enter := "bootstrap: true"
 	if !n.Founder {
@@ -212,7 +203,7 @@ func (c *cluster) proxyOf(n *node) string {
 	return "none"
 }
 
-func (c *cluster) signal(n *node, sig syscall.Signal) error {
+func (n *node) signal(sig syscall.Signal) error {
 	if !n.Process.alive() {
 		return errors.New("it does not run")
 	}
@@ -220,8 +211,8 @@ func (c *cluster) signal(n *node, sig syscall.Signal) error {
 }
 
 // end signals the daemon and waits until it is gone.
-func (c *cluster) end(n *node, sig syscall.Signal) error {
-	if err := c.signal(n, sig); err != nil {
+func (n *node) end(sig syscall.Signal) error {
+	if err := n.signal(sig); err != nil {
 		return err
 	}
 	_ = syscall.Kill(n.Process.PID, syscall.SIGCONT) // a paused one would not end
@@ -234,7 +225,7 @@ func (c *cluster) end(n *node, sig syscall.Signal) error {
 }
 
 // endAll kills the daemon and what it has left running in its namespace.
-func (c *cluster) endAll(n *node) error {
+func (n *node) endAll() error {
 	if err := n.Process.kill(); err != nil {
 		return err
 	}

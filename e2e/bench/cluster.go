@@ -11,14 +11,13 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/e2e/internal/measure"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -66,17 +65,9 @@ func cluster(rounds int) error {
 	time.Sleep(10 * time.Second)
 	fmt.Println("idle memory in a cluster of 3 coordinators and 1 runner; budgets: coordinator <= 50 MiB, runnerd <= 40 MiB")
 	for _, n := range c.Nodes {
-		fmt.Printf("  %-3s %-11s %5.1f MiB\n", n.Name, n.Role, resident(n.Process.PID))
+		fmt.Printf("  %-3s %-11s %5.1f MiB\n", n.Name, n.Role, measure.Resident(n.Process.PID))
 	}
 	return c.failOvers(rounds)
-}
-
-func resident(pid int) float64 {
-	text, _ := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "status"))
-	_, rest, _ := strings.Cut(string(text), "VmRSS:")
-	var kib float64
-	_, _ = fmt.Sscan(rest, &kib)
-	return kib / 1024
 }
 
 func (c *testCluster) failOvers(rounds int) error {
@@ -114,7 +105,7 @@ func (c *testCluster) failOver(trust *tls.Config) (time.Duration, error) {
 			victim = n.Process.PID
 		case n.Role == "coordinator":
 			transport := &http.Transport{TLSClientConfig: trust, ForceAttemptHTTP2: true}
-			client := &http.Client{Transport: withToken{c.AdminToken, transport}, Timeout: 2 * time.Second}
+			client := &http.Client{Transport: measure.Bearer{Token: c.AdminToken, Base: transport}, Timeout: 2 * time.Second}
 			others = append(others, skerryv1connect.NewRunnerServiceClient(client, n.Endpoint))
 		}
 	}
@@ -139,17 +130,4 @@ func (c *testCluster) failOver(trust *tls.Config) (time.Duration, error) {
 	}
 	gap := time.Since(began)
 	return gap, c.testcluster("start", name)
-}
-
-// withToken is bearer on a transport of its own.
-type withToken struct {
-	token string
-	base  http.RoundTripper
-}
-
-// RoundTrip implements http.RoundTripper.
-func (w withToken) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+w.token)
-	return w.base.RoundTrip(r)
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"syscall"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/e2e/internal/measure"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -35,14 +35,16 @@ func compare(title, budget string, n int, ours, peer func() error) error {
 	}
 	fmt.Printf("%s, %d calls; budget for p50: %s\n", title, n, budget)
 	for _, percent := range []int{50, 90} {
-		at := func(i int) float64 { return ms(slices.Sorted(slices.Values(took[i][warmUp:]))[percent*(n-1)/100]) }
+		at := func(i int) float64 {
+			return measure.Millis(slices.Sorted(slices.Values(took[i][warmUp:]))[percent*(n-1)/100])
+		}
 		fmt.Printf("  p%d  %8.2f ms against %8.2f ms   ratio %.2f\n", percent, at(0), at(1), at(0)/at(1))
 	}
 	return nil
 }
 
 func (d *dev) agent(name string) (token string, _ error) {
-	tokens := skerryv1connect.NewTokenServiceClient(&http.Client{Transport: bearer(d.Ready.Token)}, d.Ready.Endpoint)
+	tokens := skerryv1connect.NewTokenServiceClient(withToken(d.Ready.Token), d.Ready.Endpoint)
 	res, err := tokens.CreateToken(context.Background(), connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: name}))
 	if err != nil {
 		return "", err
@@ -50,13 +52,23 @@ func (d *dev) agent(name string) (token string, _ error) {
 	return res.Msg.Secret, nil
 }
 
+// command returns a call that runs true under a network policy.
 func (d *dev) command(token, network string) func() error {
 	c := d.client(token)
-	return func() error { return runUnder(context.Background(), c, network) }
+	return func() error {
+		res, err := c.RunShell(context.Background(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Network: network}}))
+		if err != nil {
+			return err
+		}
+		if e := res.Msg.Execution; e.State != skerryv1.StateCompleted || e.GetSnapshot().GetDigest() == "" {
+			return fmt.Errorf("execution %s is %s (%v)", e.Id, e.State, e.Verdict)
+		}
+		return nil
+	}
 }
 
 func (d *dev) write(token string) func() error {
-	c := skerryv1connect.NewFileServiceClient(&http.Client{Transport: bearer(token)}, d.Ready.Endpoint)
+	c := skerryv1connect.NewFileServiceClient(withToken(token), d.Ready.Endpoint)
 	return func() error {
 		_, err := c.WriteFile(context.Background(), connect.NewRequest(&skerryv1.WriteFileRequest{Path: "note.txt", IfExists: "overwrite",
 			Content: &skerryv1.WriteFileRequest_Text{Text: time.Now().String()}}))
@@ -105,9 +117,9 @@ func (d *dev) sizes(sizes []string, n int, idle time.Duration) error {
 			return err
 		}
 	}
-	busy := resident(d.cmd.Process.Pid)
+	busy := measure.Resident(d.cmd.Process.Pid)
 	time.Sleep(idle)
-	fmt.Printf("memory of both daemons: %.0f MiB, and %.0f MiB after %s; budget: 200 MiB once idle\n", busy, resident(d.cmd.Process.Pid), idle)
+	fmt.Printf("memory of both daemons: %.0f MiB, and %.0f MiB after %s; budget: 200 MiB once idle\n", busy, measure.Resident(d.cmd.Process.Pid), idle)
 	return nil
 }
 

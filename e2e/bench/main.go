@@ -4,7 +4,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -18,9 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"connectrpc.com/connect"
-
-	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/e2e/internal/measure"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -33,13 +30,6 @@ func main() {
 	files := flag.String("files", "10000,100000,1000000", "workspace sizes for the size rows")
 	idle := flag.Duration("idle", 0, "after the size rows, wait this long and report the daemon's memory")
 	flag.Parse()
-	if *rounds > 0 {
-		if err := cluster(*rounds); err != nil {
-			fmt.Fprintln(os.Stderr, "bench:", err)
-			os.Exit(1)
-		}
-		return
-	}
 	measurements := map[string]func(*dev) error{
 		"latency":    func(d *dev) error { return d.latency(*n) },
 		"audit":      func(d *dev) error { return d.audit(*bin, *n) },
@@ -48,7 +38,13 @@ func main() {
 		"throughput": func(d *dev) error { return d.throughput(time.Duration(*seconds) * time.Second) },
 		"size":       func(d *dev) error { return d.sizes(strings.Split(*files, ","), *n/3+1, *idle) },
 	}
-	if err := run(*bin, strings.Split(*rows, ","), measurements); err != nil {
+	var err error
+	if *rounds > 0 {
+		err = cluster(*rounds)
+	} else {
+		err = run(*bin, strings.Split(*rows, ","), measurements)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
@@ -114,32 +110,12 @@ func (d *dev) stop() {
 	_ = d.cmd.Wait()
 }
 
-type bearer string
-
-func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+string(b))
-	return http.DefaultTransport.RoundTrip(r)
+func withToken(token string) *http.Client {
+	return &http.Client{Transport: measure.Bearer{Token: token, Base: http.DefaultTransport}}
 }
 
 func (d *dev) client(token string) skerryv1connect.ExecutionServiceClient {
-	return skerryv1connect.NewExecutionServiceClient(&http.Client{Transport: bearer(token)}, d.Ready.Endpoint)
-}
-
-func runTrue(ctx context.Context, c skerryv1connect.ExecutionServiceClient) error {
-	return runUnder(ctx, c, "none")
-}
-
-// runUnder runs true under a network policy.
-func runUnder(ctx context.Context, c skerryv1connect.ExecutionServiceClient, network string) error {
-	res, err := c.RunShell(ctx, connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Network: network}}))
-	if err != nil {
-		return err
-	}
-	if e := res.Msg.Execution; e.State != skerryv1.StateCompleted || e.GetSnapshot().GetDigest() == "" {
-		return fmt.Errorf("execution %s is %s (%v)", e.Id, e.State, e.Verdict)
-	}
-	return nil
+	return skerryv1connect.NewExecutionServiceClient(withToken(token), d.Ready.Endpoint)
 }
 
 // bwrapArgs is a sandbox as people make it by hand, without anything durable.
@@ -148,22 +124,20 @@ var bwrapArgs = []string{"--ro-bind", "/usr", "/usr", "--symlink", "usr/lib", "/
 
 func bareBwrap() error { return exec.Command("bwrap", bwrapArgs...).Run() }
 
-func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-
 const callers = 8
 
 func (d *dev) throughput(each time.Duration) error {
-	var clients []skerryv1connect.ExecutionServiceClient
+	var commands []func() error
 	for i := range callers {
 		token, err := d.agent(fmt.Sprint("caller", i))
 		if err != nil {
 			return err
 		}
-		c := d.client(token)
-		if err := runTrue(context.Background(), c); err != nil { // makes the workspace
+		command := d.command(token, "none")
+		if err := command(); err != nil { // makes the workspace
 			return err
 		}
-		clients = append(clients, c)
+		commands = append(commands, command)
 	}
 	one, err := rate(1, each, func(int) error { return bareBwrap() })
 	if err != nil {
@@ -173,7 +147,7 @@ func (d *dev) throughput(each time.Duration) error {
 	if err != nil {
 		return err
 	}
-	ours, err := rate(callers, each, func(i int) error { return runTrue(context.Background(), clients[i]) })
+	ours, err := rate(callers, each, func(i int) error { return commands[i]() })
 	if err != nil {
 		return err
 	}

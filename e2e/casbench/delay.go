@@ -66,19 +66,15 @@ func writePackets(ctx context.Context, to *os.File, line <-chan packet) {
 
 // tunIn makes the device tun0 in a network namespace. The thread that enters
 // the namespace ends with its goroutine.
-func tunIn(namespace string) (*os.File, error) {
-	type result struct {
-		file *os.File
-		err  error
-	}
-	made := make(chan result, 1)
+func tunIn(namespace string) (file *os.File, err error) {
+	done := make(chan struct{})
 	go func() {
+		defer close(done)
 		runtime.LockOSThread()
-		file, err := openTun("/run/netns/" + namespace)
-		made <- result{file, err}
+		file, err = openTun("/run/netns/" + namespace)
 	}()
-	r := <-made
-	return r.file, r.err
+	<-done
+	return file, err
 }
 
 func openTun(namespace string) (*os.File, error) {

@@ -19,6 +19,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -68,7 +69,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if b.objects > 0 {
 		return b.runObjects(ctx)
 	}
-	if err := b.generate(b.path("tree")); err != nil {
+	if err := b.generate(); err != nil {
 		return err
 	}
 	if b.transfer {
@@ -96,6 +97,18 @@ func (b *bench) run(ctx context.Context) (err error) {
 
 func (b *bench) path(name string) string { return filepath.Join(b.dir, name) }
 
+// command runs in the bench's directory. A prefix enters a network namespace.
+func (b *bench) command(ctx context.Context, prefix []string, args ...string) *exec.Cmd {
+	line := slices.Concat(prefix, args)
+	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
+	cmd.Dir = b.dir
+	return cmd
+}
+
+func (b *bench) sync(ctx context.Context) error {
+	return exec.CommandContext(ctx, "sync", "-f", b.dir).Run()
+}
+
 // step is one measured command, run by a shell in the bench's directory.
 type step struct {
 	what, tool, command string
@@ -105,7 +118,6 @@ type step struct {
 func (b *bench) steps() []step {
 	cas := "'" + b.runnerd + "' cas --store s "
 	git := "git --git-dir=gg/.git --work-tree=tree "
-	edit := func() error { return b.edit(b.path("tree")) }
 	return []step{
 		{"snapshot, first", "skerry", cas + "snapshot tree", nil},
 		{"snapshot, first", "restic", "restic init -q -r rr && restic backup -q -r rr tree && sync -f rr", nil},
@@ -118,7 +130,7 @@ func (b *bench) steps() []step {
 		{"snapshot, no change", "borg", "borg create bb::b tree", nil},
 		{"snapshot, no change", "casync", "casync make --store=cc.castr b.caidx tree", nil},
 		{"snapshot, no change", "git", git + "add -A", nil},
-		{"snapshot, 10 files changed", "skerry", cas + "snapshot tree", edit},
+		{"snapshot, 10 files changed", "skerry", cas + "snapshot tree", b.edit},
 		{"snapshot, 10 files changed", "restic", "restic backup -q -r rr tree", nil},
 		{"snapshot, 10 files changed", "borg", "borg create bb::c tree", nil},
 		{"snapshot, 10 files changed", "casync", "casync make --store=cc.castr c.caidx tree", nil},
@@ -142,11 +154,10 @@ func (b *bench) measure(ctx context.Context, s step) error {
 		fmt.Fprintln(os.Stderr, "not installed:", s.tool)
 		return nil
 	}
-	if err := exec.CommandContext(ctx, "sync", "-f", b.dir).Run(); err != nil {
+	if err := b.sync(ctx); err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "sh", "-c", s.command)
-	cmd.Dir = b.dir
+	cmd := b.command(ctx, nil, "sh", "-c", s.command)
 	cmd.Env = append(os.Environ(), "RESTIC_PASSWORD=bench", "BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=yes",
 		"RESTIC_CACHE_DIR="+b.path("restic-cache"), "BORG_BASE_DIR="+b.path("borg-base"))
 	start := time.Now()
@@ -175,16 +186,20 @@ func (b *bench) print() error {
 	return w.Flush()
 }
 
-// generate fills dir: 50 files a directory, half of them random bytes, half
+// file is the path of the tree's file number i.
+func (b *bench) file(i int) string {
+	return b.path(fmt.Sprintf("tree/d%03d/e%02d/f%06d", i/1000, i/50%20, i))
+}
+
+// generate fills the tree: 50 files a directory, half of them random bytes, half
 // of words, sizes exponentially distributed. The seed is fixed.
-func (b *bench) generate(dir string) error {
+func (b *bench) generate() error {
 	r := rand.New(rand.NewPCG(7, 7))
 	noise := rand.NewChaCha8([32]byte{7})
 	mean := float64(b.bytes) / float64(b.files)
 	for i := range b.files {
-		at := filepath.Join(dir, fmt.Sprintf("d%03d", i/1000), fmt.Sprintf("e%02d", i/50%20))
 		if i%50 == 0 {
-			if err := os.MkdirAll(at, 0o755); err != nil {
+			if err := os.MkdirAll(filepath.Dir(b.file(i)), 0o755); err != nil {
 				return err
 			}
 		}
@@ -194,7 +209,7 @@ func (b *bench) generate(dir string) error {
 		} else {
 			words(r, content)
 		}
-		if err := os.WriteFile(filepath.Join(at, fmt.Sprintf("f%06d", i)), content, 0o644); err != nil {
+		if err := os.WriteFile(b.file(i), content, 0o644); err != nil {
 			return err
 		}
 	}
@@ -215,9 +230,9 @@ func words(r *rand.Rand, b []byte) {
 }
 
 // edit changes the first file of each of ten directories.
-func (b *bench) edit(dir string) error {
+func (b *bench) edit() error {
 	for i := range 10 {
-		name := filepath.Join(dir, fmt.Sprintf("d%03d", i%max(1, b.files/1000)), "e00", fmt.Sprintf("f%06d", i%max(1, b.files/1000)*1000))
+		name := b.file(i % max(1, b.files/1000) * 1000)
 		if err := os.WriteFile(name, fmt.Appendf(nil, "edited %d", i), 0o644); err != nil {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"syscall"
@@ -35,11 +34,10 @@ func (b *bench) runObjects(ctx context.Context) error {
 	fmt.Fprintln(w, "| what\t| seconds\t| peak RSS, MiB\t| store, MiB\t| inodes\t|")
 	fmt.Fprintln(w, "|---\t|---\t|---\t|---\t|---\t|")
 	for _, s := range objectSteps {
-		if err := exec.CommandContext(ctx, "sync", "-f", b.dir).Run(); err != nil {
+		if err := b.sync(ctx); err != nil {
 			return err
 		}
-		cmd := exec.CommandContext(ctx, "sh", "-c", "exec '"+b.runnerd+"' cas --store s "+s.args)
-		cmd.Dir = b.dir
+		cmd := b.command(ctx, nil, "sh", "-c", "exec '"+b.runnerd+"' cas --store s "+s.args)
 		start := time.Now()
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w: %s", s.what, err, out)

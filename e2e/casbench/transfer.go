@@ -1,16 +1,13 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -30,7 +27,7 @@ func (b *bench) transfers(ctx context.Context) error {
 	} else {
 		fmt.Fprintln(os.Stderr, "left out, the link of 20 ms:", err)
 	}
-	t := &transfer{bench: b, times: make(map[string][]float64)}
+	t := &transfer{bench: b, times: make(map[series][]float64)}
 	if _, err := t.cas(ctx, nil, "keygen", "key"); err != nil {
 		return err
 	}
@@ -40,7 +37,7 @@ func (b *bench) transfers(ctx context.Context) error {
 		}
 	}
 	for round := range b.rounds {
-		if err := b.editPart(b.path("tree"), uint64(round)); err != nil {
+		if err := b.editPart(uint64(round)); err != nil {
 			return err
 		}
 		for i, l := range links {
@@ -49,20 +46,23 @@ func (b *bench) transfers(ctx context.Context) error {
 			}
 		}
 	}
-	return t.print(links)
+	return t.print()
 }
+
+// series is one row of the table.
+type series struct{ what, link, tool string }
 
 type transfer struct {
 	bench *bench
-	times map[string][]float64
-	what  []string
+	times map[series][]float64
+	order []series
 	tree  string
 }
 
 func (t *transfer) note(what string, l *link, tool string, start time.Time) {
-	key := what + "|" + l.name + "|" + tool
-	if !slices.Contains(t.what, key) {
-		t.what = append(t.what, key)
+	key := series{what, l.name, tool}
+	if t.times[key] == nil {
+		t.order = append(t.order, key)
 	}
 	took := time.Since(start).Seconds()
 	t.times[key] = append(t.times[key], took)
@@ -71,12 +71,11 @@ func (t *transfer) note(what string, l *link, tool string, start time.Time) {
 
 // cas runs a store command and decodes what it prints.
 func (t *transfer) cas(ctx context.Context, prefix []string, args ...string) (map[string]any, error) {
-	line := append(append(slices.Clone(prefix), t.bench.runnerd, "cas", "--json"), args...)
-	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Dir, cmd.Stderr = t.bench.dir, os.Stderr
+	cmd := t.bench.command(ctx, prefix, append([]string{t.bench.runnerd, "cas", "--json"}, args...)...)
+	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%q: %w", line, err)
+		return nil, fmt.Errorf("%q: %w", cmd.Args, err)
 	}
 	var v map[string]any
 	return v, json.Unmarshal(out, &v)
@@ -116,7 +115,7 @@ func (t *transfer) again(ctx context.Context, round, i int, l *link) error {
 	if err := t.rsync(ctx, "1 % changed", i, l); err != nil {
 		return err
 	}
-	if err := t.sync(ctx); err != nil {
+	if err := t.bench.sync(ctx); err != nil {
 		return err
 	}
 	start = time.Now()
@@ -125,16 +124,10 @@ func (t *transfer) again(ctx context.Context, round, i int, l *link) error {
 	return err
 }
 
-func (t *transfer) sync(ctx context.Context) error {
-	return exec.CommandContext(ctx, "sync", "-f", t.bench.dir).Run()
-}
-
-// server is a process that serves until it is stopped.
-type server struct{ cmd *exec.Cmd }
-
-func (s *server) stop() {
-	_ = s.cmd.Process.Signal(os.Interrupt)
-	_ = s.cmd.Wait()
+// stop ends a process that serves until it is interrupted.
+func stop(server *exec.Cmd) {
+	_ = server.Process.Signal(os.Interrupt)
+	_ = server.Wait()
 }
 
 func (t *transfer) pull(ctx context.Context, what string, i int, l *link) error {
@@ -151,14 +144,14 @@ func (t *transfer) pull(ctx context.Context, what string, i int, l *link) error 
 	if err := os.WriteFile(t.bench.path("grant"), []byte(token), 0o600); err != nil {
 		return err
 	}
-	if err := t.sync(ctx); err != nil {
+	if err := t.bench.sync(ctx); err != nil {
 		return err
 	}
-	s, url, err := t.serve(ctx, l)
+	server, url, err := t.serve(ctx, l)
 	if err != nil {
 		return err
 	}
-	defer s.stop()
+	defer stop(server)
 	args := []string{"pull", "--from", url, "--grant", "@grant", "--store", fmt.Sprint("b", i), "--pin", "bench"}
 	if l.tls {
 		args = append(args, "--tls-ca", "cert.pem")
@@ -172,13 +165,12 @@ func (t *transfer) pull(ctx context.Context, what string, i int, l *link) error 
 	return err
 }
 
-func (t *transfer) serve(ctx context.Context, l *link) (*server, string, error) {
-	line := append(slices.Clone(l.in), t.bench.runnerd, "cas", "--json", "serve", "--store", "a", "--listen", l.host+":0", "--grant-key", "key.pub")
+func (t *transfer) serve(ctx context.Context, l *link) (*exec.Cmd, string, error) {
+	cmd := t.bench.command(ctx, l.in, t.bench.runnerd, "cas", "--json", "serve", "--store", "a", "--listen", l.host+":0", "--grant-key", "key.pub")
 	if l.tls {
-		line = append(line, "--tls-cert", "cert.pem", "--tls-key", "tls.pem")
+		cmd.Args = append(cmd.Args, "--tls-cert", "cert.pem", "--tls-key", "tls.pem")
 	}
-	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Dir, cmd.Stderr = t.bench.dir, os.Stderr
+	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, "", err
@@ -186,13 +178,12 @@ func (t *transfer) serve(ctx context.Context, l *link) (*server, string, error) 
 	if err := cmd.Start(); err != nil {
 		return nil, "", err
 	}
-	s := &server{cmd}
 	var ready struct{ URL string }
-	if err := json.NewDecoder(bufio.NewReader(out)).Decode(&ready); err != nil {
-		s.stop()
-		return nil, "", fmt.Errorf("%q said nothing: %w", line, err)
+	if err := json.NewDecoder(out).Decode(&ready); err != nil {
+		stop(cmd)
+		return nil, "", fmt.Errorf("%q said nothing: %w", cmd.Args, err)
 	}
-	return s, ready.URL, nil
+	return cmd, ready.URL, nil
 }
 
 // rsync measures rsync -a from a daemon.
@@ -207,46 +198,41 @@ func (t *transfer) rsync(ctx context.Context, what string, i int, l *link) error
 	if err := os.WriteFile(t.bench.path("rsyncd.conf"), []byte(config), 0o600); err != nil {
 		return err
 	}
-	line := append(slices.Clone(l.in), "rsync", "--daemon", "--no-detach", "--config=rsyncd.conf")
-	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Dir, cmd.Stderr = t.bench.dir, os.Stderr
-	if err := cmd.Start(); err != nil {
+	server := t.bench.command(ctx, l.in, "rsync", "--daemon", "--no-detach", "--config=rsyncd.conf")
+	server.Stderr = os.Stderr
+	if err := server.Start(); err != nil {
 		return err
 	}
-	s := &server{cmd}
-	defer s.stop()
-	if err := errors.Join(t.listens(ctx, l, net.JoinHostPort(l.host, port)), t.sync(ctx)); err != nil {
+	defer stop(server)
+	if err := errors.Join(t.listens(ctx, l, port), t.bench.sync(ctx)); err != nil {
 		return err
 	}
-	line = append(slices.Clone(l.out), "rsync", "-a", fmt.Sprintf("rsync://%s:%s/tree/", l.host, port), fmt.Sprint("rsync", i))
+	cmd := t.bench.command(ctx, l.out, "rsync", "-a", fmt.Sprintf("rsync://%s:%s/tree/", l.host, port), fmt.Sprint("rsync", i))
 	start := time.Now()
-	cmd = exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Dir = t.bench.dir
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%q: %w: %s", line, err, out)
+		return fmt.Errorf("%q: %w: %s", cmd.Args, err, out)
 	}
 	t.note(what, l, "rsync -a", start)
-	err := t.sync(ctx)
+	err := t.bench.sync(ctx)
 	t.note(what+", synced", l, "rsync -a", start)
 	return err
 }
 
 // listens waits until a daemon of l accepts connections.
-func (t *transfer) listens(ctx context.Context, l *link, address string) error {
-	host, port, _ := net.SplitHostPort(address)
-	line := append(slices.Clone(l.out), "bash", "-c", fmt.Sprintf("for i in $(seq 100); do (exec 3<>/dev/tcp/%s/%s) 2>/dev/null && exit 0; sleep 0.05; done; exit 1", host, port))
-	if err := exec.CommandContext(ctx, line[0], line[1:]...).Run(); err != nil {
-		return fmt.Errorf("nothing listens on %s: %w", address, err)
+func (t *transfer) listens(ctx context.Context, l *link, port string) error {
+	cmd := t.bench.command(ctx, l.out, "bash", "-c", fmt.Sprintf("for i in $(seq 100); do (exec 3<>/dev/tcp/%s/%s) 2>/dev/null && exit 0; sleep 0.05; done; exit 1", l.host, port))
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("nothing listens on %s:%s: %w", l.host, port, err)
 	}
 	return nil
 }
 
 // editPart writes other bytes into every hundredth file, beginning elsewhere
 // each round.
-func (b *bench) editPart(dir string, round uint64) error {
+func (b *bench) editPart(round uint64) error {
 	r := rand.New(rand.NewPCG(11, round))
 	for i := int(round*37) % 100; i < b.files; i += 100 {
-		name := filepath.Join(dir, fmt.Sprintf("d%03d", i/1000), fmt.Sprintf("e%02d", i/50%20), fmt.Sprintf("f%06d", i))
+		name := b.file(i)
 		info, err := os.Stat(name)
 		if err != nil {
 			return err
@@ -261,9 +247,9 @@ func (b *bench) editPart(dir string, round uint64) error {
 }
 
 // print writes medians, and the ratio of the pull's to rsync's.
-func (t *transfer) print(links []*link) error {
-	median := func(what string, l *link, tool string) float64 {
-		all := slices.Sorted(slices.Values(t.times[what+"|"+l.name+"|"+tool]))
+func (t *transfer) print() error {
+	median := func(key series) float64 {
+		all := slices.Sorted(slices.Values(t.times[key]))
 		if len(all) == 0 {
 			return 0
 		}
@@ -272,18 +258,12 @@ func (t *transfer) print(links []*link) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 1, ' ', 0)
 	fmt.Fprintln(w, "| what\t| link\t| tool\t| seconds\t| pull / tool\t|")
 	fmt.Fprintln(w, "|---\t|---\t|---\t|---\t|---\t|")
-	for _, key := range t.what {
-		parts := strings.Split(key, "|")
-		for _, l := range links {
-			if l.name != parts[1] {
-				continue
-			}
-			ratio, own := "", median(parts[0], l, parts[2])
-			if parts[2] == "rsync -a" {
-				ratio = fmt.Sprintf("%.2f", median(strings.TrimSuffix(parts[0], ", synced"), l, "skerry pull")/own)
-			}
-			fmt.Fprintf(w, "| %s\t| %s\t| %s\t| %.2f\t| %s\t|\n", parts[0], parts[1], parts[2], own, ratio)
+	for _, key := range t.order {
+		ratio, own := "", median(key)
+		if key.tool == "rsync -a" {
+			ratio = fmt.Sprintf("%.2f", median(series{strings.TrimSuffix(key.what, ", synced"), key.link, "skerry pull"})/own)
 		}
+		fmt.Fprintf(w, "| %s\t| %s\t| %s\t| %.2f\t| %s\t|\n", key.what, key.link, key.tool, own, ratio)
 	}
 	return w.Flush()
 }

@@ -18,6 +18,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/e2e/internal/measure"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -130,16 +132,7 @@ func (d *daemon) metric(name string) (float64, error) {
 }
 
 // memory is the resident set in MiB.
-func (d *daemon) memory() float64 {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", d.cmd.Process.Pid))
-	for line := range strings.Lines(string(text)) {
-		if value, ok := strings.CutPrefix(line, "VmRSS:"); ok {
-			kib, _ := strconv.ParseFloat(strings.Fields(value)[0], 64)
-			return kib / 1024
-		}
-	}
-	return 0
-}
+func (d *daemon) memory() float64 { return measure.Resident(d.cmd.Process.Pid) }
 
 // cpu is the processor time used so far.
 func (d *daemon) cpu() time.Duration {
@@ -168,19 +161,6 @@ func (d *daemon) roots() (*tls.Config, error) {
 	return &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS13}, nil
 }
 
-// bearer is an HTTP client with a token.
-type bearer struct {
-	token string
-	base  http.RoundTripper
-}
-
-// RoundTrip implements http.RoundTripper.
-func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+b.token)
-	return b.base.RoundTrip(r)
-}
-
 // waitFor repeats check until it gives no error.
 func waitFor(ctx context.Context, limit time.Duration, what string, check func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -190,10 +170,8 @@ func waitFor(ctx context.Context, limit time.Duration, what string, check func()
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !pause.For(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("wait for %s: %w", what, err)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -11,11 +11,7 @@ import (
 )
 
 // snapshot measures how long small writes wait while a snapshot is taken.
-func (s *sim) snapshot(ctx context.Context) error {
-	leader, err := s.leader(ctx)
-	if err != nil {
-		return err
-	}
+func (s *sim) snapshot(ctx context.Context, leader *daemon) error {
 	done := make(chan error, 1)
 	var took time.Duration
 	go func() {
@@ -37,9 +33,9 @@ func (s *sim) snapshot(ctx context.Context) error {
 				return err
 			}
 			s.report.add("snapshot taken, beside writes", took.Seconds(), "s", "")
-			s.report.add("a small write meanwhile, p50", ms(all.at(0.5)), "ms", "")
-			s.report.add("a small write meanwhile, p99", ms(all.at(0.99)), "ms", "")
-			s.report.add("a small write meanwhile, longest", ms(all.at(1)), "ms", "<= 100 pause")
+			s.report.add("a small write meanwhile, p50", all.millis(0.5), "ms", "")
+			s.report.add("a small write meanwhile, p99", all.millis(0.99), "ms", "")
+			s.report.add("a small write meanwhile, longest", all.millis(1), "ms", "<= 100 pause")
 			s.report.add("memory after a snapshot", leader.memory(), "MiB", "")
 			return nil
 		default:
@@ -63,11 +59,7 @@ func (s *sim) takeSnapshot(ctx context.Context, at *daemon) error {
 }
 
 // failOver kills the leader; a lone one is started again at once.
-func (s *sim) failOver(ctx context.Context) error {
-	leader, err := s.leader(ctx)
-	if err != nil {
-		return err
-	}
+func (s *sim) failOver(ctx context.Context, leader *daemon) error {
 	leader.kill()
 	began := time.Now()
 	if !s.several() {
@@ -95,8 +87,8 @@ func (s *sim) failOver(ctx context.Context) error {
 		return err
 	}
 	s.report.add("leader killed: all runners up again", took.Seconds(), "s", "")
-	s.report.add("small writes while they come, p50", ms(meanwhile.at(0.5)), "ms", "")
-	s.report.add("small writes while they come, longest", ms(meanwhile.at(1)), "ms", "")
+	s.report.add("small writes while they come, p50", meanwhile.millis(0.5), "ms", "")
+	s.report.add("small writes while they come, longest", meanwhile.millis(1), "ms", "")
 	rate, err := s.assign(ctx, next, true, 16, 5*time.Second)
 	s.report.add("first calls of agents right after", rate, "/s", "")
 	return err

@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/e2e/internal/measure"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -20,13 +21,13 @@ type latencies struct {
 	err  error
 }
 
-// at gives a quantile.
-func (l *latencies) at(q float64) time.Duration {
+// millis gives a quantile in milliseconds.
+func (l *latencies) millis(q float64) float64 {
 	if len(l.took) == 0 {
 		return 0
 	}
 	sorted := slices.Sorted(slices.Values(l.took))
-	return sorted[int(q*float64(len(sorted)-1))]
+	return measure.Millis(sorted[int(q*float64(len(sorted)-1))])
 }
 
 // steadily calls do every so often from several callers for a while, whether or
@@ -66,8 +67,6 @@ func steadily(ctx context.Context, length, every time.Duration, do func(n int) e
 	}
 }
 
-func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-
 // assign has agents without a workspace make their first call, and gives calls a second.
 func (s *sim) assign(ctx context.Context, at *daemon, named bool, callers int, length time.Duration) (float64, error) {
 	var done, next atomic.Int64
@@ -79,7 +78,7 @@ func (s *sim) assign(ctx context.Context, at *daemon, named bool, callers int, l
 		work.Go(func() {
 			for time.Since(began) < length && failed.Load() == nil {
 				n := int(next.Add(1)) - 1
-				if n >= s.world.fresh {
+				if n >= fresh {
 					return
 				}
 				if err := s.firstCall(ctx, at, n, named); err != nil {

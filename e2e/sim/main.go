@@ -24,7 +24,6 @@ type plan struct {
 	Heads        int           `json:"headsPerSecond"`
 	Idle         time.Duration `json:"-"`
 	Short        time.Duration `json:"-"`
-	Profile      string        `json:"-"`
 }
 
 func main() {
@@ -92,8 +91,8 @@ func simulate(ctx context.Context, p plan) (*report, error) {
 		run  func(context.Context) error
 	}{
 		{"start", s.start}, {"fill the state", s.fill}, {"restart with the state", s.restartAll}, {"runners come", s.bringRunners},
-		{"heartbeats alone", s.idle}, {"writes", s.writes}, {"assignments", s.assignments}, {"storm of heads", s.storm},
-		{"snapshot", s.snapshot}, {"leader killed", s.failOver},
+		{"heartbeats alone", s.atLeader(s.idle)}, {"writes", s.atLeader(s.writes)}, {"assignments", s.atLeader(s.assignments)}, {"storm of heads", s.atLeader(s.storm)},
+		{"snapshot", s.atLeader(s.snapshot)}, {"leader killed", s.atLeader(s.failOver)},
 	} {
 		fmt.Fprintln(os.Stderr, phase.name)
 		if err := phase.run(ctx); err != nil {

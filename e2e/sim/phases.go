@@ -15,6 +15,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/e2e/internal/measure"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -30,7 +31,7 @@ type sim struct {
 	http    *http.Transport
 	world   *world
 	tokens  map[string]string
-	fleet   *fleet
+	fleet   fleet
 	stop    context.CancelFunc
 	nextNew int
 }
@@ -48,7 +49,7 @@ func (s *sim) close() {
 }
 
 func (s *sim) client(token string) *http.Client {
-	return &http.Client{Transport: bearer{token, s.http}}
+	return &http.Client{Transport: measure.Bearer{Token: token, Base: s.http}}
 }
 
 // leader is the coordinator that answers calls itself.
@@ -66,6 +67,17 @@ func (s *sim) leader(ctx context.Context) (found *daemon, err error) {
 		return errors.New("none leads")
 	})
 	return found, err
+}
+
+// atLeader gives a phase the coordinator that leads when it begins.
+func (s *sim) atLeader(phase func(context.Context, *daemon) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		leader, err := s.leader(ctx)
+		if err != nil {
+			return err
+		}
+		return phase(ctx, leader)
+	}
 }
 
 // start starts the coordinators with nothing in them.
@@ -208,19 +220,19 @@ func (s *sim) bringRunners(ctx context.Context) error {
 	for _, d := range s.daemons {
 		endpoints = append(endpoints, d.endpoint())
 	}
-	s.fleet = newFleet(s.world, s.tokens, s.trust, endpoints)
+	s.fleet = newFleet(s.world)
 	ctx, s.stop = context.WithCancel(ctx)
 	leader, err := s.leader(ctx)
 	if err != nil {
 		return err
 	}
 	before, cpu, began := leader.memory(), leader.cpu(), time.Now()
-	s.fleet.run(ctx)
+	s.fleet.run(ctx, s.tokens, s.trust, endpoints)
 	if err := s.awaitRunners(ctx); err != nil {
 		return err
 	}
 	s.report.add("all runners up, dialling at once", time.Since(began).Seconds(), "s", "")
-	s.report.add("processor time for that, each runner", float64(leader.cpu()-cpu)/float64(time.Millisecond)/float64(s.plan.Runners), "ms", "")
+	s.report.add("processor time for that, each runner", measure.Millis(leader.cpu()-cpu)/float64(s.plan.Runners), "ms", "")
 	time.Sleep(5 * time.Second)
 	s.report.add("memory with the runners too", leader.memory(), "MiB", "")
 	s.report.add("memory of each runner's link", (leader.memory()-before)*1024/float64(s.plan.Runners), "KiB", "")
@@ -242,11 +254,7 @@ func (s *sim) awaitRunners(ctx context.Context) error {
 }
 
 // idle measures what heartbeats alone cost.
-func (s *sim) idle(ctx context.Context) error {
-	leader, err := s.leader(ctx)
-	if err != nil {
-		return err
-	}
+func (s *sim) idle(_ context.Context, leader *daemon) error {
 	time.Sleep(5 * time.Second)
 	index, err := leader.metric("skerry_raft_last_index")
 	if err != nil {
@@ -271,28 +279,20 @@ func (s *sim) cordon(ctx context.Context, at *daemon) func(n int) error {
 }
 
 // writes measures a steady stream of small writes.
-func (s *sim) writes(ctx context.Context) error {
-	leader, err := s.leader(ctx)
-	if err != nil {
-		return err
-	}
+func (s *sim) writes(ctx context.Context, leader *daemon) error {
 	cpu, began := leader.cpu(), time.Now()
 	got := steadily(ctx, s.plan.Short, 10*time.Millisecond, s.cordon(ctx, leader))
 	if got.err != nil {
 		return got.err
 	}
 	s.report.add("100 small writes a second", (leader.cpu()-cpu).Seconds()/time.Since(began).Seconds(), "cores", "")
-	s.report.add("a small write, p50", ms(got.at(0.5)), "ms", "")
-	s.report.add("a small write, longest", ms(got.at(1)), "ms", "")
+	s.report.add("a small write, p50", got.millis(0.5), "ms", "")
+	s.report.add("a small write, longest", got.millis(1), "ms", "")
 	return nil
 }
 
 // assignments measures first calls of agents: place, commit, and ask the runner.
-func (s *sim) assignments(ctx context.Context) error {
-	leader, err := s.leader(ctx)
-	if err != nil {
-		return err
-	}
+func (s *sim) assignments(ctx context.Context, leader *daemon) error {
 	for _, named := range []bool{true, false} {
 		rate, err := s.assign(ctx, leader, named, 16, s.plan.Short)
 		if err != nil {
@@ -308,11 +308,7 @@ func (s *sim) assignments(ctx context.Context) error {
 }
 
 // storm has each runner report new heads for a while.
-func (s *sim) storm(ctx context.Context) error {
-	leader, err := s.leader(ctx)
-	if err != nil {
-		return err
-	}
+func (s *sim) storm(_ context.Context, leader *daemon) error {
 	index, err := leader.metric("skerry_raft_last_index")
 	if err != nil {
 		return err
@@ -320,12 +316,12 @@ func (s *sim) storm(ctx context.Context) error {
 	cpu, began, told := leader.cpu(), time.Now(), 0
 	rounds := int(s.plan.Short / time.Second)
 	for round := range rounds {
-		for i, r := range s.fleet.runners {
+		for i, r := range s.fleet {
 			if r.report(round, s.plan.Heads) {
 				told += s.plan.Heads
 			}
 			if i%100 == 0 { // spread over the second
-				time.Sleep(time.Until(began.Add(time.Duration(round)*time.Second + time.Duration(i)*time.Second/time.Duration(len(s.fleet.runners)))))
+				time.Sleep(time.Until(began.Add(time.Duration(round)*time.Second + time.Duration(i)*time.Second/time.Duration(len(s.fleet)))))
 			}
 		}
 	}

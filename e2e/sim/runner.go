@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"net/http"
-	"sync"
 	"sync/atomic"
 
 	"connectrpc.com/connect"
@@ -17,35 +16,20 @@ import (
 
 // fleet is all simulated runners: each has a real link and answers what the
 // coordinator asks of a runner that has nothing to do.
-type fleet struct {
-	world     *world
-	tokens    map[string]string
-	trust     *tls.Config
-	endpoints []string
-	handler   http.Handler
-
-	runners  []*runner
-	attached atomic.Int64
-	work     sync.WaitGroup
-}
+type fleet []*runner
 
 // runner is one simulated runner.
 type runner struct {
-	fleet  *fleet
-	number int
+	number     int
+	workspaces []string
 	// Told of each further number of commits that its workspaces have.
 	seq  atomic.Uint64
 	more chan []*skerryv1.Workspace
 }
 
-func newFleet(w *world, tokens map[string]string, trust *tls.Config, endpoints []string) *fleet {
-	f := &fleet{world: w, tokens: tokens, trust: trust, endpoints: endpoints}
-	mux := http.NewServeMux()
-	mux.Handle(rpc.NewRunnerControlServiceHandler(control{}))
-	mux.Handle(rpc.NewFileServiceHandler(files{}))
-	f.handler = mux
-	for n := range w.runners {
-		f.runners = append(f.runners, &runner{fleet: f, number: n, more: make(chan []*skerryv1.Workspace, 16)})
+func newFleet(w *world) (f fleet) {
+	for n, workspaces := range w.workspaces {
+		f = append(f, &runner{number: n, workspaces: workspaces, more: make(chan []*skerryv1.Workspace, 16)})
 	}
 	return f
 }
@@ -53,24 +37,23 @@ func newFleet(w *world, tokens map[string]string, trust *tls.Config, endpoints [
 type runnerKey struct{}
 
 // run keeps every runner's link until ctx ends.
-func (f *fleet) run(ctx context.Context) {
-	for _, r := range f.runners {
+func (f fleet) run(ctx context.Context, tokens map[string]string, trust *tls.Config, endpoints []string) {
+	mux := http.NewServeMux()
+	mux.Handle(rpc.NewRunnerControlServiceHandler(control{}))
+	mux.Handle(rpc.NewFileServiceHandler(files{}))
+	for _, r := range f {
 		name := runnerName(r.number)
-		token := f.tokens[name]
-		f.work.Go(func() {
-			cfg := link.RunConfig{Endpoints: f.endpoints, Token: func() (string, error) { return token, nil }, TLS: f.trust, Name: name}
-			_ = link.Run(context.WithValue(ctx, runnerKey{}, r), cfg, f.handler, slog.New(slog.DiscardHandler))
-		})
+		cfg := link.RunConfig{Endpoints: endpoints, Token: func() (string, error) { return tokens[name], nil }, TLS: trust, Name: name}
+		go func() { _ = link.Run(context.WithValue(ctx, runnerKey{}, r), cfg, mux, slog.New(slog.DiscardHandler)) }()
 	}
 }
 
 // heads are the runner's workspaces from one on, at most n, as they stand.
 func (r *runner) heads(from, n int) []*skerryv1.Workspace {
-	list := r.fleet.world.workspaces[r.number]
 	out := make([]*skerryv1.Workspace, 0, n)
 	seq := r.seq.Load() + 1
-	for i := range min(n, len(list)) {
-		id := list[(from+i)%len(list)]
+	for i := range min(n, len(r.workspaces)) {
+		id := r.workspaces[(from+i)%len(r.workspaces)]
 		out = append(out, &skerryv1.Workspace{Id: id, Epoch: 1, State: skerryv1.WorkspaceReady, Head: &skerryv1.Snapshot{
 			Seq: seq, Digest: digestOf(id, i, seq), Commit: digestOf(id, -i, seq)}})
 	}
@@ -101,7 +84,6 @@ func runnerOf(ctx context.Context) *runner {
 // Attach implements RunnerControlServiceHandler.
 func (control) Attach(ctx context.Context, _ *connect.Request[skerryv1.AttachRequest]) (*connect.Response[skerryv1.AttachResponse], error) {
 	r := runnerOf(ctx)
-	r.fleet.attached.Add(1)
 	return connect.NewResponse(&skerryv1.AttachResponse{Runner: &skerryv1.Runner{Name: runnerName(r.number), Version: "sim", Tier: "bubblewrap",
 		Slots: 8, Labels: labels(r.number)}}), nil
 }
@@ -110,7 +92,7 @@ func (control) Attach(ctx context.Context, _ *connect.Request[skerryv1.AttachReq
 // it tells of every workspace first; here they have no news.
 func (control) WatchWorkspaces(ctx context.Context, _ *connect.Request[skerryv1.WatchWorkspacesRequest], out *connect.ServerStream[skerryv1.WatchWorkspacesResponse]) error {
 	r := runnerOf(ctx)
-	first := r.heads(0, len(r.fleet.world.workspaces[r.number]))
+	first := r.heads(0, len(r.workspaces))
 	for _, ws := range first {
 		ws.Head.Seq = min(ws.Head.Seq, 1)
 	}

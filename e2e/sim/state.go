@@ -21,7 +21,7 @@ import (
 // world is the state that is written as a snapshot: agents whose workspaces are
 // spread over the runners, each with a head, and some agents without any.
 type world struct {
-	runners, agents, fresh int
+	runners, agents, total int
 	// Ids by runner, and whose each is.
 	workspaces [][]string
 }
@@ -32,7 +32,7 @@ const (
 )
 
 func newWorld(p plan) *world {
-	w := &world{runners: p.Runners, agents: (p.Workspaces + perAgent - 1) / perAgent, fresh: fresh, workspaces: make([][]string, p.Runners)}
+	w := &world{runners: p.Runners, agents: (p.Workspaces + perAgent - 1) / perAgent, total: p.Workspaces, workspaces: make([][]string, p.Runners)}
 	now := time.Now()
 	for n := range p.Workspaces {
 		r := w.runnerOf(n)
@@ -110,7 +110,7 @@ func (w *world) agentNames() []string {
 	for n := range w.agents {
 		names = append(names, agentName(n))
 	}
-	for n := range w.fresh {
+	for n := range fresh {
 		names = append(names, freshName(n))
 	}
 	return names
@@ -118,7 +118,7 @@ func (w *world) agentNames() []string {
 
 func (w *world) writeWorkspaces(to *writer, now *timestamppb.Timestamp) {
 	next := make([]int, w.runners)
-	for n, total := 0, w.total(); n < total; n++ {
+	for n := range w.total {
 		r := w.runnerOf(n)
 		id := w.workspaces[r][next[r]]
 		next[r]++
@@ -126,13 +126,6 @@ func (w *world) writeWorkspaces(to *writer, now *timestamppb.Timestamp) {
 			Id: id, Agent: agentName(n % w.agents), Runner: runnerName(r), Epoch: 1, Created: now,
 			Head: &raftlogv1.Head{WorkspaceId: id, Epoch: 1, Seq: 1, Digest: digestOf("tree", n, 1), Commit: digestOf("commit", n, 1), State: skerryv1.WorkspaceReady}}}})
 	}
-}
-
-func (w *world) total() (n int) {
-	for _, list := range w.workspaces {
-		n += len(list)
-	}
-	return n
 }
 
 func labels(n int) map[string]string {

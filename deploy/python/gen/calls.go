@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -64,10 +65,7 @@ func (c *callWriter) method(method *protogen.Method) {
 		define, result = "def ", "AsyncIterator["+answer+"]"
 	}
 	c.out.P("\n    ", define, name, "(\n        self,\n", star, strings.Join(params, ""), "    ) -> ", result, ":")
-	doc := text(string(method.Comments.Leading), "        ")
-	if doc == "" {
-		doc = method.GoName + "."
-	}
+	doc := cmp.Or(text(string(method.Comments.Leading), "        "), method.GoName+".")
 	if len(docs) > 0 {
 		doc += "\n\n" + strings.Join(docs, "") + "        "
 	}

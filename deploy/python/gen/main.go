@@ -50,7 +50,7 @@ func main() {
 		if len(calls) == 0 {
 			return errors.New("no service has an RPC for agents")
 		}
-		slices.SortFunc(calls, func(a, b *protogen.Service) int { return order(a.GoName, b.GoName) })
+		slices.SortFunc(calls, func(a, b *protogen.Service) int { return strings.Compare(a.GoName, b.GoName) })
 		m := &messages{out: p.NewGeneratedFile("messages.py", ""), seen: map[string]bool{}}
 		m.begin()
 		c := &callWriter{out: p.NewGeneratedFile("_async/calls.py", ""), messages: m}
@@ -61,14 +61,4 @@ func main() {
 		c.end(calls)
 		return nil
 	})
-}
-
-func order(a, b string) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"strings"
 
 	"google.golang.org/protobuf/compiler/protogen"
@@ -45,20 +46,13 @@ func (m *messages) need(msg *protogen.Message) {
 		}
 	}
 	m.out.P("\n\nclass ", name, "(Message):")
-	m.out.P(`    """`, text(orName(msg.Comments.Leading, name), "    "), `"""`)
+	m.out.P(`    """`, text(cmp.Or(string(msg.Comments.Leading), name+"."), "    "), `"""`)
 	for _, f := range msg.Fields {
 		m.out.P("\n    ", pyName(f), ": ", pyType(f), " = ", pyDefault(f))
 		if doc := text(string(f.Comments.Leading), "    "); doc != "" {
 			m.out.P(`    """`, doc, `"""`)
 		}
 	}
-}
-
-func orName(c protogen.Comments, name string) string {
-	if c == "" {
-		return name + "."
-	}
-	return string(c)
 }
 
 // text is a comment as a docstring has it.
