@@ -15,6 +15,8 @@ import (
 )
 
 // These are what a server needs: Config, Clients and their parts.
+//
+//nolint:revive // the adapter documents them
 type (
 	Config        = mcp.Config
 	Selection     = mcp.Selection

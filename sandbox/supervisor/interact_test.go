@@ -274,7 +274,8 @@ func TestTerminal(t *testing.T) {
 	y.write("\x1a")
 	f.await(t, "Stopped")
 	f.await(t, "cat\r\n$ ")
-	y.write("kill -9 %1; wait 2>/dev/null; echo shell goes on\r")
+	// wait returns for a job that is still stopped, and bash does not exit while it has one.
+	y.write("kill -9 %1; while kill -0 %1 2>/dev/null; do sleep 0.01; done; echo shell goes on\r")
 	f.await(t, "\nshell goes on")
 	y.write("exit 9\r")
 	exit := wait(t, h)
