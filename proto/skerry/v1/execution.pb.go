@@ -2445,7 +2445,8 @@ type Verdict struct {
 	Limit string `protobuf:"bytes,5,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Background processes that outlived the command and were killed.
 	LeftoverProcesses uint32 `protobuf:"varint,6,opt,name=leftover_processes,json=leftoverProcesses,proto3" json:"leftover_processes,omitempty"`
-	// Set if the strict shell mode may have caused the failure.
+	// Set if the sandbox, a limit or the strict shell mode may have caused a failure, or
+	// will discard what the command set up. It says what to change.
 	Hint string `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`
 	// Set if a pool ended it: "ALLOCATION_ENDED", "PILOT_LOST", or the reason of the
 	// error that kept it from starting.

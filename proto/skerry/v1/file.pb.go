@@ -326,7 +326,9 @@ type ReadFileRequest struct {
 	Encoding string `protobuf:"bytes,7,opt,name=encoding,proto3" json:"encoding,omitempty"`
 	// Return an image or audio file in media, and downscale a large image.
 	// path may then be the media://sha256-... handle of a file in the snapshot.
-	Media         bool `protobuf:"varint,8,opt,name=media,proto3" json:"media,omitempty"`
+	Media bool `protobuf:"varint,8,opt,name=media,proto3" json:"media,omitempty"`
+	// Size limit of the page, up to 1 MiB; 0: 40 KiB. A longer line is cut.
+	MaxBytes      uint32 `protobuf:"varint,9,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -415,6 +417,13 @@ func (x *ReadFileRequest) GetMedia() bool {
 		return x.Media
 	}
 	return false
+}
+
+func (x *ReadFileRequest) GetMaxBytes() uint32 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
 }
 
 type ReadFileResponse struct {
@@ -2649,7 +2658,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04mode\x18\x05 \x01(\rR\x04mode\x12%\n" +
 	"\x0esymlink_target\x18\x06 \x01(\tR\rsymlinkTarget\x12\x16\n" +
 	"\x06digest\x18\a \x01(\tR\x06digest\x12\x19\n" +
-	"\braw_path\x18\b \x01(\fR\arawPath\"\x97\x02\n" +
+	"\braw_path\x18\b \x01(\fR\arawPath\"\xbc\x02\n" +
 	"\x0fReadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
@@ -2658,7 +2667,8 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\x12\x1f\n" +
 	"\x04live\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01\x12\"\n" +
 	"\bencoding\x18\a \x01(\tB\x06\xea\x84\x1c\x02\b\x02R\bencoding\x12\x1c\n" +
-	"\x05media\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x02R\x05mediaB\a\n" +
+	"\x05media\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x02R\x05media\x12#\n" +
+	"\tmax_bytes\x18\t \x01(\rB\x06\xea\x84\x1c\x02\b\x04R\bmaxBytesB\a\n" +
 	"\x05_live\"\xd5\x03\n" +
 	"\x10ReadFileResponse\x12'\n" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12\x12\n" +

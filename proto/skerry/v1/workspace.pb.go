@@ -1806,7 +1806,10 @@ type Changes struct {
 	ModifiedCount uint32                 `protobuf:"varint,5,opt,name=modified_count,json=modifiedCount,proto3" json:"modified_count,omitempty"`
 	DeletedCount  uint32                 `protobuf:"varint,6,opt,name=deleted_count,json=deletedCount,proto3" json:"deleted_count,omitempty"`
 	// Some list is shorter than its count.
-	Truncated     bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	Truncated bool `protobuf:"varint,7,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// Directories with too many changes to show one by one, such as .venv. Their paths
+	// come last in the lists above, and are part of the counts.
+	Bulk          []*BulkChange `protobuf:"bytes,8,rep,name=bulk,proto3" json:"bulk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1888,6 +1891,82 @@ func (x *Changes) GetTruncated() bool {
 		return x.Truncated
 	}
 	return false
+}
+
+func (x *Changes) GetBulk() []*BulkChange {
+	if x != nil {
+		return x.Bulk
+	}
+	return nil
+}
+
+// BulkChange counts the changes below a directory.
+type BulkChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Directory     string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
+	CreatedCount  uint32                 `protobuf:"varint,2,opt,name=created_count,json=createdCount,proto3" json:"created_count,omitempty"`
+	ModifiedCount uint32                 `protobuf:"varint,3,opt,name=modified_count,json=modifiedCount,proto3" json:"modified_count,omitempty"`
+	DeletedCount  uint32                 `protobuf:"varint,4,opt,name=deleted_count,json=deletedCount,proto3" json:"deleted_count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BulkChange) Reset() {
+	*x = BulkChange{}
+	mi := &file_skerry_v1_workspace_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BulkChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BulkChange) ProtoMessage() {}
+
+func (x *BulkChange) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_workspace_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BulkChange.ProtoReflect.Descriptor instead.
+func (*BulkChange) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_workspace_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *BulkChange) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *BulkChange) GetCreatedCount() uint32 {
+	if x != nil {
+		return x.CreatedCount
+	}
+	return 0
+}
+
+func (x *BulkChange) GetModifiedCount() uint32 {
+	if x != nil {
+		return x.ModifiedCount
+	}
+	return 0
+}
+
+func (x *BulkChange) GetDeletedCount() uint32 {
+	if x != nil {
+		return x.DeletedCount
+	}
+	return 0
 }
 
 var File_skerry_v1_workspace_proto protoreflect.FileDescriptor
@@ -2031,7 +2110,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\vsource_kind\x18\x03 \x01(\tR\n" +
 	"sourceKind\x12\x16\n" +
 	"\x06source\x18\x04 \x01(\tR\x06source\x12 \n" +
-	"\voverlapping\x18\x05 \x03(\tR\voverlapping\"\xe8\x01\n" +
+	"\voverlapping\x18\x05 \x03(\tR\voverlapping\"\x93\x02\n" +
 	"\aChanges\x12\x18\n" +
 	"\acreated\x18\x01 \x03(\tR\acreated\x12\x1a\n" +
 	"\bmodified\x18\x02 \x03(\tR\bmodified\x12\x18\n" +
@@ -2039,7 +2118,14 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\rcreated_count\x18\x04 \x01(\rR\fcreatedCount\x12%\n" +
 	"\x0emodified_count\x18\x05 \x01(\rR\rmodifiedCount\x12#\n" +
 	"\rdeleted_count\x18\x06 \x01(\rR\fdeletedCount\x12\x1c\n" +
-	"\ttruncated\x18\a \x01(\bR\ttruncated2\x83\x06\n" +
+	"\ttruncated\x18\a \x01(\bR\ttruncated\x12)\n" +
+	"\x04bulk\x18\b \x03(\v2\x15.skerry.v1.BulkChangeR\x04bulk\"\x9b\x01\n" +
+	"\n" +
+	"BulkChange\x12\x1c\n" +
+	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12#\n" +
+	"\rcreated_count\x18\x02 \x01(\rR\fcreatedCount\x12%\n" +
+	"\x0emodified_count\x18\x03 \x01(\rR\rmodifiedCount\x12#\n" +
+	"\rdeleted_count\x18\x04 \x01(\rR\fdeletedCount2\x83\x06\n" +
 	"\x10WorkspaceService\x12a\n" +
 	"\x0eListWorkspaces\x12 .skerry.v1.ListWorkspacesRequest\x1a!.skerry.v1.ListWorkspacesResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x03\x12C\n" +
@@ -2070,7 +2156,7 @@ func file_skerry_v1_workspace_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_workspace_proto_rawDescData
 }
 
-var file_skerry_v1_workspace_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_skerry_v1_workspace_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_skerry_v1_workspace_proto_goTypes = []any{
 	(*ListBranchesRequest)(nil),       // 0: skerry.v1.ListBranchesRequest
 	(*ListBranchesResponse)(nil),      // 1: skerry.v1.ListBranchesResponse
@@ -2098,16 +2184,17 @@ var file_skerry_v1_workspace_proto_goTypes = []any{
 	(*Skipped)(nil),                   // 23: skerry.v1.Skipped
 	(*Revision)(nil),                  // 24: skerry.v1.Revision
 	(*Changes)(nil),                   // 25: skerry.v1.Changes
-	(*timestamppb.Timestamp)(nil),     // 26: google.protobuf.Timestamp
+	(*BulkChange)(nil),                // 26: skerry.v1.BulkChange
+	(*timestamppb.Timestamp)(nil),     // 27: google.protobuf.Timestamp
 }
 var file_skerry_v1_workspace_proto_depIdxs = []int32{
 	2,  // 0: skerry.v1.ListBranchesResponse.branches:type_name -> skerry.v1.Branch
 	21, // 1: skerry.v1.Branch.head:type_name -> skerry.v1.Snapshot
-	26, // 2: skerry.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	27, // 2: skerry.v1.Branch.created:type_name -> google.protobuf.Timestamp
 	20, // 3: skerry.v1.SetReplicationResponse.workspace:type_name -> skerry.v1.Workspace
 	20, // 4: skerry.v1.ReassignWorkspaceResponse.workspace:type_name -> skerry.v1.Workspace
 	2,  // 5: skerry.v1.ReassignWorkspaceResponse.branch:type_name -> skerry.v1.Branch
-	26, // 6: skerry.v1.Replication.time:type_name -> google.protobuf.Timestamp
+	27, // 6: skerry.v1.Replication.time:type_name -> google.protobuf.Timestamp
 	20, // 7: skerry.v1.ListWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
 	10, // 8: skerry.v1.DiffRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	25, // 9: skerry.v1.DiffResponse.changes:type_name -> skerry.v1.Changes
@@ -2124,28 +2211,29 @@ var file_skerry_v1_workspace_proto_depIdxs = []int32{
 	23, // 20: skerry.v1.Snapshot.skipped:type_name -> skerry.v1.Skipped
 	22, // 21: skerry.v1.Snapshot.dropped:type_name -> skerry.v1.Dropped
 	21, // 22: skerry.v1.Revision.snapshot:type_name -> skerry.v1.Snapshot
-	26, // 23: skerry.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	8,  // 24: skerry.v1.WorkspaceService.ListWorkspaces:input_type -> skerry.v1.ListWorkspacesRequest
-	11, // 25: skerry.v1.WorkspaceService.Diff:input_type -> skerry.v1.DiffRequest
-	13, // 26: skerry.v1.WorkspaceService.History:input_type -> skerry.v1.HistoryRequest
-	15, // 27: skerry.v1.WorkspaceService.RepairWorkspace:input_type -> skerry.v1.RepairWorkspaceRequest
-	17, // 28: skerry.v1.WorkspaceService.RestoreWorkspace:input_type -> skerry.v1.RestoreWorkspaceRequest
-	0,  // 29: skerry.v1.WorkspaceService.ListBranches:input_type -> skerry.v1.ListBranchesRequest
-	3,  // 30: skerry.v1.WorkspaceService.SetReplication:input_type -> skerry.v1.SetReplicationRequest
-	5,  // 31: skerry.v1.WorkspaceService.ReassignWorkspace:input_type -> skerry.v1.ReassignWorkspaceRequest
-	9,  // 32: skerry.v1.WorkspaceService.ListWorkspaces:output_type -> skerry.v1.ListWorkspacesResponse
-	12, // 33: skerry.v1.WorkspaceService.Diff:output_type -> skerry.v1.DiffResponse
-	14, // 34: skerry.v1.WorkspaceService.History:output_type -> skerry.v1.HistoryResponse
-	16, // 35: skerry.v1.WorkspaceService.RepairWorkspace:output_type -> skerry.v1.RepairWorkspaceResponse
-	18, // 36: skerry.v1.WorkspaceService.RestoreWorkspace:output_type -> skerry.v1.RestoreWorkspaceResponse
-	1,  // 37: skerry.v1.WorkspaceService.ListBranches:output_type -> skerry.v1.ListBranchesResponse
-	4,  // 38: skerry.v1.WorkspaceService.SetReplication:output_type -> skerry.v1.SetReplicationResponse
-	6,  // 39: skerry.v1.WorkspaceService.ReassignWorkspace:output_type -> skerry.v1.ReassignWorkspaceResponse
-	32, // [32:40] is the sub-list for method output_type
-	24, // [24:32] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	27, // 23: skerry.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	26, // 24: skerry.v1.Changes.bulk:type_name -> skerry.v1.BulkChange
+	8,  // 25: skerry.v1.WorkspaceService.ListWorkspaces:input_type -> skerry.v1.ListWorkspacesRequest
+	11, // 26: skerry.v1.WorkspaceService.Diff:input_type -> skerry.v1.DiffRequest
+	13, // 27: skerry.v1.WorkspaceService.History:input_type -> skerry.v1.HistoryRequest
+	15, // 28: skerry.v1.WorkspaceService.RepairWorkspace:input_type -> skerry.v1.RepairWorkspaceRequest
+	17, // 29: skerry.v1.WorkspaceService.RestoreWorkspace:input_type -> skerry.v1.RestoreWorkspaceRequest
+	0,  // 30: skerry.v1.WorkspaceService.ListBranches:input_type -> skerry.v1.ListBranchesRequest
+	3,  // 31: skerry.v1.WorkspaceService.SetReplication:input_type -> skerry.v1.SetReplicationRequest
+	5,  // 32: skerry.v1.WorkspaceService.ReassignWorkspace:input_type -> skerry.v1.ReassignWorkspaceRequest
+	9,  // 33: skerry.v1.WorkspaceService.ListWorkspaces:output_type -> skerry.v1.ListWorkspacesResponse
+	12, // 34: skerry.v1.WorkspaceService.Diff:output_type -> skerry.v1.DiffResponse
+	14, // 35: skerry.v1.WorkspaceService.History:output_type -> skerry.v1.HistoryResponse
+	16, // 36: skerry.v1.WorkspaceService.RepairWorkspace:output_type -> skerry.v1.RepairWorkspaceResponse
+	18, // 37: skerry.v1.WorkspaceService.RestoreWorkspace:output_type -> skerry.v1.RestoreWorkspaceResponse
+	1,  // 38: skerry.v1.WorkspaceService.ListBranches:output_type -> skerry.v1.ListBranchesResponse
+	4,  // 39: skerry.v1.WorkspaceService.SetReplication:output_type -> skerry.v1.SetReplicationResponse
+	6,  // 40: skerry.v1.WorkspaceService.ReassignWorkspace:output_type -> skerry.v1.ReassignWorkspaceResponse
+	33, // [33:41] is the sub-list for method output_type
+	25, // [25:33] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_workspace_proto_init() }
@@ -2160,7 +2248,7 @@ func file_skerry_v1_workspace_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_workspace_proto_rawDesc), len(file_skerry_v1_workspace_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

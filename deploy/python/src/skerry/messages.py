@@ -671,7 +671,8 @@ class Verdict(Message):
     """Background processes that outlived the command and were killed."""
 
     hint: str = ""
-    """Set if the strict shell mode may have caused the failure."""
+    """Set if the sandbox, a limit or the strict shell mode may have caused a failure, or
+    will discard what the command set up. It says what to change."""
 
     reason: str = ""
     """Set if a pool ended it: "ALLOCATION_ENDED", "PILOT_LOST", or the reason of the
@@ -701,6 +702,18 @@ class Output(Message):
     """Bytes of redraws and escape sequences removed from text. Not part of omitted_bytes."""
 
 
+class BulkChange(Message):
+    """BulkChange counts the changes below a directory."""
+
+    directory: str = ""
+
+    created_count: int = 0
+
+    modified_count: int = 0
+
+    deleted_count: int = 0
+
+
 class Changes(Message):
     """Changes are sorted paths. Lists are bounded, counts are not."""
 
@@ -718,6 +731,10 @@ class Changes(Message):
 
     truncated: bool = False
     """Some list is shorter than its count."""
+
+    bulk: Sequence[BulkChange] = ()
+    """Directories with too many changes to show one by one, such as .venv. Their paths
+    come last in the lists above, and are part of the counts."""
 
 
 class Skipped(Message):

@@ -933,6 +933,7 @@ class FileService:
         live: bool | None = None,
         encoding: str = "",
         media: bool = False,
+        max_bytes: int = 0,
     ) -> m.ReadFileResponse:
         """ReadFile returns at most 2000 lines or 40 KiB of text. For a binary file it
         returns only the media type, size and SHA-256.
@@ -943,6 +944,7 @@ class FileService:
         encoding: Encoding of the file, such as "gb18030". Empty: detect it.
         media: Return an image or audio file in media, and downscale a large image.
             path may then be the media://sha256-... handle of a file in the snapshot.
+        max_bytes: Size limit of the page, up to 1 MiB; 0: 40 KiB. A longer line is cut.
         """
         return await self._link.call(
             "skerry.v1.FileService/ReadFile",
@@ -955,6 +957,7 @@ class FileService:
                 "live": live,
                 "encoding": encoding or None,
                 "media": media or None,
+                "maxBytes": max_bytes or None,
             },
             m.ReadFileResponse,
         )
