@@ -97,6 +97,9 @@ type RunOptions struct {
 	SkillsArtifact string `protobuf:"bytes,40,opt,name=skills_artifact,json=skillsArtifact,proto3" json:"skills_artifact,omitempty"`
 	// Narrows the network policy for this command.
 	NetworkFilter *NetworkFilter `protobuf:"bytes,41,opt,name=network_filter,json=networkFilter,proto3" json:"network_filter,omitempty"`
+	// Kill background processes as soon as the main process exits. Otherwise they have
+	// 500 ms to finish.
+	KillOnExit    bool `protobuf:"varint,45,opt,name=kill_on_exit,json=killOnExit,proto3" json:"kill_on_exit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -325,6 +328,13 @@ func (x *RunOptions) GetNetworkFilter() *NetworkFilter {
 		return x.NetworkFilter
 	}
 	return nil
+}
+
+func (x *RunOptions) GetKillOnExit() bool {
+	if x != nil {
+		return x.KillOnExit
+	}
+	return false
 }
 
 // NetworkFilter allows only what both it and the network policy allow.
@@ -2803,7 +2813,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xc2\x11\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xec\x11\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2840,7 +2850,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"shell_mode\x18\x1f \x01(\tB\x0e\xea\x84\x1c\n" +
 	"\b\x02\x12\x06strictR\tshellMode\x12/\n" +
 	"\x0fskills_artifact\x18( \x01(\tB\x06\xea\x84\x1c\x02\b\x03R\x0eskillsArtifact\x12G\n" +
-	"\x0enetwork_filter\x18) \x01(\v2\x18.skerry.v1.NetworkFilterB\x06\xea\x84\x1c\x02\b\x03R\rnetworkFilter\x1a6\n" +
+	"\x0enetwork_filter\x18) \x01(\v2\x18.skerry.v1.NetworkFilterB\x06\xea\x84\x1c\x02\b\x03R\rnetworkFilter\x12(\n" +
+	"\fkill_on_exit\x18- \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\n" +
+	"killOnExit\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +

@@ -38,9 +38,12 @@ type ListFilesRequest struct {
 	// Read the files as they are now, not the last commit. Unset uses the agent's default.
 	Live *bool `protobuf:"varint,8,opt,name=live,proto3,oneof" json:"live,omitempty"`
 	// Leave out files that .gitignore rules exclude.
-	SkipIgnored   *bool `protobuf:"varint,9,opt,name=skip_ignored,json=skipIgnored,proto3,oneof" json:"skip_ignored,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SkipIgnored *bool `protobuf:"varint,9,opt,name=skip_ignored,json=skipIgnored,proto3,oneof" json:"skip_ignored,omitempty"`
+	// List sensitive paths, such as .git/config and .env, too. The token must be able
+	// to run any command.
+	IncludeSensitive bool `protobuf:"varint,10,opt,name=include_sensitive,json=includeSensitive,proto3" json:"include_sensitive,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListFilesRequest) Reset() {
@@ -132,6 +135,13 @@ func (x *ListFilesRequest) GetLive() bool {
 func (x *ListFilesRequest) GetSkipIgnored() bool {
 	if x != nil && x.SkipIgnored != nil {
 		return *x.SkipIgnored
+	}
+	return false
+}
+
+func (x *ListFilesRequest) GetIncludeSensitive() bool {
+	if x != nil {
+		return x.IncludeSensitive
 	}
 	return false
 }
@@ -872,9 +882,12 @@ type UploadHeader struct {
 	// empty. if_exists is "error" or "overwrite"; equal content is no conflict.
 	Archive bool `protobuf:"varint,6,opt,name=archive,proto3" json:"archive,omitempty"`
 	// Do not wait for running executions. Unset uses the agent's default.
-	Concurrent    *bool `protobuf:"varint,7,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Concurrent *bool `protobuf:"varint,7,opt,name=concurrent,proto3,oneof" json:"concurrent,omitempty"`
+	// Write sensitive paths, such as .git/config and .env, too. The token must be able
+	// to run any command.
+	IncludeSensitive bool `protobuf:"varint,8,opt,name=include_sensitive,json=includeSensitive,proto3" json:"include_sensitive,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UploadHeader) Reset() {
@@ -952,6 +965,13 @@ func (x *UploadHeader) GetArchive() bool {
 func (x *UploadHeader) GetConcurrent() bool {
 	if x != nil && x.Concurrent != nil {
 		return *x.Concurrent
+	}
+	return false
+}
+
+func (x *UploadHeader) GetIncludeSensitive() bool {
+	if x != nil {
+		return x.IncludeSensitive
 	}
 	return false
 }
@@ -1109,9 +1129,12 @@ type DownloadFileRequest struct {
 	// contents, parents before children. A file is sent as usual.
 	Archive bool `protobuf:"varint,5,opt,name=archive,proto3" json:"archive,omitempty"`
 	// Read the files as they are now, not the last commit. Unset uses the agent's default.
-	Live          *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Live *bool `protobuf:"varint,6,opt,name=live,proto3,oneof" json:"live,omitempty"`
+	// Read sensitive paths, such as .git/config and .env, too. The token must be able
+	// to run any command.
+	IncludeSensitive bool `protobuf:"varint,7,opt,name=include_sensitive,json=includeSensitive,proto3" json:"include_sensitive,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DownloadFileRequest) Reset() {
@@ -1182,6 +1205,13 @@ func (x *DownloadFileRequest) GetArchive() bool {
 func (x *DownloadFileRequest) GetLive() bool {
 	if x != nil && x.Live != nil {
 		return *x.Live
+	}
+	return false
+}
+
+func (x *DownloadFileRequest) GetIncludeSensitive() bool {
+	if x != nil {
+		return x.IncludeSensitive
 	}
 	return false
 }
@@ -2631,7 +2661,7 @@ var File_skerry_v1_file_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/media.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xd0\x02\n" +
+	"\x14skerry/v1/file.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/media.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x85\x03\n" +
 	"\x10ListFilesRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -2642,7 +2672,9 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x1a\n" +
 	"\bsnapshot\x18\a \x01(\tR\bsnapshot\x12\x1f\n" +
 	"\x04live\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01\x12.\n" +
-	"\fskip_ignored\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x02H\x01R\vskipIgnored\x88\x01\x01B\a\n" +
+	"\fskip_ignored\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x02H\x01R\vskipIgnored\x88\x01\x01\x123\n" +
+	"\x11include_sensitive\x18\n" +
+	" \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitiveB\a\n" +
 	"\x05_liveB\x0f\n" +
 	"\r_skip_ignored\"\xb1\x01\n" +
 	"\x11ListFilesResponse\x12)\n" +
@@ -2709,7 +2741,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x11UploadFileRequest\x121\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.skerry.v1.UploadHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xf5\x01\n" +
+	"\x04part\"\xaa\x02\n" +
 	"\fUploadHeader\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1b\n" +
@@ -2719,7 +2751,8 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\aarchive\x18\x06 \x01(\bR\aarchive\x12#\n" +
 	"\n" +
 	"concurrent\x18\a \x01(\bH\x00R\n" +
-	"concurrent\x88\x01\x01B\r\n" +
+	"concurrent\x88\x01\x01\x123\n" +
+	"\x11include_sensitive\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitiveB\r\n" +
 	"\v_concurrent\"\xc8\x01\n" +
 	"\x12UploadFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +
@@ -2731,14 +2764,15 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"file_bytes\x18\x02 \x01(\x04R\tfileBytes\x12,\n" +
 	"\askipped\x18\x03 \x03(\v2\x12.skerry.v1.SkippedR\askipped\x12#\n" +
-	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\xdd\x01\n" +
+	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\x92\x02\n" +
 	"\x13DownloadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x18\n" +
 	"\aarchive\x18\x05 \x01(\bR\aarchive\x12\x1f\n" +
-	"\x04live\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01B\a\n" +
+	"\x04live\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01\x123\n" +
+	"\x11include_sensitive\x18\a \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitiveB\a\n" +
 	"\x05_live\"\xc7\x01\n" +
 	"\x14DownloadFileResponse\x12-\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoH\x00R\x06header\x12\x14\n" +

@@ -34,8 +34,10 @@ type Media struct {
 	// Size of the image in the file.
 	OriginalWidth  uint32 `protobuf:"varint,5,opt,name=original_width,json=originalWidth,proto3" json:"original_width,omitempty"`
 	OriginalHeight uint32 `protobuf:"varint,6,opt,name=original_height,json=originalHeight,proto3" json:"original_height,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What was converted or left out, such as "page 1 of 12".
+	Notes         []string `protobuf:"bytes,7,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Media) Reset() {
@@ -110,11 +112,18 @@ func (x *Media) GetOriginalHeight() uint32 {
 	return 0
 }
 
+func (x *Media) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
 var File_skerry_v1_media_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_media_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/media.proto\x12\tskerry.v1\"\xb8\x01\n" +
+	"\x15skerry/v1/media.proto\x12\tskerry.v1\"\xce\x01\n" +
 	"\x05Media\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
@@ -122,7 +131,8 @@ const file_skerry_v1_media_proto_rawDesc = "" +
 	"\x05width\x18\x03 \x01(\rR\x05width\x12\x16\n" +
 	"\x06height\x18\x04 \x01(\rR\x06height\x12%\n" +
 	"\x0eoriginal_width\x18\x05 \x01(\rR\roriginalWidth\x12'\n" +
-	"\x0foriginal_height\x18\x06 \x01(\rR\x0eoriginalHeightB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\x0foriginal_height\x18\x06 \x01(\rR\x0eoriginalHeight\x12\x14\n" +
+	"\x05notes\x18\a \x03(\tR\x05notesB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_media_proto_rawDescOnce sync.Once

@@ -46,7 +46,10 @@ type CreateTokenRequest struct {
 	// Parent of a new agent; admins only. What an agent makes is its own child.
 	Parent string `protobuf:"bytes,22,opt,name=parent,proto3" json:"parent,omitempty"`
 	// Applies in addition to the policies of the calling token.
-	Policy        *ToolPolicy `protobuf:"bytes,23,opt,name=policy,proto3" json:"policy,omitempty"`
+	Policy *ToolPolicy `protobuf:"bytes,23,opt,name=policy,proto3" json:"policy,omitempty"`
+	// "relavium" adds that system's closed defaults to policy: only its tools, no commands
+	// or HTTP requests without an allowlist, and approval for git_commit.
+	Profile       string `protobuf:"bytes,24,opt,name=profile,proto3" json:"profile,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -149,6 +152,13 @@ func (x *CreateTokenRequest) GetPolicy() *ToolPolicy {
 		return x.Policy
 	}
 	return nil
+}
+
+func (x *CreateTokenRequest) GetProfile() string {
+	if x != nil {
+		return x.Profile
+	}
+	return ""
 }
 
 type CreateTokenResponse struct {
@@ -773,7 +783,7 @@ var File_skerry_v1_token_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_token_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/token.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\xc9\x02\n" +
+	"\x15skerry/v1/token.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\xe3\x02\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x18\n" +
@@ -784,7 +794,8 @@ const file_skerry_v1_token_proto_rawDesc = "" +
 	"\vpermissions\x18\x14 \x03(\tR\vpermissions\x12\x18\n" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
 	"\x06parent\x18\x16 \x01(\tR\x06parent\x12-\n" +
-	"\x06policy\x18\x17 \x01(\v2\x15.skerry.v1.ToolPolicyR\x06policy\"U\n" +
+	"\x06policy\x18\x17 \x01(\v2\x15.skerry.v1.ToolPolicyR\x06policy\x12\x18\n" +
+	"\aprofile\x18\x18 \x01(\tR\aprofile\"U\n" +
 	"\x13CreateTokenResponse\x12&\n" +
 	"\x05token\x18\x01 \x01(\v2\x10.skerry.v1.TokenR\x05token\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\"\x13\n" +

@@ -249,6 +249,9 @@ class Media(Message):
 
     original_height: int = 0
 
+    notes: Sequence[str] = ()
+    """What was converted or left out, such as "page 1 of 12"."""
+
 
 class ReadArtifactResponse(Message):
     """ReadArtifactResponse."""
@@ -1135,6 +1138,10 @@ class RunOptions(Message):
 
     network_filter: NetworkFilter = unset(NetworkFilter)
     """Narrows the network policy for this command."""
+
+    kill_on_exit: bool = False
+    """Kill background processes as soon as the main process exits. Otherwise they have
+    500 ms to finish."""
 
 
 class RunCommandResponse(Message):

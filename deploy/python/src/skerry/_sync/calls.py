@@ -896,6 +896,7 @@ class FileService:
         snapshot: str = "",
         live: bool | None = None,
         skip_ignored: bool | None = None,
+        include_sensitive: bool = False,
     ) -> m.ListFilesResponse:
         """ListFiles lists the entries of a directory.
 
@@ -905,6 +906,8 @@ class FileService:
         snapshot: Snapshot digest; empty: the head.
         live: Read the files as they are now, not the last commit. Unset uses the agent's default.
         skip_ignored: Leave out files that .gitignore rules exclude.
+        include_sensitive: List sensitive paths, such as .git/config and .env, too. The token must be able
+            to run any command.
         """
         return self._link.call(
             "skerry.v1.FileService/ListFiles",
@@ -918,6 +921,7 @@ class FileService:
                 "snapshot": snapshot or None,
                 "live": live,
                 "skipIgnored": skip_ignored,
+                "includeSensitive": include_sensitive or None,
             },
             m.ListFilesResponse,
         )
@@ -1006,12 +1010,15 @@ class FileService:
         offset: int = 0,
         archive: bool = False,
         live: bool | None = None,
+        include_sensitive: bool = False,
     ) -> Iterator[m.DownloadFileResponse]:
         """DownloadFile streams raw bytes: one header, then data.
 
         archive: If path is a directory, send it as a tar archive: "." first, then its
             contents, parents before children. A file is sent as usual.
         live: Read the files as they are now, not the last commit. Unset uses the agent's default.
+        include_sensitive: Read sensitive paths, such as .git/config and .env, too. The token must be able
+            to run any command.
         """
         return self._link.stream(
             "skerry.v1.FileService/DownloadFile",
@@ -1022,6 +1029,7 @@ class FileService:
                 "offset": offset or None,
                 "archive": archive or None,
                 "live": live,
+                "includeSensitive": include_sensitive or None,
             },
             m.DownloadFileResponse,
         )
@@ -1994,6 +2002,7 @@ class TokenService:
         runners: Sequence[str] = (),
         parent: str = "",
         policy: m.ToolPolicy | None = None,
+        profile: str = "",
     ) -> m.CreateTokenResponse:
         """CreateToken creates a token, and its agent if that is new. The secret is returned
         only once.
@@ -2011,6 +2020,8 @@ class TokenService:
             role "agent". Empty: all, or those of the token that makes it.
         parent: Parent of a new agent; admins only. What an agent makes is its own child.
         policy: Applies in addition to the policies of the calling token.
+        profile: "relavium" adds that system's closed defaults to policy: only its tools, no commands
+            or HTTP requests without an allowlist, and approval for git_commit.
         """
         return self._link.call(
             "skerry.v1.TokenService/CreateToken",
@@ -2025,6 +2036,7 @@ class TokenService:
                 "runners": runners or None,
                 "parent": parent or None,
                 "policy": policy,
+                "profile": profile or None,
             },
             m.CreateTokenResponse,
         )
