@@ -19,6 +19,8 @@ type Launch struct {
 	Timeout time.Duration     `json:"timeout"`
 	// Network is the policy's name; empty, as in records of old: none.
 	Network string `json:"network,omitempty"`
+	// Networks are the policies that the caller could have named. Only hints use them.
+	Networks []string `json:"networks,omitempty"`
 	// NetworkFilter, if set, narrows the policy.
 	NetworkFilter *NetworkFilter `json:"network_filter,omitempty"`
 	// Input, if set, makes it interactive.

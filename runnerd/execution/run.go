@@ -238,7 +238,7 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	stdout, stderr := e.Logs.output(x.record.Id)
 	state, verdict := outcome(exit)
 	e.markCutOff(x, verdict)
-	verdict.Hint = x.strictHint(e.ctx, verdict, stderr.Text)
+	verdict.Hint = x.hint(e.ctx, verdict, stdout.GetText(), stderr.GetText(), e.live)
 	record := x.update(func(r *skerryv1.Execution) {
 		r.State, r.Verdict = state, verdict
 		r.Stdout, r.Stderr = stdout, stderr

@@ -45,24 +45,3 @@ func (x *live) withInterpreter(ctx context.Context) Launch {
 	}
 	return l
 }
-
-// strictHint returns Verdict.hint.
-func (x *live) strictHint(ctx context.Context, v *skerryv1.Verdict, stderr string) string {
-	if v.Kind != skerryv1.VerdictExited || v.GetExitCode() == 0 {
-		return ""
-	}
-	c := x.snapshot().GetCommand()
-	switch {
-	case shell.SuggestsCRLF(stderr):
-		return "a script may have CRLF line endings or a byte order mark; run it with scriptPath, which accepts them"
-	case c.GetScriptPath() != "" && strings.HasSuffix(stderr, sandbox.WorkspaceDir+"/"+c.ScriptPath+": No such file or directory\n"):
-		return "the script does not exist; scriptPath is relative to the workspace root, not to cwd"
-	case c.GetShellMode() == skerryv1.ShellPlain:
-		return ""
-	case c.GetScriptPath() != "":
-		return shell.Hint(x.scriptHead(ctx, c.ScriptPath), int(v.GetExitCode()), stderr)
-	case c.GetShell() != "":
-		return shell.Hint(c.Shell, int(v.GetExitCode()), stderr)
-	}
-	return ""
-}

@@ -144,6 +144,9 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if l.Network, err = s.network(h, o.GetNetwork()); err != nil {
 		return l, err
 	}
+	if n := s.current().Networks; n.Missing == nil {
+		l.Networks = n.of(h.Get(skerryv1.HeaderNetworks))
+	}
 	if l.Network != skerryv1.NetworkNone && o.GetNetworkFilter() != nil {
 		command.NetworkFilter = o.NetworkFilter
 		if l.NetworkFilter, err = networkFilter(o.NetworkFilter); err != nil {

@@ -39,7 +39,7 @@ func ReadContent(ctx context.Context, file Content, info *skerryv1.FileInfo, req
 		m, err := media.Read(ctx, file, int64(info.Size))
 		return &skerryv1.ReadFileResponse{File: info, Binary: true, Media: m}, err
 	}
-	out, err := readPage(ctx, file, req.Offset, int(req.Limit), req.Encoding)
+	out, err := readPage(ctx, file, req)
 	if err == nil {
 		out.File = info
 	}

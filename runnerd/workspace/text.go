@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"skerry.internal/cas"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/textform"
 )
@@ -22,7 +23,11 @@ const (
 	MaxPageBytes = 40 << 10
 )
 
-const sniffBytes = 8 << 10
+const (
+	sniffBytes = 8 << 10
+	// largestPage limits ReadFileRequest.max_bytes.
+	largestPage = 1 << 20
+)
 
 // ReadText gives one page of a text file as ReadPage does.
 func (v *View) ReadText(ctx context.Context, path string, offset uint64, limit int) (*skerryv1.ReadFileResponse, error) {
@@ -33,20 +38,23 @@ func (v *View) ReadText(ctx context.Context, path string, offset uint64, limit i
 // limit lines and MaxPageBytes. A line longer than the page is cut and what was
 // left out counted. A binary file gives its media type alone.
 func ReadPage(ctx context.Context, file *cas.File, offset uint64, limit int) (*skerryv1.ReadFileResponse, error) {
-	return readPage(ctx, file, offset, limit, "")
+	return readPage(ctx, file, &skerryv1.ReadFileRequest{Offset: offset, Limit: uint32(limit)})
 }
 
 var endingNames = map[string]string{"\r\n": "crlf", "\r": "cr"}
 
-func readPage(ctx context.Context, file Content, offset uint64, limit int, encoding string) (*skerryv1.ReadFileResponse, error) {
-	named, err := textform.Lookup(encoding)
+func readPage(ctx context.Context, file Content, req *skerryv1.ReadFileRequest) (*skerryv1.ReadFileResponse, error) {
+	if req.MaxBytes > largestPage {
+		return nil, problem.Limit("maxBytes", "1 MiB", "ask for less, or download the file")
+	}
+	named, err := textform.Lookup(req.Encoding)
 	if err != nil {
 		return nil, err
 	}
 	_, growing := file.(liveFile)
 	d := textform.Decoder{Named: named, Growing: growing}
-	out := &skerryv1.ReadFileResponse{Offset: max(offset, 1)}
-	if err := page(ctx, d.Reader(file), out, limit); err != nil {
+	out := &skerryv1.ReadFileResponse{Offset: max(req.Offset, 1)}
+	if err := page(ctx, d.Reader(file), out, int(req.Limit), cmp.Or(int(req.MaxBytes), MaxPageBytes)); err != nil {
 		return nil, err
 	}
 	if out.Binary = d.Binary; !d.Binary {
@@ -82,19 +90,19 @@ func mediaTypeOf(file io.ReaderAt, form textform.Form) (string, error) {
 
 // page fills text, lines and what follows. Lines are counted from the start of
 // the file, since a committed file has no line index.
-func page(ctx context.Context, file io.Reader, out *skerryv1.ReadFileResponse, limit int) error {
+func page(ctx context.Context, file io.Reader, out *skerryv1.ReadFileResponse, limit, size int) error {
 	in := bufio.NewReaderSize(contextReader{ctx, file}, 64<<10)
 	var text bytes.Buffer
 	line := uint64(1)
 	for {
 		wanted := line >= out.Offset
-		if wanted && (out.Lines == uint32(limit) || text.Len() >= MaxPageBytes) {
+		if wanted && (out.Lines == uint32(limit) || text.Len() >= size) {
 			if _, err := in.Peek(1); err == nil {
 				out.NextOffset = line
 			}
 			break
 		}
-		got, omitted, err := readLine(in, &text, wanted)
+		got, omitted, err := readLine(in, &text, size, wanted)
 		if wanted && got == tooFull {
 			out.NextOffset = line
 			break
@@ -126,7 +134,7 @@ const (
 // readLine reads one line and, when wanted, adds it to text as far as it fits.
 // Only a line that starts a page is cut; another one that does not fit is left
 // for the next page.
-func readLine(in *bufio.Reader, text *bytes.Buffer, wanted bool) (lineResult, uint64, error) {
+func readLine(in *bufio.Reader, text *bytes.Buffer, size int, wanted bool) (lineResult, uint64, error) {
 	start, result := text.Len(), none
 	var omitted uint64
 	for {
@@ -135,7 +143,7 @@ func readLine(in *bufio.Reader, text *bytes.Buffer, wanted bool) (lineResult, ui
 			result = full
 		}
 		if wanted {
-			room := MaxPageBytes - text.Len()
+			room := size - text.Len()
 			if len(part) > room && start > 0 {
 				text.Truncate(start)
 				return tooFull, 0, nil

@@ -19,7 +19,7 @@ var agentScopeTools = []tool{
 		if err != nil {
 			return nil, err
 		} else if file.Binary {
-			return message(file, readText(file))
+			return message(file, readText(ctx, file))
 		}
 		return plain(object{"content": file.Text}, file.Text)
 	})),

@@ -104,7 +104,7 @@ var artifactTools = []tool{{
 		file := &skerryv1.FileInfo{Path: fmt.Sprintf("%s, version %d", r.GetArtifact().GetName(), v.GetNumber()), Size: v.GetSize(), Digest: v.GetDigest()}
 		page := &skerryv1.ReadFileResponse{File: file, Binary: r.Binary, MediaType: v.GetMediaType(), Offset: r.Offset, Lines: r.Lines, NextOffset: r.NextOffset, OmittedBytes: r.OmittedBytes,
 			Encoding: r.Encoding, EncodingGuessed: r.EncodingGuessed, LineEnding: r.LineEnding}
-		return message(r, withContent(readText(page), r.Text)...)
+		return asPage(message(r, withContent(readText(ctx, page), r.Text)...))
 	}),
 }, {
 	name: "copy_artifact", title: "Copy an artifact into the workspace", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: idempotent,

@@ -1,7 +1,9 @@
 package mcp
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -18,6 +20,8 @@ import (
 const (
 	// maxText bounds the text form.
 	maxText = 50 << 10
+	// longText is the most text that is shown whole. With a ref, it stays under 50,000 bytes.
+	longText = 49_600
 	// maxJSON bounds the structured form.
 	maxJSON = 64 << 10
 	// outputText is what the text of both streams may have together.
@@ -38,34 +42,37 @@ type bounded struct {
 }
 
 // boundExecution cuts output and lists until both forms have room.
-func boundExecution(e *skerryv1.Execution) (bounded, error) {
+func boundExecution(ctx context.Context, e *skerryv1.Execution) (bounded, error) {
 	for room := outputText; ; room /= 2 {
 		b := proto.CloneOf(e)
-		b.Problem = inToolTerms(b.Problem)
+		b.Problem, b.WaitingFor = explain(ctx, inToolTerms(b.Problem)), explain(ctx, b.WaitingFor)
+		if b.Verdict != nil {
+			b.Verdict.Hint = explain(ctx, b.Verdict.Hint)
+		}
 		boundCommand(b.Command, commandText)
 		boundChanges(b.Changes, changedPaths, changedText)
 		boundSkipped(b.Snapshot, skippedPaths)
 		boundSkipped(b.Checkpoint, skippedPaths)
-		boundOutputs(b, room)
+		boundOutputs(ctx, b, room, outputLines)
 		encoded, err := wire.MarshalJSON(b)
 		if err != nil {
 			return bounded{}, err
 		}
 		// Text with many characters that JSON escapes is larger than its room.
-		shown := executionText(b)
-		if (len(encoded) <= maxJSON && len(shown) <= maxText) || room < 1<<10 {
+		shown := executionText(ctx, b)
+		if (len(encoded) <= maxJSON && len(shown) <= longText) || room < 1<<10 {
 			return bounded{b, encoded, shown}, nil
 		}
 	}
 }
 
 // boundOutputs shares room between the streams: what one leaves, the other has.
-func boundOutputs(e *skerryv1.Execution, room int) {
+func boundOutputs(ctx context.Context, e *skerryv1.Execution, room, lines int) {
 	out, errs := e.GetStdout(), e.GetStderr()
 	outRoom, errRoom := share(len(out.GetText()), len(errs.GetText()), room)
-	outLines, errLines := share(strings.Count(out.GetText(), "\n"), strings.Count(errs.GetText(), "\n"), outputLines)
-	boundOutput(out, e.Id, "stdout", outRoom, outLines)
-	boundOutput(errs, e.Id, "stderr", errRoom, errLines)
+	outLines, errLines := share(strings.Count(out.GetText(), "\n"), strings.Count(errs.GetText(), "\n"), lines)
+	boundOutput(ctx, out, e.Id, "stdout", outRoom, outLines)
+	boundOutput(ctx, errs, e.Id, "stderr", errRoom, errLines)
 }
 
 func share(a, b, room int) (int, int) {
@@ -83,7 +90,7 @@ func share(a, b, room int) (int, int) {
 
 // boundOutput keeps the first quarter and the last three quarters of room.
 // Between them stands what is left out and where to read it.
-func boundOutput(o *skerryv1.Output, id, stream string, room, lines int) {
+func boundOutput(ctx context.Context, o *skerryv1.Output, id, stream string, room, lines int) {
 	if o == nil {
 		return
 	}
@@ -107,8 +114,8 @@ func boundOutput(o *skerryv1.Output, id, stream string, room, lines int) {
 	if o.Binary {
 		at = 0 // the text's length is not the number of bytes
 	}
-	o.Text = fmt.Sprintf("%s\n[... %d bytes omitted; read them with execution_logs: execution_id %q, stream %q, cursor %d ...]\n%s",
-		keptHead, o.OmittedBytes, id, stream, at, keptTail)
+	gap := fmt.Sprintf("%d bytes omitted; read them with execution_logs: execution_id %q, stream %q, cursor %d", o.OmittedBytes, id, stream, at)
+	o.Text = keptHead + "\n[... " + explain(ctx, gap) + " ...]\n" + keptTail
 }
 
 // splitOutput takes out the mark that the runner puts where it left bytes out.
@@ -194,6 +201,10 @@ func boundChanges(c *skerryv1.Changes, most, room int) {
 			*l, c.Truncated = (*l)[:n], true
 		}
 	}
+	c.Bulk = slices.DeleteFunc(c.Bulk, func(b *skerryv1.BulkChange) bool {
+		room -= len(b.Directory)
+		return room < 0
+	})
 }
 
 func boundSkipped(s *skerryv1.Snapshot, most int) {

@@ -80,7 +80,7 @@ func TestF12OmissionsAreCounted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			e := ended(0)
 			e.Stdout = o
-			all, err := boundExecution(e)
+			all, err := boundExecution(t.Context(), e)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestChangesAreShownWithCounts(t *testing.T) {
 	e := ended(0)
 	e.Changes = &skerryv1.Changes{Created: []string{"a", "b\nM forged"}, CreatedCount: 7, Deleted: []string{"c"}, DeletedCount: 1, Truncated: true}
 	e.Snapshot = &skerryv1.Snapshot{Digest: "sha256:1", SkippedCount: 2, Skipped: []*skerryv1.Skipped{{Path: "pipe", Kind: "fifo", Reason: "is no file"}}}
-	all, err := boundExecution(e)
+	all, err := boundExecution(t.Context(), e)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,6 +24,8 @@ type catalog struct {
 	redact *redactor
 	// serves reports whether the runner has a tool service. It is nil outside a coordinator.
 	serves func(string) bool
+	// called is the tool that the request calls, if any.
+	called string
 }
 
 type (
@@ -65,6 +67,7 @@ func (c catalog) handle(ctx context.Context, method string, req sdk.Request, nex
 	ctx = origin.With(ctx, origin.Origin{Via: origin.MCP})
 	switch req := req.(type) {
 	case *sdk.CallToolRequest:
+		c.called = req.Params.Name
 		serve := c.handlerOf(req.Params.Name)
 		if serve == nil {
 			if t := named(tools, req.Params.Name); t != nil {
@@ -82,8 +85,16 @@ func (c catalog) handle(ctx context.Context, method string, req sdk.Request, nex
 		}
 	}
 	res, err := next(context.WithValue(ctx, finderKey{}, c), method, req)
-	if list, ok := res.(*sdk.ListToolsResult); ok && err == nil {
-		list.Tools, err = c.list(ctx)
+	if err != nil {
+		return res, err
+	}
+	switch res := res.(type) {
+	case *sdk.ListToolsResult:
+		res.Tools, err = c.list(ctx)
+	case *sdk.InitializeResult:
+		res.Instructions = c.usableInstructions(res.Instructions)
+	case *sdk.DiscoverResult:
+		res.Instructions = c.usableInstructions(res.Instructions)
 	}
 	return res, err
 }
@@ -119,9 +130,6 @@ func (c catalog) handlerOf(name string) sdk.ToolHandler {
 	case c.serves == nil && (named(defaultTools, name) == nil || named(profiles[c.Profile].adapters, name) != nil || c.policy().ToolsOnly()):
 		return c.forwarded(t)
 	}
-	if c.serves != nil && (!c.lists(tool{name: toolOutputName, toolset: "outputs"}) || !c.policy().Allows(toolOutputName, "")) && name != toolOutputName && name != "tool_call" {
-		c.clients.Outputs = nil // the agent could not read a stored result
-	}
 	return t.serve(c.clients, c.redact, c.Config)
 }
 
@@ -137,7 +145,11 @@ func (c catalog) available(ctx context.Context, s Selection) (out []*sdk.Tool) {
 	}
 	out = []*sdk.Tool{}
 	for i, t := range all {
-		if s.lists(t) && named(all[:i], t.name) == nil && c.offers(t) && c.configured(t) && c.allows(t) {
+		switch brief := profiles[s.Profile].brief[t.name]; {
+		case !s.lists(t) || named(all[:i], t.name) != nil || !c.offers(t) || !c.configured(t) || !c.allows(t):
+		case brief != "" && !s.has(t.toolset):
+			out = append(out, shorten(c.guarded(t), brief))
+		default:
 			out = append(out, c.guarded(t).declare())
 		}
 	}

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 
@@ -14,7 +15,7 @@ const compactListBytes = 4400
 
 // compactExecution omits the placement, and the snapshot and changes if they are
 // unremarkable.
-func compactExecution(e *skerryv1.Execution) string {
+func compactExecution(ctx context.Context, e *skerryv1.Execution) string {
 	e = proto.CloneOf(e)
 	e.Workspace = ""
 	if s := e.Snapshot; s.GetSkippedCount() == 0 && s.GetUnstableCount() == 0 {
@@ -23,7 +24,7 @@ func compactExecution(e *skerryv1.Execution) string {
 	if proto.Size(e.Changes) == 0 {
 		e.Changes = nil
 	}
-	return executionText(e)
+	return executionText(ctx, e)
 }
 
 // compactExecutions has one line for each execution. Commands share the space that

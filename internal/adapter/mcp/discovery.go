@@ -21,6 +21,8 @@ type finder interface {
 	available(context.Context, Selection) []*sdk.Tool
 	configured(tool) bool
 	policy() toolpolicy.Chain
+	reaches(name string) bool
+	advise(text string) string
 }
 
 type finderKey struct{}
@@ -34,7 +36,7 @@ const foundTools = 5
 
 var discoveryTools = []tool{{
 	name: "tool_search", title: "Find more tools", toolset: "discovery", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "Find tools that are not listed (git, memory, plans, web, papers, data sources, skills, subagents, evolution, notices) and return their schemas. " +
+	description: "Find tools that are not listed (such as git, memory, plans, web, papers, data sources, skills, subagents, evolution, notices, images, timers) and return their whole schemas. " +
 		"Call one by its name, or with tool_call.",
 	handler: typed(func(ctx context.Context, _ Clients, a struct {
 		Query string `json:"query" max:"1000" jsonschema:"Words or a regular expression. +word requires a word; select:a,b picks names."`

@@ -23,7 +23,7 @@ var executionTools = []tool{{
 		if err != nil {
 			return nil, err
 		}
-		return executionResult(e)
+		return executionResult(ctx, e)
 	}),
 }, {
 	name: "execution_cancel", title: "Cancel an execution", toolset: "executions", permission: skerryv1.PermissionShell, effect: idempotent,
@@ -36,7 +36,7 @@ var executionTools = []tool{{
 		if err != nil {
 			return nil, err
 		}
-		return executionResult(res.Execution)
+		return executionResult(ctx, res.Execution)
 	}),
 }}
 

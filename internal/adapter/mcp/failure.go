@@ -1,6 +1,8 @@
 package mcp
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,8 +27,12 @@ type failed struct {
 }
 
 // failure is an error as a tool's answer.
-func failure(t tool, err error, redact *redactor) *sdk.CallToolResult {
+func failure(ctx context.Context, t tool, err error, redact *redactor) *sdk.CallToolResult {
 	f := describe(err, t.handler.params())
+	f.Message = explain(ctx, clipText(redact.text(f.Message), storedFrom))
+	if f.Remedy != "" {
+		f.Remedy = cmp.Or(advise(ctx, f.Remedy), "ask an admin; none of your tools can do this")
+	}
 	structured, _ := json.Marshal(map[string]failed{"error": f})
 	return &sdk.CallToolResult{
 		IsError:           true,

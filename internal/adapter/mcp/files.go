@@ -56,7 +56,7 @@ var fileTools = []tool{{
 			return nil, err
 		}
 		head := fmt.Sprintf("%d entries in %s, snapshot %s\n", len(page.Files), pathText(cmp.Or(a.Path, "the workspace")), cmp.Or(page.Snapshot, "none (live, or nothing was committed yet)"))
-		return message(page, staleText(page.RunningExecutions)+head+rows(page.Files, fileText)+nextPage(page.NextPageToken))
+		return message(page, staleText(ctx, page.RunningExecutions)+head+rows(page.Files, fileText)+nextPage(page.NextPageToken))
 	}),
 }, {
 	name: "read_file", title: "Read a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
@@ -72,7 +72,7 @@ var fileTools = []tool{{
 		if err != nil {
 			return nil, err
 		}
-		return message(res, withContent(staleText(res.RunningExecutions)+readText(res), res.Text)...)
+		return asPage(message(res, withContent(staleText(ctx, res.RunningExecutions)+readText(ctx, res), res.Text)...))
 	}),
 }, {
 	name: "write_file", title: "Write a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: destructive,
@@ -134,7 +134,7 @@ func fitPage[In, Out any, M proto.Message](ctx context.Context, m method[In, Out
 
 // fitting is how many items fit both forms of a result, at least one.
 func fitting[M proto.Message](items []M, shown func(M) string, inText, inJSON int) (int, error) {
-	const head = 1 << 10
+	const head = 1<<10 + maxText - longText
 	inText -= head
 	inJSON -= head
 	for i, item := range items {
@@ -159,18 +159,19 @@ func fileText(f *skerryv1.FileInfo) string {
 	return fmt.Sprintf("%-7s %10d  %s  %s\n", f.Type, f.Size, stamp(f.Mtime), name)
 }
 
-func readText(r *skerryv1.ReadFileResponse) string {
+func readText(ctx context.Context, r *skerryv1.ReadFileResponse) string {
 	f := r.File
 	out := fmt.Sprintf("%s, %d bytes, %s", pathText(f.GetPath()), f.GetSize(), f.GetDigest())
 	out = strings.TrimSuffix(out, ", ") // a live file has no digest
 	switch {
 	case r.Binary && (strings.HasPrefix(r.MediaType, "image/") || strings.HasPrefix(r.MediaType, "audio/")):
-		if out += ", binary, " + r.MediaType + ": use read_media"; f.GetDigest() != "" {
-			out += " with handle " + mediahandle.Of(f.GetDigest())
+		use := "use read_media"
+		if f.GetDigest() != "" {
+			use += " with handle " + mediahandle.Of(f.GetDigest())
 		}
-		return out
+		return out + ", binary, " + r.MediaType + ": " + cmp.Or(advise(ctx, use), "not shown")
 	case r.Binary:
-		return out + fmt.Sprintf(", binary, %s: not shown; process it with run_shell", r.MediaType)
+		return out + ", binary, " + r.MediaType + ": " + explain(ctx, "not shown; process it with run_shell")
 	case r.Lines == 0:
 		out += fmt.Sprintf(", no lines at offset %d", r.Offset)
 	default:

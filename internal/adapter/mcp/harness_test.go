@@ -175,7 +175,9 @@ func (s session) call(tool, args string) answered {
 			out.links = append(out.links, link.URI)
 			continue
 		}
-		out.text = append(out.text, c.(*sdk.TextContent).Text)
+		if text, ok := c.(*sdk.TextContent); ok {
+			out.text = append(out.text, text.Text)
+		}
 	}
 	b, err := json.Marshal(res.StructuredContent)
 	if err != nil {

@@ -75,7 +75,7 @@ func (p *logPage) result() (*result, error) {
 	if p.Binary {
 		head += "; invalid UTF-8 is shown as U+FFFD: write binary output to a file instead"
 	}
-	return &result{structured: b, text: withContent(head, p.Text)}, nil
+	return &result{structured: b, text: withContent(head, p.Text), paged: true}, nil
 }
 
 // logRequest reads pages. It always fetches both streams: only then do the

@@ -150,7 +150,7 @@ func NewServer(c Clients, cfg Config) *sdk.Server {
 	}
 	redact := newRedactor(cfg.Secrets)
 	addResources(s, c, redact)
-	catalog{c, cfg, redact, nil}.install(s)
+	catalog{clients: c, Config: cfg, redact: redact}.install(s)
 	return s
 }
 

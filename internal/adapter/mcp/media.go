@@ -55,7 +55,7 @@ func fileMedia(ctx context.Context, c Clients, path string, live *bool) (*result
 	if err != nil {
 		return nil, err
 	}
-	return mediaResult(staleText(r.RunningExecutions)+pathText(r.File.GetPath()), r.File.GetDigest(), r.Media)
+	return mediaResult(staleText(ctx, r.RunningExecutions)+pathText(r.File.GetPath()), r.File.GetDigest(), r.Media)
 }
 
 func artifactMedia(ctx context.Context, c Clients, req *skerryv1.ReadArtifactRequest) (*result, error) {

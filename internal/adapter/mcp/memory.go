@@ -37,7 +37,7 @@ var memoryTools = []tool{{
 		}
 		number := a.Start - 1
 		numbered := rows(slices.Collect(strings.Lines(page.Text)), func(line string) string { number++; return fmt.Sprintf("%d|%s", number, line) })
-		return message(page, withContent(readText(page), numbered)...)
+		return asPage(message(page, withContent(readText(ctx, page), numbered)...))
 	}),
 }, {
 	name: "session_search", title: "Search past sessions", toolset: "memory", permission: skerryv1.PermissionFiles, effect: readOnly, needs: "program",

@@ -67,7 +67,7 @@ func runNPUJob(ctx context.Context, c Clients, a jobArgs) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return jobResult(res.Job)
+	return jobResult(ctx, res.Job)
 }
 
 func workloadText(w *skerryv1.Workload) string {
@@ -109,11 +109,11 @@ func followJob(ctx context.Context, c NPU, w waiting[*skerryv1.Job]) (*result, e
 	if err != nil {
 		return nil, err
 	}
-	return jobResult(job)
+	return jobResult(ctx, job)
 }
 
-func jobResult(job *skerryv1.Job) (*result, error) {
-	e, err := boundExecution(job.GetExecution())
+func jobResult(ctx context.Context, job *skerryv1.Job) (*result, error) {
+	e, err := boundExecution(ctx, job.GetExecution())
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func jobResult(job *skerryv1.Job) (*result, error) {
 	head := fmt.Sprintf("job %s (%s) is %s\n", job.Id, job.WorkloadId, job.State)
 	r, err := message(job, head+e.text)
 	if err == nil {
-		r.addOutputRef(e.execution)
+		r.ref, r.paged = outputRef(e.execution), true
 	}
 	return r, err
 }
@@ -137,7 +137,7 @@ func jobFiles(ctx context.Context, c NPU, id string) (*result, error) {
 	overlapped := len(res.Msg.Job.GetExecution().GetOverlapping()) > 0
 	res.Msg.Job.Execution = nil // its output is for status and logs
 	var rows strings.Builder
-	fmt.Fprintf(&rows, "job %s is %s; %d files, read them with read_file\n", res.Msg.Job.Id, res.Msg.Job.State, len(all))
+	fmt.Fprintf(&rows, "job %s is %s; %s\n", res.Msg.Job.Id, res.Msg.Job.State, explain(ctx, fmt.Sprintf("%d files; read them with read_file", len(all))))
 	for _, f := range res.Msg.Files {
 		fmt.Fprintf(&rows, "%d %s\n", f.Size, clipText(f.Path, shownPath))
 	}

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"context"
 	"fmt"
 	"reflect"
 	"slices"
@@ -58,11 +59,11 @@ func optionFields() (pattern string) {
 const homeNote = "HOME is small and is wiped after each command unless persistent_home is set."
 
 // staleText warns that a committed read may be out of date.
-func staleText(running []string) string {
+func staleText(ctx context.Context, running []string) string {
 	if len(running) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("committed files only; set live to see the changes of running executions: %s\n", firstOf(running, len(running)))
+	return explain(ctx, "committed files only; set live to see the changes of running executions: "+firstOf(running, len(running))) + "\n"
 }
 
 // firstOf names the first few of total items.

@@ -27,7 +27,7 @@ func TestDecodeLaunchOptions(t *testing.T) {
 
 func TestOverlapIsReportedWithinTheLimits(t *testing.T) {
 	s := &skerryv1.Snapshot{Digest: "sha256:c", UnstableCount: 70, Unstable: strings.Fields(strings.Repeat(strings.Repeat("p", 4000)+" ", 50))}
-	b, err := boundExecution(&skerryv1.Execution{Snapshot: s, Checkpoint: s, Overlapping: []string{"ex_2"}, Verdict: &skerryv1.Verdict{LeftoverProcesses: 3}})
+	b, err := boundExecution(t.Context(), &skerryv1.Execution{Snapshot: s, Checkpoint: s, Overlapping: []string{"ex_2"}, Verdict: &skerryv1.Verdict{LeftoverProcesses: 3}})
 	if err != nil || len(b.json) > maxJSON {
 		t.Fatal(len(b.json), err)
 	}

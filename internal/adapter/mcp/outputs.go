@@ -2,59 +2,13 @@ package mcp
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
-
-	"connectrpc.com/connect"
-	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const (
-	toolOutputName = "read_tool_output"
-	// storedFrom is the length in bytes of a text that is stored.
-	storedFrom = 8 << 10
-)
-
-// store keeps the text of a long result and adds its ref to both forms. That it
-// could not be kept is said, and takes nothing from the result.
-func (r *result) store(ctx context.Context, outputs Outputs, redact *redactor) {
-	whole := redact.text(strings.Join(r.text, "\n"))
-	if len(whole) <= storedFrom || r.hasRef() {
-		return
-	}
-	res, err := outputs.SaveOutput(ctx, connect.NewRequest(&skerryv1.SaveOutputRequest{Text: whole}))
-	if err != nil {
-		r.text = append(r.text, "this result was not stored: "+clipText(describe(err, nil).Message, 300))
-		return
-	}
-	r.addRef(res.Msg.Ref, "stored as ref %s: read it again with %s")
-}
-
-// addOutputRef refers to the execution's whole output if its preview is shortened.
-func (r *result) addOutputRef(e *skerryv1.Execution) {
-	shortened := func(o *skerryv1.Output) bool { return o.GetOmittedBytes()+o.GetCollapsedBytes() > 0 }
-	if e.GetOutputRef() != "" && (shortened(e.Stdout) || shortened(e.Stderr)) {
-		r.addRef(e.OutputRef, "all retained output is stored as ref %s: search or read it with %s")
-	}
-}
-
-func (r *result) hasRef() bool {
-	return slices.ContainsFunc(r.links, func(l *sdk.ResourceLink) bool { return strings.HasPrefix(l.URI, outputsURI) })
-}
-
-// addRef adds a ref to both forms. format takes the ref and the tool that reads it.
-func (r *result) addRef(ref, format string) {
-	r.text = append(r.text, fmt.Sprintf(format, ref, toolOutputName))
-	r.links = append(r.links, &sdk.ResourceLink{URI: outputsURI + ref, Name: ref, MIMEType: "text/plain"})
-	if rest, ok := strings.CutPrefix(string(r.structured), "{"); ok && rest != "}" {
-		quoted, _ := json.Marshal(ref)
-		r.structured = json.RawMessage(`{"ref":` + string(quoted) + "," + rest)
-	}
-}
+const toolOutputName = "read_tool_output"
 
 var outputTools = []tool{{
 	name: toolOutputName, title: "Read a stored result", toolset: "outputs", permission: skerryv1.PermissionFiles, effect: readOnly,
@@ -77,7 +31,11 @@ var outputTools = []tool{{
 		if err != nil {
 			return nil, err
 		}
-		return message(res, storedText(req, res)...)
+		r, err := message(res, storedText(req, res)...)
+		if err == nil {
+			r.stored = true
+		}
+		return r, err
 	}),
 }}
 

@@ -60,7 +60,7 @@ func (c catalog) onDesktop(ctx context.Context, t tool, raw json.RawMessage, res
 	case "read_clipboard":
 		text, err := desktop.Clipboard(ctx)
 		if err != nil {
-			return failure(t, problem.New(connect.CodeFailedPrecondition, problem.ToolUnavailable, "ask the person to paste the text", "%v", err), c.redact)
+			return failure(ctx, t, problem.New(connect.CodeFailedPrecondition, problem.ToolUnavailable, "ask the person to paste the text", "%v", err), c.redact)
 		}
 		text = c.redact.text(clipText(text, 40<<10))
 		if res.Content = []sdk.Content{&sdk.TextContent{Text: text}}; !c.Compact {

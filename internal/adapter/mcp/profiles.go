@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -23,16 +22,22 @@ type profile struct {
 	// shared has patterns for the tools that need no adapter.
 	shared   string
 	adapters []tool
+	// brief has the parameters to show of each tool, if the profile only shortens Skerry's list.
+	brief map[string]string
 }
 
+// foreign reports whether the profile is that of another system.
+func (p profile) foreign() bool { return p.shared != "" }
+
 func (p profile) lists(name string) bool {
-	return named(p.adapters, name) != nil || slices.ContainsFunc(strings.Fields(p.shared), func(pattern string) bool { return toolpolicy.Match(pattern, name) })
+	return p.brief[name] != "" || named(p.adapters, name) != nil || slices.ContainsFunc(strings.Fields(p.shared), func(pattern string) bool { return toolpolicy.Match(pattern, name) })
 }
 
 var profiles = map[string]profile{
 	"sciencediscovery": scienceDiscovery,
-	"agentscope":       {"execute memory_* session_* agent_spawn agent_send agent_list task_*", agentScopeTools},
-	"relavium":         {"list_directory git_* http_request web_search mcp_call invoke_agent notify read_clipboard", relaviumTools},
+	"agentscope":       {shared: "execute memory_* session_* agent_spawn agent_send agent_list task_* read_tool_output", adapters: agentScopeTools},
+	"relavium":         {shared: "list_directory git_* http_request web_search mcp_call invoke_agent notify read_clipboard read_tool_output", adapters: relaviumTools},
+	"lean":             lean,
 }
 
 // adapter gives a tool other parameters or results.
@@ -46,15 +51,7 @@ func adapter(name, description string, h handler) tool {
 func narrowed(name, description string, shown ...string) tool {
 	h := named(tools, name).handler
 	full := h.schema
-	h.schema = sync.OnceValue(func() *jsonschema.Schema {
-		s := full()
-		for key := range s.Properties {
-			if !slices.Contains(shown, key) {
-				s = without(s, key)
-			}
-		}
-		return s
-	})
+	h.schema = sync.OnceValue(func() *jsonschema.Schema { return only(full(), shown) })
 	return adapter(name, description, h)
 }
 
@@ -93,14 +90,18 @@ func readLines(ctx context.Context, c Clients, path string, offset, limit uint64
 	for {
 		req.Limit = uint32(min(left, 2000))
 		page, err := invoke(ctx, c.Files.ReadFile, req)
-		if err != nil {
+		if err == nil && page.OmittedBytes > 0 && req.MaxBytes == 0 {
+			req.MaxBytes = wholeBytes // only now, because older runners refuse it
+			continue
+		}
+		switch {
+		case problem.Of(err).GetReason() == problem.Unsupported && req.MaxBytes > 0:
+			return nil, problem.Limit("path", "40 KiB per line on this runner", "read a part of the line with run_shell")
+		case err != nil:
 			return nil, err
 		}
-		if text.WriteString(page.Text); page.OmittedBytes > 0 {
-			fmt.Fprintf(&text, " [... %d bytes of the line omitted]\n", page.OmittedBytes)
-		}
-		if text.Len() > wholeBytes {
-			return nil, problem.Limit("path", "1 MiB of text per read", "read fewer lines, or use a command")
+		if text.WriteString(page.Text); text.Len() > wholeBytes || page.OmittedBytes > 0 {
+			return nil, problem.Limit("path", "1 MiB of text per read", "read fewer lines with limit, or read a part with run_shell")
 		}
 		if left -= uint64(page.Lines); left == 0 || page.NextOffset == 0 {
 			page.Text = text.String()

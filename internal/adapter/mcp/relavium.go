@@ -17,7 +17,7 @@ const globbedFiles = 100
 
 var relaviumTools = []tool{
 	narrowed("read_media", "Return the image or audio file of a handle from read_file.", "handle"),
-	withRemedy("list it with list_files", "list it with list_directory", adapter("read_file", "Read a text file, or all that match a glob, up to 1 MiB. For a binary file, the content is a media handle.", typed(func(ctx context.Context, c Clients, a struct {
+	adapter("read_file", "Read a text file, or all that match a glob, up to 1 MiB. For a binary file, the content is a media handle.", typed(func(ctx context.Context, c Clients, a struct {
 		Path string `json:"path" jsonschema:"File path, relative to the workspace."`
 		Glob bool   `json:"glob,omitempty" jsonschema:"Treat path as a pattern."`
 	}) (*result, error) {
@@ -29,8 +29,8 @@ var relaviumTools = []tool{
 			return nil, err
 		}
 		kind, _, _ := strings.Cut(f.MediaType, ";")
-		return plain(object{"content": textOrHandle(f), "mimeType": kind, "sizeBytes": f.File.GetSize(), "lastModified": stamp(f.File.GetMtime())})
-	}))),
+		return fileResult(textOrHandle(ctx, f), kind, f.File.GetSize(), stamp(f.File.GetMtime()))
+	})),
 	adapter("write_file", "Replace a file, or append to it.", typed(func(ctx context.Context, c Clients, a struct {
 		Path       string `json:"path" jsonschema:"File path, relative to the workspace."`
 		Content    string `json:"content" bytes:"8388608" jsonschema:"Text to write."`
@@ -65,16 +65,16 @@ var relaviumTools = []tool{
 			return nil, err
 		}
 		e, err := c.finished(ctx, res.Execution)
-		return processResult(e, err, false)
+		return processResult(ctx, e, err, false)
 	})),
 }
 
-func textOrHandle(f *skerryv1.ReadFileResponse) string {
+func textOrHandle(ctx context.Context, f *skerryv1.ReadFileResponse) string {
 	switch {
 	case !f.Binary:
 		return f.Text
 	case f.File.GetDigest() == "": // a live read
-		return readText(f)
+		return readText(ctx, f)
 	}
 	return mediahandle.Of(f.File.Digest)
 }
@@ -96,10 +96,19 @@ func readGlob(ctx context.Context, c Clients, pattern string) (*result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if fmt.Fprintf(&content, "==> %s <==\n%s\n", pathText(info.Path), textOrHandle(f)); content.Len() > wholeBytes {
+		if fmt.Fprintf(&content, "==> %s <==\n%s\n", pathText(info.Path), textOrHandle(ctx, f)); content.Len() > wholeBytes {
 			return nil, problem.Limit("path", "1 MiB of text per read", "narrow the pattern")
 		}
 		size, newest = size+info.Size, max(newest, stamp(info.Mtime))
 	}
-	return plain(object{"content": content.String(), "mimeType": "text/plain", "sizeBytes": size, "lastModified": newest})
+	return fileResult(content.String(), "text/plain", size, newest)
+}
+
+// fileResult shows a long file as plain text, so that its stored form has the file's lines.
+func fileResult(content, mediaType string, size uint64, modified string) (*result, error) {
+	r, err := plain(object{"content": content, "mimeType": mediaType, "sizeBytes": size, "lastModified": modified})
+	if len(r.text[0]) > longText || strings.Count(content, "\n") > outputLines {
+		r.text[0] = content
+	}
+	return r, err
 }

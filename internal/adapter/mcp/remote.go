@@ -65,7 +65,7 @@ func (c catalog) forwarded(t tool) sdk.ToolHandler {
 	return func(ctx context.Context, req *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
 		res, err := remote[sdk.CallToolResult](ctx, c, "tools/call", &sdk.CallToolParamsRaw{Name: t.name, Arguments: req.Params.Arguments})
 		if err != nil {
-			return failure(t, err, c.redact), nil
+			return failure(ctx, t, err, c.redact), nil
 		}
 		if c.Desktop && !res.IsError {
 			res = c.onDesktop(ctx, t, req.Params.Arguments, res)

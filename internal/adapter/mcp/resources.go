@@ -105,7 +105,7 @@ func fileResource(ctx context.Context, c Files, path string) (*sdk.ResourceConte
 			}
 			return &sdk.ResourceContents{MIMEType: res.Media.GetMediaType(), Blob: res.Media.GetData()}, nil
 		case page.OmittedBytes > 0, page.NextOffset > 0 && len(text) > maxResource:
-			return asText(text+"\n[truncated; use read_file. Last page: "+readText(page)+"]", nil)
+			return asText(text+"\n[truncated; use read_file. Last page: "+readText(ctx, page)+"]", nil)
 		case page.NextOffset == 0:
 			return asText(text, nil)
 		}

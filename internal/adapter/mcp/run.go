@@ -83,7 +83,7 @@ func (a runArgs) start(ctx context.Context, c Executions, begin func(*skerryv1.R
 		passOn(ctx, c, key)
 		return nil, startError(err, key)
 	}
-	return executionResult(e)
+	return executionResult(ctx, e)
 }
 
 // look continues to wait for an execution.

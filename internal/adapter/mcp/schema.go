@@ -132,3 +132,13 @@ func without(s *jsonschema.Schema, name string) *jsonschema.Schema {
 	s.Required, s.PropertyOrder = slices.DeleteFunc(slices.Clone(s.Required), same), slices.DeleteFunc(slices.Clone(s.PropertyOrder), same)
 	return s
 }
+
+// only returns an object's schema without the properties that are not named.
+func only(s *jsonschema.Schema, names []string) *jsonschema.Schema {
+	for key := range s.Properties {
+		if !slices.Contains(names, key) {
+			s = without(s, key)
+		}
+	}
+	return s
+}

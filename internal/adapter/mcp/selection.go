@@ -17,7 +17,7 @@ type Selection struct {
 	Compact bool
 	// Toolsets are listed in addition to the default tools. "all" selects every one.
 	Toolsets []string
-	// Profile replaces the default tools with those of another system.
+	// Profile replaces the default tools with those of another system, or with the short list "lean".
 	Profile string
 	// Desktop completes notify and read_clipboard on the machine of a stdio server.
 	Desktop bool

@@ -13,7 +13,11 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const directoryEntries = 1000
+const (
+	directoryEntries = 1000
+	// processLines is how many lines a process's result has besides its output.
+	processLines = 20
+)
 
 var shellTools = []tool{{
 	name: "execute", title: "Run a command to its end", toolset: "shell", permission: skerryv1.PermissionShell, effect: destructive, like: "run_shell",
@@ -33,7 +37,7 @@ var shellTools = []tool{{
 			return nil, err
 		}
 		e, err := c.finished(ctx, res.Execution)
-		return processResult(e, err, true)
+		return processResult(ctx, e, err, true)
 	}),
 }, {
 	name: "list_directory", title: "List a directory", toolset: "shell", permission: skerryv1.PermissionFiles, effect: readOnly, like: "list_files",
@@ -77,19 +81,29 @@ func listAll(ctx context.Context, c Clients, req *skerryv1.ListFilesRequest, mos
 
 // processResult shows a finished execution as an exit code and output. A command that
 // did not exit by itself has code -1 and the cause in stderr.
-func processResult(e *skerryv1.Execution, err error, combined bool) (*result, error) {
+func processResult(ctx context.Context, e *skerryv1.Execution, err error, combined bool) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	boundOutputs(e, 36<<10)
+	boundOutputs(ctx, e, outputText, outputLines-processLines)
 	code, stdout, stderr := e.GetVerdict().GetExitCode(), e.GetStdout().GetText(), e.GetStderr().GetText()
 	if e.GetVerdict().GetKind() != skerryv1.VerdictExited {
 		code, stderr = -1, stderr+"\n"+stateText(e)
 	}
-	r, err := plain(object{"exitCode": code, "stdout": stdout, "stderr": stderr, "durationMs": ran(e.Times).Milliseconds()})
-	if combined {
-		r, err = plain(object{"exitCode": code, "output": stdout + stderr}, fmt.Sprintf("Exit code: %d\n%s%s", code, stdout, stderr))
+	value, text := object{"exitCode": code, "stdout": stdout, "stderr": stderr, "durationMs": ran(e.Times).Milliseconds()}, []string(nil)
+	hint := explain(ctx, e.GetVerdict().GetHint())
+	if n := e.GetVerdict().GetLeftoverProcesses(); n > 0 && hint == "" {
+		hint = leftoverText(ctx, n)
 	}
-	r.addOutputRef(e)
+	if combined {
+		value, text = object{"exitCode": code, "output": stdout + stderr}, []string{fmt.Sprintf("Exit code: %d\n%s%s", code, stdout, stderr)}
+	}
+	if hint != "" {
+		if value["hint"] = hint; combined {
+			text = append(text, "hint: "+hint)
+		}
+	}
+	r, err := plain(value, text...)
+	r.ref = outputRef(e)
 	return r, err
 }

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -18,27 +19,30 @@ import (
 // listedExecutions is how many executions a list has at most.
 const listedExecutions = 50
 
-func executionResult(e *skerryv1.Execution) (*result, error) {
-	b, err := boundExecution(e)
+func executionResult(ctx context.Context, e *skerryv1.Execution) (*result, error) {
+	b, err := boundExecution(ctx, e)
 	if err != nil {
 		return nil, err
 	}
 	r, changes := &result{structured: b.json, text: []string{b.text}}, b.execution.GetChanges()
-	r.compact = func() string { return compactExecution(b.execution) }
+	r.compact = func() string { return compactExecution(ctx, b.execution) }
 	written := slices.Concat(changes.GetCreated(), changes.GetModified())
 	for _, path := range written[:min(len(written), linkedFiles)] {
 		r.links = append(r.links, fileLink(path))
 	}
-	r.addOutputRef(b.execution)
+	r.ref, r.paged = outputRef(b.execution), true
 	return r, nil
 }
 
 // executionText tells about one execution: first what happened, last the output.
-func executionText(e *skerryv1.Execution) string {
+func executionText(ctx context.Context, e *skerryv1.Execution) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "execution %s %s\n", e.Id, stateText(e))
 	if !skerryv1.Terminal(e.State) {
-		out.WriteString("not finished; wait with execution_status (wait_ms), read output with execution_logs, or stop it with execution_cancel\n")
+		fmt.Fprintln(&out, explain(ctx, "not finished; wait with execution_status (wait_ms); read output with execution_logs; stop it with execution_cancel"))
+		if limit := time.Duration(e.GetCommand().GetTimeoutS()) * time.Second; limit > 0 {
+			fmt.Fprintln(&out, timeLimitText(ctx, e, limit))
+		}
 	}
 	if hint := e.GetVerdict().GetHint(); hint != "" {
 		fmt.Fprintf(&out, "hint: %s\n", hint)
@@ -49,11 +53,19 @@ func executionText(e *skerryv1.Execution) string {
 	if e.Workspace != "" {
 		writePlacement(&out, e)
 	}
-	writeOverlap(&out, e)
+	writeOverlap(ctx, &out, e)
 	writeChanges(&out, e)
 	writeOutput(&out, "stdout", e.Stdout)
 	writeOutput(&out, "stderr", e.Stderr)
 	return out.String()
+}
+
+func timeLimitText(ctx context.Context, e *skerryv1.Execution, limit time.Duration) string {
+	text := "it is stopped after running for " + limit.String()
+	if e.Workload != nil { // the operator sets the limit
+		return text
+	}
+	return explain(ctx, text+"; for longer work, start it with timeout_s")
 }
 
 func writePlacement(out *strings.Builder, e *skerryv1.Execution) {
@@ -105,9 +117,9 @@ func ran(t *skerryv1.Times) time.Duration {
 	return outcome.Span(t.Started, t.Ended).Round(time.Millisecond)
 }
 
-func writeOverlap(out *strings.Builder, e *skerryv1.Execution) {
+func writeOverlap(ctx context.Context, out *strings.Builder, e *skerryv1.Execution) {
 	if n := e.GetVerdict().GetLeftoverProcesses(); n > 0 {
-		fmt.Fprintf(out, "leftover background processes killed: %d; to keep one running, start it with background and concurrent\n", n)
+		fmt.Fprintln(out, leftoverText(ctx, n))
 	}
 	if n := len(e.Overlapping); n > 0 {
 		fmt.Fprintf(out, "changes may include those of overlapping executions: %s\n", firstOf(e.Overlapping, n))
@@ -115,6 +127,10 @@ func writeOverlap(out *strings.Builder, e *skerryv1.Execution) {
 	if e.Checkpoint != nil {
 		fmt.Fprintf(out, "last checkpoint %s\n", snapshotText(e.Checkpoint))
 	}
+}
+
+func leftoverText(ctx context.Context, n uint32) string {
+	return explain(ctx, fmt.Sprintf("leftover background processes killed: %d; to keep one running, start it with background and concurrent", n))
 }
 
 func snapshotText(s *skerryv1.Snapshot) string {
@@ -136,17 +152,27 @@ func writeChanges(out *strings.Builder, e *skerryv1.Execution) {
 		return
 	}
 	fmt.Fprintf(out, "files: %d created, %d modified, %d deleted\n", c.CreatedCount, c.ModifiedCount, c.DeletedCount)
-	for _, l := range []struct {
-		mark  string
-		paths []string
-		count uint32
-	}{{"A", c.Created, c.CreatedCount}, {"M", c.Modified, c.ModifiedCount}, {"D", c.Deleted, c.DeletedCount}} {
-		for _, p := range l.paths {
-			fmt.Fprintf(out, "%s %s\n", l.mark, pathText(p))
+	writeChanged(out, "A", c.Created, c.CreatedCount, c.Bulk, (*skerryv1.BulkChange).GetCreatedCount)
+	writeChanged(out, "M", c.Modified, c.ModifiedCount, c.Bulk, (*skerryv1.BulkChange).GetModifiedCount)
+	writeChanged(out, "D", c.Deleted, c.DeletedCount, c.Bulk, (*skerryv1.BulkChange).GetDeletedCount)
+}
+
+// writeChanged lists one kind of change, with one line for each bulk directory.
+func writeChanged(out *strings.Builder, mark string, paths []string, left uint32, bulk []*skerryv1.BulkChange, count func(*skerryv1.BulkChange) uint32) {
+	for _, p := range paths {
+		if !slices.ContainsFunc(bulk, func(b *skerryv1.BulkChange) bool { return strings.HasPrefix(p+"/", b.Directory+"/") }) {
+			fmt.Fprintf(out, "%s %s\n", mark, pathText(p))
+			left--
 		}
-		if more := int(l.count) - len(l.paths); more > 0 {
-			fmt.Fprintf(out, "%s [... %d more ...]\n", l.mark, more)
+	}
+	for _, b := range bulk {
+		if n := count(b); n > 0 {
+			fmt.Fprintf(out, "%s %s (%d paths)\n", mark, pathText(b.Directory+"/"), n)
+			left -= min(n, left)
 		}
+	}
+	if left > 0 {
+		fmt.Fprintf(out, "%s [... %d more ...]\n", mark, left)
 	}
 }
 

@@ -88,24 +88,7 @@ func readSkill(ctx context.Context, c Clients, name, file string) (*result, erro
 		head += fmt.Sprintf("\n%s (%d bytes)", f.Path, f.Size)
 		f.Type, f.Mode, f.Digest = "", 0, ""
 	}
-	return skillResult(ctx, c, res, clipText(head, maxText-outputText))
-}
-
-// skillResult stores a text that is too long for one result, and shows its start.
-func skillResult(ctx context.Context, c Clients, res *skerryv1.ReadSkillResponse, head string) (*result, error) {
-	if len(res.Text) <= outputText {
-		return message(res, head, res.Text)
-	}
-	saved, err := invoke(ctx, c.Outputs.SaveOutput, &skerryv1.SaveOutputRequest{Text: res.Text})
-	if err != nil {
-		return nil, err
-	}
-	res.Text = clipText(res.Text, outputText)
-	r, err := message(res, head, res.Text)
-	if err == nil {
-		r.addRef(saved.Ref, "this is only the start; the whole text is stored as ref %s: continue with %s")
-	}
-	return r, err
+	return message(res, clipText(head, storedFrom), res.Text)
 }
 
 type skillArgs struct {

@@ -41,7 +41,7 @@ var mcpCallTools = []tool{{
 		if policy.NeedsApproval(name, "") && !policy.NeedsApproval("mcp_call", "") {
 			return nil, toolpolicy.Denied("call "+name+", which asks for approval", "this call without approval")
 		}
-		return sourceWorker(a.Server).callAbridged(ctx, c, "mcp_call", a.SourceCall)
+		return sourceWorker(a.Server).call(ctx, c, "mcp_call", a.SourceCall)
 	}),
 }}
 
@@ -108,7 +108,7 @@ func newSourceTool(source string, t toolspec.SourceTool) tool {
 				return opened(s)
 			},
 			run: func(ctx context.Context, c Clients, raw json.RawMessage) (*result, error) {
-				return sourceWorker(source).callAbridged(ctx, c, "records", toolspec.SourceCall{Tool: t.Name, Args: raw})
+				return sourceWorker(source).call(ctx, c, "records", toolspec.SourceCall{Tool: t.Name, Args: raw})
 			},
 		},
 	}

@@ -100,6 +100,12 @@ type result struct {
 	links      []*sdk.ResourceLink
 	media      []sdk.Content // images and audio
 	notes      []string      // about the arguments
+	// ref names text that the runner already stores, such as all output of a command.
+	ref string
+	// paged results limit their own lines, and say how to continue.
+	paged bool
+	// stored results are a part of a stored text, which needs no further ref.
+	stored bool
 	// compact, if set, returns the first text block for Config.Compact.
 	compact func() string
 }
@@ -111,6 +117,14 @@ func message(m proto.Message, text ...string) (*result, error) {
 		return nil, fmt.Errorf("encode result: %w", err)
 	}
 	return &result{structured: b, text: text}, nil
+}
+
+// asPage marks a result as one page of a longer text.
+func asPage(r *result, err error) (*result, error) {
+	if err == nil {
+		r.paged = true
+	}
+	return r, err
 }
 
 // plain makes a result of a value that encodes as a JSON object, which is also the default text.
@@ -142,29 +156,28 @@ func (t tool) serve(c Clients, redact *redactor, cfg Config) sdk.ToolHandler {
 		defer func() {
 			if p := recover(); p != nil {
 				panics.Report(cfg.Logger, "tool "+t.name, p)
-				out = failure(t, problem.New(connect.CodeInternal, problem.Internal, "report this to an admin", "the tool failed because of a bug in Skerry"), redact)
+				out = failure(ctx, t, problem.New(connect.CodeInternal, problem.Internal, "report this to an admin", "the tool failed because of a bug in Skerry"), redact)
 			}
 			if cfg.Compact {
 				out.StructuredContent = nil
 			}
 		}()
-		ctx, err := withProgress(ctx, req, redact)
+		reporting, err := withProgress(ctx, req, redact)
 		if err != nil {
-			return failure(t, err, redact), nil
+			return failure(ctx, t, err, redact), nil
 		}
+		ctx = reporting
 		if prefix, ok := req.Params.Meta[toolspec.KeyPrefixMeta].(string); ok {
 			ctx = context.WithValue(ctx, keyPrefixKey{}, prefix)
 		}
 		r, err := t.handler.run(context.WithValue(ctx, cancelledKey{}, cfg.Cancelled), c, req.Params.Arguments)
 		if err != nil {
-			return failure(t, err, redact), nil
+			return failure(ctx, t, err, redact), nil
 		}
 		if cfg.Compact && r.compact != nil {
 			r.text[0] = r.compact()
 		}
-		if c.Outputs != nil && t.name != toolOutputName {
-			r.store(ctx, c.Outputs, redact)
-		}
+		r.bound(ctx, c.Outputs, redact)
 		if cfg.Compact || !knowsLinks(req.Session) {
 			r.links = nil
 		}

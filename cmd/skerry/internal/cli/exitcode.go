@@ -18,7 +18,7 @@ func ended(a *app, e *skerryv1.Execution) error {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s %s\n", e.Id, note)
 	}
 	if hint := e.GetVerdict().GetHint(); hint != "" && !a.json {
-		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(strings.Replace(hint, "shell_mode", "--shell-mode", 1)))
+		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(inCLITerms(hint)))
 	}
 	if lost := notStored(e.GetSnapshot()); lost != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: the workspace's snapshot lacks %s\n", lost)
@@ -30,6 +30,14 @@ func ended(a *app, e *skerryv1.Execution) error {
 		return nil
 	}
 	return &exitError{code: code}
+}
+
+// inCLITerms replaces the tools and parameters in a hint with commands and flags.
+func inCLITerms(hint string) string {
+	return strings.NewReplacer("environment_create", "skerry env create", "environment_install", "skerry env install", "environment_list", "skerry env list",
+		"environment_id", "--env", "shell_mode", "--shell-mode", "persistent_home", "--persistent-home", "timeout_s", "--timeout", "scriptPath", "--script",
+		"set join", "set --join", "set network", "set --network", "set npu", "set --npu", "set shm", "set --shm", "set memory", "set --memory",
+		"with background", "with --background").Replace(hint)
 }
 
 // notStored names what a snapshot lacks, unless that is sockets and the like, which

@@ -1,0 +1,37 @@
+package mcp
+
+import (
+	"strings"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+)
+
+// lean is a short list of Skerry's own tools. They still accept every parameter, and
+// tool_search returns their whole schemas.
+var lean = profile{brief: map[string]string{
+	"run_shell":           "command cwd environment_id wait_ms background timeout_s npu network concurrent join memory persistent_home shell_mode",
+	"execution_status":    "execution_id wait_ms",
+	"execution_logs":      "execution_id cursor stream tail",
+	"execution_cancel":    "execution_id",
+	"list_files":          "path glob recursive cursor",
+	"read_file":           "path offset limit live",
+	"write_file":          "path content if_exists",
+	"edit_file":           "path old_string new_string replace_all",
+	"grep_files":          "pattern regex path glob cursor",
+	"read_tool_output":    "ref offset charOffset query",
+	"environment_list":    "runner_id",
+	"environment_create":  "name language packages file",
+	"environment_install": "environmentId packages file manager",
+	"environment_history": "environmentId revision_id wait_ms",
+	"declare_artifact":    "path name description",
+	"read_artifact":       "artifact_id name offset",
+	"tool_search":         "query",
+	"tool_call":           "name arguments",
+}}
+
+// shorten leaves only some parameters in a tool's declaration, and drops its titles.
+func shorten(t tool, parameters string) *sdk.Tool {
+	d := t.declare()
+	d.InputSchema, d.Title, d.Annotations.Title = only(t.handler.schema(), strings.Fields(parameters)), "", ""
+	return d
+}

@@ -1,0 +1,179 @@
+// Package hint explains a command's result when the sandbox is its likely cause.
+//
+// A hint is a fact and then remedies, separated by "; ". Each remedy stands alone,
+// because clients drop those that name a tool or parameter which the caller lacks.
+package hint
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Run is what is known about a finished command.
+type Run struct {
+	// Command is its shell text, script or arguments.
+	Command string
+	// Output is the end of its output.
+	Output string
+	Failed bool
+	// Network is its policy; empty if it has none. Networks are those that the caller may name.
+	Network  string
+	Networks []string
+	// Beside are the running executions that it could have joined.
+	Beside                                          []string
+	Joined, Environment, PersistentHome, HasDevices bool
+}
+
+func pattern(expr string) func(string) bool {
+	re := sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
+	return func(text string) bool { return re().MatchString(text) }
+}
+
+var (
+	installs     = pattern(`\b(pip[\d.]*|uv pip|conda|mamba|micromamba|poetry)( +-\S+)* +(install|create|env create)\b|\buv +(add|sync)\b|install\.packages|BiocManager::install`)
+	installsApt  = pattern(`\b(apt|apt-get|yum|dnf|apk)( +-\S+)* +(install|update|add)\b`)
+	activates    = pattern(`\b(conda|mamba|micromamba) +(activate|run)\b`)
+	configures   = pattern(`\bgit +config +--global +(--add +|set +)?[\w.-]+ +[^\s;&|)]|\bpip[\d.]* +(config +set|install\b[^;&|\n]* --user)\b|>>? *"?(~|\$HOME|\$\{HOME\})/`)
+	callsLocal   = pattern(`\blocalhost\b|\b127\.0\.0\.1\b|\[::1\]|\b0\.0\.0\.0:`)
+	quietClient  = pattern(`\b(curl +(\S+ +)*(-[a-zA-Z]*s[a-zA-Z]*|--silent)|wget +(\S+ +)*(-[a-zA-Z]*q\S*|--quiet)|nc +-\w*z\w*)\b`)
+	noPython     = pattern(`\b(python|pip3?|conda|mamba|micromamba|uv|Rscript|R): (command )?not found`)
+	missingInTmp = pattern(`(?m)(/tmp|/home/agent)/[^\n]*No such file or directory|No such file or directory: '(/tmp|/home/agent)/`)
+)
+
+func (r Run) says(messages ...string) bool {
+	return slices.ContainsFunc(messages, func(m string) bool { return strings.Contains(r.Output, m) })
+}
+
+func (r Run) cannotResolve() bool {
+	return r.says("Could not resolve", "in name resolution", "Name or service not known", "unable to resolve host", "Couldn't resolve host",
+		"EAI_AGAIN", "ENOTFOUND", "dns error", "no such host", "Network is unreachable")
+}
+
+// Of returns the hint for a run, or "".
+func Of(r Run) string {
+	causes := []func() string{r.install, r.localhost, r.network, r.identity, r.packages, r.space, r.sandbox}
+	if !r.Failed { // a pipe or plain bash can hide these failures
+		causes = []func() string{r.install, r.home}
+	}
+	for _, cause := range causes {
+		if hint := cause(); hint != "" {
+			return hint
+		}
+	}
+	return ""
+}
+
+func (r Run) addPackages() string {
+	if r.Environment {
+		return "add packages with environment_install"
+	}
+	return "create an environment with environment_create, add packages with environment_install, and set environment_id"
+}
+
+func (r Run) install() string {
+	switch {
+	case installsApt(r.Command) && r.says("are you root", "Permission denied", "not found", "Read-only file system", "superuser privileges"):
+		return "the sandbox has no root user, and its system is read-only; " + r.addPackages()
+	case !installs(r.Command):
+	case r.says("externally-managed-environment", "externally managed", "Read-only file system", "is not writable", "NotWritableError", "No module named pip"), noPython(r.Output):
+		return "a command cannot change the installed packages; " + r.addPackages()
+	case r.Network == "" && (r.cannotResolve() || r.says("(from versions: none)", "CondaHTTPError", "unable to access index")):
+		return "the command had no network; " + r.addPackages()
+	}
+	return ""
+}
+
+func (r Run) localhost() string {
+	refused := r.says("Connection refused", "ECONNREFUSED", "Couldn't connect to server", "Could not connect to server", "Failed to connect to")
+	local := callsLocal(r.Command) || callsLocal(r.Output)
+	unreached := refused && (local || len(r.Beside) > 0) || local && quietClient(r.Command) && strings.TrimSpace(r.Output) == ""
+	switch {
+	case r.Joined || r.cannotResolve() || !unreached:
+		return ""
+	case len(r.Beside) > 0:
+		return "each command has its own localhost; to reach the server of a running execution, set join to its ID: " + strings.Join(r.Beside, ", ")
+	case strings.Contains(strings.NewReplacer("&&", "", ">&", "", "&>", "").Replace(r.Command), "&"):
+		return "" // it starts its own server
+	}
+	return "each command has its own localhost, and no other command is running; start the server with background, and then set join to its ID; or start the server and its client in one command"
+}
+
+func (r Run) network() string {
+	others := slices.DeleteFunc(slices.Clone(r.Networks), func(name string) bool { return name == r.Network })
+	remedy := "ask an admin for a network policy that allows the host"
+	if len(others) > 0 {
+		remedy = "set network to one of: " + strings.Join(others, ", ")
+	}
+	switch {
+	case r.Network == "" && (r.cannotResolve() || quietClient(r.Command) && strings.Contains(r.Command, "://") && !callsLocal(r.Command)):
+		return "the command had no network; " + remedy
+	case r.Network == "":
+	case r.says("CONNECT tunnel failed, response 403", "Tunnel connection failed: 403", "HTTP code 403 from proxy", "Proxy tunneling failed: Forbidden"):
+		return "network policy " + r.Network + " does not allow that host; " + remedy
+	case r.cannotResolve():
+		return "a network policy works only through its HTTP proxy; use a program or option that follows $https_proxy"
+	}
+	return ""
+}
+
+func (r Run) identity() string {
+	if !r.says("Please tell me who you are") {
+		return ""
+	}
+	if r.PersistentHome {
+		return "git has no author; run git config --global user.name NAME, and the same for user.email"
+	}
+	return "git has no author, and HOME is wiped after each command, with any git config --global; run git config user.name NAME in the repository, and the same for user.email; or set persistent_home on every command"
+}
+
+func (r Run) packages() string {
+	switch {
+	case !r.Environment && activates(r.Command) && (noPython(r.Output) || r.says("conda init", "shell init")):
+		return "a command cannot activate an environment; set environment_id"
+	case !r.Environment && strings.Contains(r.Output, "python: ") && noPython(r.Output):
+		return "the command had no environment; run python3; or create an environment with environment_create, and set environment_id"
+	case !r.says("ModuleNotFoundError", "there is no package called") && !noPython(r.Output):
+		return ""
+	case r.Environment:
+		return "the environment may lack a package; " + r.addPackages()
+	}
+	return "the command had no environment, so it sees only the system's packages; set environment_id to one from environment_list; or " + r.addPackages()
+}
+
+func (r Run) space() string {
+	switch {
+	case r.says("insufficient shared memory", "out of shared memory"), r.says("No space left on device") && r.says("/dev/shm", "</torch_"):
+		return "/dev/shm is full; set shm to a larger size"
+	case !r.says("No space left on device"):
+	case r.says("/home/agent") && !r.PersistentHome:
+		return "HOME is small; write to the workspace; or set persistent_home"
+	case r.says("/tmp/"):
+		return "/tmp is small; write to the workspace, and set TMPDIR to a directory there"
+	}
+	return ""
+}
+
+func (r Run) sandbox() string {
+	switch {
+	case !r.HasDevices && r.says("npu-smi: command not found", "nvidia-smi: command not found", "No CUDA GPUs are available", "Found no NVIDIA driver", "libascend_hal.so"):
+		return "the command had no accelerator; set npu to the number of devices"
+	case r.says("Read-only file system"):
+		return "only the workspace, HOME, /tmp and writable volumes can be changed; write to the workspace"
+	case r.says("sudo: command not found", `"no new privileges" flag`):
+		return "the sandbox has no root user; run the command without sudo"
+	case r.says("EOF when reading a line"):
+		return "standard input is empty; pipe the input into the program"
+	case missingInTmp(r.Output) && (!r.PersistentHome || r.says("/tmp/")):
+		return "/tmp is wiped after each command, and so is HOME unless it is persistent; keep files in the workspace"
+	}
+	return ""
+}
+
+func (r Run) home() string {
+	if r.PersistentHome || !configures(r.Command) {
+		return ""
+	}
+	return "HOME is wiped after each command, with what this one stored there; keep settings in the workspace, as git config does without --global; or set persistent_home on every command"
+}
