@@ -113,7 +113,7 @@ func TestSkillReachesOtherRunners(t *testing.T) {
 	}
 	ann.prints(t, &skerryv1.RunOptions{Runner: "two"}, "tail -c3 /skills/big/edge", "end")
 	a.skillSays(token, "add "+dir, "only an admin")
-	ref := s.says("read_skill_resource", toolArgs{"skillId": "big", "path": "edge"}, "only the start")["ref"]
+	ref := s.says("read_skill_resource", toolArgs{"skillId": "big", "path": "edge"}, "bytes omitted; read them with read_tool_output")["ref"]
 	s.says("read_tool_output", toolArgs{"ref": ref, "charOffset": 1<<20 - 4}, "xend")
 	s.wantReason(problem.LimitExceeded, "path", "read_skill_resource", toolArgs{"skillId": "big", "path": "over"})
 	s.wantReason(problem.InvalidArgument, "path", "read_skill_resource", toolArgs{"skillId": "big", "path": "binary"})

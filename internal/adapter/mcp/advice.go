@@ -65,7 +65,9 @@ func (c catalog) advise(text string) string {
 
 // adviseClause applies standIns, and returns the tools that only tool_search shows.
 func (c catalog) adviseClause(clause string) (_ string, unlisted []string, ok bool) {
-	ok = true
+	if ok = true; strings.Contains(clause, "an admin") || strings.Contains(clause, "the operator") {
+		return clause, nil, true // what it names is not for the caller
+	}
 	clause = namePattern().ReplaceAllStringFunc(clause, func(match string) string {
 		name := match[strings.LastIndexByte(match, ' ')+1:]
 		for _, other := range append([]string{name}, standIns[name]...) {

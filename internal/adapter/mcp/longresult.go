@@ -34,7 +34,7 @@ func (r *result) bound(ctx context.Context, outputs Outputs, redact *redactor) {
 		return
 	}
 	whole := redact.text(strings.Join(r.text, "\n"))
-	long := len(whole) > longText || !r.paged && strings.Count(whole, "\n") > outputLines
+	long := len(r.heading)+len(whole) > longText || !r.paged && strings.Count(whole, "\n") > outputLines
 	f, _ := ctx.Value(finderKey{}).(finder)
 	ref, last, readable := r.ref, "", outputs != nil && (long || r.ref != "" || len(whole) > storedFrom) && f.reaches(toolOutputName)
 	switch {
@@ -52,6 +52,9 @@ func (r *result) bound(ctx context.Context, outputs Outputs, redact *redactor) {
 	}
 	if long {
 		r.abridge(whole, len(redact.text(r.text[0])), ref)
+	}
+	if r.heading != "" {
+		r.text = append([]string{r.heading}, r.text...)
 	}
 	if last != "" {
 		r.text = append(r.text, last)

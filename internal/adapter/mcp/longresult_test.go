@@ -236,6 +236,13 @@ func TestAdviceFitsTheCaller(t *testing.T) {
 	}
 }
 
+func TestAdviceForAdminsIsKept(t *testing.T) {
+	const remedy = "ask the operator to set tools.model"
+	if got := (catalog{Config: Config{Selection: Selection{Profile: "relavium"}}}).advise(remedy); got != remedy {
+		t.Error(got)
+	}
+}
+
 func TestLeanListIsShort(t *testing.T) {
 	s := coordinatorSession(t, largeAPI{}, Config{Selection: Selection{Profile: "lean"}})
 	all, names := s.listed()

@@ -107,7 +107,7 @@ func readGlob(ctx context.Context, c Clients, pattern string) (*result, error) {
 // fileResult shows a long file as plain text, so that its stored form has the file's lines.
 func fileResult(content, mediaType string, size uint64, modified string) (*result, error) {
 	r, err := plain(object{"content": content, "mimeType": mediaType, "sizeBytes": size, "lastModified": modified})
-	if len(r.text[0]) > longText || strings.Count(content, "\n") > outputLines {
+	if len(r.text[0]) > longText {
 		r.text[0] = content
 	}
 	return r, err

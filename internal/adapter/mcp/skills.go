@@ -88,7 +88,11 @@ func readSkill(ctx context.Context, c Clients, name, file string) (*result, erro
 		head += fmt.Sprintf("\n%s (%d bytes)", f.Path, f.Size)
 		f.Type, f.Mode, f.Digest = "", 0, ""
 	}
-	return message(res, clipText(head, storedFrom), res.Text)
+	r, err := message(res, res.Text)
+	if err == nil {
+		r.heading = clipText(head, longText-outputText-1<<10)
+	}
+	return r, err
 }
 
 type skillArgs struct {

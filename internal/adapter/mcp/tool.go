@@ -100,6 +100,8 @@ type result struct {
 	links      []*sdk.ResourceLink
 	media      []sdk.Content // images and audio
 	notes      []string      // about the arguments
+	// heading is a first text block that is not stored with the others.
+	heading string
 	// ref names text that the runner already stores, such as all output of a command.
 	ref string
 	// paged results limit their own lines, and say how to continue.
