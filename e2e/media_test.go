@@ -25,6 +25,10 @@ func TestMediaAndLegacyText(t *testing.T) {
 	if err := png.Encode(&plot, image.NewGray(image.Rect(0, 0, 3136, 20))); err != nil {
 		t.Fatal(err)
 	}
+	var deep bytes.Buffer
+	if err := png.Encode(&deep, &image.Gray16{Pix: []byte{0, 0, 0x0f, 0xff}, Stride: 4, Rect: image.Rect(0, 0, 2, 1)}); err != nil {
+		t.Fatal(err)
+	}
 	ann.good("run_shell", args{"wait_ms": 30000, "command": "base64 -d >plot.png <<<" + base64.StdEncoding.EncodeToString(plot.Bytes()) +
 		"; seq 50000 >long; head -c 9 /dev/zero >blob; mkdir dir; touch empty .env; ln -s /usr link"})
 	sees := func(s mcpSession, a args) {
@@ -50,6 +54,9 @@ func TestMediaAndLegacyText(t *testing.T) {
 			t.Errorf("the link to %s lacks %q: %v", path, want, err)
 		}
 	}
+
+	ann.good("run_shell", args{"wait_ms": 30000, "command": "base64 -d >deep.png <<<" + base64.StdEncoding.EncodeToString(deep.Bytes())})
+	ann.says("read_media", args{"path": "deep.png"}, "16-bit values from 0 to 4095")
 
 	ann.good("write_file", args{"path": "new/t.csv", "content": "name\r\n张三\r\n", "encoding": "gbk", "if_exists": "append"})
 	ann.good("edit_file", args{"path": "new/t.csv", "old_string": "name\n", "new_string": "姓名\n"})

@@ -82,6 +82,9 @@ func mediaResult(text, digest string, m *skerryv1.Media) (*result, error) {
 	if digest != "" {
 		text += ", " + mediahandle.Of(digest)
 	}
+	if len(m.Notes) > 0 {
+		text += "\n" + strings.Join(m.Notes, "; ")
+	}
 	m.Data = nil // the content block has it
 	r, err := message(m, text)
 	if err == nil {

@@ -3,19 +3,12 @@ package media
 
 import (
 	"context"
-	"fmt"
-	"image"
-	_ "image/gif" // registers the format
 	"io"
 	"net/http"
-	"runtime/debug"
 	"strings"
 	"time"
 
 	"connectrpc.com/connect"
-	_ "golang.org/x/image/bmp"  // registers the format
-	_ "golang.org/x/image/tiff" // registers the format
-	_ "golang.org/x/image/webp" // registers the format
 
 	"skerry.internal/internal/decodelimit"
 	"skerry.internal/proto/problem"
@@ -39,12 +32,12 @@ var decoding = decodelimit.NewGate()
 
 // Read returns an audio file as it is, and an image downscaled if necessary.
 func Read(ctx context.Context, file io.ReaderAt, size int64) (*skerryv1.Media, error) {
-	if size > maxFileBytes {
-		return nil, problem.Limit("path", "64 MiB for a media file", "make a smaller copy with a command")
-	}
 	head, err := io.ReadAll(io.NewSectionReader(file, 0, min(size, maxBytes)))
 	if err != nil {
 		return nil, err
+	}
+	if size > maxFileBytes && !isTIFF(head) { // of a TIFF file, only one page is read
+		return nil, problem.Limit("path", "64 MiB for a media file", "make a smaller copy with a command")
 	}
 	if kind := audioType(head); kind != "" {
 		if size > maxBytes {
@@ -78,30 +71,6 @@ func (c cancellable) ReadAt(p []byte, offset int64) (int, error) {
 		return 0, err
 	}
 	return c.file.ReadAt(p, offset)
-}
-
-func readImage(file io.ReaderAt, size int64, head []byte) (*skerryv1.Media, error) {
-	c, format, err := image.DecodeConfig(io.NewSectionReader(file, 0, size))
-	if err != nil || c.Width <= 0 || c.Height <= 0 {
-		return nil, unsupported("the file (%s) is not a supported image or audio file", http.DetectContentType(head))
-	}
-	if max(c.Width, c.Height) > maxFileSide || c.Width*c.Height > maxPixels {
-		return nil, problem.Limit("path", "36 megapixels and 65536 pixels a side", fmt.Sprintf("crop or resize the %dx%d image with a command", c.Width, c.Height))
-	}
-	if c.Width*c.Height > maxPixels/4 {
-		defer debug.FreeOSMemory() // otherwise the next images add to its garbage
-	}
-	// Small images are decoded too, because a damaged one fails the model's whole request.
-	img, _, err := image.Decode(io.NewSectionReader(file, 0, size))
-	if err != nil || img.Bounds().Empty() {
-		return nil, unsupported("the %s image is incomplete, damaged or of an unsupported kind", format)
-	}
-	m := &skerryv1.Media{Data: head, MediaType: "image/" + format, Width: uint32(c.Width), Height: uint32(c.Height)}
-	m.OriginalWidth, m.OriginalHeight = m.Width, m.Height
-	if size <= maxBytes && max(c.Width, c.Height) <= maxSide && format != "bmp" && format != "tiff" {
-		return m, nil
-	}
-	return m, fit(m, img)
 }
 
 func unsupported(format string, args ...any) error {
