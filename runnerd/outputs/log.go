@@ -39,7 +39,7 @@ func (s *Store) ReadLog(ctx context.Context, pages LogPages, req *skerryv1.ReadO
 	out.DroppedBytes = log.dropped
 	switch {
 	case log.ended:
-		out.Advice = s.advice(req)
+		out.Advice = s.advice(req, out)
 	case log.full():
 		out.Advice = fmt.Sprintf("only the first %d MiB are covered; read the rest in the execution's log from cursor %d", maxLogBytes>>20, log.cursor)
 	default:

@@ -31,7 +31,7 @@ func (s *Store) Read(agent string, req *skerryv1.ReadOutputRequest) (*skerryv1.R
 		return nil, err
 	}
 	out := selectText(text, req)
-	out.Advice = s.advice(req)
+	out.Advice = s.advice(req, out)
 	return out, nil
 }
 
