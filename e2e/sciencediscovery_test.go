@@ -180,6 +180,7 @@ func TestScienceDiscoveryAcrossRunners(t *testing.T) {
 	}
 	admin.ended(base.Msg.Revision)
 	l.Shell("test -x /opt/science-env/bin/python", sd.Object{"environmentId": "starter-python"}).Want(200, `"exitCode":0`, base.Msg.Revision.Id)
+	l.Call("POST /execute", sd.Request("import sys; print(sys.prefix)", nil)).Want(200, `"stdout":"/opt/`, `"environmentRevisionId":"`+base.Msg.Revision.Id)
 	a.node("two")
 	a.up("two")
 	if _, err := a.ca.run.CordonRunner(t.Context(), connect.NewRequest(&skerryv1.CordonRunnerRequest{Runner: "one"})); err != nil {

@@ -23,6 +23,10 @@ type Chain []*skerryv1.ToolPolicy
 // OwnCommandHeader marks a command that a tool built itself. Only a tool's handler may set it.
 const OwnCommandHeader = "Skerry-Own-Command"
 
+// AnyCommandHeader tells a runner that the caller could read and write its sensitive
+// files with a command. Only a coordinator sets it.
+const AnyCommandHeader = "Skerry-Any-Command"
+
 // ToolsOnly reports whether direct API calls could evade the chain.
 func (c Chain) ToolsOnly() bool {
 	return slices.ContainsFunc(c, func(p *skerryv1.ToolPolicy) bool {

@@ -38,6 +38,8 @@ type Launch struct {
 	Build *Build `json:"build,omitempty"`
 	// Concurrent executions neither wait for the workspace's other writers nor block them.
 	Concurrent bool `json:"concurrent,omitempty"`
+	// KillOnExit gives background processes no time to finish.
+	KillOnExit bool `json:"kill_on_exit,omitempty"`
 	// Cleanup executions only find or remove files, so they run when space is short.
 	Cleanup bool `json:"cleanup,omitempty"`
 	// CheckpointEvery is the interval between commits while it runs; 0 means none.

@@ -7,6 +7,9 @@ import (
 	"net/http"
 	"strings"
 
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/workspace"
 )
@@ -27,6 +30,21 @@ type fileView struct {
 	skills  bool     // its root is /skills
 }
 
+// includesSensitive reports whether a request asks for sensitive paths, and refuses it
+// if the coordinator did not allow that.
+func includesSensitive(h http.Header, req any) (bool, error) {
+	if r, ok := req.(interface{ GetIncludeSensitive() bool }); !ok || !r.GetIncludeSensitive() {
+		return false, nil
+	}
+	if h.Get(toolpolicy.AnyCommandHeader) == "" {
+		e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit it, or use a token with the shell permission and no limits on tools or commands",
+			"sensitive paths need a token that can run any command")
+		e.Field = "includeSensitive"
+		return false, e
+	}
+	return true, nil
+}
+
 // readView opens the view for a request. Later pages use the first page's source.
 func (s files) readView(ctx context.Context, h http.Header, req readRequest, token string) (v fileView, err error) {
 	live, snapshot := req.GetLive(), req.GetSnapshot()
@@ -39,6 +57,15 @@ func (s files) readView(ctx context.Context, h http.Header, req readRequest, tok
 	if token != "" {
 		live = snapshot == livePage
 	}
+	all, err := includesSensitive(h, req)
+	if err != nil {
+		return v, err
+	}
+	defer func() {
+		if all && err == nil {
+			v.View = v.WithSensitive()
+		}
+	}()
 	open := committedOf
 	if live {
 		open = workspaceOf

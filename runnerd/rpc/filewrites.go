@@ -70,8 +70,8 @@ func changeFile(ctx context.Context, w *workspace.Workspace, concurrent bool, as
 	if err != nil {
 		return nil, nil, err
 	}
-	entry, path, err := v.Lookup(ctx, asked, false)
-	if err != nil && len(w.Running.IDs()) > 0 { // one of them has already moved or removed it
+	entry, path, err := v.WithSensitive().Lookup(ctx, asked, false) // put has checked the path
+	if err != nil && len(w.Running.IDs()) > 0 {                     // one of them has already moved or removed it
 		return &skerryv1.FileInfo{Path: workspace.Display(asked), Type: "file"}, committed.Snapshot, nil //nolint:nilerr // the write succeeded
 	}
 	if err != nil {
@@ -94,11 +94,14 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 	if err != nil {
 		return nil, err
 	}
+	if _, err := includesSensitive(stream.RequestHeader(), header); err != nil {
+		return nil, err
+	}
 	data := &uploadReader{stream: stream}
 	if header.Archive {
 		return uploadArchive(ctx, w, header, data)
 	}
-	write := workspace.Write{Path: header.Path, IfExists: header.IfExists, Mode: header.Mode}
+	write := workspace.Write{Path: header.Path, IfExists: header.IfExists, Mode: header.Mode, Sensitive: header.IncludeSensitive}
 	if header.Digest != "" {
 		if write.Digest, err = cas.ParseDigest(header.Digest); err != nil {
 			return nil, problem.Invalid("digest", "use sha256: and 64 hex digits", "is not a digest")
@@ -182,7 +185,7 @@ func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.Uplo
 	if !slices.Contains([]string{"", workspace.IfExistsError, workspace.IfExistsOverwrite}, h.IfExists) {
 		return nil, problem.Invalid("ifExists", "use error or overwrite", "%.64q does not apply to a directory or to several files", h.IfExists)
 	}
-	archive, err := w.Import(ctx, data)
+	archive, err := workspace.ImportArchive(ctx, w, data, h.IncludeSensitive)
 	if err != nil {
 		return nil, err
 	}

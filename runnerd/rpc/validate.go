@@ -132,7 +132,7 @@ func checkArgs(field string, args []string, most, each, total int) error {
 
 // launch checks the options that both calls share.
 func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions, command *skerryv1.Command) (execution.Launch, error) {
-	l := execution.Launch{Argv: argv, Env: o.GetEnv(), Stdin: o.GetStdin()}
+	l := execution.Launch{Argv: argv, Env: o.GetEnv(), Stdin: o.GetStdin(), KillOnExit: o.GetKillOnExit()}
 	cwd, err := workspace.CleanPath("options.cwd", o.GetCwd())
 	if err != nil {
 		return l, err

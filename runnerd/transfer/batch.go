@@ -204,7 +204,7 @@ func (j *job) placements(tree *treeReader, files []journal.TransferFile) ([]work
 		if !ok {
 			return nil, problem.Invalid("root", "start another transfer", "the tree no longer has %s", workspace.Display(f.Path))
 		}
-		items[i] = workspace.Placement{Path: f.Path, Entry: x}
+		items[i] = j.placement(f, x)
 	}
 	return items, nil
 }

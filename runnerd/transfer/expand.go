@@ -80,12 +80,12 @@ type expansion struct {
 }
 
 // has reports whether the target needs no write for e. A batch reports any error.
-func (x *expansion) has(p string, e cas.Entry) bool {
+func (x *expansion) has(f journal.TransferFile, e cas.Entry) bool {
 	if x.target == nil {
 		return false
 	}
-	have, ok, err := x.head.find(x.job.m.ctx, p)
-	return err == nil && ok && x.target.Placed(workspace.Placement{Path: p, Entry: e}, have, x.job.spec.GetConflict() == skerryv1.ConflictOverwrite)
+	have, ok, err := x.head.find(x.job.m.ctx, f.Path)
+	return err == nil && ok && x.target.Placed(x.job.placement(f, e), have, x.job.spec.GetConflict() == skerryv1.ConflictOverwrite)
 }
 
 func (x *expansion) addUnchanged(f journal.TransferFile, kind cas.EntryType) {
@@ -122,7 +122,7 @@ func (x *expansion) visit(p string, e cas.Entry) error {
 	if e.Type == cas.TypeFile {
 		f.Size = e.Size
 	}
-	if x.has(target, e) {
+	if x.has(f, e) {
 		x.addUnchanged(f, e.Type)
 	} else {
 		x.add(f)
@@ -170,6 +170,13 @@ func (j *job) place(f journal.TransferFile) string {
 		return top + "/" + f.Path
 	}
 	return top + strings.TrimPrefix(f.Path, target)
+}
+
+// placement adds the file's path in the source workspace.
+func (j *job) placement(f journal.TransferFile, e cas.Entry) workspace.Placement {
+	m := j.spec.GetMappings()[f.Mapping]
+	below := strings.TrimPrefix(f.Path[len(m.GetTarget()):], "/")
+	return workspace.Placement{Path: f.Path, Entry: e, Source: path.Join(m.GetSource(), below)}
 }
 
 // treeReader finds entries of a tree that come in its order without reading a

@@ -40,7 +40,7 @@ func (m *Manager) Prepare(ctx context.Context, req *skerryv1.PrepareTransferRequ
 	out := &skerryv1.PrepareTransferResponse{Snapshot: v.Digest(), Peer: m.Address()}
 	root := &cas.Directory{Root: true}
 	for i, mapping := range req.GetMappings() {
-		x, err := m.source(ctx, v, mapping.GetSource())
+		x, err := m.source(ctx, v, mapping)
 		if err != nil {
 			p, err := mappingProblem(i, err)
 			if err != nil {
@@ -68,8 +68,8 @@ func (m *Manager) Prepare(ctx context.Context, req *skerryv1.PrepareTransferRequ
 }
 
 // source finds what a mapping names. The whole tree becomes a directory like others.
-func (m *Manager) source(ctx context.Context, v *workspace.View, path string) (cas.Entry, error) {
-	x, resolved, err := v.Lookup(ctx, path, false)
+func (m *Manager) source(ctx context.Context, v *workspace.View, mapping *skerryv1.TransferMapping) (cas.Entry, error) {
+	x, resolved, err := v.LookupCopy(ctx, mapping.GetSource(), mapping.GetTarget())
 	if err != nil {
 		return x, err
 	}

@@ -85,7 +85,7 @@ func (ex *Export) walk(ctx context.Context, s *skerryv1.ArchiveSummary, name str
 	}
 	for _, e := range entries {
 		p := path.Join(dir, e.Name)
-		if refusal := ex.view.reader.floor.CheckRead("", p); refusal != nil {
+		if refusal := ex.view.floor().CheckRead("", p); refusal != nil {
 			skip(s, p, e.Type.String(), refusal.Error())
 		} else if err := ex.walk(ctx, s, path.Join(name, e.Name), e, visit); err != nil {
 			return err

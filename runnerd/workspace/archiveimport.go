@@ -38,6 +38,8 @@ type Import struct {
 	items   []Placement
 	summary *skerryv1.ArchiveSummary
 	refused map[string]bool // directories whose contents are skipped with them
+	// sensitive allows the entries that the floor refuses.
+	sensitive bool
 
 	dirs           map[string]bool
 	entries, names int
@@ -47,11 +49,16 @@ type Import struct {
 
 // Import reads an archive to the end of r. It does not change the workspace.
 func (w *Workspace) Import(ctx context.Context, r io.Reader) (*Import, error) {
+	return ImportArchive(ctx, w, r, false)
+}
+
+// ImportArchive is Workspace.Import. With sensitive, it keeps entries such as .git and .env.
+func ImportArchive(ctx context.Context, w *Workspace, r io.Reader, sensitive bool) (*Import, error) {
 	session, err := w.manager.store.NewSession(ctx)
 	if err != nil {
 		return nil, err
 	}
-	im := &Import{w: w, session: session, mtime: time.Now(), summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, dirs: map[string]bool{".": true}}
+	im := &Import{w: w, session: session, sensitive: sensitive, mtime: time.Now(), summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, dirs: map[string]bool{".": true}}
 	if err := im.read(ctx, r); err != nil {
 		im.Close()
 		return nil, noRoom(err)
@@ -107,8 +114,8 @@ func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) err
 		skip(im.summary, p, "other", "not a regular file, directory or valid symlink")
 		return nil
 	}
-	if _, err := im.w.Check(Write{Path: "./" + p}); err != nil || im.refused[path.Dir(p)] {
-		im.refuse(Placement{p, x}, err)
+	if _, err := im.w.Check(Write{Path: "./" + p, Sensitive: im.sensitive}); err != nil || im.refused[path.Dir(p)] {
+		im.refuse(Placement{Path: p, Entry: x}, err)
 		return nil
 	}
 	if x.Type == cas.TypeFile {
@@ -117,7 +124,11 @@ func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) err
 		}
 	}
 	x.Mode, x.MTime = uint32(h.Mode&0o777), im.mtime
-	im.items = append(im.items, Placement{p, x})
+	item := Placement{Path: p, Entry: x}
+	if im.sensitive {
+		item.Source = p
+	}
+	im.items = append(im.items, item)
 	return nil
 }
 

@@ -75,7 +75,7 @@ func TestImportFollowsNoSymlink(t *testing.T) {
 
 func TestPlaceBelowATopLevelDotDirectory(t *testing.T) {
 	w := newBed(t).workspace(t)
-	if errs := place(t, w, false, Placement{".github/workflows/ci.yml", file(t, w, "x", 0o644)}); errs[0] != nil {
+	if errs := place(t, w, false, Placement{Path: ".github/workflows/ci.yml", Entry: file(t, w, "x", 0o644)}); errs[0] != nil {
 		t.Error(errs[0])
 	}
 }

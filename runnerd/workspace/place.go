@@ -25,6 +25,9 @@ type Placement struct {
 	// Path is workspace-relative, clean, raw bytes; Place checks it.
 	Path  string
 	Entry cas.Entry
+	// Source is the path that the entry is copied from, if any. A sensitive entry is
+	// placed only if it keeps the names that make it sensitive.
+	Source string
 }
 
 // Place puts entries into the directory, one rename each, and gives for each nil
@@ -88,13 +91,14 @@ func (p *placer) decide(items []Placement) {
 
 // Placed reports whether Place would accept item without writing, if have is at its path.
 func (w *writer) Placed(item Placement, have cas.Entry, overwrite bool) bool {
-	return same(have, item.Entry, overwrite) && w.checkPlacement(item.Path) == nil
+	return same(have, item.Entry, overwrite) && w.checkPlacement(item) == nil
 }
 
-func (w *writer) checkPlacement(p string) error {
+func (w *writer) checkPlacement(item Placement) error {
+	p := item.Path
 	clean, err := CleanPath("path", p)
 	if err == nil {
-		err = w.floor.CheckWrite("path", clean)
+		err = w.floor.checkCopy(item.Source, clean)
 	}
 	if err == nil && (clean == "" || clean != p) {
 		return problem.Invalid("path", "name a file below the workspace", "%q is not a clean path", clip(p))
@@ -104,7 +108,7 @@ func (w *writer) checkPlacement(p string) error {
 
 func (p *placer) decideOne(item Placement) (todo bool, err error) {
 	clean := item.Path
-	if err := p.w.checkPlacement(clean); err != nil {
+	if err := p.w.checkPlacement(item); err != nil {
 		return false, err
 	}
 	parent, missing, err := p.seen.dir(path.Dir(clean))

@@ -70,7 +70,7 @@ func TestPlace(t *testing.T) {
 	for _, overwrite := range []bool{false, true} {
 		var items []Placement
 		for _, tc := range cases {
-			items = append(items, Placement{tc.path, tc.entry})
+			items = append(items, Placement{Path: tc.path, Entry: tc.entry})
 		}
 		errs := place(t, w, overwrite, items...)
 		for i, tc := range cases {
@@ -105,7 +105,7 @@ func TestPlaceHoldsTheQuota(t *testing.T) {
 	b := newBed(t)
 	b.cfg.Quota = Quota{Bytes: 10}
 	w := b.workspace(t)
-	errs := place(t, w, false, Placement{"a", file(t, w, "12345678", 0o600)}, Placement{"b", file(t, w, "12345678", 0o600)}, Placement{"c", file(t, w, "12", 0o600)})
+	errs := place(t, w, false, Placement{Path: "a", Entry: file(t, w, "12345678", 0o600)}, Placement{Path: "b", Entry: file(t, w, "12345678", 0o600)}, Placement{Path: "c", Entry: file(t, w, "12", 0o600)})
 	if errs[0] != nil || reason(errs[1]) != problem.LimitExceeded || errs[2] != nil {
 		t.Fatalf("%v", errs)
 	}
@@ -114,7 +114,7 @@ func TestPlaceHoldsTheQuota(t *testing.T) {
 func TestPlaceFailsForDamageAlone(t *testing.T) {
 	w := newBed(t).workspace(t)
 	bad := cas.Entry{Type: cas.TypeFile, Mode: 0o600, Size: 3, Digest: cas.DigestOf([]byte("not")), MTime: time.Unix(1, 0)}
-	errs := place(t, w, false, Placement{"a", file(t, w, "a", 0o600)}, Placement{"bad", bad}, Placement{"c", file(t, w, "c", 0o600)})
+	errs := place(t, w, false, Placement{Path: "a", Entry: file(t, w, "a", 0o600)}, Placement{Path: "bad", Entry: bad}, Placement{Path: "c", Entry: file(t, w, "c", 0o600)})
 	if errs[0] != nil || reason(errs[1]) != problem.StoreFailed || errs[2] != nil {
 		t.Fatalf("%v", errs)
 	}

@@ -37,7 +37,19 @@ type View struct {
 	reader *reader
 	live   bool
 	dir    string
+	// sensitive lifts the floor.
+	sensitive bool
 }
+
+// WithSensitive returns a view that also shows credential paths. It is for copying
+// files, never for a read that a model gets.
+func (v *View) WithSensitive() *View {
+	all := *v
+	all.sensitive = true
+	return &all
+}
+
+func (v *View) floor() Floor { return Floor{AllowSecrets: v.sensitive || v.reader.floor.AllowSecrets} }
 
 func (v *View) source() fileSource {
 	if v.live {
@@ -57,7 +69,7 @@ func (v *View) Lookup(ctx context.Context, asked string, follow bool) (cas.Entry
 	if err != nil {
 		return cas.Entry{}, "", err
 	}
-	floor := v.reader.floor
+	floor := v.floor()
 	if err := floor.CheckRead("path", p); err != nil {
 		return cas.Entry{}, "", err
 	}

@@ -58,7 +58,7 @@ func (t *treeWalk) dir(ctx context.Context, dir cas.Entry, at string, reached re
 	if err != nil {
 		return err
 	}
-	secrets, above := t.view.reader.floor.AllowSecrets, strings.ToLower(at)
+	secrets, above := t.view.floor().AllowSecrets, strings.ToLower(at)
 	for _, e := range entries {
 		if err := ctx.Err(); err != nil {
 			return err

@@ -37,6 +37,8 @@ type Write struct {
 	Mode uint32
 	// Digest, when not zero, must be the SHA-256 of the staged content.
 	Digest cas.Digest
+	// Sensitive allows a path that the floor refuses.
+	Sensitive bool
 }
 
 // Staged is content that lies beside the workspace, ready to be put into it.
@@ -71,6 +73,9 @@ func (w *writer) Check(req Write) (string, error) {
 	// The kernel takes paths up to PATH_MAX, the host's part included.
 	if most := unix.PathMax - len(w.dir.Tree()) - 2; len(p) > most {
 		return "", problem.Limit("path", fmt.Sprintf("%d bytes on this runner", most), "use a shorter path")
+	}
+	if req.Sensitive {
+		return p, nil
 	}
 	return p, w.floor.CheckWrite("path", p)
 }
@@ -136,7 +141,7 @@ func (s *Staged) Install(ctx context.Context, req Write) error {
 	if err := s.w.meter.room(ctx, p, s.Bytes, req.IfExists == IfExistsAppend); err != nil {
 		return err
 	}
-	parent, err := s.w.parentOf(p, true)
+	parent, err := s.w.openParent(p, true, req.Sensitive)
 	if err != nil {
 		return err
 	}

@@ -43,14 +43,19 @@ func (w *writer) target(asked string) (string, error) {
 // parentOf opens the directory of p, which it may create. The path is walked by
 // os.Root, so that no symlink leads outside.
 func (w *writer) parentOf(p string, create bool) (*os.File, error) {
+	return w.openParent(p, create, false)
+}
+
+// openParent is parentOf, which skips the floor if sensitive is set.
+func (w *writer) openParent(p string, create, sensitive bool) (*os.File, error) {
 	root, err := os.OpenRoot(w.dir.Tree())
 	if err != nil {
 		return nil, fmt.Errorf("open workspace: %w", err)
 	}
 	defer func() { _ = root.Close() }()
 	parent, err := w.openDir(root, path.Dir(p), create)
-	if err != nil {
-		return nil, err
+	if err != nil || sensitive {
+		return parent, err
 	}
 	if err := w.checkResolved(root, parent, path.Base(p)); err != nil {
 		_ = parent.Close()

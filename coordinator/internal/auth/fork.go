@@ -16,7 +16,7 @@ func (i *Issuer) CreateFork(ctx context.Context, name string, policy *skerryv1.T
 	if err != nil {
 		return nil, err
 	}
-	if err := i.setPolicy(ctx, token, policy); err != nil {
+	if err := i.setPolicy(ctx, token, policy, ""); err != nil {
 		return nil, err
 	}
 	if id.Role == skerryv1.RoleAgent {

@@ -44,14 +44,21 @@ func policiesOf(view state.Reader, token *raftlogv1.Token) (chain toolpolicy.Cha
 	return chain
 }
 
-func (i *Issuer) setPolicy(ctx context.Context, token *raftlogv1.Token, p *skerryv1.ToolPolicy) (err error) {
+func (i *Issuer) setPolicy(ctx context.Context, token *raftlogv1.Token, p *skerryv1.ToolPolicy, profile string) (err error) {
 	switch {
-	case proto.Size(p) == 0:
+	case proto.Size(p) == 0 && profile == "":
 		return nil
+	case token.GetRole() != skerryv1.RoleAgent && profile != "":
+		return problem.Invalid("profile", "omit it", "can be set only for agent tokens")
 	case token.GetRole() != skerryv1.RoleAgent:
 		return problem.Invalid("policy", "omit it", "can be set only for agent tokens")
-	case len(p.Parameters) > 0 && Caller(ctx).Role == skerryv1.RoleAgent: // a parameter such as env can widen a token
+	case len(p.GetParameters()) > 0 && Caller(ctx).Role == skerryv1.RoleAgent: // a parameter such as env can widen a token
 		return problem.Invalid("policy.parameters", "omit them; the new token inherits yours", "can be set only by an admin")
+	}
+	if profile != "" {
+		if p, err = toolpolicy.WithProfile(profile, p, Caller(ctx).Policy); err != nil {
+			return err
+		}
 	}
 	if err := toolpolicy.Validate(p); err != nil {
 		return err
@@ -77,6 +84,13 @@ func (id Identity) checkPolicy(r *http.Request, rule rules.Rule) *problem.Error 
 		return toolpolicy.Denied("run a listed program without a shell, with run_command", "code other than its listed commands")
 	}
 	return nil
+}
+
+// RunsAnyCommand reports whether nothing limits the commands of the token.
+func (id Identity) RunsAnyCommand() bool {
+	const shell = "run_shell"
+	p := id.Policy
+	return id.May(skerryv1.PermissionShell) && !p.LimitsCommands() && p.Allows(shell, "") && !p.NeedsApproval(shell, "") && len(p.Parameters(shell)) == 0
 }
 
 // CheckCommand applies the caller's allowed commands.

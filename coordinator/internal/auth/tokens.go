@@ -53,7 +53,7 @@ func (i *Issuer) CreateToken(ctx context.Context, req *skerryv1.CreateTokenReque
 	if err != nil {
 		return "", nil, err
 	}
-	if err := i.setPolicy(ctx, record, req.GetPolicy()); err != nil {
+	if err := i.setPolicy(ctx, record, req.GetPolicy(), req.GetProfile()); err != nil {
 		return "", nil, err
 	}
 	if id := Caller(ctx); id.Role == skerryv1.RoleAgent {

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/placement"
 	declared "skerry.internal/internal/options"
 	"skerry.internal/internal/resources"
+	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -53,6 +54,9 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	}
 	if run, ok := req.(*skerryv1.RunCommandRequest); ok {
 		run.Options.ShellMode = "" // it has no shell
+	}
+	if o, ok := options.(interface{ GetIncludeSensitive() bool }); ok && o.GetIncludeSensitive() && auth.Caller(ctx).RunsAnyCommand() {
+		h.Set(toolpolicy.AnyCommandHeader, "1")
 	}
 	field := declared.Unsupported(options, t.Link.APILevel)
 	if field == nil {

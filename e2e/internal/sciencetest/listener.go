@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -46,6 +47,14 @@ func Start(t *testing.T, binDir string, env []string, flags ...string) *Listener
 func (l *Listener) kill() {
 	if l.cmd != nil && l.cmd.Process != nil {
 		_, _ = l.cmd.Process.Kill(), l.cmd.Wait()
+	}
+}
+
+// terminate stops the listener as a service manager does.
+func (l *Listener) terminate() {
+	l.t.Helper()
+	if err := cmp.Or(l.cmd.Process.Signal(syscall.SIGTERM), l.cmd.Wait()); err != nil {
+		l.t.Error("the listener did not stop cleanly:", err)
 	}
 }
 

@@ -19,17 +19,29 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// codeTools run code that a token with allowed commands may not. The API refuses their
-// calls; this list only keeps them out of sight.
-var codeTools = strings.Fields("run_shell execute run_npu_job environment_create environment_install environment_uninstall environment_ship create_evolve_run")
-
+// allows also hides the code tools of a token with allowed commands. The API refuses their calls.
 func (c catalog) allows(t tool) bool {
-	return c.policy().Allows(t.name, t.like) && (!c.policy().LimitsCommands() || !slices.Contains(codeTools, t.name))
+	return c.policy().Allows(t.name, t.like) && (!c.policy().LimitsCommands() || !slices.Contains(toolpolicy.CodeTools, t.name))
+}
+
+// fixed returns the parameters that the token's policy sets. Of the two names of
+// run_command's timeout, a tool gets the one that it has.
+func (c catalog) fixed(t tool) map[string]json.RawMessage {
+	fixed := c.policy().Parameters(t.name)
+	if fixed["timeoutMs"] == nil || fixed["timeout_s"] == nil {
+		return fixed
+	}
+	unused := "timeoutMs"
+	if slices.ContainsFunc(t.handler.params(), func(p param) bool { return p.name == unused }) {
+		unused = "timeout_s"
+	}
+	delete(fixed, unused)
+	return fixed
 }
 
 // guarded applies the token's policy to a tool's schema and handler.
 func (c catalog) guarded(t tool) tool {
-	out, fixed := t, c.policy().Parameters(t.name)
+	out, fixed := t, c.fixed(t)
 	out.handler.schema = func() *jsonschema.Schema {
 		s := t.handler.schema()
 		for name := range fixed {

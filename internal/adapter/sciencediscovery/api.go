@@ -35,6 +35,19 @@ func transient(err error) bool {
 	return reason(err) == problem.OutcomeUnknown || client.Temporary(err) && reason(err) != problem.LimitExceeded && connect.CodeOf(err) != connect.CodeUnimplemented
 }
 
+// lacks reports that a runner is too old for an option, which the listener then omits.
+func lacks(err error, option string) bool {
+	return reason(err) == problem.Unsupported && strings.HasSuffix(problem.Of(err).GetField(), option)
+}
+
+// withSensitive makes a file call that includes paths such as .git/config, if the runner can.
+func withSensitive(try func(include bool) error) error {
+	if err := try(true); !lacks(err, "includeSensitive") {
+		return err
+	}
+	return try(false)
+}
+
 // retry repeats a function that is safe to repeat, for example during an election.
 func retry(ctx context.Context, patience time.Duration, try func() error) error {
 	for start := time.Now(); ; {
@@ -104,12 +117,14 @@ func (send uploadWriter) Write(data []byte) (int, error) {
 // stream ends with ctx.
 func download(ctx context.Context, api *client.Client, snapshot, path string) (stream, error) {
 	var in *connect.ServerStreamForClient[skerryv1.DownloadFileResponse]
-	err := retry(ctx, hold, func() (err error) {
-		in, err = api.Files.DownloadFile(ctx, connect.NewRequest(&skerryv1.DownloadFileRequest{Path: "./" + path, Snapshot: snapshot, Live: new(snapshot == "")}))
-		if err == nil && !in.Receive() {
-			err = cmp.Or(in.Err(), in.Close(), io.ErrUnexpectedEOF)
-		}
-		return err
+	err := retry(ctx, hold, func() error {
+		return withSensitive(func(include bool) (err error) {
+			in, err = api.Files.DownloadFile(ctx, connect.NewRequest(&skerryv1.DownloadFileRequest{Path: "./" + path, Snapshot: snapshot, Live: new(snapshot == ""), IncludeSensitive: include}))
+			if err == nil && !in.Receive() {
+				err = cmp.Or(in.Err(), in.Close(), io.ErrUnexpectedEOF)
+			}
+			return err
+		})
 	})
 	if err != nil {
 		return stream{}, err
@@ -125,19 +140,31 @@ func download(ctx context.Context, api *client.Client, snapshot, path string) (s
 	}}, nil
 }
 
-// regularFiles returns all pages of a list, sorted by path.
-func regularFiles(ctx context.Context, api *client.Client, req *skerryv1.ListFilesRequest) (found []*skerryv1.FileInfo, err error) {
-	for {
-		res, err := call(ctx, api.Files.ListFiles, req)
-		if err != nil {
-			return nil, err
+// allEntries returns all pages of a list, sorted by path.
+func allEntries(ctx context.Context, api *client.Client, req *skerryv1.ListFilesRequest) (found []*skerryv1.FileInfo, err error) {
+	err = withSensitive(func(include bool) error {
+		for req.IncludeSensitive = include; ; {
+			res, err := call(ctx, api.Files.ListFiles, req)
+			if err != nil {
+				return err
+			}
+			found = append(found, res.Files...)
+			if req.PageToken = res.NextPageToken; req.PageToken == "" {
+				return nil
+			}
 		}
-		found = append(found, slices.DeleteFunc(res.Files, func(f *skerryv1.FileInfo) bool { return f.Type != "file" })...)
-		if req.PageToken = res.NextPageToken; req.PageToken == "" {
-			slices.SortFunc(found, func(a, b *skerryv1.FileInfo) int { return strings.Compare(a.Path, b.Path) })
-			return found, nil
-		}
-	}
+	})
+	slices.SortFunc(found, byPath)
+	return found, err
+}
+
+func byPath(a, b *skerryv1.FileInfo) int { return strings.Compare(a.Path, b.Path) }
+
+func irregular(f *skerryv1.FileInfo) bool { return f.Type != "file" }
+
+func regularFiles(ctx context.Context, api *client.Client, req *skerryv1.ListFilesRequest) ([]*skerryv1.FileInfo, error) {
+	found, err := allEntries(ctx, api, req)
+	return slices.DeleteFunc(found, irregular), err
 }
 
 // listing lists a snapshot, or the live files if snapshot is empty.
@@ -145,19 +172,19 @@ func listing(snapshot, dir string, recursive bool) *skerryv1.ListFilesRequest {
 	return &skerryv1.ListFilesRequest{Snapshot: snapshot, Live: new(snapshot == ""), Path: "./" + dir, Recursive: recursive}
 }
 
-// unlistable reports that a path is missing, protected or not a directory.
+// unlistable reports that a path is missing or not a directory.
 func unlistable(err error) bool {
 	return problem.Of(err).GetField() == "path" && !transient(err)
 }
 
-// statFiles returns those of paths that are regular files.
-func statFiles(ctx context.Context, api *client.Client, snapshot string, paths []string) (map[string]*skerryv1.FileInfo, error) {
+// statEntries returns those of paths that exist.
+func statEntries(ctx context.Context, api *client.Client, snapshot string, paths []string) (map[string]*skerryv1.FileInfo, error) {
 	dirs, found := map[string][]string{}, map[string]*skerryv1.FileInfo{}
 	for _, p := range paths {
 		dirs[path.Dir(p)] = append(dirs[path.Dir(p)], p)
 	}
 	for dir, wanted := range dirs {
-		entries, err := regularFiles(ctx, api, listing(snapshot, dir, false))
+		entries, err := allEntries(ctx, api, listing(snapshot, dir, false))
 		if err != nil && !unlistable(err) {
 			return nil, err
 		}

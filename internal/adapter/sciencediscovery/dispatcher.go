@@ -137,6 +137,10 @@ func (d *dispatcher) start(ctx context.Context, key string) (string, error) {
 	}
 	r.Command.Options.FirstUse = first
 	res, err := callWithin(ctx, 0, api.Executions.RunCommand, r.Command)
+	if lacks(err, "killOnExit") {
+		r.Command.Options.KillOnExit = false
+		res, err = callWithin(ctx, 0, api.Executions.RunCommand, r.Command)
+	}
 	return res.GetExecution().GetId(), err
 }
 

@@ -120,6 +120,21 @@ func (s *environments) find(ctx context.Context, id string) (*skerryv1.Environme
 	return done.GetEnvironment(), err
 }
 
+// runtime returns the environment of a Python or R request, or "" for the system's tools.
+// Without a revision, it is the language's starter once the environment setup is complete.
+func (s *environments) runtime(ctx context.Context, req request) (string, error) {
+	all, err := s.all(ctx)
+	switch revision, ready := req.EnvironmentRevisionID, all["starter-python"].GetHead() != ""; {
+	case transient(err):
+		return "", err
+	case ready && revision == "":
+		return "starter-" + req.Language, nil
+	case !ready && revision == req.PermissionEpoch.EnvironmentRevisionID:
+		return "", nil
+	}
+	return s.withHead(ctx, req.EnvironmentRevisionID)
+}
+
 // withHead returns the environment of a current revision, or "" for the system's tools.
 func (s *environments) withHead(ctx context.Context, revision string) (string, error) {
 	if revision == "" || strings.HasPrefix(revision, "system-") {

@@ -36,7 +36,7 @@ func (s *executions) register(m router) {
 	m.signed("POST /execute", http.StatusOK, withBody(func(r *http.Request, req request) (_ any, err error) {
 		req.Language = cmp.Or(req.Language, "python")
 		if req.EnvironmentID == "" {
-			if req.EnvironmentID, err = s.environments.withHead(r.Context(), req.EnvironmentRevisionID); err != nil {
+			if req.EnvironmentID, err = s.environments.runtime(r.Context(), req); err != nil {
 				return nil, err
 			}
 		}

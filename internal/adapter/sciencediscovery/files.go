@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +31,7 @@ type files struct {
 	queues  *queues
 	db      *bolt.DB
 	dataDir string
+	log     *slog.Logger
 }
 
 // selection names files and directories of a workspace. No paths select everything.
@@ -79,17 +82,17 @@ func (sel selection) covers(file string) bool {
 	return len(sel.Paths) == 0 || slices.ContainsFunc(sel.Paths, func(p string) bool { return strings.HasPrefix(file+"/", p+"/") })
 }
 
-// expand returns the selected regular files, sorted.
+// expand returns the selected entries, sorted.
 func (sel selection) expand(ctx context.Context, api *client.Client, digest string) ([]*skerryv1.FileInfo, error) {
 	if len(sel.Paths) == 0 {
-		return regularFiles(ctx, api, listing(digest, "", true))
+		return allEntries(ctx, api, listing(digest, "", true))
 	}
-	found, err := statFiles(ctx, api, digest, sel.Paths)
+	found, err := statEntries(ctx, api, digest, sel.Paths)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range sel.Paths {
-		below, err := regularFiles(ctx, api, listing(digest, p, true))
+		below, err := allEntries(ctx, api, listing(digest, p, true))
 		if err != nil && !unlistable(err) {
 			return nil, err
 		}
@@ -99,7 +102,7 @@ func (sel selection) expand(ctx context.Context, api *client.Client, digest stri
 			}
 		}
 	}
-	return slices.SortedFunc(maps.Values(found), func(a, b *skerryv1.FileInfo) int { return strings.Compare(a.Path, b.Path) }), nil
+	return slices.SortedFunc(maps.Values(found), byPath), nil
 }
 
 func (s *files) list(r *http.Request, sel selection) (any, error) {
@@ -109,7 +112,7 @@ func (s *files) list(r *http.Request, sel selection) (any, error) {
 	}
 	found, err := sel.expand(r.Context(), w.Client, "")
 	out := []object{}
-	for _, f := range found {
+	for _, f := range slices.DeleteFunc(found, irregular) {
 		out = append(out, object{"path": f.Path, "size": f.Size, "modifiedAt": isoStamp(f.Mtime)})
 	}
 	return out, err
@@ -143,11 +146,31 @@ func (s *files) capture(r *http.Request, sel selection) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, entries := uuid.NewString(), []object{}
-	for _, f := range found {
+	id, entries, omitted := uuid.NewString(), []object{}, omittedEntries(found)
+	for _, f := range slices.DeleteFunc(found, irregular) {
+		if f.RawPath != nil {
+			return nil, fmt.Errorf("the name %.200q is not UTF-8; rename the file, or select other paths", f.RawPath)
+		}
 		entries = append(entries, object{"path": f.Path, "size": f.Size, "sha256": strings.TrimPrefix(f.Digest, "sha256:"), "executable": f.Mode & 0o111})
 	}
-	return object{"id": id, "workspace": sel.Workspace, "capturedAt": isoTime(time.Now()), "files": entries}, snapshotTable.put(s.db, id, snapshot{sel, w.slot, digest})
+	if len(omitted) > 0 {
+		s.log.Warn("the snapshot omits symlinks or empty directories", "workspace", sel.Workspace, "snapshot", id, "count", len(omitted), "first", omitted[0]["path"])
+	}
+	return object{"id": id, "workspace": sel.Workspace, "capturedAt": isoTime(time.Now()), "files": entries, "omitted": omitted}, snapshotTable.put(s.db, id, snapshot{sel, w.slot, digest})
+}
+
+// omittedEntries lists what the protocol cannot carry: symlinks and empty directories.
+func omittedEntries(found []*skerryv1.FileInfo) []object {
+	parents, omitted := map[string]bool{}, []object{}
+	for _, f := range found {
+		parents[path.Dir(f.Path)] = true
+	}
+	for _, f := range found {
+		if irregular(f) && !parents[f.Path] {
+			omitted = append(omitted, object{"path": f.Path, "type": f.Type})
+		}
+	}
+	return omitted
 }
 
 func (s *files) readSnapshot(r *http.Request) (any, error) {

@@ -128,7 +128,8 @@ func changedFiles(ctx context.Context, api *client.Client, e *skerryv1.Execution
 }
 
 func onlyFiles(ctx context.Context, api *client.Client, snapshot string, paths []string) (names []string, err error) {
-	found, err := statFiles(ctx, api, snapshot, paths)
+	found, err := statEntries(ctx, api, snapshot, paths)
+	maps.DeleteFunc(found, func(_ string, f *skerryv1.FileInfo) bool { return irregular(f) })
 	return slices.Sorted(maps.Keys(found)), err
 }
 

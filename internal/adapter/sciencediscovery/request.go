@@ -91,7 +91,7 @@ func (r request) check(cfg Config) error {
 func (r request) command(cfg Config) *skerryv1.RunCommandRequest {
 	timeout := uint64(cfg.Timeout.Milliseconds())
 	timeout = min(timeout, cmp.Or(r.ExecutionTimeoutMs, timeout))
-	o := &skerryv1.RunOptions{Background: true, IdempotencyKey: rand.Text(), Cwd: r.Cwd, Stdin: []byte(r.Code), Env: r.variables(), Network: skerryv1.NetworkNone,
+	o := &skerryv1.RunOptions{Background: true, KillOnExit: true, IdempotencyKey: rand.Text(), Cwd: r.Cwd, Stdin: []byte(r.Code), Env: r.variables(), Network: skerryv1.NetworkNone,
 		TimeoutS: uint32((timeout + 999) / 1000), SkillsArtifact: r.SkillPackagesRoot, Npu: uint32(len(slices.Compact(slices.Sorted(slices.Values(r.NPUDevices)))))}
 	switch access := r.PermissionEpoch.NetworkAccess; r.PermissionEpoch.networkMode() {
 	case "domain-allowlist":

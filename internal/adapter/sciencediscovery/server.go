@@ -56,7 +56,7 @@ func Serve(ctx context.Context, l net.Listener, cfg Config, ready func()) error 
 	calls := &executions{dispatcher: runs, cfg: cfg}
 	npu := &accelerators{family, envs, db}
 	for _, part := range []interface{ register(router) }{calls, envs, npu, &setup{environments: envs}, &skills{api: family.root, agent: family.token.Subject},
-		&files{family, work, db, cfg.DataDir}, &status{cfg, family, calls, npu, time.Now()}} {
+		&files{family, work, db, cfg.DataDir, cfg.Logger}, &status{cfg, family, calls, npu, time.Now()}} {
 		part.register(mux)
 	}
 	server := &http.Server{Handler: panics.Handler(cfg.Logger, mux), ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path"
 	"path/filepath"
 	"strconv"
 
@@ -84,16 +85,25 @@ func (w workspace) put(ctx context.Context, header *skerryv1.UploadHeader, conte
 		if err := w.awaitIdle(ctx); err != nil {
 			return err
 		}
-		err := upload(ctx, w.Client, header, content)
+		err := withSensitive(func(include bool) error {
+			header.IncludeSensitive = include
+			return upload(ctx, w.Client, header, content)
+		})
 		if uncertain && reason(err) == problem.AlreadyExists { // perhaps from the attempt whose response was lost
-			res, unread := call(ctx, w.Files.ReadFile, &skerryv1.ReadFileRequest{Path: header.Path, Limit: 1, Live: new(false)})
-			if unread == nil && res.File.GetDigest() == header.Digest {
+			if w.digestOf(ctx, path.Clean(header.Path)) == header.Digest {
 				return nil
 			}
 		}
 		uncertain = uncertain || reason(err) != problem.WorkspaceBusy
 		return err
 	})
+}
+
+// digestOf returns the digest of a committed file, or "" if it cannot be read.
+func (w workspace) digestOf(ctx context.Context, file string) string {
+	head, _ := w.head(ctx)
+	found, _ := statEntries(ctx, w.Client, head, []string{file})
+	return found[file].GetDigest()
 }
 
 func (w workspace) awaitIdle(ctx context.Context) error {

@@ -72,6 +72,9 @@ func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 	r := l.request(id, w, launch)
 	spec, err := l.command(ctx, r)
 	spec.Timeout, spec.Grace, spec.Log, spec.Quota = launch.Timeout, r.settings.Grace, r.settings.Log, w.WatchedQuota()
+	if launch.KillOnExit {
+		spec.Drain = 1 // 0 would select the default
+	}
 	if launch.Job != nil {
 		spec.Grace = cmp.Or(launch.Job.Grace, spec.Grace)
 	}

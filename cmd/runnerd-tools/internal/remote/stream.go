@@ -58,7 +58,7 @@ func (w Workspace) download(ctx context.Context, name string, archive bool, use 
 	return RetryIf(ctx, temporary, func() error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := w.API.Files.DownloadFile(ctx, connect.NewRequest(&skerryv1.DownloadFileRequest{Workspace: w.At, Path: name, Archive: archive, Live: new(false)}))
+		stream, err := w.API.Files.DownloadFile(ctx, connect.NewRequest(&skerryv1.DownloadFileRequest{Workspace: w.At, Path: name, Archive: archive, Live: new(false), IncludeSensitive: w.sensitive}))
 		if err != nil {
 			return err
 		}

@@ -20,11 +20,13 @@ import (
 type Workspace struct {
 	API *client.Client
 	At  *skerryv1.WorkspaceSelector
+
+	sensitive bool // downloads include paths such as .git/config
 }
 
 // ByID returns a workspace of the client's agent or of a descendant.
 func ByID(api *client.Client, id string) Workspace {
-	return Workspace{api, &skerryv1.WorkspaceSelector{Id: id}}
+	return Workspace{API: api, At: &skerryv1.WorkspaceSelector{Id: id}}
 }
 
 // Read returns a file of up to limit bytes. For the name "", it returns the workspace as a tar archive.
@@ -128,12 +130,22 @@ func (w Workspace) Write(ctx context.Context, files map[string][]byte) error {
 
 // Copy streams a file or directory to another workspace. Unlike a transfer, it needs
 // no permission, does not wait for the target's commands and adds nothing to an inbox.
+// It includes sensitive paths if both tokens and the runner allow that, so target must end in name.
 func (w Workspace) Copy(ctx context.Context, name string, to Workspace, target string) error {
+	all := w
+	all.sensitive = true
+	if err := all.copyTo(ctx, name, to, target); !strings.HasSuffix(problem.Of(err).GetField(), "includeSensitive") {
+		return err
+	}
+	return w.copyTo(ctx, name, to, target)
+}
+
+func (w Workspace) copyTo(ctx context.Context, name string, to Workspace, target string) error {
 	return w.download(ctx, name, true, func(info *skerryv1.FileInfo, r io.Reader) error {
 		if info.GetType() == "dir" {
-			return to.upload(ctx, &skerryv1.UploadHeader{Archive: true}, func(out io.Writer) error { return rebase(out, r, target) })
+			return to.upload(ctx, &skerryv1.UploadHeader{Archive: true, IncludeSensitive: w.sensitive}, func(out io.Writer) error { return rebase(out, r, target) })
 		}
-		return to.upload(ctx, &skerryv1.UploadHeader{Path: target, Mode: info.GetMode()}, func(out io.Writer) error {
+		return to.upload(ctx, &skerryv1.UploadHeader{Path: target, Mode: info.GetMode(), IncludeSensitive: w.sensitive}, func(out io.Writer) error {
 			_, err := io.Copy(out, r)
 			return err
 		})

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -44,10 +47,18 @@ func notADirectory(dest string) error {
 	return fmt.Errorf("%s is not a directory; for several sources name an existing one, or end the name with / to create it", dest)
 }
 
+func sensitiveFlag(c *cobra.Command, on *bool) {
+	c.Flags().BoolVar(on, "include-sensitive", false, "also copy sensitive paths, such as .git and .env; the token must be able to run any command")
+}
+
 // skippedEntries turns what a runner left out into errors.
 func skippedEntries(s *skerryv1.ArchiveSummary) (errs []error) {
 	for _, x := range s.GetSkipped() {
-		errs = append(errs, fmt.Errorf("%s was not copied: %s", x.Path, x.Reason))
+		hint := ""
+		if strings.Contains(x.Reason, "this name ") { // a skipped entry has no reason code
+			hint = "; add --include-sensitive to copy it"
+		}
+		errs = append(errs, fmt.Errorf("%s was not copied: %s%s", x.Path, x.Reason, hint))
 	}
 	if listed := uint64(len(errs)); s.GetSkippedCount() > listed {
 		errs = append(errs, fmt.Errorf("%d more entries were not copied", s.SkippedCount-listed))

@@ -29,6 +29,7 @@ type getter struct {
 	workspace selector
 	snapshot  string
 	recursive bool
+	sensitive bool
 	live      *bool
 	failures  []error
 }
@@ -43,6 +44,7 @@ func fileGet(a *app, workspace selector) *cobra.Command {
 	c.Flags().BoolVarP(&g.recursive, "recursive", "r", false, "copy directories with their contents")
 	c.Flags().StringVar(&g.snapshot, "snapshot", "", "read this snapshot instead of the latest")
 	liveFlag(c, &g.live)
+	sensitiveFlag(c, &g.sensitive)
 	return c
 }
 
@@ -82,7 +84,7 @@ func isLocalDir(name string) bool {
 // get copies one source. Its local name comes from the command line, never from
 // the response.
 func (g *getter) get(ctx context.Context, source, dest string, several bool) error {
-	d, err := openDownload(ctx, g.api, &skerryv1.DownloadFileRequest{Workspace: g.workspace, Path: source, Snapshot: g.snapshot, Archive: g.recursive, Live: g.live})
+	d, err := openDownload(ctx, g.api, &skerryv1.DownloadFileRequest{Workspace: g.workspace, Path: source, Snapshot: g.snapshot, Archive: g.recursive, Live: g.live, IncludeSensitive: g.sensitive})
 	if err != nil {
 		return err
 	}

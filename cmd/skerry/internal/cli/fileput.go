@@ -28,6 +28,7 @@ type putter struct {
 	workspace  selector
 	ifExists   string
 	recursive  bool
+	sensitive  bool
 	concurrent *bool
 	packer     tree.Packer
 }
@@ -43,6 +44,7 @@ func filePut(a *app, workspace selector) *cobra.Command {
 	c.Flags().StringArrayVar(&p.packer.Exclude, "exclude", nil, "with -r, leave out names that match this pattern, at any depth (repeatable)")
 	c.Flags().StringVar(&p.ifExists, "if-exists", "error", "action if the destination exists: error, overwrite or append")
 	concurrentFlag(c, &p.concurrent)
+	sensitiveFlag(c, &p.sensitive)
 	choices(c, "if-exists", "error", "overwrite", "append")
 	return c
 }
@@ -86,7 +88,7 @@ func (p *putter) isDir(ctx context.Context, remote string) (bool, error) {
 	if path.Base(remote) == "." {
 		return true, nil
 	}
-	_, err := p.api.Files.ListFiles(ctx, connect.NewRequest(&skerryv1.ListFilesRequest{Workspace: p.workspace, Path: remote, Limit: 1, Live: p.concurrent}))
+	_, err := p.api.Files.ListFiles(ctx, connect.NewRequest(&skerryv1.ListFilesRequest{Workspace: p.workspace, Path: remote, Limit: 1, Live: p.concurrent, IncludeSensitive: p.sensitive}))
 	if problem.Of(err).GetField() == "path" {
 		return false, nil // if the path is invalid, the upload says so
 	}
@@ -100,7 +102,7 @@ func (p *putter) putFile(ctx context.Context, local, remote string) error {
 	}
 	defer func() { _ = in.Close() }()
 	shown := p.app.progress(remote, info.size)
-	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode}, io.TeeReader(in, shown))
+	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode, IncludeSensitive: p.sensitive}, io.TeeReader(in, shown))
 	shown.clear()
 	if err != nil {
 		return err
@@ -153,7 +155,7 @@ func (p *putter) sendArchive(ctx context.Context, label string) (*skerryv1.Uploa
 		defer close(packed)
 		w.CloseWithError(p.packer.Pack(w, shown))
 	}()
-	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, IfExists: p.ifExists, Concurrent: p.concurrent, Archive: true}, r)
+	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, IfExists: p.ifExists, Concurrent: p.concurrent, Archive: true, IncludeSensitive: p.sensitive}, r)
 	_ = r.Close()
 	<-packed
 	if err != nil && strings.HasPrefix(display.Message(err), "path: is empty") {

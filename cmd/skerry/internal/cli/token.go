@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/toolpolicy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -27,7 +28,7 @@ func tokenCreate(a *app) *cobra.Command {
 		Long: "Create a token and print its secret once. An admin can create any token. An agent can create tokens for itself and its\n" +
 			"children; a new name becomes a child. These never exceed its own token's permissions, runners, network policies or lifetime,\n" +
 			"and are revoked with it.",
-		Example: "  skerry token create --agent alice --project genomics --expires 720h\n  skerry token create --agent alice --network pypi --network conda\n  skerry token create --agent helper --permission shell --runner-scope 'gpu-*' --expires 2h\n  skerry token create --runner node17",
+		Example: "  skerry token create --agent alice --project genomics --expires 720h\n  skerry token create --agent alice --network pypi --network conda\n  skerry token create --agent helper --permission shell --runner-scope 'gpu-*' --expires 2h\n  skerry token create --agent flow --profile relavium --allow-command 'make test'\n  skerry token create --runner node17",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			switch {
 			case (agent == "") == (runner == ""):
@@ -57,6 +58,8 @@ func tokenCreate(a *app) *cobra.Command {
 	c.Flags().StringSliceVar(&req.Permissions, "permission", nil, "permission in addition to files: shell, environments, npu or transfer (repeatable; default: all)")
 	c.Flags().StringSliceVar(&req.Runners, "runner-scope", nil, "runner that the agent's token may use, by name or pattern (repeatable; default: all)")
 	c.Flags().StringVar(&req.Parent, "parent", "", "parent of a new agent (admin only)")
+	c.Flags().StringVar(&req.Profile, "profile", "", "relavium: only its tools, no commands or HTTP requests without an allowlist, and approval for git_commit")
+	choices(c, "profile", toolpolicy.Relavium)
 	req.Policy = policyFlags(c)
 	choices(c, "permission", "files", "shell", "environments", "npu", "transfer")
 	c.Flags().StringVar(&req.Description, "description", "", "description of the token")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/toolpolicy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/wire"
 )
@@ -51,7 +53,7 @@ func allowCommand(p *skerryv1.ToolPolicy, glob bool) func(string) error {
 	}
 }
 
-// createToken fails if an older coordinator ignores the policy.
+// createToken fails if an older coordinator ignores the policy or the profile.
 func createToken(c *client.Client) func(context.Context, *connect.Request[skerryv1.CreateTokenRequest]) (*connect.Response[skerryv1.CreateTokenResponse], error) {
 	return func(ctx context.Context, req *connect.Request[skerryv1.CreateTokenRequest]) (*connect.Response[skerryv1.CreateTokenResponse], error) {
 		if proto.Size(req.Msg.Policy) == 0 {
@@ -61,8 +63,18 @@ func createToken(c *client.Client) func(context.Context, *connect.Request[skerry
 		if err == nil && req.Msg.Policy != nil && res.Msg.Token.GetPolicy() == nil {
 			return nil, errors.New("the coordinator does not support tool policies; upgrade it")
 		}
+		if err == nil && req.Msg.Profile != "" && !hasProfile(res.Msg.Token.GetPolicy(), req.Msg.Profile) {
+			return nil, errors.New("the coordinator does not support --profile; upgrade it")
+		}
 		return res, err
 	}
+}
+
+// hasProfile reports whether a policy already has the tool rules that a profile adds.
+func hasProfile(p *skerryv1.ToolPolicy, profile string) bool {
+	want, err := toolpolicy.WithProfile(profile, p, nil)
+	lacks := func(tool string) bool { return !slices.Contains(p.GetDeniedTools(), tool) }
+	return err == nil && len(p.GetTools()) > 0 && slices.Equal(p.ApprovalTools, want.ApprovalTools) && !slices.ContainsFunc(want.DeniedTools, lacks)
 }
 
 func policyRows(policies []*skerryv1.ToolPolicy) (rows [][]string) {

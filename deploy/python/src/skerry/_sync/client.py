@@ -128,18 +128,21 @@ class Client(Calls):
         workspace: m.WorkspaceSelector | None = None,
         if_exists: str = "error",
         concurrent: bool | None = None,
+        include_sensitive: bool = False,
     ) -> m.UploadFileResponse:
         """Writes a local file of any size into a workspace and commits.
 
         if_exists: "error", "overwrite" or "append".
         concurrent: do not wait for running executions. None uses the agent's default.
+        include_sensitive: allow a path such as .git/config. The token must be able to run any command.
         """
         digest = hashlib.sha256()
 
         def parts() -> Iterator[Mapping[str, Any]]:
             with open(source, "rb") as f:
                 mode = os.fstat(f.fileno()).st_mode & 0o777
-                yield {"header": {"workspace": workspace, "path": path, "ifExists": if_exists, "mode": mode, "concurrent": concurrent}}
+                header = {"workspace": workspace, "path": path, "ifExists": if_exists, "mode": mode, "concurrent": concurrent}
+                yield {"header": {**header, "includeSensitive": include_sensitive or None}}
                 while data := f.read(_CHUNK):
                     digest.update(data)
                     yield {"data": data}
@@ -157,18 +160,21 @@ class Client(Calls):
         workspace: m.WorkspaceSelector | None = None,
         snapshot: str = "",
         live: bool | None = None,
+        include_sensitive: bool = False,
     ) -> m.FileInfo:
         """Reads a file of a workspace into a local one, which is replaced when all of it
         has come and its digest is right.
 
         live: read the file as it is now. It has no digest, so only its size is checked.
         None uses the agent's default.
+        include_sensitive: allow a path such as .git/config. The token must be able to run any command.
         """
         digest, info = hashlib.sha256(), m.FileInfo()
         folder = os.path.dirname(os.path.abspath(target))
         with tempfile.NamedTemporaryFile(dir=folder, prefix=".skerry-", delete=False) as f:
             try:
-                for part in self.files.download_file(workspace=workspace, path=path, snapshot=snapshot, live=live):
+                parts = self.files.download_file(workspace=workspace, path=path, snapshot=snapshot, live=live, include_sensitive=include_sensitive)
+                for part in parts:
                     info = part.header or info
                     digest.update(part.data or b"")
                     f.write(part.data or b"")
