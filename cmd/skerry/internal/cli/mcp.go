@@ -33,7 +33,7 @@ func mcpCommand(a *app) *cobra.Command {
 		},
 	}
 	cmd.PersistentFlags().StringSliceVar(&cfg.Toolsets, "toolsets", nil, "also list these toolsets, such as memory,git, or all")
-	cmd.PersistentFlags().StringVar(&cfg.Profile, "profile", "", "use the tools of sciencediscovery, agentscope or relavium")
+	cmd.PersistentFlags().StringVar(&cfg.Profile, "profile", "", "list only a few tools (lean), or those of sciencediscovery, agentscope or relavium")
 	cmd.PersistentFlags().BoolVar(&cfg.Desktop, "desktop", false, "let the agent show notifications and read the clipboard on this machine")
 	cmd.PersistentFlags().BoolVar(&cfg.Compact, "compact", false, "return short results for models, without the structured form and links")
 	cmd.AddCommand(&cobra.Command{
