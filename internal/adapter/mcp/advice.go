@@ -1,11 +1,14 @@
 package mcp
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // standIns are tools and parameters that can replace one that the caller lacks.
@@ -40,6 +43,22 @@ func explain(ctx context.Context, text string) string {
 		return fact
 	}
 	return fact + "; " + rest
+}
+
+// remedyFor is advise for text that must leave the caller something to do.
+func remedyFor(ctx context.Context, text string) string {
+	if text == "" {
+		return ""
+	}
+	return cmp.Or(advise(ctx, text), "ask an admin, because none of your tools can change this")
+}
+
+// hintFor fits the remedies of a verdict's hint to the caller.
+func hintFor(ctx context.Context, v *skerryv1.Verdict) string {
+	if cause, remedies, ok := strings.Cut(v.GetHint(), "; "); ok {
+		return cause + "; " + remedyFor(ctx, remedies)
+	}
+	return v.GetHint()
 }
 
 func (c catalog) advise(text string) string {

@@ -47,7 +47,7 @@ func boundExecution(ctx context.Context, e *skerryv1.Execution) (bounded, error)
 		b := proto.CloneOf(e)
 		b.Problem, b.WaitingFor = explain(ctx, inToolTerms(b.Problem)), explain(ctx, b.WaitingFor)
 		if b.Verdict != nil {
-			b.Verdict.Hint = explain(ctx, b.Verdict.Hint)
+			b.Verdict.Hint = hintFor(ctx, b.Verdict)
 		}
 		boundCommand(b.Command, commandText)
 		boundChanges(b.Changes, changedPaths, changedText)

@@ -48,6 +48,18 @@ func revision(ctx context.Context, c Clients, id string, ms uint32) (*result, er
 	return changeResult(now.GetEnvironment(), now.GetRevision())
 }
 
+// awaitBuild waits up to ms for an environment's newest revision.
+func awaitBuild(ctx context.Context, c Clients, environment string, ms uint32) error {
+	if ms == 0 {
+		return nil
+	}
+	list, err := invoke(ctx, c.Environments.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: environment})
+	if err == nil && len(list.Revisions) > 0 {
+		_, err = revision(ctx, c, list.Revisions[0].Id, ms)
+	}
+	return err
+}
+
 func lookAtChange(ctx context.Context, c Clients) func(change, uint32) (change, error) {
 	return func(now change, ms uint32) (change, error) {
 		return invoke(ctx, c.Environments.GetRevision, &skerryv1.GetRevisionRequest{RevisionId: now.GetRevision().GetId(), WaitMs: &ms})

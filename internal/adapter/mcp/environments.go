@@ -108,10 +108,13 @@ var environmentTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		ID       string `json:"environmentId,omitempty" jsonschema:"Name or ID from environment_list. Required unless revision_id is set."`
 		Revision string `json:"revision_id,omitempty" jsonschema:"Revision to show."`
-		Wait     uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"With revision_id: milliseconds to wait for the build to finish. Default: 0."`
+		Wait     uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for a build to finish. Default: 0."`
 	}) (*result, error) {
 		if a.Revision != "" {
 			return revision(ctx, c, a.Revision, a.Wait)
+		}
+		if err := awaitBuild(ctx, c, a.ID, a.Wait); err != nil {
+			return nil, err
 		}
 		return forward(ctx, c.Environments.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: a.ID}, func(res *skerryv1.ListRevisionsResponse) string {
 			res.Revisions = res.Revisions[:min(len(res.Revisions), listedRevisions)]

@@ -1,7 +1,6 @@
 package mcp
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,10 +28,7 @@ type failed struct {
 // failure is an error as a tool's answer.
 func failure(ctx context.Context, t tool, err error, redact *redactor) *sdk.CallToolResult {
 	f := describe(err, t.handler.params())
-	f.Message = explain(ctx, clipText(redact.text(f.Message), storedFrom))
-	if f.Remedy != "" {
-		f.Remedy = cmp.Or(advise(ctx, f.Remedy), "ask an admin; none of your tools can do this")
-	}
+	f.Message, f.Remedy = explain(ctx, clipText(redact.text(f.Message), storedFrom)), remedyFor(ctx, f.Remedy)
 	structured, _ := json.Marshal(map[string]failed{"error": f})
 	return &sdk.CallToolResult{
 		IsError:           true,

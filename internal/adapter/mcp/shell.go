@@ -91,7 +91,7 @@ func processResult(ctx context.Context, e *skerryv1.Execution, err error, combin
 		code, stderr = -1, stderr+"\n"+stateText(e)
 	}
 	value, text := object{"exitCode": code, "stdout": stdout, "stderr": stderr, "durationMs": ran(e.Times).Milliseconds()}, []string(nil)
-	hint := explain(ctx, e.GetVerdict().GetHint())
+	hint := hintFor(ctx, e.GetVerdict())
 	if n := e.GetVerdict().GetLeftoverProcesses(); n > 0 && hint == "" {
 		hint = leftoverText(ctx, n)
 	}

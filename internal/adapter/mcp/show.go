@@ -61,7 +61,7 @@ func executionText(ctx context.Context, e *skerryv1.Execution) string {
 }
 
 func timeLimitText(ctx context.Context, e *skerryv1.Execution, limit time.Duration) string {
-	text := "it is stopped after running for " + limit.String()
+	text := "it is stopped after running for " + strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(limit.String())
 	if e.Workload != nil { // the operator sets the limit
 		return text
 	}

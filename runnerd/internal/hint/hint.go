@@ -77,7 +77,7 @@ func (r Run) install() string {
 	case installsApt(r.Command) && r.says("are you root", "Permission denied", "not found", "Read-only file system", "superuser privileges"):
 		return "the sandbox has no root user, and its system is read-only; " + r.addPackages()
 	case !installs(r.Command):
-	case r.says("externally-managed-environment", "externally managed", "Read-only file system", "is not writable", "NotWritableError", "No module named pip"), noPython(r.Output):
+	case r.says("externally-managed-environment", "externally managed", "PEP 668", "Read-only file system", "is not writable", "NotWritableError", "No module named pip"), noPython(r.Output):
 		return "a command cannot change the installed packages; " + r.addPackages()
 	case r.Network == "" && (r.cannotResolve() || r.says("(from versions: none)", "CondaHTTPError", "unable to access index")):
 		return "the command had no network; " + r.addPackages()
