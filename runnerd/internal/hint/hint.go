@@ -163,6 +163,10 @@ func (r Run) sandbox() string {
 		return "only the workspace, HOME, /tmp and writable volumes can be changed; write to the workspace"
 	case r.says("sudo: command not found", `"no new privileges" flag`):
 		return "the sandbox has no root user; run the command without sudo"
+	case r.says("Cannot connect to the Docker daemon", "docker: command not found"):
+		return "the sandbox cannot run containers; run the program directly"
+	case r.says("fork: retry: Resource temporarily unavailable", "can't start new thread", "pthread_create failed"):
+		return "the command may have reached its limit of processes and threads; start fewer, for example with OMP_NUM_THREADS=4"
 	case r.says("EOF when reading a line"):
 		return "standard input is empty; pipe the input into the program"
 	case missingInTmp(r.Output) && (!r.PersistentHome || r.says("/tmp/")):

@@ -40,6 +40,8 @@ func TestHints(t *testing.T) {
 		{Run{Command: "mkdir /a", Output: "mkdir: cannot create directory '/a': Read-only file system"}, "write to the workspace"},
 		{Run{Command: "cat /tmp/a", Output: "cat: /tmp/a: No such file or directory"}, "wiped"},
 		{Run{Command: "python3 ask.py", Output: "EOFError: EOF when reading a line"}, "standard input"},
+		{Run{Command: "docker ps", Output: "Cannot connect to the Docker daemon at unix:///var/run/docker.sock."}, "cannot run containers"},
+		{Run{Command: "python3 pool.py", Output: "RuntimeError: can't start new thread"}, "start fewer"},
 		{Run{Command: "pytest", Output: "FAILED test_a.py::test_a - assert 1 == 2", Beside: []string{"ex_1"}}, ""},
 	} {
 		c.run.Failed = true
