@@ -2,6 +2,9 @@ package runnerd
 
 import (
 	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +29,8 @@ type ModelTools struct {
 	MaxOutputTokens uint32 `yaml:"max_output_tokens"`
 	// Key in chat_template_kwargs that switches reasoning, such as enable_thinking. Empty leaves the server's default.
 	ThinkingKwarg string `yaml:"thinking_kwarg"`
+	// Fields to add to every request, such as {temperature: 0.6, thinking: {type: disabled}}.
+	RequestFields map[string]any `yaml:"request_fields,omitempty"`
 	// Bytes of conversation above which a subagent's oldest turns are dropped. 0 means 131072.
 	ContextBytes uint32 `yaml:"context_bytes"`
 	// Input and output tokens that one task may use. 0 means 2000000.
@@ -50,7 +55,7 @@ func (t Tools) modelGrant() (toolhost.Grant, error) {
 	timeout := cmp.Or(time.Duration(m.RequestTimeout), 10*time.Minute)
 	g.API, g.Egress.IdleTimeout = true, timeout+time.Minute
 	g.Settings = toolspec.ModelSettings{Service: g.service("tools.model", m.URL, m.KeyFile), Names: append([]string{m.Name}, m.OtherNames...), RequestTimeout: timeout,
-		MaxOutputTokens: int64(cmp.Or(m.MaxOutputTokens, 8192)), ThinkingKwarg: m.ThinkingKwarg, ContextBytes: int(cmp.Or(m.ContextBytes, 128<<10)),
+		MaxOutputTokens: int64(cmp.Or(m.MaxOutputTokens, 8192)), ThinkingKwarg: m.ThinkingKwarg, RequestFields: m.RequestFields, ContextBytes: int(cmp.Or(m.ContextBytes, 128<<10)),
 		TaskTokens: int64(cmp.Or(m.TaskTokens, 2_000_000)), ConcurrentTasks: int(cmp.Or(m.ConcurrentTasks, 8)), EvolveWithoutApproval: m.EvolveWithoutApproval}
 	switch {
 	case strings.Contains(m.URL, "/chat/completions") || strings.ContainsAny(m.URL, "?#"):
@@ -60,5 +65,20 @@ func (t Tools) modelGrant() (toolhost.Grant, error) {
 	case timeout < 0:
 		g.refuse("tools.model.request_timeout", "is negative", "use a duration such as 10m")
 	}
+	m.checkRequestFields(g)
 	return g.Grant, g.err
+}
+
+func (m ModelTools) checkRequestFields(g *grantBuilder) {
+	for _, name := range slices.Sorted(maps.Keys(m.RequestFields)) {
+		field := "tools.model.request_fields." + name
+		switch _, err := json.Marshal(m.RequestFields[name]); {
+		case name == "max_tokens" || name == "max_completion_tokens":
+			g.refuse(field, "is set by Skerry", "use tools.model.max_output_tokens")
+		case slices.Contains([]string{"model", "messages", "tools", "stream", "n"}, name):
+			g.refuse(field, "is set by Skerry", "remove it")
+		case err != nil:
+			g.refuse(field, "is not a JSON value", "quote keys that are numbers")
+		}
+	}
 }

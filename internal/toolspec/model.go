@@ -9,6 +9,7 @@ type ModelSettings struct {
 	RequestTimeout  time.Duration
 	MaxOutputTokens int64
 	ThinkingKwarg   string
+	RequestFields   map[string]any `json:",omitempty"`
 
 	ContextBytes    int
 	TaskTokens      int64

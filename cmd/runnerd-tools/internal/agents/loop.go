@@ -47,12 +47,21 @@ func (l loop) run(ctx context.Context, t *transcript) (answer string, err error)
 
 func (l loop) turn(ctx context.Context, t *transcript) error {
 	t.compact(l.contextBytes)
+	shorten := func() []model.Message {
+		if !t.shorten() {
+			return nil
+		}
+		return t.messages(l.def.systemPrompt())
+	}
 	reply, err := l.model.Complete(ctx, model.Request{Model: l.def.Model, Messages: t.messages(l.def.systemPrompt()),
-		Tools: l.tools.offered(), MaxTokens: l.maxTokens - t.Usage.Total})
+		Tools: l.tools.offered(), MaxTokens: l.maxTokens - t.Usage.Total, Shorten: shorten})
 	if err != nil {
 		return err
 	}
 	record(t, reply)
+	if reply.Filtered && len(reply.ToolCalls) == 0 {
+		return errors.New("the answer was cut off by the model's content filter")
+	}
 	if reply.Truncated && len(reply.ToolCalls) == 0 {
 		return errors.New("the answer was cut off by the token limit")
 	}
@@ -74,7 +83,7 @@ func (l loop) turn(ctx context.Context, t *transcript) error {
 func record(t *transcript, reply model.Reply) {
 	t.Turns++
 	t.Usage.Add(reply.Usage)
-	t.add(entry{Type: typeMessage, Role: "assistant", Content: reply.Content})
+	t.add(entry{Type: typeMessage, Role: "assistant", Content: reply.Content, Reasoning: reply.Reasoning})
 	var malformed []entry
 	for _, call := range reply.ToolCalls {
 		use := entry{Type: typeToolUse, ToolCallID: fmt.Sprintf("call%05d", len(t.Entries)), Name: cmp.Or(call.Name, "unnamed"),

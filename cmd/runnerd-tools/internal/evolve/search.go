@@ -114,7 +114,15 @@ func (s search) round(ctx context.Context, nodes []node, choices []choice) (fini
 }
 
 func (s search) expand(ctx context.Context, nodes []node, c choice) (node, error) {
-	reply, err := s.model.Complete(ctx, model.Request{Thinking: s.Thinking == "enabled", Messages: []model.Message{{Role: "user", Content: s.prompt(nodes, c)}}})
+	messages := func() []model.Message { return []model.Message{{Role: "user", Content: s.prompt(nodes, c)}} }
+	withoutInspiration := func() []model.Message {
+		if c.inspiration == c.parent {
+			return nil
+		}
+		c.inspiration = c.parent
+		return messages()
+	}
+	reply, err := s.model.Complete(ctx, model.Request{Thinking: s.Thinking == "enabled", Messages: messages(), Shorten: withoutInspiration})
 	if err != nil {
 		return node{}, err
 	}

@@ -2,7 +2,6 @@
 package model
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -14,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/openai/openai-go/v3"
@@ -33,12 +33,14 @@ const (
 	firstDelay         = 250 * time.Millisecond
 	maxDelay           = 16 * time.Second
 	maxRetryAfter      = 2 * time.Minute
-	bytesPerToken      = 4 // for servers that report no usage
+	bytesPerToken      = 4   // for servers that report no usage
+	minOutputTokens    = 512 // after the limit was lowered to fit the context window
 )
 
 // Message is one message of a conversation.
 type Message struct {
 	Role, Content string
+	Reasoning     string     // role "assistant"
 	ToolCalls     []ToolCall // role "assistant"
 	ToolCallID    string     // role "tool"
 }
@@ -59,6 +61,9 @@ type Request struct {
 	Tools     []Tool
 	MaxTokens int64 // lowers the operator's limit
 	Thinking  bool
+	// Shorten, if set, returns fewer or shorter messages after they exceeded the context
+	// window. It returns nil if it cannot remove more.
+	Shorten func() []Message `json:"-"`
 }
 
 // Usage counts tokens.
@@ -73,12 +78,16 @@ func (u *Usage) Add(other Usage) {
 	*u = Usage{u.Input + other.Input, u.Output + other.Output, u.Total + other.Total}
 }
 
-// Reply is a model's response, without its reasoning.
+// Reply is a model's response.
 type Reply struct {
 	Content   string
+	Reasoning string // belongs in the message that repeats this reply
 	ToolCalls []ToolCall
-	Truncated bool // by the output limit
+	Truncated bool // by a token limit or a filter
+	Filtered  bool
 	Usage     Usage
+
+	windowFull bool // truncated below the output limit
 }
 
 // Completer produces replies.
@@ -91,6 +100,7 @@ type Client struct {
 	chat     openai.ChatCompletionService
 	settings toolspec.ModelSettings
 	key      string
+	dialects sync.Map // by model
 }
 
 // New returns a client that uses a worker's gateway, CAs and key.
@@ -100,11 +110,11 @@ func New(settings toolspec.ModelSettings, gateway *http.Client) *Client {
 
 func newClient(settings toolspec.ModelSettings, key string, httpClient *http.Client) *Client {
 	// The SDK's retries do not cover a stream that breaks, so Complete has its own.
-	options := []option.RequestOption{option.WithBaseURL(settings.URL), option.WithHTTPClient(httpClient), option.WithMaxRetries(0)}
+	options := []option.RequestOption{option.WithBaseURL(settings.URL), option.WithHTTPClient(httpClient), option.WithMaxRetries(0), option.WithMiddleware(readRefusal)}
 	if key = textfile.Trim(key); key != "" {
 		options = append(options, option.WithAPIKey(key))
 	}
-	return &Client{openai.NewChatCompletionService(options...), settings, key}
+	return &Client{chat: openai.NewChatCompletionService(options...), settings: settings, key: key}
 }
 
 // Check refuses a model that the operator has not listed.
@@ -115,17 +125,57 @@ func (c *Client) Check(field, name string) error {
 	return nil
 }
 
-// Complete returns a whole reply. It retries rate limits, server errors, timeouts
-// and broken streams. When ctx ends, it returns the cause.
+// Complete returns a whole reply. A request that exceeds the context window is repeated
+// with shorter messages, and then with a lower output limit. When ctx ends, it returns the cause.
 func (c *Client) Complete(ctx context.Context, req Request) (Reply, error) {
+	req = c.withDefaults(req)
+	var discarded Usage
+	for {
+		reply, err := c.retrying(ctx, req)
+		switch failed, _ := errors.AsType[failure](err); {
+		// Only once, because a server's own output limit looks the same.
+		case reply.windowFull && discarded == Usage{} && req.shorten():
+			discarded = reply.Usage
+		case !failed.overflow:
+			reply.Usage.Add(discarded)
+			return reply, err
+		case req.shorten():
+		case req.MaxTokens > minOutputTokens:
+			req.MaxTokens = max(req.MaxTokens/2, minOutputTokens)
+		default:
+			return Reply{}, fmt.Errorf("the request exceeds the model's context window; use a shorter prompt or fewer tools: %w", err)
+		}
+	}
+}
+
+func (r *Request) shorten() bool {
+	if r.Shorten == nil {
+		return false
+	}
+	messages := r.Shorten()
+	if messages != nil {
+		r.Messages = messages
+	}
+	return messages != nil
+}
+
+// retrying repeats a request after a rate limit, a server error, a timeout or a broken
+// stream, and after a refusal that asks for another dialect.
+func (c *Client) retrying(ctx context.Context, req Request) (Reply, error) {
+	known, _ := c.dialects.Load(req.Model)
+	d, _ := known.(dialect)
 	for attempt := 1; ; attempt++ {
-		reply, err := c.stream(ctx, req)
+		reply, err := c.stream(ctx, req, d)
 		if err == nil {
+			c.dialects.Store(req.Model, d)
 			return reply, nil
 		}
 		delay, retry := retryDelay(err, attempt)
+		if wanted := d.adapt(req, err); wanted != d && attempt < maxAttempts {
+			d, delay, retry = wanted, 0, true
+		}
 		if !retry && ctx.Err() == nil {
-			return Reply{}, fmt.Errorf("the model endpoint failed on attempt %d: %.500s", attempt, c.describe(err))
+			return Reply{}, c.describe(err, attempt)
 		}
 		if !pause.For(ctx, delay) {
 			return Reply{}, context.Cause(ctx)
@@ -135,33 +185,39 @@ func (c *Client) Complete(ctx context.Context, req Request) (Reply, error) {
 
 func retryDelay(err error, attempt int) (time.Duration, bool) {
 	delay := min(firstDelay<<(attempt-1), maxDelay)
-	if refusal, ok := errors.AsType[*openai.Error](err); ok {
-		if seconds, err := strconv.ParseUint(refusal.Response.Header.Get("Retry-After"), 10, 32); err == nil {
+	if isOverflow(err) {
+		return 0, false
+	}
+	if r, ok := errors.AsType[*refusal](err); ok {
+		if seconds, err := strconv.ParseUint(r.retryAfter, 10, 32); err == nil {
 			delay = min(time.Duration(seconds)*time.Second, maxRetryAfter)
 		}
-		code := refusal.StatusCode
-		return delay, attempt < maxAttempts && (code == http.StatusTooManyRequests || code == http.StatusRequestTimeout || code >= 500)
+		return delay, attempt < maxAttempts && (slices.Contains([]int{http.StatusOK, http.StatusRequestTimeout, http.StatusTooManyRequests}, r.status) || r.status >= 500)
 	}
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
 		return 0, false
 	}
-	if failure, ok := errors.AsType[*url.Error](err); ok && !failure.Timeout() && problem.Of(err) == nil {
+	if unsent, ok := errors.AsType[*url.Error](err); ok && !unsent.Timeout() && problem.Of(err) == nil {
 		return delay, attempt < maxConnectAttempts
 	}
 	return delay, attempt < maxAttempts
 }
 
-// describe returns text for an agent. Some servers quote the key in their errors.
-func (c *Client) describe(err error) string {
+// failure is an error as an agent may see it.
+type failure struct {
+	text     string
+	overflow bool
+}
+
+func (f failure) Error() string { return f.text }
+
+// describe removes the key, which some servers quote in their errors.
+func (c *Client) describe(err error, attempt int) failure {
 	text := err.Error()
-	if refusal, ok := errors.AsType[*openai.Error](err); ok {
-		_, body, _ := strings.Cut(string(refusal.DumpResponse(true)), "\r\n\r\n")
-		text = fmt.Sprintf("HTTP %d: %s", refusal.StatusCode, cmp.Or(refusal.Message, body))
-	}
 	if c.key != "" {
 		text = strings.ReplaceAll(text, c.key, "[redacted]")
 	}
-	return text
+	return failure{fmt.Sprintf("the model endpoint failed on attempt %d: %.500s", attempt, text), isOverflow(err)}
 }
 
 func estimate(v any) int64 {
