@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 )
@@ -21,6 +22,8 @@ const (
 	providerTimeout = 15 * time.Second
 	longestWait     = 2 * time.Second // for a rate limit, before trying the next provider
 	longestPause    = time.Hour
+	maxQueryChars   = 400 // at Brave and Tavily
+	maxBraveWords   = 50
 )
 
 // provider is a SearXNG, Brave or Tavily endpoint.
@@ -37,7 +40,11 @@ func (p *provider) search(ctx context.Context, query string, count int) ([]hit, 
 	for attempt := 0; ; attempt++ {
 		wait := time.Until(time.Unix(0, p.pausedUntil.Load()))
 		if wait > longestWait || attempt == 2 {
-			return nil, outbound.Failed("rate limited for %s", wait.Round(time.Second)).Retry()
+			limited := outbound.Failed("rate limited for %s", wait.Round(time.Second)).Retry()
+			if p.name == "searxng" {
+				limited.Message += "; its limiter allows four JSON requests per hour unless pass_ip in its limiter.toml lists the runner"
+			}
+			return nil, limited
 		}
 		time.Sleep(wait)
 		req, err := p.request(ctx, query, count)
@@ -60,6 +67,21 @@ func (p *provider) search(ctx context.Context, query string, count int) ([]hit, 
 	}
 }
 
+// fit returns the start of a query that is too long for the provider, in whole words if possible.
+func (p *provider) fit(query string) string {
+	if p.name == "searxng" {
+		return query
+	}
+	if words := strings.Fields(query); p.name == "brave" && len(words) > maxBraveWords {
+		query = strings.Join(words[:maxBraveWords], " ")
+	}
+	start := fmt.Sprintf("%.*s", maxQueryChars, query)
+	if i := strings.LastIndexFunc(fmt.Sprintf("%.*s", maxQueryChars+1, query), unicode.IsSpace); start != query && i > len(start)/2 {
+		return start[:i]
+	}
+	return start
+}
+
 func (p *provider) request(ctx context.Context, query string, count int) (*http.Request, error) {
 	method, path, header := http.MethodGet, "/search", http.Header{"Accept": {"application/json"}}
 	keyHeader, keyPrefix := "Authorization", "Bearer "
@@ -67,6 +89,9 @@ func (p *provider) request(ctx context.Context, query string, count int) (*http.
 	switch p.name {
 	case "searxng":
 		path += "?" + url.Values{"q": {query}, "format": {"json"}}.Encode()
+		// Its limiter refuses a request without these. The format parameter still selects JSON.
+		header.Set("Accept", "application/json, text/html")
+		header.Set("Accept-Language", "*")
 	case "brave":
 		path = "/res/v1/web/search?" + url.Values{"q": {query}, "count": {strconv.Itoa(count)}, "text_decorations": {"false"}}.Encode()
 		keyHeader, keyPrefix = "X-Subscription-Token", ""

@@ -46,6 +46,7 @@ type hit struct {
 type hits struct {
 	Results   []hit    `json:"results"`
 	Provider  string   `json:"provider"`
+	Shortened string   `json:"shortenedQuery,omitempty"`
 	Warnings  []string `json:"warnings,omitempty"`
 	Cached    bool     `json:"cached"`
 	Untrusted bool     `json:"untrusted"`
@@ -63,13 +64,16 @@ func (s searcher) search(ctx context.Context, _ toolkit.Call, a toolspec.WebSear
 	}
 	found, retryable := hits{Untrusted: true}, false
 	for _, p := range s.providers {
-		results, err := p.search(ctx, query, count)
+		results, err := p.search(ctx, p.fit(query), count)
 		if err != nil {
 			failure := outbound.Explain(ctx, err)
 			found.Warnings, retryable = append(found.Warnings, p.name+": "+failure.Message), retryable || failure.Retryable
 			continue
 		}
-		if found.Provider, found.Results = p.name, results; len(results) > 0 {
+		if found.Provider, found.Results, found.Shortened = p.name, results, ""; p.fit(query) != query {
+			found.Shortened = p.fit(query)
+		}
+		if len(results) > 0 {
 			_ = s.cache.Put(key, found) // the results are still useful
 			break
 		}
@@ -85,6 +89,9 @@ func (s searcher) search(ctx context.Context, _ toolkit.Call, a toolspec.WebSear
 func (h hits) result() toolkit.Result {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%d results from %s; %s\n", len(h.Results), h.Provider, outbound.Untrusted)
+	if h.Shortened != "" {
+		fmt.Fprintf(&text, "warning: the query is too long for %s, which searched only for: %s\n", h.Provider, h.Shortened)
+	}
 	for _, w := range h.Warnings {
 		fmt.Fprintf(&text, "warning: %s\n", w)
 	}
