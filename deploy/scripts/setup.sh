@@ -195,7 +195,18 @@ clients() {
 		"${sudo[@]}" /usr/bin/python3 -m pip download --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes --dest "$to/wheels" -r $from/requirements.txt &&
 		"${sudo[@]}" cp $from/requirements.txt "$to"
 }
-if ! clients; then
+
+# Version 1 of Python's MCP SDK, which cannot share an environment with version 2.
+mcp1() {
+	local lock=e2e/clients/mcp1/requirements.txt to=$tools/mcp1
+	! cmp -s $lock $to/requirements.txt || return 0
+	need_root the MCP SDK 1.x
+	echo "setup: installing the MCP SDK 1.x in $to"
+	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip $to &&
+		"${sudo[@]}" /usr/bin/python3 -m pip --python $to/bin/python install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes -r $lock &&
+		"${sudo[@]}" cp $lock $to
+}
+if ! clients || ! mcp1; then
 	echo "setup: the clients could not be installed; their tests are left out" >&2
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 fi

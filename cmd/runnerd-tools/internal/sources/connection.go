@@ -1,12 +1,15 @@
 package sources
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +23,8 @@ import (
 )
 
 const maxTools = 1000
+
+var lostSession = regexp.MustCompile(`(?i)(no valid|invalid|unknown|missing|expired) session|session (id )?(not found|expired)|server not initialized`)
 
 // connection keeps one session with an MCP server, and reconnects after it ends.
 type connection struct {
@@ -127,7 +132,26 @@ func (c *connection) RoundTrip(req *http.Request) (*http.Response, error) {
 		req = req.Clone(req.Context())
 		req.Header.Set("Authorization", "Bearer "+key)
 	}
-	return c.client.RoundTrip(req)
+	res, err := c.client.RoundTrip(req)
+	if err == nil && req.Header.Get("Mcp-Session-Id") != "" {
+		markLostSession(res)
+	}
+	return res, err
+}
+
+// markLostSession turns a response that denies the session into a bare 404, the only form
+// that the SDK recognizes. Servers on the Python and TypeScript SDKs add a JSON-RPC error,
+// and many of them use status 400.
+func markLostSession(res *http.Response) {
+	if res.StatusCode != http.StatusNotFound && res.StatusCode != http.StatusBadRequest {
+		return
+	}
+	body, _ := io.ReadAll(io.LimitReader(res.Body, 64<<10)) // the status still says enough
+	_ = res.Body.Close()
+	if res.StatusCode == http.StatusNotFound || lostSession.Match(body) {
+		res.StatusCode, body = http.StatusNotFound, nil
+	}
+	res.Body = io.NopCloser(bytes.NewReader(body))
 }
 
 // tail keeps the end of a server's standard error.
