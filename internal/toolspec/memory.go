@@ -30,6 +30,9 @@ type Plan struct {
 	Explanation string     `json:"explanation,omitempty" max:"2000" jsonschema:"Why the plan changed."`
 }
 
+// SubagentPlan ends the record name of a subagent's plan, because the subagent may run as its parent.
+const SubagentPlan = "/subagent"
+
 // PlanStep is one step of a Plan.
 type PlanStep struct {
 	Step   string `json:"step" max:"1000" jsonschema:"What to do."`

@@ -60,6 +60,8 @@ type Candidate struct {
 	MIMEType      string    `json:"mimeType,omitempty"`
 	Checksum      *Checksum `json:"checksum,omitempty"`
 	ExpectedBytes *int64    `json:"expectedBytes,omitempty"`
+	License       string    `json:"license,omitempty"`
+	RecordID      string    `json:"sourceRecordId,omitempty"`
 }
 
 // Checksum is a hexadecimal md5 or sha256 digest.
@@ -79,6 +81,8 @@ type ArtifactDownload struct {
 type Download struct {
 	Candidate   Candidate `json:"candidate"`
 	Destination string    `json:"destination"`
+	Invocation  string    `json:"invocation"` // a call with another one is not a repetition
+	Declare     bool      `json:"declare"`    // record the file as an artifact
 }
 
 // DownloadJob is the result of artifact_download.
@@ -89,6 +93,9 @@ type DownloadJob struct {
 	FinalPath       string         `json:"finalPath,omitempty"`
 	BytesDownloaded int64          `json:"bytesDownloaded"`
 	ActualChecksum  string         `json:"actualChecksum,omitempty"`
+	ArtifactID      string         `json:"artifactId,omitempty"`
+	ArtifactName    string         `json:"artifactName,omitempty"`
+	Warning         string         `json:"warning,omitempty"`
 	Error           *DownloadError `json:"error,omitempty"`
 	Untrusted       bool           `json:"untrusted"`
 }

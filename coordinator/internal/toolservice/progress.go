@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/internal/toolspec"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -24,6 +25,9 @@ func (s *Service) GetProgress(ctx context.Context, _ *connect.Request[skerryv1.G
 	for _, r := range plans {
 		if plan := (&skerryv1.AgentPlan{}); decode(r.Value, plan) == nil {
 			plan.Agent, plan.Updated = r.Agent, r.Updated
+			if r.Name == r.Agent+toolspec.SubagentPlan {
+				plan.Agent = r.Name
+			}
 			out.Plans = append(out.Plans, plan)
 		}
 	}

@@ -1,12 +1,17 @@
 package mcp
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"net/http"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -14,6 +19,60 @@ import (
 const cancelTime = 15 * time.Second
 
 type cancelledKey struct{}
+
+var errRequestCancelled = problem.New(connect.CodeCanceled, problem.OutcomeUnknown, "repeat the same call to get its result", "a client cancelled the request, but its work continues").Retry()
+
+// cancellations passes notifications/cancelled to the HTTP request that it names. Some
+// clients keep that request open after their timeout, and would discard its response.
+//
+// Without sessions, two clients of one token can use the same request id. So only calls
+// that lose nothing by an interruption listen.
+type cancellations struct {
+	open sync.Map // *context.CancelCauseFunc to requestName
+}
+
+type requestName struct{ authorization, id string }
+
+type listenKey struct{}
+
+// route handles a cancellation, and lets any other request listen for one.
+func (c *cancellations) route(r *http.Request, body []byte) *http.Request {
+	parse := func() (own, cancelled requestName) {
+		var m struct {
+			ID     json.RawMessage
+			Method string
+			Params struct{ RequestID json.RawMessage }
+		}
+		if json.Unmarshal(body, &m) == nil && m.Method == "notifications/cancelled" {
+			cancelled = requestName{r.Header.Get("Authorization"), string(m.Params.RequestID)}
+		}
+		return requestName{r.Header.Get("Authorization"), string(m.ID)}, cancelled
+	}
+	if len(body) < 4096 && bytes.Contains(body, []byte("cancelled")) {
+		_, cancelled := parse()
+		for cancel, name := range c.open.Range {
+			if name == cancelled {
+				(*cancel.(*context.CancelCauseFunc))(errRequestCancelled)
+			}
+		}
+	}
+	return r.WithContext(context.WithValue(r.Context(), listenKey{}, func(cancel context.CancelCauseFunc) (stop func()) {
+		own, _ := parse()
+		c.open.Store(&cancel, own)
+		return func() { c.open.Delete(&cancel) }
+	}))
+}
+
+// untilCancelled returns a context that also ends when an HTTP client cancels the request by its id.
+func untilCancelled(ctx context.Context) (_ context.Context, done func()) {
+	listen, ok := ctx.Value(listenKey{}).(func(context.CancelCauseFunc) func())
+	if !ok {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := listen(cancel)
+	return ctx, func() { stop(); cancel(nil) }
+}
 
 // passOn ends what a start with the key began, when the client cancelled that
 // call: it has no answer that would name the execution. Else it does nothing.

@@ -26,6 +26,7 @@ func HTTP(choose func(*http.Request) *sdk.Server) func(w http.ResponseWriter, r 
 	events := sdk.NewStreamableHTTPHandler(choose, &options)
 	options.JSONResponse = true
 	single := sdk.NewStreamableHTTPHandler(choose, &options)
+	var cancelled cancellations
 	return func(w http.ResponseWriter, r *http.Request, body []byte) {
 		// One request with many calls would pass as one.
 		if r.Method == http.MethodPost && bytes.HasPrefix(bytes.TrimLeft(body, " \t\r\n"), []byte("[")) {
@@ -36,6 +37,7 @@ func HTTP(choose func(*http.Request) *sdk.Server) func(w http.ResponseWriter, r 
 			refuseMessage(w, body, overLimit(over.Field, over))
 			return
 		}
+		r = cancelled.route(r, body)
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		takesJSON, takesEvents := accepts(r.Header)
 		if takesJSON || takesEvents {

@@ -73,6 +73,9 @@ func updatePlan(ctx context.Context, c Clients, plan toolspec.Plan) (*result, er
 	}
 	r, _ := plain(plan) // it has only strings
 	req := &skerryv1.PutRecordRequest{Kind: "plan", Name: own.Token.Subject, Project: true}
+	if ctx.Value(keyPrefixKey{}) != nil {
+		req.Name += toolspec.SubagentPlan
+	}
 	if len(plan.Steps) > 0 {
 		req.Value = r.structured
 	}

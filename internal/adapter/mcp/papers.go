@@ -16,14 +16,14 @@ import (
 
 var paperTools = []tool{{
 	name: "artifact_download", title: "Download a source's file", toolset: "sources", needs: "sources", permission: skerryv1.PermissionFiles, effect: destructive,
-	description: "Download a file that an mcp__SOURCE__TOOL result lists under artifacts, and verify its size and checksum. " +
-		"Waits until the status is completed, failed, cancelled or denied. Limit: 5 GiB, or 50 MiB for a paper. Never overwrites or unpacks a file.",
+	description: "Download a file that an mcp__SOURCE__TOOL result lists under artifacts, verify its size and checksum, and record it as an artifact. " +
+		"Waits until the status is completed, failed, cancelled or denied; if the call is interrupted, repeat it. Limit: 5 GiB, or 50 MiB for a paper. Never overwrites or unpacks a file.",
 	handler: typed(downloadArtifact),
 }, {
 	name: "paper_extract_pdf", title: "Extract a PDF", toolset: "sources", needs: "program", permission: skerryv1.PermissionShell, effect: idempotent,
 	description: "Extract a paper's text by page, its tables, figures and page previews to papers/ID/analysis/. Set exactly one of artifactJobId and path. " +
 		"Limits: 50 MiB, 200 pages and 120 seconds. Scanned pages are marked needsVision.",
-	handler: typed(extractPaper),
+	handler: repeatable(typed(extractPaper)),
 }}
 
 // askByID calls the worker of the source that an ID starts with.
@@ -49,7 +49,9 @@ func downloadArtifact(ctx context.Context, c Clients, a toolspec.ArtifactDownloa
 		return nil, err
 	}
 	source, _, _ := strings.Cut(a.Invocation, ".")
-	return worker{name: "download-" + source, api: true}.call(ctx, c, "artifact_download", toolspec.Download{Candidate: candidate, Destination: destination})
+	policy := ctx.Value(finderKey{}).(finder).policy()
+	return worker{name: "download-" + source, api: true, lasting: true}.call(ctx, c, "artifact_download", toolspec.Download{Candidate: candidate, Destination: destination,
+		Invocation: a.Invocation, Declare: policy.Allows("declare_artifact", "") && !policy.NeedsApproval("declare_artifact", "")})
 }
 
 type paperArgs struct {

@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -22,6 +25,10 @@ const (
 	toldText = 200
 	// maxToken bounds a client's progress token, which each message repeats.
 	maxToken = 1024
+
+	keepAliveInterval = 2 * time.Second
+	// describeEvery is the number of notifications that share one query for details.
+	describeEvery = 3
 )
 
 // progress tells a client how its call goes on.
@@ -30,6 +37,9 @@ type progress struct {
 	token   any // the client's
 	redact  *redactor
 	began   time.Time
+
+	stepping atomic.Bool // the handler sends its own notifications
+	describe atomic.Pointer[func(context.Context) string]
 }
 
 type progressKey struct{}
@@ -48,13 +58,45 @@ func withProgress(ctx context.Context, req *sdk.CallToolRequest, redact *redacto
 			return nil, problem.Limit(field, "1024 bytes", "send a shorter one")
 		}
 	}
-	return context.WithValue(ctx, progressKey{}, &progress{req.Session, token, redact, time.Now()}), nil
+	return context.WithValue(ctx, progressKey{}, &progress{session: req.Session, token: token, redact: redact, began: time.Now()}), nil
 }
 
 // tell sends what there is to say. That it does not arrive is no matter of the call.
 func (p *progress) tell(ctx context.Context, text string, total uint32) {
 	_ = p.session.NotifyProgress(ctx, &sdk.ProgressNotificationParams{ProgressToken: p.token, Message: p.redact.text(text),
 		Progress: time.Since(p.began).Seconds(), Total: float64(total) / 1000})
+}
+
+// keepAlive notifies a client that asked for progress until stop is called, so that it
+// can extend its timeout for any tool.
+func keepAlive(ctx context.Context, tool string) (stop func()) {
+	p, _ := ctx.Value(progressKey{}).(*progress)
+	if p == nil {
+		return func() {}
+	}
+	ticks, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		var detail string
+		for n := 0; pause.For(ticks, keepAliveInterval); n++ {
+			if describe := p.describe.Load(); describe != nil && n%describeEvery == 0 {
+				limited, cancel := context.WithTimeout(ticks, keepAliveInterval)
+				detail = (*describe)(limited)
+				cancel()
+			}
+			if ticks.Err() == nil && !p.stepping.Load() {
+				p.tell(ctx, strings.TrimSuffix(fmt.Sprintf("%s has run for %s: %s", tool, time.Since(p.began).Round(time.Second), detail), ": "), 0)
+			}
+		}
+	})
+	return func() { cancel(); running.Wait() }
+}
+
+// describeProgress sets the source of the details in the notifications of keepAlive.
+func describeProgress(ctx context.Context, describe func(context.Context) string) {
+	if p, ok := ctx.Value(progressKey{}).(*progress); ok {
+		p.describe.Store(&describe)
+	}
 }
 
 // waiting is a call that waits for an end.
@@ -81,6 +123,8 @@ func (w waiting[T]) run(ctx context.Context) (T, error) {
 	if p == nil || total <= stepMS {
 		return w.begin(w.given)
 	}
+	p.stepping.Store(true)
+	defer p.stepping.Store(false)
 	now, err := w.begin(new(uint32(stepMS)))
 	for err == nil {
 		text, left := w.say(now), int64(total)-time.Since(p.began).Milliseconds()

@@ -52,7 +52,7 @@ var relaviumTools = []tool{
 		}
 		return plain(object{"path": res.File.GetPath(), "bytesWritten": res.BytesWritten})
 	})),
-	adapter("run_command", "Run a program without a shell and wait for it.", typed(func(ctx context.Context, c Clients, a struct {
+	adapter("run_command", "Run a program without a shell and wait for it.", repeatable(typed(func(ctx context.Context, c Clients, a struct {
 		Command string            `json:"command" jsonschema:"Program name on the PATH, or a path."`
 		Args    []string          `json:"args,omitempty" max:"256" jsonschema:"Arguments, at most 16 KiB each and 64 KiB in total."`
 		Cwd     string            `json:"cwd,omitempty" config:"1"`
@@ -60,13 +60,13 @@ var relaviumTools = []tool{
 		Env     map[string]string `json:"env,omitempty" config:"1"`
 	}) (*result, error) {
 		res, err := invoke(ctx, c.Starter.RunCommand, &skerryv1.RunCommandRequest{Program: a.Command, Args: a.Args,
-			Options: &skerryv1.RunOptions{Cwd: a.Cwd, TimeoutS: uint32((uint64(a.Timeout) + 999) / 1000), Env: a.Env}})
+			Options: setKey(ctx, &skerryv1.RunOptions{Cwd: a.Cwd, TimeoutS: uint32((uint64(a.Timeout) + 999) / 1000), Env: a.Env})})
 		if err != nil {
 			return nil, err
 		}
 		e, err := c.finished(ctx, res.Execution)
 		return processResult(ctx, e, err, false)
-	})),
+	}))),
 }
 
 func textOrHandle(ctx context.Context, f *skerryv1.ReadFileResponse) string {

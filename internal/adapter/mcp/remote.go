@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -44,11 +45,18 @@ func (c catalog) post(ctx context.Context, message any) ([]byte, error) {
 		return nil, err
 	}
 	req.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json"}}
+	p, _ := ctx.Value(progressKey{}).(*progress)
+	if p != nil {
+		req.Header.Add("Accept", "text/event-stream")
+	}
 	res, err := doer.Do(req)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeUnavailable, err)
 	}
 	defer func() { _ = res.Body.Close() }()
+	if p != nil && strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
+		return p.relay(ctx, res.Body)
+	}
 	if body, err = io.ReadAll(res.Body); err != nil || res.StatusCode == http.StatusOK {
 		return body, err
 	}
@@ -60,10 +68,39 @@ func (c catalog) post(ctx context.Context, message any) ([]byte, error) {
 	return nil, connect.NewError(refusal.Code, errors.New(refusal.Message))
 }
 
+// relay passes on the coordinator's progress notifications, and returns the response that follows them.
+func (p *progress) relay(ctx context.Context, events io.Reader) ([]byte, error) {
+	for lines := bufio.NewReader(events); ; {
+		line, err := lines.ReadBytes('\n')
+		if err != nil {
+			return nil, connect.NewError(connect.CodeUnavailable, err)
+		}
+		var message struct {
+			Method string
+			Params sdk.ProgressNotificationParams
+		}
+		switch data, ok := bytes.CutPrefix(line, []byte("data:")); {
+		case !ok || json.Unmarshal(data, &message) != nil:
+		case message.Method == "":
+			return data, nil
+		case message.Method == "notifications/progress":
+			p.tell(ctx, message.Params.Message, uint32(message.Params.Total*1000))
+		}
+	}
+}
+
 // forwarded runs a tool on the coordinator.
 func (c catalog) forwarded(t tool) sdk.ToolHandler {
 	return func(ctx context.Context, req *sdk.CallToolRequest) (*sdk.CallToolResult, error) {
-		res, err := remote[sdk.CallToolResult](ctx, c, "tools/call", &sdk.CallToolParamsRaw{Name: t.name, Arguments: req.Params.Arguments})
+		reporting, err := withProgress(ctx, req, c.redact)
+		if err != nil {
+			return failure(ctx, t, err, c.redact), nil
+		}
+		params := &sdk.CallToolParamsRaw{Name: t.name, Arguments: req.Params.Arguments}
+		if req.Params.GetProgressToken() != nil {
+			params.SetProgressToken("relayed")
+		}
+		res, err := remote[sdk.CallToolResult](reporting, c, "tools/call", params)
 		if err != nil {
 			return failure(ctx, t, err, c.redact), nil
 		}

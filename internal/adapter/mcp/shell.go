@@ -22,7 +22,7 @@ const (
 var shellTools = []tool{{
 	name: "execute", title: "Run a command to its end", toolset: "shell", permission: skerryv1.PermissionShell, effect: destructive, like: "run_shell",
 	description: "Run a command with ordinary bash, wait for it, and return its exit code and combined output.",
-	handler: typed(func(ctx context.Context, c Clients, a struct {
+	handler: repeatable(typed(func(ctx context.Context, c Clients, a struct {
 		Command string `json:"command" max:"19900" jsonschema:"Bash command."`
 		Dir     string `json:"working_directory,omitempty" jsonschema:"Directory, relative to the workspace root (the default)."`
 		Timeout uint32 `json:"timeout,omitempty" jsonschema:"Stop the command after this many seconds. Default: 30."`
@@ -32,13 +32,13 @@ var shellTools = []tool{{
 			return nil, err
 		}
 		res, err := invoke(ctx, c.Starter.RunShell, &skerryv1.RunShellRequest{Command: "exec 2>&1; " + a.Command,
-			Options: &skerryv1.RunOptions{Cwd: dir, TimeoutS: cmp.Or(a.Timeout, 30), ShellMode: skerryv1.ShellPlain, IdempotencyKey: keyOrNew(ctx, ""), FirstUse: true}})
+			Options: setKey(ctx, &skerryv1.RunOptions{Cwd: dir, TimeoutS: cmp.Or(a.Timeout, 30), ShellMode: skerryv1.ShellPlain})})
 		if err != nil {
 			return nil, err
 		}
 		e, err := c.finished(ctx, res.Execution)
 		return processResult(ctx, e, err, true)
-	}),
+	})),
 }, {
 	name: "list_directory", title: "List a directory", toolset: "shell", permission: skerryv1.PermissionFiles, effect: readOnly, like: "list_files",
 	description: "List up to 1000 entries, with names relative to path.",

@@ -23,7 +23,7 @@ import (
 const sourceListTime = 20 * time.Second
 
 // sourceWorker shares its sandbox with a third party's server, so it must never get a credential.
-func sourceWorker(source string) worker { return worker{name: "source-" + source} }
+func sourceWorker(source string) worker { return worker{name: "source-" + source, lasting: true} }
 
 var mcpCallTools = []tool{{
 	name: "mcp_call", title: "Call an MCP server", toolset: "sources", needs: "sources", permission: skerryv1.PermissionFiles, effect: destructive,

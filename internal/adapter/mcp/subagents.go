@@ -10,14 +10,14 @@ import (
 )
 
 var (
-	agentsWorker = worker{name: "agents", api: true}
-	evolveWorker = worker{name: "evolve", api: true}
+	agentsWorker = worker{name: "agents", api: true, lasting: true}
+	evolveWorker = worker{name: "evolve", api: true, lasting: true}
 )
 
 var subagentTools = []tool{{
 	name: "task", title: "Delegate a task to a subagent", toolset: "agents", needs: "model", permission: skerryv1.PermissionFiles, effect: destructive,
 	description: "Run one task in a subagent and wait for its summary. It has its own workspace with copies of inputPaths; the files that it writes come back under outputPath. " +
-		"Calls may overlap. If the call is interrupted, the task continues: find it with task_list.",
+		"Calls may overlap. If the call is interrupted, the task continues: repeat the same call to get its result.",
 	handler: typed(func(ctx context.Context, c Clients, a toolspec.Task) (*result, error) {
 		for i, name := range a.Tools {
 			if _, ok := ctx.Value(finderKey{}).(finder).find(name); !ok {
@@ -40,7 +40,7 @@ var subagentTools = []tool{{
 	handler:     onWorker[toolspec.AgentList](agentsWorker),
 }, {
 	name: "invoke_agent", title: "Invoke an agent", toolset: "agents", needs: "model", permission: skerryv1.PermissionFiles, effect: destructive,
-	description: "Give input to a declared or labelled subagent and wait for its output.",
+	description: "Give input to a declared or labelled subagent and wait for its output. If the call is interrupted, repeat it to get that output.",
 	handler:     onWorker[toolspec.InvokeAgent](agentsWorker),
 }, {
 	name: "task_output", title: "Get a task's result", toolset: "agents", needs: "model", permission: skerryv1.PermissionFiles, effect: readOnly,

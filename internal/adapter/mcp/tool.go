@@ -169,6 +169,7 @@ func (t tool) serve(c Clients, redact *redactor, cfg Config) sdk.ToolHandler {
 			return failure(ctx, t, err, redact), nil
 		}
 		ctx = reporting
+		defer keepAlive(ctx, t.name)()
 		if prefix, ok := req.Params.Meta[toolspec.KeyPrefixMeta].(string); ok {
 			ctx = context.WithValue(ctx, keyPrefixKey{}, prefix)
 		}

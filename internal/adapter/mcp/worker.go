@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"strings"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/toolspec"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -16,6 +19,8 @@ import (
 type worker struct {
 	name string
 	api  bool // it gets a credential that acts as the caller
+	// lasting: its work continues after an interrupted call, and the same call finds it.
+	lasting bool
 }
 
 type toolNameKey struct{}
@@ -33,8 +38,21 @@ func (w worker) call(ctx context.Context, c Clients, tool string, arguments any)
 	if err != nil {
 		return nil, err
 	}
+	if w.lasting {
+		var done func()
+		ctx, done = untilCancelled(ctx)
+		defer done()
+	}
+	if w.lasting && w.api { // a source's worker has no details
+		describeProgress(ctx, func(ctx context.Context) string {
+			res, _ := invoke(ctx, c.toolService().CallWorker, &skerryv1.CallWorkerRequest{Worker: w.name, Tool: toolspec.ProgressPrefix + tool, Arguments: raw})
+			return strings.Join(res.GetText(), "") // an older runner has none
+		})
+	}
 	res, err := invoke(ctx, c.toolService().CallWorker, &skerryv1.CallWorkerRequest{Worker: w.name, Delegate: w.api, Tool: tool, Arguments: raw})
-	if err != nil {
+	if errors.Is(context.Cause(ctx), errRequestCancelled) {
+		return nil, errRequestCancelled
+	} else if err != nil {
 		return nil, err
 	}
 	return plain(json.RawMessage(res.Value), res.Text...)
@@ -47,7 +65,7 @@ func (c Clients) toolService() skerryv1connect.ToolServiceClient {
 // runOwn runs a program in the workspace until it ends. A token's allowed
 // commands do not apply, so args must not let the agent run code.
 func (c Clients) runOwn(ctx context.Context, o *skerryv1.RunOptions, program string, args []string) (*skerryv1.Execution, error) {
-	o.IdempotencyKey, o.FirstUse, o.Network = keyOrNew(ctx, ""), true, cmp.Or(o.Network, skerryv1.NetworkNone)
+	setKey(ctx, o).Network = cmp.Or(o.Network, skerryv1.NetworkNone)
 	req := connect.NewRequest(&skerryv1.RunCommandRequest{Program: program, Args: args, Options: o})
 	req.Header().Set(toolpolicy.OwnCommandHeader, "1")
 	res, err := c.Starter.RunCommand(ctx, req)
@@ -60,6 +78,14 @@ func (c Clients) runOwn(ctx context.Context, o *skerryv1.RunOptions, program str
 // finished waits until an execution has ended.
 func (c Clients) finished(ctx context.Context, e *skerryv1.Execution) (_ *skerryv1.Execution, err error) {
 	for err == nil && !skerryv1.Terminal(e.GetState()) {
+		id := e.GetId()
+		describeProgress(ctx, func(ctx context.Context) string {
+			now, _ := look(ctx, c.Executions)(&skerryv1.Execution{Id: id}, 0)
+			if now == nil {
+				return ""
+			}
+			return runningText(now)
+		})
 		e, err = look(ctx, c.Executions)(e, 30000)
 	}
 	return e, err

@@ -69,16 +69,32 @@ func newTask(call toolkit.Call, s session, prompt string) task {
 }
 
 // submit starts a task, with its session if that is new and can be continued, and waits.
+// If the call repeats an interrupted one, it waits for that call's task instead.
 func (h handlers) submit(ctx context.Context, s *session, t task, wait time.Duration, answerKey string) (toolkit.Result, error) {
-	if err := h.start(t, func(t *task) error { return h.store.add(s, t) }); err != nil {
+	t.Unclaimed, t.Blocking, t.waiters = t.Call.Fingerprint(), wait == untilFinished, new(toolkit.Waiters)
+	if earlier, ok := h.store.takeOver(t.Unclaimed); ok {
+		return h.report(ctx, t.Call, earlier, wait, answerKey)
+	}
+	t.waiters.Join()
+	if err := h.start(t, func(started *task) error { t = *started; return h.store.add(s, started) }); err != nil {
 		return toolkit.Result{}, err
 	}
-	return h.result(ctx, t.ID, wait, answerKey)
+	return h.report(ctx, t.Call, t, wait, answerKey)
 }
 
-// result reports a task. Each system has its own key for the answer.
-func (h handlers) result(ctx context.Context, id string, wait time.Duration, answerKey string) (toolkit.Result, error) {
-	t, err := h.await(ctx, id, wait)
+// result waits for the task with an id.
+func (h handlers) result(ctx context.Context, call toolkit.Call, id string, wait time.Duration) (toolkit.Result, error) {
+	t, err := h.store.task(id)
+	if err != nil {
+		return toolkit.Result{}, err
+	}
+	t.waiters.Join()
+	return h.report(ctx, call, t, wait, "result")
+}
+
+// report waits for a task and describes it. Each system has its own key for the answer.
+func (h handlers) report(ctx context.Context, call toolkit.Call, t task, wait time.Duration, answerKey string) (toolkit.Result, error) {
+	t, err := h.await(ctx, call, t, wait)
 	if err != nil {
 		return toolkit.Result{}, err
 	}
@@ -171,18 +187,18 @@ func (h handlers) invoke(ctx context.Context, call toolkit.Call, a toolspec.Invo
 	return h.submit(ctx, nil, newTask(call, found[0], cmp.Or(prompt, "Follow your instructions.")), untilFinished, "output")
 }
 
-func (h handlers) output(ctx context.Context, _ toolkit.Call, a toolspec.TaskOutput) (toolkit.Result, error) {
+func (h handlers) output(ctx context.Context, call toolkit.Call, a toolspec.TaskOutput) (toolkit.Result, error) {
 	if a.Block != nil && !*a.Block {
 		a.Timeout = new(uint32)
 	}
-	return h.result(ctx, a.TaskID, waitOf(a.Timeout, time.Millisecond), "result")
+	return h.result(ctx, call, a.TaskID, waitOf(a.Timeout, time.Millisecond))
 }
 
-func (h handlers) cancel(ctx context.Context, _ toolkit.Call, a toolspec.TaskCancel) (toolkit.Result, error) {
+func (h handlers) cancel(ctx context.Context, call toolkit.Call, a toolspec.TaskCancel) (toolkit.Result, error) {
 	if t, err := h.store.task(a.TaskID); err == nil && t.Status == running {
 		t.cancel(errCancelled)
 	}
-	return h.result(ctx, a.TaskID, remote.Outage, "result")
+	return h.result(ctx, call, a.TaskID, remote.Outage)
 }
 
 func (h handlers) listTasks(_ context.Context, _ toolkit.Call, a toolspec.TaskList) (toolkit.Result, error) {

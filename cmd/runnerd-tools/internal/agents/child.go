@@ -17,7 +17,7 @@ import (
 const maxSingleOutputs = 32
 
 // deniedTools delegate, or have effects that outlast the task.
-var deniedTools = []string{"task", "task_*", "agent_*", "invoke_agent", "fork_agent", "create_*", "timer_*", "read_inbox", "update_plan"}
+var deniedTools = []string{"task", "task_*", "agent_*", "invoke_agent", "fork_agent", "create_*", "timer_*", "read_inbox"}
 
 // child is the identity and workspace with which a task runs.
 type child struct {

@@ -36,7 +36,7 @@ type mcpTools struct {
 // openTools lists the token's tools. Unless they are restricted, the model gets the
 // basic ones and finds the rest with tool_search, which keeps its prompt small.
 func openTools(ctx context.Context, api *client.Client, task string, restricted bool) (*mcpTools, error) {
-	m := &mcpTools{api: api, task: task, toolsets: "files,executions,discovery", keyed: map[string]bool{}, repeatable: map[string]bool{}}
+	m := &mcpTools{api: api, task: task, toolsets: "files,executions,memory,discovery", keyed: map[string]bool{}, repeatable: map[string]bool{}}
 	if restricted {
 		m.toolsets = "all"
 	}

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/jsondir"
 	"skerry.internal/cmd/runnerd-tools/internal/model"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
+	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/problem"
 )
 
@@ -69,10 +70,15 @@ type task struct {
 	Deadline time.Time
 	Slot     int     // number of the scratch child, from 1
 	Staged   *string // its snapshot with the inputs
+	// Unclaimed is the fingerprint of the call that started the task, until a call has reported it.
+	Unclaimed string `json:",omitempty"`
+	// Blocking says that the caller waits for the end, and may have no tool that takes a task's id.
+	Blocking bool `json:",omitempty"`
 
-	cancel  context.CancelCauseFunc
-	done    chan struct{}
-	waiters *atomic.Int32
+	cancel   context.CancelCauseFunc
+	done     chan struct{}
+	waiters  *toolkit.Waiters
+	activity *atomic.Pointer[string]
 }
 
 // registry keeps sessions and tasks durably. Callers get copies.
@@ -92,6 +98,9 @@ func openRegistry(dir string, log *slog.Logger) *registry {
 	r.sessions, r.tasks = r.sessionDir.All(log), r.taskDir.All(log)
 	slices.SortFunc(r.sessions, func(a, b *session) int { return a.Created.Compare(b.Created) })
 	slices.SortFunc(r.tasks, func(a, b *task) int { return a.Created.Compare(b.Created) })
+	for _, t := range r.tasks {
+		t.waiters = new(toolkit.Waiters)
+	}
 	return r
 }
 
@@ -123,6 +132,30 @@ func (r *registry) task(id string) (task, error) {
 		return found[0], nil
 	}
 	return task{}, toolkit.Missing("task_id", "call task_list", "no task %q", id)
+}
+
+// takeOver joins the waiters of a task whose call was interrupted.
+func (r *registry) takeOver(fingerprint string) (task, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, t := range r.tasks {
+		if t.Unclaimed == fingerprint && time.Since(t.Deadline) < toolspec.RepeatWithin && t.waiters.TakeOver() {
+			return *t, true
+		}
+	}
+	return task{}, false
+}
+
+// claim records that a call has reported a task, so that the same call starts a new one.
+func (r *registry) claim(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, t := range r.tasks {
+		if t.ID == id && t.Unclaimed != "" {
+			t.Unclaimed = ""
+			_ = r.taskDir.Put(id, t) // on a full disk, it holds until the worker exits
+		}
+	}
 }
 
 // add stores a new session, a new task, or both. A refusal stores neither.
@@ -157,11 +190,15 @@ func (r *registry) admit(s *session, t *task) error {
 	if t == nil {
 		return nil
 	}
+	remedy := "wait with task_output, or call task_cancel"
+	if t.Blocking {
+		remedy = "repeat the call after a task has ended"
+	}
 	if other := r.workOf(t.AgentKey); other != nil {
-		return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "wait with task_output, or call task_cancel", "the subagent is still working on %s", other[0].ID)
+		return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, remedy, "the subagent is still working on %s", other[0].ID)
 	}
 	if len(matching(r.tasks, isRunning)) >= maxUnfinished {
-		return problem.Limit("", fmt.Sprintf("%d unfinished tasks", maxUnfinished), "wait with task_output, or call task_cancel")
+		return problem.Limit("", fmt.Sprintf("%d unfinished tasks", maxUnfinished), remedy)
 	}
 	return nil
 }
@@ -193,7 +230,9 @@ func (r *registry) update(t *task) error {
 }
 
 func (r *registry) replace(t *task) error {
-	r.tasks[slices.IndexFunc(r.tasks, func(old *task) bool { return old.ID == t.ID })] = new(*t)
+	i := slices.IndexFunc(r.tasks, func(old *task) bool { return old.ID == t.ID })
+	t.Unclaimed = r.tasks[i].Unclaimed // calls own this field
+	r.tasks[i] = new(*t)
 	return r.taskDir.Put(t.ID, t)
 }
 

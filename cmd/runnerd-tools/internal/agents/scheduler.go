@@ -42,7 +42,8 @@ func (s *scheduler) home(call toolkit.Call) remote.Workspace {
 // start runs a task if register accepts it.
 func (s *scheduler) start(t task, register func(*task) error) error {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	t.cancel, t.done, t.waiters = cancel, make(chan struct{}), new(atomic.Int32)
+	t.cancel, t.done, t.activity = cancel, make(chan struct{}), new(atomic.Pointer[string])
+	t.activity.Store(new("waiting to start"))
 	if err := register(&t); err != nil {
 		return err
 	}
@@ -60,19 +61,22 @@ func (s *scheduler) start(t task, register func(*task) error) error {
 	return nil
 }
 
-func (s *scheduler) await(ctx context.Context, id string, wait time.Duration) (task, error) {
-	t, err := s.store.task(id)
-	if err != nil || t.Status != running || wait == 0 {
-		return t, err
+// await waits for a task whose waiters the call has joined, and leaves them. A task's
+// own call claims it in any state, and other calls once it has ended.
+func (s *scheduler) await(ctx context.Context, call toolkit.Call, t task, wait time.Duration) (task, error) {
+	if t.Status == running && wait > 0 {
+		defer s.worker.Report(call, func() string { return t.ID + ": " + *t.activity.Load() })()
+		select {
+		case <-t.done:
+		case <-ctx.Done():
+		case <-time.After(wait):
+		}
 	}
-	t.waiters.Add(1)
-	select {
-	case <-t.done:
-	case <-ctx.Done():
-	case <-time.After(wait):
+	if now, _ := s.store.task(t.ID); ctx.Err() == nil && (now.Status != running || now.Unclaimed == call.Fingerprint()) {
+		s.store.claim(t.ID)
 	}
-	t.waiters.Add(-1)
-	return s.store.task(id)
+	t.waiters.Leave()
+	return s.store.task(t.ID)
 }
 
 func (s *scheduler) run(ctx context.Context, t *task) error {
@@ -110,7 +114,9 @@ func (s *scheduler) converse(ctx context.Context, t *task, secret string) error 
 	}
 	history.begin(t.ID, t.Prompt)
 	published := time.Now()
+	t.activity.Store(new(history.activity()))
 	save := func() error {
+		t.activity.Store(new(history.activity()))
 		if time.Since(published) > publishInterval {
 			s.publish(ctx, t, history)
 			published = time.Now()
@@ -145,14 +151,18 @@ func (s *scheduler) finish(ctx context.Context, t *task, err error) {
 		t.Status = cancelled
 	}
 	err = s.store.update(t)
-	unseen := t.waiters.Load() == 0 && t.Status != cancelled
+	unseen := !t.waiters.Any() && t.Status != cancelled
 	close(t.done)
 	if s.store.findSessions(func(kept *session) bool { return kept.Key == t.AgentKey }) == nil {
 		s.store.transcripts.Delete(t.AgentKey)
 	}
 	if unseen {
+		how := "read it with task_output"
+		if t.Blocking {
+			how = "if you lack its result, repeat the call that started it"
+		}
 		_, posted := remote.Call(ctx, remote.Tools(api).PostNotice, &skerryv1.PostNoticeRequest{Kind: "task_end", Id: t.ID,
-			Text: fmt.Sprintf("%s (%s) %s; read it with task_output", t.ID, t.Description, t.Status)})
+			Text: fmt.Sprintf("%s (%s) %s; %s", t.ID, t.Description, t.Status, how)})
 		err = errors.Join(err, posted)
 	}
 	if err != nil {

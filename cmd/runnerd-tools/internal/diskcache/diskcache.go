@@ -50,6 +50,9 @@ func (c Cache[V]) Put(key string, value V) error {
 	return os.Chtimes(c.path(key), time.Time{}, time.Now())
 }
 
+// Delete removes a value if it can.
+func (c Cache[V]) Delete(key string) { _ = os.Remove(c.path(key)) }
+
 func (c Cache[V]) evict() {
 	entries, _ := os.ReadDir(c.Dir)
 	if len(entries) <= c.Entries {

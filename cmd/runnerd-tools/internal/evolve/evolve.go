@@ -50,7 +50,7 @@ func New(w *toolkit.Worker) error {
 		return err
 	}
 	s.model = model.New(s.settings, w.HTTP)
-	toolkit.Handle(w, "create_evolve_run", s.create)
+	toolkit.HandleLasting(w, "create_evolve_run", s.create)
 	toolkit.Handle(w, "get_evolve_run", s.get)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,6 +94,9 @@ func (s *service) create(ctx context.Context, call toolkit.Call, a toolspec.Crea
 	if err := s.claim(r); err != nil {
 		return toolkit.Result{}, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, timeBudget)
+	defer cancel()
+	defer s.worker.Report(call, func() string { return "probing the scoring" })()
 	p, err := r.propose(ctx, sp)
 	if err != nil || p.refusal != "" {
 		s.release(r)

@@ -30,7 +30,7 @@ func TestDownloadChecks(t *testing.T) {
 		t.Helper()
 		var job toolspec.DownloadJob
 		c.SourceURL = web.URL + "?" + c.SourceURL
-		err := d.fetch(ctx, call, c, io.Discard, &job)
+		_, err := d.fetch(ctx, call, c, partialAt(t.TempDir()+"/partial", ""), &job)
 		got := fmt.Sprint("ok ", job.BytesDownloaded, " ", job.ActualChecksum)
 		if err != nil {
 			got = unsuccessful(ctx, job, err).Text[0]

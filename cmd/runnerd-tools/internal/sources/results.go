@@ -96,7 +96,11 @@ func (s *source) callForRecords(ctx context.Context, _ toolkit.Call, a toolspec.
 	}
 	out := invocation{s.Name + "." + rand.Text(), s.Name, a.Tool, time.Now().UTC(), true, r.payload()}
 	out.Attribution, out.License = cmp.Or(s.Attribution, out.Attribution, s.Name), cmp.Or(s.License, out.License, "unknown")
-	if len(out.Artifacts) > 0 && s.candidates.Put(out.ID, out.Artifacts) != nil {
+	candidates := slices.Clone(out.Artifacts)
+	for i, c := range candidates {
+		candidates[i].License = cmp.Or(c.License, out.License)
+	}
+	if len(candidates) > 0 && s.candidates.Put(out.ID, candidates) != nil {
 		out.Warnings = append(out.Warnings, "the runner could not store the artifacts list, so artifact_download will not find it")
 	}
 	text, err := out.text()

@@ -38,8 +38,8 @@ func New(w *toolkit.Worker) error {
 	}
 	s := newSource(settings, outbound.New(w.HTTP), ".candidates")
 	toolkit.Handle(w, "list", s.list)
-	toolkit.Handle(w, "mcp_call", s.callRaw)
-	toolkit.Handle(w, "records", s.callForRecords)
+	toolkit.HandleLasting(w, "mcp_call", s.callRaw)
+	toolkit.HandleLasting(w, "records", s.callForRecords)
 	toolkit.Handle(w, "candidate", s.candidate)
 	return nil
 }
@@ -102,7 +102,11 @@ func (s *source) resolve(ctx context.Context, name string) (string, error) {
 	}
 	switch found := matching(tools, name); len(found) {
 	case 0:
-		return "", toolkit.Missing("tool", "find its tools with tool_search", "server %s has no tool %q", s.Name, name)
+		var names []string
+		for _, t := range tools {
+			names = append(names, t.Name)
+		}
+		return "", toolkit.Missing("tool", fmt.Sprintf("use one of: %.2000s", s.redact.Replace(strings.Join(names, ", "))), "server %s has no tool %q", s.Name, name)
 	case 1:
 		return found[0], nil
 	default:

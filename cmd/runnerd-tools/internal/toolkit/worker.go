@@ -31,7 +31,8 @@ type Worker struct {
 	// HTTP sends every request through the egress gateway.
 	HTTP *http.Client
 
-	tools map[string]handler
+	tools    map[string]handler
+	statuses sync.Map // by fingerprint; see Report
 
 	mu      sync.Mutex
 	busy    int
@@ -144,6 +145,10 @@ func (w *Worker) handler() http.Handler {
 
 // recovered passes a panic to runnerd, because a worker has no metrics and its log is removed with it.
 func recovered(_ context.Context, _ connect.Spec, _ http.Header, value any) error {
+	return panicError(value)
+}
+
+func panicError(value any) error {
 	err := connect.NewError(connect.CodeInternal, errors.New("the tool failed because of a bug in Skerry"))
 	err.Meta().Set(toolspec.PanicHeader, strconv.QuoteToASCII(fmt.Sprintf("%.500s\n%s", fmt.Sprint(value), debug.Stack())))
 	return err
