@@ -143,6 +143,9 @@ func (d *directory) blocks(r *raster, samples int) (*blocks, error) {
 	if b.offsets, b.sizes = d.list(offsets, n), d.list(sizes, n); len(b.offsets) < n || len(b.sizes) < n {
 		return nil, errDamaged
 	}
+	if max(slices.Max(b.offsets), slices.Max(b.sizes)) > maxOffset {
+		return nil, errDamaged
+	}
 	return b, nil
 }
 

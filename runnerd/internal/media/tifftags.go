@@ -40,6 +40,7 @@ const (
 	maxTags     = 4096
 	maxTagBytes = 8 << 20
 	maxPages    = 1000
+	maxOffset   = 1 << 60 // sums of offsets fit an int64
 )
 
 var errDamaged = errors.New("its structure is invalid")
@@ -86,7 +87,7 @@ func firstDirectory(r io.ReaderAt) (*directory, error) {
 }
 
 func (f tiffFile) read(offset, size uint64) ([]byte, error) {
-	if size > maxTagBytes || offset > math.MaxInt64/2 {
+	if size > maxTagBytes || offset > maxOffset {
 		return nil, errDamaged
 	}
 	data := make([]byte, size)

@@ -9,9 +9,9 @@ import zipfile
 from pathlib import Path
 from typing import Any
 
-import numpy as np  # type: ignore[import-not-found, unused-ignore]
-import tifffile  # type: ignore[import-not-found, unused-ignore]
-from PIL import Image  # type: ignore[import-not-found, unused-ignore]
+import numpy as np
+import tifffile
+from PIL import Image
 
 LEVELS = np.zeros((24, 43), "u1")
 LEVELS[:12, 24:], LEVELS[12:, :24], LEVELS[12:, 24:] = 1, 2, 3
