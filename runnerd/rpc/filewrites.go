@@ -70,8 +70,9 @@ func changeFile(ctx context.Context, w *workspace.Workspace, concurrent bool, as
 	if err != nil {
 		return nil, nil, err
 	}
-	entry, path, err := v.WithSensitive().Lookup(ctx, asked, false) // put has checked the path
-	if err != nil && len(w.Running.IDs()) > 0 {                     // one of them has already moved or removed it
+	// put has checked the path.
+	entry, path, err := v.WithSensitive().Lookup(ctx, asked, false)
+	if err != nil && len(w.Running.IDs()) > 0 { // one of them has already moved or removed it
 		return &skerryv1.FileInfo{Path: workspace.Display(asked), Type: "file"}, committed.Snapshot, nil //nolint:nilerr // the write succeeded
 	}
 	if err != nil {

@@ -35,9 +35,10 @@ func transient(err error) bool {
 	return reason(err) == problem.OutcomeUnknown || client.Temporary(err) && reason(err) != problem.LimitExceeded && connect.CodeOf(err) != connect.CodeUnimplemented
 }
 
-// lacks reports that a runner is too old for an option, which the listener then omits.
+// lacks reports that the cluster is too old for an option, which the listener then omits.
+// Behind an older coordinator, a runner refuses includeSensitive with PERMISSION_DENIED.
 func lacks(err error, option string) bool {
-	return reason(err) == problem.Unsupported && strings.HasSuffix(problem.Of(err).GetField(), option)
+	return strings.HasSuffix(problem.Of(err).GetField(), option)
 }
 
 // withSensitive makes a file call that includes paths such as .git/config, if the runner can.
