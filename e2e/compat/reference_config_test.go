@@ -58,6 +58,8 @@ func typeName(t reflect.Type) string {
 		return "list of " + typeName(t.Elem()) + "s"
 	case t.Kind() == reflect.Map:
 		return "map of " + typeName(t.Elem()) + "s"
+	case t.Kind() == reflect.Interface:
+		return "JSON value"
 	case isSection(t):
 		return "object"
 	case strings.Contains(t.Name(), "int"):

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"time"
+
+	"skerry.internal/internal/decodelimit"
 )
 
 // A call that repeats an interrupted one gets the result of the work that it started.
@@ -22,7 +24,7 @@ const ProgressPrefix = "progress:"
 func Canonical(arguments []byte) []byte {
 	var value any
 	d := json.NewDecoder(bytes.NewReader(arguments))
-	if d.UseNumber(); d.Decode(&value) != nil {
+	if d.UseNumber(); decodelimit.Default.JSON(arguments) != nil || d.Decode(&value) != nil {
 		return arguments
 	}
 	sorted, _ := json.Marshal(value) // it was JSON
