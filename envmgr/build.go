@@ -166,6 +166,9 @@ func (s *Service) build(ctx context.Context, rev *Revision) error {
 
 // fill gives the prefix its content, and rev the facts about that.
 func (s *Service) fill(ctx context.Context, env Environment, rev *Revision, parent *Revision) error {
+	if err := rev.declareVariables(parent); err != nil {
+		return err
+	}
 	switch same, err := s.builtBefore(ctx, *rev); {
 	case err != nil:
 		return err

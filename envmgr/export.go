@@ -84,11 +84,14 @@ func (f exportFormat) missing(env Environment, rev Revision) string {
 
 // requirementOf returns a pip package as pip freeze prints it.
 func requirementOf(p Package) string {
-	if strings.HasPrefix(p.URL, "git+") {
+	if p.fromURL() {
 		return p.Name + " @ " + p.URL
 	}
 	return p.Name + "==" + p.Version
 }
+
+// fromURL reports whether a pip package is fetched from its URL, not found in an index.
+func (p Package) fromURL() bool { return p.Source == "url" || strings.HasPrefix(p.URL, "git+") }
 
 func requirements(_ Environment, rev Revision) ([]byte, error) {
 	var b bytes.Buffer
@@ -162,7 +165,8 @@ func environmentYAML(env Environment, rev Revision) ([]byte, error) {
 		Name         string
 		Channels     []string
 		Dependencies []any
-	}{env.Name, append(channels, "nodefaults"), dependencies}), e.Close())
+		Variables    map[string]string `yaml:",omitempty"`
+	}{env.Name, append(channels, "nodefaults"), dependencies, rev.Declared}), e.Close())
 	return b.Bytes(), err
 }
 

@@ -56,12 +56,15 @@ func (s *Service) specsOfFile(file *depfile.File) (*fileSpecs, error) {
 	if len(file.Channels) > MaxChannels || len(file.ExtraIndexes) > MaxChannels {
 		return nil, limit(file.Path, fmt.Sprintf("%d channels or indexes", MaxChannels), "remove some")
 	}
+	if err := checkVariables(file.Path, file.Variables); err != nil {
+		return nil, err
+	}
 	lock, err := s.fileLock(file)
 	f := &fileSpecs{File: *file, lock: lock}
 	if err != nil || lock == nil {
 		return f, err
 	}
-	f.Language = string(lock.Language)
+	f.Language, f.Variables = string(lock.Language), lock.Variables
 	for _, layer := range lock.Layers {
 		f.Manager = cmp.Or(f.Manager, layer.Manager)
 		for _, p := range layer.Packages {
@@ -71,7 +74,7 @@ func (s *Service) specsOfFile(file *depfile.File) (*fileSpecs, error) {
 			case "cran":
 				f.cran = append(f.cran, depfile.Entry{Text: p.Name + "==" + p.Version + hashSuffix(p), At: f.Path})
 			default:
-				f.Pip = append(f.Pip, depfile.Entry{Text: requirementOf(p) + hashSuffix(p), At: f.Path})
+				f.Pip = append(f.Pip, depfile.Entry{Text: strings.TrimSpace(requirementOf(p)+" "+p.Options) + hashSuffix(p), At: f.Path})
 			}
 		}
 	}
@@ -104,17 +107,20 @@ func (s *Service) exactCondaSpec(p Package) string {
 // fillIn sets what the file implies for a new environment. It returns the file, or
 // nil if the request now has it as a lock.
 func (f *fileSpecs) fillIn(req *CreateRequest) (*fileSpecs, error) {
+	if req.Lock != nil && f.Path == depfile.PackageList {
+		return nil, Refuse(Invalid, "packages", "give the lock as the file", "options cannot be combined with a lock")
+	}
 	if req.Lock != nil {
 		return nil, Refuse(Invalid, "file", "leave one out", "a file and a lock are both given")
 	}
-	if req.Name = cmp.Or(req.Name, f.Name); req.Name == "" {
+	if req.Name = cmp.Or(req.Name, f.Name); req.Name == "" && f.Path != depfile.PackageList {
 		return nil, Refuse(Invalid, "name", "give a name", "is empty, and %s has none", f.Path)
 	}
 	if req.Base != "" {
 		return f, nil
 	}
 	req.Language = cmp.Or(req.Language, Language(f.Language))
-	if f.lock != nil && len(req.Packages)+len(req.Wheels) == 0 {
+	if f.lock != nil && len(req.Packages)+len(req.Wheels)+len(f.Options)+len(f.FindLinks) == 0 {
 		if f.Manager == "conda" && f.Lock == nil { // an explicit list may have both languages
 			f.lock.Language = req.Language
 		}
@@ -186,7 +192,20 @@ func (f *fileSpecs) addTo(ctx context.Context, m Manager, c *Change) (err error)
 		c.Packages, err = checkEntries(m, c.Packages, f.cran)
 		return err
 	}
-	c.OnlyBinary = c.OnlyBinary || f.OnlyBinary
+	if c.Options = slices.Clip(f.Options); f.OnlyBinary {
+		c.Options = append(c.Options, "--only-binary=:all:")
+	}
+	if settings := slices.DeleteFunc(slices.Clone(f.Options), func(o string) bool { return !strings.HasPrefix(o, "--config-settings") }); len(settings) > 0 {
+		if err := CheckText("--config-settings", strings.Join(settings, " "), MaxSpec); err != nil {
+			return err
+		}
+	}
+	for _, link := range f.FindLinks {
+		if _, err := m.Sources(ctx, Change{FindLinks: []string{link.Text}, IndexURL: c.IndexURL}); err != nil {
+			return inField(link.At, err)
+		}
+		c.FindLinks = append(c.FindLinks, link.Text)
+	}
 	if c.Packages, err = checkEntries(m, c.Packages, f.Pip); err != nil {
 		return err
 	}

@@ -18,6 +18,8 @@ type Lock struct {
 	// Layers in the order in which they are installed: what one manager put over
 	// another's packages comes after them.
 	Layers []Layer `json:"layers"`
+	// Variables are the revision's Declared.
+	Variables map[string]string `json:"variables,omitempty"`
 }
 
 // Layer is what one manager installed.
@@ -40,7 +42,7 @@ var layerOrder = []string{"conda", "cran", "pip"}
 
 // LockOf gives the lock of a ready revision.
 func LockOf(env Environment, rev Revision) Lock {
-	l := Lock{Format: LockFormat, Language: env.Language, Platform: rev.Platform}
+	l := Lock{Format: LockFormat, Language: env.Language, Platform: rev.Platform, Variables: rev.Declared}
 	for _, manager := range layerOrder {
 		var packages []Package
 		for _, p := range rev.Packages {
@@ -58,7 +60,7 @@ func LockOf(env Environment, rev Revision) Lock {
 // ParseLock reads a lock file; what its packages are called is left to the managers.
 func ParseLock(b []byte) (*Lock, error) {
 	if len(b) > MaxLock {
-		return nil, limit("lock", fmt.Sprintf("%d bytes", MaxLock), "export it again")
+		return nil, limit("lock", fmt.Sprintf("%d bytes", MaxLock), "ship the environment instead")
 	}
 	const remedy = "give a file that skerry env export wrote"
 	if over := decodelimit.Default.JSON(b); over != nil {

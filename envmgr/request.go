@@ -212,7 +212,7 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 		return env, Revision{}, err
 	}
 	if env.Head == "" && !building {
-		return env, Revision{}, Refuse(NotReady, "environmentId", "create it again under the same name", "its first revision failed")
+		return env, Revision{}, s.notBuilt(ctx, env)
 	}
 	m, err := s.managerIn(ctx, env, cmp.Or(req.Manager, s.defaultManager(ctx, env, req)))
 	if err != nil {
@@ -245,7 +245,17 @@ func (s *Service) checkChange(ctx context.Context, env Environment, m Manager, r
 	if file == nil {
 		file = &fileSpecs{}
 	}
-	if (rev.Operation == OpInstall || rev.Operation == OpUninstall) && len(c.Packages)+len(c.Wheels)+len(file.Conda)+len(file.Pip)+len(file.cran) == 0 {
+	c.Variables = file.Variables
+	forPip := len(file.Pip)
+	for _, w := range c.Wheels {
+		if !w.Links {
+			forPip++
+		}
+	}
+	if file.Path == depfile.PackageList && forPip == 0 && specLayer(m.Name()) != "pip" {
+		return Refuse(Invalid, "packages", "remove them, or install Python packages with manager pip", "has options of pip, but the packages are for %s", m.Name())
+	}
+	if (rev.Operation == OpInstall || rev.Operation == OpUninstall) && len(c.Packages)+forPip+len(file.Conda)+len(file.cran) == 0 {
 		if file.Path != "" {
 			return Refuse(Invalid, file.Path, "name at least one", "lists no packages")
 		}

@@ -152,10 +152,29 @@ func (s *Service) Head(ctx context.Context, c Caller, id string) (Environment, R
 		return e, Revision{}, Refuse(NotReady, "environmentId", "repeat the call when it is ready, see skerry env history", "%q is still being built", e.Name)
 	}
 	if e.Head == "" {
-		return e, Revision{}, Refuse(NotReady, "environmentId", "wait for its first revision, see skerry env history", "%q has no revision that is ready", e.Name)
+		return e, Revision{}, s.notBuilt(ctx, e)
 	}
 	r, err := s.records.Revision(ctx, e.Head)
 	return e, r, err
+}
+
+// notBuilt reports why an environment that is not being built has no head.
+func (s *Service) notBuilt(ctx context.Context, e Environment) error {
+	all, err := s.records.Revisions(ctx, e.ID)
+	if err != nil {
+		return err
+	}
+	why := &Failure{Detail: "its build was interrupted"}
+	if len(all) > 0 && all[0].Failure != nil { // later changes failed because of the first
+		why = all[0].Failure
+	}
+	remedy := "create the environment again; the same name replaces it"
+	if e.Shared {
+		remedy = "use another environment, or ask an admin to create this one again"
+	} else if why.Remedy != "" {
+		remedy = why.Remedy + "; then " + remedy
+	}
+	return Refuse(NotReady, "environmentId", remedy, "%q was not built: %s", e.Name, shown(why.Detail, maxText))
 }
 
 // Await gives the revision when it no longer builds or wait has passed.

@@ -28,6 +28,8 @@ type Shipment struct {
 	Specs     []Spec            `json:"specs,omitempty"`
 	Channels  []string          `json:"channels,omitempty"`
 	Variables map[string]string `json:"variables,omitempty"`
+	// Declared is the revision's too.
+	Declared map[string]string `json:"declared,omitempty"`
 	// Source says how to read it, as the Fetcher understands it; forgotten at the end.
 	Source []byte `json:"source,omitempty"`
 	// Moved are the bytes that came for it, by Route.
@@ -53,7 +55,7 @@ func (s *Service) Offer(ctx context.Context, c Caller, environment, revision str
 	}
 	specs, err := s.recordedSpecs(ctx, env.Language, rev)
 	return Shipment{From: rev.ID, Origin: env.ID, Tree: rev.Digest, Manager: env.Manager, Language: env.Language, Packages: rev.Packages, Tools: rev.Tools,
-		Platform: rev.Platform, Name: env.Name, Specs: specs, Channels: rev.Channels, Variables: rev.Variables}, err
+		Platform: rev.Platform, Name: env.Name, Specs: specs, Channels: rev.Channels, Variables: rev.Variables, Declared: rev.Declared}, err
 }
 
 // hasAlready tells whether an environment's head has this very content, and nothing
@@ -63,7 +65,7 @@ func (s *Service) hasAlready(ctx context.Context, env Environment, ship Shipment
 		return Revision{}, false
 	}
 	head, err := s.records.Revision(ctx, env.Head)
-	return head, err == nil && head.Digest == ship.Tree && (len(head.Specs) == 0 || len(ship.Specs) == 0 || slices.Equal(head.Specs, ship.Specs))
+	return head, err == nil && head.Digest == ship.Tree && maps.Equal(head.Declared, ship.Declared) && (len(head.Specs) == 0 || len(ship.Specs) == 0 || slices.Equal(head.Specs, ship.Specs))
 }
 
 // Adopt begins a change that makes a shipped revision the head of the environment
@@ -71,8 +73,8 @@ func (s *Service) hasAlready(ctx context.Context, env Environment, ship Shipment
 // the name that it has there.
 func (s *Service) Adopt(ctx context.Context, c Caller, ship Shipment, name, key string) (Environment, Revision, error) {
 	asked := ship
-	asked.Source = nil                                           // it differs each time
-	asked.Specs, asked.Channels, asked.Variables = nil, nil, nil // From implies them
+	asked.Source = nil                                                                // it differs each time
+	asked.Specs, asked.Channels, asked.Variables, asked.Declared = nil, nil, nil, nil // From implies them
 	hash, err := hashOf([]any{asked, name})
 	if err != nil {
 		return Environment{}, Revision{}, err

@@ -28,7 +28,7 @@ func pipSpecName(name string) string {
 
 // newSpec converts a checked package argument. Name is empty for a bare URL.
 func newSpec(layer, text string) Spec {
-	text, _, _ = strings.Cut(text, " --hash=")
+	text, _, _ = strings.Cut(text, " --")
 	s := Spec{Manager: layer, Text: text}
 	if at := strings.LastIndex(text, "::"); at >= 0 && layer == "conda" {
 		text = text[at+2:]
@@ -71,7 +71,7 @@ func (c Change) specs(layer string) []Spec {
 	}
 	for _, w := range c.Wheels {
 		if name, _, _ := strings.Cut(w.Name, "-"); strings.HasSuffix(w.Name, ".whl") {
-			out = append(out, newSpec("pip", pipSpecName(name)))
+			out = append(out, newSpec("pip", strings.TrimSuffix(pipSpecName(name)+" ; "+w.Marker, " ; ")))
 		}
 	}
 	if c.Pip != nil {
@@ -198,7 +198,7 @@ func (r *Revision) settleSpecs(fetched []Package) {
 		if p.Manager != "pip" || !p.Requested || r.Change.Ship != nil || slices.ContainsFunc(named, s.samePackage) {
 			continue
 		}
-		if p.Source == "workspace" || r.Change.Lock == nil && (strings.HasPrefix(p.URL, "git+") || !slices.ContainsFunc(r.Specs, s.samePackage)) {
+		if p.Source == "workspace" || r.Change.Lock == nil && (p.fromURL() || !slices.ContainsFunc(r.Specs, s.samePackage)) {
 			r.Specs = withSpecs(r.Specs, s)
 		}
 	}

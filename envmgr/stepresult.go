@@ -24,7 +24,7 @@ func (r StepResult) sane() bool {
 	}
 	for _, list := range [][]Package{r.Packages, r.Fetched} {
 		for _, p := range list {
-			if p.Name == "" || p.Version == "" || !plain(p.Name) || !plain(p.Version) || !plain(p.Build) || !plain(p.Manager) || !plain(p.Source) || !plain(p.Project) || !plain(p.SHA256) || !plain(p.MD5) || len(p.URL) > 2*MaxURL || strings.ContainsFunc(p.URL, unicode.IsControl) {
+			if p.Name == "" || p.Version == "" || !plain(p.Name) || !plain(p.Version) || !plain(p.Build) || !plain(p.Manager) || !plain(p.Source) || !plain(p.Project) || !plain(p.Options) || !plain(p.SHA256) || !plain(p.MD5) || len(p.URL) > 2*MaxURL || strings.ContainsFunc(p.URL, unicode.IsControl) {
 				return false
 			}
 		}

@@ -112,6 +112,8 @@ type Revision struct {
 	Pinned   bool              `json:"pinned,omitempty"`
 	// Variables are what the prefix's activation scripts set.
 	Variables map[string]string `json:"variables,omitempty"`
+	// Declared are the variables that dependency files set. They override Variables.
+	Declared map[string]string `json:"declared,omitempty"`
 	// Imported revisions came with a workspace and may not suit this host.
 	Imported bool `json:"imported,omitempty"`
 }
@@ -141,6 +143,12 @@ type Change struct {
 	OnlyBinary bool `json:"only_binary,omitempty"`
 	// Constraints limit the versions that pip chooses, without requesting packages.
 	Constraints []string `json:"constraints,omitempty"`
+	// Options are pip's options for the whole change, each as one shell word.
+	Options []string `json:"options,omitempty"`
+	// FindLinks are URLs and host directories that pip searches besides the index.
+	FindLinks []string `json:"find_links,omitempty"`
+	// Variables are added to the revision's Declared.
+	Variables map[string]string `json:"variables,omitempty"`
 	// Pip is installed on top of this conda change, in the same revision.
 	Pip *Change `json:"pip,omitempty"`
 	// Lock to rebuild from.
@@ -162,6 +170,12 @@ type Wheel struct {
 	Editable bool `json:"editable,omitempty"`
 	// Extras to install, separated by commas.
 	Extras string `json:"extras,omitempty"`
+	// Marker limits it to some platforms or versions of Python.
+	Marker string `json:"marker,omitempty"`
+	// Options are as in Package, and may include --only-deps.
+	Options string `json:"options,omitempty"`
+	// Links marks an archive of a --find-links directory, which is searched, not installed.
+	Links bool `json:"links,omitempty"`
 }
 
 // StepRecord is one step of building a revision.
@@ -196,6 +210,9 @@ type Package struct {
 	MD5 string `json:"md5,omitempty"`
 	// Project is how a workspace directory was installed, such as "-e ./lib".
 	Project string `json:"project,omitempty"`
+	// Options that pip needs to install it again, as shell words: --no-deps,
+	// --no-build-isolation and --config-settings.
+	Options string `json:"options,omitempty"`
 	// Requested by name, not only needed by another.
 	Requested bool `json:"requested,omitempty"`
 }

@@ -1,6 +1,7 @@
 package envmgr
 
 import (
+	"fmt"
 	"maps"
 	"path"
 	"regexp"
@@ -44,7 +45,54 @@ var (
 func CommandVariables(env Environment, rev Revision) map[string]string {
 	v := allowedVariables(rev.Variables)
 	maps.Copy(v, Variables(env))
+	maps.Copy(v, declarable(rev.Declared))
 	return v
+}
+
+var threadCount = regexp.MustCompile(`^[A-Z0-9_]+_(NUM|MAX)_THREADS$`)
+
+// declarable returns the variables that a file may set: those that a package may, and thread counts.
+func declarable(declared map[string]string) map[string]string {
+	v := allowedVariables(declared)
+	for name, value := range declared {
+		if threadCount.MatchString(name) && !strings.HasPrefix(name, "SKERRY_") && !strings.ContainsRune(value, 0) {
+			v[name] = value
+		}
+	}
+	return v
+}
+
+// declareVariables sets Declared from the revision's parent, which may be nil, and its change.
+func (r *Revision) declareVariables(parent *Revision) error {
+	all := map[string]string{}
+	switch c := r.Change; {
+	case c.Ship != nil:
+		maps.Copy(all, c.Ship.Declared)
+	case c.Lock != nil:
+		maps.Copy(all, c.Lock.Variables)
+	case parent != nil:
+		maps.Copy(all, parent.Declared)
+	}
+	maps.Copy(all, r.Change.Variables)
+	if err := checkVariables("variables", all); err != nil || len(all) == 0 {
+		return err
+	}
+	r.Declared = declarable(all)
+	return nil
+}
+
+func checkVariables(field string, v map[string]string) error {
+	if len(v) > maxVariables || sizeOf(v) > maxVariableBytes {
+		return limit(field, fmt.Sprintf("%d variables or %d bytes of them", maxVariables, maxVariableBytes), "set some for each command instead")
+	}
+	return nil
+}
+
+func sizeOf(v map[string]string) (size int) {
+	for name, value := range v {
+		size += len(name) + len(value)
+	}
+	return size
 }
 
 // allowedVariables returns the variables that a package may set. PATH must keep the
@@ -65,11 +113,8 @@ func allowedVariables(captured map[string]string) map[string]string {
 
 // setVariables records captured variables, which are untrusted.
 func (r *Revision) setVariables(captured map[string]string) error {
-	v, size := allowedVariables(captured), 0
-	for name, value := range v {
-		size += len(name) + len(value)
-	}
-	if len(v) > maxVariables || size > maxVariableBytes {
+	v := allowedVariables(captured)
+	if size := sizeOf(v); len(v) > maxVariables || size > maxVariableBytes {
 		return fail("check", CheckFailed, "leave out the package whose script in etc/conda/activate.d sets them",
 			"activation sets %d variables of %d bytes; the limits are %d and %d", len(v), size, maxVariables, maxVariableBytes)
 	}

@@ -117,7 +117,7 @@ func TestCondaEnvironment(t *testing.T) {
 	if above.State != envmgr.Ready || names(above) != names(first)+" gamma=3.0" || above.Packages[4].Manager != "pip" {
 		t.Fatalf("pip above conda: %s %+v", names(above), above.Failure)
 	}
-	h.refuses(env.ID, above, "pip", envmgr.OpInstall, "alpha>=9", "alpha")
+	h.refuses(env.ID, above, "pip", envmgr.OpInstall, "alpha>=10", "alpha")
 	h.refuses(env.ID, above, "pip", envmgr.OpUninstall, "alpha", "is conda's")
 	h.refuses(env.ID, above, "conda", envmgr.OpUninstall, "beta", "alpha needs beta")
 	h.refuses(env.ID, above, "conda", envmgr.OpUninstall, "alpha", "gamma: needs alpha")

@@ -24,12 +24,12 @@ import (
 func condaTools() []string { return []string{"micromamba", "rattler", "conda"}[:suitetest.Size(2, 3)] }
 
 // openCondaTool starts a daemon that uses one tool and allows one channel.
-func openCondaTool(t *testing.T, dir, tool string, c *envmgrtest.Channel, x *index) *condaHost {
+func openCondaTool(t *testing.T, dir, tool string, c *envmgrtest.Channel, x *index, moreChannels ...string) *condaHost {
 	t.Helper()
 	sandboxtest.RequireBwrap(t)
 	cfg := DefaultConfig()
 	cfg.DataDir, cfg.Name, cfg.Sandbox.Shim, cfg.Sandbox.ReadOnly = filepath.Join(dir, "data"), "node1", shimBinary, []string{testTools}
-	cfg.Environments.AllowChannels, cfg.Environments.AllowIndexes = []string{c.URL}, []string{x.url}
+	cfg.Environments.AllowChannels, cfg.Environments.AllowIndexes = append([]string{c.URL}, moreChannels...), []string{x.url}
 	if tool == "rattler" {
 		cfg.Environments.Rattler = testTool(t, tool)
 	} else {
@@ -104,7 +104,7 @@ func testRealConda(t *testing.T, tool, nextTool string) {
 	h := openCondaTool(t, t.TempDir(), tool, c, x)
 	env, _ := h.make(envmgr.CreateRequest{Name: "real", Language: envmgr.Python, Manager: "conda", Python: "3.11"})
 	head := h.ready(h.by("pip", env.ID, envmgr.OpInstall, "idna", "six"))
-	h.refuses(env.ID, head, "pip", envmgr.OpInstall, "setuptools<80", "setuptools") // conda's has an egg-info
+	h.refuses(env.ID, head, "pip", envmgr.OpUninstall, "setuptools", "is conda's") // it has an egg-info
 	h.refuses(env.ID, head, "conda", envmgr.OpInstall, "numpyy", "numpyy")
 
 	// conda's six replaces pip's. Naming Python without a version does not move it.

@@ -31,6 +31,11 @@ func withPipAndUV(t *testing.T, test func(t *testing.T, manager string)) {
 
 func newPipTrial(t *testing.T, manager string, gitHosts ...string) *pipTrial {
 	t.Helper()
+	return newPipTrialWith(t, manager, func(c *Config) { c.Environments.AllowGitHosts = gitHosts })
+}
+
+func newPipTrialWith(t *testing.T, manager string, configure func(*Config)) *pipTrial {
+	t.Helper()
 	x := newIndex(t)
 	wheels, _ := filepath.Glob(filepath.Join(testTool(t, "packages/wheels"), "*.whl"))
 	for _, file := range wheels {
@@ -41,7 +46,8 @@ func newPipTrial(t *testing.T, manager string, gitHosts ...string) *pipTrial {
 		x.add(filepath.Base(file), content)
 	}
 	return &pipTrial{manager: manager, environmentHost: openEnvironmentHost(t, t.TempDir(), x, func(c *Config) {
-		c.Environments.UV, c.Environments.AllowGitHosts, c.Sandbox.ReadOnly = testTool(t, "uv/bin/uv"), gitHosts, []string{testTools}
+		c.Environments.UV, c.Sandbox.ReadOnly = testTool(t, "uv/bin/uv"), []string{testTools}
+		configure(c)
 	}, nil)}
 }
 

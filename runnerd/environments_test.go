@@ -89,11 +89,12 @@ func (x *index) digest(name string) string {
 
 // wheel makes a pure Python wheel with one module of the package's name.
 func wheel(name, version, module string, requires ...string) (string, []byte) {
-	files := map[string]string{
-		name + ".py": module,
-		name + "-" + version + ".dist-info/METADATA": "Metadata-Version: 2.1\nName: " + name + "\nVersion: " + version + "\n" + requiresLines(requires),
-		name + "-" + version + ".dist-info/WHEEL":    "Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
-	}
+	return wheelWith(name, version, map[string]string{name + ".py": module}, requires...)
+}
+
+func wheelWith(name, version string, files map[string]string, requires ...string) (string, []byte) {
+	files[name+"-"+version+".dist-info/METADATA"] = "Metadata-Version: 2.1\nName: " + name + "\nVersion: " + version + "\n" + requiresLines(requires)
+	files[name+"-"+version+".dist-info/WHEEL"] = "Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
 	record := ""
 	for path, content := range files {
 		sum := sha256.Sum256([]byte(content))

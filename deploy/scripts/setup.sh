@@ -43,6 +43,7 @@ for_test() {
 
 for_tools() {
 	for_test
+	[ -n "$(compgen -G "/usr/include/python3*/Python.h")" ] || need+=(python3-dev) # an editable project with an extension
 	# Environments of R packages, some of which are compiled.
 	[ -x /usr/bin/R ] || need+=(r-base-core)
 	command -v npm >/dev/null || need+=(nodejs npm)

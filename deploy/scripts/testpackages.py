@@ -18,6 +18,7 @@ CONDA = [
     ["python=3.12", "pip"],
 ]
 WHEELS = ["six==1.16.0", "six==1.17.0", "python-dateutil==2.9.0.post0", "idna==3.10", "setuptools==79.0.1", "flit-core==3.12.0"]
+WHEELS += ["setuptools-scm==8.3.1", "packaging==25.0", "poetry-core==2.1.3", "wheel==0.45.1"]
 
 
 def download_channel(micromamba: str, root: Path, channel: Path) -> None:

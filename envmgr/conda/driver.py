@@ -107,6 +107,8 @@ def uninstall(using):
     removable = needed(have, names | {"pip"} if "python" in needed(have, names) else names)
     keep = needed(have, (asked - names) | (set(have) - removable))
     for name in PLAN["names"]:
+        if name == INTERPRETER:
+            raise Refused("is the environment's interpreter", name, "install another version of it, or delete the environment")
         if name in keep:
             by = sorted(other for other in keep if other != name and name in needed(have, [other]))
             raise Refused(f"{', '.join(by[:5])} needs {name}", name, "uninstall that too")
@@ -131,15 +133,20 @@ def install(using: Any, have: Dict[str, Any]) -> None:
 
 
 def solve(using: Any, kept: List[str]) -> None:
-    cached = any(CACHES.index.iterdir())
-    try:
-        using.install(PLAN["specs"], kept)
-    except Refused as e:
-        if not cached or not re.search(UNSOLVABLE, str(e)):
-            raise
-        print("solving again with a fresh index", flush=True)
-        CACHES.drop_index()
-        using.install(PLAN["specs"], kept)
+    """Tries a fresh index and then conda's default channel priority before it gives up."""
+    retries = ["a fresh index"] * any(CACHES.index.iterdir()) + ["flexible channel priority"] * (len(PLAN.get("channels", ())) > 1)
+    while True:
+        try:
+            using.install(PLAN["specs"], kept)
+            return
+        except Refused as e:
+            if not retries or not re.search(UNSOLVABLE, str(e)):
+                raise
+        print("solving again with", retries[0], flush=True)
+        if retries.pop(0) == "a fresh index":
+            CACHES.drop_index()
+        else:
+            PLAN["flexible"] = True
 
 
 def portable_records() -> Dict[str, Any]:
@@ -175,21 +182,22 @@ def make():
     above = sorted(piplayer.name_of(d) for d in layers.distributions(PREFIX, before)[1])
     CACHES.open()
     began = CACHES.packages.stat().st_ctime_ns
-    try:
-        if PLAN["operation"] == "uninstall":
-            uninstall(using)
-        elif PLAN["operation"] == "rebuild":
-            using.rebuild(PLAN.get("locked", []))
-        else:
-            install(using, before)
-    finally:
-        CACHES.close()
-    have = portable_records()
-    if above and layers.site(PREFIX, have) != layers.site(PREFIX, before):
-        raise Refused(f"pip installed {', '.join(above[:20])} for Python {before['python']['version']}, and they would no longer import", "python",
-                      "uninstall them with manager pip, change Python and install them again; or create a new environment with that Python")
-    scripts(have, before)
-    remove_leftovers(before, have)
+    with piplayer.unreplaced(PREFIX, SCRATCH / "replacements", PLAN.get("names", [])):
+        try:
+            if PLAN["operation"] == "uninstall":
+                uninstall(using)
+            elif PLAN["operation"] == "rebuild":
+                using.rebuild(PLAN.get("locked", []))
+            else:
+                install(using, before)
+        finally:
+            CACHES.close()
+        have = portable_records()
+        if above and layers.site(PREFIX, have) != layers.site(PREFIX, before):
+            raise Refused(f"pip installed {', '.join(above[:20])} for Python {before['python']['version']}, and they would no longer import", "python",
+                          "uninstall them with manager pip, change Python and install them again; or create a new environment with that Python")
+        scripts(have, before)
+        remove_leftovers(before, have)
     compiled(before, have, began)
     if python_version(have) >= [3, 6]:
         shutil.rmtree(PREFIX / ".skerry-python", ignore_errors=True)  # see start.sh
@@ -215,11 +223,11 @@ def compiled(before: Dict[str, Any], have: Dict[str, Any], began: int) -> None:
 
 def incomplete(have: Dict[str, Any]) -> List[Dict[str, str]]:
     """Finds missing files and dependencies. Listing directories is faster than a stat of each file."""
-    problems, listings = [], {}
+    problems, listings, replaced = [], {}, layers.replaced_files(PREFIX)
     for name, record in have.items():
         lost = []
         for file in record.get("files", ()):
-            if file.endswith(".pyc"):
+            if file.endswith(".pyc") or file in replaced:
                 continue
             directory, _, base = file.rpartition("/")
             if directory not in listings:
@@ -253,7 +261,7 @@ def check():
     os.environ.update(variables)  # imports may need them
     problems += asked_for(have)
     packages = [layers.package(record) for record in have.values()]
-    packages += [{"manager": "pip", "name": piplayer.name_of(d), "version": d.version} for d in layers.distributions(PREFIX, have)[1] if d.version]
+    packages += [layers.pip_package(piplayer.name_of(d), d) for d in layers.distributions(PREFIX, have)[1] if d.version]
     return {"problems": problems, "packages": packages, "platform": this, "variables": variables}
 
 

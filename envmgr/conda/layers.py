@@ -9,8 +9,13 @@ import json
 import os
 import pathlib
 import re
+import shlex
+import shutil
 import subprocess
-from typing import Any, Iterable, List, Optional
+from typing import Any, Dict, Iterable, List, Optional, Set
+
+# Has a directory for each Python package of conda that pip has replaced, with its files.
+REPLACED = ".skerry-replaced"
 
 
 class Distribution:
@@ -32,6 +37,11 @@ class Distribution:
     @property
     def version(self) -> Any:
         return self.metadata["Version"]
+
+    @property
+    def options(self) -> List[str]:
+        """pip's options that the package was installed with."""
+        return shlex.split(self.read_text("skerry-options") or "")
 
     def read_text(self, name: str) -> Optional[str]:
         file = self.path / name
@@ -102,11 +112,73 @@ def distributions(prefix: pathlib.Path, have: Any) -> Any:
     where = site(prefix, have)
     if where is None or not where.is_dir():
         return [], []
-    files = {file for record in have.values() for file in record.get("files", ()) if "-info" in file}
+    files = {file for record in have.values() for file in record.get("files", ()) if "-info" in file} - replaced_files(prefix)
     own, others = [], []
     for d in installed([str(where)]):
         (own if os.path.relpath(d.metadata_file, prefix) in files else others).append(d)
     return own, others
+
+
+def pip_package(name: str, d: Distribution) -> Dict[str, str]:
+    """A package of pip as results of steps have it."""
+    return {"manager": "pip", "name": name, "version": d.version, "options": d.read_text("skerry-options") or ""}
+
+
+def files_below(root: pathlib.Path) -> Set[str]:
+    return {os.path.relpath(file, root) for file in root.rglob("*") if file.is_symlink() or not file.is_dir()}
+
+
+def replaced(prefix: pathlib.Path) -> List[str]:
+    return sorted(directory.name for directory in (prefix / REPLACED).glob("*"))
+
+
+def replaced_files(prefix: pathlib.Path) -> Set[str]:
+    return {file for name in replaced(prefix) for file in files_below(prefix / REPLACED / name)}
+
+
+def paths(prefix: pathlib.Path, d: Distribution) -> Set[str]:
+    """The files of a package, relative to the prefix."""
+    listed = {os.path.relpath(d.path.parent / file, prefix) for file in d.files}
+    metadata = os.path.relpath(d.path, prefix)
+    return listed | ({f"{metadata}/{file}" for file in files_below(d.path)} if d.path.is_dir() else {metadata})
+
+
+def owner(prefix: pathlib.Path, have: Any, d: Distribution) -> Any:
+    """The conda record that has a Python package."""
+    file = os.path.relpath(d.metadata_file, prefix)
+    return next(record for record in have.values() if file in record.get("files", ()))
+
+
+def set_aside(prefix: pathlib.Path, have: Any, d: Distribution) -> None:
+    """Moves a Python package of conda out of the way. The libraries of its conda package stay."""
+    name, files, where = normal(d.metadata["Name"]), owner(prefix, have, d)["files"], os.path.relpath(d.path.parent, prefix) + "/"
+    modules = [file for file in files if file.startswith(where)]
+    packages = {file[len(where):].partition("/")[0] for file in modules}
+    scripts = {"bin/" + line.partition("=")[0].strip() for line in d.lines("entry_points.txt")}
+    own = paths(prefix, d) | scripts.intersection(files)
+    if sum(top.endswith("-info") for top in packages) == 1:
+        own.update(modules)
+    move(prefix, prefix / REPLACED / name, own)
+
+
+def put_back(prefix: pathlib.Path, name: str) -> None:
+    move(prefix / REPLACED / name, prefix, files_below(prefix / REPLACED / name))
+    shutil.rmtree(prefix / REPLACED / name, ignore_errors=True)
+
+
+def move(source: pathlib.Path, target: pathlib.Path, files: Set[str]) -> None:
+    """Moves files with their byte code, and removes the directories that become empty."""
+    modules = {file[:-3] for file in files if file.endswith(".py")}
+    for directory in {os.path.dirname(module) for module in modules}:
+        cached = (source / directory / "__pycache__").glob("*.pyc")
+        files = files | {os.path.relpath(c, source) for c in cached if os.path.join(directory, c.name.partition(".")[0]) in modules}
+    files = {file for file in files if not file.startswith("..") and os.path.lexists(source / file)}
+    for file in files:
+        (target / file).parent.mkdir(parents=True, exist_ok=True)
+        shutil.move(str(source / file), str(target / file))
+    for parent in sorted({parent for file in files for parent in pathlib.PurePath(file).parents if parent.name}, reverse=True):
+        if not (source / parent).is_symlink() and parent.name != "site-packages" and not os.listdir(source / parent):
+            (source / parent).rmdir()
 
 
 def libc() -> str:
@@ -140,7 +212,7 @@ def markers(python: str) -> Any:
 
 def needs_missing(name: str, d: Distribution, found: Any, markers: Any) -> Any:
     """What a Python package needs and is not among those found, by name."""
-    return unsatisfied(name, d.requires, found, markers)
+    return unsatisfied(name, [] if "--no-deps" in d.options else d.requires, found, markers)
 
 
 def unsatisfied(name: str, requirements: Iterable[str], found: Any, markers: Any) -> Any:

@@ -52,6 +52,30 @@ def hidden(prefix: Path, aside: Path) -> Iterator[None]:
                 (prefix / relative).unlink()
 
 
+@contextlib.contextmanager
+def unreplaced(prefix: Path, aside: Path, named: List[str]) -> Iterator[None]:
+    """Shows a tool conda's own files of the packages that pip has replaced.
+
+    Afterwards, pip's packages are back, except where the change names conda's.
+    """
+    names = layers.replaced(prefix)
+    for d in layers.distributions(prefix, layers.records(prefix))[1] if names else ():
+        if name_of(d) in names:
+            layers.move(prefix, aside / name_of(d), layers.paths(prefix, d))
+    for name in names:
+        layers.put_back(prefix, name)
+    yield
+    have = layers.records(prefix)
+    own = {name_of(d): d for d in layers.distributions(prefix, have)[0]} if names else {}
+    for name in names:
+        if name in own and layers.owner(prefix, have, own[name])["name"] in named:
+            print(f"conda's {name} replaces pip's")
+            continue
+        if name in own:
+            layers.set_aside(prefix, have, own[name])
+        layers.move(aside / name, prefix, layers.files_below(aside / name))
+
+
 def problems(prefix: Path, have: Records, specs: Specs) -> List[Dict[str, str]]:
     """Lists the requirements and specs of the pip layer that are not satisfied."""
     own, above = layers.distributions(prefix, have)

@@ -95,7 +95,8 @@ class Command:
         return str(path)
 
     def sources(self):
-        argv = ["--override-channels", "--strict-channel-priority"]
+        flexible = [] if self.plan["tool"] == "conda" else ["--channel-priority", "flexible"]  # conda's default
+        argv = ["--override-channels", *(flexible if self.plan.get("flexible") else ["--strict-channel-priority"])]
         for channel in self.plan.get("channels") or ():
             argv += ["--channel", channel]
         return argv

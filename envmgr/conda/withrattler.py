@@ -69,10 +69,11 @@ class Rattler:
         channels = self.plan.get("channels") or []
         for record in have:  # other tools record a name, or a URL with the platform
             record.channel = record.url.rsplit("/", 2)[0] + "/"
+        priority = r.ChannelPriority.Flexible if self.plan.get("flexible") else r.ChannelPriority.Strict
 
         async def solve(*more: str) -> Any:
             return await r.solve(channels, [r.MatchSpec(s, strict=True) for s in (*specs, *more)], gateway=gateway, locked_packages=have,
-                                 virtual_packages=r.VirtualPackage.detect(), channel_relations="disabled")
+                                 virtual_packages=r.VirtualPackage.detect(), channel_relations="disabled", channel_priority=priority)
 
         records = await solve()
         names = {record.name.normalized for record in records}

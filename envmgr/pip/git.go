@@ -15,8 +15,7 @@ const gitSource = "git"
 const gitAuthority = `(?:[A-Za-z0-9.-]+|\[[0-9a-f:]+\])(?::[0-9]+)?`
 
 var (
-	gitHost  = regexp.MustCompile(`^(https?://)?(` + gitAuthority + `)/?$`)
-	gitEntry = regexp.MustCompile(`^(?:([\w.-]+\s*(?:\[[^\]]*\])?)\s*@\s*)?(git\+[^\s;]+)\s*(;.*)?$`)
+	gitHost = regexp.MustCompile(`^(https?://)?(` + gitAuthority + `)/?$`)
 	// gitURL captures the origin, path, ref and fragment.
 	gitURL       = regexp.MustCompile(`^git\+(https?://` + gitAuthority + `)(/[\w.~/+-]+)(@\w[\w./+-]*)?(?:#(.+))?$`)
 	gitCommit    = regexp.MustCompile(`@(?:[0-9a-f]{40}|[0-9a-f]{64})(?:#|$)`)
@@ -47,9 +46,13 @@ func (m *Manager) gitOrigins() []string {
 	return out
 }
 
-// gitRequirement returns "[name @ ]git+URL[ ; marker]" for the parts of a gitEntry.
-func (m *Manager) gitRequirement(field, name, location, marker string) (string, error) {
-	location, egg, err := m.checkGitURL(field, location)
+// urlRequirement returns "[name @ ]URL[ ; marker]" for the parts of a urlEntry.
+func (m *Manager) urlRequirement(field, name, location, marker string) (string, error) {
+	check := m.checkArchiveURL
+	if strings.HasPrefix(location, "git+") {
+		check = m.checkGitURL
+	}
+	location, egg, err := check(field, location)
 	if err != nil {
 		return "", err
 	}
@@ -60,7 +63,7 @@ func (m *Manager) gitRequirement(field, name, location, marker string) (string, 
 		return location, nil
 	}
 	if name == "" {
-		return "", envmgr.Refuse(envmgr.Invalid, field, "write NAME @ git+URL ; MARKER", "a git URL with a marker needs the package's name")
+		return "", envmgr.Refuse(envmgr.Invalid, field, "write NAME @ URL ; MARKER", "a URL with a marker needs the package's name")
 	}
 	normal, err := Requirement(field, name+marker)
 	if err != nil {

@@ -105,6 +105,11 @@ func (m *Manager) CheckLocked(field string, packages []envmgr.Package) error {
 				return err
 			}
 		}
+		if p.Source == urlSource || p.Options != "" {
+			if err := m.checkLockedEntry(at, p); err != nil {
+				return err
+			}
+		}
 		if p.Source == "workspace" {
 			return envmgr.Refuse(envmgr.Invalid, at, "remove it from the lock and install it afterwards, or ship the environment", "%.80q came from a workspace, which a lock does not have", p.Name)
 		}

@@ -29,12 +29,15 @@ type plan struct {
 	Wheels       []envmgr.Wheel `json:"wheels,omitempty"`
 	Specs        []string       `json:"specs,omitempty"`
 	Constraints  []string       `json:"constraints,omitempty"`
+	Options      []string       `json:"options,omitempty"`
 	Index        string         `json:"index,omitempty"`
 	ExtraIndexes []string       `json:"extra_indexes,omitempty"`
 	FindLinks    []string       `json:"find_links,omitempty"`
 	Offline      bool           `json:"offline,omitempty"`
 	OnlyBinary   bool           `json:"only_binary,omitempty"`
 	SkipImport   bool           `json:"skip_import,omitempty"`
+	// Parent is where the making step sees the prefix as it was before the change.
+	Parent string `json:"parent"`
 	// Fresh creates the venv first.
 	Fresh bool `json:"fresh,omitempty"`
 	// Locked means that Packages includes all dependencies.
@@ -51,7 +54,7 @@ func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.R
 	p := plan{Operation: rev.Operation, Prefix: envmgr.PrefixDir, Archives: envmgr.ArchivesDir, Downloads: envmgr.DownloadsDir,
 		Interpreter: m.cfg.Interpreter, UV: cmp.Or(m.cfg.SandboxUV, m.cfg.UV), Packages: c.Packages, Wheels: c.Wheels, Constraints: c.Constraints,
 		Index: c.Sources.Index, ExtraIndexes: c.Sources.ExtraIndexes, FindLinks: c.Sources.FindLinks, Offline: c.Sources.Offline,
-		OnlyBinary: c.OnlyBinary, SkipImport: c.SkipImport, Fresh: rev.Operation == envmgr.OpCreate && parent == nil}
+		Options: c.Options, Parent: envmgr.ToolsDir, OnlyBinary: c.OnlyBinary, SkipImport: c.SkipImport, Fresh: rev.Operation == envmgr.OpCreate && parent == nil}
 	if rev.Operation == envmgr.OpRebuild {
 		p.Fresh = env.Manager != "conda"
 		p.setLock(*c.Lock)
@@ -62,6 +65,9 @@ func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.R
 		s, err := m.makingStep(ctx, p, c.Sources.Hosts)
 		if err != nil {
 			return nil, err
+		}
+		if parent != nil && (parent.Shared || parent.Agent == rev.Agent) {
+			s.Tools = parent.ID
 		}
 		steps = append(steps, s)
 	}
@@ -89,25 +95,13 @@ func (p *plan) setHistory(specs []envmgr.Spec, parent *envmgr.Revision) {
 	}
 }
 
-// setLock requests each pip package of the lock by its commit or digest, if it has one.
 func (p *plan) setLock(l envmgr.Lock) {
-	p.Locked, p.SkipImport, p.Packages, p.URLs = true, true, nil, map[string]string{}
+	p.Locked, p.SkipImport, p.Packages, p.URLs = true, true, lockedEntries(l), map[string]string{}
 	for _, layer := range l.Layers {
-		if layer.Manager != "pip" {
-			continue
-		}
 		for _, want := range layer.Packages {
-			line := want.Name + "==" + want.Version
-			switch {
-			case want.Source == gitSource:
-				line = want.Name + " @ " + want.URL
-			case want.SHA256 != "":
-				line += hashOption + want.SHA256
-				if _, err := hostOf(want.URL); err == nil {
-					p.URLs[want.SHA256] = want.URL
-				}
+			if _, err := hostOf(want.URL); err == nil && layer.Manager == "pip" && want.SHA256 != "" {
+				p.URLs[want.SHA256] = want.URL
 			}
-			p.Packages = append(p.Packages, line)
 		}
 	}
 }

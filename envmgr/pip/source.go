@@ -45,7 +45,8 @@ func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources,
 		if c.IndexURL != "" {
 			return s, envmgr.Refuse(envmgr.NotAllowed, "indexUrl", "leave it out", "this runner installs from its own directories only (environments.offline)")
 		}
-		return s, nil
+		err := m.addLocations(ctx, c, &s)
+		return s, err
 	}
 	switch {
 	case c.IndexURL != "":
@@ -77,7 +78,8 @@ func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources,
 	}
 	s.SiteHosts = sortedSet(s.SiteHosts)
 	s.Hosts = sortedSet(s.Hosts, s.SiteHosts, m.cfg.ExtraHosts)
-	return s, nil
+	err := m.addLocations(ctx, c, &s)
+	return s, err
 }
 
 // operatorChose reports whether the configuration names this index.
@@ -101,15 +103,16 @@ func (m *Manager) checkVersion(ctx context.Context, want string) error {
 	return envmgr.Refuse(envmgr.Invalid, "python", "leave it out, or use manager conda, which brings its own", "%s makes environments of the runner's Python, which is %s", m.Name(), site.Version)
 }
 
-// checkIndex refuses an index that an agent may not choose.
-func (m *Manager) checkIndex(text string) error {
-	const field = "indexUrl"
+func invalidURL(field, text, problem string) error {
+	return envmgr.Refuse(envmgr.Invalid, field, "give an https URL without credentials, query or fragment", "%.120q %s", envmgr.ShownURL(text), problem)
+}
+
+// checkURL refuses what is not the plain URL of a source.
+func checkURL(field, text string) error {
 	if err := envmgr.CheckText(field, text, envmgr.MaxURL); err != nil {
 		return err
 	}
-	refuse := func(problem string) error {
-		return envmgr.Refuse(envmgr.Invalid, field, "give an https URL without credentials, query or fragment", "%.120q %s", envmgr.ShownURL(text), problem)
-	}
+	refuse := func(problem string) error { return invalidURL(field, text, problem) }
 	u, err := url.Parse(text)
 	switch {
 	case err != nil || u.Host == "" || u.Opaque != "" || strings.ContainsAny(text, " \\\"'`<>{}|^"):
@@ -121,11 +124,20 @@ func (m *Manager) checkIndex(text string) error {
 	case strings.Contains(u.Path, ".."):
 		return refuse("has .. in its path")
 	}
+	return nil
+}
+
+// checkIndex refuses an index that an agent may not choose.
+func (m *Manager) checkIndex(text string) error {
+	const field = "indexUrl"
+	if err := checkURL(field, text); err != nil {
+		return err
+	}
 	if slices.ContainsFunc(m.cfg.AllowIndexes, func(allowed string) bool { return sameURL(allowed, text) }) {
 		return nil // also http, where the operator wants it
 	}
-	if u.Scheme != "https" {
-		return refuse("is not https")
+	if !strings.HasPrefix(strings.ToLower(text), "https:") {
+		return invalidURL(field, text, "is not https")
 	}
 	if slices.ContainsFunc(mapValues(Presets), func(preset string) bool { return sameURL(preset, text) }) || slices.Contains(m.cfg.AllowIndexes, "*") {
 		return nil

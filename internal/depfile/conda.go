@@ -1,6 +1,7 @@
 package depfile
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net/url"
@@ -44,21 +45,30 @@ func (p *parser) document(text string) (*yaml.Node, error) {
 
 // environment reads environment.yml.
 func (p *parser) environment(text string) error {
-	root, err := p.document(text)
+	root, err := p.document(p.applySelectors(text))
 	if err != nil {
 		return err
 	}
 	p.Manager, p.FromFileDir = "conda", true
 	seen := map[string]bool{}
+	var unknown []Entry
 	for pair := range slices.Chunk(root.Content, 2) {
 		key := p.entry(pair[0])
 		if seen[key.Text] {
 			return refuse(key.At, "merge the two", "the section %.40q is repeated", key.Text)
 		}
 		seen[key.Text] = true
-		if err := p.section(key, pair[1]); err != nil {
+		if read := p.section(key.Text); read == nil {
+			unknown = append(unknown, key)
+		} else if err := read(resolved(pair[1])); err != nil {
 			return err
 		}
+	}
+	for _, key := range unknown {
+		if !seen["dependencies"] { // probably a misspelling of it
+			return refuse(key.At, "use name, channels, dependencies and variables", "%.40q is not a section of environment.yml", key.Text)
+		}
+		p.warn(key.At, "the section %.40q is ignored", key.Text)
 	}
 	p.defaultChannels()
 	p.inferLanguage()
@@ -69,37 +79,73 @@ func (p *parser) entry(n *yaml.Node) Entry {
 	return Entry{strings.TrimSpace(n.Value), position(p.Path, n.Line)}
 }
 
-func (p *parser) section(key Entry, value *yaml.Node) error {
-	switch key.Text {
+// resolved follows an alias.
+func resolved(n *yaml.Node) *yaml.Node {
+	if n.Alias == nil || len(n.Alias.Value) > maxAliased {
+		return n
+	}
+	return n.Alias
+}
+
+// maxAliased limits the text that an alias repeats.
+const maxAliased = 1 << 10
+
+// section returns the reader of a section, or nil for an unknown one.
+func (p *parser) section(key string) func(*yaml.Node) error {
+	// An environment that was created by prefix is exported with a path or null as its name.
+	name := func(n *yaml.Node) string {
+		if n.Tag == "!!null" {
+			return ""
+		}
+		return n.Value[strings.LastIndexAny(n.Value, `/\`)+1:]
+	}
+	switch key {
 	case "name":
-		// An environment that was created by prefix is exported with a path or null.
-		if value.Tag != "!!null" {
-			p.Name = value.Value[strings.LastIndexAny(value.Value, `/\`)+1:]
-		}
-	case "prefix", "platforms", "category": // the last two are conda-lock's
+		return func(n *yaml.Node) error { p.Name = cmp.Or(name(n), p.Name); return nil }
+	case "prefix":
+		return func(n *yaml.Node) error { p.Name = cmp.Or(p.Name, name(n)); return nil }
+	case "platforms", "category": // conda-lock's
+		return func(*yaml.Node) error { return nil }
 	case "channels":
-		return p.items(value, nil, func(e Entry) error { p.Channels = append(p.Channels, e); return nil })
-	case "dependencies":
-		return p.items(value, p.subsection, p.condaSpec)
-	case "variables":
-		if len(value.Content) > 0 {
-			return refuse(key.At, "remove the section, and set the variables for each command", "variables are not supported")
+		return func(n *yaml.Node) error {
+			return p.items(n, nil, func(e Entry) error { p.Channels = append(p.Channels, e); return nil })
 		}
-	default:
-		return refuse(key.At, "use name, channels and dependencies", "%.40q is not a section of environment.yml", key.Text)
+	case "dependencies":
+		return func(n *yaml.Node) error { return p.items(n, p.subsection, p.condaSpec) }
+	case "variables":
+		return p.variables
 	}
 	return nil
 }
 
-func (p *parser) condaSpec(e Entry) error {
-	p.Conda = append(p.Conda, e)
+func (p *parser) variables(n *yaml.Node) error {
+	if n.Kind != yaml.MappingNode && len(n.Content)+len(n.Value) > 0 && n.Tag != "!!null" {
+		return refuse(p.entry(n).At, "write each as NAME: VALUE", "expected variables")
+	}
+	p.Variables = map[string]string{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		value := resolved(pair[1])
+		if value.Kind != yaml.ScalarNode {
+			return refuse(p.entry(value).At, "quote the value", "expected text")
+		}
+		p.Variables[pair[0].Value] = value.Value
+	}
 	return nil
 }
 
-var (
-	selectorComment = regexp.MustCompile(`^#\s*\[(not )?(linux|unix|osx|win)\]`)
-	onLinux         = map[string]bool{"linux": true, "unix": true}
-)
+var condaURL = regexp.MustCompile(`^([a-z]+://.+)/([^/]+)-([^/-]+)-([^/-]+)\.(?:conda|tar\.bz2)$`)
+
+func (p *parser) condaSpec(e Entry) error {
+	if m := condaURL.FindStringSubmatch(e.Text); m != nil {
+		e.Text = m[1] + "::" + m[2] + "==" + m[3] + "[build=" + m[4] + "]"
+	}
+	if spec, ok := strings.CutPrefix(e.Text, "defaults::"); ok {
+		p.warn(e.At, "the file's channels are used in place of Anaconda's defaults")
+		e.Text = spec
+	}
+	p.Conda = append(p.Conda, e)
+	return nil
+}
 
 // items visits a list. mapping receives items of the form "key: value" and may be nil.
 func (p *parser) items(list *yaml.Node, mapping func(Entry, *yaml.Node) error, scalar func(Entry) error) error {
@@ -108,14 +154,15 @@ func (p *parser) items(list *yaml.Node, mapping func(Entry, *yaml.Node) error, s
 	}
 	for _, n := range list.Content {
 		var err error
-		switch selector := selectorComment.FindStringSubmatch(n.LineComment); {
+		p.lineCount++
+		switch n = resolved(n); {
+		case p.lineCount > maxLines:
+			err = tooManyLines(p.entry(n).At)
 		case n.Tag == "!!null":
-		case selector != nil && onLinux[selector[2]] == (selector[1] != ""):
-			p.warn(p.entry(n).At, "skipped: its selector excludes Linux")
 		case n.Kind == yaml.ScalarNode:
 			err = scalar(p.entry(n))
 		case n.Kind == yaml.MappingNode && len(n.Content) == 2 && mapping != nil:
-			err = mapping(p.entry(n.Content[0]), n.Content[1])
+			err = mapping(p.entry(n.Content[0]), resolved(n.Content[1]))
 		default:
 			err = refuse(p.entry(n).At, "check the indentation, or quote the item", "expected text")
 		}
@@ -155,6 +202,9 @@ func (p *parser) defaultChannels() {
 			continue
 		}
 		complete = complete || c.Text == "nodefaults" || c.Text == standard || strings.Contains(c.Text, ":")
+		if path.IsAbs(c.Text) {
+			c.Text, complete = "file://"+c.Text, true
+		}
 		if c.Text != "nodefaults" {
 			out = append(out, c)
 		}

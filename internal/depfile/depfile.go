@@ -52,7 +52,7 @@ type File struct {
 	Manager, Language string
 
 	Conda, Channels []Entry
-	// Pip has requirements. Local has paths, each with an optional "-e " and extras.
+	// Pip has requirements. Local has paths, each with an optional "-e ", extras, marker and options.
 	Pip, Local, Constraints []Entry
 	// FromFileDir reports that the format defines Local as relative to the file.
 	FromFileDir    bool
@@ -60,6 +60,17 @@ type File struct {
 	ExtraIndexes   []Entry
 	OnlyBinary     bool
 	RequiresPython Entry
+
+	// Later fields are omitted when empty, so stored idempotency hashes stay valid.
+
+	// Options are pip's options for the whole change, each as Option.String returns it.
+	Options   []string `json:",omitempty"`
+	FindLinks []Link   `json:",omitempty"`
+	// Variables are those of environment.yml.
+	Variables map[string]string `json:",omitempty"`
+	// Standalone is the text of a pyproject.toml whose backend needs no other file
+	// to list the dependencies.
+	Standalone string `json:",omitempty"`
 
 	Pinned []Pinned
 	// Lock is the text of a Skerry lock.
@@ -112,6 +123,8 @@ func Parse(name string, read ReadFunc) (*File, error) {
 	if err := cmp.Or(p.parse(text), p.checkHashes()); err != nil {
 		return nil, err
 	}
+	p.OnlyBinary = slices.Contains(p.Options, "--only-binary=:all:")
+	p.Options = slices.DeleteFunc(p.Options, func(o string) bool { return o == "--only-binary=:all:" })
 	return &p.File, nil
 }
 
@@ -130,6 +143,8 @@ func (p *parser) parse(text string) error {
 		return nil
 	case strings.TrimSpace(text) == "":
 		return refuse(p.Path, "check the command that wrote it", "is empty")
+	case path.Base(p.Path) == "setup.py" || path.Base(p.Path) == "setup.cfg":
+		return p.fromBackend()
 	case hasLine(text, "@", explicitMark):
 		return p.explicit(text)
 	case ext == ".yml" || ext == ".yaml":

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-var includes = map[string]string{"d/base.txt": "-r r.txt\nidna\n", "c.txt": "idna<4\n", "bad.txt": "\n--no-index\n"}
+var includes = map[string]string{"d/base.txt": "-r r.txt\nidna\n", "c.txt": "idna<4\n", "bad.txt": "\n--user\n"}
 
 func parseText(name, text string) (*File, error) {
 	return Parse(name, func(asked string) ([]byte, error) {
@@ -142,7 +142,7 @@ func TestFormatsInEveryEncoding(t *testing.T) {
 
 func TestRefusalsNameTheLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"-r bad.txt":                           "bad.txt:2: the option --no-index",
+		"-r bad.txt":                           "bad.txt:2: the option --user",
 		"a\n-r gone.txt":                       "f:2: cannot read",
 		"\n":                                   "f: is empty",
 		"-r":                                   "f:1: -r has no value",
@@ -155,10 +155,8 @@ func TestRefusalsNameTheLine(t *testing.T) {
 		"dependencies: [a]\ndependencies: [b]": "f:2: the section",
 		"dependencies: [a]\n---\nname: b":      "f: has several",
 		"dependencies:\n- pip: six":            "f:2: expected a list",
-		"dependencies: []\nvariables: {A: b}":  "f:2: variables",
 		"@EXPLICIT\nnumpy":                     "f:2: is not the URL",
-		"[project]\ndynamic=['dependencies']":  "f:2: the dependencies are dynamic",
-		"[tool.poetry.dependencies]\na='1'":    "f: has no [project]",
+		"[tool.pixi.dependencies]\na='1'":      "f: has no [project]",
 		"lock-version='2.0'":                   "f:1: lock-version",
 		"{\n,":                                 "f:2: invalid",
 
@@ -181,6 +179,9 @@ func TestEndlessIncludes(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	for _, s := range samples {
 		f.Add(s.text)
+	}
+	for _, c := range pipReference {
+		f.Add(c[0])
 	}
 	for _, s := range shapes(1000) {
 		f.Add(s.text)

@@ -1,6 +1,7 @@
 package depfile
 
 import (
+	"cmp"
 	"path"
 	"regexp"
 	"slices"
@@ -22,7 +23,10 @@ type lockedPackage struct {
 	}
 }
 
-type lockedFile struct{ Hashes map[string]string }
+type lockedFile struct {
+	URL, Path, Subdirectory string
+	Hashes                  map[string]string
+}
 
 var (
 	packageTable = regexp.MustCompile(`(?m)^[ \t]*\[\[ *(packages) *\]\]`)
@@ -80,7 +84,7 @@ func markerSuffix(marker string, groups []string) string {
 func (p *parser) lockedPackage(pkg lockedPackage, marker, at string) error {
 	switch {
 	case pkg.Directory != nil:
-		return p.local(Entry{path.Join(pkg.Directory.Path, pkg.Directory.Subdirectory) + marker, at}, pkg.Directory.Editable)
+		return p.local(Entry{path.Join(pkg.Directory.Path, pkg.Directory.Subdirectory) + marker, at}, pkg.Directory.Editable, "")
 	case pkg.VCS != nil:
 		line := pkg.Name + " @ " + pkg.VCS.Type + "+" + pkg.VCS.URL + "@" + pkg.VCS.Commit
 		if pkg.VCS.Subdirectory != "" {
@@ -89,7 +93,9 @@ func (p *parser) lockedPackage(pkg lockedPackage, marker, at string) error {
 		p.Pip = append(p.Pip, Entry{line + marker, at})
 		return nil
 	case pkg.Archive != nil:
-		return refuse(at, "remove it, and install the archive from the workspace", "%.80q is a direct archive, which is not supported", pkg.Name)
+		a := pkg.Archive
+		line := pkg.Name + " @ " + cmp.Or(a.URL, "file:"+a.Path) + prefixed("#subdirectory=", a.Subdirectory) + marker
+		return p.requirement(include{name: p.Path}, Entry{line + prefixed(" --hash=sha256:", a.Hashes["sha256"]), at})
 	case pkg.Sdist != nil:
 		pkg.Wheels = append(pkg.Wheels, *pkg.Sdist)
 	}

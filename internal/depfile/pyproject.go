@@ -17,26 +17,25 @@ type pyproject struct {
 		RequiresPython        string `toml:"requires-python"`
 		Dependencies, Dynamic []string
 	}
-	Tool struct {
-		UV           uvSettings
-		Poetry, Pixi struct{ Dependencies, Source any }
-		PDM          struct{ Source any }
+	BuildSystem any `toml:"build-system"`
+	Tool        struct {
+		UV          uvSettings
+		Poetry, PDM toolSettings
+		Pixi        struct{ Dependencies any }
+		Setuptools  struct {
+			Dynamic struct{ Dependencies struct{ File any } }
+		}
 	}
 }
 
-type uvSettings struct {
-	Sources      map[string]any
-	Constraints  []string `toml:"constraint-dependencies"`
-	Overrides    []any    `toml:"override-dependencies"`
-	Excludes     []any    `toml:"exclude-dependencies"`
-	ExcludeNewer any      `toml:"exclude-newer"`
-	IndexURL     string   `toml:"index-url"`
-	ExtraIndexes []string `toml:"extra-index-url"`
-	Index        []struct {
-		URL               string
-		Default, Explicit bool
-	}
+// toolSettings is [tool.poetry] or [tool.pdm].
+type toolSettings struct {
+	Name         string
+	Dependencies any
+	Source       []toolSource
 }
+
+type toolSource struct{ Name, URL, Priority, Type string }
 
 var (
 	tomlString  = regexp.MustCompile(`(#.*|"(?:[^"\\\n]|\\.)*"|'[^'\n]*')`)
@@ -72,58 +71,73 @@ func (p *parser) toml(text string) error {
 	entry := func(s string) Entry {
 		return Entry{strings.TrimSpace(s), cmp.Or(positions[unquoted.Replace(s)], p.Path)}
 	}
-	const remedy = `install the project itself as the package ".", or export requirements.txt or pylock.toml with its tool`
-	switch tool := doc.Tool; {
-	case doc.LockVersion != "":
+	if doc.LockVersion != "" {
 		return p.pylock(text, entry)
-	case doc.Project == nil || tool.Poetry.Dependencies != nil && doc.Project.Dependencies == nil:
-		return refuse(p.Path, remedy, "has no [project] dependencies and is not a pylock.toml")
-	case slices.Contains(doc.Project.Dynamic, "dependencies"):
-		return refuse(entry("dependencies").At, remedy, "the dependencies are dynamic")
-	case tool.Poetry.Source != nil || tool.PDM.Source != nil:
-		return refuse(p.Path, remedy, "the package sources of Poetry and PDM are not supported")
-	case tool.Poetry.Dependencies != nil || tool.Pixi.Dependencies != nil:
+	}
+	p.Name = doc.Tool.Poetry.Name
+	if doc.Project != nil {
+		p.Name, p.RequiresPython = doc.Project.Name, entry(doc.Project.RequiresPython)
+	}
+	p.toolSources(slices.Concat(doc.Tool.Poetry.Source, doc.Tool.PDM.Source), entry)
+	static, err := p.dependencies(doc, text)
+	if err != nil {
+		return err
+	}
+	return p.uvDependencies(static, doc.Tool.UV, entry)
+}
+
+// dependencies returns the project's static dependencies, or adds what provides the others.
+func (p *parser) dependencies(doc pyproject, text string) ([]string, error) {
+	tool := doc.Tool
+	switch dynamic := doc.Project == nil || slices.Contains(doc.Project.Dynamic, "dependencies"); {
+	case tool.Poetry.Dependencies != nil && (dynamic || doc.Project.Dependencies == nil):
+		p.Standalone = text
+		return nil, p.fromBackend()
+	case doc.Project == nil && doc.BuildSystem == nil:
+		return nil, refuse(p.Path, "give the project's setup.py, or export requirements.txt or pylock.toml with its tool", "has no [project] dependencies and is not a pylock.toml")
+	case dynamic && tool.Setuptools.Dynamic.Dependencies.File != nil:
+		return nil, p.includeAll(tool.Setuptools.Dynamic.Dependencies.File)
+	case dynamic:
+		return nil, p.fromBackend()
+	case tool.Pixi.Dependencies != nil || tool.Poetry.Dependencies != nil:
 		p.warn(p.Path, "the dependencies under [tool] are not installed")
 	}
-	p.Name, p.RequiresPython = doc.Project.Name, entry(doc.Project.RequiresPython)
-	for _, d := range doc.Project.Dependencies {
-		if err := p.requirement(include{name: p.Path}, entry(d)); err != nil {
+	return doc.Project.Dependencies, nil
+}
+
+// fromBackend leaves it to the project's build backend to list the dependencies.
+func (p *parser) fromBackend() error {
+	p.FromFileDir = true
+	return p.local(Entry{".", p.Path}, false, " --only-deps")
+}
+
+// includeAll reads the requirements files that setuptools would: one name or a list.
+func (p *parser) includeAll(files any) error {
+	list, several := files.([]any)
+	if !several {
+		list = []any{files}
+	}
+	for _, file := range list {
+		name, _ := file.(string)
+		if err := p.include(include{name: p.Path}, Entry{name, p.Path}, false); err != nil {
 			return err
 		}
 	}
-	return p.uvSettings(doc.Tool.UV, entry)
+	return nil
 }
 
-func (p *parser) uvSettings(uv uvSettings, entry func(string) Entry) error {
-	const remedy = "give the output of: uv export --format pylock.toml"
-	normal := func(s string) string {
-		return strings.ToLower(separators.ReplaceAllString(projectName.FindString(s), "-"))
-	}
-	redirected := map[string]bool{}
-	for name := range uv.Sources {
-		redirected[normal(name)] = true
-	}
-	for _, e := range p.Pip {
-		if redirected[normal(e.Text)] {
-			return refuse(e.At, remedy, "%.80s comes from [tool.uv.sources], which is not supported", normal(e.Text))
+// toolSources adds the package sources of Poetry and PDM.
+func (p *parser) toolSources(sources []toolSource, entry func(string) Entry) {
+	for _, s := range sources {
+		switch {
+		case s.URL == "": // Poetry names its default index this way
+		case s.Type == "find_links":
+			p.FindLinks = append(p.FindLinks, Link{Entry: entry(s.URL)})
+		case s.Name == "pypi" || s.Priority == "default":
+			p.Index = entry(s.URL)
+		default:
+			p.ExtraIndexes = append(p.ExtraIndexes, entry(s.URL))
+			p.warn(entry(s.URL).At, "the source is searched for all packages, together with the runner's index")
 		}
 	}
-	if len(uv.Overrides)+len(uv.Excludes) > 0 || uv.ExcludeNewer != nil {
-		p.warn(p.Path, "the overrides and exclusions in [tool.uv] are not applied; to apply them, %s", remedy)
-	}
-	for _, c := range uv.Constraints {
-		p.Constraints = append(p.Constraints, entry(c))
-	}
-	for _, index := range uv.Index {
-		if index.Default {
-			uv.IndexURL = index.URL
-		} else if !index.Explicit {
-			uv.ExtraIndexes = append(uv.ExtraIndexes, index.URL)
-		}
-	}
-	p.Index = entry(uv.IndexURL)
-	for _, u := range uv.ExtraIndexes {
-		p.ExtraIndexes = append(p.ExtraIndexes, entry(u))
-	}
-	return nil
 }

@@ -1,8 +1,10 @@
 package depfile
 
 import (
+	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -13,13 +15,31 @@ type include struct {
 }
 
 var (
-	comment    = regexp.MustCompile(`(^|\s)#.*`)
-	optionHead = regexp.MustCompile(`^(--[a-z-]*|-[a-zA-Z]?)[= ]*`)
-	argument   = regexp.MustCompile(`^(?:"([^"]*)"|'([^']*)'|(\S*)) *`)
-	hashOption = regexp.MustCompile(` +--hash[= ] *`)
-	localPath  = regexp.MustCompile(`^(\.|/|file:|[\w.-]+[/\\]|[\w.+!-]+\.(whl|tar\.gz|zip)($|[ \[;]))`)
-	namedPath  = regexp.MustCompile(`^[\w.-]+ *(\[[^\]]*\])? *@ *((?:\.|/|file:).*)`)
+	comment   = regexp.MustCompile(`(^|\s)#.*`)
+	localPath = regexp.MustCompile(`^(\.|/|file:|[\w.-]+[/\\]|[\w.+!-]+\.(whl|tar(\.(gz|bz2|xz))?|tgz|zip)($|[ \[;]))`)
+	namedPath = regexp.MustCompile(`^[\w.-]+ *(\[[^\]]*\])? *@ *((?:\.|/|file:)[^;]*?) *(;.*)?$`)
+	// hereVariable is how PDM, uv and shells name the current directory.
+	hereVariable = regexp.MustCompile(`(?:file:/*)?\$\{(?:PROJECT_ROOT|PWD)\}`)
+	variable     = regexp.MustCompile(`\$\{[A-Z0-9_]+\}`)
 )
+
+// Expand replaces ${NAME} outside comments, as pip does, if lookup has a value for it.
+func Expand(text string, lookup func(string) string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		end := len(line)
+		if at := comment.FindStringIndex(line); at != nil {
+			end = at[0]
+		}
+		out.WriteString(variable.ReplaceAllStringFunc(line[:end], func(use string) string {
+			if value := lookup(use[2 : len(use)-1]); value != "" && !hereVariable.MatchString(use) {
+				return value
+			}
+			return use
+		}) + line[end:])
+	}
+	return out.String()
+}
 
 // lines returns the logical lines of a file, without comments and continuations.
 func (p *parser) lines(name, text string) ([]Entry, error) {
@@ -41,7 +61,7 @@ func (p *parser) lines(name, text string) ([]Entry, error) {
 		}
 		if whole := strings.Join(strings.Fields(joined.String()), " "); whole != "" {
 			if p.lineCount++; p.lineCount > maxLines {
-				return nil, refuse(position(name, first), "install it in several parts", "is over the limit of %d packages and options", maxLines)
+				return nil, tooManyLines(position(name, first))
 			}
 			out = append(out, Entry{whole, position(name, first)})
 		}
@@ -49,6 +69,10 @@ func (p *parser) lines(name, text string) ([]Entry, error) {
 		first = number + 1
 	}
 	return out, nil
+}
+
+func tooManyLines(at string) error {
+	return refuse(at, "install it in several parts", "is over the limit of %d packages and options", maxLines)
 }
 
 // WorkspaceNote marks an exported requirement that must not be fetched from an index,
@@ -76,112 +100,106 @@ func (p *parser) requirements(in include, text string) error {
 // requirement reads one logical line.
 func (p *parser) requirement(in include, e Entry) error {
 	if strings.Contains(e.Text, "${") {
-		return refuse(e.At, "write the value out", "environment variables are not expanded")
+		if e.Text = hereVariable.ReplaceAllString(e.Text, "file:."); strings.Contains(e.Text, "${") {
+			return refuse(e.At, "write the value out", "environment variables are not expanded on the runner")
+		}
 	}
-	if strings.HasPrefix(e.Text, "-") {
-		return p.options(in, e)
+	text, options, err := CutOptions(e.Text)
+	if err != nil {
+		return refuse(e.At, OptionRemedy, "%v", err)
 	}
-	e.Text = hashOption.ReplaceAllString(e.Text, " --hash=")
-	switch named := namedPath.FindStringSubmatch(e.Text); {
-	case in.constraints:
-		p.Constraints = append(p.Constraints, e)
-	case named != nil:
-		return p.local(Entry{named[2] + named[1], e.At}, false)
-	case localPath.MatchString(e.Text):
-		return p.local(e, false)
-	default:
-		p.Pip = append(p.Pip, e)
+	if slices.Contains(options, Option{Name: "--only-deps"}) {
+		return refuse(e.At, "give the project's pyproject.toml as the file", "the option --only-deps is not supported in a file")
+	}
+	editable := slices.IndexFunc(options, func(o Option) bool { return o.Name == "--editable" })
+	if text == "" && editable >= 0 {
+		text = options[editable].Value
+		return p.add(in, Entry{text, e.At}, true, slices.Delete(options, editable, editable+1))
+	}
+	if text != "" {
+		return p.add(in, Entry{text, e.At}, false, options)
+	}
+	for _, o := range options {
+		if o.Name == "--config-settings" {
+			p.warn(e.At, "%s is ignored: it is not on the line of a package", o.Name)
+		} else if err := p.option(in, o, e.At); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
+// add adds a requirement, with those options of its line that are about it.
+func (p *parser) add(in include, e Entry, editable bool, options []Option) error {
+	var suffix strings.Builder
+	for _, o := range options {
+		if o.OfPackage() || o.Name == "--hash" {
+			suffix.WriteString(" " + o.String())
+		} else {
+			p.warn(e.At, "%s is ignored, as in pip: it needs a line of its own", o.Name)
+		}
+	}
+	switch named := namedPath.FindStringSubmatch(e.Text); {
+	case in.constraints && editable:
+		return refuse(e.At, "move it to the requirements", "a constraint cannot be editable")
+	case in.constraints:
+		p.Constraints = append(p.Constraints, Entry{e.Text + suffix.String(), e.At})
+	case named != nil:
+		return p.local(Entry{localName(named[2]) + named[1] + named[3], e.At}, editable, suffix.String())
+	case localPath.MatchString(e.Text) || editable && isLocal(e.Text):
+		return p.local(e, editable, suffix.String())
+	default:
+		if editable {
+			p.warn(e.At, "-e is ignored: only workspace directories can be editable")
+		}
+		p.Pip = append(p.Pip, Entry{e.Text + suffix.String(), e.At})
+	}
+	return nil
+}
+
+func isLocal(text string) bool {
+	return !strings.Contains(text, "://") || strings.HasPrefix(text, "file:")
+}
+
+var (
+	fileScheme  = regexp.MustCompile(`^file:(?://(?:localhost)?)?`)
+	inWorkspace = regexp.MustCompile(`^/workspace($|[/\[])`)
+)
+
+// localName returns the path that a file URL or a Windows path names, with any extras.
+func localName(text string) string {
+	text, fragment, _ := strings.Cut(text, "#")
+	if scheme := fileScheme.FindString(text); scheme != "" {
+		text = text[len(scheme):]
+		if plain, err := url.PathUnescape(text); err == nil {
+			text = plain
+		}
+	}
+	parameters, _ := url.ParseQuery(fragment) // it returns those that are valid
+	_, extras, _ := strings.Cut(parameters.Get("egg"), "[")
+	return strings.ReplaceAll(text, `\`, "/") + prefixed("/", parameters.Get("subdirectory")) + prefixed("[", extras)
+}
+
 // local adds a project directory or an archive.
-func (p *parser) local(e Entry, editable bool) error {
-	text := strings.ReplaceAll(strings.TrimPrefix(strings.TrimPrefix(e.Text, "file://"), "file:"), `\`, "/")
-	switch {
-	case strings.Contains(text, ";") || strings.Contains(text, " --"):
-		return refuse(e.At, "give only the path and its extras", "a local package cannot have a marker or a hash")
-	case path.IsAbs(text) && !inWorkspace.MatchString(text):
+func (p *parser) local(e Entry, editable bool, options string) error {
+	text, marker, _ := strings.Cut(e.Text, ";")
+	text = localName(strings.TrimSpace(text))
+	if path.IsAbs(text) && !inWorkspace.MatchString(text) {
 		return refuse(e.At, "give a version instead; in a conda environment, write the file with: pip list --format=freeze", "%.120q is outside the workspace", text)
 	}
 	if editable {
 		text = "-e " + text
 	}
-	p.Local = append(p.Local, Entry{text, e.At})
+	p.Local = append(p.Local, Entry{text + bothMarkers(marker, "") + options, e.At})
 	return nil
-}
-
-var inWorkspace = regexp.MustCompile(`^/workspace($|[/\[])`)
-
-// options reads a line of one or more options.
-func (p *parser) options(in include, e Entry) error {
-	for rest := e.Text; rest != ""; {
-		head := optionHead.FindStringSubmatch(rest)
-		if head == nil {
-			return refuse(e.At, "put each package on its own line, and quote paths that have spaces", "has text after its options")
-		}
-		if rest = rest[len(head[0]):]; head[1] == "--require-hashes" {
-			p.requireHashes = true
-			continue
-		}
-		arg := argument.FindStringSubmatch(rest)
-		rest = rest[len(arg[0]):]
-		value := arg[1] + arg[2] + arg[3]
-		if err := p.option(in, head[1], Entry{value, e.At}); err != nil {
-			return err
-		}
-		if value == "" {
-			return refuse(e.At, "add the value", "%s has no value", head[1])
-		}
-	}
-	return nil
-}
-
-func (p *parser) option(in include, name string, value Entry) error {
-	switch name {
-	case "-r", "--requirement":
-		return p.include(in, value, false)
-	case "-c", "--constraint":
-		return p.include(in, value, true)
-	case "-e", "--editable":
-		return p.editable(in, value)
-	case "-i", "--index-url":
-		p.Index = value
-	case "--extra-index-url":
-		p.ExtraIndexes = append(p.ExtraIndexes, value)
-	case "--trusted-host":
-		p.warn(value.At, "--trusted-host is ignored: certificates are always verified")
-	case "--only-binary":
-		if value.Text != ":all:" {
-			return refuse(value.At, "use --only-binary :all:", "--only-binary is not supported for single packages")
-		}
-		p.OnlyBinary = true
-	case "--pre":
-		return refuse(value.At, "name the pre-release in the requirement, such as numpy>=2.0rc1", "the option --pre is not supported")
-	default:
-		return refuse(value.At, "remove it", "the option %.40s is not supported", name)
-	}
-	return nil
-}
-
-func (p *parser) editable(in include, e Entry) error {
-	switch {
-	case in.constraints:
-		return refuse(e.At, "move it to the requirements", "a constraint cannot be editable")
-	case strings.Contains(e.Text, "://") && !strings.HasPrefix(e.Text, "file:"):
-		p.warn(e.At, "-e is ignored: only workspace directories can be editable")
-		p.Pip = append(p.Pip, e)
-		return nil
-	}
-	return p.local(e, true)
 }
 
 // include reads another requirements file, once for each role.
 func (p *parser) include(from include, e Entry, constraints bool) error {
-	if strings.Contains(e.Text, "://") {
+	if !isLocal(e.Text) {
 		return refuse(e.At, "download the file and give its path", "a URL cannot be included")
 	}
-	in := include{path.Clean(strings.ReplaceAll(e.Text, `\`, "/")), constraints}
+	in := include{path.Clean(localName(e.Text)), constraints}
 	if !path.IsAbs(in.name) {
 		in.name = path.Join(path.Dir(from.name), in.name)
 	}
@@ -198,7 +216,7 @@ func (p *parser) include(from include, e Entry, constraints bool) error {
 
 func (p *parser) checkHashes() error {
 	for _, e := range p.Pip {
-		if p.requireHashes && !strings.Contains(e.Text, " --hash=") {
+		if p.requireHashes && !strings.Contains(e.Text, " --hash=") && !strings.Contains(e.Text, "sha256=") {
 			return refuse(e.At, "add --hash, or remove --require-hashes", "the requirement has no hash")
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"path"
 	"slices"
@@ -36,26 +37,41 @@ func (s environmentCalls) requested(ctx context.Context, h http.Header, m packag
 	if len(m.GetPackages()) > envmgr.MaxPackages {
 		return r, problem.Limit("packages", fmt.Sprintf("%d entries", envmgr.MaxPackages), "use several calls, or a dependency file")
 	}
-	all, positions := joinEditable(m.GetPackages()), map[string]string{}
+	dir := "."
 	if m.GetFile() != "" || len(m.GetFileContents()) > 0 {
-		var dir string
-		if r.file, dir, err = s.dependencyFile(ctx, h, m); err != nil {
-			if bad := new(depfile.Error); errors.As(err, &bad) {
-				return r, problem.Invalid(bad.At, bad.Remedy, "%s", bad.Message)
-			}
-			return r, inField("file", err)
-		}
-		r.warnings = r.file.Warnings
-		for _, e := range r.file.Local {
-			positions[fmt.Sprintf("packages[%d]", len(all))] = e.At
-			all = append(all, below(dir, e.Text))
-		}
+		r.file, dir, err = s.dependencyFile(ctx, h, m)
 	}
-	r.packages, r.wheels, err = s.workspacePackages(ctx, h, all)
-	if p := new(problem.Error); errors.As(environmentProblem(err), &p) && positions[p.Field] != "" {
-		err = inField(positions[p.Field], err)
+	var all []string
+	if err == nil {
+		r.file, all, err = depfile.TakeOptions(r.file, joinEditable(m.GetPackages()))
+	}
+	if bad := new(depfile.Error); errors.As(err, &bad) {
+		return r, problem.Invalid(bad.At, bad.Remedy, "%s", bad.Message)
+	} else if err != nil {
+		return r, inField("file", err)
+	}
+	var entries []depfile.Entry
+	for _, text := range all {
+		entries = append(entries, depfile.Entry{Text: text, At: fmt.Sprintf("packages[%d]", len(entries))})
+	}
+	u := uploads{environmentCalls: s, header: h, requested: &r}
+	if err = u.addPackages(ctx, entries); err == nil && r.file != nil {
+		err = u.addFile(ctx, dir, len(m.GetFileContents()) > 0)
+	}
+	if err != nil {
+		s.letGo(ctx, r.wheels, err)
 	}
 	return r, err
+}
+
+// ignoredVariables returns a warning for the variables of a file that commands do not get.
+func ignoredVariables(f *depfile.File) []string {
+	set := envmgr.CommandVariables(envmgr.Environment{}, envmgr.Revision{Declared: f.Variables})
+	ignored := slices.DeleteFunc(slices.Sorted(maps.Keys(f.Variables)), func(name string) bool { _, ok := set[name]; return ok })
+	if len(ignored) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: the variables %.200q are ignored: they are reserved, or not valid", f.Path, strings.Join(ignored, " "))}
 }
 
 // joinEditable accepts "-e" and its path as two entries, as on pip's command line.

@@ -84,6 +84,9 @@ func packagesAsked(c envmgr.Change) (out []string) {
 		out = append(out, text)
 	}
 	for _, w := range c.Wheels {
+		if w.Links {
+			continue
+		}
 		text := strings.TrimSuffix("./"+cmp.Or(w.Project, w.Name), "/.")
 		if w.Extras != "" {
 			text += "[" + w.Extras + "]"
@@ -91,8 +94,9 @@ func packagesAsked(c envmgr.Change) (out []string) {
 		if w.Editable {
 			text = "-e " + text
 		}
-		out = append(out, text)
+		out = append(out, strings.TrimSpace(text+" "+w.Options))
 	}
+	out = append(out, c.Options...)
 	if c.Pip != nil {
 		out = append(out, packagesAsked(*c.Pip)...)
 	}

@@ -5,13 +5,15 @@ import hashlib
 import itertools
 import pathlib
 import re
+import tarfile
 import urllib.parse
-from typing import Dict, List, NamedTuple, Optional
+from typing import Any, Dict, List, NamedTuple, Optional
 
+import options
 import ownpip
 import prefix
-from specs import Spec
-from step import PLAN, SCRATCH
+from specs import ALGORITHMS, Spec
+from step import PLAN, PREFIX, SCRATCH
 
 CACHE = pathlib.Path(PLAN["archives"])
 DOWNLOADS = SCRATCH / str(PLAN["downloads"])
@@ -28,6 +30,9 @@ class Archive(NamedTuple):
     def origin(self) -> Dict[str, str]:
         if self.url.startswith("file:") or PLAN.get("offline"):
             return {"source": "directory", "sha256": self.sha256}
+        pages = [re.sub(r"/([^/]*\.html)?$", "", link) + "/" for link in PLAN.get("find_links", ())]
+        if self.url.startswith(tuple(pages)):
+            return {"source": "url", "url": self.url, "sha256": self.sha256}
         return {"source": PLAN.get("index") or "index", "url": self.url, "sha256": self.sha256}
 
     def cached(self) -> bool:
@@ -52,8 +57,36 @@ def at(name: str, url: str, sha256: str) -> Archive:
     return Archive(prefix.normal(name), path_of(url).name, url, sha256)
 
 
-def digest(path: pathlib.Path) -> str:
-    h = hashlib.sha256()
+@functools.lru_cache(maxsize=None)
+def link_directories() -> List[pathlib.Path]:
+    """Unpacks the workspace directories of --find-links."""
+    out = []
+    for upload in (u for u in PLAN.get("wheels", ()) if u.get("links")):
+        out.append(unpack(upload))
+        out[-1].mkdir(exist_ok=True)
+    return out
+
+
+def unpack(upload: Dict[str, Any]) -> pathlib.Path:
+    """Returns the copy of a workspace directory."""
+    root = SCRATCH / "sources" / str(upload["name"]).partition(".")[0]
+    with tarfile.open(SCRATCH / "wheels" / upload["name"]) as archive:
+        archive.extraction_filter = lambda member, _: member  # the runner wrote it
+        # A link into the environment is editablehook's, and the build must not write through it.
+        archive.extractall(root, [m for m in archive if not (m.issym() and m.linkname.startswith(f"{PREFIX}/"))])
+    return root / "project"
+
+
+def find_links() -> List[str]:
+    return [f"--find-links={link}" for link in [*PLAN.get("find_links", ()), *link_directories()]]
+
+
+def has_hash(path: pathlib.Path, hashes: List[str]) -> bool:
+    return not hashes or (path.is_file() and any(digest(path, ALGORITHMS[n]) in hashes for n in set(map(len, hashes))))
+
+
+def digest(path: pathlib.Path, algorithm: str = "sha256") -> str:
+    h = hashlib.new(algorithm)
     with path.open("rb") as f:
         for block in iter(lambda: f.read(1 << 20), b""):
             h.update(block)
@@ -67,6 +100,7 @@ def supported_tags() -> List[str]:
 
 def best(candidates: List[Archive]) -> Optional[Archive]:
     """The most specific wheel that suits the environment's Python, or else an sdist."""
+    candidates = [a for a in candidates if not options.demands("--no-binary" if a.file_name.endswith(".whl") else "--only-binary", a.name)]
     wheels = sorted((a for a in candidates if a.file_name.endswith(".whl")), key=lambda a: build_number(a.file_name))
     by_tag = {"-".join(tag): a for a in wheels for tag in itertools.product(*(part.split(".") for part in a.file_name[:-4].split("-")[-3:]))}
     if len(wheels) == 1 and "py3-none-any" in by_tag:

@@ -11,6 +11,7 @@ import layers  # type: ignore[import-not-found]
 import ownpip
 import prefix
 import specs
+from options import NO_DEPS
 from step import CONFLICT, PLAN, PREFIX, PYTHON
 
 Found = Dict[str, prefix.Distribution]
@@ -33,7 +34,7 @@ def run() -> Dict[str, Any]:
     found, wanted = {**prefix.BELOW, **own}, direct.all_specs(list(own.values()))
     problems += missing_dependencies([(name, "") for name in own] + [(s.name, extra) for s in wanted for extra in s.extras], found)
     if PLAN["operation"] == "uninstall":
-        problems += [{"package": s.name, "detail": "is still installed"} for s in specs.planned("packages") if s.name in found]
+        problems += [{"package": s.name, "detail": "is still installed"} for s in specs.planned("packages") if s.name in own]
     else:
         wanted += [s for s in specs.planned("packages") if s.name] + [s for s in specs.planned("constraints") if s.name in found]
         problems += import_failures(found)
@@ -57,7 +58,7 @@ def missing_dependencies(pending: List[Tuple[str, str]], found: Found) -> Proble
     seen: Set[Tuple[str, str]] = set()
     while pending:
         name, extra = pending.pop()
-        if (name, extra) in seen or name not in found:
+        if (name, extra) in seen or name not in found or NO_DEPS in found[name].options:
             continue
         seen.add((name, extra))
         for need in map(specs.Spec, found[name].requires):
@@ -72,7 +73,8 @@ def missing_dependencies(pending: List[Tuple[str, str]], found: Found) -> Proble
             elif need.name in found:
                 yield {"package": name, "detail": f"needs {need.name}{need.versions}, but {found[need.name].version} is installed", "remedy": CONFLICT}
             else:
-                remedy = f"uninstall {name} too" if PLAN["operation"] == "uninstall" else f"add {need.name}; a list with hashes must name every dependency"
+                add = f"add {need.name}, or --no-deps; a list with hashes must name every dependency"
+                remedy = f"uninstall {name} too" if PLAN["operation"] == "uninstall" else add
                 yield {"package": name, "detail": f"needs {need.name}, which is not installed", "remedy": remedy}
 
 

@@ -4,6 +4,7 @@ import subprocess
 from typing import Dict, Iterator, List
 
 import prefix
+from options import NO_DEPS
 from specs import Spec
 from step import PYTHON
 
@@ -32,19 +33,19 @@ def failure(module: str) -> str:
     return run.stderr.decode(errors="replace").rstrip(" \n^~").rpartition("\n")[2][:500] or f"exit code {run.returncode}"
 
 
-def needs_editable(d: prefix.Distribution) -> bool:
-    """Whether d depends on an editable project, whose code a step cannot see."""
+def may_lack_modules(d: prefix.Distribution) -> bool:
+    """Whether d depends on an editable project, whose code a step cannot see, or on a package without its dependencies."""
     rest, pending = {prefix.name_of(other): other for other in prefix.installed() if other.path != d.path}, [d]
     while pending:
         pending += [rest.pop(need.name) for need in map(Spec, pending.pop().requires) if need.name in rest]
-        if any(map(prefix.editable, pending)):
+        if any(prefix.editable(other) or NO_DEPS in other.options for other in pending):
             return True
     return False
 
 
 def problems(d: prefix.Distribution, names: List[str]) -> Iterator[Dict[str, str]]:
     remedy = "if it needs something that the check lacks, such as a device, repeat with skip_import"
-    for module in names:
+    for module in [] if NO_DEPS in d.options else names:
         why = failure(module)
-        if why and not (why.startswith("ModuleNotFoundError") and needs_editable(d)):
+        if why and not (why.startswith("ModuleNotFoundError") and may_lack_modules(d)):
             yield {"package": prefix.name_of(d), "detail": f"module {module} can't be imported: {why}", "remedy": remedy}

@@ -4,15 +4,16 @@ import json
 import os
 import re
 import urllib.parse
-from typing import Iterator, List
+from typing import Any, Dict, Iterator, List, Set
 
 import archives
 import command
+import options
 import ownpip
 import prefix
 from archives import Archive
 from specs import Spec
-from step import CERTIFICATES, PLAN, PYTHON, SCRATCH, listed
+from step import CERTIFICATES, PLAN, PYTHON, SCRATCH, Refused, listed
 
 
 class Pip:
@@ -21,25 +22,32 @@ class Pip:
     def __init__(self) -> None:
         self.reports = int(ownpip.version().partition(".")[0]) >= 23
         self.sources = ["--only-binary=:all:"] if PLAN.get("only_binary") else []
-        if PLAN.get("offline"):
+        self.sources += [o for o in options.ALL if o in ("--pre", "--prefer-binary", options.NO_ISOLATION)]
+        # Build options of the package that is being installed.
+        self.build: List[str] = []
+        if PLAN.get("offline") or "--no-index" in options.ALL:
             self.sources += ["--no-index"]
         elif PLAN.get("index"):
             self.sources += ["--index-url", PLAN["index"], *(f"--extra-index-url={url}" for url in PLAN.get("extra_indexes", ()))]
-        self.sources += [f"--find-links={directory}" for directory in PLAN.get("find_links", ())]
+        self.sources += archives.find_links()
         if CERTIFICATES.exists():
             self.sources += ["--cert", str(CERTIFICATES)]
             os.environ["PIP_CERT"] = str(CERTIFICATES)  # pip before 25 drops the option when it installs build dependencies
 
     def run(self, lines: List[str], *argv: str) -> None:
         pip = [PYTHON, "-I", "-B", str(SCRATCH / "runpip.py"), str(archives.DOWNLOADS), str(ownpip.entry()), "--isolated", "--no-input"]
-        command.run([*pip, "--disable-pip-version-check", "--no-cache-dir", *argv, "--requirement", listed("requirements.txt", lines)])
+        named = ["--requirement", listed("requirements.txt", lines)]
+        if any(o.startswith("--config-settings") for o in argv) and not any(" --hash=" in line for line in lines):  # pip ignores them for a file
+            named = [line.replace("--editable ", "--editable=", 1) for line in lines]
+        command.run([*pip, "--disable-pip-version-check", "--no-cache-dir", *argv, *named])
 
-    def install(self, lines: List[str], *options: str) -> List[Archive]:
+    def install(self, lines: List[str], *more: str) -> List[Archive]:
         report = SCRATCH / "report"
         report.write_text("")
         # Older versions build a setup.py with the environment's setuptools, which may be missing.
         reporting = ["--report", str(report)] if self.reports else ["--log", str(report), "--use-pep517"]
-        self.run(lines, "install", "--no-compile", "--no-warn-conflicts", "--progress-bar", "off", *reporting, *self.sources, *options)
+        unisolated = ["--use-pep517"] if options.NO_ISOLATION in self.sources + self.build else []
+        self.run(lines, "install", "--no-compile", "--no-warn-conflicts", "--progress-bar", "off", *reporting, *unisolated, *self.build, *more, *self.sources)
         found = (from_report if self.reports else from_log)(report.read_text(encoding="utf-8", errors="replace"))
         return [a._replace(sha256=archives.digest(a.path())) if not a.sha256 and a.path().is_file() else a for a in found]
 
@@ -53,12 +61,33 @@ class Pip:
 
     def add_pinned(self, pins: List[Spec]) -> List[Archive]:
         """Installs exact versions without dependencies. One call of pip takes hashes for all or none."""
+        if any(s.hashes for s in pins) and any(o.startswith("--config-settings") for o in self.build):  # see run
+            if not self.reports:
+                raise Refused("pip 23 or newer is needed for --config-settings with hashes", remedy="remove the hashes, or use manager uv")
+            verified = self.install([s.line() for s in pins], "--no-deps", "--force-reinstall", "--dry-run", *options.FORMATS)
+            self.add([a.path().as_uri() for a in verified])
+            return verified
         groups = [[s.line() for s in pins if bool(s.hashes) == hashed] for hashed in (True, False)]
-        return [a for lines in groups if lines for a in self.install(lines, "--no-deps", "--force-reinstall")]
+        return [a for lines in groups if lines for a in self.install(lines, "--no-deps", "--force-reinstall", *options.FORMATS)]
 
     def solve(self, lines: List[str], constraints: List[str]) -> List[Archive]:
         """Installs what is needed to satisfy the requirements."""
-        return self.install(lines, "--constraint", listed("constraints.txt", constraints))
+        return self.install(lines, "--constraint", listed("constraints.txt", constraints), *options.FORMATS)
+
+    def preview(self, lines: List[str], constraints: List[str]) -> Set[str]:
+        """The packages that solve would install."""
+        found = self.dry_run(lines, "--constraint", listed("constraints.txt", constraints), *options.FORMATS) if self.reports else []
+        return {prefix.normal(metadata["name"]) for metadata in found}
+
+    def requires(self, project: str) -> List[str]:
+        """The dependencies that a project's backend lists."""
+        if not self.reports:
+            raise Refused("pip 23 or newer is needed to list dynamic dependencies", remedy='install the project itself, as the package "."')
+        return list(self.dry_run([project], "--no-deps", "--ignore-installed", "--use-pep517")[0].get("requires_dist", ()))
+
+    def dry_run(self, lines: List[str], *more: str) -> List[Dict[str, Any]]:
+        self.install(lines, "--dry-run", *more)
+        return [item["metadata"] for item in json.loads((SCRATCH / "report").read_text(encoding="utf-8"))["install"]]
 
 
 def from_report(text: str) -> Iterator[Archive]:

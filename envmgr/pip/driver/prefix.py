@@ -4,8 +4,9 @@ import csv
 import functools
 import json
 import os
+import pathlib
 import subprocess
-from typing import Any, Callable, Dict, List
+from typing import Any, Callable, Dict, List, Tuple
 
 import layers  # type: ignore[import-not-found]
 from step import PREFIX, PYTHON, Refused
@@ -19,7 +20,7 @@ def name_of(d: Distribution) -> str:
 
 
 CONDA = layers.records(PREFIX)
-# The Python packages that conda installed. pip must not change them.
+# The Python packages that conda installed, without those that pip has replaced.
 BELOW = {name_of(d): d for d in layers.distributions(PREFIX, CONDA)[0] if name_of(d) and d.version}
 
 
@@ -51,6 +52,12 @@ def installed() -> List[Distribution]:
     return list(layers.installed(sites()))
 
 
+def stamp(d: Distribution) -> Tuple[pathlib.Path, int, int]:
+    """Changes when a package is installed again."""
+    info = d.metadata_file.stat()
+    return d.path, info.st_ino, info.st_mtime_ns
+
+
 def files(d: Distribution) -> List[str]:
     """Paths relative to the site directory. Strings are much faster than the paths of d.files."""
     return [row[0] for row in csv.reader(d.lines("RECORD"))] or [str(f) for f in d.files]
@@ -67,10 +74,12 @@ def editable(d: Distribution) -> bool:
 
 def package(d: Distribution) -> Dict[str, Any]:
     """The package as a step's result lists it."""
-    out, origin = {"manager": "pip", "name": name_of(d), "version": d.version}, direct_url(d)
+    out, origin = layers.pip_package(name_of(d), d), direct_url(d)
+    fragment = "#subdirectory=" + origin["subdirectory"] if origin.get("subdirectory") else ""
     if origin.get("vcs_info", {}).get("vcs") == "git":
-        fragment = "#subdirectory=" + origin["subdirectory"] if origin.get("subdirectory") else ""
         out.update(source="git", url=f"git+{origin['url']}@{origin['vcs_info']['commit_id']}{fragment}")
     elif origin.get("url", "").startswith("file:"):
         out["source"] = "workspace"
-    return out
+    elif "archive_info" in origin:
+        out.update(source="url", url=origin["url"].partition("#")[0] + fragment, sha256=origin["archive_info"].get("hashes", {}).get("sha256", ""))
+    return dict(out)

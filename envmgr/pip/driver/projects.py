@@ -1,33 +1,33 @@
 """Builds a workspace project from its archive."""
 
 import json
-import os
 import re
-import tarfile
-from typing import List, Set
+import subprocess
+from typing import List
 
+import archives
 import direct
+import generated
 import imports
 import prefix
 import record
-from step import PLAN, SCRATCH, Refused
+from step import PLAN, Refused
 
 
 class Project:
     """An unpacked copy of the project. The workspace itself is not visible to a step."""
 
     def __init__(self, upload: direct.Upload) -> None:
-        root = SCRATCH / "sources" / upload["name"].partition(".")[0]
-        with tarfile.open(direct.file_of(upload)) as archive:
-            archive.extraction_filter = lambda member, _: member  # the runner wrote it
-            archive.extractall(root)
-        self.copy, self.home = root / "project", direct.WORKSPACE / upload["project"]
+        self.upload, self.copy, self.home = upload, archives.unpack(upload), direct.WORKSPACE / upload["project"]
         self.editable = bool(upload.get("editable"))
-        self.omitted = (root / "omitted").read_text(errors="replace").splitlines()
-        self.sources = self.files()
-
-    def files(self) -> Set[str]:
-        return {os.path.join(directory, name) for directory, _, names in os.walk(self.copy) for name in names}
+        self.omitted = (self.copy.parent / "omitted").read_text(errors="replace").splitlines()
+        top, repository = self.copy, self.copy.parent / "repository"
+        if repository.exists():  # the project is in a subdirectory of it
+            top, self.copy = repository, repository / (repository.parent / "subdirectory").read_text(encoding="utf-8")
+            self.copy.parent.mkdir(parents=True, exist_ok=True)
+            (repository.parent / "project").rename(self.copy)
+        if (top / ".git" / "index").exists():  # files that were not copied must not mark the version as modified
+            subprocess.run(["sh", "-c", "git ls-files -z --deleted | git update-index -z --assume-unchanged --stdin"], cwd=top, check=False)
 
     def line(self) -> str:
         return f"--editable {self.copy}" if self.editable else str(self.copy)
@@ -46,22 +46,18 @@ class Project:
         """Makes an editable package refer to the workspace instead of the copy."""
         if not self.editable:
             return
-        for name in (f for f in prefix.files(d) if f.endswith((".pth", ".py"))):
+        for name in (f for f in prefix.files(d) if f.endswith((".pth", ".py")) and ".files/" not in f):
             home = re.sub(r"""(['"\\])""", r"\\\1", str(self.home)) if name.endswith(".py") else str(self.home)  # in a string literal
             record.edit(d, {name: (d.path.parent / name).read_text(encoding="utf-8").replace(str(self.copy), home)})
 
     def check(self, d: prefix.Distribution) -> None:
-        """Imports an editable project without the files that the build generated, which the workspace will not have."""
+        """Imports an editable project as commands will, with the files that its build generated."""
         if not self.editable:
             return
-        remedy = "install it without -e"
-        for file in sorted(self.files() - self.sources):
-            if file.endswith(".so"):
-                raise Refused(f"an editable install cannot add {os.path.basename(file)} to the workspace", prefix.name_of(d), remedy)
-            os.unlink(file)
+        generated.keep(d, self.copy, direct.file_of(self.upload))
         if PLAN.get("skip_import"):
             return
         module = prefix.name_of(d).replace("-", "_")
         named = any((self.copy / base / name).exists() for base in (".", "src") for name in (module, module + ".py"))
         for problem in imports.problems(d, [module] if named else imports.modules(d)):
-            raise Refused(problem["detail"], problem["package"], f"fix the project, or repeat with skip_import; if its build generates files, {remedy}")
+            raise Refused(problem["detail"], problem["package"], "fix the project, repeat with skip_import, or install it without -e")

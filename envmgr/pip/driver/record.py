@@ -3,27 +3,32 @@
 import base64
 import csv
 import hashlib
-from typing import Dict, Optional
+from typing import Mapping, Optional, Union
 
 from prefix import Distribution
 
 
-def edit(d: Distribution, contents: Dict[str, Optional[str]]) -> None:
-    """Replaces files, by their path in RECORD. None removes a file."""
-    rows = []
-    for row in csv.reader(d.lines("RECORD")):
-        if row[0] in contents:
-            file, text = d.path.parent / row[0], contents[row[0]]
-            if text is None:
+def digest(data: bytes) -> str:
+    return "sha256=" + base64.urlsafe_b64encode(hashlib.sha256(data).digest()).decode().rstrip("=")
+
+
+def edit(d: Distribution, contents: Mapping[str, Optional[Union[str, bytes]]]) -> None:
+    """Replaces or adds files, by their path in RECORD. None removes a file."""
+    rows = {row[0]: row for row in csv.reader(d.lines("RECORD"))}
+    has_record = bool(rows)
+    for name, content in contents.items():
+        file = d.path.parent / name
+        if content is None:
+            if rows.pop(name, None):
                 file.unlink()
-                continue
-            data = text.encode()
-            file.write_bytes(data)
-            row[1:] = ["sha256=" + base64.urlsafe_b64encode(hashlib.sha256(data).digest()).decode().rstrip("="), str(len(data))]
-        rows.append(row)
-    if rows:
+            continue
+        data = content.encode() if isinstance(content, str) else content
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(data)
+        rows[name] = [name, digest(data), str(len(data))]
+    if has_record:
         with (d.path / "RECORD").open("w", encoding="utf-8", newline="") as f:
-            csv.writer(f, lineterminator="\n").writerows(rows)
+            csv.writer(f, lineterminator="\n").writerows(rows.values())
 
 
 def remove(d: Distribution, *metadata_files: str) -> None:

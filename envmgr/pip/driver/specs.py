@@ -2,21 +2,27 @@
 
 import functools
 import re
+import shlex
 from typing import List
 
+import options
 import ownpip
 import prefix
 from step import PLAN
 
-HASH = " --hash=sha256:"
-PARTS = re.compile(r"(?:(?!git\+)([\w.-]+)\s*(?:\[([^\]]*)\])?\s*)?(?:(?:@\s*|(?=git\+))(\S+?)(?:\s+|(?=;\s)|$)|([^;]*))(?:;(.*))?")
+# The length of a digest identifies its algorithm.
+ALGORITHMS = {64: "sha256", 96: "sha384", 128: "sha512"}
+PARTS = re.compile(r"(?:(?!git\+|https?://)([\w.-]+)\s*(?:\[([^\]]*)\])?\s*)?(?:(?:@\s*|(?=git\+|https?://))(\S+?)(?:\s+|(?=;\s)|$)|([^;]*))(?:;(.*))?")
 
 
 class Spec:
-    """A requirement with optional hashes. A git URL may have no name."""
+    """A requirement with optional hashes and options. A URL may have no name."""
 
     def __init__(self, line: str) -> None:
-        self.text, *self.hashes = line.strip().split(HASH)
+        self.text, dashes, rest = line.strip().partition(" --")
+        words = (shlex.split if "'" in rest else str.split)(dashes + rest)
+        self.hashes = [w.partition(":")[2] for w in words if w.startswith("--hash=")]
+        self.options = [w for w in words if not w.startswith("--hash=")]
         parts = PARTS.fullmatch(self.text)
         name, extras, self.url, versions, self.marker = parts.groups("") if parts else [""] * 5
         self.name = prefix.normal(name)
@@ -39,10 +45,17 @@ class Spec:
     def pinned(self, d: prefix.Distribution) -> "Spec":
         """Requests the installed package with this spec's extras."""
         extras = f"[{','.join(self.extras)}]" if self.extras else ""
-        return Spec(f"{prefix.name_of(d)}{extras}=={d.version}")
+        out = Spec(f"{prefix.name_of(d)}{extras}=={d.version}")
+        out.options = self.options
+        return out
+
+    def constrained(self) -> "Spec":
+        """Adds the constraints, for an install without the solver."""
+        limits = [] if self.hashes else [s.versions for s in planned("constraints") if s.name == self.name]
+        return Spec(self.name + ",".join(filter(None, [self.versions, *limits]))) if limits else self
 
     def line(self) -> str:
-        return HASH.join([self.text, *self.hashes])
+        return " ".join([self.text, *(f"--hash={ALGORITHMS[len(h)]}:{h}" for h in self.hashes)])
 
 
 @functools.lru_cache(maxsize=None)
@@ -59,4 +72,7 @@ def holds(marker: str, extra: str) -> bool:
 
 def planned(key: str) -> List[Spec]:
     """The plan's packages, specs or constraints that apply to this Python."""
-    return [s for s in map(Spec, PLAN.get(key, ())) if s.applies()]
+    out = [s for s in map(Spec, PLAN.get(key, ())) if s.applies()]
+    for s in out if key == "packages" else ():
+        s.options += options.NAMED
+    return out

@@ -11,16 +11,20 @@ PYTHON = str(PREFIX / "bin" / "python")
 CERTIFICATES = SCRATCH / "ca.pem"
 
 UNREACHABLE = "ask the runner's admin: the source is not among the hosts that installs may reach (environments.extra_hosts)"
-UNKNOWN = "check name and version, or ask with another index"
+UNKNOWN = "check the name and version, or use another index"
 MISMATCH = "repeat the call: the download was cut, or the file is not the one that was locked"
-CONFLICT = "loosen the versions; to replace an earlier request, name that package too; only manager conda changes conda's packages"
-UNBUILT = "a package could not be built: ask for a version with a wheel, or see the log"
+CONFLICT = "loosen the versions; to replace an earlier request, name that package too; to ignore a package's requirements, install it with --no-deps"
+UNBUILT = "choose a version with a wheel, or see the log; if the build imports an installed package, add --no-build-isolation to the packages"
+UNISOLATED = "the build imports a package that it does not declare: install that package, and add --no-build-isolation to the packages"
+OTHER_PYTHON = "choose another version, or create an environment with manager conda and a matching python"
 # The first text that a failure contains selects its remedy.
 REMEDIES = {
     "special_address": "ask the runner's admin: the source has an address that is not public, which environments.extra_hosts must name with its port",
     "Denied by Skerry": UNREACHABLE,
     "tunnel error": UNREACHABLE,
     "certificate verify failed": "ask the runner's admin to set cert in the host's pip configuration",
+    "ModuleNotFoundError": UNISOLATED,
+    "requires a different Python": OTHER_PYTHON,
     "No matching distribution found": UNKNOWN,
     "was not found in the": UNKNOWN,
     "there is no version of": UNKNOWN,
@@ -43,6 +47,8 @@ class Refused(Exception):
     def __init__(self, detail: str, package: str = "", remedy: str = "") -> None:
         super().__init__(detail)
         remedy = remedy or next((r for text, r in REMEDIES.items() if text in detail), "")
+        if "--no-build-isolation" in PLAN.get("options", ()):
+            remedy = {UNISOLATED: "install what the build imports, then repeat this change", UNBUILT: UNBUILT.partition(";")[0]}.get(remedy, remedy)
         self.problem = {"package": package, "detail": detail, "remedy": remedy}
 
 

@@ -5,11 +5,12 @@ import os
 import re
 import sys
 import threading
-from typing import Any, Dict, List
+from typing import Any, Dict, List, Set
 
 import archives
 import command
 import direct
+import options
 import ownpip
 import prefix
 from archives import Archive
@@ -22,12 +23,16 @@ class UV:
 
     def __init__(self) -> None:
         self.sources = ["--only-binary", ":all:"] if PLAN.get("only_binary") else []
+        self.sources += ["--prerelease=allow"] * ("--pre" in options.ALL)
+        self.formats = [] if PLAN.get("only_binary") else options.FORMATS
+        self.build: List[str] = []
         if PLAN.get("offline"):
-            self.sources += ["--no-index"]
             os.environ["UV_OFFLINE"] = "1"
+        if PLAN.get("offline") or "--no-index" in options.ALL:
+            self.sources += ["--no-index"]
         elif PLAN.get("index"):
             self.sources += ["--default-index", PLAN["index"], *(f"--index={url}" for url in PLAN.get("extra_indexes", ()))]
-        self.sources += [f"--find-links={directory}" for directory in PLAN.get("find_links", ())]
+        self.sources += archives.find_links()
 
     def run(self, *argv: str) -> List[str]:
         common = ["--python", PYTHON, "--no-config", "--no-progress", "--no-python-downloads", "--cache-dir", str(SCRATCH / "cache")]
@@ -35,8 +40,11 @@ class UV:
         trust = {"SSL_CERT_FILE": str(CERTIFICATES)} if CERTIFICATES.exists() and "--offline" not in argv else {}
         return command.run([PLAN["uv"], "pip", *argv, *common], UV_NO_WRAP="1", **trust)
 
-    def install(self, lines: List[str], *options: str) -> List[str]:
-        return self.run("install", *self.sources, *options, "--requirement", listed("requirements.txt", lines))
+    def building(self) -> List[str]:
+        return list(dict.fromkeys(self.build + [o for o in options.ALL if o == options.NO_ISOLATION]))
+
+    def install(self, lines: List[str], *more: str) -> List[str]:
+        return self.run("install", *self.sources, *self.building(), *more, "--requirement", listed("requirements.txt", lines))
 
     def uninstall(self, names: List[str]) -> None:
         self.run("uninstall", "--requirement", listed("requirements.txt", names))
@@ -45,14 +53,20 @@ class UV:
         local_wheels = all(line.startswith(("/", "file:")) and line.endswith(".whl") for line in lines)
         self.install(lines, *(["--offline"] if local_wheels else []), "--no-deps", "--reinstall", "--no-sources", "--link-mode", "copy")
 
+    def dry_run(self, lines: List[str], constraints: List[str]) -> List[Spec]:
+        # uv accepts an installed package's URL dependency only if the caller names it too.
+        limits = constraints + [f"{s.name} @ {s.url}" for s in direct.url_dependencies(prefix.installed())]
+        output = self.install(lines, "--dry-run", *self.formats, *(["--constraint", listed("constraints.txt", limits)] if limits else []))
+        return [Spec(re.sub(r"==\S+ \(from (.*)\)$", r" @ \1", line[3:])) for line in output if line.startswith(" + ")]
+
+    def preview(self, lines: List[str], constraints: List[str]) -> Set[str]:
+        return {s.name for s in self.dry_run(lines, constraints)}
+
     def solve(self, lines: List[str], constraints: List[str]) -> List[Archive]:
         preload = threading.Thread(target=lambda: importlib.import_module("download").client())  # while uv waits for the index
         preload.start()
-        # uv accepts an installed package's URL dependency only if the caller names it too.
-        limits = constraints + [f"{s.name} @ {s.url}" for s in direct.url_dependencies(prefix.installed())]
-        output = self.install(lines, "--dry-run", *(["--constraint", listed("constraints.txt", limits)] if limits else []))
+        new = self.dry_run(lines, constraints)
         preload.join()
-        new = [Spec(re.sub(r"==\S+ \(from (.*)\)$", r" @ \1", line[3:])) for line in output if line.startswith(" + ")]
         if any(s.url for s in new):
             fixed = {prefix.name_of(d) for d in prefix.installed() if prefix.direct_url(d) and f"{prefix.name_of(d)}=={d.version}" in constraints}
             self.add([s.text for s in new if s.url and s.name not in fixed])
@@ -80,7 +94,7 @@ class UV:
         lock = SCRATCH / "pylock.toml"
         if lock.exists():
             lock.unlink()
-        argv = ["compile", *self.sources, "--no-deps", "--quiet", "--format", "pylock.toml", "--output-file", str(lock)]
+        argv = ["compile", *self.sources, *self.building(), *self.formats, "--no-deps", "--quiet", "--format", "pylock.toml", "--output-file", str(lock)]
         try:
             self.run(*argv, *(["--offline"] if resolved else []), listed("pins.txt", [s.text for s in pins]))
         except Refused:
@@ -97,7 +111,7 @@ def files_of(package: Dict[str, Any]) -> List[Archive]:
 
 
 def choose(spec: Spec, files: List[Archive]) -> Archive:
-    found = archives.best([a for a in files if not spec.hashes or a.sha256 in ("", *spec.hashes)])
+    found = archives.best([a for a in files if not spec.hashes or a.sha256 in ("", *spec.hashes) or max(map(len, spec.hashes)) > len(a.sha256)])
     if not found:
         detail = f"no file of {spec.text} suits this Python" + (" and has one of the given hashes" if spec.hashes else "")
         raise Refused(detail, spec.name, "check the version and hashes, or lock it again for this platform")
@@ -105,9 +119,7 @@ def choose(spec: Spec, files: List[Archive]) -> Archive:
 
 
 def verified(archive: Archive, spec: Spec) -> Archive:
-    if archive.cached():
-        return archive
-    actual = archives.digest(archive.path())
-    if archive.sha256 not in ("", actual) or (spec.hashes and actual not in spec.hashes):
+    actual = archive.sha256 if archive.cached() else archives.digest(archive.path())
+    if archive.sha256 not in ("", actual) or (actual not in spec.hashes and not archives.has_hash(archive.path(), spec.hashes)):
         raise Refused(f"hash mismatch: {archive.file_name} has sha256:{actual}", archive.name)
     return archive._replace(sha256=actual)

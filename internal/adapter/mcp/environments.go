@@ -37,7 +37,7 @@ type environmentArgs struct {
 
 // packageArgs say what to install.
 type packageArgs struct {
-	Packages   []string `json:"packages,omitempty" max:"128" jsonschema:"Packages in the manager's syntax: numpy>=1.26,<3 for pip, python=3.11 for conda, names for R. '.', '-e .' or ./path installs a project, wheel or sdist from the workspace."`
+	Packages   []string `json:"packages,omitempty" max:"128" jsonschema:"Packages in the manager's syntax: numpy>=1.26,<3 for pip, python=3.11 for conda, names for R. '.', '-e .' or ./path installs a project, wheel or sdist from the workspace. pip options such as --no-deps or --no-build-isolation are entries too."`
 	File       string   `json:"file,omitempty" jsonschema:"Workspace path of environment.yml, requirements.txt, pyproject.toml, pylock.toml, renv.lock or an exported file."`
 	Channels   []string `json:"channels,omitempty" max:"16" jsonschema:"Conda channels. The runner must allow them."`
 	Index      string   `json:"indexUrl,omitempty" jsonschema:"Package index for pip. The runner must allow it."`

@@ -25,7 +25,7 @@ const (
 
 var (
 	sourceFile   = regexp.MustCompile(`(?i)\.(?:py[ix]?|px[di]|[ch](?:pp|xx)?|cc|cuh?|f(?:90)?|rs|toml|cfg|in|cmake|build|md|rst)$|^(?:readme|licen[cs]e|copying|version|requirements|cmakelists|makefile)`)
-	derivedEntry = regexp.MustCompile(`(?:^|/)(?:__pycache__|[^/]+\.egg-info)$|^build/(?:lib|temp|bdist)(?:\.[^/]*)?$`)
+	derivedEntry = regexp.MustCompile(`(?:^|/)(?:__pycache__|[^/]+\.egg-info)$|^\.git/(?:lfs|annex)$|^build/(?:lib|temp|bdist)(?:\.[^/]*)?$`)
 )
 
 // Project is the part of a workspace directory that a build needs.
@@ -40,6 +40,14 @@ type Project struct {
 	data    map[string]*dataFiles
 	kept    int
 	omitted []string
+	// flat archives files by their base names.
+	flat bool
+	// manifest is the text of a pyproject.toml that is not in the workspace.
+	manifest string
+	// needsGit is set if the build takes the version from the repository.
+	needsGit bool
+	// repository has the .git of a directory above the project.
+	repository *Project
 }
 
 type dataFiles struct {
@@ -61,6 +69,9 @@ func Scan(ctx context.Context, v *workspace.View, field, dir string) (*Project, 
 		return nil, envmgr.Refuse(envmgr.Invalid, field, "give the project's directory in the workspace", "%.80q has no pyproject.toml or setup.py", dir)
 	}
 	p.Dir = path.Dir(rawPath(top[0]))
+	if err := p.findRepository(ctx); err != nil {
+		return nil, err
+	}
 	if err := p.add(ctx, top, false); err != nil {
 		return nil, err
 	}
@@ -94,7 +105,7 @@ func (p *Project) add(ctx context.Context, entries []*skerryv1.FileInfo, inPacka
 		}
 		below, err := p.list(ctx, rawPath(f))
 		if err == nil && !has(below, "pyvenv.cfg", "conda-meta", "CACHEDIR.TAG") {
-			err = p.add(ctx, below, inPackage || name == "src" || has(below, "__init__.py"))
+			err = p.add(ctx, below, inPackage || name == "src" || name == ".git" && p.needsGit || has(below, "__init__.py"))
 		}
 		if err != nil {
 			return err
@@ -123,6 +134,9 @@ func (p *Project) keep(f *skerryv1.FileInfo, inPackage bool) {
 }
 
 func (p *Project) relative(f *skerryv1.FileInfo) string {
+	if p.flat {
+		return path.Base(rawPath(f))
+	}
 	return strings.TrimPrefix(rawPath(f), p.Dir+"/")
 }
 

@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -16,16 +19,41 @@ import (
 // packageFlags name packages for env create and env install.
 type packageFlags struct {
 	files, editable []string
+	// options are pip's, as entries of the package list.
+	options []string
 }
 
 func (p *packageFlags) register(flags *pflag.FlagSet) {
 	flags.StringArrayVarP(&p.files, "file", "f", nil, "local dependency `file`, such as environment.yml, requirements.txt, pyproject.toml, pylock.toml or renv.lock; - for standard input")
 	flags.VarP(flags.Lookup("file").Value, "requirement", "r", "same as --`file`")
 	flags.StringArrayVarP(&p.editable, "editable", "e", nil, "workspace `directory` of a Python project to install in editable mode (repeatable)")
+	for name, usage := range map[string]string{
+		"pre":                "include pre-releases (pip and uv)",
+		"no-deps":            "do not install dependencies (pip and uv)",
+		"no-index":           "use only --find-links (pip and uv)",
+		"no-build-isolation": "build with the environment's installed packages (pip and uv)",
+	} {
+		flags.BoolFunc(name, usage, func(value string) error {
+			on, err := strconv.ParseBool(value)
+			if on {
+				p.options = append(p.options, "--"+name)
+			}
+			return err
+		})
+	}
+	for name, usage := range map[string]string{
+		"find-links":      "workspace directory or allowed URL with packages (`location`, repeatable)",
+		"config-settings": "`KEY=VALUE` for the build backend of the named packages (repeatable)",
+	} {
+		flags.Func(name, usage, func(value string) error {
+			p.options = append(p.options, depfile.Option{Name: "--" + name, Value: value}.String())
+			return nil
+		})
+	}
 }
 
 func (p *packageFlags) packages(args []string) []string {
-	args = slices.Clone(args)
+	args = slices.Concat(args, p.options)
 	for _, dir := range p.editable {
 		args = append(args, "-e "+dir)
 	}
@@ -44,6 +72,9 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 	unreadable := false
 	_, err = depfile.Parse(file, func(name string) ([]byte, error) {
 		text, err := readDependencies(name, stdin)
+		if path.Ext(name) != ".toml" && !strings.HasPrefix(strings.TrimSpace(text), "{") {
+			text = expandVariables(text)
+		}
 		contents[name], unreadable = text, err != nil
 		return []byte(text), err
 	})
@@ -51,6 +82,22 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 		return "", nil, fmt.Errorf("file: %w", err)
 	}
 	return file, contents, nil // the runner reports problems in the text
+}
+
+// expandVariables expands what pip would. That excludes the variables section of environment.yml.
+func expandVariables(text string) string {
+	var out strings.Builder
+	inVariables := false
+	for line := range strings.Lines(text) {
+		if strings.TrimLeft(line, " \t\n#") == line {
+			inVariables = strings.HasPrefix(line, "variables:")
+		}
+		if !inVariables {
+			line = depfile.Expand(line, os.Getenv)
+		}
+		out.WriteString(line)
+	}
+	return out.String()
 }
 
 func readDependencies(name string, from io.Reader) (string, error) {
