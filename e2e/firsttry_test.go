@@ -29,6 +29,10 @@ func TestHintsNameARemedyThatWorks(t *testing.T) {
 
 	s.finishes(toolArgs{"command": "cd .; pip install --retries 0 seaborn"}, "hint: .*environment_install")
 
+	s.finishes(toolArgs{"command": "python3 -c 'print(1/0)' 2>&1 | tail -1"}, "code 1\nrunner")
+	s.finishes(toolArgs{"command": "false | cat"}, "hint: strict mode")
+	s.finishes(toolArgs{"command": "pwd", "cwd": "nosuch"}, "hint: the working directory is missing")
+
 	const commit = "git init -q r; cd r; git commit --allow-empty -m first"
 	s.finishes(toolArgs{"command": "git config --global user.name Ann"}, "hint: HOME is wiped.*persistent_home")
 	s.finishes(toolArgs{"command": commit}, "hint: git has no author.*persistent_home")
@@ -62,7 +66,9 @@ func TestWholeFileReads(t *testing.T) {
 	c, token := d.agent("ann")
 	line := `{"a":"` + strings.Repeat("é", 36500) + `"}`
 	c.write(t, "one.json", "first\n"+line)
-	c.sh(t, "seq 150000 > n; head -c 1048577 /dev/zero | tr '\\0' a > over")
+	c.sh(t, "seq 150000 > n; head -c 1048577 /dev/zero | tr '\\0' a > over; seq 200000 > many; mkdir d; touch d/{1..201}")
+	d.mcpAt(t, token, "?profile=agentscope").shows("list_files", `{"path":"d"}`, "only the first part")
+	d.mcpAt(t, token, "?profile=relavium").shows("read_file", `{"path":"many"}`, "remedy: read a part with run_command\n")
 	for _, profile := range []string{"relavium", "agentscope"} {
 		s := d.mcpAt(t, token, "?profile="+profile)
 		if text, out := s.good("read_file", toolArgs{"path": "one.json"}); out["content"] != "first\n"+line || len(text) > 50_000 {

@@ -109,7 +109,7 @@ func TestProfiles(t *testing.T) {
 	s.shows("read_file", `{"path":"z/big"}`, "^LIMIT_EXCEEDED")
 
 	s = d.mcpAt(t, token, "?profile=relavium")
-	if got := s.toolNames(); got != "git_commit git_status list_directory notify read_file read_media read_tool_output run_command write_file" {
+	if got := s.toolNames(); got != "git_commit git_status list_directory notify read_file read_inbox read_media read_tool_output run_command write_file" {
 		t.Error(got)
 	}
 	s.shows("list_directory", `{"path":"z"}`, `"name":"big".*"truncated":false`)

@@ -72,9 +72,9 @@ func (c Chain) CheckCommand(argv []string) error {
 		}
 		var listed []string
 		for _, a := range p.AllowedCommands {
-			listed = append(listed, fmt.Sprintf("%q", a.Argv))
+			listed = append(listed, fmt.Sprintf("%q with args %q", a.Argv[0], a.Argv[1:]))
 		}
-		return Denied(fmt.Sprintf("use one of %.2000s", strings.Join(listed, ", ")), "this command")
+		return Denied(fmt.Sprintf("pass the program and its arguments apart, and use one of: %.2000s", strings.Join(listed, ", ")), "this command")
 	}
 	return nil
 }

@@ -36,6 +36,10 @@ func Clean(field, p string) (string, error) {
 		return "", problem.Invalid(field, "remove the NUL byte", "path has a NUL byte")
 	case strings.HasPrefix(p, "/data/"):
 		return "", Outside(field, "path is absolute, and only commands can reach volumes")
+	case strings.HasPrefix(p, "/tmp/") && field == "path":
+		e := Outside(field, "path is absolute, and /tmp is wiped after each command")
+		e.Remedy = "keep the file in the workspace, and use a path relative to its root"
+		return "", e
 	case path.IsAbs(p):
 		return "", Outside(field, "path is absolute and not below /workspace")
 	}

@@ -31,6 +31,8 @@ func (x *live) hint(ctx context.Context, v *skerryv1.Verdict, stdout, stderr str
 		return "" // the operator defines the command
 	case v.Kind == skerryv1.VerdictTimedOut:
 		return "the command reached its time limit; set timeout_s to a larger value, if the runner allows it"
+	case v.Kind == skerryv1.VerdictStartFailed && strings.Contains(strings.ToLower(v.Detail), "can't chdir to"):
+		return "the working directory is missing or not accessible; create it first, or choose another"
 	case v.ExitCode == nil:
 		return ""
 	}
@@ -52,7 +54,7 @@ func (x *live) hint(ctx context.Context, v *skerryv1.Verdict, stdout, stderr str
 		run.Output = c.Argv[0] + ": command not found"
 	}
 	run.Beside = others.runningBeside(x)
-	return cmp.Or(scriptHint(c, stderr), hint.Of(run), strictHint(c, run.Command, v, stderr))
+	return cmp.Or(scriptHint(c, stderr), hint.Of(run), strictHint(c, run, v, stderr))
 }
 
 func end(text string) string { return text[max(len(text)-hintOutput, 0):] }
@@ -67,11 +69,15 @@ func scriptHint(c *skerryv1.Command, stderr string) string {
 	return ""
 }
 
-func strictHint(c *skerryv1.Command, text string, v *skerryv1.Verdict, stderr string) string {
+func strictHint(c *skerryv1.Command, run hint.Run, v *skerryv1.Verdict, stderr string) string {
 	if v.Kind != skerryv1.VerdictExited || c.GetShellMode() == skerryv1.ShellPlain || len(c.GetArgv()) > 0 {
 		return ""
 	}
-	return shell.Hint(text, int(v.GetExitCode()), stderr)
+	strict := shell.Hint(run.Command, int(v.GetExitCode()), stderr)
+	if strict == shell.FailedPipeline && strings.Contains(strings.ToLower(run.Output), "error") {
+		return "" // plain bash would only hide that error
+	}
+	return strict
 }
 
 // runningBeside returns the newest of the other running executions in x's workspace.

@@ -64,7 +64,7 @@ func (x *live) snapshot() *skerryv1.Execution {
 	if r.State == skerryv1.StateQueued {
 		r.QueuePosition = uint32(max(x.ticket.Position(), 0))
 		if blocker, avoidable := x.ticket.Blocker(); avoidable {
-			r.WaitingFor = blocker + ", which holds the workspace; to run beside it, cancel this one and repeat it with concurrent; to call its server, set join to its ID instead"
+			r.WaitingFor = blocker + ", which holds the workspace; to run beside it, cancel the queued command and repeat it with concurrent; to call its server, set join to its ID instead"
 		} else if blocker != "" {
 			r.WaitingFor = blocker + " of the workspace"
 		}

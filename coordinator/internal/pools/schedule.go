@@ -192,7 +192,7 @@ func (s *scheduler) next(l *line) *entry {
 	behind := l.holder != "" && !next.GetConcurrent()
 	if behind {
 		next.parked, next.pool = true, ""
-		next.obstacle = "execution " + l.holder + ", which holds the workspace; to run beside it, cancel this one and repeat it with concurrent"
+		next.obstacle = "execution " + l.holder + ", which holds the workspace; to run beside it, cancel the queued command and repeat it with concurrent"
 	}
 	next.ahead = ""
 	for _, e := range l.waiting[1:] {

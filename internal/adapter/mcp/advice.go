@@ -90,6 +90,9 @@ func (c catalog) adviseClause(clause string) (_ string, unlisted []string, ok bo
 	clause = namePattern().ReplaceAllStringFunc(clause, func(match string) string {
 		name := match[strings.LastIndexByte(match, ' ')+1:]
 		for _, other := range append([]string{name}, standIns[name]...) {
+			if other != name && c.policy().LimitsCommands() && other == "run_command" {
+				continue // it runs only the listed commands
+			}
 			if t := named(tools, other); t != nil && c.reaches(other) && !c.shows(*t) {
 				unlisted = append(unlisted, other)
 			}
@@ -108,18 +111,17 @@ func (c catalog) knows(word string) bool {
 	if named(tools, word) != nil {
 		return c.reaches(word)
 	}
-	exists := false
-	for _, t := range tools {
-		if !slices.ContainsFunc(t.handler.params(), func(p param) bool { return p.name == word }) {
-			continue
-		}
-		if exists = true; c.reaches(t.name) {
-			if mine, _ := c.find(t.name); mine.handler.schema().Properties[word] != nil {
-				return true
-			}
-		}
+	takes := func(t tool) bool {
+		return slices.ContainsFunc(t.handler.params(), func(p param) bool { return p.name == word })
 	}
-	return !exists
+	offers := func(t tool) bool {
+		mine, _ := c.find(t.name)
+		return takes(t) && c.reaches(t.name) && mine.handler.schema().Properties[word] != nil
+	}
+	if called := named(tools, c.called); called != nil && takes(*called) {
+		return offers(*called) // another tool's parameter of that name does not help
+	}
+	return slices.ContainsFunc(tools, offers) || !slices.ContainsFunc(tools, takes)
 }
 
 // shows reports whether the caller's client has a tool's schema.

@@ -81,7 +81,7 @@ var artifactTools = []tool{{
 		if err != nil {
 			return nil, err
 		}
-		return message(page, fmt.Sprintf("%d artifacts\n", len(page.Artifacts))+rows(page.Artifacts, artifactText)+nextPage(page.NextPageToken))
+		return message(page, fmt.Sprintf("%d artifacts\n", len(page.Artifacts))+rows(page.Artifacts, artifactText)+nextPage(ctx, page.NextPageToken))
 	}),
 }, {
 	name: "read_artifact", title: "Read an artifact", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: readOnly,

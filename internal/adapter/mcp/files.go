@@ -56,7 +56,7 @@ var fileTools = []tool{{
 			return nil, err
 		}
 		head := fmt.Sprintf("%d entries in %s, snapshot %s\n", len(page.Files), pathText(cmp.Or(a.Path, "the workspace")), cmp.Or(page.Snapshot, "none (live, or nothing was committed yet)"))
-		return message(page, staleText(ctx, page.RunningExecutions)+head+rows(page.Files, fileText)+nextPage(page.NextPageToken))
+		return message(page, staleText(ctx, page.RunningExecutions)+head+rows(page.Files, fileText)+nextPage(ctx, page.NextPageToken))
 	}),
 }, {
 	name: "read_file", title: "Read a file", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,

@@ -41,7 +41,7 @@ var searchTools = []tool{{
 		if page.BinaryFiles > 0 {
 			head += fmt.Sprintf(", skipped %d binary files", page.BinaryFiles)
 		}
-		return message(page, staleText(ctx, page.RunningExecutions)+head+"\n"+rows(page.Matches, matchText)+nextPage(page.NextPageToken))
+		return message(page, staleText(ctx, page.RunningExecutions)+head+"\n"+rows(page.Matches, matchText)+nextPage(ctx, page.NextPageToken))
 	}),
 }, {
 	name: "glob_files", title: "Find files by name", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,

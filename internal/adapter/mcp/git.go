@@ -64,5 +64,8 @@ func (a repositoryArgs) git(ctx context.Context, c Clients, args []string) (*res
 	// The script is passed as input, so that lists of executions show git's arguments.
 	o := &skerryv1.RunOptions{Cwd: a.Cwd, TimeoutS: 120, Stdin: []byte(gitIdentity + script + "\n")}
 	e, err := c.runOwn(ctx, o, "/bin/bash", append([]string{"--norc", "-s", "--", "-c", "core.quotePath=false"}, args...))
+	if v := e.GetVerdict(); v != nil && strings.Contains(e.GetStderr().GetText(), "did not match any file(s) known to git") {
+		v.Hint = "this tool stages nothing; run git add on a new file first"
+	}
 	return processResult(ctx, e, err, false)
 }

@@ -125,7 +125,7 @@ func approved(ctx context.Context, c Clients, t tool, raw json.RawMessage) error
 	case a.State == "denied":
 		return origin.Refused(ctx, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "do not repeat it", "a person denied this call: %s", cmp.Or(a.Reason, "no reason was given")))
 	default:
-		return origin.Refused(ctx, problem.New(connect.CodeFailedPrecondition, problem.ApprovalPending, "repeat the same call after the decision, which arrives in your inbox", "a person must approve request %s", a.Id).Retry())
+		return origin.Refused(ctx, problem.New(connect.CodeFailedPrecondition, problem.ApprovalPending, "repeat the same call after the decision; wait for it with read_inbox", "a person must approve request %s", a.Id).Retry())
 	}
 }
 

@@ -3,6 +3,7 @@ package mcp
 import (
 	"strings"
 
+	"github.com/google/jsonschema-go/jsonschema"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
@@ -15,8 +16,8 @@ var lean = profile{brief: map[string]string{
 	"execution_cancel":    "execution_id",
 	"list_files":          "path glob recursive cursor",
 	"read_file":           "path offset limit live",
-	"write_file":          "path content if_exists",
-	"edit_file":           "path old_string new_string replace_all",
+	"write_file":          "path content if_exists concurrent",
+	"edit_file":           "path old_string new_string replace_all concurrent",
 	"grep_files":          "pattern regex path glob cursor",
 	"read_tool_output":    "ref offset charOffset query",
 	"environment_list":    "runner_id",
@@ -32,6 +33,20 @@ var lean = profile{brief: map[string]string{
 // shorten leaves only some parameters in a tool's declaration, and drops its titles.
 func shorten(t tool, parameters string) *sdk.Tool {
 	d := t.declare()
-	d.InputSchema, d.Title, d.Annotations.Title = only(t.handler.schema(), strings.Fields(parameters)), "", ""
+	schema := only(t.handler.schema(), strings.Fields(parameters)).CloneSchemas()
+	for _, p := range schema.Properties {
+		p.Description = withoutChoice(p.Description, schema)
+	}
+	d.Description, d.InputSchema, d.Title, d.Annotations.Title = withoutChoice(d.Description, schema), schema, "", ""
 	return d
+}
+
+// withoutChoice removes the sentence that offers a choice between two parameters, if one is hidden.
+func withoutChoice(description string, s *jsonschema.Schema) string {
+	before, rest, _ := strings.Cut(description, " Set exactly one of ")
+	choice, after, _ := strings.Cut(rest, ".")
+	if first, second, _ := strings.Cut(choice, " and "); s.Properties[first] != nil && s.Properties[second] != nil {
+		return description
+	}
+	return before + after
 }

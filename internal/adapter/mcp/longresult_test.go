@@ -228,6 +228,7 @@ func TestAdviceFitsTheCaller(t *testing.T) {
 		{Config{Selection: Selection{Profile: "lean"}}, remedy + "; tool_search finds workspace_prune"},
 		{Config{Selection: Selection{Profile: "agentscope"}}, "process it with execute, or list it with list_files"},
 		{Config{Selection: Selection{Profile: "relavium"}}, "process it with run_command, or list it with list_directory"},
+		{Config{Selection: Selection{Profile: "relavium"}, Policies: []*skerryv1.ToolPolicy{{AllowedCommands: []*skerryv1.AllowedCommand{{Argv: []string{"a"}}}}}}, "list it with list_directory"},
 		{Config{Policies: []*skerryv1.ToolPolicy{{Tools: []string{"list_files"}}}}, "list it with list_files"},
 	} {
 		if got := (catalog{Config: c.cfg}).advise(remedy); got != c.want {
@@ -257,6 +258,9 @@ func TestLeanListIsShort(t *testing.T) {
 				t.Errorf("%s: %s is unknown, or required and hidden", name, p)
 			}
 		}
+	}
+	if strings.Contains(string(encoded), "scriptPath") {
+		t.Error("a description names a hidden parameter")
 	}
 	found := fmt.Sprint(s.good("tool_search", `{"query":"select:run_shell,timer_create"}`).text)
 	if !strings.Contains(found, "checkpoint_every") || !strings.Contains(found, "after_ms") {

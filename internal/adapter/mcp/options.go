@@ -56,7 +56,7 @@ func optionFields() (pattern string) {
 	return pattern
 }
 
-const homeNote = "HOME is small and is wiped after each command unless persistent_home is set."
+const homeNote = "/tmp is wiped after each command, and so is HOME unless persistent_home is set."
 
 // staleText warns that a committed read may be out of date.
 func staleText(ctx context.Context, running []string) string {

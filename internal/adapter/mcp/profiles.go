@@ -36,7 +36,7 @@ func (p profile) lists(name string) bool {
 var profiles = map[string]profile{
 	"sciencediscovery": scienceDiscovery,
 	"agentscope":       {shared: "execute memory_* session_* agent_spawn agent_send agent_list task_* read_tool_output", adapters: agentScopeTools},
-	"relavium":         {shared: "list_directory git_* http_request web_search mcp_call invoke_agent notify read_clipboard read_tool_output", adapters: relaviumTools},
+	"relavium":         {shared: "list_directory git_* http_request web_search mcp_call invoke_agent notify read_clipboard read_tool_output read_inbox", adapters: relaviumTools},
 	"lean":             lean,
 }
 
@@ -100,7 +100,10 @@ func readLines(ctx context.Context, c Clients, path string, offset, limit uint64
 		case err != nil:
 			return nil, err
 		}
-		if text.WriteString(page.Text); text.Len() > wholeBytes || page.OmittedBytes > 0 {
+		if page.OmittedBytes > 0 {
+			return nil, problem.Limit("path", "1 MiB of text per line", "read a part of the line with run_shell")
+		}
+		if text.WriteString(page.Text); text.Len() > wholeBytes {
 			return nil, problem.Limit("path", "1 MiB of text per read", "read fewer lines with limit, or read a part with run_shell")
 		}
 		if left -= uint64(page.Lines); left == 0 || page.NextOffset == 0 {

@@ -29,7 +29,7 @@ var provenanceTools = []tool{{
 			} else if p.Source != "" {
 				head += ": no longer exists"
 			}
-			return head + "\n" + rows(p.Revisions, originText) + nextPage(p.NextPageToken)
+			return head + "\n" + rows(p.Revisions, originText) + nextPage(ctx, p.NextPageToken)
 		})
 	}),
 }}

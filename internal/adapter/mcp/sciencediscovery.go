@@ -11,7 +11,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-var scienceDiscovery = profile{shared: "read_file run_shell execution_* read_tool_output get_file_provenance declare_artifact list_artifacts read_artifact workspace_transfer timer_* read_inbox " +
+var scienceDiscovery = profile{shared: "read_file read_media run_shell execution_* read_tool_output get_file_provenance declare_artifact list_artifacts read_artifact workspace_transfer timer_* read_inbox " +
 	"environment_list environment_create environment_delete environment_install environment_uninstall environment_history run_npu_job task update_plan query_graph web_search web_fetch " +
 	"mcp__* tool_search tool_call artifact_download paper_extract_pdf read_skill* create_skill *_evolve_run",
 	adapters: []tool{adapter("list_files", "List up to 500 files of the workspace, at any depth, and those of the skill packages.", typed(listWorkspace)), transferWithAliases()}}

@@ -284,9 +284,12 @@ func truncate[T any](items *[]T, most int, noun string) string {
 	return fmt.Sprintf("the first %d of %d %s\n", most, total, noun)
 }
 
-func nextPage(cursor string) string {
+func nextPage(ctx context.Context, cursor string) string {
 	if cursor == "" {
 		return ""
+	}
+	if advise(ctx, "set cursor") == "" {
+		return "this is only the first part; narrow the path or pattern to see others\n"
 	}
 	return fmt.Sprintf("next page: cursor %q\n", cursor)
 }

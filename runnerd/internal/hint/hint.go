@@ -36,6 +36,7 @@ var (
 	installsApt  = pattern(`\b(apt|apt-get|yum|dnf|apk)( +-\S+)* +(install|update|add)\b`)
 	activates    = pattern(`\b(conda|mamba|micromamba) +(activate|run)\b`)
 	configures   = pattern(`\bgit +config +--global +(--add +|set +)?[\w.-]+ +[^\s;&|)]|\bpip[\d.]* +(config +set|install\b[^;&|\n]* --user)\b|>>? *"?(~|\$HOME|\$\{HOME\})/`)
+	usesVenv     = pattern(`/bin/activate\b|venv/bin/|\b(uv|poetry) +run\b`)
 	callsLocal   = pattern(`\blocalhost\b|\b127\.0\.0\.1\b|\[::1\]|\b0\.0\.0\.0:`)
 	quietClient  = pattern(`\b(curl +(\S+ +)*(-[a-zA-Z]*s[a-zA-Z]*|--silent)|wget +(\S+ +)*(-[a-zA-Z]*q\S*|--quiet)|nc +-\w*z\w*)\b`)
 	noPython     = pattern(`\b(python|pip3?|conda|mamba|micromamba|uv|Rscript|R): (command )?not found`)
@@ -97,7 +98,7 @@ func (r Run) localhost() string {
 	case strings.Contains(strings.NewReplacer("&&", "", ">&", "", "&>", "").Replace(r.Command), "&"):
 		return "" // it starts its own server
 	}
-	return "each command has its own localhost, and no other command is running; start the server with background, and then set join to its ID; or start the server and its client in one command"
+	return "each command has its own localhost, and no other command is running; start the server with background and concurrent, and then set join to its ID; or start the server and its client in one command"
 }
 
 func (r Run) network() string {
@@ -134,8 +135,10 @@ func (r Run) packages() string {
 		return "a command cannot activate an environment; set environment_id"
 	case !r.Environment && strings.Contains(r.Output, "python: ") && noPython(r.Output):
 		return "the command had no environment; run python3; or create an environment with environment_create, and set environment_id"
-	case !r.says("ModuleNotFoundError", "there is no package called") && !noPython(r.Output):
+	case !r.says("ModuleNotFoundError", "there is no package called", "Missing optional dependency", "ImportError: `Import ", "Unable to find a usable engine") && !noPython(r.Output):
 		return ""
+	case r.Environment && usesVenv(r.Command):
+		return "a virtual environment in the workspace hides the environment's packages; run python without it"
 	case r.Environment:
 		return "the environment may lack a package; " + r.addPackages()
 	}

@@ -42,6 +42,8 @@ func TestHints(t *testing.T) {
 		{Run{Command: "python3 ask.py", Output: "EOFError: EOF when reading a line"}, "standard input"},
 		{Run{Command: "docker ps", Output: "Cannot connect to the Docker daemon at unix:///var/run/docker.sock."}, "cannot run containers"},
 		{Run{Command: "python3 pool.py", Output: "RuntimeError: can't start new thread"}, "start fewer"},
+		{Run{Command: ". .venv/bin/activate; python a.py", Output: "ModuleNotFoundError: No module named 'pandas'", Environment: true}, "hides"},
+		{Run{Command: "python a.py | tail", Output: "ImportError: `Import tabulate` failed.", Environment: true}, "environment_install"},
 		{Run{Command: "pytest", Output: "FAILED test_a.py::test_a - assert 1 == 2", Beside: []string{"ex_1"}}, ""},
 	} {
 		c.run.Failed = true

@@ -9,6 +9,8 @@ import (
 const (
 	sigpipeStatus = 141
 	remedy        = "; for ordinary bash, set shell_mode to plain"
+	// FailedPipeline is the hint for a single pipeline, of which every command has run.
+	FailedPipeline = "strict mode (pipefail) fails a pipeline if any of its commands fails" + remedy
 )
 
 var (
@@ -43,7 +45,7 @@ func Hint(text string, status int, stderr string) string {
 	case strings.ContainsAny(syntax, ";\n"):
 		return "strict mode (-e, pipefail) stops at the first command that fails, so later commands may not have run" + remedy
 	case strings.Contains(syntax, "|"):
-		return "strict mode (pipefail) fails a pipeline if any of its commands fails" + remedy
+		return FailedPipeline
 	}
 	return ""
 }

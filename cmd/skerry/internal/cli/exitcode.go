@@ -37,7 +37,7 @@ func inCLITerms(hint string) string {
 	return strings.NewReplacer("environment_create", "skerry env create", "environment_install", "skerry env install", "environment_list", "skerry env list",
 		"environment_id", "--env", "shell_mode", "--shell-mode", "persistent_home", "--persistent-home", "timeout_s", "--timeout", "scriptPath", "--script",
 		"set join", "set --join", "set network", "set --network", "set npu", "set --npu", "set shm", "set --shm", "set memory", "set --memory",
-		"with background", "with --background").Replace(hint)
+		"with background and concurrent", "with --background and --concurrent").Replace(hint)
 }
 
 // notStored names what a snapshot lacks, unless that is sockets and the like, which
