@@ -150,6 +150,9 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 	if err != nil {
 		return env, rev, err
 	}
+	if req.Language == "" {
+		return env, rev, Refuse(Invalid, "language", "use python or r", "is required unless a base or a file implies it")
+	}
 	if req.Language != Python && req.Language != R {
 		return env, rev, Refuse(Invalid, "language", "use python or r", "%.40q is not a language", req.Language)
 	}

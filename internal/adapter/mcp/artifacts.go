@@ -61,6 +61,9 @@ var artifactTools = []tool{{
 			return nil, err
 		}
 		if list := res.GetResults(); len(list) == 1 && list[0].GetProblem() != nil {
+			if a.Path != nil && strings.HasPrefix(list[0].Problem.Field, "paths") {
+				list[0].Problem.Field = "path"
+			}
 			return nil, undeclared(list[0])
 		}
 		return declaredResult(res)
