@@ -85,6 +85,12 @@ func TestWebTools(t *testing.T) {
 	s.says("read_tool_output", toolArgs{"ref": out["ref"], "query": "needle"}, "aneedlea")
 	s.wantReason(problem.LimitExceeded, "body", "http_request", toolArgs{"url": site.URL, "method": "POST", "body": body + "a"})
 
+	noOutputs := d.sessionUnder(t, "ann", &skerryv1.ToolPolicy{DeniedTools: []string{"read_tool_output"}})
+	_, token := d.agent("bob")
+	for _, s := range []mcpSession{noOutputs, d.mcpAt(t, token, "?profile=relavium")} {
+		s.says("http_request", toolArgs{"url": site.URL, "method": "POST", "body": body[:8010]}, body[:8010])
+	}
+
 	narrow := d.sessionUnder(t, "ann", &skerryv1.ToolPolicy{AllowedDomains: []string{"a.example"}})
 	for _, tool := range []string{"web_fetch", "http_request"} {
 		s.wantReason(problem.PermissionDenied, "url", tool, toolArgs{"url": provider.URL})
