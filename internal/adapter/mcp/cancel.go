@@ -59,11 +59,13 @@ func (c *cancellations) route(r *http.Request, body []byte) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), listenKey{}, func(cancel context.CancelCauseFunc) (stop func()) {
 		own, _ := parse()
 		c.open.Store(&cancel, own)
-		return func() { c.open.Delete(&cancel) }
+		// The SDK passes a closed connection on only from protocol version 2026-07-28.
+		stopWatching := context.AfterFunc(r.Context(), func() { cancel(errRequestCancelled) })
+		return func() { stopWatching(); c.open.Delete(&cancel) }
 	}))
 }
 
-// untilCancelled returns a context that also ends when an HTTP client cancels the request by its id.
+// untilCancelled returns a context that also ends when an HTTP client disconnects, or cancels the request by its id.
 func untilCancelled(ctx context.Context) (_ context.Context, done func()) {
 	listen, ok := ctx.Value(listenKey{}).(func(context.CancelCauseFunc) func())
 	if !ok {

@@ -50,7 +50,9 @@ func (c catalog) post(ctx context.Context, message any) ([]byte, error) {
 		req.Header.Add("Accept", "text/event-stream")
 	}
 	res, err := doer.Do(req)
-	if err != nil {
+	if err != nil && ctx.Err() != nil {
+		return nil, errRequestCancelled
+	} else if err != nil {
 		return nil, connect.NewError(connect.CodeUnavailable, err)
 	}
 	defer func() { _ = res.Body.Close() }()
