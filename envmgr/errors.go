@@ -50,7 +50,7 @@ func limit(field, bound, remedy string) *Error {
 }
 
 func noEnvironment() *Error {
-	return Refuse(NotFound, "environmentId", "use an ID (env_...) from skerry env list", "no such environment")
+	return Refuse(NotFound, "environmentId", "choose a name or ID from skerry env list; other agents' environments are private unless they are shared bases", "no such environment")
 }
 
 func noRevision() *Error {

@@ -93,13 +93,21 @@ func requirementOf(p Package) string {
 // fromURL reports whether a pip package is fetched from its URL, not found in an index.
 func (p Package) fromURL() bool { return p.Source == "url" || strings.HasPrefix(p.URL, "git+") }
 
+// optionsComment keeps a package's options in a comment, because pip refuses most of them in a file.
+func optionsComment(p Package) string {
+	if p.Options == "" {
+		return ""
+	}
+	return depfile.OptionsNote + p.Options
+}
+
 func requirements(_ Environment, rev Revision) ([]byte, error) {
 	var b bytes.Buffer
 	for _, p := range rev.Packages {
 		if p.Source == "workspace" && p.Project == "" {
 			b.WriteString(depfile.WorkspaceNote + "\n")
 		}
-		b.WriteString(cmp.Or(p.Project, requirementOf(p)) + "\n")
+		b.WriteString(strings.TrimSpace(cmp.Or(p.Project, requirementOf(p))+"  "+optionsComment(p)) + "\n")
 	}
 	return b.Bytes(), nil
 }
@@ -134,7 +142,8 @@ func channelAlias(packages []Package) string {
 }
 
 func environmentYAML(env Environment, rev Revision) ([]byte, error) {
-	var channels, pip []string
+	var channels []string
+	var pip []*yaml.Node
 	var dependencies []any
 	if env.Manager != "conda" {
 		version, _ := release(rev.Platform.Version)
@@ -143,7 +152,7 @@ func environmentYAML(env Environment, rev Revision) ([]byte, error) {
 	alias := channelAlias(rev.Packages)
 	for _, p := range rev.Packages {
 		if p.Manager == "pip" {
-			pip = append(pip, cmp.Or(p.Project, requirementOf(p)))
+			pip = append(pip, &yaml.Node{Kind: yaml.ScalarNode, Value: cmp.Or(p.Project, requirementOf(p)), LineComment: optionsComment(p)})
 			continue
 		}
 		channel, spec := strings.TrimPrefix(channelURL(p), alias), p.Name+"="+p.Version+"="+p.Build
@@ -156,7 +165,7 @@ func environmentYAML(env Environment, rev Revision) ([]byte, error) {
 		dependencies = append(dependencies, spec)
 	}
 	if len(pip) > 0 {
-		dependencies = append(dependencies, map[string][]string{"pip": pip})
+		dependencies = append(dependencies, map[string][]*yaml.Node{"pip": pip})
 	}
 	var b bytes.Buffer
 	e := yaml.NewEncoder(&b)

@@ -140,6 +140,11 @@ func TestPipRequirementsFileOptions(t *testing.T) {
 		}
 		p.prints(empty, "printf -- '--no-index\\n-f wheels\\nnear' >r.txt", "")
 		p.fails(p.fromFile("r.txt"), "idna")
+		r, err := p.createFrom(&skerryv1.CreateEnvironmentRequest{File: "r", FileContents: map[string]string{"r": "-f ./gone\nnear"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.advises(r, "skerry file put -r DIRECTORY/. gone")
 		for text, want := range map[string]string{"./wheels/" + near + " --hash=sha256:" + strings.Repeat("0", 64): "hash mismatch", "-f /etc\nsix": "environments.find_links", "-f " + files + "2\nsix": "not below a source"} {
 			if _, err := p.createFrom(&skerryv1.CreateEnvironmentRequest{File: "r", FileContents: map[string]string{"r": text}}); err == nil || !strings.Contains(err.Error(), "r:1") || !strings.Contains(err.Error(), want) {
 				t.Errorf("%q: %v", text, err)
@@ -191,6 +196,51 @@ func TestPipBuildWithoutIsolation(t *testing.T) {
 		p.ready(p.change(p.env.ID, envmgr.OpUninstall, "ext"))
 		p.rebuilt(p.has(p.installPaths("plugin", "--no-build-isolation"), "idna=3.10 plugin=1.0 setuptools=79.0.1"))
 	})
+}
+
+func (p *pipTrial) advises(r envmgr.Revision, want string) {
+	p.t.Helper()
+	if r.Failure == nil || !strings.Contains(r.Failure.Remedy, want) {
+		p.t.Errorf("%s with %+v, want a remedy with %q", r.State, r.Failure, want)
+	}
+}
+
+func TestPipRemediesForAVersionFromGit(t *testing.T) {
+	if suitetest.Long() {
+		withPipAndUV(t, remediesForAVersionFromGit)
+		return
+	}
+	t.Parallel()
+	remediesForAVersionFromGit(t, "uv")
+}
+
+// The long form also follows the last remedy, and builds the export of the result.
+func remediesForAVersionFromGit(t *testing.T, manager string) {
+	p := newPipTrial(t, manager)
+	first := p.begin(ada, envmgr.CreateRequest{})
+	p.prints(first, `mkdir demo; echo 'from . import _version' >demo/__init__.py; cat >pyproject.toml <<END
+build-system.requires = ["setuptools", "setuptools-scm>=8", "other; os_name == 'nt'"]
+project = {name = "demo", dynamic = ["version"]}
+tool.setuptools_scm.version_file = "demo/_version.py"
+END`, "")
+	p.advises(p.installPaths("--no-build-isolation", "-e ."), "install 'setuptools-scm>=8' and")
+	if suitetest.Long() {
+		p.advises(p.installPaths("--no-build-isolation", "."), "install 'setuptools-scm>=8' and")
+		p.advises(p.installPaths("-e ."), "--include-sensitive")
+	}
+	p.ready(p.install("setuptools-scm>=8"))
+	p.advises(p.installPaths("--no-build-isolation", "-e ."), "--include-sensitive")
+	if !suitetest.Long() {
+		return
+	}
+	p.prints(first, "git init -q; git add -A; git -c user.name=a -c user.email=a@example.org commit -qm first; git tag v4", "")
+	r := p.ready(p.installPaths("--no-build-isolation", "-e ."))
+	text, _, err := envmgr.Export(p.env, r, envmgr.FormatRequirements)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.prints(first, scriptWriting("r.txt", text), "")
+	p.prints(p.has(p.fromFile("r.txt"), names(r)), "cat /opt/env/lib/*/site-packages/demo-4*/skerry-options", "--no-build-isolation")
 }
 
 const generatingProject = `mkdir -p src/demo; cat >pyproject.toml <<END

@@ -180,6 +180,11 @@ func (p *parser) subsection(key Entry, value *yaml.Node) error {
 		if value.Tag == "!!null" {
 			p.warn(key.At, "the pip section is empty: indent its packages below it")
 		}
+		for _, n := range value.Content {
+			if n.Kind == yaml.ScalarNode { // an alias may lead here again, so the comment is used once
+				n.Value, n.LineComment = n.Value+notedOptions(n.LineComment), ""
+			}
+		}
 		return p.items(value, nil, func(e Entry) error { return p.requirement(include{name: p.Path}, e) })
 	case "sel(linux)", "sel(unix)":
 		return p.condaSpec(p.entry(value))

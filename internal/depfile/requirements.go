@@ -49,7 +49,7 @@ func (p *parser) lines(name, text string) ([]Entry, error) {
 	for line := range strings.SplitSeq(text+"\n", "\n") {
 		number++
 		if strings.Contains(line, "#") {
-			line = comment.ReplaceAllString(line, "")
+			line = withoutComment(line)
 		}
 		line, continued := strings.CutSuffix(strings.TrimRight(line, " \t"), `\`)
 		if joined.Len()+len(line) > maxLine {
@@ -69,6 +69,30 @@ func (p *parser) lines(name, text string) ([]Entry, error) {
 		first = number + 1
 	}
 	return out, nil
+}
+
+// OptionsNote starts a comment with options for the package on its line. Other tools ignore it.
+const OptionsNote = "# skerry: "
+
+// withoutComment removes a line's comment, but keeps the options of an OptionsNote.
+func withoutComment(line string) string {
+	at := comment.FindStringIndex(line)
+	if at == nil {
+		return line
+	}
+	text := line[:at[0]]
+	if strings.TrimSpace(text) == "" {
+		return text
+	}
+	return text + notedOptions(line[at[0]:])
+}
+
+// notedOptions returns the options in a comment, after a space; "" if it has none.
+func notedOptions(text string) string {
+	if options, ok := strings.CutPrefix(strings.TrimSpace(text), OptionsNote+"--"); ok {
+		return " --" + options
+	}
+	return ""
 }
 
 func tooManyLines(at string) error {

@@ -16,7 +16,11 @@ import (
 type Records struct{ Journal *journal.Journal }
 
 func missing(field, what string) error {
-	return envmgr.Refuse(envmgr.NotFound, field, "use an ID, not a number; see skerry env list and skerry env history", "no such %s", what)
+	remedy := "use an ID (rev_...) from skerry env history"
+	if what == "environment" {
+		remedy = "choose a name or ID from skerry env list; other agents' environments are private unless they are shared bases"
+	}
+	return envmgr.Refuse(envmgr.NotFound, field, remedy, "no such %s", what)
 }
 
 func decode[T any](body []byte, err error, field, what string) (T, error) {

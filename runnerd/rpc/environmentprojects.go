@@ -181,8 +181,8 @@ func (u uploads) addLink(ctx context.Context, field string, paths []string) erro
 	}
 	i := slices.IndexFunc(paths, func(name string) bool { return exists(ctx, v, name) })
 	if i < 0 {
-		u.warn(field, fmt.Sprintf("--find-links is ignored: the workspace has no %.120q", paths[0]))
-		return nil
+		u.warn(field, fmt.Sprintf("--find-links is ignored: the workspace has no %.120q; upload the packages to that path, which starts at the workspace root", paths[0]))
+		return u.addArchive(ctx, pyproject.MissingLinks(paths[0]), envmgr.Wheel{Links: true})
 	}
 	links, err := pyproject.ScanLinks(ctx, v, paths[i])
 	if err != nil {

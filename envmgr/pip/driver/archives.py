@@ -67,6 +67,11 @@ def link_directories() -> List[pathlib.Path]:
     return out
 
 
+def missing_links() -> List[str]:
+    """The paths of --find-links that the workspace does not have."""
+    return [name for directory in link_directories() for name in (directory.parent / "omitted").read_text(encoding="utf-8").splitlines()]
+
+
 def unpack(upload: Dict[str, Any]) -> pathlib.Path:
     """Returns the copy of a workspace directory."""
     root = SCRATCH / "sources" / str(upload["name"]).partition(".")[0]

@@ -4,6 +4,7 @@ import pathlib
 import re
 from typing import List
 
+import buildneeds
 import direct
 import options
 from piptool import Pip
@@ -14,11 +15,13 @@ POETRY = '\n[build-system]\nrequires = ["poetry-core"]\nbuild-backend = "poetry.
 
 
 def dependencies(upload: direct.Upload) -> List[str]:
-    project, pip = Project(upload), Pip()
-    complete_poetry(project.copy / "pyproject.toml")
+    pip = Pip()
     pip.build = options.of_build(direct.options_of(upload))
+    project = Project(upload, pip.build + options.ALL)
+    complete_poetry(project.copy / "pyproject.toml")
     extras = ["", *filter(None, upload.get("extras", "").split(","))]
-    needs = [s for s in map(Spec, pip.requires(str(project.copy))) if s.name and any(map(s.applies, extras))]
+    with buildneeds.explained(project.lacking):
+        needs = [s for s in map(Spec, pip.requires(str(project.copy))) if s.name and any(map(s.applies, extras))]
     return [re.sub(r"\s*;.*", "", s.text) for s in needs]
 
 

@@ -6,7 +6,7 @@ import re
 import subprocess
 from typing import List
 
-from step import SCRATCH, Refused
+from step import SCRATCH, UNVERSIONED, Refused
 
 # Both tools indent the output of a build. Its last lines have the reason.
 BUILD_INDENT = "      "
@@ -34,6 +34,9 @@ def reason(output: List[str]) -> str:
     output = [re.sub(rf"-r ({SCRATCH}/requirements\.txt) \(line (\d+)\)", lambda m: linecache.getline(m[1], int(m[2])).strip(), line) for line in output]
     lines = [line for line in output if not re.search(NOISE, line)]
     denials = re.findall(r"Denied by Skerry[^')\n]*\)?|certificate verify failed", "\n".join(lines))
+    unversioned = [line.strip()[:300] for line in lines if any(text in line for text in UNVERSIONED)]
+    if unversioned and not denials:  # the lines after it are advice that does not apply here
+        return unversioned[-1]
     errors: List[str] = []
     build: List[str] = []
     for line in lines:

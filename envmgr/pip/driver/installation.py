@@ -5,6 +5,7 @@ import re
 from typing import Any, Dict, List, Set, Tuple, Union
 
 import archives
+import buildneeds
 import direct
 import options
 import prefix
@@ -151,7 +152,7 @@ class Installation:
 
     def add_direct(self, located: List[Spec], uploads: List[direct.Upload]) -> None:
         """Installs URLs and uploads."""
-        projects = [importlib.import_module("projects").Project(u) for u in uploads if "project" in u]
+        projects = [importlib.import_module("projects").Project(u, self.tool.build) for u in uploads if "project" in u]
         downloads = [importlib.import_module("urls").Download(s) for s in located if s.url.startswith("http")]
         lines = [p.line() for p in projects + downloads] + [str(direct.file_of(u)) for u in uploads if "project" not in u]
         lines += [s.text for s in located if not s.url.startswith("http")]
@@ -161,7 +162,8 @@ class Installation:
             raise Refused("a project, sdist or git URL must be built from source", remedy="repeat without only_binary")
         guessed = direct.likely_names(located, uploads).intersection(BELOW) if BELOW else set()
         self.make_room(guessed)
-        self.build(lines, ", ".join(name for p in projects for name in p.omitted))
+        with buildneeds.explained([need for p in projects for need in p.lacking]):
+            self.build(lines, ", ".join(name for p in projects for name in p.omitted))
         replacing.restore(guessed)
         self.reload([])
         for download in downloads:

@@ -1,7 +1,8 @@
 """The making step: creates the environment, and installs or removes packages."""
 
 import os
-from typing import Any, Dict, List
+import shlex
+from typing import Any, Dict, List, Tuple
 
 import archives
 import bytecode
@@ -12,7 +13,7 @@ import replacing
 from installation import Installation, new_tool
 from overlaps import Overlaps
 from prefix import BELOW, Distribution, name_of
-from step import CERTIFICATES, PLAN, PREFIX, Refused
+from step import CERTIFICATES, PLAN, PREFIX, UNKNOWN, Refused
 
 
 def run() -> Dict[str, Any]:
@@ -29,8 +30,7 @@ def run() -> Dict[str, Any]:
     if PLAN["operation"] == "uninstall":
         fetched, changed = [], uninstall()
     else:
-        installation = Installation()
-        fetched, changed = installation.run(), installation.changed()
+        fetched, changed = install()
     bytecode.update(changed + overlaps.settle())
     return {"fetched": fetched}
 
@@ -40,6 +40,17 @@ def create() -> None:
         command.run([PLAN["interpreter"], "-I", "-m", "venv", "--without-pip", "--symlinks", str(PREFIX)])
     except Refused as e:
         raise Refused(f"the environment could not be made: {e}", remedy="ask the runner's admin to install the venv module (python3-venv)") from None
+
+
+def install() -> Tuple[List[Dict[str, Any]], List[Distribution]]:
+    installation = Installation()
+    try:
+        return installation.run(), installation.changed()
+    except Refused as e:
+        if e.problem["remedy"] == UNKNOWN and archives.missing_links():
+            uploads = " and ".join(f"skerry file put -r DIRECTORY/. {shlex.quote(name)}" for name in archives.missing_links())
+            e.problem["remedy"] = f"upload the directory of --find-links to the workspace ({uploads}), or {UNKNOWN}"
+        raise
 
 
 def uninstall() -> List[Distribution]:

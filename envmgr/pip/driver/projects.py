@@ -6,18 +6,20 @@ import subprocess
 from typing import List
 
 import archives
+import buildneeds
 import direct
 import generated
 import imports
 import prefix
 import record
+from options import NO_ISOLATION
 from step import PLAN, Refused
 
 
 class Project:
     """An unpacked copy of the project. The workspace itself is not visible to a step."""
 
-    def __init__(self, upload: direct.Upload) -> None:
+    def __init__(self, upload: direct.Upload, build: List[str]) -> None:
         self.upload, self.copy, self.home = upload, archives.unpack(upload), direct.WORKSPACE / upload["project"]
         self.editable = bool(upload.get("editable"))
         self.omitted = (self.copy.parent / "omitted").read_text(errors="replace").splitlines()
@@ -28,6 +30,7 @@ class Project:
             (repository.parent / "project").rename(self.copy)
         if (top / ".git" / "index").exists():  # files that were not copied must not mark the version as modified
             subprocess.run(["sh", "-c", "git ls-files -z --deleted | git update-index -z --assume-unchanged --stdin"], cwd=top, check=False)
+        self.lacking = buildneeds.lacking(self.copy) if NO_ISOLATION in build else []
 
     def line(self) -> str:
         return f"--editable {self.copy}" if self.editable else str(self.copy)
@@ -51,13 +54,17 @@ class Project:
             record.edit(d, {name: (d.path.parent / name).read_text(encoding="utf-8").replace(str(self.copy), home)})
 
     def check(self, d: prefix.Distribution) -> None:
-        """Imports an editable project as commands will, with the files that its build generated."""
-        if not self.editable:
-            return
-        generated.keep(d, self.copy, direct.file_of(self.upload))
-        if PLAN.get("skip_import"):
+        """Imports an editable project as commands will, with the files that its build generated.
+
+        The checking step imports other projects, but it does not know what their builds lacked.
+        """
+        if self.editable:
+            generated.keep(d, self.copy, direct.file_of(self.upload))
+        if PLAN.get("skip_import") or not (self.editable or self.lacking):
             return
         module = prefix.name_of(d).replace("-", "_")
-        named = any((self.copy / base / name).exists() for base in (".", "src") for name in (module, module + ".py"))
-        for problem in imports.problems(d, [module] if named else imports.modules(d)):
-            raise Refused(problem["detail"], problem["package"], "fix the project, repeat with skip_import, or install it without -e")
+        named = self.editable and any((self.copy / base / name).exists() for base in (".", "src") for name in (module, module + ".py"))
+        remedy = "fix the project, repeat with skip_import, or install it without -e" if self.editable else ""
+        with buildneeds.explained(self.lacking):
+            for problem in imports.problems(d, [module] if named else imports.modules(d)):
+                raise Refused(problem["detail"], problem["package"], remedy or problem["remedy"])

@@ -17,12 +17,19 @@ CONFLICT = "loosen the versions; to replace an earlier request, name that packag
 UNBUILT = "choose a version with a wheel, or see the log; if the build imports an installed package, add --no-build-isolation to the packages"
 UNISOLATED = "the build imports a package that it does not declare: install that package, and add --no-build-isolation to the packages"
 OTHER_PYTHON = "choose another version, or create an environment with manager conda and a matching python"
+NO_REPOSITORY = (
+    "the build takes its version from git: upload the project with its .git (skerry file put -r --include-sensitive), "
+    "or create a repository, a commit and a tag in the workspace; in place of a source archive, use an sdist or a git URL"
+)
+# How setuptools-scm, dunamai and pbr report that there is no repository.
+UNVERSIONED = ("unable to detect version", "Unable to detect version control system", "Versioning for this project requires")
 # The first text that a failure contains selects its remedy.
 REMEDIES = {
     "special_address": "ask the runner's admin: the source has an address that is not public, which environments.extra_hosts must name with its port",
     "Denied by Skerry": UNREACHABLE,
     "tunnel error": UNREACHABLE,
     "certificate verify failed": "ask the runner's admin to set cert in the host's pip configuration",
+    **dict.fromkeys(UNVERSIONED, NO_REPOSITORY),
     "ModuleNotFoundError": UNISOLATED,
     "requires a different Python": OTHER_PYTHON,
     "No matching distribution found": UNKNOWN,

@@ -23,5 +23,8 @@ func ScanLinks(ctx context.Context, v *workspace.View, name string) (*Project, e
 	return p, nil
 }
 
+// MissingLinks offers no packages. It lists name as omitted, so that a failed install can say what to upload.
+func MissingLinks(name string) *Project { return &Project{omitted: []string{name}} }
+
 // Standalone returns a project that has only a pyproject.toml with this text.
 func Standalone(text string) *Project { return &Project{Dir: ".", manifest: text} }

@@ -100,12 +100,17 @@ func changeStep(rev *skerryv1.EnvironmentRevision) string {
 func envShow(a *app) *cobra.Command {
 	var wait time.Duration
 	c := &cobra.Command{
-		Use: "show REVISION", Short: "Show a revision with all its packages", Args: cobra.ExactArgs(1), Example: "  skerry env show rev_01...\n  skerry env show rev_01... --wait 10m",
+		Use: "show {ENV | REVISION}", Short: "Show a revision, or an environment's head, with all its packages", Args: cobra.ExactArgs(1),
+		Example: "  skerry env show science\n  skerry env show rev_01...\n  skerry env show rev_01... --wait 10m",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			id, err := revisionToShow(cmd.Context(), c, args[0])
+			if err != nil {
+				return err
+			}
 			deadline := time.Now().Add(wait)
 			for {
 				ms := waitMS(time.Until(deadline))
-				res, err := c.Environments.GetRevision(cmd.Context(), connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: args[0], WaitMs: &ms}))
+				res, err := c.Environments.GetRevision(cmd.Context(), connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: id, WaitMs: &ms}))
 				switch {
 				case err != nil:
 					return err
@@ -122,19 +127,35 @@ func envShow(a *app) *cobra.Command {
 	return c
 }
 
+// revisionToShow resolves an environment to its head, or to its newest revision if it has no head.
+func revisionToShow(ctx context.Context, c *client.Client, text string) (string, error) {
+	if strings.HasPrefix(text, "rev_") {
+		return text, nil
+	}
+	res, err := c.Environments.ListRevisions(ctx, connect.NewRequest(&skerryv1.ListRevisionsRequest{EnvironmentId: text}))
+	if err != nil {
+		return "", err
+	}
+	head := res.Msg.GetEnvironment().GetHead()
+	if all := res.Msg.GetRevisions(); head == "" && len(all) > 0 {
+		return all[0].GetId(), nil
+	}
+	return head, nil
+}
+
 // printRevision shows a revision for people.
 func printRevision(a *app, env *skerryv1.Environment, rev *skerryv1.EnvironmentRevision) error {
 	rows := [][]string{{"environment", env.GetId() + "  " + env.GetName()}, {"revision", fmt.Sprintf("%s  number %d, %s", rev.GetId(), rev.GetNumber(), rev.GetState())},
 		{"operation", rev.GetOperation() + " by " + rev.GetManager()}}
 	add := func(name, value string) {
-		if value != "" {
-			rows = append(rows, []string{name, value})
+		for line := range strings.Lines(value) {
+			rows, name = append(rows, []string{name, strings.TrimRight(line, "\r\n")}), ""
 		}
 	}
 	if f := rev.GetFailure(); f != nil {
 		add("failed", f.GetReason()+" "+f.GetStep())
 		add("why", f.GetDetail())
-		add("remedy", f.GetRemedy())
+		add("remedy", strings.NewReplacer("skip_import", "--skip-import", "only_binary", "--only-binary").Replace(f.GetRemedy()))
 	}
 	for _, s := range rev.GetSteps() {
 		add("step "+s.GetName(), s.GetExecutionId())

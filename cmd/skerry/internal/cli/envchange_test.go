@@ -43,3 +43,33 @@ func TestChangeWaitsForAPilot(t *testing.T) {
 		t.Errorf("in the background: exit %d with %q", code, notes)
 	}
 }
+
+// failedLab has the environment lab, whose only revision failed, and science, whose head is not its newest.
+type failedLab struct {
+	rpc.UnimplementedEnvironmentServiceHandler
+}
+
+func (failedLab) ListRevisions(_ context.Context, req *connect.Request[skerryv1.ListRevisionsRequest]) (*connect.Response[skerryv1.ListRevisionsResponse], error) {
+	env := &skerryv1.Environment{Head: map[string]string{"science": "rev_head"}[req.Msg.EnvironmentId]}
+	return connect.NewResponse(&skerryv1.ListRevisionsResponse{Environment: env, Revisions: []*skerryv1.EnvironmentRevision{{Id: "rev_new"}}}), nil
+}
+
+func (failedLab) GetRevision(_ context.Context, req *connect.Request[skerryv1.GetRevisionRequest]) (*connect.Response[skerryv1.GetRevisionResponse], error) {
+	failure := &skerryv1.RevisionFailure{Detail: "no solution\n  needs\x1b x", Remedy: "repeat with skip_import"}
+	return connect.NewResponse(&skerryv1.GetRevisionResponse{Revision: &skerryv1.EnvironmentRevision{Id: req.Msg.RevisionId, Failure: failure}}), nil
+}
+
+func TestEnvShow(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.Handle(rpc.NewEnvironmentServiceHandler(failedLab{}))
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	for arg, id := range map[string]string{"science": "rev_head", "lab": "rev_new", "rev_old": "rev_old"} {
+		code, out, notes := commandAt(t, server.URL, "env", "show", arg)
+		for _, want := range []string{id, "no solution\n ", "  needs\u00b7 x\n", "repeat with --skip-import"} {
+			if code != 0 || !strings.Contains(out, want) {
+				t.Errorf("%s: exit %d with %q and %q, want %q", arg, code, out, notes, want)
+			}
+		}
+	}
+}
