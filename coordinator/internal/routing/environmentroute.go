@@ -22,6 +22,7 @@ func (c *Router) environments() environmentRouter { return environmentRouter{c} 
 // the same error.
 func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
 	missing := problem.Missing(field, "no such %s", map[ids.Kind]string{ids.Environment: "environment", ids.Revision: "revision"}[kind])
+	missing.Remedy = map[ids.Kind]string{ids.Environment: "choose a name or ID from skerry env list", ids.Revision: "use an ID (rev_...) from skerry env history"}[kind]
 	id, err := ids.Parse(kind, text)
 	if err != nil {
 		return Target{}, missing

@@ -27,10 +27,7 @@ def run() -> Dict[str, Any]:
     if CERTIFICATES.exists():
         os.environ["GIT_SSL_CAINFO"] = str(CERTIFICATES)
     overlaps = Overlaps()
-    if PLAN["operation"] == "uninstall":
-        fetched, changed = [], uninstall()
-    else:
-        fetched, changed = install()
+    fetched, changed = ([], uninstall()) if PLAN["operation"] == "uninstall" else install()
     bytecode.update(changed + overlaps.settle())
     return {"fetched": fetched}
 
