@@ -278,9 +278,7 @@ func TestPipEditableBuildOutput(t *testing.T) {
 		p.prints(p.begin(ada, envmgr.CreateRequest{}), generatingProject, "")
 		first := p.has(p.installPaths("-e ."), "demo=1.2")
 		p.prints(first, "echo 'print(7)' >>src/demo/__init__.py; python -c 'import demo'; git -c user.name=a -c user.email=a@example.org commit -qam next; git tag v1.3", "1.2 demo.fast new data 7")
-		if suitetest.Long() {
-			p.prints(p.has(p.installPaths("-e ."), "demo=1.3"), "python -c 'import demo'", "1.3 demo.fast new data 7")
-		}
+		p.prints(p.has(p.installPaths("-e ."), "demo=1.3"), "python -c 'import demo'", "1.3 demo.fast new data 7")
 		gone := p.has(p.change(p.env.ID, envmgr.OpUninstall, "demo"), "")
 		p.prints(gone, "find /opt/env -path '*demo*' -type f ! -name '*.pyc'", "")
 		if _, err := p.environments.Rollback(t.Context(), ada, p.env.ID, first.ID); err != nil {

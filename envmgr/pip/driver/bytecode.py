@@ -23,6 +23,13 @@ for file in open(sys.argv[1], encoding="utf-8").read().splitlines():
 """
 
 
+def discard(d: prefix.Distribution) -> None:
+    """Removes what an earlier version of the package left. Python would not notice that it is stale."""
+    for module in (d.path.parent / f for f in prefix.files(d) if f.endswith(".py")):
+        for cached in module.parent.glob(f"__pycache__/{module.stem}.*.pyc"):
+            cached.unlink()
+
+
 def update(changed: List[prefix.Distribution]) -> None:
     files = {os.path.join(d.path.parent, f) for d in changed for f in prefix.files(d) if f.endswith(".py") and not f.startswith("..")}
     # uv removes the shared __pycache__ along with any top-level module.

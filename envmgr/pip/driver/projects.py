@@ -7,6 +7,7 @@ from typing import List
 
 import archives
 import buildneeds
+import bytecode
 import direct
 import generated
 import imports
@@ -62,6 +63,7 @@ class Project:
             generated.keep(d, self.copy, direct.file_of(self.upload))
         if PLAN.get("skip_import") or not (self.editable or self.lacking):
             return
+        bytecode.discard(d)
         module = prefix.name_of(d).replace("-", "_")
         named = self.editable and any((self.copy / base / name).exists() for base in (".", "src") for name in (module, module + ".py"))
         remedy = "fix the project, repeat with skip_import, or install it without -e" if self.editable else ""
