@@ -106,6 +106,9 @@ func (l Limit) Refusal() *problem.Error {
 // Limits returns the limits that are set, always in the same order.
 func (k *Keeper) Limits(ctx context.Context) ([]Limit, error) { return k.space.get(ctx) }
 
+// Refresh makes the next call of Limits read them again. They are cached for up to a second.
+func (k *Keeper) Refresh() { k.space.forget() }
+
 // Refused counts work that was refused for lack of space.
 func (k *Keeper) Refused() { k.metrics.refused.Inc() }
 

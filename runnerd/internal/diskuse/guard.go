@@ -20,6 +20,7 @@ const (
 // Space is the runner's free space. upkeep.Keeper implements it.
 type Space interface {
 	Limits(ctx context.Context) ([]upkeep.Limit, error)
+	Refresh()
 	Refused()
 }
 
@@ -100,6 +101,13 @@ func (g *Guard) Admit(ctx context.Context, agent string) error {
 	g.mu.Lock()
 	uses := g.last.uses
 	g.mu.Unlock()
+	if refusal(limits, uses, agent) == nil {
+		return nil
+	}
+	g.space.Refresh() // the limits are cached, and the agent may just have freed space
+	if limits, err = g.space.Limits(ctx); err != nil {
+		return err
+	}
 	if refused := refusal(limits, uses, agent); refused != nil {
 		g.space.Refused()
 		return refused
