@@ -39,6 +39,7 @@ for_test() {
 	[ -e /etc/ssl/certs/ca-certificates.crt ] || need+=(ca-certificates)
 	[ -d /usr/share/zoneinfo ] || need+=(tzdata)
 	command -v promtool >/dev/null && command -v prometheus >/dev/null || programs+=(prometheus)
+	[ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream)
 }
 
 for_tools() {
