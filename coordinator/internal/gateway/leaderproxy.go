@@ -19,6 +19,7 @@ import (
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/internal/pause"
+	"skerry.internal/internal/relay"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 )
@@ -172,14 +173,14 @@ func (s *Proxy) newLeaderProxy() http.Handler {
 	if s.Logger != nil {
 		proxy.ErrorLog = slog.NewLogLogger(s.Logger.Handler(), slog.LevelDebug)
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return relay.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
 		// A hijacked connection outlives the server's own stop.
 		stop := context.AfterFunc(s.Background, func() { cancel(rpcerr.ShuttingDown()) })
 		defer stop()
 		proxy.ServeHTTP(w, r.WithContext(ctx))
-	})
+	}))
 }
 
 // relayProblem words the failure of a call that was passed on.

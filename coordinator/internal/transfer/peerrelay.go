@@ -9,6 +9,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/internal/relay"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -49,6 +50,6 @@ func (s *Relay) ServeFetch() http.Handler {
 				s.Refuse(w, r, rpcerr.Unreachable(source).Because(err))
 			},
 		}
-		proxy.ServeHTTP(w, r)
+		relay.Handler(proxy).ServeHTTP(w, r)
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/panics"
+	"skerry.internal/internal/relay"
 	"skerry.internal/internal/toolspec"
 )
 
@@ -38,10 +39,7 @@ func serveAPI(dir string, coordinator http.RoundTripper) (*http.Server, error) {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	proxy := &httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}, Transport: coordinator, FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0)}
-	server := &http.Server{Protocols: &protocols, ReadHeaderTimeout: time.Minute, Handler: panics.Handler(nil, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_ = http.NewResponseController(w).EnableFullDuplex() // a response may start before the request's end was read
-		proxy.ServeHTTP(w, r)
-	}))}
+	server := &http.Server{Protocols: &protocols, ReadHeaderTimeout: time.Minute, Handler: panics.Handler(nil, relay.Handler(proxy))}
 	go func() { _ = server.Serve(ln) }() // ends with Close
 	return server, nil
 }
