@@ -98,6 +98,7 @@ type Coordinator struct {
 	state    *state.State
 	node     *consensus.Node
 	links    *links.Set
+	events   links.Events
 	identity *pki.Identity
 	parts
 
@@ -121,6 +122,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Coordinator, error) {
 	}
 	c := &Coordinator{cfg: cfg.withDefaults(), logger: deps.Logger, metrics: newMetrics(deps.Registerer), clock: deps.clock(), version: deps.Version, hooks: deps.hooks,
 		state: state.NewReplicating(cfg.Replication.Policy != skerryv1.ReplicateNone), links: links.NewSet()}
+	c.state.WatchRunners(c.events.Changed)
 	c.settings.cfg.Store(&cfg)
 	c.reporter = reporter{report: deps.Report, settings: &c.settings}
 	var err error

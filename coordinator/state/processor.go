@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -24,9 +25,10 @@ func (s *State) Apply(entries []Entry) []*raftlogv1.Answer {
 	txn := s.db.Load().Txn(true)
 	defer txn.Abort()
 	var changes touched
-	p := processor{Reader: Reader{txn: txn}, memory: s.memory, changes: &changes}
+	p := processor{Reader: Reader{txn: txn}, memory: s.memory, changes: &changes, watchRunners: s.watchRunners}
 	answers := make([]*raftlogv1.Answer, len(entries))
 	for i, entry := range entries {
+		p.time = entry.Command.GetTime()
 		answers[i] = p.apply(entry)
 	}
 	txn.Commit()
@@ -48,6 +50,9 @@ type processor struct {
 	memory *memory
 	// nil: nobody is told.
 	changes *touched
+
+	watchRunners RunnerWatcher
+	time         *timestamppb.Timestamp // of the current command
 }
 
 func (p processor) apply(entry Entry) *raftlogv1.Answer {
@@ -69,6 +74,7 @@ func (p processor) apply(entry Entry) *raftlogv1.Answer {
 
 func (p processor) put(table string, record any) {
 	p.changes.mark(table)
+	p.reportRunner(record, false)
 	if err := p.txn.Insert(table, record); err != nil {
 		panic(fmt.Sprintf("state: insert into %s: %v", table, err))
 	}
@@ -76,6 +82,7 @@ func (p processor) put(table string, record any) {
 
 func (p processor) remove(table string, record any) {
 	p.changes.mark(table)
+	p.reportRunner(record, true)
 	if err := p.txn.Delete(table, record); err != nil {
 		panic(fmt.Sprintf("state: delete from %s: %v", table, err))
 	}

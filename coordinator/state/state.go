@@ -27,6 +27,8 @@ type State struct {
 	// Closed and renewed after each change.
 	changed atomic.Pointer[chan struct{}]
 	waiters waiters
+
+	watchRunners RunnerWatcher
 }
 
 // New is the empty state.

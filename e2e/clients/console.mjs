@@ -2,6 +2,7 @@
 // and passes its details as JSON. With CONSOLE_SHOTS set, screenshots go to that directory.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { chromium } from "playwright-core";
 
 const given = JSON.parse(process.argv[2]);
@@ -16,7 +17,7 @@ function skerry(token, ...args) {
 }
 
 async function newPage() {
-  const page = await (await browser.newContext({ viewport: { width: 1280, height: 800 } })).newPage();
+  const page = await (await browser.newContext({ viewport: { width: 1366, height: 768 } })).newPage();
   page.setDefaultTimeout(60_000);
   page.on("pageerror", (error) => problems.push(`${page.url()}: ${error}`));
   page.on("console", (m) => /Content Security Policy/.test(m.text()) && problems.push(`${page.url()}: ${m.text()}`));
@@ -49,7 +50,7 @@ async function see(page, name, ...texts) {
   await page.setViewportSize({ width: 360, height: 740 });
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= 360), `${name} is wider than 360 px`);
   if (shots) await page.screenshot({ path: `${shots}/${name}-360.png` });
-  await page.setViewportSize({ width: 1280, height: 800 });
+  await page.setViewportSize({ width: 1366, height: 768 });
 }
 
 async function emptyAndErrorStates() {
@@ -141,18 +142,54 @@ async function agent() {
   return page;
 }
 
+// readingsFit checks that each device's widest readings stay on one line inside its tile, at any window size.
+async function readingsFit(page) {
+  for (const width of [1024, 1280, 1920, 1366]) {
+    await page.setViewportSize({ width, height: 768 });
+    const broken = await page.locator(".devices li").evaluateAll((tiles) => tiles.filter((tile) => {
+      const temperature = [...tile.querySelectorAll("small")].find((s) => s.textContent.includes("°C"));
+      const meter = tile.querySelector("meter");
+      temperature.textContent = "100 °C";
+      meter.nextElementSibling.textContent = "100%";
+      const box = temperature.getBoundingClientRect();
+      return temperature.getClientRects().length > 1 || box.top > meter.getBoundingClientRect().bottom || box.right > tile.getBoundingClientRect().right;
+    }).length);
+    assert.equal(broken, 0, `readings wrap at ${width} px`);
+  }
+}
+
+async function access(page) {
+  await open(page, "Workspaces");
+  await see(page, "workspaces", "Total size", "npu-2", "KiB");
+  await open(page, "ada");
+  await see(page, "agent", "npu-1", "valid");
+  await open(page, "Agents");
+  await see(page, "agents", "ada", "newcomer", "other");
+  await open(page, "Tokens");
+  await see(page, "tokens", "tool policy", "this session");
+  await page.getByRole("searchbox").fill("newcomer");
+  await press(page, "button", "Filter");
+  await press(page, "button", "Revoke");
+  await see(page, "token-revoked", "revoked");
+  assert.throws(() => skerry(given.newcomer, "token", "show"), /revoked/);
+}
+
 async function admin() {
   const page = await newPage();
   await signIn(page, given.admin);
   await see(page, "fleet", "npu-1", "npu-2", "healthy");
   await open(page, "Devices");
-  await see(page, "devices", "held", "ada");
+  await see(page, "devices", "held", "ada", "°C");
+  await readingsFit(page);
   await open(page, "Pools");
   await see(page, "pools", "There are no pools");
   await open(page, "Transfers");
   await see(page, "transfers", "ada", "completed");
   await open(page, "Usage");
   await see(page, "usage", "CPU hours", "agent ada");
+  const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "Download CSV by day" }).click()]);
+  assert.match(readFileSync(await download.path(), "utf8"), /^first_day,[^]*,ada,/);
+  await access(page);
   await open(page, "Approvals");
   await see(page, "approvals", "rm -r <b>results</b>");
   await press(page, "button", "Approve");
@@ -177,9 +214,18 @@ async function admin() {
   await open(page, "Queue");
   await see(page, "queue", "execution " + given.running);
   assert.ok(!(await page.content()).includes("epoch"), "an admin sees another agent's command");
+  await navigate(page, () => page.getByRole("row", { name: /queued/ }).getByRole("link").first().click());
+  await see(page, "queued", "Waits for", "ada");
+  await open(page, "open it");
+  await see(page, "queued-running", given.running, "Running for");
+  await open(page, "Queue");
   await navigate(page, () => page.getByRole("row", { name: new RegExp("^" + given.running) }).getByRole("button", { name: "Cancel" }).click());
+  await page.goto(ui + "runners/npu-1");
+  await see(page, "runner-devices", "Load", "joined");
   await page.goto(ui + "audit?action=CordonRunner");
   await see(page, "audit", "CordonRunner", "console", "npu-2");
+  await page.goto(ui + "audit?action=SignIn");
+  await see(page, "audit-sign-ins", "newcomer", "refused");
 }
 
 try {

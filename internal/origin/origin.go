@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Header has the interface, and for MCP a space and the tool's name.
+// Header has the interface, and for MCP a space and the tool's name. The console names its Step there.
 const Header = "Skerry-Via"
 
 // Interfaces that a client can report.
@@ -19,8 +19,14 @@ const (
 	Console = "console"
 )
 
+// Steps of a console session. Each is the action of the audit record of its GetOwnToken call.
+const (
+	SignIn  = "SignIn"
+	SignOut = "SignOut"
+)
+
 // Origin is where a call comes from. The zero value is a plain API call.
-type Origin struct{ Via, Tool string }
+type Origin struct{ Via, Tool, Step string }
 
 type (
 	originKey  struct{}
@@ -41,7 +47,7 @@ func Of(ctx context.Context) Origin {
 // Write sets the header, unless o is zero.
 func (o Origin) Write(h http.Header) {
 	if o.Via != "" {
-		h.Set(Header, strings.TrimSpace(o.Via+" "+toolName(o.Tool)))
+		h.Set(Header, strings.TrimSpace(o.Via+" "+toolName(o.Tool)+o.Step))
 	}
 }
 
@@ -49,6 +55,9 @@ func (o Origin) Write(h http.Header) {
 func Read(h http.Header) Origin {
 	switch via, tool, _ := strings.Cut(h.Get(Header), " "); via {
 	case CLI, Console:
+		if via == Console && (tool == SignIn || tool == SignOut) {
+			return Origin{Via: via, Step: tool}
+		}
 		return Origin{Via: via}
 	case MCP:
 		return Origin{Via: via, Tool: toolName(tool)}

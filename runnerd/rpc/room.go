@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -26,6 +27,7 @@ func (h *hostRoom) get(dir string) *skerryv1.HostRoom {
 	}
 	h.now, h.read = &skerryv1.HostRoom{}, time.Now()
 	h.now.Memory, h.now.MemoryFree = memory()
+	h.now.Load, h.now.Cpus = loadAverage()
 	var fs unix.Statfs_t
 	if unix.Statfs(dir, &fs) == nil {
 		h.now.Disk, h.now.DiskFree = fs.Blocks*uint64(fs.Bsize), fs.Bavail*uint64(fs.Bsize)
@@ -51,4 +53,18 @@ func memory() (all, free uint64) {
 	}
 	info, _ := proc.Meminfo() // empty after an error
 	return *cmp.Or(info.MemTotalBytes, new(uint64)), *cmp.Or(info.MemAvailableBytes, new(uint64))
+}
+
+// loadAverage returns the host's load over the last minute and its CPUs. The load is rounded, so that
+// an idle host reports nothing new.
+func loadAverage() (load *float64, cpus uint32) {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return nil, 0
+	}
+	if average, err := proc.LoadAvg(); err == nil {
+		load = new(math.Round(average.Load1*10) / 10)
+	}
+	stat, _ := proc.Stat() // empty after an error
+	return load, uint32(len(stat.CPU))
 }

@@ -135,7 +135,7 @@ func actionOf(path string) string {
 
 // knownAction reports whether a record can have the action, ignoring case.
 func knownAction(action string) bool {
-	names := []string{actionCallTool, actionAdminToken, actionConnect, actionUnknown, actionPrune, actionRecover, actionDrop}
+	names := []string{actionCallTool, actionAdminToken, actionConnect, actionUnknown, actionPrune, actionRecover, actionDrop, origin.SignIn, origin.SignOut}
 	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.v1", func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			methods := file.Services().Get(i).Methods()
@@ -153,6 +153,9 @@ func newEntry(ctx context.Context, id auth.Identity, action string) entry {
 	address, remote := ctx.Value(addressKey{}).(string)
 	record := &skerryv1.AuditRecord{Agent: id.Subject, Role: id.Role, Project: id.Agent.GetProject(), TokenId: id.TokenID,
 		Address: address, Via: cmp.Or(from.Via, viaAPI), Tool: from.Tool, Action: action}
+	if from.Step != "" && action == "GetOwnToken" {
+		record.Action = from.Step
+	}
 	switch {
 	case !remote:
 		record.Via, record.Role = viaSocket, skerryv1.RoleAdmin
@@ -208,6 +211,9 @@ type call struct {
 func (r *Recorder) begin(ctx context.Context, procedure string) *call {
 	rule, id := rules.For(procedure), auth.Caller(ctx)
 	c := &call{recorder: r, covered: r.covers(rule), began: time.Now(), entry: newEntry(ctx, id, actionOf(procedure))}
+	if action := c.entry.record.Action; action == origin.SignIn || action == origin.SignOut {
+		c.covered = true
+	}
 	if peer, ok := auth.CallingPeer(ctx); ok && rule.Open() {
 		c.entry.record.Agent = peer.Name // without a role: the handler may still reject the certificate
 	}

@@ -22,6 +22,9 @@ var actions = map[string]func(v *visit) (any, error){
 		return call(v, v.api.executions.CancelExecution, &skerryv1.CancelExecutionRequest{
 			ExecutionId: v.PathValue("id"), Reason: "cancelled in the console by " + v.Token.GetSubject()})
 	},
+	"tokens/{id}/revoke": func(v *visit) (any, error) {
+		return call(v, v.api.tokens.RevokeToken, &skerryv1.RevokeTokenRequest{TokenId: v.PathValue("id")})
+	},
 	"approvals/{id}": func(v *visit) (any, error) {
 		return call(v, v.api.approvals.DecideApproval, &skerryv1.DecideApprovalRequest{
 			ApprovalId: v.PathValue("id"), Approve: v.PostFormValue("decision") == "approve", Reason: v.PostFormValue("reason")})

@@ -11,6 +11,7 @@ import (
 
 // api has the clients that pages use.
 type api struct {
+	agents       rpc.AgentServiceClient
 	approvals    rpc.ApprovalServiceClient
 	artifacts    rpc.ArtifactServiceClient
 	audit        rpc.AuditServiceClient
@@ -32,6 +33,7 @@ func newAPI(calls http.Handler) *api {
 	const base = inprocess.BaseURL
 	h := asVisitor{calls}
 	return &api{
+		agents:       rpc.NewAgentServiceClient(h, base),
 		approvals:    rpc.NewApprovalServiceClient(h, base),
 		artifacts:    rpc.NewArtifactServiceClient(h, base),
 		audit:        rpc.NewAuditServiceClient(h, base),
@@ -52,11 +54,11 @@ func newAPI(calls http.Handler) *api {
 
 type callerKey struct{}
 
-// caller is whom an API call is made for.
-type caller struct{ secret, address string }
+// caller is whom an API call is made for. step is set if the call begins or ends a session.
+type caller struct{ secret, address, step string }
 
-func withCaller(r *http.Request, secret string) context.Context {
-	return context.WithValue(r.Context(), callerKey{}, caller{secret, r.RemoteAddr})
+func withCaller(r *http.Request, secret, step string) context.Context {
+	return context.WithValue(r.Context(), callerKey{}, caller{secret, r.RemoteAddr, step})
 }
 
 // asVisitor makes calls with the token and address of the caller in their context.
@@ -67,7 +69,7 @@ func (p asVisitor) Do(r *http.Request) (*http.Response, error) {
 	who, _ := r.Context().Value(callerKey{}).(caller)
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", "Bearer "+who.secret)
-	r.Header.Set(origin.Header, origin.Console)
+	origin.Origin{Via: origin.Console, Step: who.step}.Write(r.Header)
 	r.RemoteAddr = who.address
 	return inprocess.Stream(p.handler, r), nil
 }

@@ -47,6 +47,11 @@ func New(calls http.Handler, log *slog.Logger) http.Handler {
 		"devices":           {"devices", devicesPage},
 		"pools":             {"pools", poolsPage},
 		"queue":             {"queue", queuePage},
+		"queue/{id}":        {"queued", queuedPage},
+		"agents":            {"agents", agentsPage},
+		"agents/{name}":     {"agent", agentPage},
+		"tokens":            {"tokens", tokensPage},
+		"workspaces":        {"workspaces", workspacesPage},
 		"transfers":         {"transfers", transfersPage},
 		"usage":             {"usage", usagePage},
 		"audit":             {"audit", auditPage},
@@ -71,6 +76,7 @@ func New(calls http.Handler, log *slog.Logger) http.Handler {
 	}
 	mux.Handle("GET "+Path+"{$}", c.signedIn(home))
 	mux.Handle("GET "+Path+"executions/{id}/log", c.signedIn(streamLog))
+	mux.Handle("GET "+Path+"usage.csv", c.signedIn(usageCSV))
 	mux.Handle("GET "+Path+"raw", c.signedIn(rawFile))
 	mux.Handle("GET "+Path+"artifacts/{id}/raw", c.signedIn(rawArtifact))
 	mux.Handle("GET "+Path, c.signedIn(noSuchPage))

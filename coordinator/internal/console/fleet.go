@@ -9,7 +9,11 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const runnersPerPage = 100
+const (
+	runnersPerPage = 100
+	// runnerWorkspaces is how many of its largest workspaces a runner's page shows.
+	runnerWorkspaces = 10
+)
 
 type fleetData struct {
 	Cluster                                     *skerryv1.GetClusterStatusResponse
@@ -77,14 +81,15 @@ type runnerData struct {
 
 func runnerPage(v *visit) (any, error) {
 	name := v.PathValue("name")
-	workspaces, err := call(v, v.api.workspaces.ListWorkspaces, &skerryv1.ListWorkspacesRequest{All: true, Runner: name, Limit: 100, PageToken: v.Query("page")})
+	workspaces, err := call(v, v.api.workspaces.ListWorkspaces, &skerryv1.ListWorkspacesRequest{All: true, LargestFirst: true, Runner: name, Limit: runnerWorkspaces})
 	if err != nil {
 		return nil, err
 	}
-	list, err := call(v, v.api.runners.ListRunners, &skerryv1.ListRunnersRequest{})
+	list, err := call(v, v.api.runners.ListRunners, &skerryv1.ListRunnersRequest{Runner: name})
 	if err != nil {
 		return nil, err
 	}
+	// An older leader returns all runners.
 	i := slices.IndexFunc(list.Runners, func(r *skerryv1.Runner) bool { return r.Name == name })
 	if i < 0 {
 		return nil, problem.Missing("runner", "no runner %.64q", name)

@@ -10,9 +10,9 @@ import (
 
 const rowsPerPage = 50
 
-func queuePage(v *visit) (any, error) {
-	return call(v, v.api.executions.ListExecutions, &skerryv1.ListExecutionsRequest{
-		Everybody: true, State: v.Query("state"), Runner: v.Query("runner"), Limit: rowsPerPage, PageToken: v.Query("page")})
+func workspacesPage(v *visit) (any, error) {
+	return call(v, v.api.workspaces.ListWorkspaces, &skerryv1.ListWorkspacesRequest{All: true, LargestFirst: true,
+		Agent: strings.TrimSpace(v.Query("agent")), Runner: strings.TrimSpace(v.Query("runner")), Limit: rowsPerPage, PageToken: v.Query("page")})
 }
 
 func executionsPage(v *visit) (any, error) {

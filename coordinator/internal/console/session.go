@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+
+	"skerry.internal/internal/origin"
 )
 
 const (
@@ -102,7 +104,7 @@ func (c *console) loginForm(w http.ResponseWriter, r *http.Request) {
 
 func (c *console) login(w http.ResponseWriter, r *http.Request) {
 	secret, next := strings.Trim(r.PostFormValue("token"), " \t\r\n\ufeff"), r.PostFormValue("next")
-	v, err := c.signIn(r, secret)
+	v, err := c.signIn(r, secret, origin.SignIn)
 	if connect.CodeOf(err) == connect.CodeUnauthenticated {
 		why, _, _ := strings.Cut(message(err), ";") // the API's remedy is about headers
 		err = connect.NewError(connect.CodeUnauthenticated, errors.New(why))
@@ -117,7 +119,11 @@ func (c *console) login(w http.ResponseWriter, r *http.Request) {
 }
 
 func (c *console) logout(w http.ResponseWriter, r *http.Request) {
+	secret, ok := c.sessions.find(sessionID(r))
 	c.sessions.end(sessionID(r))
+	if ok {
+		_, _ = c.signIn(r, secret, origin.SignOut) // only for the record
+	}
 	gone := cookie(r, "")
 	gone.MaxAge = -1
 	http.SetCookie(w, gone)

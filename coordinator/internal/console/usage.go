@@ -3,11 +3,14 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"mime"
+	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 
+	"skerry.internal/internal/usagecsv"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -33,9 +36,32 @@ type bar struct {
 	X, Y       int
 }
 
+func getUsage(v *visit, daily bool) (*skerryv1.GetUsageResponse, error) {
+	return call(v, v.api.usage.GetUsage, &skerryv1.GetUsageRequest{FirstDay: v.Query("from"), LastDay: v.Query("to"), By: v.Query("by"),
+		Project: strings.TrimSpace(v.Query("project")), Agent: strings.TrimSpace(v.Query("agent")), Daily: daily})
+}
+
+// usageCSV sends all rows of the page, as skerry usage --csv prints them.
+func usageCSV(w http.ResponseWriter, v *visit) error {
+	usage, err := getUsage(v, v.Query("daily") != "")
+	if err != nil {
+		return err
+	}
+	name := "usage-" + usage.FirstDay + "-to-" + usage.LastDay
+	if v.Query("daily") != "" {
+		name += "-daily"
+	}
+	if len(usage.UnreachableRunners) > 0 {
+		name += "-incomplete"
+	}
+	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name + ".csv"}))
+	_ = usagecsv.Write(w, usage) // it fails only if the browser has gone
+	return nil
+}
+
 func usagePage(v *visit) (any, error) {
-	usage, err := call(v, v.api.usage.GetUsage, &skerryv1.GetUsageRequest{
-		FirstDay: v.Query("from"), LastDay: v.Query("to"), By: v.Query("by"), Project: strings.TrimSpace(v.Query("project"))})
+	usage, err := getUsage(v, false)
 	if err != nil {
 		return nil, err
 	}

@@ -30,9 +30,9 @@ func call[Req, Res any](v *visit, method func(context.Context, *connect.Request[
 	return res.Msg, nil
 }
 
-// signIn returns a visit with the token's identity.
-func (c *console) signIn(r *http.Request, secret string) (*visit, error) {
-	v := &visit{Request: r.WithContext(withCaller(r, secret)), api: c.api}
+// signIn returns a visit with the token's identity. The audit log records a step, if there is one.
+func (c *console) signIn(r *http.Request, secret, step string) (*visit, error) {
+	v := &visit{Request: r.WithContext(withCaller(r, secret, step)), api: c.api}
 	own, err := call(v, c.api.tokens.GetOwnToken, &skerryv1.GetOwnTokenRequest{})
 	v.Token = own.GetToken()
 	return v, err
@@ -46,7 +46,7 @@ func (c *console) signedIn(handle func(http.ResponseWriter, *visit) error) http.
 			toLogin(w, r)
 			return
 		}
-		v, err := c.signIn(r, secret)
+		v, err := c.signIn(r, secret, "")
 		if err == nil {
 			err = handle(w, v)
 		}

@@ -63,7 +63,7 @@ func (s *WorkspaceService) SetReplication(ctx context.Context, req *connect.Requ
 	switch req.Msg.GetPolicy() {
 	case skerryv1.ReplicateInterval:
 		if interval < leastReplicaInterval || interval > mostReplicaInterval {
-			return nil, problem.Invalid("intervalS", "use 10 to 604800", "is %d", interval)
+			return nil, problem.Invalid("intervalS", "use 10 to 604800 seconds", "is %d seconds", interval)
 		}
 	case "", skerryv1.ReplicateNone, skerryv1.ReplicateOnCommit:
 		if interval != 0 {

@@ -33,6 +33,7 @@ const (
 type Heads struct {
 	Store      statestore.Store
 	Leadership leadership
+	Events     *links.Events
 	Logger     *slog.Logger
 	Slots      chan struct{} // one for each command in flight
 }
@@ -58,7 +59,9 @@ func (h *Heads) FollowHeads(ctx context.Context, l *links.Link) error {
 		l.Running.Store(msg.GetRunning())
 		l.Queued.Store(msg.GetQueued())
 		if msg.GetInventory() || len(msg.GetDevices())+len(msg.GetEnvironments()) > 0 {
+			old := l.Inventory().LaunchProblem
 			l.Take(msg)
+			h.Events.LaunchProblem(h.Store.Read(), l.Name, old, l.Inventory().LaunchProblem)
 		}
 		feed.offer(msg.GetWorkspaces())
 	}

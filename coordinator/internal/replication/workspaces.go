@@ -12,7 +12,6 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -39,8 +38,7 @@ func (s *WorkspaceService) ListWorkspaces(ctx context.Context, req *connect.Requ
 		return s.listAll(s.Store.Read(), id, req.Msg)
 	}
 	for _, ws := range id.UsableWorkspaces(s.Store.Read()) {
-		wanted := req.Msg.GetRunner() == "" || req.Msg.GetRunner() == ws.GetRunner()
-		if wanted && (ws.GetAgent() == id.Subject || req.Msg.GetDescendants()) {
+		if wanted(req.Msg, ws) && (ws.GetAgent() == id.Subject || req.Msg.GetDescendants() || req.Msg.GetAgent() != "") {
 			out.Workspaces = append(out.Workspaces, s.current(ctx, ws))
 		}
 	}
@@ -54,34 +52,6 @@ func (s *WorkspaceService) RepairWorkspace(ctx context.Context, req *connect.Req
 		return nil, err
 	}
 	return routing.Forward(ctx, to, req.Msg, to.Link.Workspaces.RepairWorkspace, routing.Repeatable)
-}
-
-const (
-	defaultWorkspaces = 200
-	maxWorkspaces     = 1000
-)
-
-// listAll lists the workspaces of all agents as the state has them: an admin
-// must know what lies on a runner that is down.
-func (s *WorkspaceService) listAll(view state.Reader, id auth.Identity, req *skerryv1.ListWorkspacesRequest) (*connect.Response[skerryv1.ListWorkspacesResponse], error) {
-	limit := int(req.GetLimit())
-	switch {
-	case id.Role != skerryv1.RoleAdmin:
-		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use an admin token, or omit the option all", "only an admin can list the workspaces of all agents")
-	case limit > maxWorkspaces:
-		return nil, problem.Limit("limit", "1000 workspaces", "request fewer and use nextPageToken")
-	case limit == 0:
-		limit = defaultWorkspaces
-	}
-	out := &skerryv1.ListWorkspacesResponse{}
-	for _, ws := range view.WorkspacesAfter(req.GetPageToken(), req.GetRunner(), limit+1) {
-		if len(out.Workspaces) == limit {
-			out.NextPageToken = out.Workspaces[limit-1].GetId()
-			break
-		}
-		out.Workspaces = append(out.Workspaces, s.knownWorkspace(ws))
-	}
-	return connect.NewResponse(out), nil
 }
 
 func (s *WorkspaceService) current(ctx context.Context, ws *raftlogv1.Workspace) *skerryv1.Workspace {

@@ -66,6 +66,7 @@ const (
 type Acceptor struct {
 	Store       statestore.Store
 	Links       *links.Set
+	Events      *links.Events
 	Completions completions
 	Grants      grants
 	Heads       heads
@@ -164,17 +165,29 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 		return rpcerr.ShuttingDown()
 	}
 	defer a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
+	if view := a.Store.Read(); view.Runner(l.Name).GetState() == skerryv1.RunnerUp {
+		a.Events.Add(view, l.Name, "reconnected", "")
+	}
 	if err := a.commitRunnerState(ctx, l.Name, skerryv1.RunnerUp); err != nil {
 		return fmt.Errorf("mark runner up: %w", err)
 	}
 	a.Logger.InfoContext(ctx, "runner up", "runner", l.Name, "number", l.Number)
 	err := a.follow(ctx, l)
+	a.Events.Add(a.Store.Read(), l.Name, "disconnected", departure(err))
 	a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
 	// The runner may be stopping in order: its running calls may still answer.
 	draining, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	l.Conn.Drain(draining)
 	return err
+}
+
+// departure describes why a runner's stream ended.
+func departure(err error) string {
+	if err == nil {
+		return "the runner closed its link"
+	}
+	return "the link ended: " + err.Error()
 }
 
 // follow takes in what the runner tells until its stream of workspaces ends.

@@ -24,6 +24,7 @@ type Service struct {
 	Store   statestore.Store
 	Links   links.Directory
 	Damage  *links.Damage
+	Events  *links.Events
 	Placer  placer
 	Version string
 	Policy  string
@@ -31,8 +32,19 @@ type Service struct {
 
 // ListRunners implements RunnerServiceHandler: the replicated state with the
 // live links' load.
-func (s *Service) ListRunners(ctx context.Context, _ *connect.Request[skerryv1.ListRunnersRequest]) (*connect.Response[skerryv1.ListRunnersResponse], error) {
+func (s *Service) ListRunners(ctx context.Context, req *connect.Request[skerryv1.ListRunnersRequest]) (*connect.Response[skerryv1.ListRunnersResponse], error) {
 	out := &skerryv1.ListRunnersResponse{}
+	if name := req.Msg.GetRunner(); name != "" {
+		view, id := s.Store.Read(), auth.Caller(ctx)
+		if err := routing.CheckRunner(view, id, name, "runner"); err != nil {
+			return nil, err
+		}
+		out.Runners = []*skerryv1.Runner{s.apiRunner(view.Runner(name))}
+		if id.Role == skerryv1.RoleAdmin {
+			out.Runners[0].Events = s.Events.Of(name)
+		}
+		return connect.NewResponse(out), nil
+	}
 	for _, r := range s.Store.Read().Runners() {
 		if auth.Caller(ctx).Allows(r.GetName()) {
 			out.Runners = append(out.Runners, s.apiRunner(r))

@@ -747,7 +747,9 @@ func (x *RemoveRunnerResponse) GetLostWorkspaces() []string {
 }
 
 type ListRunnersRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this runner. An admin also gets its events.
+	Runner        string `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -780,6 +782,13 @@ func (x *ListRunnersRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ListRunnersRequest.ProtoReflect.Descriptor instead.
 func (*ListRunnersRequest) Descriptor() ([]byte, []int) {
 	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListRunnersRequest) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
 }
 
 type ListRunnersResponse struct {
@@ -863,7 +872,9 @@ type Runner struct {
 	// The pool of a pilot.
 	Pool string `protobuf:"bytes,30,opt,name=pool,proto3" json:"pool,omitempty"`
 	// Describes damage in its store that is not repaired yet. Empty if none is known.
-	Damage        string `protobuf:"bytes,31,opt,name=damage,proto3" json:"damage,omitempty"`
+	Damage string `protobuf:"bytes,31,opt,name=damage,proto3" json:"damage,omitempty"`
+	// Up to 20, newest first, if the request named this runner. Coordinators keep them in memory.
+	Events        []*RunnerEvent `protobuf:"bytes,32,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1052,6 +1063,76 @@ func (x *Runner) GetDamage() string {
 	return ""
 }
 
+func (x *Runner) GetEvents() []*RunnerEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+// RunnerEvent is a change in a runner's condition.
+type RunnerEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Time  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// "joined", "up", "down", "disconnected", "reconnected", "version_changed", "cordoned",
+	// "draining", "drained", "uncordoned", "launch_failing" or "launch_recovered".
+	Kind          string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Message       string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunnerEvent) Reset() {
+	*x = RunnerEvent{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunnerEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunnerEvent) ProtoMessage() {}
+
+func (x *RunnerEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunnerEvent.ProtoReflect.Descriptor instead.
+func (*RunnerEvent) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RunnerEvent) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *RunnerEvent) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *RunnerEvent) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
 // Capacity is what commands can reserve on a runner. Memory is in bytes.
 type Capacity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1070,7 +1151,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	mi := &file_skerry_v1_runner_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1082,7 +1163,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	mi := &file_skerry_v1_runner_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1095,7 +1176,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Capacity) GetCpus() float64 {
@@ -1150,18 +1231,22 @@ func (x *Capacity) GetMaxShm() uint64 {
 // HostRoom is what a host has of memory, and of the disk that the runner's data lies
 // on, in bytes; what is free is told some seconds late and to a hundredth.
 type HostRoom struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Memory        uint64                 `protobuf:"varint,1,opt,name=memory,proto3" json:"memory,omitempty"`
-	MemoryFree    uint64                 `protobuf:"varint,2,opt,name=memory_free,json=memoryFree,proto3" json:"memory_free,omitempty"`
-	Disk          uint64                 `protobuf:"varint,3,opt,name=disk,proto3" json:"disk,omitempty"`
-	DiskFree      uint64                 `protobuf:"varint,4,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Memory     uint64                 `protobuf:"varint,1,opt,name=memory,proto3" json:"memory,omitempty"`
+	MemoryFree uint64                 `protobuf:"varint,2,opt,name=memory_free,json=memoryFree,proto3" json:"memory_free,omitempty"`
+	Disk       uint64                 `protobuf:"varint,3,opt,name=disk,proto3" json:"disk,omitempty"`
+	DiskFree   uint64                 `protobuf:"varint,4,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
+	// The host's one-minute load average, to a tenth. Unset for an older runner.
+	Load *float64 `protobuf:"fixed64,5,opt,name=load,proto3,oneof" json:"load,omitempty"`
+	// The host's CPUs, including those that the runner may not use.
+	Cpus          uint32 `protobuf:"varint,6,opt,name=cpus,proto3" json:"cpus,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HostRoom) Reset() {
 	*x = HostRoom{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[16]
+	mi := &file_skerry_v1_runner_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1258,7 @@ func (x *HostRoom) String() string {
 func (*HostRoom) ProtoMessage() {}
 
 func (x *HostRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[16]
+	mi := &file_skerry_v1_runner_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1271,7 @@ func (x *HostRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostRoom.ProtoReflect.Descriptor instead.
 func (*HostRoom) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HostRoom) GetMemory() uint64 {
@@ -1217,6 +1302,20 @@ func (x *HostRoom) GetDiskFree() uint64 {
 	return 0
 }
 
+func (x *HostRoom) GetLoad() float64 {
+	if x != nil && x.Load != nil {
+		return *x.Load
+	}
+	return 0
+}
+
+func (x *HostRoom) GetCpus() uint32 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
 // DeviceCount is how many devices of a kind a runner has.
 type DeviceCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1230,7 +1329,7 @@ type DeviceCount struct {
 
 func (x *DeviceCount) Reset() {
 	*x = DeviceCount{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[17]
+	mi := &file_skerry_v1_runner_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1341,7 @@ func (x *DeviceCount) String() string {
 func (*DeviceCount) ProtoMessage() {}
 
 func (x *DeviceCount) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[17]
+	mi := &file_skerry_v1_runner_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1354,7 @@ func (x *DeviceCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCount.ProtoReflect.Descriptor instead.
 func (*DeviceCount) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeviceCount) GetKind() string {
@@ -1302,7 +1401,7 @@ type RunnerDrain struct {
 
 func (x *RunnerDrain) Reset() {
 	*x = RunnerDrain{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[18]
+	mi := &file_skerry_v1_runner_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1413,7 @@ func (x *RunnerDrain) String() string {
 func (*RunnerDrain) ProtoMessage() {}
 
 func (x *RunnerDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[18]
+	mi := &file_skerry_v1_runner_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1426,7 @@ func (x *RunnerDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDrain.ProtoReflect.Descriptor instead.
 func (*RunnerDrain) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunnerDrain) GetStarted() *timestamppb.Timestamp {
@@ -1404,7 +1503,7 @@ type WatchEndsRequest struct {
 
 func (x *WatchEndsRequest) Reset() {
 	*x = WatchEndsRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[19]
+	mi := &file_skerry_v1_runner_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1515,7 @@ func (x *WatchEndsRequest) String() string {
 func (*WatchEndsRequest) ProtoMessage() {}
 
 func (x *WatchEndsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[19]
+	mi := &file_skerry_v1_runner_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1528,7 @@ func (x *WatchEndsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEndsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEndsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchEndsRequest) GetLog() string {
@@ -1458,7 +1557,7 @@ type WatchEndsResponse struct {
 
 func (x *WatchEndsResponse) Reset() {
 	*x = WatchEndsResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[20]
+	mi := &file_skerry_v1_runner_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1569,7 @@ func (x *WatchEndsResponse) String() string {
 func (*WatchEndsResponse) ProtoMessage() {}
 
 func (x *WatchEndsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[20]
+	mi := &file_skerry_v1_runner_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1582,7 @@ func (x *WatchEndsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEndsResponse.ProtoReflect.Descriptor instead.
 func (*WatchEndsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchEndsResponse) GetLog() string {
@@ -1526,7 +1625,7 @@ type ExecutionEnd struct {
 
 func (x *ExecutionEnd) Reset() {
 	*x = ExecutionEnd{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[21]
+	mi := &file_skerry_v1_runner_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1637,7 @@ func (x *ExecutionEnd) String() string {
 func (*ExecutionEnd) ProtoMessage() {}
 
 func (x *ExecutionEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[21]
+	mi := &file_skerry_v1_runner_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1650,7 @@ func (x *ExecutionEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionEnd.ProtoReflect.Descriptor instead.
 func (*ExecutionEnd) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ExecutionEnd) GetSeq() uint64 {
@@ -1640,7 +1739,7 @@ type FindExecutionRequest struct {
 
 func (x *FindExecutionRequest) Reset() {
 	*x = FindExecutionRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[22]
+	mi := &file_skerry_v1_runner_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1751,7 @@ func (x *FindExecutionRequest) String() string {
 func (*FindExecutionRequest) ProtoMessage() {}
 
 func (x *FindExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[22]
+	mi := &file_skerry_v1_runner_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1764,7 @@ func (x *FindExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindExecutionRequest.ProtoReflect.Descriptor instead.
 func (*FindExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FindExecutionRequest) GetExecutionId() string {
@@ -1685,7 +1784,7 @@ type FindExecutionResponse struct {
 
 func (x *FindExecutionResponse) Reset() {
 	*x = FindExecutionResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[23]
+	mi := &file_skerry_v1_runner_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1697,7 +1796,7 @@ func (x *FindExecutionResponse) String() string {
 func (*FindExecutionResponse) ProtoMessage() {}
 
 func (x *FindExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[23]
+	mi := &file_skerry_v1_runner_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1710,7 +1809,7 @@ func (x *FindExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindExecutionResponse.ProtoReflect.Descriptor instead.
 func (*FindExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FindExecutionResponse) GetAgent() string {
@@ -1737,7 +1836,7 @@ type CountLiveRequest struct {
 
 func (x *CountLiveRequest) Reset() {
 	*x = CountLiveRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[24]
+	mi := &file_skerry_v1_runner_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +1848,7 @@ func (x *CountLiveRequest) String() string {
 func (*CountLiveRequest) ProtoMessage() {}
 
 func (x *CountLiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[24]
+	mi := &file_skerry_v1_runner_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +1861,7 @@ func (x *CountLiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLiveRequest.ProtoReflect.Descriptor instead.
 func (*CountLiveRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CountLiveRequest) GetCancel() bool {
@@ -1791,7 +1890,7 @@ type CountLiveResponse struct {
 
 func (x *CountLiveResponse) Reset() {
 	*x = CountLiveResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[25]
+	mi := &file_skerry_v1_runner_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1803,7 +1902,7 @@ func (x *CountLiveResponse) String() string {
 func (*CountLiveResponse) ProtoMessage() {}
 
 func (x *CountLiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[25]
+	mi := &file_skerry_v1_runner_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1816,7 +1915,7 @@ func (x *CountLiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLiveResponse.ProtoReflect.Descriptor instead.
 func (*CountLiveResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CountLiveResponse) GetLive() uint32 {
@@ -1841,7 +1940,7 @@ type RefreshCertificateRequest struct {
 
 func (x *RefreshCertificateRequest) Reset() {
 	*x = RefreshCertificateRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[26]
+	mi := &file_skerry_v1_runner_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +1952,7 @@ func (x *RefreshCertificateRequest) String() string {
 func (*RefreshCertificateRequest) ProtoMessage() {}
 
 func (x *RefreshCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[26]
+	mi := &file_skerry_v1_runner_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +1965,7 @@ func (x *RefreshCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefreshCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RefreshCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{27}
 }
 
 type RefreshCertificateResponse struct {
@@ -1877,7 +1976,7 @@ type RefreshCertificateResponse struct {
 
 func (x *RefreshCertificateResponse) Reset() {
 	*x = RefreshCertificateResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[27]
+	mi := &file_skerry_v1_runner_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1889,7 +1988,7 @@ func (x *RefreshCertificateResponse) String() string {
 func (*RefreshCertificateResponse) ProtoMessage() {}
 
 func (x *RefreshCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[27]
+	mi := &file_skerry_v1_runner_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1902,7 +2001,7 @@ func (x *RefreshCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefreshCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RefreshCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{28}
 }
 
 type TellCoordinatorsRequest struct {
@@ -1915,7 +2014,7 @@ type TellCoordinatorsRequest struct {
 
 func (x *TellCoordinatorsRequest) Reset() {
 	*x = TellCoordinatorsRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[28]
+	mi := &file_skerry_v1_runner_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2026,7 @@ func (x *TellCoordinatorsRequest) String() string {
 func (*TellCoordinatorsRequest) ProtoMessage() {}
 
 func (x *TellCoordinatorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[28]
+	mi := &file_skerry_v1_runner_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2039,7 @@ func (x *TellCoordinatorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellCoordinatorsRequest.ProtoReflect.Descriptor instead.
 func (*TellCoordinatorsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TellCoordinatorsRequest) GetEndpoints() []string {
@@ -1958,7 +2057,7 @@ type TellCoordinatorsResponse struct {
 
 func (x *TellCoordinatorsResponse) Reset() {
 	*x = TellCoordinatorsResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[29]
+	mi := &file_skerry_v1_runner_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2069,7 @@ func (x *TellCoordinatorsResponse) String() string {
 func (*TellCoordinatorsResponse) ProtoMessage() {}
 
 func (x *TellCoordinatorsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[29]
+	mi := &file_skerry_v1_runner_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2082,7 @@ func (x *TellCoordinatorsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellCoordinatorsResponse.ProtoReflect.Descriptor instead.
 func (*TellCoordinatorsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{30}
 }
 
 type AttachRequest struct {
@@ -1996,7 +2095,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[30]
+	mi := &file_skerry_v1_runner_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2008,7 +2107,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[30]
+	mi := &file_skerry_v1_runner_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2021,7 +2120,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AttachRequest) GetClusterId() string {
@@ -2051,7 +2150,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[31]
+	mi := &file_skerry_v1_runner_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2162,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[31]
+	mi := &file_skerry_v1_runner_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2175,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AttachResponse) GetRunner() *Runner {
@@ -2108,7 +2207,7 @@ type WatchWorkspacesRequest struct {
 
 func (x *WatchWorkspacesRequest) Reset() {
 	*x = WatchWorkspacesRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[32]
+	mi := &file_skerry_v1_runner_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2219,7 @@ func (x *WatchWorkspacesRequest) String() string {
 func (*WatchWorkspacesRequest) ProtoMessage() {}
 
 func (x *WatchWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[32]
+	mi := &file_skerry_v1_runner_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2232,7 @@ func (x *WatchWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*WatchWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{33}
 }
 
 type WatchWorkspacesResponse struct {
@@ -2164,7 +2263,7 @@ type WatchWorkspacesResponse struct {
 
 func (x *WatchWorkspacesResponse) Reset() {
 	*x = WatchWorkspacesResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[33]
+	mi := &file_skerry_v1_runner_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2176,7 +2275,7 @@ func (x *WatchWorkspacesResponse) String() string {
 func (*WatchWorkspacesResponse) ProtoMessage() {}
 
 func (x *WatchWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[33]
+	mi := &file_skerry_v1_runner_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2189,7 +2288,7 @@ func (x *WatchWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*WatchWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatchWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2291,7 +2390,7 @@ type RunnerMigration struct {
 
 func (x *RunnerMigration) Reset() {
 	*x = RunnerMigration{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[34]
+	mi := &file_skerry_v1_runner_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2402,7 @@ func (x *RunnerMigration) String() string {
 func (*RunnerMigration) ProtoMessage() {}
 
 func (x *RunnerMigration) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[34]
+	mi := &file_skerry_v1_runner_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2415,7 @@ func (x *RunnerMigration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerMigration.ProtoReflect.Descriptor instead.
 func (*RunnerMigration) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RunnerMigration) GetWorkspaces() uint32 {
@@ -2362,7 +2461,7 @@ type MigrationObstacle struct {
 
 func (x *MigrationObstacle) Reset() {
 	*x = MigrationObstacle{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[35]
+	mi := &file_skerry_v1_runner_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2473,7 @@ func (x *MigrationObstacle) String() string {
 func (*MigrationObstacle) ProtoMessage() {}
 
 func (x *MigrationObstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[35]
+	mi := &file_skerry_v1_runner_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2486,7 @@ func (x *MigrationObstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationObstacle.ProtoReflect.Descriptor instead.
 func (*MigrationObstacle) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MigrationObstacle) GetId() string {
@@ -2473,10 +2572,11 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"j\n" +
 	"\x14RemoveRunnerResponse\x12)\n" +
 	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\x12'\n" +
-	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\"\x14\n" +
-	"\x12ListRunnersRequest\"B\n" +
+	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\",\n" +
+	"\x12ListRunnersRequest\x12\x16\n" +
+	"\x06runner\x18\x01 \x01(\tR\x06runner\"B\n" +
 	"\x13ListRunnersResponse\x12+\n" +
-	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\xa7\x06\n" +
+	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\xd7\x06\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -2500,10 +2600,15 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\bcapacity\x18\x1c \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x12!\n" +
 	"\fstorage_only\x18\x1d \x01(\bR\vstorageOnly\x12\x12\n" +
 	"\x04pool\x18\x1e \x01(\tR\x04pool\x12\x16\n" +
-	"\x06damage\x18\x1f \x01(\tR\x06damage\x1a9\n" +
+	"\x06damage\x18\x1f \x01(\tR\x06damage\x12.\n" +
+	"\x06events\x18  \x03(\v2\x16.skerry.v1.RunnerEventR\x06events\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc7\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
+	"\vRunnerEvent\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\"\xc7\x01\n" +
 	"\bCapacity\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\x01R\x04cpus\x12\x1b\n" +
 	"\tcpus_free\x18\x02 \x01(\x01R\bcpusFree\x12\x16\n" +
@@ -2513,13 +2618,16 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\bmax_cpus\x18\x05 \x01(\x01R\amaxCpus\x12\x1d\n" +
 	"\n" +
 	"max_memory\x18\x06 \x01(\x04R\tmaxMemory\x12\x17\n" +
-	"\amax_shm\x18\a \x01(\x04R\x06maxShm\"t\n" +
+	"\amax_shm\x18\a \x01(\x04R\x06maxShm\"\xaa\x01\n" +
 	"\bHostRoom\x12\x16\n" +
 	"\x06memory\x18\x01 \x01(\x04R\x06memory\x12\x1f\n" +
 	"\vmemory_free\x18\x02 \x01(\x04R\n" +
 	"memoryFree\x12\x12\n" +
 	"\x04disk\x18\x03 \x01(\x04R\x04disk\x12\x1b\n" +
-	"\tdisk_free\x18\x04 \x01(\x04R\bdiskFree\"K\n" +
+	"\tdisk_free\x18\x04 \x01(\x04R\bdiskFree\x12\x17\n" +
+	"\x04load\x18\x05 \x01(\x01H\x00R\x04load\x88\x01\x01\x12\x12\n" +
+	"\x04cpus\x18\x06 \x01(\rR\x04cpusB\a\n" +
+	"\x05_load\"K\n" +
 	"\vDeviceCount\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x12\n" +
@@ -2642,7 +2750,7 @@ func file_skerry_v1_runner_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runner_proto_rawDescData
 }
 
-var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_skerry_v1_runner_proto_goTypes = []any{
 	(*ExplainPlacementRequest)(nil),    // 0: skerry.v1.ExplainPlacementRequest
 	(*ExplainPlacementResponse)(nil),   // 1: skerry.v1.ExplainPlacementResponse
@@ -2659,31 +2767,32 @@ var file_skerry_v1_runner_proto_goTypes = []any{
 	(*ListRunnersRequest)(nil),         // 12: skerry.v1.ListRunnersRequest
 	(*ListRunnersResponse)(nil),        // 13: skerry.v1.ListRunnersResponse
 	(*Runner)(nil),                     // 14: skerry.v1.Runner
-	(*Capacity)(nil),                   // 15: skerry.v1.Capacity
-	(*HostRoom)(nil),                   // 16: skerry.v1.HostRoom
-	(*DeviceCount)(nil),                // 17: skerry.v1.DeviceCount
-	(*RunnerDrain)(nil),                // 18: skerry.v1.RunnerDrain
-	(*WatchEndsRequest)(nil),           // 19: skerry.v1.WatchEndsRequest
-	(*WatchEndsResponse)(nil),          // 20: skerry.v1.WatchEndsResponse
-	(*ExecutionEnd)(nil),               // 21: skerry.v1.ExecutionEnd
-	(*FindExecutionRequest)(nil),       // 22: skerry.v1.FindExecutionRequest
-	(*FindExecutionResponse)(nil),      // 23: skerry.v1.FindExecutionResponse
-	(*CountLiveRequest)(nil),           // 24: skerry.v1.CountLiveRequest
-	(*CountLiveResponse)(nil),          // 25: skerry.v1.CountLiveResponse
-	(*RefreshCertificateRequest)(nil),  // 26: skerry.v1.RefreshCertificateRequest
-	(*RefreshCertificateResponse)(nil), // 27: skerry.v1.RefreshCertificateResponse
-	(*TellCoordinatorsRequest)(nil),    // 28: skerry.v1.TellCoordinatorsRequest
-	(*TellCoordinatorsResponse)(nil),   // 29: skerry.v1.TellCoordinatorsResponse
-	(*AttachRequest)(nil),              // 30: skerry.v1.AttachRequest
-	(*AttachResponse)(nil),             // 31: skerry.v1.AttachResponse
-	(*WatchWorkspacesRequest)(nil),     // 32: skerry.v1.WatchWorkspacesRequest
-	(*WatchWorkspacesResponse)(nil),    // 33: skerry.v1.WatchWorkspacesResponse
-	(*RunnerMigration)(nil),            // 34: skerry.v1.RunnerMigration
-	(*MigrationObstacle)(nil),          // 35: skerry.v1.MigrationObstacle
-	nil,                                // 36: skerry.v1.Runner.LabelsEntry
-	(*timestamppb.Timestamp)(nil),      // 37: google.protobuf.Timestamp
-	(*Workspace)(nil),                  // 38: skerry.v1.Workspace
-	(*Volume)(nil),                     // 39: skerry.v1.Volume
+	(*RunnerEvent)(nil),                // 15: skerry.v1.RunnerEvent
+	(*Capacity)(nil),                   // 16: skerry.v1.Capacity
+	(*HostRoom)(nil),                   // 17: skerry.v1.HostRoom
+	(*DeviceCount)(nil),                // 18: skerry.v1.DeviceCount
+	(*RunnerDrain)(nil),                // 19: skerry.v1.RunnerDrain
+	(*WatchEndsRequest)(nil),           // 20: skerry.v1.WatchEndsRequest
+	(*WatchEndsResponse)(nil),          // 21: skerry.v1.WatchEndsResponse
+	(*ExecutionEnd)(nil),               // 22: skerry.v1.ExecutionEnd
+	(*FindExecutionRequest)(nil),       // 23: skerry.v1.FindExecutionRequest
+	(*FindExecutionResponse)(nil),      // 24: skerry.v1.FindExecutionResponse
+	(*CountLiveRequest)(nil),           // 25: skerry.v1.CountLiveRequest
+	(*CountLiveResponse)(nil),          // 26: skerry.v1.CountLiveResponse
+	(*RefreshCertificateRequest)(nil),  // 27: skerry.v1.RefreshCertificateRequest
+	(*RefreshCertificateResponse)(nil), // 28: skerry.v1.RefreshCertificateResponse
+	(*TellCoordinatorsRequest)(nil),    // 29: skerry.v1.TellCoordinatorsRequest
+	(*TellCoordinatorsResponse)(nil),   // 30: skerry.v1.TellCoordinatorsResponse
+	(*AttachRequest)(nil),              // 31: skerry.v1.AttachRequest
+	(*AttachResponse)(nil),             // 32: skerry.v1.AttachResponse
+	(*WatchWorkspacesRequest)(nil),     // 33: skerry.v1.WatchWorkspacesRequest
+	(*WatchWorkspacesResponse)(nil),    // 34: skerry.v1.WatchWorkspacesResponse
+	(*RunnerMigration)(nil),            // 35: skerry.v1.RunnerMigration
+	(*MigrationObstacle)(nil),          // 36: skerry.v1.MigrationObstacle
+	nil,                                // 37: skerry.v1.Runner.LabelsEntry
+	(*timestamppb.Timestamp)(nil),      // 38: google.protobuf.Timestamp
+	(*Workspace)(nil),                  // 39: skerry.v1.Workspace
+	(*Volume)(nil),                     // 40: skerry.v1.Volume
 }
 var file_skerry_v1_runner_proto_depIdxs = []int32{
 	2,  // 0: skerry.v1.ExplainPlacementResponse.candidates:type_name -> skerry.v1.PlacementCandidate
@@ -2693,56 +2802,58 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	14, // 4: skerry.v1.DrainRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 5: skerry.v1.RemoveRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 6: skerry.v1.ListRunnersResponse.runners:type_name -> skerry.v1.Runner
-	36, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
-	37, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
-	18, // 9: skerry.v1.Runner.drain:type_name -> skerry.v1.RunnerDrain
-	17, // 10: skerry.v1.Runner.devices:type_name -> skerry.v1.DeviceCount
-	16, // 11: skerry.v1.Runner.room:type_name -> skerry.v1.HostRoom
-	15, // 12: skerry.v1.Runner.capacity:type_name -> skerry.v1.Capacity
-	37, // 13: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
-	37, // 14: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
-	37, // 15: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
-	34, // 16: skerry.v1.RunnerDrain.migration:type_name -> skerry.v1.RunnerMigration
-	21, // 17: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
-	37, // 18: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
-	14, // 19: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
-	38, // 20: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
-	17, // 21: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
-	16, // 22: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
-	39, // 23: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
-	15, // 24: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
-	35, // 25: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
-	12, // 26: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
-	0,  // 27: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
-	4,  // 28: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
-	6,  // 29: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
-	8,  // 30: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
-	10, // 31: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
-	30, // 32: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
-	32, // 33: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
-	26, // 34: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
-	28, // 35: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
-	19, // 36: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
-	22, // 37: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
-	24, // 38: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
-	13, // 39: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
-	1,  // 40: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
-	5,  // 41: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
-	7,  // 42: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
-	9,  // 43: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
-	11, // 44: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
-	31, // 45: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
-	33, // 46: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
-	27, // 47: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
-	29, // 48: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
-	20, // 49: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
-	23, // 50: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
-	25, // 51: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
-	39, // [39:52] is the sub-list for method output_type
-	26, // [26:39] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	37, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
+	38, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
+	19, // 9: skerry.v1.Runner.drain:type_name -> skerry.v1.RunnerDrain
+	18, // 10: skerry.v1.Runner.devices:type_name -> skerry.v1.DeviceCount
+	17, // 11: skerry.v1.Runner.room:type_name -> skerry.v1.HostRoom
+	16, // 12: skerry.v1.Runner.capacity:type_name -> skerry.v1.Capacity
+	15, // 13: skerry.v1.Runner.events:type_name -> skerry.v1.RunnerEvent
+	38, // 14: skerry.v1.RunnerEvent.time:type_name -> google.protobuf.Timestamp
+	38, // 15: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
+	38, // 16: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
+	38, // 17: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
+	35, // 18: skerry.v1.RunnerDrain.migration:type_name -> skerry.v1.RunnerMigration
+	22, // 19: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
+	38, // 20: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
+	14, // 21: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
+	39, // 22: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	18, // 23: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
+	17, // 24: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
+	40, // 25: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
+	16, // 26: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
+	36, // 27: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
+	12, // 28: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
+	0,  // 29: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
+	4,  // 30: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
+	6,  // 31: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
+	8,  // 32: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
+	10, // 33: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
+	31, // 34: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
+	33, // 35: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
+	27, // 36: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
+	29, // 37: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
+	20, // 38: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
+	23, // 39: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
+	25, // 40: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
+	13, // 41: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
+	1,  // 42: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
+	5,  // 43: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
+	7,  // 44: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
+	9,  // 45: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
+	11, // 46: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
+	32, // 47: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
+	34, // 48: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
+	28, // 49: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
+	30, // 50: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
+	21, // 51: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
+	24, // 52: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
+	26, // 53: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
+	41, // [41:54] is the sub-list for method output_type
+	28, // [28:41] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runner_proto_init() }
@@ -2754,14 +2865,15 @@ func file_skerry_v1_runner_proto_init() {
 	file_skerry_v1_volume_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runner_proto_msgTypes[8].OneofWrappers = []any{}
-	file_skerry_v1_runner_proto_msgTypes[21].OneofWrappers = []any{}
+	file_skerry_v1_runner_proto_msgTypes[17].OneofWrappers = []any{}
+	file_skerry_v1_runner_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runner_proto_rawDesc), len(file_skerry_v1_runner_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -592,8 +592,13 @@ type ListWorkspacesRequest struct {
 	// Only those on this runner.
 	Runner string `protobuf:"bytes,22,opt,name=runner,proto3" json:"runner,omitempty"`
 	// Of all agents': 1..1000 a page; 0: 200.
-	Limit         uint32 `protobuf:"varint,23,opt,name=limit,proto3" json:"limit,omitempty"`
-	PageToken     string `protobuf:"bytes,24,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	Limit     uint32 `protobuf:"varint,23,opt,name=limit,proto3" json:"limit,omitempty"`
+	PageToken string `protobuf:"bytes,24,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Only those of this agent.
+	Agent string `protobuf:"bytes,25,opt,name=agent,proto3" json:"agent,omitempty"`
+	// With all: order by size instead of id, and report the totals. A workspace whose size
+	// changes between two pages can be missed or repeated.
+	LargestFirst  bool `protobuf:"varint,26,opt,name=largest_first,json=largestFirst,proto3" json:"largest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -663,10 +668,27 @@ func (x *ListWorkspacesRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListWorkspacesRequest) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *ListWorkspacesRequest) GetLargestFirst() bool {
+	if x != nil {
+		return x.LargestFirst
+	}
+	return false
+}
+
 type ListWorkspacesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Workspaces    []*Workspace           `protobuf:"bytes,1,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// With largest_first: the number and size of the workspaces on all pages.
+	Total         uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	TotalBytes    uint64 `protobuf:"varint,4,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -713,6 +735,20 @@ func (x *ListWorkspacesResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ListWorkspacesResponse) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *ListWorkspacesResponse) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
 }
 
 // WorkspaceSelector names one of the agent's workspaces. Both empty: the
@@ -2016,19 +2052,24 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12.\n" +
 	"\x04time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12/\n" +
 	"\x13environments_digest\x18\b \x01(\tR\x12environmentsDigest\x12\x16\n" +
-	"\x06damage\x18\t \x01(\tR\x06damage\"\x98\x01\n" +
+	"\x06damage\x18\t \x01(\tR\x06damage\"\xd3\x01\n" +
 	"\x15ListWorkspacesRequest\x12 \n" +
 	"\vdescendants\x18\x14 \x01(\bR\vdescendants\x12\x10\n" +
 	"\x03all\x18\x15 \x01(\bR\x03all\x12\x16\n" +
 	"\x06runner\x18\x16 \x01(\tR\x06runner\x12\x14\n" +
 	"\x05limit\x18\x17 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x18 \x01(\tR\tpageToken\"v\n" +
+	"page_token\x18\x18 \x01(\tR\tpageToken\x12\x14\n" +
+	"\x05agent\x18\x19 \x01(\tR\x05agent\x12#\n" +
+	"\rlargest_first\x18\x1a \x01(\bR\flargestFirst\"\xad\x01\n" +
 	"\x16ListWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
 	"workspaces\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"S\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\x12\x1f\n" +
+	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
+	"totalBytes\"S\n" +
 	"\x11WorkspaceSelector\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x16\n" +

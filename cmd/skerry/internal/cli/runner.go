@@ -19,7 +19,7 @@ import (
 
 func runnerCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "runner", Short: "List, cordon, drain and remove runners", Example: "  skerry runner list"}
-	return group(c, runnerList(a), runnerExplain(a), runnerStorage(a), runnerCordon(a), runnerUncordon(a), runnerDrain(a), runnerRemove(a))
+	return group(c, runnerList(a), runnerEvents(a), runnerExplain(a), runnerStorage(a), runnerCordon(a), runnerUncordon(a), runnerDrain(a), runnerRemove(a))
 }
 
 func runnerList(a *app) *cobra.Command {
@@ -30,6 +30,23 @@ func runnerList(a *app) *cobra.Command {
 				rows := [][]string{{"NAME", "STATE", "SCHEDULE", "TIER", "VERSION", "RUNNING", "QUEUED", "SLOTS", "NOTE"}}
 				for _, r := range res.Runners {
 					rows = append(rows, []string{r.Name, r.State, display.OrDash(r.Schedule), r.Tier, r.Version, fmt.Sprint(r.Running), fmt.Sprint(r.Queued), fmt.Sprint(r.Slots), display.OrDash(runnerNote(r))})
+				}
+				return a.table(rows)
+			})
+		}),
+	}
+}
+
+func runnerEvents(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "events RUNNER", Short: "List a runner's recent events, newest first (admin only)", Example: "  skerry runner events node17", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Runners.ListRunners, &skerryv1.ListRunnersRequest{Runner: args[0]}, func(res *skerryv1.ListRunnersResponse) error {
+				rows := [][]string{{"TIME", "EVENT", "DETAILS"}}
+				for _, r := range res.Runners {
+					for _, e := range r.Events {
+						rows = append(rows, []string{display.Stamp(e.Time), e.Kind, display.OrDash(e.Message)})
+					}
 				}
 				return a.table(rows)
 			})

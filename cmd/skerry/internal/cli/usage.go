@@ -2,9 +2,7 @@ package cli
 
 import (
 	"cmp"
-	"encoding/csv"
 	"fmt"
-	"io"
 	"strconv"
 	"strings"
 
@@ -12,6 +10,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/usagecsv"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -32,7 +31,7 @@ func usageCommand(a *app) *cobra.Command {
 					a.fail(fmt.Errorf("the latest usage on these runners is missing until they are up again: %s", clip(strings.Join(res.UnreachableRunners, ", "))))
 				}
 				if asCSV {
-					return writeUsageCSV(a.stdout, res)
+					return usagecsv.Write(a.stdout, res)
 				}
 				return a.table(usageRows(res))
 			})
@@ -60,28 +59,4 @@ func usageRows(res *skerryv1.GetUsageResponse) [][]string {
 			display.Size(u.GetStorageBytes()), fmt.Sprint(u.GetExecutions())})
 	}
 	return rows
-}
-
-func writeUsageCSV(w io.Writer, res *skerryv1.GetUsageResponse) error {
-	number := func(h float64) string { return strconv.FormatFloat(h, 'f', 6, 64) }
-	rows := [][]string{{"first_day", "last_day", "project", "agent", "cpu_hours", "memory_gib_hours", "device_hours", "storage_bytes", "executions"}}
-	for _, r := range res.Rows {
-		first, last, u := res.FirstDay, res.LastDay, r.GetUsed()
-		if r.Day != "" {
-			first, last = r.Day, r.Day
-		}
-		rows = append(rows, []string{first, last, textCell(r.Project), textCell(r.Agent), number(u.GetCpuHours()), number(u.GetMemoryGibHours()),
-			number(u.GetDeviceHours()), fmt.Sprint(u.GetStorageBytes()), fmt.Sprint(u.GetExecutions())})
-	}
-	return csv.NewWriter(w).WriteAll(rows)
-}
-
-// textCell marks text with an apostrophe if a spreadsheet could read it as a formula, a
-// number or a date.
-func textCell(text string) string {
-	text = display.OneLine(text)
-	if text == "" || text[0] == '(' || text[0] >= 'a' && text[0] <= 'z' {
-		return text
-	}
-	return "'" + text
 }

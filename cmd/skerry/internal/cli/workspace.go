@@ -50,6 +50,8 @@ func workspaceList(a *app) *cobra.Command {
 	}
 	c.Flags().BoolVar(&req.All, "all", false, "list all agents' workspaces, as last reported (admin only)")
 	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
+	c.Flags().StringVar(&req.Agent, "agent", "", "filter by agent")
+	c.Flags().BoolVar(&req.LargestFirst, "largest-first", false, "with --all, order by size")
 	return c
 }
 
@@ -61,7 +63,7 @@ func listWorkspaces(ctx context.Context, c *client.Client, req *skerryv1.ListWor
 		if err != nil {
 			return nil, err
 		}
-		out.Workspaces = append(out.Workspaces, res.Msg.Workspaces...)
+		out.Workspaces, out.Total, out.TotalBytes = append(out.Workspaces, res.Msg.Workspaces...), res.Msg.Total, res.Msg.TotalBytes
 		if req.PageToken = res.Msg.NextPageToken; req.PageToken == "" {
 			return out, nil
 		}

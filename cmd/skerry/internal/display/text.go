@@ -17,14 +17,7 @@ import (
 )
 
 // OneLine makes text that agents chose harmless for a terminal and a table.
-func OneLine(s string) string {
-	return strings.Map(func(r rune) rune {
-		if termtext.IsControl(r) || r == '\u2028' || r == '\u2029' {
-			return '\u00b7'
-		}
-		return r
-	}, s)
-}
+func OneLine(s string) string { return termtext.OneLine(s) }
 
 // OrDash shows an empty value as a dash.
 func OrDash(s string) string { return cmp.Or(s, "-") }

@@ -2172,6 +2172,12 @@ class HostRoom(Message):
 
     disk_free: int = 0
 
+    load: float | None = None
+    """The host's one-minute load average, to a tenth. Unset for an older runner."""
+
+    cpus: int = 0
+    """The host's CPUs, including those that the runner may not use."""
+
 
 class Capacity(Message):
     """Capacity is what commands can reserve on a runner. Memory is in bytes."""
@@ -2191,6 +2197,18 @@ class Capacity(Message):
     max_memory: int = 0
 
     max_shm: int = 0
+
+
+class RunnerEvent(Message):
+    """RunnerEvent is a change in a runner's condition."""
+
+    time: datetime.datetime | None = None
+
+    kind: str = ""
+    """"joined", "up", "down", "disconnected", "reconnected", "version_changed", "cordoned",
+    "draining", "drained", "uncordoned", "launch_failing" or "launch_recovered"."""
+
+    message: str = ""
 
 
 class Runner(Message):
@@ -2252,6 +2270,9 @@ class Runner(Message):
 
     damage: str = ""
     """Describes damage in its store that is not repaired yet. Empty if none is known."""
+
+    events: Sequence[RunnerEvent] = ()
+    """Up to 20, newest first, if the request named this runner. Coordinators keep them in memory."""
 
 
 class ListRunnersResponse(Message):
@@ -2936,6 +2957,11 @@ class ListWorkspacesResponse(Message):
     workspaces: Sequence[Workspace] = ()
 
     next_page_token: str = ""
+
+    total: int = 0
+    """With largest_first: the number and size of the workspaces on all pages."""
+
+    total_bytes: int = 0
 
 
 class DiffResponse(Message):

@@ -1616,11 +1616,18 @@ class RunnerService:
 
     def list_runners(
         self,
+        *,
+        runner: str = "",
     ) -> m.ListRunnersResponse:
-        """ListRunners lists the runners that the token may use."""
+        """ListRunners lists the runners that the token may use.
+
+        runner: Only this runner. An admin also gets its events.
+        """
         return self._link.call(
             "skerry.v1.RunnerService/ListRunners",
-            {},
+            {
+                "runner": runner or None,
+            },
             m.ListRunnersResponse,
         )
 
@@ -2480,6 +2487,8 @@ class WorkspaceService:
         runner: str = "",
         limit: int = 0,
         page_token: str = "",
+        agent: str = "",
+        largest_first: bool = False,
     ) -> m.ListWorkspacesResponse:
         """ListWorkspaces lists workspaces and their states.
 
@@ -2487,6 +2496,9 @@ class WorkspaceService:
         all: Those of all agents, as they were last reported; for admins.
         runner: Only those on this runner.
         limit: Of all agents': 1..1000 a page; 0: 200.
+        agent: Only those of this agent.
+        largest_first: With all: order by size instead of id, and report the totals. A workspace whose size
+            changes between two pages can be missed or repeated.
         """
         return self._link.call(
             "skerry.v1.WorkspaceService/ListWorkspaces",
@@ -2496,6 +2508,8 @@ class WorkspaceService:
                 "runner": runner or None,
                 "limit": limit or None,
                 "pageToken": page_token or None,
+                "agent": agent or None,
+                "largestFirst": largest_first or None,
             },
             m.ListWorkspacesResponse,
         )

@@ -1,4 +1,4 @@
-package cli
+package usagecsv
 
 import (
 	"encoding/csv"
@@ -12,7 +12,7 @@ func TestUsageCSVKeepsTextAsText(t *testing.T) {
 	for name, want := range map[string]string{"ann": "ann", "=1+1": "'=1+1", "+a": "'+a", "-a": "'-a", "@a": "'@a", " =a": "' =a", "\t=a": "'\u00b7=a",
 		"1e5": "'1e5", "3-1": "'3-1", `a,"=b`: `a,"=b`} {
 		var out strings.Builder
-		if err := writeUsageCSV(&out, &skerryv1.GetUsageResponse{Rows: []*skerryv1.UsageRow{{Project: name, Agent: name}}}); err != nil {
+		if err := Write(&out, &skerryv1.GetUsageResponse{Rows: []*skerryv1.UsageRow{{Project: name, Agent: name}}}); err != nil {
 			t.Fatal(err)
 		}
 		if rows, err := csv.NewReader(strings.NewReader(out.String())).ReadAll(); err != nil || rows[1][2] != want || rows[1][3] != want {
