@@ -58,7 +58,7 @@ func (p Program) Run(ctx context.Context, args []string, stdin *os.File, stdout,
 	if err == nil {
 		return 0
 	}
-	if !a.begun {
+	if a.running == nil {
 		err = usage(cmd, err)
 	}
 	var exit *exitError
@@ -76,8 +76,8 @@ func (p Program) Run(ctx context.Context, args []string, stdin *os.File, stdout,
 type app struct {
 	Program
 	stdin, stdout, stderr *os.File
-	// begun says that the words of the command line were understood.
-	begun bool
+	// running is set once the words of the command line were understood.
+	running *cobra.Command
 
 	json    bool
 	config  client.Config
@@ -95,7 +95,7 @@ func (a *app) command() *cobra.Command {
 		SilenceErrors: true,
 		Version:       a.Version,
 
-		PersistentPreRun: func(*cobra.Command, []string) { a.begun = true },
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) { a.running = cmd },
 	}
 	flags := root.PersistentFlags()
 	a.globals = flags

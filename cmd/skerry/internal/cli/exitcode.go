@@ -64,7 +64,7 @@ func exitCode(e *skerryv1.Execution) (int, string) {
 	v := e.Verdict
 	detail := ""
 	if v.GetDetail() != "" {
-		detail = ": " + display.OneLine(v.Detail)
+		detail = ": " + display.OneLine(display.WithUnits(v.Detail))
 	}
 	switch v.GetKind() {
 	case skerryv1.VerdictExited:

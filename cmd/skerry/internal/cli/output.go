@@ -26,11 +26,14 @@ func (a *app) fail(err error) {
 		_, _ = fmt.Fprintln(a.stderr, string(b))
 		return
 	}
-	reason := ""
-	if p != nil {
-		reason = " (" + p.Reason + ")"
+	text := display.Message(err)
+	if p != nil && a.running != nil {
+		text = inTypedTerms(a.running, text, p.Field)
 	}
-	_, _ = fmt.Fprintf(a.stderr, "skerry: %s%s\n", display.OneLine(display.Message(err)), display.OneLine(reason))
+	if p != nil {
+		text += " (" + p.Reason + ")"
+	}
+	_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(text))
 }
 
 // print prints v with --json, and otherwise calls text.

@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/cmd/skerry/internal/display"
+)
+
+// spellings has, for each API field that is not named like its flag, the flags and arguments that can set it.
+var spellings = map[string]string{
+	"agent": "agent NAME", "allowedCommands": "allow-command allow-command-glob", "allowedDomains": "allow-domain",
+	"approvalTools": "require-approval", "artifact": "NAME", "baseVersionId": "base", "before": "REVISION", "after": "after REVISION", "conflict": "overwrite",
+	"configPath": "config", "content": "LOCAL TEXT", "data": "LOCAL", "deniedTools": "deny-tool", "environmentId": "env ENV", "executionId": "execution ID EXECUTION",
+	"fileLimit": "limit", "fileState": "files", "firstDay": "from", "idempotencyKey": "idempotency-key key", "intervalS": "every", "keepSnapshots": "keep",
+	"lastDay": "through", "mappings": "SOURCE_WS", "migrateTo": "to", "name": "name NAME SKILL", "networkPolicies": "network", "newString": "new", "npu": "npu chips",
+	"oldString": "old", "pageToken": "page", "parameters": "set-parameter", "path": "path PATH REMOTE", "program": "PROG", "replaceAll": "all",
+	"runner": "runner RUNNER NAME", "runners": "runner-scope", "runnerSelector": "runner-label", "scriptPath": "script", "selector": "label", "source": "SOURCE_WS",
+	"sourceBranch": "branch", "sourceSnapshot": "snapshot", "subject": "agent runner admin", "target": "to TARGET_WS", "undoS": "undo-period",
+	"env": "", // a command's variables; --env names an environment
+}
+
+var (
+	wordStart  = regexp.MustCompile(`[A-Z]`)
+	unitSuffix = regexp.MustCompile(`-(s|ms|bytes|id)$`)
+	listIndex  = regexp.MustCompile(`\[[^\]]*\]`)
+	useWord    = regexp.MustCompile(`(--[a-z-]+ )?\b[A-Z][A-Z_]+\b`)
+)
+
+// typedAs returns the flag or argument of cmd that sets an API field, such as --timeout for
+// options.timeoutS, or "". It prefers a flag that was typed, then an argument.
+func typedAs(cmd *cobra.Command, field string) string {
+	for _, name := range slices.Backward(strings.Split(listIndex.ReplaceAllString(field, ""), ".")) {
+		var argument, unused string
+		for _, spelling := range spellingsOf(name) {
+			switch flag := cmd.Flags().Lookup(spelling); {
+			case flag != nil && flag.Changed:
+				return "--" + spelling
+			case flag != nil:
+				unused = cmp.Or(unused, "--"+spelling)
+			case slices.Contains(useWord.FindAllString(cmd.Use, -1), spelling):
+				argument = cmp.Or(argument, spelling)
+			}
+		}
+		if found := cmp.Or(argument, unused); found != "" {
+			return found
+		}
+	}
+	return ""
+}
+
+func spellingsOf(name string) []string {
+	if known, ok := spellings[name]; ok {
+		return strings.Fields(known)
+	}
+	words := strings.ToLower(wordStart.ReplaceAllString(name, "-$0"))
+	bare := unitSuffix.ReplaceAllString(words, "")
+	one := strings.TrimSuffix(bare, "s")
+	all := []string{words, bare, one, strings.ToUpper(one), strings.ToUpper(strings.ReplaceAll(words, "-", "_"))}
+	if strings.HasSuffix(words, "-id") {
+		all = append(all, "ID")
+	}
+	return all
+}
+
+// mention matches quoted text, which is left alone, and the ways in which the API's messages name a field.
+var mention = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(?:\b(?:set|omit|only with|one with) [a-z]\w*(?:\.\w+)?| options\.[a-z]\w*| [a-z]+[A-Z]\w*)(?: \(--[a-z-]+\))?`)
+
+var phrases = strings.NewReplacer("use nextPageToken from", "use the page token from", "use nextPageToken", "use the printed page token",
+	"pass nextPageToken", "pass the printed page token", "that History shows", "that skerry workspace history shows", "run_npu_job with list_workloads, or ", "")
+
+// inTypedTerms rewrites an error about field so that it names the flags and arguments of cmd.
+func inTypedTerms(cmd *cobra.Command, text, field string) string {
+	if typed := typedAs(cmd, field); typed != "" {
+		text = strings.Replace(text, field+": ", typed+": ", 1)
+	}
+	return display.WithUnits(mention.ReplaceAllStringFunc(phrases.Replace(text), func(m string) string {
+		named, _, _ := strings.Cut(m, " (--") // a message can give the flag too
+		verb, name, _ := strings.Cut(named, " ")
+		own := m[0] == '"' || slices.ContainsFunc(cmd.Flags().Args(), func(arg string) bool { return strings.Contains(arg, name) })
+		if flag := typedAs(cmd, name); !own && strings.HasPrefix(flag, "--") {
+			return verb + " " + flag
+		}
+		return m
+	}))
+}

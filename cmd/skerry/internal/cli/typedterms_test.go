@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+func parsed(t testing.TB, line string) *cobra.Command {
+	t.Helper()
+	cmd, args, err := (&app{}).command().Find(strings.Fields(line))
+	if err == nil {
+		err = cmd.ParseFlags(args)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cmd
+}
+
+func TestErrorsNameWhatWasTyped(t *testing.T) {
+	for _, c := range [][3]string{
+		{"token create --agent A", "subject: is not a valid name", "--agent: is not a valid name"},
+		{"token create --runner A", "subject: is not a valid name", "--runner: is not a valid name"},
+		{"token create --agent a --allow-command-glob x", "policy.allowedCommands[0].argv: is empty", "--allow-command-glob: is empty"},
+		{"token create --agent a --runner-scope !", "runners[0]: is not a pattern", "--runner-scope: is not a pattern"},
+		{"sh --timeout 200h true", "options.timeoutS: over the limit of 604800 seconds", "--timeout: over the limit of 7d"},
+		{"sh --env x true", "options.environmentId: no such environment", "--env: no such environment"},
+		{"sh --env x true", "options.env: over the limit of 65536 bytes together", "options.env: over the limit of 64 KiB together"},
+		{"sh --npu-kind gpu true", "options.npuKind: is set; set options.npu too", "--npu-kind: is set; set --npu too"},
+		{"sh true", "an execution holds the workspace; set concurrent, or retry", "an execution holds the workspace; set --concurrent, or retry"},
+		{"env delete x", "environmentId: no such environment", "ENV: no such environment"},
+		{"env create --name a b", "packages[0]: is empty", "PACKAGE: is empty"},
+		{"exec cancel x", "executionId: no such execution", "ID: no such execution"},
+		{"runner cordon x", "runner: no runner", "NAME: no runner"},
+		{"runner drain x --to y", "migrateTo: needs it; set migrate (--migrate)", "--to: needs it; set --migrate"},
+		{"file ls --workspace x", "workspace.id: no such workspace", "--workspace: no such workspace"},
+		{"file edit f --old a --new a", "newString: is the same as oldString; or set replaceAll", "--new: is the same as --old; or set --all"},
+		{"file put a", "path: a exists; set ifExists to overwrite", "REMOTE: a exists; set --if-exists to overwrite"},
+		{"file put a", "content: over the limit of 10737418240 bytes a file", "LOCAL: over the limit of 10 GiB a file"},
+		{"quota set --storage 1", "quota.storageBytes: 1073741825 of 1073741824 bytes", "--storage: 1.0 GiB (1073741825 bytes) of 1 GiB"},
+		{"workspace replicate w --every 1s", "intervalS: is 1500 ms; use 10 to 604800 seconds", "--every: is 1500ms; use 10s to 7d"},
+		{"exec list --limit 999", "limit: too many; request fewer and use nextPageToken", "--limit: too many; request fewer and use the printed page token"},
+		// Users' text stays as it is.
+		{"file put pageToken.ifExists", `path: ifExists exists; "set ifExists" has 255 bytes, "2048 bytes"`, `REMOTE: ifExists exists; "set ifExists" has 255 bytes, "2048 bytes"`},
+		{"file cat f", "unheardOf: is wrong; see limits.upload_bytes", "unheardOf: is wrong; see limits.upload_bytes"},
+	} {
+		field, _, named := strings.Cut(c[1], ": ")
+		if !named {
+			field = ""
+		}
+		if got := inTypedTerms(parsed(t, c[0]), c[1], field); got != c[2] {
+			t.Errorf("%s:\n got %s\nwant %s", c[0], got, c[2])
+		}
+	}
+}
+
+// A renamed flag must not leave a stale entry behind.
+func TestSpellingsExist(t *testing.T) {
+	var help strings.Builder
+	var collect func(*cobra.Command)
+	collect = func(c *cobra.Command) {
+		help.WriteString(strings.Join(useWord.FindAllString(c.Use, -1), " ") + " " + strings.ReplaceAll(c.LocalFlags().FlagUsages(), "\n", " "))
+		for _, child := range c.Commands() {
+			collect(child)
+		}
+	}
+	collect((&app{}).command())
+	for field, all := range spellings {
+		for spelling := range strings.FieldsSeq(all) {
+			if spelling == strings.ToLower(spelling) {
+				spelling = "--" + spelling
+			}
+			if !strings.Contains(help.String(), spelling+" ") {
+				t.Errorf("%s: no command has %s", field, spelling)
+			}
+		}
+	}
+}
+
+func FuzzTypedTerms(f *testing.F) {
+	cmd := parsed(f, "sh --timeout 1s true")
+	f.Add("options.timeoutS: 9999999999999999999 to 1 ms; set npu (--npu) \"a\\", "options.timeoutS")
+	f.Fuzz(func(t *testing.T, text, field string) {
+		if quoted := `"` + strings.NewReplacer(`"`, "", `\`, "").Replace(text) + `"`; inTypedTerms(cmd, quoted, "") != phrases.Replace(quoted) {
+			t.Errorf("quoted text changed: %s", quoted)
+		}
+		inTypedTerms(cmd, text, field)
+	})
+}
