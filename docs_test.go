@@ -36,6 +36,17 @@ func TestLinksInTheManualResolve(t *testing.T) {
 	}
 }
 
+func TestUserPagesNameNoTests(t *testing.T) {
+	pages, _ := filepath.Glob("docs/*.md")
+	for _, page := range append(pages, "README.md") {
+		text, _ := os.ReadFile(page)
+		name := regexp.MustCompile(`\bTest[A-Z]\w+`).Find(text)
+		if name != nil && !slices.Contains([]string{"design.md", "profiling.md"}, filepath.Base(page)) {
+			t.Errorf("%s names %s; move that to docs/profiling.md or CONTRIBUTING.md", page, name)
+		}
+	}
+}
+
 func anchors(page string) (all []string) {
 	text, _ := os.ReadFile(page)
 	for _, m := range heading.FindAllStringSubmatch(string(text), -1) {

@@ -44,7 +44,7 @@ func TestMeasureConsole(t *testing.T) {
 		return queued == 500*4
 	})
 	get := signIn(t, k.http1, k.url, admin)
-	for _, page := range []string{"fleet", "devices", "queue", "queue?runner=npu-250", "runners/npu-250"} {
+	for _, page := range []string{"fleet", "devices", "queue", "queue?runner=npu-250", "runners/npu-250", "agents", "tokens", "workspaces"} {
 		var took []time.Duration
 		size := 0
 		for range 21 {

@@ -129,7 +129,7 @@ func showTransfer(ctx context.Context, a *app, c *client.Client, id, state strin
 		return err
 	}
 	if p := t.GetProblem(); p != nil {
-		_, _ = fmt.Fprintf(a.stdout, "%s: %s\n", p.Reason, display.OneLine(p.Message))
+		_, _ = fmt.Fprintf(a.stdout, "%s: %s\n", p.Reason, display.OneLine(display.WithUnits(p.Message)))
 	}
 	if len(res.Msg.Files) > 0 {
 		if err := a.table(fileRows(res.Msg)); err != nil {
@@ -201,7 +201,7 @@ func transferStatus(a *app) *cobra.Command {
 func fileRows(res *skerryv1.GetTransferResponse) [][]string {
 	rows := [][]string{{"PATH", "STATE", "WHY"}}
 	for _, f := range res.Files {
-		rows = append(rows, []string{f.Path, f.State, display.OrDash(f.GetProblem().GetMessage())})
+		rows = append(rows, []string{f.Path, f.State, display.OrDash(display.WithUnits(f.GetProblem().GetMessage()))})
 	}
 	return rows
 }
