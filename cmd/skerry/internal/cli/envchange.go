@@ -154,7 +154,7 @@ func printRevision(a *app, env *skerryv1.Environment, rev *skerryv1.EnvironmentR
 	}
 	if f := rev.GetFailure(); f != nil {
 		add("failed", f.GetReason()+" "+f.GetStep())
-		add("why", f.GetDetail())
+		add("why", display.WithUnits(f.GetDetail()))
 		add("remedy", strings.NewReplacer("skip_import", "--skip-import", "only_binary", "--only-binary").Replace(f.GetRemedy()))
 	}
 	for _, s := range rev.GetSteps() {
