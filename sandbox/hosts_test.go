@@ -103,6 +103,10 @@ func TestSysShowsLeasedDevicesAndNoIdentifiers(t *testing.T) {
 		"sys/" + leased + "/numa_node":                             "6",
 		"sys/" + leased + "/serial_number":                         "hidden",
 		"sys/" + other + "/vendor":                                 "hidden",
+		"sys/module/nvidia/initstate":                              "live",
+		"sys/module/nvidia/sections/.text":                         "hidden",
+		"sys/module/other/initstate":                               "hidden",
+		"sys/devices/system/memory/block_size_bytes":               "8000000",
 		"sys/devices/virtual/dmi/id/product_uuid":                  "hidden",
 		"sys/devices/system/cpu/cpu0/topology/ppin":                "hidden",
 		"sys/devices/system/cpu/cpu0/regs/identification/midr_el1": "0x481fd010",
@@ -115,7 +119,11 @@ func TestSysShowsLeasedDevicesAndNoIdentifiers(t *testing.T) {
 		w.policy.PCIDevices = []string{"0000:C1:00.0", "0000:ff:00.0", "../..", ""}
 		w.expect(t, w.policy, "grep -r hidden /sys; cd /sys/bus/pci/devices; realpath *; cat */numa_node",
 			"/sys/devices/pci0000:c0/0000:c0:00.0\n/sys/devices/pci0000:c0/0000:c0:00.0/0000:c1:00.0\n6\n")
+		w.expect(t, w.policy, "realpath -e /sys/class/pci_bus/0000:c1/../../0000:c1:00.0", "/sys/devices/pci0000:c0/0000:c0:00.0/0000:c1:00.0\n") // as NCCL does
 	})
+	w := newWorld(t, func(c *Config) { c.hostRoot = root })
+	w.policy.Devices = []Bind{{Source: "/dev/zero", Target: "/dev/nvidia0"}}
+	w.expect(t, w.policy, "grep -r hidden /sys; cat /sys/module/*/* /sys/devices/system/memory/*", "live\n8000000\n")
 }
 
 func TestCertificatesOfRHELAndSUSE(t *testing.T) {

@@ -32,7 +32,11 @@ func (h *Host) sysBinds(p Policy) ([]Bind, error) {
 	if l := p.Limits; l.MemoryBytes > 0 || l.CPUs > 0 {
 		mount(sysfs.Limits(l.MemoryBytes, int64(l.CPUs*cpuPeriod), cpuPeriod), sysfs.CgroupDir)
 	}
-	if tree, names := sysfs.PCI(os.DirFS(filepath.Join(h.config.hostRoot, sysDir)), p.PCIDevices); len(names) > 0 {
+	hostSys := os.DirFS(filepath.Join(h.config.hostRoot, sysDir))
+	if len(p.Devices) > 0 { // read for each sandbox, because nvidia_uvm is loaded on first use
+		mount(sysfs.Modules(hostSys), sysfs.ModuleDir)
+	}
+	if tree, names := sysfs.PCI(hostSys, p.PCIDevices); len(names) > 0 {
 		mount(tree, names...)
 	}
 	if failure != nil {

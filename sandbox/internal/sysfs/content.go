@@ -12,9 +12,11 @@ import (
 
 // Mount points of Topology for what differs between sandboxes.
 const (
-	OnlineFile = "devices/system/cpu/online"
-	CgroupDir  = "fs/cgroup"
-	pciBusDir  = "bus/pci/devices"
+	OnlineFile  = "devices/system/cpu/online"
+	CgroupDir   = "fs/cgroup"
+	ModuleDir   = "module"
+	pciBusDir   = "bus/pci/devices"
+	busClassDir = "class/pci_bus"
 )
 
 // topology lists attributes by directory. It must name no identifier, such as
@@ -24,6 +26,7 @@ var topology = map[string]string{
 	"cpu/cpu[0-9]*":                   "cpu_capacity node[0-9]* regs/identification/midr_el1 cpufreq/cpuinfo_max_freq cpufreq/cpuinfo_min_freq",
 	"cpu/cpu[0-9]*/topology":          "*_id *_cpus *_siblings *_list",
 	"cpu/cpu[0-9]*/cache/index[0-9]*": "id level type size coherency_line_size number_of_sets physical_line_partition ways_of_associativity shared_cpu_map shared_cpu_list",
+	"memory":                          "block_size_bytes auto_online_blocks", // CUDA reads them
 	"node":                            "online possible has_cpu has_memory has_normal_memory",
 	"node/node[0-9]*":                 "cpulist cpumap distance meminfo cpu[0-9]*",
 }
@@ -41,6 +44,7 @@ var (
 func Topology(host fs.FS) Tree {
 	// An empty OnlineFile, on a host without sysfs, makes the C library look elsewhere.
 	t := Tree{OnlineFile: {}, CgroupDir: {Type: fs.ModeDir}, pciBusDir: {Type: fs.ModeDir}}
+	t[ModuleDir], t[busClassDir] = Node{Type: fs.ModeDir}, Node{Type: fs.ModeDir}
 	t["class/net"] = Node{Type: fs.ModeDir} // without it, MPI over UCX prints errors
 	for pattern, attributes := range topology {
 		for _, dir := range glob(host, "devices/system/"+pattern) {
@@ -101,11 +105,35 @@ func PCI(host fs.FS, addresses []string) (t Tree, mounts []string) {
 			t.copy(host, from, to, pciAttributes)
 			t[to] = Node{Type: fs.ModeDir}
 			t[pciBusDir+"/"+path.Base(to)] = Node{Type: fs.ModeSymlink, Text: "../../../" + to}
-			mounts = append(mounts, pciBusDir, root)
+			t.addBus(to)
+			mounts = append(mounts, pciBusDir, busClassDir, root)
 		}
 	}
 	slices.Sort(mounts)
 	return t, slices.Compact(mounts)
+}
+
+// addBus adds the bus of the device in dir. NCCL finds a GPU by the path
+// class/pci_bus/BUS/../../ADDRESS, and fails without it.
+func (t Tree) addBus(dir string) {
+	address := path.Base(dir)
+	bus := address[:max(strings.LastIndex(address, ":"), 0)]
+	if bus == "" {
+		return
+	}
+	target := path.Join(path.Dir(dir), "pci_bus", bus)
+	t[target] = Node{Type: fs.ModeDir}
+	t[busClassDir+"/"+bus] = Node{Type: fs.ModeSymlink, Text: "../../" + target}
+}
+
+// Modules returns a ModuleDir with the state of NVIDIA's kernel modules. Its libraries
+// treat a module without initstate as not loaded, and only root may load one.
+func Modules(host fs.FS) Tree {
+	t := Tree{ModuleDir: {Type: fs.ModeDir}}
+	for _, dir := range glob(host, ModuleDir+"/nvidia*") {
+		t.copy(host, dir, dir, "initstate version")
+	}
+	return t
 }
 
 // Online returns an OnlineFile that lists the CPUs. The C library counts them from
