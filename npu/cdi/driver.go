@@ -30,6 +30,8 @@ type Config struct {
 	IgnoreHooks []string
 	// Timeout bounds a probe; 10 s.
 	Timeout time.Duration
+	// BusOf returns the PCI address of a host's device node, or "". Specs do not have it. It may be nil.
+	BusOf func(node string) string
 }
 
 // OwnDrivers are the kinds whose devices packages ascend and nvidia find.
@@ -64,7 +66,7 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	for _, id := range slices.Sorted(maps.Keys(found.devices)) {
 		spec := found.devices[id]
 		dev := npu.Device{ID: id, Kind: spec.GetSpec().Kind, Model: spec.GetSpec().Kind, Card: npu.Unknown, Chip: npu.Unknown,
-			Logic: number(spec.Name), Physical: npu.Unknown, Health: npu.HealthOK} // specs tell no health: the probe does
+			Logic: number(spec.Name), Physical: npu.Unknown, Bus: d.bus(spec), Health: npu.HealthOK} // specs tell no health: the probe does
 		if _, fault := d.needs(spec); fault != nil {
 			dev.Fault = fault
 		}
@@ -72,6 +74,18 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	}
 	npu.Sort(scan.Devices)
 	return scan, nil
+}
+
+func (d *Driver) bus(dev *cdi.Device) string {
+	if d.cfg.BusOf == nil {
+		return ""
+	}
+	for node := range nodes(dev) {
+		if bus := d.cfg.BusOf(node); bus != "" {
+			return bus
+		}
+	}
+	return ""
 }
 
 var digits = regexp.MustCompile(`^[A-Za-z_.-]*([0-9]{1,9})$`)

@@ -251,3 +251,30 @@ func TestProbe(t *testing.T) {
 		t.Error("a passed probe")
 	}
 }
+
+func TestLinksBecomeMounts(t *testing.T) {
+	h := conforming(t)
+	if out, err := exec.Command("gcc", "-shared", "-Wl,-soname,libx.so.1", "-o", h.root+"/lib/libx.so.5.5", "-xc", "/dev/null").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	h.BusOf = func(node string) string { return map[string]string{h.root + "/dev/card0": "0000:3b:00.0"}[node] }
+	spec := func(links string) {
+		h.spec("etc/npu.yaml", cards(1, `  mounts: [{hostPath: ROOT/lib/libx.so.5.5, containerPath: /usr/lib64/libx.so.5.5}]
+  hooks: [{hookName: createContainer, path: /x, args: [x, create-symlinks, `+links+`]}]`))
+	}
+	spec(`--link, "../libx.so::/usr/lib64/gbm/x_gbm.so", --link, "libx.so.1::/usr/lib64/libx.so"`)
+	needs, err := New(h.Config).Needs(scan(t, h).Devices)
+	if err != nil || !slices.Equal(needs.PCIDevices, []string{"0000:3b:00.0"}) {
+		t.Fatalf("%+v, %v", needs, err)
+	}
+	for _, place := range []string{"/usr/lib64/gbm/x_gbm.so", "/usr/lib64/libx.so", "/.skerry/lib/libx.so"} {
+		mount := npu.Mount{Host: h.root + "/lib/libx.so.5.5", Sandbox: place}
+		if !slices.Contains(needs.InImage.Mounts, mount) || slices.Contains(needs.Mounts, mount) == strings.HasPrefix(place, "/usr/") {
+			t.Errorf("%s: %v, in an image %v", place, needs.Mounts, needs.InImage.Mounts)
+		}
+	}
+	spec(`--link, "liba.so::/usr/lib64/libb.so", --link, "libb.so::/usr/lib64/liba.so"`)
+	if scan(t, h).Devices[0].Fault == nil {
+		t.Error("a loop of links is accepted")
+	}
+}

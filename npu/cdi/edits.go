@@ -27,7 +27,11 @@ func (d *Driver) needs(devices ...*cdi.Device) (npu.Needs, *npu.Fault) {
 			b.edits(&spec.ContainerEdits)
 		}
 		b.edits(&dev.ContainerEdits)
+		if bus := d.bus(dev); bus != "" && !slices.Contains(b.needs.PCIDevices, bus) {
+			b.needs.PCIDevices = append(b.needs.PCIDevices, bus)
+		}
 	}
+	b.addLibraries()
 	return b.needs, b.fault
 }
 
@@ -36,6 +40,9 @@ type builder struct {
 	driver *Driver
 	needs  npu.Needs
 	fault  *npu.Fault
+	// links and folders are the arguments of create-symlinks and update-ldcache.
+	links   []link
+	folders []string
 }
 
 func (b *builder) refuse(r npu.Reason, format string, args ...any) {

@@ -1,58 +1,61 @@
 package cdi
 
 import (
-	"os"
+	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"skerry.internal/npu"
+	"skerry.internal/npu/internal/solib"
 	specs "tags.cncf.io/container-device-interface/specs-go"
 )
 
-// moot are hooks that change what sandboxes do not have: an image with libraries
-// that are older than the driver, directories below /dev that nobody may enter, the
-// right to make device nodes, and unleased GPUs to hide from EGL and Vulkan.
+// moot are hooks that devices work without. They enable an image's libraries for a
+// newer CUDA than the driver's, open directories below /dev, forbid making device
+// nodes, and hide unleased GPUs from EGL and Vulkan.
 var moot = []string{"enable-cuda-compat", "chmod", "disable-device-node-modification", "update-application-profile"}
 
-// hook sees to it that what the hook is for is so anyhow. It would run as root, in
-// the middle of making a container; nothing does that here.
+// hook notes what a hook would do. It would run as root, in the middle of making a
+// container; nothing does that here.
 func (b *builder) hook(h *specs.Hook) {
 	name, options := command(h)
+	described := fmt.Sprintf("%s (%s)", name, strings.Join(h.Args, " "))
 	switch {
 	case slices.Contains(b.driver.cfg.IgnoreHooks, name), slices.Contains(moot, name):
-		return
 	case name == "update-ldcache":
 		for _, dir := range options["folder"] {
-			if !searched.MatchString(dir) {
+			b.folders = append(b.folders, path.Clean(dir))
+			if !solib.System.MatchString(dir) {
 				b.search("LD_LIBRARY_PATH", dir)
 			}
 		}
-		return
-	case name == "create-symlinks" && !slices.ContainsFunc(options["link"], missing):
-		return
+	case name == "create-symlinks":
+		for _, text := range options["link"] {
+			b.link(text, described)
+		}
+	default:
+		b.refuseHook(described)
 	}
-	b.refuse(npu.ReasonUnsupported, "the spec has the hook %s (%s), which sandboxes can't run; if the device works without, ignore the hook in the runner's configuration",
-		name, strings.Join(h.Args, " "))
 }
 
-// searched are directories in which the system's loader looks by itself.
-var searched = regexp.MustCompile(`^(/usr)?/lib(32|64)?(/[a-z0-9_]+-linux-gnu[a-z0-9]*)?/?$`)
+// link reads TARGET::PLACE.
+func (b *builder) link(text, hook string) {
+	target, place, _ := strings.Cut(text, "::")
+	if !path.IsAbs(target) {
+		target = path.Join(path.Dir(place), target)
+	}
+	switch {
+	case path.Dir(place) == "/dev/dri/by-path": // only aliases of nodes that the sandbox has
+	case !path.IsAbs(place):
+		b.refuseHook(hook)
+	default:
+		b.links = append(b.links, link{target: path.Clean(target), place: path.Clean(place), hook: hook})
+	}
+}
 
-// missing says that a link, as TARGET::PLACE, is not what sandboxes see already:
-// they see the host's /usr. Links in /dev/dri/by-path are only aliases of nodes that
-// the sandbox has.
-func missing(link string) bool {
-	_, place, ok := strings.Cut(link, "::")
-	if path.Dir(place) == "/dev/dri/by-path" {
-		return false
-	}
-	if !ok || path.Clean(place) != place || !strings.HasPrefix(place, "/usr/") {
-		return true
-	}
-	_, err := os.Stat(place)
-	return err != nil
+func (b *builder) refuseHook(hook string) {
+	b.refuse(npu.ReasonUnsupported, "the spec has the hook %s, which sandboxes can't run; if the device works without, ignore the hook in the runner's configuration", hook)
 }
 
 // command reads arguments such as [nvidia-ctk hook create-symlinks --link A --link=B].

@@ -3,6 +3,7 @@ package nvidia
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 )
 
@@ -31,6 +32,20 @@ func (d *Driver) kernel() map[string]card {
 		}
 	}
 	return out
+}
+
+// BusOf returns the PCI address of the GPU with a node such as /dev/nvidia3, or "".
+func (d *Driver) BusOf(node string) string {
+	minor, ok := strings.CutPrefix(filepath.Base(node), "nvidia")
+	if _, err := strconv.Atoi(minor); !ok || err != nil {
+		return ""
+	}
+	for bus, c := range d.kernel() {
+		if c.minor == minor {
+			return bus
+		}
+	}
+	return ""
 }
 
 // shortBus writes an address with a domain of four digits, as the kernel does:

@@ -54,6 +54,7 @@ func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
 			needs.Groups = append(needs.Groups, gid)
 		}
 	}
+	needs.InImage = d.inImage(needs)
 	return needs, nil
 }
 
