@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -49,24 +47,8 @@ chmod +x npu-smi`
 // ascendSite returns the directory of a simulated server and its runner configuration.
 func ascendSite(t *testing.T) (root, config string) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("creating device nodes needs root")
-	}
-	root, err := os.MkdirTemp("", "ascend") // sandbox users cannot enter t.TempDir
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(root) })
-	source, err := filepath.Abs("testdata/ascend/ascendcl.c")
-	if err != nil {
-		t.Fatal(err)
-	}
-	install := exec.Command("bash", "-ec", installAscend, "bash", source)
-	install.Dir = root
-	if out, err := install.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return root, strings.ReplaceAll("npu: {drivers: [ascend], ascend: {dev: @/dev, npu_smi: @/npu-smi, driver: @/driver, toolkit: @/ascend-toolkit/latest}}\n", "@", root)
+	root = installSite(t, installAscend, "testdata/ascend/ascendcl.c")
+	return root, strings.ReplaceAll("npu: {drivers: [ascend], ascend: {scan: host, dev: @/dev, npu_smi: @/npu-smi, driver: @/driver, toolkit: @/ascend-toolkit/latest}}\n", "@", root)
 }
 
 func wantSiteLease(t *testing.T, c *client) {

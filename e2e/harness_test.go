@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -66,6 +67,8 @@ type dev struct {
 	dir   string
 	extra []string // environment of the daemon
 	args  []string // more of its arguments
+	// wrapper is a command that executes the daemon.
+	wrapper []string
 	// suffix makes the names of agents unique on the shared daemon.
 	suffix string
 	cmd    *exec.Cmd
@@ -85,8 +88,13 @@ func newDev(t testing.TB, env ...string) *dev {
 
 func newDevWith(t testing.TB, args []string, env ...string) *dev {
 	t.Helper()
+	return newDevUnder(t, nil, args, env...)
+}
+
+func newDevUnder(t testing.TB, wrapper, args []string, env ...string) *dev {
+	t.Helper()
 	sandboxtest.RequireBwrap(t)
-	d := &dev{t: t, args: args, extra: env, dir: filepath.Join(t.TempDir(), "private")}
+	d := &dev{t: t, wrapper: wrapper, args: args, extra: env, dir: filepath.Join(t.TempDir(), "private")}
 	if err := os.Mkdir(d.dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -118,6 +126,9 @@ func (d *dev) start() {
 	_ = os.Remove(file)
 	d.cmd = exec.Command(filepath.Join(binDir, "skerry"), "dev", "--data", filepath.Join(d.dir, "data"), "--listen", "127.0.0.1:0", "--ready-file", file)
 	d.cmd.Args = append(d.cmd.Args, d.args...)
+	if len(d.wrapper) > 0 {
+		d.cmd = exec.Command(d.wrapper[0], slices.Concat(d.wrapper[1:], d.cmd.Args)...)
+	}
 	d.cmd.Env = append(d.env(), d.extra...)
 	d.cmd.Stderr = &d.log
 	if err := d.cmd.Start(); err != nil {

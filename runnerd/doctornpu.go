@@ -7,9 +7,15 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/user"
+	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
+	"skerry.internal/internal/mountns"
+	"skerry.internal/npu"
+	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/internal/acceptance"
 	"skerry.internal/sandbox"
 )
@@ -26,16 +32,68 @@ type NPUCheck struct {
 type NPUDoctorOptions struct {
 	// Image is one of sandbox.images. Empty means the default root file system.
 	Image string
-	// Python is an interpreter in the sandbox. Empty means python3.
+	// Python is an interpreter of the image, or else of the host. Empty means python3.
 	Python string
+	// Framework is torch_npu, mindspore or torch, and must compute on every device.
+	// Empty means the first that is installed, if any.
+	Framework string
 }
 
 // DoctorNPU tests the host's accelerators without a daemon and reports each check
-// as it ends. It takes no leases, so the devices must be idle. An error means that
-// the checks could not run.
-func DoctorNPU(ctx context.Context, cfg Config, options NPUDoctorOptions, report func(NPUCheck)) (err error) {
+// as it ends, without host names and secrets. It skips leased devices but takes no
+// leases, so the others must be drained. An error means that the checks could not run,
+// and is also reported as a check.
+func DoctorNPU(ctx context.Context, cfg Config, options NPUDoctorOptions, report func(NPUCheck)) error {
+	redactor := siteRedactor(cfg, options.Image)
+	run := acceptance.Run{Python: cmp.Or(options.Python, "python3"), Framework: options.Framework, Only: cfg.NPU.Only, Redactor: redactor}
+	run.Report = func(name, detail string, err error) {
+		check := NPUCheck{Name: name, Detail: redactor.Text(detail)}
+		if err != nil {
+			check.Error = redactor.Text(err.Error())
+		}
+		report(check)
+	}
+	err := options.prepare(&cfg, &run)
+	if err == nil {
+		err = acceptNPU(ctx, cfg, run, options.Image)
+	}
+	if err != nil {
+		run.Report("setup", "", err)
+	}
+	return err
+}
+
+// prepare checks the options, and mounts the installation of a host's interpreter.
+func (o NPUDoctorOptions) prepare(cfg *Config, run *acceptance.Run) (err error) {
+	if o.Framework != "" && !slices.Contains(acceptance.Frameworks, o.Framework) {
+		return fmt.Errorf("--framework: %q is unknown; use one of %s", o.Framework, strings.Join(acceptance.Frameworks, ", "))
+	}
 	cfg.Sandbox.ReadOnly = cfg.Sandbox.readOnly()
-	drivers := cfg.NPU.drivers(cfg.DataDir)
+	if !strings.Contains(o.Python, "/") || o.Image != "" || cfg.Sandbox.Containerd.Image != "" {
+		return nil
+	}
+	if run.Python, err = filepath.Abs(o.Python); err != nil {
+		return err
+	}
+	dirs, err := acceptance.Installation(run.Python)
+	if err != nil {
+		return fmt.Errorf("--python: %w; name an interpreter of this host, or add --image", err)
+	}
+	for _, dir := range dirs {
+		if !slices.ContainsFunc(cfg.Sandbox.ReadOnly, func(shown string) bool { return strings.HasPrefix(dir+"/", shown+"/") }) {
+			cfg.Sandbox.ReadOnly = append(cfg.Sandbox.ReadOnly, dir)
+			run.Report("interpreter", "mounted "+dir+" for this test; commands see it only if it is in sandbox.read_only", nil)
+		}
+	}
+	return nil
+}
+
+func acceptNPU(ctx context.Context, cfg Config, run acceptance.Run, image string) (err error) {
+	env := driverEnv{dataDir: cfg.DataDir, bwrap: cfg.Sandbox.Bwrap, probe: func(ctx context.Context, d npu.Driver, device npu.Device) *npu.Fault {
+		return devices.Prober(run.Host)(ctx, d, device)
+	}}
+	env.leased = func() []npu.Device { return run.Leased }
+	drivers := cfg.NPU.allDrivers(env)
 	if len(drivers) == 0 {
 		return errors.New("npu.drivers: no accelerator driver was found; install the vendor's driver, or set its paths under npu in the configuration")
 	}
@@ -43,33 +101,52 @@ func DoctorNPU(ctx context.Context, cfg Config, options NPUDoctorOptions, report
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "skerry-doctor-")
-	if err != nil {
+	if run.Dir, err = os.MkdirTemp("", "skerry-doctor-"); err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	host, err := openSandbox(ctx, cfg, sandbox.Config{Shim: shim, StateDir: dir}, slog.New(slog.DiscardHandler))
-	if err != nil {
+	defer func() { _ = os.RemoveAll(run.Dir) }()
+	if run.Host, err = openSandbox(ctx, cfg, sandbox.Config{Shim: shim, StateDir: run.Dir}, slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, host.Close()) }()
-	run := acceptance.Run{Host: host, Python: cmp.Or(options.Python, "python3"), Dir: dir, Report: func(name, detail string, err error) {
-		check := NPUCheck{Name: name, Detail: detail}
-		if err != nil {
-			check.Error = err.Error()
-		}
-		report(check)
-	}}
-	if run.Policy, err = acceptancePolicy(ctx, cfg, host, options.Image); err != nil {
+	defer func() { err = errors.Join(err, run.Host.Close()) }()
+	if run.Policy, err = acceptancePolicy(ctx, cfg, run.Host, image); err != nil {
 		return err
 	}
+	run.Bwrap = cfg.NPU.Ascend.bwrap(env)
 	kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease")
-	report(NPUCheck{Name: "sandbox", Detail: fmt.Sprintf("%s, Linux %s, %s, uid %d, image %s",
-		host.Report().Tier, strings.TrimSpace(string(kernel)), runtime.GOARCH, os.Getuid(), cmp.Or(host.Image(run.Policy), "none"))})
+	run.Report("sandbox", fmt.Sprintf("%s, Linux %s, %s, uid %d, image %s, host's mount namespace %t", run.Host.Report().Tier,
+		strings.TrimSpace(string(kernel)), runtime.GOARCH, os.Getuid(), cmp.Or(run.Host.Image(run.Policy), "none"), mountns.IsHost()), nil)
+	run.ReadLeases(ctx, cfg.DataDir)
 	for _, d := range drivers {
 		run.Driver(ctx, d)
 	}
 	return ctx.Err()
+}
+
+// siteRedactor knows the names and secrets that this process can find.
+func siteRedactor(cfg Config, image string) *acceptance.Redactor {
+	r := &acceptance.Redactor{}
+	host, _ := os.Hostname()
+	names := append([]string{host, cfg.Name}, cfg.Coordinators...)
+	for _, variable := range []string{"USER", "SUDO_USER", "SLURM_CLUSTER_NAME", "SLURM_SUBMIT_HOST", "SLURMD_NODENAME", "SLURM_JOB_ACCOUNT"} {
+		names = append(names, os.Getenv(variable))
+	}
+	if me, err := user.Current(); err == nil {
+		names = append(names, me.Username)
+	}
+	for _, name := range append([]string{image, cfg.Sandbox.Containerd.Image}, cfg.Sandbox.Images...) {
+		if registry, _, ok := strings.Cut(name, "/"); ok && strings.ContainsAny(registry, ".:") {
+			names = append(names, registry)
+		}
+	}
+	for _, name := range names {
+		r.Name(name)
+	}
+	for _, pair := range os.Environ() {
+		name, value, _ := strings.Cut(pair, "=")
+		r.Variable(name, value)
+	}
+	return r
 }
 
 func acceptancePolicy(ctx context.Context, cfg Config, host *sandbox.Host, image string) (policy sandbox.Policy, err error) {

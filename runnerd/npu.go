@@ -64,6 +64,8 @@ type AscendPaths struct {
 	// Name the nodes in a sandbox /dev/davinci0 upwards instead of as on the host. The driver's health query then fails.
 	RenumberNodes bool           `yaml:"renumber_nodes"`
 	Topology      AscendTopology `yaml:"topology"`
+	// Where npu-smi reads the inventory: host, or sandbox (one per chip, without readings). Empty means sandbox where the driver would otherwise lock the chips.
+	Scan string `yaml:"scan"`
 }
 
 // NvidiaPaths are files of the host; empty: the vendor's places.
@@ -74,7 +76,7 @@ type NvidiaPaths struct {
 	Proc string `yaml:"proc"`
 	// Path of nvidia-smi. Empty means the standard location.
 	SMI string `yaml:"nvidia_smi"`
-	// Directories of driver libraries outside the loader's search path.
+	// Directories of driver libraries outside the loader's search path. Images get the driver's libraries from these or from the standard directories.
 	Libraries []string `yaml:"libraries"`
 	// Additional paths mounted read-only for commands with devices.
 	Mounts []string `yaml:"mounts"`
@@ -120,13 +122,14 @@ func (n NPU) validate() error {
 }
 
 // allDrivers of the configuration, whether they find anything or not.
-func (n NPU) allDrivers(dataDir string) []npu.Driver {
+func (n NPU) allDrivers(env driverEnv) []npu.Driver {
 	wants := func(name string, present bool) bool {
 		return slices.Contains(n.Drivers, name) || present && slices.Contains(n.Drivers, driverAuto)
 	}
 	var out []npu.Driver
 	a := ascend.New(ascend.Config{Dev: n.Ascend.Dev, SMI: n.Ascend.SMI, Driver: n.Ascend.Driver, Toolkit: n.Ascend.Toolkit, Mounts: n.Ascend.Mounts,
-		SetEnv: n.Ascend.SetEnv, DataDir: dataDir, RenumberNodes: n.Ascend.RenumberNodes, Topology: n.Ascend.Topology.rules()})
+		SetEnv: n.Ascend.SetEnv, DataDir: env.dataDir, RenumberNodes: n.Ascend.RenumberNodes, Topology: n.Ascend.Topology.rules(),
+		Isolation: n.isolation(env), Bwrap: n.Ascend.bwrap(env)})
 	if wants("ascend", a.Present()) {
 		out = append(out, a)
 	}
@@ -135,7 +138,7 @@ func (n NPU) allDrivers(dataDir string) []npu.Driver {
 		out = append(out, g)
 	}
 	if wants("cdi", false) {
-		out = append(out, cdi.New(cdi.Config{Dirs: n.CDI.Dirs, Kinds: n.CDI.Kinds, IgnoreHooks: n.CDI.IgnoreHooks}))
+		out = append(out, cdi.New(cdi.Config{Dirs: n.CDI.Dirs, Kinds: n.CDI.Kinds, IgnoreHooks: n.CDI.IgnoreHooks, BusOf: g.BusOf}))
 	}
 	if wants("fake", n.Fake > 0) {
 		out = append(out, fake.New(fake.Config{Count: cmp.Or(n.Fake, defaultFake), Dir: n.FakeState}))
@@ -148,13 +151,17 @@ const defaultFake = 8
 
 // openDevices takes up the leases of devices, where the host has any.
 func (d *Daemon) openDevices(ctx context.Context) (err error) {
-	drivers := d.cfg.NPU.drivers(d.cfg.DataDir)
+	probe := devices.Prober(d.host)
+	drivers := d.cfg.NPU.drivers(driverEnv{dataDir: d.cfg.DataDir, bwrap: d.cfg.Sandbox.Bwrap, probe: probe, leased: func() []npu.Device { return leased(d.devices) }})
 	if d.cfg.StorageOnly || len(drivers) == 0 {
 		return nil
 	}
 	n := d.cfg.NPU
+	if n.Ascend.isolated() && slices.ContainsFunc(drivers, func(driver npu.Driver) bool { return driver.Name() == "ascend" }) {
+		d.deps.Logger.Info("Ascend chips are read in sandboxes and report no readings; see npu.ascend.scan")
+	}
 	policy := npu.Policy{Weights: n.Weights, MaxHeld: n.PerAgent, ReserveAfter: n.ReserveAfter.D()}
-	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D()}, drivers, d.journal, devices.Prober(d.host), d.deps.Logger)
+	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D()}, drivers, d.journal, probe, d.deps.Logger)
 	if err == nil {
 		err = d.devices.Register(d.deps.Metrics, n.MetricsAgents)
 	}

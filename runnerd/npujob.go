@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/npu"
+	"skerry.internal/npu/ascend"
 	"skerry.internal/runnerd/internal/gres"
 )
 
@@ -20,7 +21,11 @@ func (n NPU) ForJob(ctx context.Context, dataDir string, count int) (NPU, error)
 	}
 	var host []npu.Device
 	var failures error
-	for _, driver := range n.allDrivers(dataDir) {
+	for _, driver := range n.allDrivers(driverEnv{dataDir: dataDir}) {
+		if a, ok := driver.(*ascend.Driver); ok && n.Ascend.isolated() { // a scan would lock other jobs' chips too
+			host = append(host, a.Nodes()...)
+			continue
+		}
 		scan, err := driver.Scan(ctx)
 		host, failures = append(host, scan.Devices...), errors.Join(failures, err)
 	}
@@ -38,8 +43,8 @@ func (n NPU) ForJob(ctx context.Context, dataDir string, count int) (NPU, error)
 }
 
 // drivers returns the configured drivers, restricted to npu.only.
-func (n NPU) drivers(dataDir string) []npu.Driver {
-	drivers := n.allDrivers(dataDir)
+func (n NPU) drivers(env driverEnv) []npu.Driver {
+	drivers := n.allDrivers(env)
 	if len(n.Only) > 0 {
 		for i, driver := range drivers {
 			drivers[i] = gres.Only(driver, n.Only)

@@ -66,5 +66,8 @@ func (a AscendPaths) validate() error {
 			return &config.FieldError{Field: fmt.Sprintf("npu.ascend.set_env[%d]", i), Problem: fmt.Sprintf("%q is not an absolute path", script), Remedy: "give the full path of set_env.sh"}
 		}
 	}
+	if a.Scan != "" && a.Scan != scanHost && a.Scan != scanSandbox {
+		return &config.FieldError{Field: "npu.ascend.scan", Problem: fmt.Sprintf("is %q", a.Scan), Remedy: "omit it, or use host or sandbox"}
+	}
 	return a.Topology.validate()
 }

@@ -19,6 +19,7 @@ for_test() {
 	for_demo
 	/usr/bin/python3 -m pip --version >/dev/null 2>&1 || need+=(python3-pip)
 	command -v gcc >/dev/null && command -v make >/dev/null || need+=(gcc make libc6-dev)
+	command -v strace >/dev/null || need+=(strace)
 	command -v curl >/dev/null || need+=(curl)
 	command -v git >/dev/null || need+=(git)
 	command -v pdftotext >/dev/null && [ -d /usr/share/poppler/cMap ] || need+=(poppler-utils poppler-data)

@@ -29,8 +29,8 @@ func TestReferenceMetricsAndServers(t *testing.T) {
 		" http_request: {allow: ['%s']}, web_fetch: {allow: ['%[2]s']}}", site.URL, site.Listener.Addr())
 	// The Ascend driver fails on r1 and finds a chip on r2; each has its own metrics.
 	c := newCluster(t, currentBinaries(t), map[string]string{
-		"r1": fmt.Sprintf("npu: {drivers: [fake, ascend], fake: 1, ascend: {npu_smi: /bin/false}}\nnetwork: {policies: {site: {allow: ['%s']}}}", site.Listener.Addr()) + tools,
-		"r2": fmt.Sprintf("npu: {drivers: [ascend], ascend: {npu_smi: %q, dev: %q}}\nstore: {collect_every: 1s}", smi, t.TempDir()),
+		"r1": fmt.Sprintf("npu: {drivers: [fake, ascend], fake: 1, ascend: {scan: host, npu_smi: /bin/false}}\nnetwork: {policies: {site: {allow: ['%s']}}}", site.Listener.Addr()) + tools,
+		"r2": fmt.Sprintf("npu: {drivers: [ascend], ascend: {scan: host, npu_smi: %q, dev: %q}}\nstore: {collect_every: 1s}", smi, t.TempDir()),
 	})
 	holder := c.exercise(site.URL)
 	defer c.skerry(c.admin, "exec", "cancel", holder)

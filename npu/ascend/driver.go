@@ -47,6 +47,10 @@ type Config struct {
 	RenumberNodes bool
 	// Topology replaces the detected rules.
 	Topology *npu.Topology
+	// Isolation, if set, keeps Scan from opening chips in this process's mount namespace.
+	Isolation *Isolation
+	// Bwrap, if set, is the bubblewrap that hides the chips from the SetEnv scripts.
+	Bwrap string
 }
 
 // Driver is an npu.Driver of Ascend chips.
@@ -54,6 +58,14 @@ type Driver struct {
 	cfg     Config
 	stuck   tool.Stuck
 	toolkit atomic.Pointer[captured]
+	// usable reports whether this process may open a node, without opening it.
+	usable func(node string) bool
+
+	// version is npu-smi's, for isolated scans.
+	version  atomic.Pointer[string]
+	scanning sync.Mutex
+	// offered are the chips that an isolated scan must not open again.
+	offered map[npu.DeviceID]npu.Device
 
 	mu sync.Mutex
 	// numbers are what `npu-smi info -m` told last of each chip.
@@ -74,7 +86,9 @@ func New(cfg Config) *Driver {
 	cfg.Etc = cmp.Or(cfg.Etc, "/etc")
 	cfg.SMI = cmp.Or(cfg.SMI, installed("/usr/local/bin/npu-smi", "/usr/local/sbin/npu-smi"))
 	cfg.Timeout = cmp.Or(cfg.Timeout, 15*time.Second)
-	return &Driver{cfg: cfg, numbers: map[place]numbered{}}
+	return &Driver{cfg: cfg, numbers: map[place]numbered{}, offered: map[npu.DeviceID]npu.Device{}, usable: func(node string) bool {
+		return unix.Access(node, unix.R_OK|unix.W_OK) == nil // consults the device cgroup too
+	}}
 }
 
 // Present says whether the host looks as if it had Ascend chips: the tool, or the
@@ -88,6 +102,9 @@ func (d *Driver) Name() string { return "ascend" }
 
 // Scan implements npu.Driver.
 func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
+	if d.cfg.Isolation != nil {
+		return d.scanIsolated(ctx)
+	}
 	out, fault := d.smi(ctx, "info")
 	if fault != nil {
 		return npu.Scan{}, fault
@@ -166,6 +183,7 @@ func (d *Driver) devices(chips []chip, mapping map[place]ids) []npu.Device {
 		}
 	}
 	nodes := d.nodeNumbers()
+	d.undoRenumbering(out, nodes)
 	numberByNodes(out, nodes)
 	inferPhysical(out, nodes)
 	d.setTopology(out)
@@ -217,7 +235,7 @@ func (d *Driver) locate(dev *npu.Device) {
 		return
 	}
 	dev.ID = npu.DeviceID("ascend" + strconv.Itoa(nodeNumber(*dev)))
-	dev.Node = filepath.Join(d.cfg.Dev, chipNode+strconv.Itoa(nodeNumber(*dev)))
+	dev.Node = d.node(nodeNumber(*dev))
 	switch _, err := characterDevice(dev.Node); {
 	case err != nil:
 		dev.Fault = npu.Faultf(npu.ReasonNoNode, "%v", err)

@@ -24,7 +24,7 @@ const (
 // sharedNodes are management nodes that all sandboxes with a chip have, where the
 // host has them: edge parts lack some, and the newest generation has only hisi_hdc
 // of the first ones.
-var sharedNodes = []string{managerNode, "devmm_svm", hdcNode, "dvpp_cmdlist", "uburma/*", "ummu/*"}
+var sharedNodes = []string{managerNode, "devmm_svm", hdcNode, "dvpp_cmdlist", "svm0", "uburma/*", "ummu/*"}
 
 // Needs implements npu.Driver. A fresh /dev holds only these chips: a node of a chip
 // that another mount namespace holds would fail all of them (-8020).
@@ -122,6 +122,7 @@ func (d *Driver) mounts() []npu.Mount {
 	add("/usr/local/dcmi", "/usr/local/dcmi")
 	add("/var/queue_schedule", "/var/queue_schedule")
 	add(filepath.Join(d.cfg.Etc, "ascend_install.info"), "/etc/ascend_install.info")
+	add(filepath.Join(d.cfg.Etc, "hdcBasic.cfg"), "/etc/hdcBasic.cfg")
 	add(filepath.Join(d.cfg.Etc, "hccl_rootinfo.json"), "/etc/hccl_rootinfo.json")
 	for _, path := range append(d.baseList(), d.cfg.Mounts...) {
 		if !strings.HasPrefix(path, d.cfg.Driver+"/") {

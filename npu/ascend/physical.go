@@ -1,7 +1,9 @@
 package ascend
 
 import (
+	"cmp"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,11 +14,15 @@ import (
 // nodeNumber is N in the chip's /dev/davinciN: the logic id on the 950, and the
 // physical id before it.
 func nodeNumber(dev npu.Device) int {
-	if dev.Physical == npu.Unknown || strings.HasPrefix(model(dev), "950") {
+	if dev.Physical == npu.Unknown || namedByLogic(dev) {
 		return int(dev.Logic)
 	}
 	return int(dev.Physical)
 }
+
+func namedByLogic(dev npu.Device) bool { return strings.HasPrefix(model(dev), "950") }
+
+func (d *Driver) node(n int) string { return filepath.Join(d.cfg.Dev, chipNode+strconv.Itoa(n)) }
 
 // nodeNumbers returns the numbers of the host's chip nodes in ascending order.
 func (d *Driver) nodeNumbers() []int {
@@ -30,6 +36,29 @@ func (d *Driver) nodeNumbers() []int {
 	}
 	slices.Sort(numbers)
 	return numbers
+}
+
+// undoRenumbering restores the host's ids under a device cgroup, such as Slurm's with
+// ConstrainDevices. The driver then lists only the chips that the caller may open and
+// numbers them from 0, while /dev keeps all nodes. A driver that ignores the cgroup
+// lists more chips, and its ids stand.
+func (d *Driver) undoRenumbering(devices []npu.Device, nodes []int) {
+	usable := slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return !d.usable(d.node(n)) })
+	if len(usable) == len(nodes) || len(usable) != len(devices) {
+		return
+	}
+	slices.SortStableFunc(devices, func(a, b npu.Device) int {
+		return cmp.Or(cmp.Compare(a.Logic, b.Logic), cmp.Compare(a.Physical, b.Physical))
+	})
+	for i, n := range usable {
+		dev := &devices[i]
+		switch {
+		case namedByLogic(*dev):
+			dev.Logic = npu.LogicID(n)
+		case dev.Logic != npu.Unknown || dev.Physical != npu.Unknown:
+			dev.Logic, dev.Physical = npu.LogicID(slices.Index(nodes, n)), npu.PhysicalID(n)
+		}
+	}
 }
 
 // inferPhysical fills in physical ids, which npu-smi prints only from A3 on. The

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
+	"skerry.internal/internal/mountns"
 	"skerry.internal/npu"
 	"skerry.internal/npu/tool"
 )
@@ -30,7 +30,6 @@ printf '\n\0\0'; /usr/bin/env -0`
 const (
 	// captureTimeout allows for ATB's script, which imports PyTorch.
 	captureTimeout = time.Minute
-	nobody         = 65534
 	sandboxHome    = "/home/agent"
 )
 
@@ -97,15 +96,15 @@ func (d *Driver) source(ctx context.Context, scripts []string) (map[string]strin
 	}
 	c := tool.Command{Path: "/bin/bash", Args: append([]string{"--noprofile", "--norc", "-c", sourceScripts, "bash"}, scripts...),
 		Env: []string{"HOME=" + sandboxHome}, Timeout: captureTimeout, MaxOutput: maxOutput, Stuck: &d.stuck}
-	if os.Geteuid() == 0 {
-		c.User = &syscall.Credential{Uid: nobody, Gid: nobody}
-		var shared npu.Needs
-		_ = d.addSharedNodes(&shared) // Needs reports missing nodes
-		for _, gid := range shared.Groups {
-			if gid != 0 {
-				c.User.Groups = append(c.User.Groups, uint32(gid))
-			}
+	var shared npu.Needs
+	_ = d.addSharedNodes(&shared) // Needs reports missing nodes
+	c.User = mountns.Unprivileged(shared.Groups)
+	if d.cfg.Bwrap != "" { // ATB's script imports PyTorch, which loads the driver's library
+		prefix, err := mountns.Command(d.cfg.Bwrap, d.cfg.Dev)
+		if err != nil {
+			return nil, npu.Faultf(npu.ReasonNoNode, "npu.ascend.set_env: %v", err)
 		}
+		c.Path, c.Args = prefix[0], slices.Concat(prefix[1:], []string{c.Path}, c.Args)
 	}
 	out, code, fault := c.Run(ctx)
 	env, printed := parseCapture(out)

@@ -3,7 +3,11 @@ package journal
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"time"
 )
 
@@ -54,6 +58,21 @@ func (j *Journal) EndLease(ctx context.Context, id string, at time.Time) error {
 // OpenLeases gives the bodies of all that have not ended.
 func (j *Journal) OpenLeases(ctx context.Context) ([][]byte, error) {
 	return query(ctx, j, scanBody, "SELECT body FROM device_leases WHERE ended = 0 ORDER BY id")
+}
+
+// PeekLeases is OpenLeases for another process than the daemon. It changes nothing,
+// and a directory without a journal has no leases.
+func PeekLeases(ctx context.Context, dir string) ([][]byte, error) {
+	file := filepath.Join(dir, "journal.db")
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	db, err := open(file, 1, "&mode=ro")
+	if err != nil {
+		return nil, err
+	}
+	bodies, err := (&Journal{read: db}).OpenLeases(ctx)
+	return bodies, errors.Join(err, db.Close())
 }
 
 // EachEnded gives whose share a lease counts to, device-seconds and end of the leases that ended after a time.

@@ -1,8 +1,8 @@
 """Proves that each device that a job was given can compute.
 
 The framework is that of the environment: torch_npu or mindspore for Ascend chips,
-torch for GPUs. Without one, the devices are opened, the driver's tool is asked and,
-on Ascend, the toolkit copies data to each chip and back.
+torch for GPUs. Without one, the devices are opened, the driver's tool is asked, and
+CANN or the CUDA driver copies data to each device and back.
 Each device is tried in a process of its own, all at once, so that one that hangs
 or crashes is told and hides no other. With a framework, several devices then run an
 all-reduce. The report is the only output on stdout.
@@ -127,9 +127,34 @@ def check_toolkit(device: int) -> None:
         raise RuntimeError("the device returned different bytes")
 
 
+def check_cuda(device: int) -> None:
+    """Copies bytes to a GPU and back through the CUDA driver."""
+    try:
+        cuda = ctypes.CDLL("libcuda.so.1")
+    except OSError as error:
+        raise RuntimeError("cannot load the CUDA driver (%s); check npu.nvidia.libraries or the CDI spec" % error) from error
+
+    def call(name: str, *args: object) -> None:
+        code = getattr(cuda, name)(*args)
+        if code != 0:
+            raise RuntimeError("the CUDA driver's %s returned %d" % (name, code))
+
+    sent, received = os.urandom(SIZE), ctypes.create_string_buffer(SIZE)
+    handle, context, memory, size = ctypes.c_int(), ctypes.c_void_p(), ctypes.c_uint64(), ctypes.c_size_t(SIZE)
+    call("cuInit", 0)
+    call("cuDeviceGet", ctypes.byref(handle), device)
+    call("cuCtxCreate_v2", ctypes.byref(context), 0, handle)
+    call("cuMemAlloc_v2", ctypes.byref(memory), size)
+    call("cuMemcpyHtoD_v2", memory, sent, size)
+    call("cuMemcpyDtoH_v2", received, memory, size)
+    if received.raw != sent:
+        raise RuntimeError("the device returned different bytes")
+
+
 def with_driver(device):
     kind, prefix, tool = kind_of_devices()
     found = nodes(prefix) if prefix else []
+    found = [p for p in found if os.access(p, os.W_OK)] or found  # a host also lists other jobs' nodes
     if device >= len(found):
         raise RuntimeError("no framework is installed, and there is no device node that is known")
     os.close(os.open(found[device], os.O_RDWR))
@@ -143,6 +168,9 @@ def with_driver(device):
     if kind == "ascend":
         check_toolkit(device)
         result["toolkit"] = "works"
+    if kind == "nvidia":
+        check_cuda(device)
+        result["cuda"] = "works"
     return result
 
 
@@ -236,12 +264,13 @@ def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--devices", required=True, help="numbers, as 0,1")
     parser.add_argument("--timeout", type=float, default=540, help="seconds")
+    parser.add_argument("--framework", choices=[name for name, _ in FRAMEWORKS], help="default: the first that is installed")
     parser.add_argument("--one", help=argparse.SUPPRESS)
     args = parser.parse_args()
     devices = [int(d) for d in args.devices.split(",")]
     if args.one:
         try_one(args.one, devices[0])
-    framework = choose(kind_of_devices()[0])
+    framework = args.framework or choose(kind_of_devices()[0])
     deadline = time.monotonic() + args.timeout
     children = [start(framework, d) for d in devices]
     results = []

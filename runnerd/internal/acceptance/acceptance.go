@@ -3,18 +3,16 @@ package acceptance
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"skerry.internal/npu"
-	"skerry.internal/npu/manifest"
 	"skerry.internal/runnerd/devices"
+	"skerry.internal/runnerd/journal"
 	"skerry.internal/sandbox"
 )
 
@@ -28,30 +26,37 @@ type Run struct {
 	Policy sandbox.Policy
 	// Python is the interpreter's path or name in the sandbox.
 	Python string
+	// Framework, if set, must compute. Otherwise the first installed one does, if any.
+	Framework string
+	// Only lists the ids of the devices to test. Empty means all.
+	Only []string
+	// Leased are the devices that the daemon's executions hold. They are not opened.
+	Leased []npu.Device
+	// Bwrap, if set, keeps commands outside the sandbox from locking Ascend chips.
+	Bwrap string
+	// Redactor learns the secrets among the drivers' variables.
+	Redactor *Redactor
 	// Dir holds temporary files.
 	Dir string
 	// Report receives the outcome of each check.
 	Report func(name, detail string, err error)
 }
 
-// Driver checks all devices of a driver. It continues after a device fails.
+// Driver checks all devices of a driver. It continues after a device fails, and
+// explains the first failed probe and the first failed smoke test.
 func (r Run) Driver(ctx context.Context, d npu.Driver) {
 	scan, err := d.Scan(ctx)
+	r.learnSecrets(d)
+	all := slices.Clone(scan.Devices)
+	scan.Devices = slices.DeleteFunc(scan.Devices, r.skips)
 	if err == nil && len(scan.Devices) == 0 {
-		err = errors.New("the driver found no devices")
+		err = errors.New("the driver found no devices that are free to test")
 	}
 	for _, problem := range scan.Unreadable {
 		err = errors.Join(err, errors.New(problem))
 	}
 	r.Report(d.Name()+" inventory", describeScan(scan), err)
-	var usable []npu.Device
-	for _, dev := range scan.Devices {
-		err := r.probe(ctx, d, dev)
-		r.Report("probe "+string(dev.ID), describeDevice(dev), err)
-		if err == nil {
-			usable = append(usable, dev)
-		}
-	}
+	usable := r.probeAll(ctx, d, scan.Devices, all)
 	if len(usable) == 0 {
 		return
 	}
@@ -61,12 +66,66 @@ func (r Run) Driver(ctx context.Context, d npu.Driver) {
 		err = errors.Join(err, errors.New("the topology allows no lease of the working devices"))
 	}
 	r.Report(d.Name()+" leases", fmt.Sprintf("valid counts %v\n%s", counts, describeNeeds(needs, r.Host.Image(r.Policy) != "")), err)
+	r.smokeTestAll(ctx, d, leases, all)
+}
+
+func (r Run) skips(dev npu.Device) bool {
+	return len(r.Only) > 0 && !slices.Contains(r.Only, string(dev.ID)) || slices.ContainsFunc(r.Leased, func(held npu.Device) bool { return held.ID == dev.ID })
+}
+
+// ReadLeases sets Leased from the journal in a daemon's data directory.
+func (r *Run) ReadLeases(ctx context.Context, dataDir string) {
+	bodies, err := journal.PeekLeases(ctx, dataDir)
+	for _, body := range bodies {
+		var g npu.Grant
+		err = errors.Join(err, json.Unmarshal(body, &g))
+		r.Leased = append(r.Leased, g.Devices...)
+	}
+	if err != nil {
+		r.Report("leases", fmt.Sprintf("the daemon's leases are unknown, so all devices are tested (%v)", err), nil)
+	}
+	for _, dev := range r.Leased {
+		r.Report("skip "+string(dev.ID), "an execution holds it", nil)
+	}
+}
+
+func (r Run) learnSecrets(d npu.Driver) {
+	needs, _ := d.Needs(nil) // a failure is reported with the probes
+	for name, value := range variables(needs) {
+		r.Redactor.Variable(name, value)
+	}
+}
+
+func (r Run) probeAll(ctx context.Context, d npu.Driver, selected, all []npu.Device) (usable []npu.Device) {
+	explained := false
+	for _, dev := range selected {
+		detail, err := describeDevice(dev), r.probe(ctx, d, dev)
+		// A fault of the scan has nothing to do with the sandbox, unless the scan ran in one.
+		sandboxed := dev.Fault == nil || dev.Kind == "ascend" && dev.Model == "" && dev.Node != ""
+		if err == nil {
+			usable = append(usable, dev)
+		} else if sandboxed && !explained {
+			probe := d.Probe(dev)
+			explained = true
+			detail += r.explain(ctx, d, step{lease: []npu.Device{dev}, all: all, limit: probe.Timeout, onHost: func(string) ([]string, error) { return probe.Argv, nil }})
+		}
+		r.Report("probe "+string(dev.ID), detail, err)
+	}
+	return usable
+}
+
+func (r Run) smokeTestAll(ctx context.Context, d npu.Driver, leases [][]npu.Device, all []npu.Device) {
+	explained := false
 	for _, lease := range leases {
 		name := "smoke test"
 		for _, dev := range lease {
 			name += " " + string(dev.ID)
 		}
-		out, err := r.smokeTest(ctx, d, lease)
+		out, failed, err := r.smokeTest(ctx, d, lease)
+		if failed != nil && !explained {
+			failed.all, explained = all, true
+			out += r.explain(ctx, d, *failed)
+		}
 		r.Report(name, out, err)
 	}
 }
@@ -132,55 +191,4 @@ func (r Run) awaitRelease(ctx context.Context, d npu.Driver, lease []npu.Device)
 		}
 	}
 	return nil
-}
-
-func (r Run) smokeTest(ctx context.Context, d npu.Driver, lease []npu.Device) (string, error) {
-	needs, err := d.Needs(lease)
-	if err != nil {
-		return "", err
-	}
-	policy, limit, err := r.smokePolicy(len(lease))
-	if err != nil {
-		return "", err
-	}
-	if err := errors.Join(devices.Give(r.Host, &policy, needs), r.awaitRelease(ctx, d, lease)); err != nil {
-		return "", err
-	}
-	exit, out, err := r.Host.Try(ctx, policy, limit)
-	switch {
-	case err != nil:
-	case exit.Code == nil:
-		err = fmt.Errorf("%s: %s", exit.Kind, exit.Detail)
-	case *exit.Code != 0:
-		err = fmt.Errorf("exit status %d", *exit.Code)
-	}
-	return strings.TrimSpace(string(out)), err
-}
-
-// reportThenErrors appends the end of a failed command's stderr to its stdout.
-const reportThenErrors = `"$@" 2>/tmp/stderr || { status=$?; tail -n 40 /tmp/stderr; exit $status; }`
-
-// smokePolicy runs the built-in workload on n devices.
-func (r Run) smokePolicy(n int) (sandbox.Policy, time.Duration, error) {
-	policy := r.Policy
-	catalogue, err := manifest.Load("", manifest.Options{})
-	if err != nil {
-		return policy, 0, err
-	}
-	w := catalogue.Workload("npu.smoke_test")
-	policy.ReadOnly = slices.Clone(policy.ReadOnly)
-	for name, content := range w.Files {
-		file := filepath.Join(r.Dir, name)
-		if err := errors.Join(os.WriteFile(file, content, 0o600), os.Chmod(file, 0o644)); err != nil {
-			return policy, 0, err
-		}
-		policy.ReadOnly = append(policy.ReadOnly, sandbox.Bind{Source: file, Target: manifest.FileDir + "/" + name})
-	}
-	run := manifest.Run{Python: r.Python, Workspace: sandbox.WorkspaceDir, Files: manifest.FileDir}
-	for i := range n {
-		run.Devices = append(run.Devices, i)
-	}
-	argv, env, err := w.Command(run)
-	policy.Args, policy.Env = append([]string{"/bin/bash", "-c", reportThenErrors, "bash"}, argv...), env
-	return policy, w.TimeLimit, err
 }

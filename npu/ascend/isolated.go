@@ -1,0 +1,161 @@
+package ascend
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skerry.internal/npu"
+)
+
+// Isolation lets a process that the driver would assign chips to scan them anyway.
+//
+// Each chip is read once, in a sandbox of its own, before it is first offered. From
+// then on a lease can start at any time, and a second reader would make it fail. The
+// probes around leases keep checking the chip's health, but there are no readings.
+type Isolation struct {
+	// Probe runs npu-smi in a sandbox.
+	Probe npu.Prober
+	// Leased returns the devices of current leases, which can predate this process. It may be nil.
+	Leased func() []npu.Device
+	// Only lists the ids of the chips to read. Empty means all.
+	Only []string
+}
+
+// Nodes lists the chips by their device nodes, without opening any. Only the ids
+// and nodes are known.
+func (d *Driver) Nodes() []npu.Device {
+	var out []npu.Device
+	for rank, n := range d.nodeNumbers() {
+		out = append(out, npu.Device{ID: npu.DeviceID("ascend" + strconv.Itoa(n)), Kind: d.Name(), Card: npu.Unknown, Chip: npu.Unknown,
+			Logic: npu.LogicID(rank), Physical: npu.PhysicalID(n), Health: npu.HealthUnknown, Node: d.node(n)})
+	}
+	return out
+}
+
+func (d *Driver) scanIsolated(ctx context.Context) (npu.Scan, error) {
+	d.scanning.Lock()
+	defer d.scanning.Unlock()
+	only := d.cfg.Isolation.Only
+	scan := npu.Scan{Devices: slices.DeleteFunc(d.Nodes(), func(dev npu.Device) bool {
+		return !d.usable(dev.Node) || len(only) > 0 && !slices.Contains(only, string(dev.ID))
+	})}
+	if len(scan.Devices) == 0 {
+		return npu.Scan{}, npu.Faultf(npu.ReasonNoNode, "%s has no %sN that this process may open; check the user's groups, the job's devices and npu.only", d.cfg.Dev, chipNode)
+	}
+	if fault := d.captureToolkit(ctx); fault != nil {
+		scan.Unreadable = append(scan.Unreadable, fault.Detail)
+	}
+	d.identify(ctx, scan.Devices)
+	if err := ctx.Err(); err != nil {
+		return npu.Scan{}, npu.Faultf(npu.ReasonTimeout, "%v", err)
+	}
+	numberChips(scan.Devices)
+	d.setTopology(scan.Devices)
+	npu.Sort(scan.Devices)
+	scan.At, scan.Versions = time.Now(), map[string]string{}
+	if version := d.version.Load(); version != nil {
+		scan.Versions["npu-smi"] = *version
+	}
+	return scan, nil
+}
+
+// identify completes the entries of Nodes. It opens only chips that were never offered.
+func (d *Driver) identify(ctx context.Context, nodes []npu.Device) {
+	if leased := d.cfg.Isolation.Leased; leased != nil {
+		for _, dev := range leased() {
+			if _, known := d.offered[dev.ID]; !known {
+				dev.Fault = nil // it was granted, and a probe follows its lease
+				d.offered[dev.ID] = dev
+			}
+		}
+	}
+	var reading sync.WaitGroup
+	for i, node := range nodes {
+		if known, ok := d.offered[node.ID]; ok {
+			nodes[i] = known
+		} else {
+			reading.Go(func() { nodes[i] = d.inspect(ctx, node) })
+		}
+	}
+	reading.Wait()
+	for _, dev := range nodes {
+		if dev.Fault == nil {
+			d.offered[dev.ID] = dev
+		}
+	}
+}
+
+func (d *Driver) inspect(ctx context.Context, dev npu.Device) npu.Device {
+	in := &inspection{Driver: d}
+	dev.Fault = d.cfg.Isolation.Probe(ctx, in, dev)
+	c := in.seen.Load()
+	if c == nil {
+		dev.Fault = cmp.Or(dev.Fault, npu.Faultf(npu.ReasonProbe, "npu-smi did not list the chip"))
+		return dev
+	}
+	dev.Model, dev.Card, dev.Chip, dev.Bus, dev.Memory, dev.Health = c.name, c.card, c.chip, c.bus, c.memory, c.health
+	if namedByLogic(dev) {
+		dev.Logic = npu.LogicID(dev.Physical)
+		if c.physical != npu.Unknown {
+			dev.Physical = c.physical
+		}
+	}
+	return dev
+}
+
+// numberChips restores the number of a card's second chip. npu-smi counts the chips
+// that it sees, so alone in a sandbox each is chip 0.
+func numberChips(devices []npu.Device) {
+	for i := 1; i < len(devices); i++ {
+		first, second := devices[i-1], &devices[i]
+		twins := first.Bus == second.Bus || model(first) == "910" // a Duo card has one address; A3 has one for each die
+		if first.Chip == 0 && second.Chip == 0 && first.Card == second.Card && twins {
+			second.Chip = 1
+		}
+	}
+}
+
+// inspection is the driver for the probe of a chip that is known only by its node.
+type inspection struct {
+	*Driver
+	seen atomic.Pointer[chip]
+}
+
+// Needs shows all of the vendor's PCI devices: on plug-in cards, npu-smi fails unless
+// it finds the chip's address in /sys, and that address is not known yet.
+func (in *inspection) Needs(devices []npu.Device) (npu.Needs, error) {
+	needs, err := in.Driver.Needs(devices)
+	if err != nil {
+		return needs, err
+	}
+	const huawei = "0x19e5"
+	files, _ := filepath.Glob("/sys/bus/pci/devices/*/vendor")
+	for _, file := range files {
+		if vendor, _ := os.ReadFile(file); strings.TrimSpace(string(vendor)) == huawei {
+			needs.PCIDevices = append(needs.PCIDevices, filepath.Base(filepath.Dir(file)))
+		}
+	}
+	needs.InImage.PCIDevices = needs.PCIDevices
+	return needs, nil
+}
+
+// Probe records the chip's row.
+func (in *inspection) Probe(dev npu.Device) npu.Probe {
+	probe := in.Driver.Probe(dev)
+	probe.Judge = func(code int, stdout []byte) *npu.Fault {
+		if table := parseInfo(string(stdout)); len(table.chips) == 1 {
+			in.seen.Store(&table.chips[0])
+			in.version.Store(&table.version)
+		}
+		return judge(dev, code, string(stdout))
+	}
+	return probe
+}

@@ -1,0 +1,53 @@
+package runnerd
+
+import (
+	"cmp"
+
+	"skerry.internal/internal/mountns"
+	"skerry.internal/npu"
+	"skerry.internal/npu/ascend"
+	"skerry.internal/runnerd/devices"
+)
+
+// Values of AscendPaths.Scan.
+const (
+	scanHost    = "host"
+	scanSandbox = "sandbox"
+)
+
+// driverEnv is what drivers get from the process that uses them.
+type driverEnv struct {
+	dataDir, bwrap string
+	probe          npu.Prober
+	leased         func() []npu.Device // may be nil
+}
+
+// isolated reports whether this process must not open Ascend chips itself.
+func (a AscendPaths) isolated() bool {
+	return a.Scan == scanSandbox || a.Scan == "" && !mountns.Exempt()
+}
+
+func (n NPU) isolation(env driverEnv) *ascend.Isolation {
+	if !n.Ascend.isolated() {
+		return nil
+	}
+	return &ascend.Isolation{Probe: env.probe, Leased: env.leased, Only: n.Only}
+}
+
+// bwrap returns the program that confines the site's own programs, or "" if they
+// cannot lock a chip. They never run as root, so root's exemption does not count.
+func (a AscendPaths) bwrap(env driverEnv) string {
+	if a.Scan == scanHost || a.Scan == "" && mountns.IsHost() {
+		return ""
+	}
+	return cmp.Or(env.bwrap, "bwrap")
+}
+
+func leased(broker *devices.Devices) (held []npu.Device) {
+	for _, status := range broker.Devices() {
+		if status.Holder != nil {
+			held = append(held, status.Device)
+		}
+	}
+	return held
+}
