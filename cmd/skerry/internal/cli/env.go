@@ -96,7 +96,7 @@ func readLock(path string) ([]byte, error) {
 		err = errors.New("is empty")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("lock: %w", err)
+		return nil, fmt.Errorf("--lock: %w", err)
 	}
 	return b, nil
 }

@@ -66,7 +66,7 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 		return "", nil, nil
 	}
 	if len(p.files) > 1 {
-		return "", nil, errors.New("file: give one file; a requirements file can include others with -r")
+		return "", nil, errors.New("--file: give one file; a requirements file can include others with -r")
 	}
 	file, contents = filepath.ToSlash(p.files[0]), map[string]string{}
 	unreadable := false
@@ -79,7 +79,7 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 		return []byte(text), err
 	})
 	if unreadable {
-		return "", nil, fmt.Errorf("file: %w", err)
+		return "", nil, fmt.Errorf("--file: %w", err)
 	}
 	return file, contents, nil // the runner reports problems in the text
 }

@@ -56,7 +56,7 @@ func (p *putter) run(ctx context.Context, args []string) error {
 	}
 	for _, pattern := range p.packer.Exclude {
 		if _, err := path.Match(pattern, ""); err != nil || strings.Contains(pattern, "/") {
-			return fmt.Errorf("exclude: %q is not a pattern for one name, such as .git or '*.o'", pattern)
+			return fmt.Errorf("--exclude: %q is not a pattern for one name, such as .git or '*.o'", pattern)
 		}
 	}
 	if p.api, err = p.app.connect(); err != nil {

@@ -47,11 +47,11 @@ func parsePorts(text string) (local, remote uint32, err error) {
 	}
 	r, err := strconv.ParseUint(after, 10, 16)
 	if err != nil || r == 0 {
-		return 0, 0, fmt.Errorf("port: %q is not in 1..65535", after)
+		return 0, 0, fmt.Errorf("PORT: %q is not in 1..65535", after)
 	}
 	l, err := strconv.ParseUint(before, 10, 16)
 	if err != nil {
-		return 0, 0, fmt.Errorf("port: %q is not in 0..65535", before)
+		return 0, 0, fmt.Errorf("PORT: %q is not in 0..65535", before)
 	}
 	return uint32(l), uint32(r), nil
 }

@@ -139,7 +139,7 @@ func runnerDrain(a *app) *cobra.Command {
 		Example: "  skerry runner drain node17 --deadline 30m --reason 'kernel update'\n  skerry runner drain node17 --migrate --background",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if deadline < 0 {
-				return fmt.Errorf("deadline: %s is negative", deadline)
+				return fmt.Errorf("--deadline: %s is negative", deadline)
 			}
 			req.Runner, req.DeadlineS = args[0], proto.Uint32(uint32(min(deadline/time.Second, 1<<31)))
 			res, err := c.Runners.DrainRunner(cmd.Context(), connect.NewRequest(req))

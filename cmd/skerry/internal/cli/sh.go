@@ -63,7 +63,7 @@ func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
 			continue
 		}
 		if !ok {
-			return nil, fmt.Errorf("env: %q is neither NAME=VALUE nor the only environment; a command uses at most one", pair)
+			return nil, fmt.Errorf("--env: %q is neither NAME=VALUE nor the only environment; a command uses at most one", pair)
 		}
 		if o.Env == nil {
 			o.Env = map[string]string{}
@@ -74,10 +74,10 @@ func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
 		const most = 1 << 20
 		b, err := io.ReadAll(io.LimitReader(stdin, most+1))
 		if err != nil {
-			return nil, fmt.Errorf("stdin: %w", err)
+			return nil, fmt.Errorf("--stdin: %w", err)
 		}
 		if len(b) > most {
-			return nil, errors.New("stdin: over the limit of 1048576 bytes; stream it with -i, or upload it with skerry file put")
+			return nil, errors.New("--stdin: over the limit of 1048576 bytes; stream it with -i, or upload it with skerry file put")
 		}
 		o.Stdin = b
 	}

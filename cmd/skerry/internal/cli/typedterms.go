@@ -2,8 +2,10 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,10 +20,10 @@ var spellings = map[string]string{
 	"configPath": "config", "content": "LOCAL TEXT", "data": "LOCAL", "deniedTools": "deny-tool", "environmentId": "env ENV", "executionId": "execution ID EXECUTION",
 	"fileLimit": "limit", "fileState": "files", "firstDay": "from", "idempotencyKey": "idempotency-key key", "intervalS": "every", "keepSnapshots": "keep",
 	"lastDay": "through", "mappings": "SOURCE_WS", "migrateTo": "to", "name": "name NAME SKILL", "networkPolicies": "network", "newString": "new", "npu": "npu chips",
-	"oldString": "old", "pageToken": "page", "parameters": "set-parameter", "path": "path PATH REMOTE", "program": "PROG", "replaceAll": "all",
+	"oldString": "old", "pageToken": "page", "parameters": "set-parameter", "path": "path PATH REMOTE", "program": "PROG", "quota": "project agent",
+	"policy": "policy tool deny-tool require-approval", "replaceAll": "all", "role": "ROLE admin runner",
 	"runner": "runner RUNNER NAME", "runners": "runner-scope", "runnerSelector": "runner-label", "scriptPath": "script", "selector": "label", "source": "SOURCE_WS",
 	"sourceBranch": "branch", "sourceSnapshot": "snapshot", "subject": "agent runner admin", "target": "to TARGET_WS", "undoS": "undo-period",
-	"env": "", // a command's variables; --env names an environment
 }
 
 var (
@@ -32,25 +34,43 @@ var (
 )
 
 // typedAs returns the flag or argument of cmd that sets an API field, such as --timeout for
-// options.timeoutS, or "". It prefers a flag that was typed, then an argument.
+// options.timeoutS, or "". It prefers flags that were typed, then an argument.
 func typedAs(cmd *cobra.Command, field string) string {
 	for _, name := range slices.Backward(strings.Split(listIndex.ReplaceAllString(field, ""), ".")) {
+		var typed []string
 		var argument, unused string
 		for _, spelling := range spellingsOf(name) {
 			switch flag := cmd.Flags().Lookup(spelling); {
 			case flag != nil && flag.Changed:
-				return "--" + spelling
+				typed = append(typed, "--"+spelling)
 			case flag != nil:
 				unused = cmp.Or(unused, "--"+spelling)
 			case slices.Contains(useWord.FindAllString(cmd.Use, -1), spelling):
 				argument = cmp.Or(argument, spelling)
 			}
 		}
-		if found := cmp.Or(argument, unused); found != "" {
+		if found := cmp.Or(strings.Join(typed, " or "), argument, unused); found != "" {
 			return found
 		}
 	}
 	return ""
+}
+
+// describeField is typedAs with the place inside the value: a list's position from 1, or a JSON pointer.
+// It returns "" for a field such as requirements.txt:3, which is in a file.
+func describeField(cmd *cobra.Command, field string) string {
+	field, pointer, inJSON := strings.Cut(field, "/")
+	typed := typedAs(cmd, field)
+	if typed == "" || strings.Contains(field, ":") || inJSON && field != "configPath" {
+		return ""
+	}
+	if index, err := strconv.Atoi(strings.Trim(listIndex.FindString(field), "[]")); err == nil {
+		typed += fmt.Sprintf(" #%d", index+1)
+	}
+	if inJSON {
+		typed += " at /" + pointer
+	}
+	return typed
 }
 
 func spellingsOf(name string) []string {
@@ -60,7 +80,7 @@ func spellingsOf(name string) []string {
 	words := strings.ToLower(wordStart.ReplaceAllString(name, "-$0"))
 	bare := unitSuffix.ReplaceAllString(words, "")
 	one := strings.TrimSuffix(bare, "s")
-	all := []string{words, bare, one, strings.ToUpper(one), strings.ToUpper(strings.ReplaceAll(words, "-", "_"))}
+	all := slices.Compact([]string{words, bare, one, strings.ToUpper(one), strings.ToUpper(strings.ReplaceAll(words, "-", "_"))})
 	if strings.HasSuffix(words, "-id") {
 		all = append(all, "ID")
 	}
@@ -71,19 +91,21 @@ func spellingsOf(name string) []string {
 var mention = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(?:\b(?:set|omit|only with|one with) [a-z]\w*(?:\.\w+)?| options\.[a-z]\w*| [a-z]+[A-Z]\w*)(?: \(--[a-z-]+\))?`)
 
 var phrases = strings.NewReplacer("use nextPageToken from", "use the page token from", "use nextPageToken", "use the printed page token",
-	"pass nextPageToken", "pass the printed page token", "that History shows", "that skerry workspace history shows", "run_npu_job with list_workloads, or ", "")
+	"pass nextPageToken", "pass the printed page token", "that History shows", "that skerry workspace history shows", "run_npu_job with list_workloads, or ", "",
+	"if at is empty", "without --at", "afterMs and at", "--after and --at")
 
 // inTypedTerms rewrites an error about field so that it names the flags and arguments of cmd.
 func inTypedTerms(cmd *cobra.Command, text, field string) string {
-	if typed := typedAs(cmd, field); typed != "" {
+	if typed := describeField(cmd, field); typed != "" {
 		text = strings.Replace(text, field+": ", typed+": ", 1)
 	}
 	return display.WithUnits(mention.ReplaceAllStringFunc(phrases.Replace(text), func(m string) string {
 		named, _, _ := strings.Cut(m, " (--") // a message can give the flag too
-		verb, name, _ := strings.Cut(named, " ")
+		start := strings.LastIndex(named, " ") + 1
+		name := named[start:]
 		own := m[0] == '"' || slices.ContainsFunc(cmd.Flags().Args(), func(arg string) bool { return strings.Contains(arg, name) })
 		if flag := typedAs(cmd, name); !own && strings.HasPrefix(flag, "--") {
-			return verb + " " + flag
+			return named[:start] + flag
 		}
 		return m
 	}))
