@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/config"
+	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -123,4 +124,23 @@ func TestSnapshotsAreSavedAndRestored(t *testing.T) {
 	if got := f.leader().ClusterID(); got != info.GetClusterId() {
 		t.Errorf("the cluster is %s now", got)
 	}
+}
+
+func TestRestoreKeepsRunnerTokens(t *testing.T) {
+	f := startFleet(t, 1)
+	n := f.leader()
+	retired := f.mustToken("runner", "retired")
+	info, data := n.save(t)
+	f.runner("later", f.endpoints()...)
+	f.awaitRunner("later")
+	id, _, _ := auth.ParseSecret(retired)
+	must[skerryv1.RevokeTokenResponse](t)(n.at(f.admin).tokens.RevokeToken(t.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: id})))
+	before := n.links.Get("later")
+
+	n.mustRestore(t, info, data, false)
+	if token := n.state.Read().Token(id); token.GetRevoked() == nil {
+		t.Errorf("a runner's revoked token is valid again: %v", token)
+	}
+	f.until("the runner has connected again", func() bool { l := n.links.Get("later"); return l != nil && l != before })
+	f.awaitRunner("later")
 }

@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // KeepCluster makes s, which was read from a saved snapshot, fit for the cluster
@@ -39,6 +40,7 @@ func (s *State) KeepCluster(from Reader, lineage string) error {
 		if err := p.keepPlaces(from); err != nil {
 			return err
 		}
+		p.keepRunnerTokens(from)
 	}
 	p.keepDeletions(from, same)
 	txn.Commit()
@@ -54,6 +56,21 @@ func (p processor) keepTable(from Reader, table string) error {
 		p.put(table, row)
 	}
 	return nil
+}
+
+// keepRunnerTokens replaces the snapshot's runner tokens with the present ones. Like
+// certificates, they belong to the runners, which are kept.
+func (p processor) keepRunnerTokens(from Reader) {
+	for _, token := range p.Tokens() {
+		if token.GetRole() == skerryv1.RoleRunner {
+			p.remove(tableTokens, token)
+		}
+	}
+	for _, token := range from.Tokens() {
+		if token.GetRole() == skerryv1.RoleRunner {
+			p.put(tableTokens, token)
+		}
+	}
 }
 
 // maxFormer bounds the clusters that a state remembers to go on with.
