@@ -21,6 +21,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/endpoint"
 	"skerry.internal/internal/textfile"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
@@ -195,7 +196,14 @@ func (c *Coordinator) start() {
 	if !c.node.Lone {
 		c.work.Go(func() { c.members.AnnounceSelf(c.background) })
 		c.work.Go(func() { c.proxy.FollowLeader(c.background) })
-		c.work.Go(func() { c.authority.KeepIdentity(c.background, c.members.OtherEndpoints) })
+		c.work.Go(func() { c.discovery.Run(c.background) })
+		c.work.Go(func() { c.members.WriteMembersFile(c.background, filepath.Join(c.cfg.DataDir, endpoint.MembersFile)) })
+		c.work.Go(func() {
+			// Attempts without a leader would only lengthen the pause before the one that works.
+			if _, err := c.leadership.AwaitLeader(c.background); err == nil {
+				c.authority.KeepIdentity(c.background, c.members.OtherEndpoints)
+			}
+		})
 		c.work.Go(func() { c.node.CutDeniedPeers(c.background) })
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/console"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/inbox"
+	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/proto/link"
@@ -40,6 +41,7 @@ func (c *Coordinator) routes() http.Handler {
 	api := inbox.IgnoreObservers(auth.WithRequest(c.observed(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(bodies.Meter(calls)))), maxRequest))))
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
+	mux.Handle(membership.DiscoveryPath, c.discovery)
 	if !c.cfg.DisableConsole {
 		mux.Handle(console.Path, console.New(api, c.logger))
 	}

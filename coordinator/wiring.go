@@ -54,6 +54,7 @@ type parts struct {
 	recovery    *gateway.AdminRecovery
 	health      *membership.Health
 	members     *membership.Members
+	discovery   membership.Discovery
 	authority   *membership.Authority
 	placer      *routing.Placer
 	router      *routing.Router
@@ -103,6 +104,7 @@ func (c *Coordinator) wireCluster() {
 		Join: c.cfg.Cluster.Join, Stabilization: c.cfg.Cluster.Stabilization.D(),
 		RemoveDeadAfter: c.cfg.Cluster.RemoveDeadAfter.D(), Heartbeat: c.cfg.Raft.HeartbeatTimeout.D(),
 		LeaderWait: c.hooks.leaderWait(), HighestCommand: c.hooks.highestCommand}
+	c.discovery = membership.Discovery{Members: c.members, Dial: c.hooks.dialer()}
 	c.authority = &membership.Authority{Store: c.node, Links: c.links, Identity: c.identity, Logger: c.logger, Name: c.cfg.Name,
 		DataDir: c.cfg.DataDir, Hosts: c.cfg.hosts()}
 }

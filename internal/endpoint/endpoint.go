@@ -9,6 +9,10 @@ import (
 
 const defaultPort = "7420"
 
+// MembersFile, in the data directory of a cluster's coordinator, is a JSON list of
+// all members' endpoints.
+const MembersFile = "coordinators.json"
+
 // Complete turns HOST or HOST:PORT into an https URL. A loopback host gets http,
 // which skerry dev serves, unless tls is set. The caller validates the result.
 func Complete(text string, tls bool) string {
@@ -26,11 +30,27 @@ func Complete(text string, tls bool) string {
 	if u.Port() == "" {
 		u.Host = net.JoinHostPort(u.Hostname(), defaultPort)
 	}
-	if !tls && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
+	if !tls && loopback(u) {
 		u.Scheme = "http"
 	}
 	return u.String()
 }
+
+func loopback(u *url.URL) bool {
+	return u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
+}
+
+// Local reports whether u has no TLS and is on this host, as that of skerry dev.
+func Local(u *url.URL) bool { return u.Scheme == "http" && loopback(u) }
+
+// LocalError marks a failure to reach a Local endpoint.
+type LocalError struct{ Err error }
+
+// Error implements error.
+func (e LocalError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e LocalError) Unwrap() error { return e.Err }
 
 // CompleteAll applies Complete to a copy of list.
 func CompleteAll(list []string, tls bool) []string {

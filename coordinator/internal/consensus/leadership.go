@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -244,7 +245,7 @@ func (l *Leadership) LeaderEndpoint() string {
 	if id == "" || id == l.Node.ID {
 		return ""
 	}
-	return l.Node.Read().Member(string(id)).GetEndpoint()
+	return cmp.Or(l.Node.NotedEndpoints()[string(id)], l.Node.Read().Member(string(id)).GetEndpoint())
 }
 
 // AwaitTenure waits until this coordinator answers calls itself.

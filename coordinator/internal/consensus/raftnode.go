@@ -63,9 +63,10 @@ type Node struct {
 		io.Closer
 	}
 	// stream is below transport; nil: a lone coordinator's is none.
-	stream   *raftStream
-	state    *state.State
-	Diverged *divergence
+	stream    *raftStream
+	addresses addressBook
+	state     *state.State
+	Diverged  *divergence
 	// Replacing is held by a restore by command, and for reading by each change until
 	// it is known what became of it: none is of the state before and comes after.
 	Replacing sync.RWMutex
@@ -141,8 +142,8 @@ func (n *Node) openTransport(cfg Config, log hclog.Logger, logger *slog.Logger) 
 		return
 	}
 	n.Address = raft.ServerAddress(cfg.Address)
-	n.stream = newRaftStream(cfg.Listener, cfg.Identity, cfg.Dial, n.admitRaft, logger)
-	stream := advertised{n.stream, n.Address}
+	n.stream = newRaftStream(cfg.Listener, cfg.Identity, cfg.Dial, n.checkDenied, logger)
+	stream := advertised{n.stream, n.Address, &n.addresses}
 	n.transport = givingTransport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		// The library's pipeline can deadlock when a follower rejects an append, as on a
 		// full disk. That follower then gets no more entries (hashicorp/raft#612).
@@ -333,6 +334,12 @@ func (n *Node) drain(until <-chan struct{}) {
 type advertised struct {
 	*raftStream
 	address raft.ServerAddress
+	others  *addressBook
+}
+
+// Dial implements raft.StreamLayer.
+func (a advertised) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	return a.raftStream.Dial(a.others.resolve(address), timeout)
 }
 
 // Addr implements net.Listener.

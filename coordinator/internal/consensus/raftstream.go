@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,10 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/task"
-	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/pause"
 	pki "skerry.internal/proto/identity"
 )
@@ -101,8 +100,8 @@ var _ raft.StreamLayer = (*raftStream)(nil)
 func newRaftStream(ln net.Listener, id *pki.Identity, dial DialFunc, admit func(pki.Peer) error, logger *slog.Logger) *raftStream {
 	ctx, stop := context.WithCancel(context.Background())
 	s := &raftStream{Listener: ln, logger: logger, dial: dial, admit: admit, stop: stop,
-		client: id.ClientTLS(pki.RoleCoordinator), conns: make(chan *tls.Conn), open: make(map[*raftConn]bool)}
-	server := id.ServerMutualTLS(pki.RoleCoordinator)
+		client: PeerClientTLS(id), conns: make(chan *tls.Conn), open: make(map[*raftConn]bool)}
+	server := peerServerTLS(id)
 	s.work.Go(func() { s.listen(ctx, server) })
 	return s
 }
@@ -166,7 +165,7 @@ func (s *raftStream) handshake(ctx context.Context, conn *tls.Conn) error {
 	if !ok {
 		return pki.ErrNotOurs
 	}
-	return s.admit(peer)
+	return cmp.Or(checkRenewable(peer), s.admit(peer))
 }
 
 // Accept implements net.Listener.
@@ -206,16 +205,6 @@ func (s *raftStream) Close() error {
 		_ = conn.Close()
 	}
 	return err
-}
-
-// admitRaft decides whether a coordinator with a good certificate may speak Raft
-// with this one. One that has no state yet knows of nobody.
-func (n *Node) admitRaft(peer pki.Peer) error {
-	view := n.state.Read()
-	if holder := view.Holder(peer.Role, peer.Name); holder != nil && state.Denied(holder, timestamppb.New(peer.Issued)) {
-		return fmt.Errorf("the certificate of coordinator %s was denied", peer.Name)
-	}
-	return nil
 }
 
 // CutDeniedPeers ends Raft's connections with coordinators that were denied since

@@ -31,9 +31,6 @@ const (
 	authorityFile = "authority.pb"
 	// certificateLife is that of coordinators' and runners' certificates.
 	certificateLife = 24 * time.Hour
-	// renewGrace is how long after its end a certificate is good for its renewal
-	// and nothing else, so that a host which was off for a weekend needs no token.
-	renewGrace = 7 * 24 * time.Hour
 )
 
 // Found makes the authority of a new cluster and this coordinator's certificate,

@@ -17,6 +17,7 @@ import (
 
 	"skerry.internal/coordinator/ca"
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
@@ -131,7 +132,7 @@ func (s *JoinService) Renew(ctx context.Context, req *connect.Request[skerryv1.R
 	if refusal := s.Authorizer.RefuseDenied(peer); refusal != nil {
 		return nil, refusal
 	}
-	if s.Store.Now().After(peer.Expires.Add(renewGrace)) {
+	if s.Store.Now().After(peer.Expires.Add(consensus.RenewGrace)) {
 		return nil, auth.Unauthenticated("the certificate expired more than 7 days ago")
 	}
 	if err := checkRequest(req.Msg.GetRequest()); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -215,7 +216,8 @@ func (c *Members) Announce(ctx context.Context) error {
 // OtherEndpoints are those of the other coordinators, the leader first.
 func (c *Members) OtherEndpoints() []string {
 	var out []string
-	for _, endpoint := range slices.Concat([]string{c.Leadership.LeaderEndpoint()}, c.otherMembers(), c.Join) {
+	noted := slices.Sorted(maps.Values(c.Node.NotedEndpoints()))
+	for _, endpoint := range slices.Concat([]string{c.Leadership.LeaderEndpoint()}, noted, c.otherMembers(), c.Join) {
 		if endpoint != "" && endpoint != c.Advertise && !slices.Contains(out, endpoint) {
 			out = append(out, endpoint)
 		}
