@@ -134,3 +134,32 @@ func TestPortForwardOverTLS(t *testing.T) {
 		t.Errorf("%v, %v", res, err)
 	}
 }
+
+func TestContextHasTheMembers(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("SKERRY_CONTEXT", filepath.Join(dir, "context.json"))
+	t.Setenv("SKERRY_ENDPOINT", "")
+	t.Setenv("SKERRY_TOKEN", "")
+	file := filepath.Join(dir, "coordinators.json")
+	for _, tt := range []struct {
+		saved         Config
+		members, want string
+	}{
+		{Config{MembersFile: file}, `["https://a:1", "https://b:1", "http://plain:1"]`, "https://a:1,https://b:1"},
+		{Config{CAFile: dir + "/tls/identity.pem"}, `["https://b:1"]`, "https://a:1,https://b:1"},
+		{Config{MembersFile: file}, `["https://b:1"`, "https://a:1"},
+		{Config{MembersFile: file + ".missing"}, `["https://b:1"]`, "https://a:1"},
+	} {
+		tt.saved.Endpoint, tt.saved.Token = "https://a:1", "saved"
+		_, err := tt.saved.Save()
+		if err := errors.Join(err, os.WriteFile(file, []byte(tt.members), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if cfg, err := LoadConfig(Config{}); err != nil || cfg.Endpoint != tt.want {
+			t.Errorf("%s: endpoints %q, %v; want %q", tt.members, cfg.Endpoint, err, tt.want)
+		}
+		if cfg, _ := LoadConfig(Config{Endpoint: "https://b:1"}); (cfg.Token == "saved") != strings.Contains(tt.want, "b:1") {
+			t.Errorf("%s: a member's token is %q", tt.members, cfg.Token)
+		}
+	}
+}

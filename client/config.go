@@ -27,13 +27,17 @@ type Config struct {
 	// ContextFile is read by LoadConfig and written by Save. Empty means
 	// $SKERRY_CONTEXT, or else skerry/context.json in [os.UserConfigDir].
 	ContextFile string
+	// MembersFile is the coordinators.json of a coordinator on this host. Save records
+	// it, and LoadConfig adds its endpoints to those of the context file.
+	MembersFile string
 }
 
 // savedContext is the content of the context file.
 type savedContext struct {
-	Endpoint string `json:"endpoint"`
-	Token    string `json:"token"`
-	CAFile   string `json:"ca_file,omitempty"`
+	Endpoint    string `json:"endpoint"`
+	Token       string `json:"token"`
+	CAFile      string `json:"ca_file,omitempty"`
+	MembersFile string `json:"members_file,omitempty"`
 }
 
 // LoadConfig fills the empty fields of c as the skerry command does: from
@@ -90,10 +94,11 @@ func (c Config) filled() (Config, error) {
 	if err != nil {
 		return c, err
 	}
-	if within(c.Endpoint, saved.Endpoint) {
-		c.Token, c.CAFile = cmp.Or(c.Token, saved.Token), cmp.Or(c.CAFile, saved.CAFile)
+	known := saved.endpoints()
+	if within(c.Endpoint, known) {
+		c.Token, c.CAFile, c.MembersFile = cmp.Or(c.Token, saved.Token), cmp.Or(c.CAFile, saved.CAFile), cmp.Or(c.MembersFile, saved.MembersFile)
 	}
-	c.Endpoint = cmp.Or(c.Endpoint, saved.Endpoint)
+	c.Endpoint = cmp.Or(c.Endpoint, known)
 	c = c.completed()
 	return c, c.check()
 }
@@ -113,7 +118,7 @@ func (c Config) Save() (path string, err error) {
 			return "", err
 		}
 	}
-	return path, savedContext{c.Endpoint, c.Token, c.CAFile}.write(path)
+	return path, savedContext{c.Endpoint, c.Token, c.CAFile, c.MembersFile}.write(path)
 }
 
 func (s savedContext) write(path string) error {
@@ -144,7 +149,7 @@ func (c Config) read() (saved savedContext, err error) {
 		return saved, fmt.Errorf("read context: %w", err)
 	}
 	if err := json.Unmarshal(b, &saved); err != nil {
-		return saved, fmt.Errorf("read context %s: %w; delete it, or start skerry dev, which writes it", path, err)
+		return saved, fmt.Errorf("read context %s: %w; correct it, or delete it and set SKERRY_ENDPOINT and SKERRY_TOKEN", path, err)
 	}
 	return saved, nil
 }

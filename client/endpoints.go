@@ -1,9 +1,12 @@
 package client
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -44,6 +47,26 @@ func checkEndpoints(text string) error {
 func within(list, all string) bool {
 	known := splitEndpoints(all)
 	return !slices.ContainsFunc(splitEndpoints(list), func(endpoint string) bool { return !slices.Contains(known, endpoint) })
+}
+
+// endpoints returns the saved endpoints, and then the cluster's other members. A
+// members file that cannot be read adds none: a single coordinator has no such file.
+func (s savedContext) endpoints() string {
+	file := s.MembersFile
+	if dataDir, ok := strings.CutSuffix(s.CAFile, "/tls/identity.pem"); ok && file == "" {
+		file = filepath.Join(dataDir, endpoint.MembersFile)
+	}
+	var members []string
+	if text, err := os.ReadFile(file); err != nil || json.Unmarshal(text, &members) != nil {
+		return s.Endpoint
+	}
+	all := splitEndpoints(s.Endpoint)
+	for _, member := range members {
+		if strings.HasPrefix(member, "https://") && !slices.Contains(all, member) {
+			all = append(all, member)
+		}
+	}
+	return strings.Join(all, ",")
 }
 
 // completed gives endpoints a scheme, and trims the token.

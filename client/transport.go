@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"skerry.internal/client/internal/failover"
+	"skerry.internal/internal/endpoint"
 	"skerry.internal/internal/origin"
 	"skerry.internal/internal/textfile"
 	"skerry.internal/internal/traceparent"
@@ -62,6 +63,9 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	res, err := next.RoundTrip(r)
 	if err == nil && res.StatusCode == http.StatusOK {
 		t.reached.Store(true)
+	}
+	if err != nil && endpoint.Local(r.URL) {
+		err = endpoint.LocalError{Err: err}
 	}
 	return res, err
 }

@@ -52,13 +52,15 @@ func (s setupShell) await(line string) {
 	s.eventually(line, func() bool { return s.command(line).Run() == nil })
 }
 
-func (s setupShell) daemon(line string) {
+func (s setupShell) daemon(line string) (stop func()) {
 	cmd := s.command("exec " + line + " --metrics-listen 127.0.0.1:0")
 	cmd.Stderr = &s.log
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
-	s.t.Cleanup(func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() })
+	stop = func() { _, _ = cmd.Process.Signal(syscall.SIGTERM), cmd.Wait() }
+	s.t.Cleanup(stop)
+	return stop
 }
 
 // hostFlags keeps a daemon's files in the shell's directory.

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/coordinator"
 	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/endpoint"
 	"skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -113,7 +114,7 @@ func issueCredentials(ctx context.Context, c *coordinator.Coordinator, cfg coord
 	}
 	// Unlike a copy of the CA, identity.pem follows rotations.
 	made.admin = client.Config{Endpoint: "https://" + dialable(cfg.Listen, "127.0.0.1"), Token: strings.TrimSpace(string(token)),
-		CAFile: filepath.Join(cfg.DataDir, "tls", "identity.pem")}
+		CAFile: filepath.Join(cfg.DataDir, "tls", "identity.pem"), MembersFile: filepath.Join(cfg.DataDir, endpoint.MembersFile)}
 	api, err := client.New(made.admin)
 	if err != nil {
 		return made, err

@@ -21,6 +21,8 @@ const (
 	longSilence = 10 * time.Second
 	// shortSilence is tolerated when the call can continue elsewhere.
 	shortSilence = time.Second
+	// finalSilence is tolerated when no other endpoint responds either.
+	finalSilence = 30 * time.Second
 )
 
 var (

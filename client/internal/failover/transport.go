@@ -47,7 +47,7 @@ type transport struct {
 }
 
 // New returns a transport that ignores a request's host and uses one of the
-// endpoints. With fewer than two it returns next.
+// endpoints. It fails a call whose endpoint is silent for finalSilence.
 func New(endpoints []string, next http.RoundTripper) http.RoundTripper {
 	t := &transport{next: next}
 	for _, text := range endpoints {
@@ -55,7 +55,7 @@ func New(endpoints []string, next http.RoundTripper) http.RoundTripper {
 			t.endpoints = append(t.endpoints, &endpoint{index: len(t.endpoints), url: u, via: next})
 		}
 	}
-	if len(t.endpoints) < 2 {
+	if len(t.endpoints) == 0 {
 		return next
 	}
 	return t
@@ -63,6 +63,9 @@ func New(endpoints []string, next http.RoundTripper) http.RoundTripper {
 
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if len(t.endpoints) == 1 {
+		return t.send(r, r.Body, t.endpoints[0], false)
+	}
 	safe := repeatable(r.URL.Path)
 	body := r.Body
 	for left := len(t.endpoints) - 1; ; left-- {

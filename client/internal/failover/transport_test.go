@@ -145,3 +145,27 @@ func TestReusedRequestGetsANewKey(t *testing.T) {
 		seen[sent.Options.IdempotencyKey] = true
 	}
 }
+
+func TestSilenceWithoutAlternative(t *testing.T) {
+	for name, tt := range map[string]struct {
+		net       *network
+		endpoints []string
+		err       error
+	}{
+		"one hung endpoint":       {&network{fault: "hangs"}, []string{"http://a"}, errSilent},
+		"all hang during a call":  {&network{onCall: "hangs"}, []string{"http://a", "http://a"}, errSilent},
+		"a long wait is healthy":  {&network{duration: time.Hour}, []string{"http://a"}, nil},
+		"a slow endpoint is kept": {&network{fault: "slow", duration: time.Hour}, []string{"http://a"}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				runners := skerryv1connect.NewRunnerServiceClient(&http.Client{Transport: New(tt.endpoints, tt.net)}, "http://a")
+				_, err := runners.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{}))
+				if !errors.Is(err, tt.err) || err != nil && time.Since(began) > time.Minute {
+					t.Errorf("%v after %s of virtual time, want %v", err, time.Since(began), tt.err)
+				}
+			})
+		})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"skerry.internal/internal/pause"
 )
@@ -14,21 +15,28 @@ import (
 // resumedByCaller matches the streams that continue from a cursor after a break.
 var resumedByCaller = regexp.MustCompile(`/(Follow|Watch)\w*$`)
 
-// watchdog ends a call in flight when its endpoint stops responding and another
-// endpoint does respond.
+// watchdog ends a call in flight when its endpoint stops responding: soon if another
+// endpoint does respond, and otherwise after finalSilence.
 type watchdog struct {
 	transport *transport
 	on        *endpoint
 	resumable atomic.Bool
+	// failing is when the first of the consecutive failed probes was sent.
+	failing time.Time
 }
 
 // run returns when ctx, the call's context, ends.
 func (w *watchdog) run(ctx context.Context, abandon context.CancelCauseFunc) {
-	for wait := probeInterval; pause.For(ctx, wait); {
-		if wait = probeInterval - w.on.silence(); wait > 0 {
+	interval := probeInterval
+	if len(w.transport.endpoints) == 1 {
+		interval = longSilence // the call has nowhere else to go
+	}
+	for wait := interval; pause.For(ctx, wait); {
+		if wait = interval - w.on.silence(); wait > 0 {
+			w.failing = time.Time{}
 			continue
 		}
-		if wait = probeInterval; w.hung(ctx) {
+		if wait = interval; w.hung(ctx) {
 			w.transport.leave(w.on)
 			abandon(errSilent)
 		}
@@ -42,13 +50,20 @@ func (w *watchdog) hung(ctx context.Context) bool {
 	}
 	probing, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	if w.failing.IsZero() {
+		w.failing = time.Now()
+	}
 	// A coordinator that is shutting down refuses connections but finishes its calls.
 	if err := w.on.probe(probing); err == nil || errors.Is(err, errNotReady) || errors.Is(err, syscall.ECONNREFUSED) {
+		w.failing = time.Time{}
 		return false
 	}
 	<-probing.Done()
 	if ctx.Err() != nil || w.on.silence() < limit {
 		return false
+	}
+	if min(time.Since(w.failing), w.on.silence()) >= finalSilence {
+		return true
 	}
 	// A last probe of the endpoint itself follows the others, in case the network was at fault.
 	other, err := firstReady(ctx, w.transport.from(w.on.index+1))

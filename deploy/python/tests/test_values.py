@@ -56,6 +56,16 @@ class Context(unittest.TestCase):
         with self.assertRaisesRegex(ValueError, "no token for http://c:1"):
             resolve("http://c:1")
 
+    def test_a_context_has_the_members_that_a_coordinator_lists(self) -> None:
+        with tempfile.TemporaryDirectory() as data:
+            members = os.path.join(data, "coordinators.json")
+            for keys in ({"members_file": members}, {"ca_file": data + "/tls/identity.pem"}):
+                self.save(json.dumps({"endpoint": "https://a:1", "token": "secret", **keys}))
+                for text, more in (('["https://a:1", "https://b:1", "http://plain:1"]', ("https://b:1",)), ("[", ()), ("7", ())):
+                    with open(members, "w") as f:
+                        f.write(text)
+                    self.assertEqual(resolve().endpoints, ("https://a:1", *more))
+
     def test_endpoints_and_tokens_as_typed(self) -> None:
         context = resolve("head, head2:9,localhost:9", "\ufefftoken\r\n")
         self.assertEqual(context.endpoints, ("https://head:7420", "https://head2:9", "http://localhost:9"))
@@ -71,7 +81,7 @@ class Context(unittest.TestCase):
         with self.assertRaisesRegex(ValueError, "^ca_file: /none has no"):
             resolve("https://a", "token", "/none").tls()
         self.save("{")
-        with self.assertRaisesRegex(ValueError, "delete it, or start skerry dev"):
+        with self.assertRaisesRegex(ValueError, "correct it, or delete it"):
             resolve()
 
 

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/endpoint"
 	"skerry.internal/internal/mask"
 	"skerry.internal/internal/outcome"
 	"skerry.internal/proto/problem"
@@ -71,12 +72,16 @@ func WithoutRunners(runners []string) string {
 	return "partial list; unreachable runners: " + OneLine(strings.Join(runners, ", "))
 }
 
-// unreachableRemedy tells a certificate that nobody vouches for from a host that
-// does not answer.
+// unreachableRemedy distinguishes a rejected certificate, a development endpoint
+// and a cluster.
 func unreachableRemedy(err error) string {
-	var unknown x509.UnknownAuthorityError
-	if errors.As(err, &unknown) {
+	switch {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return "pass its current CA certificate with --ca-file or SKERRY_CA_FILE"
+	case errors.As(err, new(x509.HostnameError)):
+		return "use a name that its certificate has, or add this one to the coordinator's tls.names"
+	case errors.As(err, new(endpoint.LocalError)):
+		return "check the endpoint and its coordinator, or start one here with: skerry dev"
 	}
-	return "check the endpoint, or start one here with: skerry dev"
+	return "check that a coordinator is running (systemctl status coordinator) and that its port is open, or name another member with --endpoint"
 }

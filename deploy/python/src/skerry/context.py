@@ -50,12 +50,12 @@ def resolve(endpoint: str = OMITTED, token: str = OMITTED, ca_file: str = "", co
         variables = {"token": "SKERRY_TOKEN", "endpoint": "SKERRY_ENDPOINT", "context_file": "SKERRY_CONTEXT"}
         empty += [variable for name, variable in variables.items() if not given[name] and _blank(os.environ.get(variable, "unset"))]
         saved = _saved(context_file)
-        known = _split(saved.get("endpoint", ""))
+        known = tuple(dict.fromkeys(_split(saved.get("endpoint", "")) + _members(saved)))
         # A token goes only to the endpoint that it was saved with.
         if set(_split(endpoint)) <= set(known):
             token = token or saved.get("token", "")
             ca_file = ca_file or saved.get("ca_file", "")
-        endpoint = endpoint or saved.get("endpoint", "")
+        endpoint = endpoint or ",".join(known)
     endpoints = _split(endpoint)
     if not endpoints:
         raise ValueError("no endpoint; set SKERRY_ENDPOINT and SKERRY_TOKEN, or start one here with: skerry dev")
@@ -105,9 +105,20 @@ def _saved(context_file: str) -> dict[str, str]:
         return {}
     try:
         saved = json.loads(text)
-        return {key: str(saved.get(key, "")) for key in ("endpoint", "token", "ca_file")}
+        return {key: str(saved.get(key, "")) for key in ("endpoint", "token", "ca_file", "members_file")}
     except (ValueError, AttributeError) as e:
-        raise ValueError(f"read context {path}: {e}; delete it, or start skerry dev, which writes it") from None
+        raise ValueError(f"read context {path}: {e}; correct it, or delete it and set SKERRY_ENDPOINT and SKERRY_TOKEN") from None
+
+
+def _members(saved: dict[str, str]) -> tuple[str, ...]:
+    """The endpoints that a coordinator on this host lists. A single coordinator lists none."""
+    path, ca_file = saved.get("members_file", ""), saved.get("ca_file", "")
+    if not path and ca_file.endswith("/tls/identity.pem"):
+        path = ca_file.removesuffix("tls/identity.pem") + "coordinators.json"
+    try:
+        return tuple(e for e in json.loads(Path(path).read_bytes()) if isinstance(e, str) and e.startswith("https://"))
+    except (OSError, ValueError, TypeError):
+        return ()
 
 
 def _default() -> Path:

@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"fmt"
+	"testing"
+
+	"skerry.internal/internal/suitetest"
+)
+
+// The steps of docs/cluster.md, with the context that coordinator init wrote.
+func TestClusterOutlivesItsFirstMemberAndItsSubnet(t *testing.T) {
+	t.Parallel()
+	s, first := newSetupShell(t), suitetest.FreeAddress(t)
+	start := func(name string) (stop func()) {
+		return s.daemon("env SKERRY_COORDINATOR_CLUSTER_STABILIZATION=200ms coordinator --config etc/" + name + ".yaml")
+	}
+	join := s.run("coordinator init --advertise " + first + " --cluster-listen " + suitetest.FreeAddress(t) + hostFlags("c1"))
+	stops := []func(){start("c1")}
+	s.await("skerry cluster join-token --coordinator --uses 2 >token")
+	for _, name := range []string{"c2", "c3"} {
+		s.run(fmt.Sprintf("coordinator join %s --token-file token --advertise %s --cluster-listen %s%s", first, suitetest.FreeAddress(t), suitetest.FreeAddress(t), hostFlags(name)))
+		stops = append(stops, start(name))
+	}
+	s.run(join + hostFlags("n1"))
+	stopRunner := s.daemon("runnerd --config etc/n1.yaml")
+	const healthy = "skerry cluster status | grep 'is healthy and tolerates the loss of 1'"
+	s.await(healthy)
+
+	stops[0]()
+	s.await("skerry sh 'echo kept >file'")
+	stops[1]()
+	stops[2]()
+	stopRunner()
+	s.refused("skerry runner list", "systemctl status coordinator")
+
+	s.run(`sed -i 's/127\.0\.0\.1:/127.0.1.1:/' etc/*.yaml context.json`)
+	stop := start("c1")
+	start("c2")
+	start("c3")
+	s.daemon("runnerd --config etc/n1.yaml")
+	s.await(healthy)
+	s.await(`test "$(grep -o '127\.0\.1\.1:' c1/coordinators.json | wc -l)" = 3`)
+	stop()
+	s.await("skerry sh 'cat file' | grep -x kept")
+}
