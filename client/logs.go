@@ -62,6 +62,9 @@ func (f *follower) stream(ctx context.Context, c *Client) (*skerryv1.Execution, 
 	defer func() { _ = in.Close() }()
 	connected := false
 	for in.Receive() {
+		if connected && proto.Equal(in.Msg(), &skerryv1.FollowExecutionLogsResponse{NextCursor: f.req.Cursor}) {
+			continue // a keep-alive
+		}
 		connected, f.req.Cursor = true, in.Msg().NextCursor
 		if err := f.handle(in.Msg()); err != nil {
 			f.stopped = true

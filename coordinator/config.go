@@ -40,6 +40,8 @@ type Config struct {
 	UndoPeriod config.Duration `yaml:"undo_period"`
 	// How long a disconnected runner still counts as up, so that it can reconnect.
 	RunnerGrace config.Duration `yaml:"runner_grace"`
+	// Interval of the keep-alive messages on streams and long MCP calls, at least 100ms. Keep it below the idle timeout of any proxy. 0 means 15s.
+	KeepAlive   config.Duration `yaml:"keep_alive"`
 	Placement   Placement       `yaml:"placement"`
 	Replication Replication     `yaml:"replication"`
 	Snapshots   Snapshots       `yaml:"snapshots"`
@@ -95,6 +97,8 @@ type Raft struct {
 // 20 MiB of disk.
 const defaultTrailing = 32768
 
+const defaultKeepAlive = 15 * time.Second
+
 // Limits bound what callers can make the coordinator hold.
 type Limits struct {
 	// Maximum size of a request, from 64KiB to 1GiB.
@@ -134,6 +138,7 @@ func DefaultConfig() Config {
 		TLS:         TLS{Names: []string{}},
 		UndoPeriod:  config.Duration(24 * time.Hour),
 		RunnerGrace: config.Duration(2 * time.Second),
+		KeepAlive:   config.Duration(defaultKeepAlive),
 		Placement:   Placement{Policy: placement.Spread},
 		Replication: defaultReplication(),
 		Snapshots:   defaultSnapshots(),
@@ -211,6 +216,8 @@ func (c *Config) validateLimits() error {
 		return bad("limits.max_header", "is outside 4KiB..16MiB", "use 64KiB")
 	case l.MaxInFlight == 0:
 		return bad("limits.max_in_flight", "is 0", "use 8192")
+	case c.KeepAlive != 0 && c.KeepAlive.D() < 100*time.Millisecond:
+		return bad("keep_alive", "is under 100ms", "use 15s")
 	}
 	return nil
 }

@@ -51,6 +51,7 @@ const (
 // withDefaults fills in what depends on other values.
 func (c Config) withDefaults() Config {
 	c.Advertise, c.Cluster.Join = endpoint.Complete(c.Advertise, true), endpoint.CompleteAll(c.Cluster.Join, true)
+	c.KeepAlive = cmp.Or(c.KeepAlive, config.Duration(defaultKeepAlive))
 	timeout := loneTimeout
 	if c.Cluster.Enabled() {
 		timeout = clusterTimeout

@@ -30,7 +30,7 @@ func (c *Coordinator) routes() http.Handler {
 		connect.WithInterceptors(gateway.Traces{Tracer: c.tracer}, c.auditor, c.observer),
 		connect.WithRecover(c.observer.Recovered),
 	}, wire.HandlerOptions(maxRequest)...)
-	opts = append(opts, connect.WithInterceptors(bodies, c.guard))
+	opts = append(opts, connect.WithInterceptors(bodies, c.guard, gateway.KeepAlive{Interval: c.cfg.KeepAlive.D()}))
 	calls := c.services(opts)
 	routing.ForwardByRule(calls, c.router, c.executions, c.launcher, c.seen, opts...)
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.relay.ServeFetch())
@@ -38,12 +38,12 @@ func (c *Coordinator) routes() http.Handler {
 	calls.Handle(link.Path, c.acceptor.ServeLink())
 	calls.Handle(rules.MCPPath, c.mcp.ServeMCP(c.authorizer.Authorize(calls)))
 
-	api := inbox.IgnoreObservers(auth.WithRequest(c.observed(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(bodies.Meter(calls)))), maxRequest))))
+	api := inbox.IgnoreObservers(auth.WithRequest(c.observed(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(bodies.Meter(gateway.Unbuffered(calls))))), maxRequest))))
 	mux := http.NewServeMux()
 	mux.Handle("/", api)
 	mux.Handle(membership.DiscoveryPath, c.discovery)
 	if !c.cfg.DisableConsole {
-		mux.Handle(console.Path, console.New(api, c.logger))
+		mux.Handle(console.Path, gateway.Unbuffered(console.New(api, c.logger)))
 	}
 	mux.HandleFunc("/healthz", serveHealth)
 	mux.HandleFunc("/readyz", c.serveReady)

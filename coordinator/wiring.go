@@ -131,7 +131,7 @@ func (c *Coordinator) wireRunners() {
 	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Logger: c.logger}
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
-	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version}
+	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version, KeepAlive: c.cfg.KeepAlive.D()}
 	c.guard = &usage.Guard{Store: c.node, Collector: c.collector, Live: c.router.LiveWorkspace}
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,

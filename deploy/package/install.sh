@@ -32,7 +32,7 @@ for program in skerry coordinator runnerd; do
 	awk -v program=$program -f deploy/package/man.awk docs/reference/cli.md | gzip -9n | write share/man/man1/$program.1.gz
 done
 
-put 644 share/skerry/examples deploy/examples/*.yaml
+put 644 share/skerry/examples deploy/examples/*.yaml deploy/nginx/*.conf
 put 644 share/skerry/apparmor deploy/apparmor/skerry
 put 644 share/skerry/monitoring deploy/prometheus/rules/skerry.yml deploy/grafana/*.json
 put 644 share/skerry/demo deploy/demo/{analyse.py,proteins.fasta}

@@ -40,7 +40,6 @@ for_test() {
 	[ -e /etc/ssl/certs/ca-certificates.crt ] || need+=(ca-certificates)
 	[ -d /usr/share/zoneinfo ] || need+=(tzdata)
 	command -v promtool >/dev/null && command -v prometheus >/dev/null || programs+=(prometheus)
-	[ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream)
 }
 
 for_tools() {
@@ -51,6 +50,7 @@ for_tools() {
 	command -v npm >/dev/null || need+=(nodejs npm)
 	command -v chromium >/dev/null || need+=(chromium)
 	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)
+	[ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream)
 	[ -x /usr/sbin/munged ] || programs+=(munge)
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
@@ -18,6 +19,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/inprocess"
+	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/internal/adapter/mcp"
 	"skerry.internal/proto/problem"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -58,6 +60,8 @@ type Adapter struct {
 	Seen       *inbox.Seen
 	Inbox      Follower
 	Version    string
+	// KeepAlive is the interval at which an unfinished response gets filler.
+	KeepAlive time.Duration
 }
 
 // ServeMCP offers the agents' tools. What a tool does are calls of the API with
@@ -94,9 +98,11 @@ func (a *Adapter) ServeMCP(calls http.Handler) http.Handler {
 			return // the caller is gone
 		}
 		deliveries.abandonCancelled(r.Context(), body)
-		delivery, delivered := deliveries.begin(r.Context(), w, body)
-		defer delivered()
 		listening := listens(body)
+		kept := newKeptResponse(w, listening || mcp.WantsEvents(r.Header, body))
+		defer task.Repeat(a.KeepAlive, kept.keepAlive)()
+		delivery, delivered := deliveries.begin(r.Context(), kept, body)
+		defer delivered()
 		if listening {
 			turn.give() // it stays open, and works for nobody meanwhile
 		}

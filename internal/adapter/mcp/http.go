@@ -39,16 +39,22 @@ func HTTP(choose func(*http.Request) *sdk.Server) func(w http.ResponseWriter, r 
 		}
 		r = cancelled.route(r, body)
 		r.Body = io.NopCloser(bytes.NewReader(body))
-		takesJSON, takesEvents := accepts(r.Header)
-		if takesJSON || takesEvents {
+		streams := WantsEvents(r.Header, body)
+		if takesJSON, takesEvents := accepts(r.Header); takesJSON || takesEvents {
 			r.Header.Set("Accept", "application/json, text/event-stream") // the library wants both
 		}
-		if takesEvents && (!takesJSON || bytes.Contains(body, []byte("progressToken"))) {
+		if streams {
 			events.ServeHTTP(w, r)
 			return
 		}
 		single.ServeHTTP(w, r)
 	}
+}
+
+// WantsEvents reports whether a request gets a stream of events instead of one JSON message.
+func WantsEvents(h http.Header, body []byte) bool {
+	takesJSON, takesEvents := accepts(h)
+	return takesEvents && (!takesJSON || bytes.Contains(body, []byte("progressToken")))
 }
 
 // refuseMessage writes a JSON-RPC error for a message that the SDK must not decode.

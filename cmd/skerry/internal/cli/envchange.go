@@ -63,7 +63,7 @@ func changed(ctx context.Context, a *app, c *client.Client, f changeFlags, env *
 		if line != nil {
 			ms = 1000
 		}
-		res, err := c.Environments.GetRevision(ctx, connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: rev.GetId(), WaitMs: &ms}))
+		res, err := longWait(ctx, time.Time{}, c.Environments.GetRevision, &skerryv1.GetRevisionRequest{RevisionId: rev.GetId(), WaitMs: &ms})
 		if err != nil {
 			return fmt.Errorf("the change continues; check it with: skerry env show %s: %w", rev.GetId(), err)
 		}

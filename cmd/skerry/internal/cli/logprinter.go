@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -121,7 +122,7 @@ func (p *logPrinter) afterWait(ctx context.Context) (*skerryv1.Execution, error)
 	if p.broken != nil {
 		return nil, p.broken
 	}
-	e, err := refresh(ctx, p.api, &skerryv1.Execution{Id: p.id}, 0)
+	e, err := refresh(ctx, p.api, &skerryv1.Execution{Id: p.id}, time.Now())
 	if err != nil || !skerryv1.Terminal(e.State) {
 		return e, err
 	}

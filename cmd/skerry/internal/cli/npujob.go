@@ -62,7 +62,7 @@ func awaitJob(ctx context.Context, c *client.Client, job *skerryv1.Job, deadline
 			break
 		}
 		ms := waitMS(left)
-		res, err := c.NPU.GetJob(ctx, connect.NewRequest(&skerryv1.GetJobRequest{JobId: job.Id, WaitMs: &ms}))
+		res, err := longWait(ctx, deadline, c.NPU.GetJob, &skerryv1.GetJobRequest{JobId: job.Id, WaitMs: &ms})
 		if err != nil {
 			return nil, err
 		}

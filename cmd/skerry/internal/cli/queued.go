@@ -25,7 +25,7 @@ func tellQueued(ctx context.Context, a *app, c *client.Client, e *skerryv1.Execu
 	go func() {
 		defer close(done)
 		for shown := ""; pause.For(ctx, tellAfter); {
-			now, err := refresh(ctx, c, e, 0)
+			now, err := refresh(ctx, c, e, time.Now())
 			if err != nil || now.GetState() != skerryv1.StateQueued {
 				return // the caller reports failures
 			}

@@ -223,16 +223,16 @@ func waitMS(d time.Duration) uint32 {
 func awaitUntil(ctx context.Context, c *client.Client, e *skerryv1.Execution, deadline time.Time) (*skerryv1.Execution, error) {
 	for !skerryv1.Terminal(e.State) && time.Until(deadline) > 0 {
 		var err error
-		if e, err = refresh(ctx, c, e, waitMS(time.Until(deadline))); err != nil {
+		if e, err = refresh(ctx, c, e, deadline); err != nil {
 			return nil, err
 		}
 	}
 	return e, nil
 }
 
-// refresh reads an execution again, waiting up to ms for its end.
-func refresh(ctx context.Context, c *client.Client, e *skerryv1.Execution, ms uint32) (*skerryv1.Execution, error) {
-	res, err := c.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: &ms}))
+// refresh reads an execution again, waiting for its end until the deadline or for one call's maximum.
+func refresh(ctx context.Context, c *client.Client, e *skerryv1.Execution, deadline time.Time) (*skerryv1.Execution, error) {
+	res, err := longWait(ctx, deadline, c.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: new(waitMS(time.Until(deadline)))})
 	if err != nil {
 		return nil, fmt.Errorf("execution %s was started, but waiting for it failed: %w", e.Id, err)
 	}

@@ -94,7 +94,7 @@ func awaitTransfer(ctx context.Context, a *app, c *client.Client, id string) err
 	}
 	defer shown.clear()
 	for {
-		res, err := c.Transfers.GetTransfer(ctx, connect.NewRequest(&skerryv1.GetTransferRequest{TransferId: id, WaitMs: wait, FileLimit: 1}))
+		res, err := longWait(ctx, time.Time{}, c.Transfers.GetTransfer, &skerryv1.GetTransferRequest{TransferId: id, WaitMs: wait, FileLimit: 1})
 		if err != nil {
 			return err
 		}

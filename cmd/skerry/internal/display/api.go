@@ -26,6 +26,9 @@ func Message(err error) string {
 	if wireError.Code() == connect.CodeUnavailable && problem.Of(err) == nil {
 		text = "the coordinator cannot be reached: " + text + "; " + unreachableRemedy(err)
 	}
+	if problem.Of(err) == nil && strings.HasPrefix(strings.TrimPrefix(text, "HTTP status "), "413 ") {
+		text = "a proxy refused the size of the request; raise its limit, such as nginx's client_max_body_size (docs/proxy.md)"
+	}
 	return strings.Replace(err.Error(), wireError.Error(), text, 1)
 }
 

@@ -91,10 +91,14 @@ class AsyncClient(AsyncCalls):
         """
         patience, ended = Patience(), False
         while not ended:
+            keep_alive = None
             try:
                 async for page in self.executions.follow_execution_logs(execution_id=execution_id, cursor=cursor, stream=stream):
                     patience.answered()
+                    if page == keep_alive:
+                        continue
                     cursor, ended = page.next_cursor, page.end
+                    keep_alive = m.FollowExecutionLogsResponse(next_cursor=cursor)
                     _check_gap(page, strict)
                     yield page
             except SkerryError as e:

@@ -92,10 +92,14 @@ class Client(Calls):
         """
         patience, ended = Patience(), False
         while not ended:
+            keep_alive = None
             try:
                 for page in self.executions.follow_execution_logs(execution_id=execution_id, cursor=cursor, stream=stream):
                     patience.answered()
+                    if page == keep_alive:
+                        continue
                     cursor, ended = page.next_cursor, page.end
+                    keep_alive = m.FollowExecutionLogsResponse(next_cursor=cursor)
                     _check_gap(page, strict)
                     yield page
             except SkerryError as e:

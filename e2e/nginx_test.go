@@ -1,0 +1,189 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"skerry.internal/internal/suitetest"
+)
+
+// nginx starts Debian's nginx with the given directives in and beside its http block.
+func (s setupShell) nginx(address, http, top string) (kill func()) {
+	s.t.Helper()
+	const module = "/usr/lib/nginx/modules/ngx_stream_module.so"
+	_, err := os.Stat(module)
+	suitetest.Require(s.t, "nginx with its stream module", err)
+	conf := fmt.Sprintf("load_module %s; daemon off; master_process off; pid nginx.pid; error_log nginx.log; events {}\n%s\nhttp { access_log off;\n", module, top)
+	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		conf += kind + "_temp_path nginx-temp;\n"
+	}
+	if err := os.WriteFile(filepath.Join(s.dir, "nginx.conf"), []byte(conf+http+"}\n"), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	const nginx = `/usr/sbin/nginx -p "$PWD" -e nginx.log -c nginx.conf`
+	s.run(nginx + " -t")
+	kill = s.background(nginx)
+	s.eventually("nginx listens", func() bool {
+		conn, err := net.Dial("tcp", address)
+		return err == nil && conn.Close() == nil
+	})
+	return kill
+}
+
+// background runs one program until kill or the end of the test.
+func (s setupShell) background(line string) (kill func()) {
+	cmd := s.command("exec " + line)
+	cmd.Stderr = &s.log
+	if err := cmd.Start(); err != nil {
+		s.t.Fatal(err)
+	}
+	kill = func() { _, _ = cmd.Process.Signal(syscall.SIGKILL), cmd.Wait() }
+	s.t.Cleanup(kill)
+	return kill
+}
+
+// expect runs a line, from any goroutine, and matches its output.
+func (s setupShell) expect(line, pattern string) {
+	if out, err := s.command(line).CombinedOutput(); err != nil || !regexp.MustCompile(pattern).Match(out) {
+		s.t.Errorf("%s: %v, want %q:\n%s", line, err, pattern, out)
+	}
+}
+
+// useEndpoint replaces the context with one for an admin at a proxy.
+func (s setupShell) useEndpoint(url, caFile string) {
+	s.run(fmt.Sprintf(`printf '{"endpoint": "%s", "ca_file": "%s", "token": "%%s"}' "$(cat c1/admin.token)" >context.json`, url, caFile))
+}
+
+// followInPython prints the pages of a command's output.
+const followInPython = `import sys, skerry
+c = skerry.Client()
+e = c.executions.run_shell(command=sys.argv[1], options=skerry.messages.RunOptions(background=True, concurrent=True)).execution
+print([b"".join(r.data for r in page.records) for page in c.follow(e.id)])`
+
+// With SKERRY_LONG, nginx and the coordinator have their default timeouts.
+func TestNginxWithDefaults(t *testing.T) {
+	t.Parallel()
+	const python = "/opt/skerry-tools/mcp1/bin/python" // it has httpx
+	_, err := os.Stat(python)
+	suitetest.Require(t, "make setup", err)
+	s, api, proxy := newSetupShell(t), suitetest.FreeAddress(t), suitetest.FreeAddress(t)
+	timeout, silence, keepAlive := suitetest.Size(5, 60), suitetest.Size(7, 70), suitetest.Size(200, 0)
+	join := s.run("coordinator init --advertise " + api + hostFlags("c1"))
+	s.daemon(fmt.Sprintf("env SKERRY_COORDINATOR_KEEP_ALIVE=%dms coordinator --config etc/c1.yaml", keepAlive))
+	s.run(join + hostFlags("n1"))
+	s.daemon("runnerd --config etc/n1.yaml")
+	s.await("skerry sh true")
+	server := fmt.Sprintf("server { listen %s; location / { proxy_pass https://%s; proxy_read_timeout %d; } }", proxy, api, timeout)
+	kill := s.nginx(proxy, server, "")
+	s.useEndpoint("http://"+proxy, "")
+
+	slow := fmt.Sprintf("echo a; sleep %d; echo b", silence)
+	mcp := fmt.Sprintf(`curl -sSf -H "Authorization: Bearer $(cat c1/admin.token)" -H 'Content-Type: application/json' http://%s/mcp -d '{"jsonrpc": "2.0", "id": 1,
+		"method": "tools/call", "params": {"name": "run_shell", "arguments": {"command": "sleep %d; echo $((6 * 7))x", "concurrent": true, "wait_ms": 30000}}}' -H Accept:`, proxy, min(silence, 20))
+	source, _ := filepath.Abs("../deploy/python/src")
+	s.background("skerry inbox --follow --keep >inbox")
+	var calls sync.WaitGroup
+	for line, want := range map[string]string{
+		"skerry sh --concurrent --wait 5m '" + slow + "'":                                        `^a\nb\n$`,
+		"skerry exec logs --follow --json $(skerry sh --concurrent --background '" + slow + "')": `^(.*\n){4}$`,
+		fmt.Sprintf("PYTHONPATH=%s %s -B -c '%s' '%s'", source, python, followInPython, slow):    `^\[b'', b'a\\n', b'b\\n', b''\]`,
+		mcp + "application/json":  `^ +\{.*42x`,
+		mcp + "text/event-stream": `^(: keep-alive\n\n)+event: message\ndata: .*42x`,
+	} {
+		calls.Go(func() { s.expect(line, want) })
+	}
+	calls.Wait()
+	s.run("! grep 'timed out' nginx.log >&2")
+
+	// Output arrives while the command runs, and continues after the proxy restarts.
+	s.background("skerry sh --concurrent --wait 5m 'echo a; until [ -e go ]; do sleep 0.1; done; echo b' >out")
+	s.await("grep -x a out")
+	kill()
+	s.nginx(proxy, server, "")
+	s.run("skerry sh --concurrent 'touch go'; skerry timer create --after 1s reminder")
+	s.await("grep -x b out && grep reminder inbox")
+	s.expect("cat out", `^a\nb\n$`)
+
+	s.refused("head -c 1100000 /dev/urandom >big; skerry file put big", "client_max_body_size")
+	s.run(`mkdir -m 700 n2; skerry token create --runner n2 >n2/token; chmod 600 n2/token`)
+	s.run(fmt.Sprintf(`echo "{name: n2, data_dir: $PWD/n2/data, token_file: n2/token, coordinators: ['http://%s']}" >etc/n2.yaml`, proxy))
+	s.daemon("runnerd --config etc/n2.yaml")
+	s.said("a proxy must pass on the Upgrade header")
+}
+
+// example returns a shipped configuration with the values that a site replaces.
+func example(t *testing.T, name string, values ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../deploy/nginx", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := strings.NewReplacer(values...).Replace(string(text))
+	if strings.Contains(out, "10.0.0.") || regexp.MustCompile(`(?m)^\s*listen \d+[ ;]`).MatchString(out) {
+		t.Fatalf("an address is not on loopback:\n%s", out)
+	}
+	return out
+}
+
+func TestNginxWithTheExample(t *testing.T) {
+	t.Parallel()
+	s := newSetupShell(t)
+	first, second, down, web, members := suitetest.FreeAddress(t), suitetest.FreeAddress(t), suitetest.FreeAddress(t), suitetest.FreeAddress(t), suitetest.FreeAddress(t)
+	s.run("coordinator init --advertise " + first + " --cluster-listen " + suitetest.FreeAddress(t) + hostFlags("c1"))
+	s.daemon("coordinator --config etc/c1.yaml")
+	s.await("skerry runner list")
+	cert, key := certificate(t, s.dir)
+	site := []string{"10.0.0.1:7420", first, "10.0.0.2:7420", second, "10.0.0.3:7420", down, "listen 443", "listen " + web, "listen 7420", "listen " + members,
+		"/etc/nginx/skerry.crt", cert, "/etc/nginx/skerry.key", key, "/etc/skerry/", s.dir + "/etc/"}
+	s.nginx(web, example(t, "skerry-http.conf", site...), example(t, "skerry-stream.conf", site...))
+	s.useEndpoint("https://"+web, cert)
+
+	s.run("skerry cluster join-token --coordinator >token")
+	s.run("coordinator join " + members + " --token-file token --advertise " + second + " --cluster-listen " + suitetest.FreeAddress(t) + hostFlags("c2"))
+	s.daemon("coordinator --config etc/c2.yaml")
+	s.run("skerry cluster join-token --runner >token")
+	s.refused("runnerd join --token-file token "+web+hostFlags("n1"), "no proxy terminates TLS")
+	s.run("runnerd join --token-file token " + members + hostFlags("n1"))
+	s.daemon("runnerd --config etc/n1.yaml")
+	s.run(`mkdir -m 700 n2; skerry token create --runner n2 >n2/token; chmod 600 n2/token`)
+	s.run(fmt.Sprintf(`echo "{name: n2, data_dir: $PWD/n2/data, token_file: n2/token, coordinators: ['https://%s'], tls: {ca_file: %s}}" >etc/n2.yaml`, web, cert))
+	s.daemon("runnerd --config etc/n2.yaml")
+	s.await("skerry sh --runner n1 true && skerry sh --runner n2 true && skerry cluster members | grep -w c2")
+
+	s.run("head -c 20000000 /dev/urandom >big; skerry file put --runner n1 big")
+	s.run(`ws() { skerry workspace list | grep -w $1 | grep -o 'ws_\w*'; }; skerry transfer start --wait $(ws n1):big $(ws n2)`)
+	s.run("skerry file get --runner n2 big copy; cmp big copy")
+	s.expect(`curl -sS --cacert tls.crt -o /dev/null -w '%{http_code}' -H 'Origin: https://`+web+`' --data-urlencode "token=$(cat c1/admin.token)" https://`+web+`/ui/login`, "^303$")
+	checkForwardedEcho(t, s)
+}
+
+func checkForwardedEcho(t *testing.T, s setupShell) {
+	t.Helper()
+	id := s.run(`skerry run --runner n1 --background -- python3 -uc 'import socket
+server = socket.create_server(("127.0.0.1", 8000)); print("ready")
+conn = server.accept()[0]
+while data := conn.recv(100): conn.sendall(data)'`)
+	s.await("skerry exec logs " + id + " | grep ready")
+	address, _, said := s.forwardTo(id, "0:8000")
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, word := range []string{"one", "two"} {
+		echo := make([]byte, len(word))
+		_, _ = conn.Write([]byte(word)) // the read reports a failure
+		if _, err := io.ReadFull(conn, echo); err != nil || string(echo) != word {
+			t.Errorf("echo of %q: %q, %v\n%s", word, echo, err, said.text())
+		}
+	}
+	_ = conn.Close()
+	s.run("skerry exec cancel " + id)
+}
