@@ -24,7 +24,7 @@ func TestClusterOutlivesItsFirstMemberAndItsSubnet(t *testing.T) {
 	s.run(join + hostFlags("n1"))
 	stopRunner := s.daemon("runnerd --config etc/n1.yaml")
 	const healthy = "skerry cluster status | grep 'is healthy and tolerates the loss of 1'"
-	s.await(healthy)
+	s.await(healthy + " && skerry sh true")
 
 	stops[0]()
 	s.await("skerry sh 'echo kept >file'")
@@ -33,7 +33,7 @@ func TestClusterOutlivesItsFirstMemberAndItsSubnet(t *testing.T) {
 	stopRunner()
 	s.refused("skerry runner list", "systemctl status coordinator")
 
-	s.run(`sed -i 's/127\.0\.0\.1:/127.0.1.1:/' etc/*.yaml context.json`)
+	s.run(`sed -i 's/127\.0\.0\.1:/127.0.1.1:/' etc/*.yaml`)
 	stop := start("c1")
 	start("c2")
 	start("c3")

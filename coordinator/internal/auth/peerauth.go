@@ -100,7 +100,7 @@ func (a *Authorizer) RefuseDenied(peer pki.Peer) *problem.Error {
 // noCertificate is a refusal of a member, which a new join token cures.
 func noCertificate(why string) *problem.Error {
 	e := Unauthenticated(why)
-	e.Remedy = "write a new join token (skerry cluster join-token) to the member's join_token_file"
+	e.Remedy = "create a join token (skerry cluster join-token) and repeat the member's join command, or write it to its join_token_file if it has one"
 	return e
 }
 

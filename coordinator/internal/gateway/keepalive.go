@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/task"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -68,6 +69,9 @@ func (s *keptStream) keepAlive() {
 // fillerAfter returns a message that changes nothing for a client, which takes its
 // cursor from every message.
 func fillerAfter(message any) any {
+	if m, ok := message.(proto.Message); ok {
+		message = m.ProtoReflect().Interface() // a forwarded message is wrapped
+	}
 	switch m := message.(type) {
 	case *skerryv1.FollowExecutionLogsResponse:
 		if !m.GetEnd() {

@@ -210,6 +210,8 @@ func (c *Members) Announce(ctx context.Context) error {
 			return err
 		}
 	}
+	// An endpoint may be a load balancer, which chose a member that knows no leader, or this one.
+	(&http.Client{Transport: c.Peers}).CloseIdleConnections()
 	return err
 }
 
