@@ -1,7 +1,9 @@
 package coordinator
 
 import (
+	"crypto/tls"
 	"net"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skerry.internal/coordinator/ca"
+	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/membership"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -22,22 +26,22 @@ func (n *node) moveSubnet() {
 	}
 }
 
-// expireCertificate gives a stopped node a certificate that has just expired.
-func (n *node) expireCertificate(t *testing.T) {
+// certify installs a certificate of n's cluster that is valid for two minutes.
+func (n *node) certify(t *testing.T, id *pki.Identity, peer pki.Peer, issued time.Time) {
 	t.Helper()
 	key := n.state.Read().Authority().GetKeys()[0]
 	authority, err := ca.Load(key.GetCertificate(), key.GetKey())
 	if err != nil {
 		t.Fatal(err)
 	}
-	request, err := n.identity.Request(n.name)
+	request, err := id.Request(peer.Name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	peer := pki.Peer{Cluster: n.ClusterID(), Role: pki.RoleCoordinator, Name: n.name}
-	cert, err := authority.Sign(request, peer, n.cfg.hosts(), time.Now().Add(-2*time.Minute), time.Minute)
+	peer.Cluster = n.ClusterID()
+	cert, err := authority.Sign(request, peer, n.cfg.hosts(), issued, 2*time.Minute)
 	if err == nil {
-		err = n.identity.Install(cert, authority.PEM())
+		err = id.Install(cert, authority.PEM())
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +67,7 @@ func TestStoppedClusterFormsAgain(t *testing.T) {
 			for _, n := range nodes {
 				n.kill()
 				if tt.expire {
-					n.expireCertificate(t)
+					n.certify(t, n.identity, pki.Peer{Role: pki.RoleCoordinator, Name: n.name}, time.Now().Add(-3*time.Minute))
 				}
 				if tt.move {
 					n.moveSubnet()
@@ -95,4 +99,40 @@ func (n *node) awaitRecorded(nodes []*node) {
 	n.fleet.until(n.name+" has a current certificate", func() bool {
 		return n.identity.Covers([]string{host}) && time.Now().Before(n.identity.NotAfter())
 	})
+}
+
+func TestOnlyCoordinatorsReportAddresses(t *testing.T) {
+	f := startFleet(t, 2)
+	to, member := f.node("c1"), f.node("c2")
+	runner, err := pki.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	to.certify(t, runner, pki.Peer{Role: pki.RoleRunner, Name: "c2"}, time.Now())
+	const good = `{"raft": "127.0.0.1:1", "api": "https://127.0.0.1:1"}`
+	member.stop()
+	for _, tt := range []struct {
+		name, body string
+		conf       *tls.Config
+		status     int
+	}{
+		{"no certificate", good, (&cluster{Coordinator: to.Coordinator, t: t}).trust(), http.StatusForbidden},
+		{"a runner of that name", good, runner.ClientTLS(pki.RoleCoordinator), http.StatusForbidden},
+		{"no addresses", "{}", member.identity.ClientTLS(pki.RoleCoordinator), http.StatusForbidden},
+		{"a member", good, member.identity.ClientTLS(pki.RoleCoordinator), http.StatusOK},
+	} {
+		client := http.Client{Transport: &http.Transport{TLSClientConfig: tt.conf, DisableKeepAlives: true}}
+		res, err := client.Post(to.cfg.Advertise+membership.DiscoveryPath, "application/json", strings.NewReader(tt.body))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = res.Body.Close()
+		if noted := to.node.NotedEndpoints()["c2"] == "https://127.0.0.1:1"; res.StatusCode != tt.status || noted != (tt.status == http.StatusOK) {
+			t.Errorf("%s: status %d, noted %t", tt.name, res.StatusCode, noted)
+		}
+	}
+	peer := member.identity.Leaf()
+	if peer.Expires = time.Now().Add(-consensus.RenewGrace - time.Minute); to.node.AdmitPeer(peer) == nil {
+		t.Error("a certificate that cannot be renewed is admitted")
+	}
 }
