@@ -9,8 +9,8 @@ import (
 
 const defaultPort = "7420"
 
-// MembersFile, in the data directory of a cluster's coordinator, is a JSON list of
-// all members' endpoints.
+// MembersFile is a JSON list of all members' endpoints, in the data directory of each
+// coordinator of a cluster.
 const MembersFile = "coordinators.json"
 
 // Complete turns HOST or HOST:PORT into an https URL. A loopback host gets http,
