@@ -125,10 +125,10 @@ var coordinatorParts = map[string][]string{
 	"inbox":       {"auth", "links", "routing"},
 	"audit":       {"auth"},
 	"usage":       {"auth", "links", "routing"},
-	"pools":       {"auth", "links", "routing"},
+	"pools":       {"audit", "auth", "links", "routing"},
 	"reclaim":     {"auth", "links"},
 	"records":     {"auth"},
-	"toolservice": {"auth", "records", "routing"},
+	"toolservice": {"audit", "auth", "records", "routing"},
 	"daemons":     {"links"},
 	"mcphttp":     {"auth", "inbox"},
 }

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rules"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -74,4 +75,45 @@ func TestAuditIsCompleteAcrossLeaders(t *testing.T) {
 		res, err := rpc.NewAuditServiceClient(bearer{n.client(true), f.admin}, n.cfg.Advertise).VerifyAudit(t.Context(), connect.NewRequest(&skerryv1.VerifyAuditRequest{}))
 		return err == nil && res.Msg.GetIntact() && len(res.Msg.GetLogs()) == 6
 	})
+}
+
+func TestAuditSkipsPolls(t *testing.T) {
+	e := newEstate(t)
+	admin, bob, id := bearer{e.h2, e.token("admin", "root")}, bearer{e.h2, ""}, e.identityOf(e.token("agent", "bob"))
+	e.until("a worker's credential", func() bool {
+		credential, err := auth.Delegate(e.node, id)
+		bob = bearer{e.h2, credential}
+		return err == nil
+	})
+	want := func(action string, n int) {
+		t.Helper()
+		req := &skerryv1.ListAuditRecordsRequest{Action: action, Result: "ok"}
+		if got := must[skerryv1.ListAuditRecordsResponse](t)(rpc.NewAuditServiceClient(admin, e.url).ListAuditRecords(t.Context(), connect.NewRequest(req))).GetRecords(); len(got) != n {
+			t.Errorf("%s has %d records, want %d: %v", action, len(got), n, got)
+		}
+	}
+	pools := rpc.NewPoolServiceClient(admin, e.url)
+	update := &skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "idle", MaxPilots: 1}}
+	for i, change := range []func(){func() {}, func() { update.Spec.MaxPilots++ }, func() { update.Problem = &skerryv1.PoolProblem{Reason: "JOB_HELD"} }, func() { update.Problem = nil }} {
+		change()
+		for range 3 {
+			must[skerryv1.UpdatePoolResponse](t)(pools.UpdatePool(t.Context(), connect.NewRequest(update)))
+		}
+		want("UpdatePool", i+1)
+	}
+	pilot := must[skerryv1.CreatePilotResponse](t)(pools.CreatePilot(t.Context(), connect.NewRequest(&skerryv1.CreatePilotRequest{Pool: "idle"}))).GetPilot()
+	ask := func() *skerryv1.Approval {
+		req := connect.NewRequest(&skerryv1.RequestApprovalRequest{Tool: "run_shell"})
+		return must[skerryv1.RequestApprovalResponse](t)(rpc.NewToolServiceClient(bob, e.url).RequestApproval(t.Context(), req)).GetApproval()
+	}
+	for range 3 {
+		must[skerryv1.EndPilotResponse](t)(pools.EndPilot(t.Context(), connect.NewRequest(&skerryv1.EndPilotRequest{Pilot: pilot.GetName(), Gone: true})))
+		ask()
+	}
+	want("EndPilot", 1)
+	want("RequestApproval", 1)
+	decision := connect.NewRequest(&skerryv1.DecideApprovalRequest{ApprovalId: ask().GetId(), Approve: true})
+	must[skerryv1.DecideApprovalResponse](t)(rpc.NewApprovalServiceClient(admin, e.url).DecideApproval(t.Context(), decision))
+	ask() // uses the approval up
+	want("RequestApproval", 2)
 }

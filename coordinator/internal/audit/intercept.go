@@ -14,7 +14,7 @@ func (r *Recorder) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		c := r.begin(ctx, req.Spec().Procedure)
 		c.received(req.Any())
-		res, err := next(ctx, req)
+		res, err := next(context.WithValue(ctx, callKey{}, c), req)
 		if err != nil {
 			c.end(nil, err)
 			return nil, err

@@ -199,13 +199,13 @@ func (r *Recorder) finish(e entry, err error) {
 // call is a call in flight.
 type call struct {
 	recorder *Recorder
-	covered  bool
 	began    time.Time
 	timer    *time.Timer
 
 	mu    sync.Mutex
 	entry entry
-	ended bool
+	// announced: it has a started record.
+	covered, announced, ended bool
 }
 
 func (r *Recorder) begin(ctx context.Context, procedure string) *call {
@@ -226,7 +226,8 @@ func (r *Recorder) begin(ctx context.Context, procedure string) *call {
 func (c *call) started() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.ended {
+	if c.covered && !c.announced && !c.ended {
+		c.announced = true
 		e := c.entry.clone()
 		e.record.Result = resultStarted
 		c.recorder.logs.calls.add(e)

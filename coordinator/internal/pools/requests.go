@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
@@ -113,13 +114,18 @@ func (s *Submitter) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 	if err := s.Check(ctx, w.Held); err != nil {
 		return err
 	}
+	record := func() {}
 	s.queue.mu.update(func() {
+		if s.queue.wishes[ws.GetId()] != nil { // the caller repeats its call until a pilot is up
+			record = audit.Unchanged(ctx)
+		}
 		w = cmp.Or(s.queue.wishes[ws.GetId()], w)
 		s.queue.wishes[ws.GetId()], w.asked = w, time.Now()
 	})
 	limit, cancel := context.WithTimeout(ctx, summonWait)
 	defer cancel()
 	if s.queue.mu.await(limit, ready) {
+		record()
 		return nil
 	}
 	s.queue.mu.Lock()

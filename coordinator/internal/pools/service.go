@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
@@ -78,7 +79,9 @@ func (s *Service) UpdatePool(ctx context.Context, req *connect.Request[skerryv1.
 	if err := s.checkProvisioner(name, provisioner); err != nil {
 		return nil, err
 	}
-	if old := s.store.Read().Pool(name); old == nil || !proto.Equal(state.PoolSpec(old), spec) {
+	old := s.store.Read().Pool(name)
+	changed := old == nil || !proto.Equal(state.PoolSpec(old), spec)
+	if changed {
 		encoded, err := proto.Marshal(spec)
 		if err == nil {
 			err = apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_PutPool{PutPool: &raftlogv1.Pool{Name: name, Spec: encoded}}})
@@ -88,7 +91,15 @@ func (s *Service) UpdatePool(ctx context.Context, req *connect.Request[skerryv1.
 		}
 	}
 	view := s.store.Read()
-	s.fleet.mu.update(func() { s.fleet.observed(name).take(view, provisioner, req.Msg) })
+	s.fleet.mu.update(func() {
+		o := s.fleet.observed(name)
+		before, reason := o.provisioner, o.problem.GetReason()
+		o.take(view, provisioner, req.Msg)
+		changed = changed || o.provisioner != before || o.problem.GetReason() != reason
+	})
+	if !changed {
+		audit.Unchanged(ctx)
+	}
 	return connect.NewResponse(&skerryv1.UpdatePoolResponse{Pool: s.apiPool(view, view.Pool(name))}), nil
 }
 
@@ -181,6 +192,7 @@ func (s *Service) EndPilot(ctx context.Context, req *connect.Request[skerryv1.En
 	case !reasonPattern.MatchString(op.GetReason()):
 		return nil, problem.Invalid("reason.reason", "use up to 64 of A-Z 0-9 _, such as IDLE", "is not a valid reason")
 	case known == nil || known.GetReason() != "" && (known.GetGone() || !op.GetGone()):
+		audit.Unchanged(ctx)
 		return connect.NewResponse(&skerryv1.EndPilotResponse{}), nil
 	}
 	return connect.NewResponse(&skerryv1.EndPilotResponse{}), apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_EndPilot{EndPilot: op}})

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/task"
@@ -54,15 +55,22 @@ func (s *Service) RequestApproval(ctx context.Context, req *connect.Request[sker
 		Arguments: shown, OmittedBytes: uint64(len(m.Arguments) - len(shown)), State: pending}
 	waiting, cancel := context.WithTimeout(ctx, time.Duration(min(m.WaitMs, 30000))*time.Millisecond)
 	defer cancel()
+	record := func() {}
+	if len(s.Records.List(records.Cluster, approvalKind, a.Id)) > 0 { // the caller polls for the decision
+		record = audit.Unchanged(ctx)
+	}
 	for {
 		changed := s.Records.Store.Changed()
 		now, err := s.advance(ctx, a)
 		if problem.Of(err).GetReason() == problem.VersionConflict {
 			continue
 		}
-		if err != nil || now.State != pending || !task.AwaitChange(waiting, changed, task.Debounce) {
-			return connect.NewResponse(&skerryv1.RequestApprovalResponse{Approval: now}), err
+		if err != nil || now.State != pending {
+			record()
+		} else if task.AwaitChange(waiting, changed, task.Debounce) {
+			continue
 		}
+		return connect.NewResponse(&skerryv1.RequestApprovalResponse{Approval: now}), err
 	}
 }
 

@@ -5,16 +5,19 @@ package toolservice
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/internal/toolspec"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -43,6 +46,9 @@ func ToolsOnly() connect.UnaryInterceptorFunc {
 
 // CallWorker implements ToolServiceHandler.
 func (s *Service) CallWorker(ctx context.Context, req *connect.Request[skerryv1.CallWorkerRequest]) (*connect.Response[skerryv1.CallWorkerResponse], error) {
+	if strings.HasPrefix(req.Msg.Tool, toolspec.ProgressPrefix) && !req.Msg.Delegate {
+		audit.Unchanged(ctx)
+	}
 	if err := s.Launcher.Prepare(ctx, ""); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,28 @@
+package audit
+
+import "context"
+
+type callKey struct{}
+
+// Unchanged declares that the unary call in ctx only polls or repeats what is known. It
+// is then recorded like a read, unless its handler calls undo.
+func Unchanged(ctx context.Context) (undo func()) {
+	c, ok := ctx.Value(callKey{}).(*call)
+	if !ok || c.recorder.options.Reads {
+		return func() {}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.covered || c.announced { // a started record needs its result
+		return func() {}
+	}
+	c.covered = false
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.covered = true
+		if c.timer != nil && !c.ended {
+			c.timer.Reset(startedAfter)
+		}
+	}
+}
