@@ -58,6 +58,9 @@ type Deps struct {
 
 	// Report describes the process to admins, given the configuration in effect. It may be nil.
 	Report func(ctx context.Context, req *skerryv1.ReportDaemonRequest, cfg any) *skerryv1.ReportDaemonResponse
+	// ConfirmAllocation is called before a pilot acts on the end of its allocation, which the
+	// scheduler may have moved. It can call SetAllocation. It may be nil.
+	ConfirmAllocation func(context.Context, *Daemon)
 
 	managers []envmgr.Manager // for tests; nil: those of the configuration
 }
@@ -184,7 +187,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 		return err
 	}
 	d.health = health.New(d.tryLaunch, d.deps.Logger)
-	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: d.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly,
+	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: d.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly, SharedCgroup: cfg.Sandbox.NoCgroups,
 		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step},
 		d.journal, d.workspaces, d.launcher, d.deps.Logger, d.deps.Metrics)
 	if err != nil {

@@ -86,8 +86,13 @@ func (d *Daemon) Ready() bool {
 func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan error, 1)
+	confirm := func(ctx context.Context) {
+		if d.deps.ConfirmAllocation != nil {
+			d.deps.ConfirmAllocation(ctx, d)
+		}
+	}
 	go func() {
-		ended <- d.allocation.Run(ctx, d.engine.CutOff)
+		ended <- d.allocation.Run(ctx, confirm, d.engine.CutOff)
 		cancel()
 	}()
 	err := d.serve(ctx, token)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -19,6 +20,7 @@ func (n NPU) ForJob(ctx context.Context, dataDir string, count int) (NPU, error)
 		n.Drivers = nil
 		return n, nil
 	}
+	nodes := map[npu.DeviceID][]npu.Node{}
 	var host []npu.Device
 	var failures error
 	for _, driver := range n.allDrivers(driverEnv{dataDir: dataDir}) {
@@ -28,9 +30,18 @@ func (n NPU) ForJob(ctx context.Context, dataDir string, count int) (NPU, error)
 		}
 		scan, err := driver.Scan(ctx)
 		host, failures = append(host, scan.Devices...), errors.Join(failures, err)
+		for _, d := range scan.Devices {
+			if d.Node == "" { // a CDI device has only a list of nodes
+				needs, _ := driver.Needs([]npu.Device{d}) // without one, the runner reports the device's fault
+				nodes[d.ID] = needs.Nodes
+			}
+		}
 	}
 	// access(2) consults the device cgroup without opening the device.
-	usable := func(d npu.Device) bool { return d.Node == "" || unix.Access(d.Node, unix.R_OK|unix.W_OK) == nil }
+	denied := func(n npu.Node) bool { return n.Host != "" && unix.Access(n.Host, unix.R_OK|unix.W_OK) != nil }
+	usable := func(d npu.Device) bool {
+		return !denied(npu.Node{Host: d.Node}) && !slices.ContainsFunc(nodes[d.ID], denied)
+	}
 	ids, err := gres.Job{Count: count, Getenv: os.Getenv, Usable: usable}.Select(host)
 	if err != nil {
 		return n, errors.Join(failures, err)

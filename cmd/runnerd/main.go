@@ -83,14 +83,18 @@ func command() *cobra.Command {
 	return c
 }
 
-// serve runs the daemon, and beside it watch, which may be nil. The daemon stops when watch fails.
-func serve(ctx context.Context, cfg runnerd.Config, src config.Source, watch func(context.Context, *runnerd.Daemon) error) error {
+// serve runs the daemon, and beside it a pilot's job, which may be nil. The daemon stops when that fails.
+func serve(ctx context.Context, cfg runnerd.Config, src config.Source, job *pilot.Watcher) error {
 	process := daemon.NewProcess("runnerd", version, cfg.Log, os.Stderr)
 	slog.SetDefault(process.Logger)
 	if len(cfg.Coordinators) == 0 {
 		return &config.FieldError{Field: "coordinators", Problem: "is empty", Remedy: "run runnerd join, or list at least one endpoint, such as https://head:7420"}
 	}
-	d, err := runnerd.New(ctx, cfg, runnerd.Deps{Logger: process.Logger, Metrics: process.Registry, Version: version, Report: process.Report})
+	deps := runnerd.Deps{Logger: process.Logger, Metrics: process.Registry, Version: version, Report: process.Report}
+	if job != nil {
+		deps.ConfirmAllocation = job.Confirm
+	}
+	d, err := runnerd.New(ctx, cfg, deps)
 	if err != nil {
 		return err
 	}
@@ -114,8 +118,8 @@ func serve(ctx context.Context, cfg runnerd.Config, src config.Source, watch fun
 		}
 		group.Go(func() error { return daemon.ServeMetrics(ctx, ln, process.Registry, daemon.Health(d.Ready)) })
 	}
-	if watch != nil {
-		group.Go(func() error { return watch(ctx, d) })
+	if job != nil {
+		group.Go(func() error { return job.Run(ctx, d) })
 	}
 	group.Go(func() error { return process.Run(ctx) })
 	group.Go(func() error {

@@ -67,7 +67,7 @@ func (o *pilotOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return fmt.Errorf("scratch: %w", err)
 	}
-	defer func() { err = errors.Join(err, scratch.Remove()) }()
+	defer func() { err = errors.Join(err, scratch.Close(err == nil)) }()
 	if cfg, err = o.Confine(ctx, cfg, job, scratch.DataDir()); err != nil {
 		return err
 	}

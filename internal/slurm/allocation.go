@@ -35,11 +35,10 @@ func (c Client) Allocation(ctx context.Context) (Allocation, error) {
 		return a, ErrNoJob
 	}
 	a.Memory = cmp.Or(number("SLURM_MEM_PER_NODE"), number("SLURM_MEM_PER_CPU")*int64(a.CPUs), number("SLURM_MEM_PER_GPU")*number("SLURM_GPUS_ON_NODE")) << 20
-	now := time.Now()
 	if end := number("SLURM_JOB_END_TIME"); end > 0 { // since Slurm 23.02
 		a.End = time.Unix(end, 0)
-	} else if left, err := c.timeLeft(ctx, strconv.Itoa(a.Job)); err == nil {
-		a.End = now.Add(left)
+	} else if term, err := c.Term(ctx, a.Job); err == nil {
+		a.End = term.End
 	}
 	return a, nil
 }

@@ -63,13 +63,8 @@ func (c Client) Cancel(ctx context.Context, id string) error {
 	return err
 }
 
-func (c Client) timeLeft(ctx context.Context, id string) (time.Duration, error) {
-	out, err := c.run(ctx, "squeue", "--jobs="+id, "--noheader", "--format=%L")
-	if err != nil {
-		return 0, err
-	}
-	return ParseTime(out)
-}
+// timeFormat makes squeue print times in seconds since 1970.
+const timeFormat = "SLURM_TIME_FORMAT=%s"
 
 func (c Client) run(ctx context.Context, program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
@@ -78,7 +73,7 @@ func (c Client) run(ctx context.Context, program string, args ...string) (string
 	cmd.Env = append(slices.DeleteFunc(slices.Clone(c.Environ), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		return !slices.Contains(passed, name)
-	}), "LC_ALL=C")
+	}), "LC_ALL=C", timeFormat)
 	stderr := &retryWatcher{stop: cancel}
 	cmd.Stderr, cmd.WaitDelay = stderr, time.Second
 	out, err := cmd.Output()

@@ -24,7 +24,7 @@ func (j Job) Queued() bool {
 	return j.State == "PENDING" || j.State == "RESV_DEL_HOLD" || j.State == "SPECIAL_EXIT" || strings.HasPrefix(j.State, "REQUEUE")
 }
 
-// jobFormat has no widths, so nothing is cut, and no times, whose format users can change.
+// jobFormat has no widths, so nothing is cut.
 const jobFormat = "%i|%T|%N|%j|%r"
 
 var jobRow = regexp.MustCompile(`^(\d[^|\s]*)\|([A-Z_]+)\|([^|]*)\|([^|]*)\|(.*)$`)

@@ -87,17 +87,59 @@ func TestAllocation(t *testing.T) {
 	if _, err := get("SLURM_JOB_ID=7 SLURM_CPUS_ON_NODE=4"); !errors.Is(err, ErrNoJob) {
 		t.Errorf("on a login node: %v", err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "squeue"), []byte("#!/bin/sh\necho 1-00:00:00"), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "squeue"), []byte("#!/bin/sh\necho \"RUNNING|1:00|$(test $SLURM_TIME_FORMAT = %s && echo 9000000000)|N/A|\""), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	before := time.Now()
-	if got, err := get(job); err != nil || got.End.Before(before.Add(24*time.Hour)) || got.End.After(time.Now().Add(24*time.Hour)) {
-		t.Errorf("with a day left: %v, %v", got, err)
+	if got, err := get(job + "SLURM_TIME_FORMAT=relative"); err != nil || got.End.Unix() != 9000000000 {
+		t.Errorf("with the end from squeue: %v, %v", got, err)
+	}
+}
+
+func TestParseTerm(t *testing.T) {
+	const now, year = 86400, 365 * 86400
+	for out, want := range map[string]string{
+		"RUNNING|1:40|86500|N/A|\n":                "100 false false",
+		"CLUSTER: east\nRUNNING|9:00|86430|86390|": "30 true false",
+		"RUNNING|INVALID|86000|N/A|":               "0 false false",
+		"RUNNING|UNLIMITED|NONE|N/A|":              fmt.Sprint(year, " false false"),
+		"RUNNING|UNLIMITED|NONE|86390|":            "0 true false",
+		"SUSPENDED|1:00|86000|N/A|":                "60 false false",
+		"COMPLETING|1:00|86399|N/A|":               "-1 false true",
+		"PREEMPTED|1:00|86399|N/A|":                "-1 true true",
+		"PENDING|1:00|90000|N/A|":                  "",
+		"RUNNING|1:00|2030-01-01T00:00:00|N/A|":    "",
+		"":                                         "",
+	} {
+		term, err := parseTerm(out, time.Unix(now, 0))
+		if got := fmt.Sprint(term.End.Unix()-now, term.Preempted, term.Ending); (err != nil) != (want == "") || err == nil && got != want {
+			t.Errorf("%q: got %s, %v; want %s", out, got, err, want)
+		}
+	}
+}
+
+func TestObstacle(t *testing.T) {
+	for want, reasons := range map[string]string{
+		"": "Resources|Priority|BeginTime|Dependency|Reservation|ReqNodeNotAvail, Reserved for maintenance|QOSMaxJobsPerUserLimit|QOSMaxGRESPerUser|AssocGrpGRES|" +
+			"AssocGrpCPURunMinutesLimit|MaxCpuPerAccount|Nodes required for job are DOWN, DRAINED or reserved for jobs in higher priority partitions",
+		JobBlocked: "PartitionTimeLimit|PartitionNodeLimit|PartitionConfig|BadConstraints|MaxMemPerLimit|InvalidAccount|QOSNotAllowed|QOSMinGRES|QOSMaxWallDurationPerJobLimit|" +
+			"AssocMaxCpuPerJobLimit|QOSMaxMemoryPerNode|AssocGrpBillingMinutes|QOSGrpCPUMinutesLimit|DependencyNeverSatisfied|Reservation night was deleted|" +
+			"Job's account not permitted to use this partition (main allows a not b)|uid_7_not_in_group_permitted_to_use_this_partition",
+		PartitionDown: "PartitionDown|PartitionInactive",
+		JobHeld:       "JobHeldUser|JobHeldAdmin|JobHoldMaxRequeue|launch failed requeued held|job requeued in held state",
+	} {
+		for reason := range strings.SplitSeq(reasons, "|") {
+			if got := (Job{State: "PENDING", Reason: reason}).Obstacle(); (got == nil) != (want == "") || got != nil && got.Reason != want {
+				t.Errorf("%s: got %+v, want %q", reason, got, want)
+			}
+			if got := (Job{State: "RUNNING", Reason: reason}).Obstacle(); got != nil {
+				t.Errorf("a running job has the obstacle %v", got)
+			}
+		}
 	}
 }
 
 func FuzzOutput(f *testing.F) {
-	for _, seed := range []string{queue, "12;east\n", "1-02:03:04", "sbatch: error: \xff"} {
+	for _, seed := range []string{queue, "12;east\n", "1-02:03:04", "SUSPENDED|1:00|86000|N/A|", "sbatch: error: \xff"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, out string) {
@@ -109,6 +151,9 @@ func FuzzOutput(f *testing.F) {
 			if job.ID[0] == '-' || !utf8.ValidString(fmt.Sprint(job)) || job.Ended() && job.Queued() {
 				t.Errorf("job %+v", job)
 			}
+		}
+		if term, err := parseTerm(out, time.Now()); err == nil && term.End.Unix() < 0 {
+			t.Errorf("term %v", term)
 		}
 		if d, err := ParseTime(out); err == nil && d < 0 {
 			t.Errorf("time %v", d)

@@ -61,6 +61,8 @@ type Config struct {
 	LaunchFailed func()
 	// StorageOnly refuses every execution that would run here.
 	StorageOnly bool
+	// SharedCgroup says that executions stay in the daemon's cgroup.
+	SharedCgroup bool
 	// Now is the clock; nil: time.Now.
 	Now func() time.Time
 	// Step is told of each step after which the daemon may crash. It is for tests,
@@ -96,6 +98,7 @@ type Engine struct {
 	pool     *supervisor.Pool
 	live     *liveSet
 	ids      *idSource
+	oom      oomCounter
 	held     <-chan struct{} // see HoldRecovered
 
 	// ctx ends with Close; waiting stops then, executions go on.
@@ -119,6 +122,10 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	e := &Engine{cfg: cfg, journal: j, workspaces: workspaces, launcher: launcher, log: log,
 		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warm),
 		live: &liveSet{byID: map[string]*live{}}, ids: &idSource{now: cfg.Now}}
+	if cfg.SharedCgroup {
+		own, _ := os.ReadFile("/proc/self/cgroup") // without it, there is no counter
+		e.oom = findOOMCounter(own, "/sys/fs/cgroup")
+	}
 	e.pool = supervisor.NewPool(e.shims, cfg.Dir, poolSize, poolIdle)
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	waitingFor := func(x *live) string { return cmp.Or(e.launcher.WaitingFor(x.record.Id), e.slots.waitingFor(x)) }

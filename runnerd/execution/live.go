@@ -21,6 +21,8 @@ type live struct {
 	spec supervisor.Spec
 	// launching is when its launch began. The same applies.
 	launching time.Time
+	// oomKills is the engine's count at that time, or nil. The same applies.
+	oomKills *uint64
 
 	w      *workspace.Workspace
 	ticket *workspace.Ticket

@@ -145,7 +145,7 @@ func (e *Engine) supervise(x *live, h *supervisor.Handle) (exit supervisor.Exit,
 			return cancelledBeforeStart(x), true
 		}
 		began := time.Now()
-		x.launching = began
+		x.launching, x.oomKills = began, e.oom.read()
 		var err error
 		if h, err = e.launch(x); err != nil {
 			e.log.Error("execution not started", "execution", id, "err", err)
@@ -236,7 +236,7 @@ func (e *Engine) tell(x *live, h *supervisor.Handle, reason string) {
 // what the execution left in its workspace is committed already (I1).
 func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Committed) {
 	stdout, stderr := e.Logs.output(x.record.Id)
-	state, verdict := outcome(exit)
+	state, verdict := outcome(e.oom.explain(exit, x.oomKills))
 	e.markCutOff(x, verdict)
 	verdict.Hint = x.hint(e.ctx, verdict, stdout.GetText(), stderr.GetText(), e.live)
 	record := x.update(func(r *skerryv1.Execution) {

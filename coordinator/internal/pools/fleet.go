@@ -71,6 +71,13 @@ func (f *fleet) observed(pool string) *observation {
 	return f.pools[pool]
 }
 
+// watched reports whether a provisioner follows a pilot's job, and so reports its end. A job
+// that was suspended or extended outlives the end that its pilot last knew. It needs mu.
+func (f *fleet) watched(p *raftlogv1.Pilot) bool {
+	o := f.observed(p.GetPool())
+	return o.jobs[p.GetName()] != nil && time.Since(o.seen) < overdue+provisionerLease
+}
+
 // accepting describes a pilot that takes work, or returns nil. It needs mu.
 func (f *fleet) accepting(view state.Reader, name string) *machine {
 	p, l, runner, record := f.pilots[name], f.links.Open(name), view.Runner(name), view.Pilot(name)

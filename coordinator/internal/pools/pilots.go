@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// overdue is how long after its allocation's end a pilot without a link counts as gone.
+	// overdue is how long after its allocation's end a pilot without a link counts as gone,
+	// unless its provisioner knows better.
 	overdue = 2 * time.Minute
 	// sendTime is kept free of an allocation, for the move and the call.
 	sendTime = time.Second
@@ -60,7 +61,7 @@ func (c *lifecycle) tendPilot(ctx context.Context, view state.Reader, record *ra
 	switch leaving, expires := p.allocation.GetLeaving(), p.allocation.GetExpires(); {
 	case record.GetGone():
 		c.evacuate(ctx, view, record, p)
-	case l == nil && expires != nil && c.store.Now().Sub(expires.AsTime()) > overdue:
+	case l == nil && expires != nil && c.store.Now().Sub(expires.AsTime()) > overdue && !c.fleet.watched(record):
 		c.leave(ctx, &raftlogv1.Pilot{Name: name, Reason: skerryv1.PilotTimeLimit, Message: "the allocation ended while the pilot was not connected", Gone: true})
 	case view.Runner(name) == nil && (record.GetReason() != "" || p.allocation != nil || len(view.WorkspacesOfRunner(name)) > 0):
 		c.leave(ctx, &raftlogv1.Pilot{Name: name, Reason: skerryv1.PilotRemoved, Message: "an admin removed its runner", Gone: true})

@@ -14,6 +14,7 @@ import (
 const (
 	reasonIdle        = "IDLE"
 	reasonNotNeeded   = "NOT_NEEDED"
+	reasonOutdated    = "OUTDATED"
 	reasonSubmitLost  = "SUBMIT_LOST"
 	reasonStateDir    = "STATE_DIR_FAILED"
 	reasonStartFailed = "START_FAILED"

@@ -57,6 +57,12 @@ func (f files) submitted() map[string]bool {
 	return pilots
 }
 
+// outdated reports whether a pilot was submitted with another script.
+func (f files) outdated(pilot, script string) bool {
+	old, err := os.ReadFile(f.path(pilot, scriptFile))
+	return err == nil && string(old) != script
+}
+
 // prune removes the old files of a pilot that has ended. Errors leave them for the next call.
 func (f files) prune(pilot string, now time.Time) {
 	_ = os.Remove(f.path(pilot, tokenFile))

@@ -64,6 +64,9 @@ func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) erro
 	if ended, err := m.endLost(ctx, jobs); ended || err != nil {
 		return err // the next step plans with the new state
 	}
+	if ended, err := m.endOutdated(ctx, jobs); ended || err != nil {
+		return err
+	}
 	plan := m.scaler.plan(m.pool, m.surplusSince, m.now)
 	m.surplusSince = plan.surplusSince
 	var errs []error
@@ -79,7 +82,7 @@ func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) erro
 }
 
 func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr error) error {
-	req := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: m.parent.id, Jobs: map[string]*skerryv1.PilotJob{}, Problem: m.problem(jobs, listErr)}
+	req := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: m.parent.id, Jobs: map[string]*skerryv1.PilotJob{}}
 	if m.pool == nil { // learn the pilots first
 		res, err := m.parent.api.UpdatePool(ctx, connect.NewRequest(req))
 		if err != nil {
@@ -88,6 +91,7 @@ func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr
 		m.pool, m.scaler.since = res.Msg.Pool, res.Msg.Pool.ProvisionerSeen.AsTime()
 		m.log.Info("managing pool", "pilots", len(m.pool.Pilots))
 	}
+	req.Problem = m.problem(jobs, listErr)
 	for _, p := range slices.Concat(m.pool.Pilots, m.pool.Ended) {
 		if job, ok := jobs[p.Name]; ok {
 			req.Jobs[p.Name] = &skerryv1.PilotJob{Id: job.ID, State: job.State, Reason: job.Reason, Node: job.Node}
@@ -120,10 +124,13 @@ func (m *manager) problem(jobs map[string]slurm.Job, listErr error) *skerryv1.Po
 		}
 		delete(m.unconfirmed, pilot)
 	}
-	if m.pool != nil {
-		if failed := m.scaler.failures(m.pool, m.now); len(failed) > 0 {
-			return failed[0].End
+	for _, p := range m.pool.Pilots {
+		if obstacle := jobs[p.Name].Obstacle(); obstacle != nil {
+			return problemOf(obstacle)
 		}
+	}
+	if failed := m.scaler.failures(m.pool, m.now); len(failed) > 0 {
+		return failed[0].End
 	}
 	return nil
 }
@@ -183,6 +190,18 @@ func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended
 		ended, err = ended || p.End == nil, errors.Join(err, m.end(ctx, p.Name, end.Gone, end.Reason))
 	}
 	m.seen = seen
+	return ended, err
+}
+
+// endOutdated cancels the queued jobs of an earlier configuration, and reports whether it found one.
+func (m *manager) endOutdated(ctx context.Context, jobs map[string]slurm.Job) (ended bool, err error) {
+	for _, p := range m.pool.Pilots {
+		job := jobs[p.Name]
+		if p.State == skerryv1.PilotPending && job.Queued() && m.files.outdated(p.Name, m.parent.cfg.Script(m.cfg.name, p.Name)) && m.cancel(ctx, job) {
+			why := &skerryv1.PoolProblem{Reason: reasonOutdated, Message: "the pool's configuration changed while its job was queued"}
+			ended, err = true, errors.Join(err, m.end(ctx, p.Name, true, why))
+		}
+	}
 	return ended, err
 }
 

@@ -44,6 +44,8 @@ type Provisioner struct {
 	id string
 }
 
+var errRoot = errors.New("pilots do not run as root; run this command as the ordinary user who is to own the Slurm jobs")
+
 // New returns a provisioner for a configuration from Load that has coordinators.
 func New(cfg Config, api skerryv1connect.PoolServiceClient, scheduler Scheduler, log *slog.Logger) *Provisioner {
 	host, _ := os.Hostname()
@@ -51,8 +53,11 @@ func New(cfg Config, api skerryv1connect.PoolServiceClient, scheduler Scheduler,
 }
 
 // Run manages the pools until ctx ends. Their pilots continue afterwards. It fails
-// only if the coordinator refuses a pool from the start.
+// only as root, or if the coordinator refuses a pool from the start.
 func (p *Provisioner) Run(ctx context.Context) error {
+	if os.Geteuid() == 0 {
+		return errRoot
+	}
 	unlock, err := lockDir(p.cfg.StateDir)
 	if err != nil {
 		return fmt.Errorf("state_dir: %w", err)
@@ -87,6 +92,9 @@ func (p *Provisioner) Run(ctx context.Context) error {
 
 // Prepare records a pilot for submission by hand, and returns its name and script.
 func (p *Provisioner) Prepare(ctx context.Context, pool string) (pilot, script string, err error) {
+	if os.Geteuid() == 0 {
+		return "", "", errRoot
+	}
 	m := p.newManager(pool)
 	update := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: p.id}
 	if _, err := p.api.UpdatePool(ctx, connect.NewRequest(update)); err != nil && problem.Of(err).GetReason() != problem.AlreadyExists {

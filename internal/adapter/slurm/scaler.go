@@ -106,7 +106,7 @@ func (s scaler) retire(c census, least, most int, now time.Time) (out []*skerryv
 }
 
 // ordinaryEnds do not suggest that the next pilot will fail.
-var ordinaryEnds = []string{reasonIdle, reasonNotNeeded, slurm.TimeLimit, slurm.Cancelled, slurm.Preempted, slurm.Requeued, slurm.NodeFailure,
+var ordinaryEnds = []string{reasonIdle, reasonNotNeeded, reasonOutdated, slurm.TimeLimit, slurm.Cancelled, slurm.Preempted, slurm.Requeued, slurm.NodeFailure,
 	skerryv1.PilotReplaced, skerryv1.PilotRemoved}
 
 // failures returns the pilots that failed in a row, newest first. A later pilot that

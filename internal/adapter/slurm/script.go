@@ -12,6 +12,7 @@ import (
 )
 
 // Script returns a pilot's batch script. It has the path of the join token, but no secret.
+// It depends only on the configuration, so a different script marks an outdated job.
 func (c *Config) Script(pool, pilot string) string {
 	p, files := c.Pools[pool], c.files(pool)
 	var b strings.Builder
@@ -28,7 +29,7 @@ func (c *Config) Script(pool, pilot string) string {
 		b.WriteString(strings.TrimSpace(p.Setup) + "\n")
 	}
 	b.WriteString("unset SKERRY_TOKEN\nexec " + shellWord(p.Runnerd) + " pilot")
-	for _, arg := range slices.Concat(c.Coordinators, p.flags(pilot, files)) {
+	for _, arg := range slices.Concat(slices.Sorted(slices.Values(c.Coordinators)), p.flags(pilot, files)) {
 		b.WriteString(" \\\n  " + shellWord(arg))
 	}
 	return b.String() + "\n"

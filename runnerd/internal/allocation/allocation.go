@@ -42,10 +42,11 @@ func (c *Clock) Set(expires time.Time, reason, message string) {
 	if leave {
 		c.leaving = &skerryv1.PoolProblem{Reason: reason, Message: message}
 	}
-	if !expires.IsZero() {
+	moved := !expires.IsZero() && !expires.Equal(c.expires)
+	if moved {
 		c.expires = expires
 	}
-	if leave || !expires.IsZero() {
+	if leave || moved {
 		close(c.changed)
 		c.changed = make(chan struct{})
 	}
@@ -80,18 +81,22 @@ func Refusal() error {
 func (c *Clock) Dismiss() { c.dismiss.Do(func() { close(c.dismissed) }) }
 
 // Run calls cut when executions must stop. It returns after Dismiss, or when ctx or
-// the allocation ends.
-func (c *Clock) Run(ctx context.Context, cut func(why *skerryv1.PoolProblem)) error {
-	for {
+// the allocation ends. Before it acts on a time, it calls confirm, which may call Set.
+func (c *Clock) Run(ctx context.Context, confirm func(context.Context), cut func(why *skerryv1.PoolProblem)) error {
+	for confirmed := false; ; {
 		now, changed := c.Status()
 		var next <-chan time.Time
 		switch {
 		case now.Expires == nil:
 		case time.Until(now.Cutoff.AsTime()) > 0:
-			next = time.After(time.Until(now.Cutoff.AsTime()))
+			next, confirmed = time.After(time.Until(now.Cutoff.AsTime())), false
+		case !confirmed:
+			confirm(ctx)
+			confirmed = true
+			continue
 		case now.Leaving == nil:
 			c.Set(time.Time{}, skerryv1.PilotTimeLimit, "the allocation reached its time limit")
-		case time.Since(now.Expires.AsTime()) > overtime:
+		case time.Since(now.Expires.AsTime()) >= overtime:
 			return ErrEnded
 		default:
 			cut(now.Leaving)
@@ -99,6 +104,7 @@ func (c *Clock) Run(ctx context.Context, cut func(why *skerryv1.PoolProblem)) er
 		}
 		select {
 		case <-next:
+			confirmed = false
 		case <-changed:
 		case <-c.dismissed:
 			return nil

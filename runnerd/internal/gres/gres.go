@@ -70,7 +70,7 @@ func (j Job) Select(host []npu.Device) ([]npu.DeviceID, error) {
 		return nil, fmt.Errorf("the pool has %d device(s) per pilot, but %s=%s selects %d of the node's %d; correct the pool's gres or devices",
 			j.Count, source, j.Getenv(source), len(selected), len(host))
 	}
-	return nil, fmt.Errorf("cannot tell which %d of the node's %d device(s) belong to this job; set ConstrainDevices in Slurm, or a variable such as ASCEND_RT_VISIBLE_DEVICES in a prolog",
+	return nil, fmt.Errorf("cannot tell which %d of the node's %d device(s) belong to this job; set ConstrainDevices in Slurm (before 23.02, only for a GRES named gpu), or a variable such as ASCEND_RT_VISIBLE_DEVICES in a prolog",
 		j.Count, len(host))
 }
 

@@ -17,9 +17,11 @@ import (
 	"skerry.internal/runnerd"
 )
 
+func client() slurm.Client { return slurm.Client{Environ: os.Environ(), Timeout: 10 * time.Second} }
+
 // CurrentJob returns the allocation of this process. It fails outside a job and as root.
 func CurrentJob(ctx context.Context) (slurm.Allocation, error) {
-	job, err := slurm.Client{Environ: os.Environ(), Timeout: 10 * time.Second}.Allocation(ctx)
+	job, err := client().Allocation(ctx)
 	if err != nil {
 		return job, fmt.Errorf("%w; submit the output of \"skerry slurm script\" with sbatch", err)
 	}
@@ -41,20 +43,26 @@ type Options struct {
 // Confine restricts a runner's configuration to a job's allocation.
 func (o Options) Confine(ctx context.Context, cfg runnerd.Config, job slurm.Allocation, dataDir string) (_ runnerd.Config, err error) {
 	cfg.Name, cfg.DataDir, cfg.JoinTokenFile, cfg.StorageOnly = o.Name, dataDir, "", false
-	labels := map[string]string{}
+	defaults, labels := runnerd.DefaultConfig(), map[string]string{}
 	maps.Copy(labels, cfg.Labels)
 	maps.Copy(labels, o.Labels)
 	cfg.Labels, cfg.Slots = labels, cmp.Or(o.Slots, cfg.Slots)
 	// Pilots can share a node, so none listens on a port.
 	cfg.MetricsListen, cfg.REAPI.Listen, cfg.Peer = "", "", runnerd.Peer{}
 	// Slurm owns the job's cgroup, and containerd would start processes outside it.
-	cfg.Sandbox.NoCgroups, cfg.Sandbox.Backends, cfg.Resources.EnforceMemory = true, runnerd.DefaultConfig().Sandbox.Backends, false
+	cfg.Sandbox.NoCgroups, cfg.Sandbox.Backends, cfg.Resources.EnforceMemory = true, defaults.Sandbox.Backends, false
 	cfg.Resources.CPUs = float64(job.CPUs)
 	if job.Memory > 0 {
 		cfg.Resources.Memory = config.Bytes(slurm.SandboxMemory(job.Memory))
+		// The kernel does not blame a process for its tmpfs files, and could kill other commands instead.
+		most := cfg.Resources.Memory / 3
+		cfg.Limits.TmpBytes, cfg.Limits.ShmBytes = min(cmp.Or(cfg.Limits.TmpBytes, defaults.Limits.TmpBytes), most), min(cmp.Or(cfg.Limits.ShmBytes, defaults.Limits.ShmBytes), most)
 	}
 	if job.End.IsZero() && o.TimeLimit > 0 {
 		job.End = time.Now().Add(o.TimeLimit)
+	}
+	if left := time.Until(job.End); !job.End.IsZero() && left <= o.Handover {
+		return cfg, fmt.Errorf("the job has only %v left, and the handover takes %v; lower the pool's handover, or ask why Slurm shortened the job", left.Round(time.Second), o.Handover)
 	}
 	cfg.Pilot = runnerd.Pilot{Handover: config.Duration(o.Handover)}
 	if !job.End.IsZero() {

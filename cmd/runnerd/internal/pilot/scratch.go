@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,6 +20,12 @@ import (
 const (
 	scratchPrefix = "skerry-pilot-"
 	configFile    = "runnerd.yaml"
+	// keepUnsaved is how long workspaces that were not handed over stay for their rescue.
+	keepUnsaved = 7 * 24 * time.Hour
+	// keptFile has the time at which a sweep first found such a directory.
+	keptFile = "kept"
+	// savedFile marks a directory whose data was handed over.
+	savedFile = "saved"
 )
 
 // sharedFileSystems are by their statfs magic numbers.
@@ -30,7 +38,7 @@ type Scratch struct {
 	sweep sync.WaitGroup
 }
 
-// NewScratch creates a directory in parent, and starts to remove those that killed
+// NewScratch creates a directory in parent, and starts to remove what earlier
 // pilots of this user left there.
 func NewScratch(parent string) (*Scratch, error) {
 	parent, err := scratchParent(parent)
@@ -94,11 +102,33 @@ func sweep(parent string) {
 			continue
 		}
 		var stat unix.Stat_t
-		if unix.Fstat(int(dir.Fd()), &stat) == nil && int(stat.Uid) == os.Geteuid() {
+		if unix.Fstat(int(dir.Fd()), &stat) == nil && int(stat.Uid) == os.Geteuid() && expired(dir.Name()) {
 			_ = removeTree(dir.Name())
 		}
 		_ = dir.Close()
 	}
+}
+
+// expired reports whether an abandoned directory may be removed. The first call starts its period.
+func expired(path string) bool {
+	if unsaved(path) == "" {
+		return true
+	}
+	info, err := os.Stat(filepath.Join(path, keptFile))
+	if err != nil {
+		_ = os.WriteFile(filepath.Join(path, keptFile), nil, 0o600) // or the next sweep does
+	}
+	return err == nil && time.Since(info.ModTime()) > keepUnsaved
+}
+
+// unsaved returns the directory of a pilot's workspaces, or "" if the pilot had none or handed them over.
+func unsaved(path string) string {
+	workspaces := filepath.Join(path, "data", "workspaces")
+	entries, err := os.ReadDir(workspaces)
+	if _, unmarked := os.Stat(filepath.Join(path, savedFile)); unmarked == nil || len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
+		return ""
+	}
+	return workspaces
 }
 
 // DataDir is the runner's data directory.
@@ -114,9 +144,16 @@ func (s *Scratch) WriteConfig(cfg any) (string, error) {
 	return path, os.WriteFile(path, text.Bytes(), 0o600)
 }
 
-// Remove deletes the directory. No process may still use it.
-func (s *Scratch) Remove() error {
+// Close deletes the directory, unless it has workspaces that were not handed over. No
+// process may still use it.
+func (s *Scratch) Close(handedOver bool) error {
 	defer s.sweep.Wait()
+	if handedOver {
+		_ = os.WriteFile(filepath.Join(s.dir.Name(), savedFile), nil, 0o600) // in case Slurm interrupts the removal
+	} else if workspaces := unsaved(s.dir.Name()); workspaces != "" {
+		slog.Warn("workspaces that were not handed over stay on this node for a week", "directory", workspaces)
+		return s.dir.Close()
+	}
 	return errors.Join(removeTree(s.dir.Name()), s.dir.Close())
 }
 

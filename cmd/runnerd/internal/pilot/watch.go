@@ -3,9 +3,11 @@ package pilot
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"os/signal"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -20,35 +22,129 @@ const (
 	earlyWarning = 90 * time.Second
 )
 
-// Watch starts to catch the warning signal. It returns a function that makes a daemon
-// leave after that signal, or when terminated ends.
-func Watch(terminated context.Context, cfg runnerd.Pilot) func(context.Context, *runnerd.Daemon) error {
-	warnings := make(chan os.Signal, 1)
-	signal.Notify(warnings, syscall.SIGUSR1)
-	return func(ctx context.Context, d *runnerd.Daemon) error {
-		if terminated.Err() != nil && !d.Ready() {
-			return errors.New("the job was ended while the daemon started")
-		}
-		for stop := terminated.Done(); ; {
+// Watcher keeps a daemon's allocation equal to Slurm's view of the job. It has to poll,
+// because a batch script gets no signal when its limit changes or a grace time starts.
+type Watcher struct {
+	handover   time.Duration
+	job        int
+	terminated <-chan struct{}
+	warnings   chan os.Signal
+
+	// mu orders the changes of the allocation.
+	mu sync.Mutex
+	// end is the last one that Slurm reported, or zero.
+	end             time.Time
+	failing, killed bool
+}
+
+// Watch starts to catch the warning signal. terminated ends with SIGTERM.
+func Watch(terminated context.Context, cfg runnerd.Pilot) *Watcher {
+	w := &Watcher{handover: cfg.Handover.D(), terminated: terminated.Done(), warnings: make(chan os.Signal, 1)}
+	w.job, _ = strconv.Atoi(os.Getenv("SLURM_JOB_ID")) // the parent has checked it
+	if seconds, err := strconv.ParseInt(cfg.Expires, 10, 64); err == nil {
+		w.end = time.Unix(seconds, 0)
+	}
+	signal.Notify(w.warnings, syscall.SIGUSR1)
+	return w
+}
+
+// Run follows the job until ctx ends.
+func (w *Watcher) Run(ctx context.Context, d *runnerd.Daemon) error {
+	if w.isTerminated() && !d.Ready() {
+		return errors.New("the job was ended while the daemon started")
+	}
+	// A change is noticed while half of the handover time is left, if that is not too short.
+	poll := time.NewTicker(min(max(w.handover/2, 5*time.Second), time.Minute))
+	defer poll.Stop()
+	var polling sync.WaitGroup
+	defer polling.Wait()
+	polling.Go(func() {
+		for {
 			select {
-			case <-warnings:
-				d.SetAllocation(warned(cfg, time.Now()))
-			case <-stop:
-				stop, warnings = nil, nil
-				d.SetAllocation(runnerd.Allocation{Expires: time.Now().Add(min(killWait, cfg.Handover.D())),
-					Reason: slurm.KillReason(stderrTail()), Message: "Slurm ended the job"})
+			case <-poll.C:
+				w.refresh(ctx, d, false)
+			case <-w.warnings:
+				w.refresh(ctx, d, true)
 			case <-ctx.Done():
-				return nil
+				return
 			}
 		}
+	})
+	select {
+	case <-w.terminated:
+		w.refresh(ctx, d, false)
+	case <-ctx.Done():
+	}
+	return nil
+}
+
+// Confirm is runnerd.Deps.ConfirmAllocation. It asks twice, because a request times out
+// if the job is suspended meanwhile.
+func (w *Watcher) Confirm(ctx context.Context, d *runnerd.Daemon) {
+	if !w.refresh(ctx, d, false) {
+		w.refresh(ctx, d, false)
+	}
+}
+
+// refresh applies Slurm's view, and reports whether it got one. Without one, the known
+// end stays, and a warning signal is believed. SIGTERM overrides both.
+func (w *Watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) bool {
+	term, err := w.ask(ctx)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case w.killed || ctx.Err() != nil:
+		return true
+	case w.isTerminated():
+		w.killed = true
+		d.SetAllocation(runnerd.Allocation{Expires: time.Now().Add(min(killWait, w.handover)), Reason: slurm.KillReason(stderrTail()), Message: "Slurm ended the job"})
+		return true
+	case err != nil && warning:
+		d.SetAllocation(w.warned(time.Now()))
+	case err == nil && term.Preempted:
+		d.SetAllocation(runnerd.Allocation{Expires: term.End, Reason: slurm.Preempted, Message: "Slurm preempted the job"})
+		w.end = term.End
+	case err == nil && !term.Ending:
+		d.SetAllocation(runnerd.Allocation{Expires: term.End})
+		w.end = term.End
+	}
+	if err != nil && !w.failing {
+		slog.WarnContext(ctx, "cannot ask Slurm for the job's end; the last known one applies", "error", err)
+	}
+	w.failing = err != nil
+	return err == nil
+}
+
+// ask gives up at SIGTERM, which leaves no time to wait.
+func (w *Watcher) ask(ctx context.Context) (slurm.Term, error) {
+	if w.isTerminated() {
+		return slurm.Term{}, context.Canceled
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-w.terminated:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return client().Term(ctx, w.job)
+}
+
+func (w *Watcher) isTerminated() bool {
+	select {
+	case <-w.terminated:
+		return true
+	default:
+		return false
 	}
 }
 
 // warned keeps the known end, unless the warning shows that the job was shortened.
-func warned(cfg runnerd.Pilot, now time.Time) runnerd.Allocation {
+func (w *Watcher) warned(now time.Time) runnerd.Allocation {
 	a := runnerd.Allocation{Reason: slurm.TimeLimit, Message: "the job is near its time limit"}
-	end := now.Add(cfg.Handover.D())
-	if known, err := strconv.ParseInt(cfg.Expires, 10, 64); err != nil || known > end.Add(earlyWarning).Unix() {
+	if end := now.Add(w.handover); w.end.IsZero() || w.end.After(end.Add(earlyWarning)) {
 		a.Expires = end
 	}
 	return a
