@@ -108,9 +108,9 @@ test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and p
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-slurm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-load, test-slurm, test-stack, test-model, test-vm and test-packages
-	@$(MAKE) --no-print-directory -j1 test-load test-slurm test-stack test-model test-vm test-packages
+.PHONY: test-long test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-load, test-slurm, test-slurm-vm, test-stack, test-model, test-vm and test-packages
+	@$(MAKE) --no-print-directory -j1 test-load test-slurm test-slurm-vm test-stack test-model test-vm test-packages
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
@@ -120,6 +120,10 @@ test-load: build-tests ## Run the tests at full size, with the load tests (PACKA
 
 test-slurm: setup build-tests ## Run pilots through Slurm's faults (as root)
 	@$(RUN_TESTS) -tags long ./e2e/slurm
+
+test-slurm-vm: ## Run a pilot under Slurm's cgroup v2 plugins in a Debian 13 VM (as root)
+	@deploy/scripts/setup.sh vmtest
+	@VMTEST_GUEST=slurm deploy/vmtest/vmtest run
 
 test-stack: setup build ## Build the scientific stack and the starter bases beside the bare tools (downloads packages)
 	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e

@@ -55,12 +55,20 @@ const prolog = `#!/bin/sh
 // cluster is a Slurm cluster of one node.
 type cluster struct {
 	*host
+	// slurmd is the node's command line.
+	slurmd                   string
 	killController, killNode func()
 }
 
 func newCluster(t *testing.T, moreConf string) *cluster {
+	c := configureCluster(t, moreConf)
+	c.boot()
+	return c
+}
+
+func configureCluster(t *testing.T, moreConf string) *cluster {
 	sandboxtest.Require(t, errMissing)
-	c := &cluster{host: newHost(t)}
+	c := &cluster{host: newHost(t), slurmd: "slurmd -D -N node1"}
 	port := func() string {
 		_, port, _ := net.SplitHostPort(suitetest.FreeAddress(t))
 		return port
@@ -69,11 +77,14 @@ func newCluster(t *testing.T, moreConf string) *cluster {
 	c.write(c.dir+"/gres.conf", "Name=npu File="+c.dir+"/npu[0-1]\n")
 	c.write(c.dir+"/prolog", prolog)
 	c.root("mkdir state spool; mknod npu0 c 1 3; mknod npu1 c 1 5; umask 077; head -c 128 /dev/urandom >munge.key")
+	return c
+}
+
+func (c *cluster) boot() {
 	c.start("munged", c.rootCommand(`exec munged --foreground --socket="$PWD/munge.socket" --key-file=munge.key --pid-file="$PWD/munge.pid" --seed-file="$PWD/munge.seed"`))
 	c.await("munge --no-input --socket=" + c.dir + "/munge.socket")
 	c.startController()
 	c.startNode()
-	return c
 }
 
 func (c *cluster) startController() {
@@ -82,7 +93,7 @@ func (c *cluster) startController() {
 }
 
 func (c *cluster) startNode() {
-	c.killNode = c.start("slurmd", c.rootCommand("exec slurmd -D -N node1"))
+	c.killNode = c.start("slurmd", c.rootCommand("exec "+c.slurmd))
 	c.await("sinfo --noheader --format=%T | grep -x idle")
 }
 

@@ -98,8 +98,13 @@ func TestSlurmFaultNodeFailure(t *testing.T) {
 
 	s.startNode()
 	s.want("ann sh --wait 4m 'cat first'", "committed")
+	s.await("touch --date='8 days ago' $(ls scratch/*/kept)")
+	second := s.up().Name
+	s.run("skerry slurm stop " + second)
+	s.ended(second, "CANCELLED")
+	s.run("ann sh --wait 4m true")
 	s.run("skerry slurm stop " + s.up().Name)
-	s.empty() // the new pilot has removed the old one's scratch directory
+	s.empty() // the third pilot has removed the first one's scratch directory
 }
 
 func (s *site) parent(pid int) (parent int) {

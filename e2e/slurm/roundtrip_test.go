@@ -30,6 +30,7 @@ func TestScaleFromZero(t *testing.T) {
 	s.await("ann exec status " + follower + " | grep 'the earlier execution " + first + ", which needs a pilot of pool work: job .* is PENDING'")
 	s.run("ann exec cancel " + follower)
 	s.checkSecrets()
+	s.want("skerry audit export | grep -c UpdatePool", "1")
 	s.run("scancel " + blocker)
 	pilot := s.up()
 	s.succeeded(first)
@@ -102,6 +103,9 @@ func TestScriptByHand(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
 	s.configure(`gres: "npu:2", time_limit: 1-0`)
+	for _, command := range []string{"run", "script"} {
+		s.root("cd " + s.home + "; { HOME=$PWD timeout 1m skerry slurm " + command + " 2>&1 || true; } | grep 'do not run as root'; [ ! -e pools.state ]")
+	}
 	s.run("skerry slurm script >pilot.sh")
 	s.refused("bash pilot.sh", "not a Slurm job on a compute node")
 	s.refused("salloc bash pilot.sh", "not a Slurm job on a compute node")

@@ -21,21 +21,22 @@ import (
 // shell, skerry acts as the admin and ann as an agent.
 type site struct {
 	*cluster
-	api             client.Config
-	pools           skerryv1connect.PoolServiceClient
-	scratch         string
-	killProvisioner func()
+	api                        client.Config
+	pools                      skerryv1connect.PoolServiceClient
+	scratch                    string
+	killProvisioner, killStore func()
 }
 
-func newSite(t *testing.T, slurmConf string) *site {
-	s := &site{cluster: newCluster(t, slurmConf)}
+func newSite(t *testing.T, slurmConf string) *site { return siteOf(newCluster(t, slurmConf)) }
+
+func siteOf(c *cluster) *site {
+	s, t := &site{cluster: c}, c.t
 	s.scratch = s.home + "/scratch"
 	t.Cleanup(s.killJobs)
 	join := s.run("coordinator init --name head --data-dir head --config head.yaml --advertise " + suitetest.FreeAddress(t))
 	s.start("coordinator", s.command("exec coordinator --config head.yaml --metrics-listen 127.0.0.1:0"))
 	s.run("echo 'storage_only: true' >store.yaml; " + join + " --name store --data-dir store --config store.yaml")
-	s.start("store", s.command("exec runnerd --config store.yaml --metrics-listen 127.0.0.1:0"))
-	s.await("skerry runner list | grep 'store.* up'")
+	s.startStore()
 	s.write(s.home+"/bin/ann", "#!/bin/sh\nSKERRY_TOKEN="+s.run("skerry token create --agent ann")+` exec skerry "$@"`)
 	s.write(s.home+"/pilot.yaml", "npu: {drivers: [fake], fake: 2}\nenvironments: {offline: true}\n")
 
@@ -54,6 +55,11 @@ func newSite(t *testing.T, slurmConf string) *site {
 	t.Cleanup(admin.Close)
 	s.pools = skerryv1connect.NewPoolServiceClient(admin.Connection())
 	return s
+}
+
+func (s *site) startStore() {
+	s.killStore = s.start("store", s.command("exec runnerd --config store.yaml --metrics-listen 127.0.0.1:0"))
+	s.await("skerry runner list | grep 'store.* up'")
 }
 
 // configure writes pools.yaml with one pool, work, that has these keys.
