@@ -84,7 +84,7 @@ exec "$@"`)
 	c.boot()
 	s = siteOf(c)
 	s.write(s.home+"/pilot.yaml", "npu: {drivers: [cdi], cdi: {dirs: ["+s.dir+"/cdi]}}\nenvironments: {offline: true}\n")
-	s.write(s.home+"/pools.yaml", "interval: 1s\npools:\n  work: {runnerd_config: pilot.yaml, gres: "+gres+", memory: 768M, "+lasting+"}\n")
+	s.write(s.home+"/pools.yaml", "interval: 1s\npools:\n  work: {runnerd_config: pilot.yaml, gres: "+gres+", memory: 768M, handover: 30s, "+lasting+"}\n")
 	return s, gres
 }
 
@@ -103,6 +103,10 @@ func TestSlurmFaultCgroups(t *testing.T) {
 
 	daemon := s.daemon()
 	s.checkMemory()
+	s.root("scontrol update job=" + pilot.Job.Id + " TimeLimit=600")
+	s.untilPool("the new end", func(p *skerryv1.Pool) bool {
+		return len(p.Pilots) == 1 && p.Pilots[0].Expires.AsTime().Sub(pilot.Expires.AsTime()).Hours() > 8
+	})
 	s.root("scontrol suspend " + pilot.Job.Id)
 	s.await(fmt.Sprintf("grep -E 'State:.[TD]' /proc/%d/status || grep -rqx 'frozen 1' --include=cgroup.events /sys/fs/cgroup", daemon))
 	s.root("scontrol resume " + pilot.Job.Id)

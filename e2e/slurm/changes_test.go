@@ -36,7 +36,7 @@ func TestSlurmFaultLimitChanges(t *testing.T) {
 			s.root("scontrol update job=" + pilot.Job.Id + " TimeLimit=" + limit)
 			s.outlives(pilot, execution)
 
-			// Slurm has sent its only warning signal, or sends it late.
+			// The pilot must notice an earlier end too.
 			s.root("scontrol update job=" + pilot.Job.Id + " EndTime=now+45")
 			s.ended(pilot.Name, "TIME_LIMIT")
 			s.empty()
@@ -44,6 +44,17 @@ func TestSlurmFaultLimitChanges(t *testing.T) {
 			s.want("ann file cat second", "partial")
 		})
 	}
+}
+
+func TestSlurmFaultWarningWithoutSqueue(t *testing.T) {
+	t.Parallel()
+	s, pilot, execution := busySite(t, "", lasting+", handover: 6m, setup: 'PATH=$HOME/broken:$PATH'")
+	s.write(s.home+"/broken/squeue", "#!/bin/sh\nexit 1")
+	s.root("scontrol update job=" + pilot.Job.Id + " TimeLimit=6")
+	s.ended(pilot.Name, "TIME_LIMIT")
+	s.empty()
+	s.wantVerdict(execution, "ALLOCATION_ENDED", "TIME_LIMIT")
+	s.want("grep -c 'cannot ask Slurm' pools.state/work/"+pilot.Name+".log; ann file cat second", "1\npartial")
 }
 
 func TestSlurmFaultSuspension(t *testing.T) {
