@@ -116,4 +116,12 @@ func TestAuditSkipsPolls(t *testing.T) {
 	must[skerryv1.DecideApprovalResponse](t)(rpc.NewApprovalServiceClient(admin, e.url).DecideApproval(t.Context(), decision))
 	ask() // uses the approval up
 	want("RequestApproval", 2)
+
+	for _, tool := range []string{"progress:task", "task"} { // both fail, because there is no runner
+		_, _ = rpc.NewToolServiceClient(bob, e.url).CallWorker(t.Context(), connect.NewRequest(&skerryv1.CallWorkerRequest{Worker: "agents", Tool: tool}))
+	}
+	calls := connect.NewRequest(&skerryv1.ListAuditRecordsRequest{Action: "CallWorker", Result: "failed"})
+	if got := must[skerryv1.ListAuditRecordsResponse](t)(rpc.NewAuditServiceClient(admin, e.url).ListAuditRecords(t.Context(), calls)).GetRecords(); len(got) != 1 || got[0].Details["tool"] != "task" {
+		t.Errorf("a call and a poll of its progress: %v", got)
+	}
 }

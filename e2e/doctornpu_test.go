@@ -93,6 +93,11 @@ func TestDoctorNPUProvesAndExplains(t *testing.T) {
 	doctor(fmt.Sprintf("[%q, %q]", root+"/module/nvidia/initstate", root+"/dev/nvidiactl"), false, "connecting to [hidden] ([hidden]) with [hidden]", "Outside the sandbox the step passes",
 		root+"/module/nvidia/initstate: file on the host, missing in the sandbox", root+"/dev/nvidiactl: device on the host, missing in the sandbox")
 
+	if err := os.Chmod(root+"/venv", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	wantDoctor(t, wrapper, config, []string{"--python", root + "/venv/bin/python"}, false, "the user nobody cannot run it")
+
 	smi, err := os.ReadFile(root + "/bin/nvidia-smi")
 	if err != nil {
 		t.Fatal(err)

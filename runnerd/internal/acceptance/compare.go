@@ -53,7 +53,7 @@ var knownPaths = []string{
 var (
 	// tracedPath is the first argument of a call in strace -xx, if it is an absolute path.
 	tracedPath = regexp.MustCompile(`^[^"]*"(\\x2f(?:\\x[0-9a-f]{2})*)"`)
-	ownProcess = regexp.MustCompile(`^/proc/([0-9]+|self|thread-self)(/|$)|^/dev/(fd|pts|std|tty$)`)
+	ownProcess = regexp.MustCompile(`^/proc/([0-9]+|self|thread-self)(/|$)|^/dev/(fd|pts|shm/.|std|tty$)`)
 	// hostPaths are those that matter in an image too, which has its own programs and libraries.
 	hostPaths = regexp.MustCompile(`^/(dev|sys|proc)/|(?i)^/(etc|run|var)/.*(ascend|hcc|hdc|npu|nvidia|nccl)`)
 )
@@ -100,6 +100,9 @@ func (r Run) explain(ctx context.Context, d npu.Driver, s step) string {
 		return "\nThe step could not be repeated outside the sandbox: " + err.Error()
 	}
 	paths, out, err := o.trace(ctx, s.limit, argv)
+	if errors.Is(err, errCannotExecute) && o.command.User != nil {
+		return "\nThe step could not be repeated outside the sandbox, because the user nobody cannot run it. Run the doctor as an ordinary user who can:\n" + lastLines(out, 3)
+	}
 	text := r.verdict(s, out, err)
 	heading := "Paths that it used there and that differ (other devices than the leased ones are expected):"
 	if paths == nil {

@@ -91,6 +91,9 @@ func selection(lease, all []npu.Device) map[string]string {
 	return nil
 }
 
+// errCannotExecute is the shell's status for a program that the user may not run.
+var errCannotExecute = errors.New("exit status 126")
+
 // run returns an error unless the command exits with 0.
 func (o outside) run(ctx context.Context, limit time.Duration, argv ...string) (string, error) {
 	argv = slices.Concat(o.prefix, []string{"/bin/bash", "-c", `cd && unset OLDPWD && exec "$@"`, "bash"}, argv)
@@ -100,6 +103,8 @@ func (o outside) run(ctx context.Context, limit time.Duration, argv ...string) (
 	switch {
 	case fault != nil:
 		return out, fault
+	case code == 126:
+		return out, errCannotExecute
 	case code != 0:
 		return out, fmt.Errorf("exit status %d", code)
 	}

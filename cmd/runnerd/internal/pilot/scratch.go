@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -20,10 +19,6 @@ import (
 const (
 	scratchPrefix = "skerry-pilot-"
 	configFile    = "runnerd.yaml"
-	// keepUnsaved is how long workspaces that were not handed over stay for their rescue.
-	keepUnsaved = 7 * 24 * time.Hour
-	// keptFile has the time at which a sweep first found such a directory.
-	keptFile = "kept"
 	// savedFile marks a directory whose data was handed over.
 	savedFile = "saved"
 )
@@ -39,7 +34,7 @@ type Scratch struct {
 }
 
 // NewScratch creates a directory in parent, and starts to remove what earlier
-// pilots of this user left there.
+// pilots of this user left there, except workspaces that were not handed over.
 func NewScratch(parent string) (*Scratch, error) {
 	parent, err := scratchParent(parent)
 	if err != nil {
@@ -102,23 +97,15 @@ func sweep(parent string) {
 			continue
 		}
 		var stat unix.Stat_t
-		if unix.Fstat(int(dir.Fd()), &stat) == nil && int(stat.Uid) == os.Geteuid() && expired(dir.Name()) {
-			_ = removeTree(dir.Name())
+		if unix.Fstat(int(dir.Fd()), &stat) == nil && int(stat.Uid) == os.Geteuid() {
+			if unsaved(dir.Name()) != "" {
+				slog.Warn("an earlier pilot left workspaces on this node; rescue their files, then delete its directory", "scratch", dir.Name())
+			} else {
+				_ = removeTree(dir.Name())
+			}
 		}
 		_ = dir.Close()
 	}
-}
-
-// expired reports whether an abandoned directory may be removed. The first call starts its period.
-func expired(path string) bool {
-	if unsaved(path) == "" {
-		return true
-	}
-	info, err := os.Stat(filepath.Join(path, keptFile))
-	if err != nil {
-		_ = os.WriteFile(filepath.Join(path, keptFile), nil, 0o600) // or the next sweep does
-	}
-	return err == nil && time.Since(info.ModTime()) > keepUnsaved
 }
 
 // unsaved returns the directory of a pilot's workspaces, or "" if the pilot had none or handed them over.
@@ -151,7 +138,7 @@ func (s *Scratch) Close(handedOver bool) error {
 	if handedOver {
 		_ = os.WriteFile(filepath.Join(s.dir.Name(), savedFile), nil, 0o600) // in case Slurm interrupts the removal
 	} else if workspaces := unsaved(s.dir.Name()); workspaces != "" {
-		slog.Warn("workspaces that were not handed over stay on this node for a week", "directory", workspaces)
+		slog.Warn("workspaces that were not handed over stay on this node", "directory", workspaces)
 		return s.dir.Close()
 	}
 	return errors.Join(removeTree(s.dir.Name()), s.dir.Close())

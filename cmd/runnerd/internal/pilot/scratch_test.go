@@ -56,13 +56,15 @@ func TestScratchKeepsWorkspacesThatWereNotHandedOver(t *testing.T) {
 		return s.dir.Name()
 	}
 	unsaved := pilot(false)
-	for _, days := range []int{6, 8} {
+	longAgo := time.Now().AddDate(-1, 0, 0)
+	check(os.Chtimes(unsaved, longAgo, longAgo))
+	for range 2 {
 		pilot(true)
 		if left, _ := filepath.Glob(parent + "/*/data/workspaces/ws_1"); len(left) != 1 || !strings.HasPrefix(left[0], unsaved) {
 			t.Fatalf("left %v, want only %s", left, unsaved)
 		}
-		check(os.Chtimes(filepath.Join(unsaved, keptFile), time.Time{}, time.Now().AddDate(0, 0, -days)))
 	}
+	check(os.Remove(unsaved + "/data/workspaces/ws_1"))
 	pilot(true)
 	check(os.Remove(parent))
 }
