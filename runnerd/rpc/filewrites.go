@@ -119,6 +119,9 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 		return nil, err
 	}
 	defer func() { _ = staged.Close() }()
+	if err := staged.Expect(ctx, write, header.GetSizeHint()); err != nil {
+		return nil, err
+	}
 	if _, err := io.CopyBuffer(staged, data, make([]byte, downloadChunk)); err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ func (s *submitter) network(h http.Header, name string) (string, error) {
 	allowed := n.of(h.Get(skerryv1.HeaderNetworks))
 	if !slices.Contains(allowed, name) {
 		e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported,
-			"use one of: "+strings.Join(append([]string{skerryv1.NetworkNone}, allowed...), ", ")+"; the operator can allow your token more (skerry token create --network)",
+			"use one of: "+strings.Join(append([]string{skerryv1.NetworkNone}, allowed...), ", ")+"; the operator can define more in the runner's network.policies, and allow them for a token (skerry token create --network)",
 			"this runner has no network policy %.64q for your token", name)
 		e.Field = "options.network"
 		return "", e

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"path"
 	"sync/atomic"
 
@@ -252,7 +253,8 @@ func (m *meter) grow(field string, now, next cas.TreeStats) error {
 	if m.dir.hasHome() {
 		remedy += "; the persistent home counts too"
 	}
-	return problem.Limit(field, fmt.Sprintf("%d (limits.%s): the workspace would hold %d", o.Most, o.Limit, o.Have), remedy)
+	unit := strings.TrimPrefix(o.Limit, "workspace_") // bytes or entries
+	return problem.Limit(field, fmt.Sprintf("%d %s (limits.%s): the workspace would hold %d %[2]s", o.Most, unit, o.Limit, o.Have), remedy)
 }
 
 // checkRoom refuses a write that would exceed the quota together with what the head

@@ -89,6 +89,19 @@ func (w *writer) Stage() (*Staged, error) {
 	return &Staged{w: w, file: file, name: file.Name(), sum: sha256.New()}, nil
 }
 
+// Expect refuses content of a size that cannot fit, whatever else the workspace holds by then.
+func (s *Staged) Expect(ctx context.Context, req Write, size uint64) error {
+	limits := s.w.meter.limits()
+	if size > uint64(limits.MaxFileBytes) {
+		return tooLarge(limits.MaxFileBytes)
+	}
+	p, err := s.w.Check(req)
+	if err != nil || limits.Quota.Bytes <= 0 || size <= uint64(limits.Quota.Bytes) {
+		return err
+	}
+	return s.w.meter.room(ctx, p, int64(size), req.IfExists == IfExistsAppend) // it may replace a larger file
+}
+
 // Write adds content.
 func (s *Staged) Write(p []byte) (int, error) {
 	if most := s.w.meter.limits().MaxFileBytes; s.Bytes+int64(len(p)) > most {
@@ -109,7 +122,7 @@ func (s *Staged) Write(p []byte) (int, error) {
 }
 
 func tooLarge(most int64) error {
-	return problem.Limit("content", fmt.Sprintf("%d bytes a file (max_file_bytes)", most), "split the file")
+	return problem.Limit("content", fmt.Sprintf("%d bytes a file (limits.upload_bytes)", most), "split the file")
 }
 
 // Close removes what was not installed.

@@ -260,10 +260,10 @@ func tokensNear(view state.Reader, id Identity) []*raftlogv1.Token {
 // token ends too.
 func (s *TokenService) RevokeToken(ctx context.Context, req *connect.Request[skerryv1.RevokeTokenRequest]) (*connect.Response[skerryv1.RevokeTokenResponse], error) {
 	if _, err := ids.Parse(ids.Token, req.Msg.GetTokenId()); err != nil {
-		return nil, problem.Missing("tokenId", "no such token")
+		return nil, noSuchToken()
 	}
 	if view := s.Store.Read(); !Caller(ctx).seesToken(view, view.Token(req.Msg.GetTokenId())) {
-		return nil, problem.Missing("tokenId", "no such token")
+		return nil, noSuchToken()
 	}
 	answer, err := s.revoke(ctx, req.Msg.GetTokenId(), req.Msg.GetForce())
 	if err != nil {
@@ -297,4 +297,10 @@ func (id Identity) show(view state.Reader, token *raftlogv1.Token) *skerryv1.Tok
 		shown.Parent = "" // another agent's
 	}
 	return shown
+}
+
+func noSuchToken() error {
+	e := problem.Missing("tokenId", "no such token")
+	e.Remedy = "use an id from skerry token list"
+	return e
 }

@@ -187,7 +187,7 @@ func departure(err error) string {
 	if err == nil {
 		return "the runner closed its link"
 	}
-	return "the link ended: " + err.Error()
+	return "the connection broke; the coordinator's log has the error"
 }
 
 // follow takes in what the runner tells until its stream of workspaces ends.

@@ -183,7 +183,7 @@ func exceeded(status *skerryv1.QuotaStatus, field string) *problem.Error {
 	if q.GetAgent() != "" {
 		owner = "agent " + q.GetAgent()
 	}
-	limit, used := fmt.Sprintf("%d bytes of storage", q.GetStorageBytes()), fmt.Sprint(status.GetUsed().GetStorageBytes())
+	limit, used := fmt.Sprintf("%d bytes of storage", q.GetStorageBytes()), fmt.Sprintf("%d bytes", status.GetUsed().GetStorageBytes())
 	remedy := "delete files (a plain rm command still runs) or artifacts"
 	for _, l := range hourLimits {
 		if l.field == field {

@@ -886,8 +886,11 @@ type UploadHeader struct {
 	// Write sensitive paths, such as .git/config and .env, too. The token must be able
 	// to run any command.
 	IncludeSensitive bool `protobuf:"varint,8,opt,name=include_sensitive,json=includeSensitive,proto3" json:"include_sensitive,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The content's size, if it is known. A file that cannot fit is then refused before
+	// it is sent. The data that follows may have another size.
+	SizeHint      uint64 `protobuf:"varint,9,opt,name=size_hint,json=sizeHint,proto3" json:"size_hint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UploadHeader) Reset() {
@@ -974,6 +977,13 @@ func (x *UploadHeader) GetIncludeSensitive() bool {
 		return x.IncludeSensitive
 	}
 	return false
+}
+
+func (x *UploadHeader) GetSizeHint() uint64 {
+	if x != nil {
+		return x.SizeHint
+	}
+	return 0
 }
 
 type UploadFileResponse struct {
@@ -2741,7 +2751,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x11UploadFileRequest\x121\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.skerry.v1.UploadHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xaa\x02\n" +
+	"\x04part\"\xcd\x02\n" +
 	"\fUploadHeader\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1b\n" +
@@ -2752,7 +2762,8 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"concurrent\x18\a \x01(\bH\x00R\n" +
 	"concurrent\x88\x01\x01\x123\n" +
-	"\x11include_sensitive\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitiveB\r\n" +
+	"\x11include_sensitive\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitive\x12!\n" +
+	"\tsize_hint\x18\t \x01(\x04B\x04\xea\x84\x1c\x00R\bsizeHintB\r\n" +
 	"\v_concurrent\"\xc8\x01\n" +
 	"\x12UploadFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +

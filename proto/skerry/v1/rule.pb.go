@@ -241,7 +241,7 @@ func (Route) EnumDescriptor() ([]byte, []int) {
 type RequestOption struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The API level of the first runner that knows the field. Coordinators refuse to
-	// send it to an older one. 0 is for fields that only coordinators read.
+	// send it to an older one. 0 is for fields that only coordinators read, and for hints.
 	Since uint32 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
 	// The value of a string that has no effect, if it is not "0".
 	Off string `protobuf:"bytes,2,opt,name=off,proto3" json:"off,omitempty"`

@@ -102,7 +102,8 @@ func (p *putter) putFile(ctx context.Context, local, remote string) error {
 	}
 	defer func() { _ = in.Close() }()
 	shown := p.app.progress(remote, info.size)
-	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode, IncludeSensitive: p.sensitive}, io.TeeReader(in, shown))
+	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode, SizeHint: info.size,
+		IncludeSensitive: p.sensitive}, io.TeeReader(in, shown))
 	shown.clear()
 	if err != nil {
 		return err

@@ -39,7 +39,9 @@ func runnerList(a *app) *cobra.Command {
 
 func runnerEvents(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "events RUNNER", Short: "List a runner's recent events, newest first (admin only)", Example: "  skerry runner events node17", Args: cobra.ExactArgs(1),
+		Use: "events RUNNER", Short: "List a runner's recent events, newest first (admin only)",
+		Long:    "List a runner's last 20 events, newest first. Those from before the leader's start or election may be missing.",
+		Example: "  skerry runner events node17", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Runners.ListRunners, &skerryv1.ListRunnersRequest{Runner: args[0]}, func(res *skerryv1.ListRunnersResponse) error {
 				rows := [][]string{{"TIME", "EVENT", "DETAILS"}}

@@ -16,7 +16,7 @@ import (
 // spellings has, for each API field that is not named like its flag, the flags and arguments that can set it.
 var spellings = map[string]string{
 	"agent": "agent NAME", "allowedCommands": "allow-command allow-command-glob", "allowedDomains": "allow-domain",
-	"approvalTools": "require-approval", "artifact": "NAME", "baseVersionId": "base", "before": "REVISION", "after": "after REVISION", "conflict": "overwrite",
+	"approvalTools": "require-approval", "artifact": "NAME", "baseVersionId": "base", "before": "REVISION", "after": "after REVISION", "clusterId": "FILE", "conflict": "overwrite",
 	"configPath": "config", "content": "LOCAL TEXT", "data": "LOCAL", "deniedTools": "deny-tool", "environmentId": "env ENV", "executionId": "execution ID EXECUTION",
 	"fileLimit": "limit", "fileState": "files", "firstDay": "from", "idempotencyKey": "idempotency-key key", "intervalS": "every", "keepSnapshots": "keep",
 	"lastDay": "through", "mappings": "SOURCE_WS", "migrateTo": "to", "name": "name NAME SKILL", "networkPolicies": "network", "newString": "new", "npu": "npu chips",
@@ -73,6 +73,16 @@ func describeField(cmd *cobra.Command, field string) string {
 	return typed
 }
 
+// argumentFor returns what was typed for a word of cmd's usage line, if the line leaves no doubt.
+func argumentFor(cmd *cobra.Command, word string) (string, bool) {
+	words := slices.DeleteFunc(useWord.FindAllString(cmd.Use, -1), func(w string) bool { return strings.HasPrefix(w, "--") })
+	args, i := cmd.Flags().Args(), slices.Index(words, word)
+	if i < 0 || i >= len(args) || slices.Contains(words[i+1:], word) || strings.Contains(cmd.Use, "...") && len(args) > 1 || word == "COMMAND" {
+		return "", false
+	}
+	return args[i], true
+}
+
 func spellingsOf(name string) []string {
 	if known, ok := spellings[name]; ok {
 		return strings.Fields(known)
@@ -97,6 +107,9 @@ var phrases = strings.NewReplacer("use nextPageToken from", "use the page token 
 // inTypedTerms rewrites an error about field so that it names the flags and arguments of cmd.
 func inTypedTerms(cmd *cobra.Command, text, field string) string {
 	if typed := describeField(cmd, field); typed != "" {
+		if value, ok := argumentFor(cmd, typed); ok && !strings.Contains(text, fmt.Sprintf("%.64q", value)) && !strings.Contains(text, " "+value+" ") {
+			typed += fmt.Sprintf(" %.64q", value)
+		}
 		text = strings.Replace(text, field+": ", typed+": ", 1)
 	}
 	return display.WithUnits(mention.ReplaceAllStringFunc(phrases.Replace(text), func(m string) string {
