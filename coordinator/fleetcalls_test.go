@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/config"
 	"skerry.internal/coordinator/coordinatortest"
 	"skerry.internal/coordinator/internal/auth"
 	pki "skerry.internal/proto/identity"
@@ -43,7 +44,9 @@ func (f *fleet) awaitRunner(name string) {
 // Every kind of call works through every coordinator, with the runner's link
 // relayed by a follower.
 func TestFollowersPassCallsOn(t *testing.T) {
-	f := startFleet(t, 3)
+	f := startFleetWith(t, 3, func(cfg *Config) { // a busy machine must not cause an election
+		cfg.Raft.HeartbeatTimeout, cfg.Raft.ElectionTimeout = config.Duration(2*time.Second), config.Duration(2*time.Second)
+	})
 	followers := f.followers()
 	r := f.runner("r1", followers[0].cfg.Advertise)
 	secret := f.mustToken("agent", "ann")

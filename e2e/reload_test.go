@@ -64,7 +64,7 @@ func TestReloadRunner(t *testing.T) {
 		wantTexts(t, d.command(asAnn, "sh", limits), "600 16384")
 		wantTexts(t, d.command(asAnn, "sh", "--network", "new", "--volume", "sets", "ls /data; "+fetch(address)), "sets\nthe page")
 		wantTexts(t, d.command(asAnn, "sh", "--network", "old", "true"), "use one of: none, new")
-		wantTexts(t, d.command(asAnn, "sh", "--timeout", "3h", "true"), "7200 seconds")
+		wantTexts(t, d.command(asAnn, "sh", "--timeout", "3h", "true"), "--timeout: over the limit of 2h")
 		wantTexts(t, d.metrics(), "skerry_config_restart_required_keys 1\n")
 	}
 	d.eventually("the coordinator knows the volume", func() bool { return strings.Contains(d.command(asAnn, "volume", "list"), "/data/sets") })

@@ -52,7 +52,7 @@ func TestUsageCountsOnceAcrossARestart(t *testing.T) {
 	d.prints(d.ready.Token, `(?m)^first_day,.*\n(.*\n)*[\d-]+,[\d-]+,default,,0\.\d+,0\.\d+,0\.\d+,\d+,1$`, "usage", "--from", d.firstDay(), "--by", "project", "--csv")
 	d.prints(bob, `^PERIOD[^\n]*\n\S+ +TOTAL +- +0.000[^\n]* 0$`, "usage")
 	d.prints(bob, "NOT_FOUND", "usage", "--agent", "ann")
-	d.prints(bob, "firstDay: .* use a date", "usage", "--from", "yesterday")
+	d.prints(bob, "--from: .* use a date", "usage", "--from", "yesterday")
 
 	d.prints(d.ready.Token, "", "workspace", "delete", d.client(bob).sh(t, "true").Workspace, "--yes", "--undo-period", "0")
 	d.awaitUsage(bob, "the usage of a deleted workspace", func(u *skerryv1.UsageAmounts) bool { return u.Executions == 1 })
@@ -76,7 +76,7 @@ func TestQuotasOfHoursAndStorage(t *testing.T) {
 
 	d.prints(ann, "PERMISSION_DENIED", "quota", "set", "--agent", "ann", "--cpu-hours", "1")
 	d.prints(root, "NOT_FOUND", "quota", "set", "--project", "defalt", "--cpu-hours", "1")
-	d.prints(root, "quota.cpuHours", "quota", "set", "--agent", "ann", "--cpu-hours", "NaN")
+	d.prints(root, "--cpu-hours: ", "quota", "set", "--agent", "ann", "--cpu-hours", "NaN")
 	d.prints(root, "cpu_hours$", "quota", "set", "--agent", "ann", "--cpu-hours", "1e-9")
 	const spent = `agent ann has used \S+ of its quota of 1e-09 CPU hours per month; wait until .*QUOTA_EXCEEDED`
 	d.prints(child, spent, "sh", "true")
@@ -95,7 +95,7 @@ func TestQuotasOfHoursAndStorage(t *testing.T) {
 	d.prints(child, "quota of 0 device hours", "sh", "--npu", "1", "true")
 	d.prints(root, "device_hours,storage_bytes$", "quota", "set", "--project", "default", "--storage", "1MiB")
 	d.mcpHTTP(t, bob).shows("write_file", `{"path":"a","content":"a"}`, "^QUOTA_EXCEEDED.*project default")
-	d.prints(child, "bytes of storage; delete files", "sh", "cp big third")
+	d.prints(child, `used \d.\d MiB .* of 1 MiB of storage; delete files`, "sh", "cp big third")
 	d.prints(child, "QUOTA_EXCEEDED", "file", "put", "usage_test.go", "upload")
 	d.prints(child, "", "file", "rm", "big")
 	d.mcpHTTP(t, child).good("run_shell", map[string]any{"command": "rm other"})

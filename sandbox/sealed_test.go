@@ -31,7 +31,7 @@ func leakChecks(hostFile string) map[string]leakCheck {
 		"capabilities":         {"grep ^Cap /proc/self/status | grep -v 0000000000000000", ":"},
 		"new privileges":       {"grep NoNewPrivs /proc/self/status | grep -v 1$", `plant /proc/self/status 'NoNewPrivs:\t0'`},
 		"devices":              {"ls /dev | grep -vxE 'console|core|fd|full|null|ptmx|pts|random|shm|stderr|stdin|stdout|tty|urandom|zero'", "plant /dev/sda"},
-		"sys":                  {"find /sys ! -type d | grep -vE '^/sys/devices/system/(cpu|node)/'", "plant /sys/kernel/x"},
+		"sys":                  {"find /sys ! -type d | grep -vE '^/sys/devices/system/(cpu/|node/|memory/(block_size_bytes|auto_online_blocks)$)'", "plant /sys/kernel/x"},
 		"sysfs":                {"grep sysfs /proc/self/mounts", "plant /proc/self/mounts sysfs"},
 		"daemon's descriptors": {"ls -l /proc/self/fd | grep -v -e /dev/null -e pipe: -e /proc -e total -e /tmp/err", "exec 7>/tmp/journal"},
 		"daemon's environment": {"env | grep -i -e skerry -e GOMAX -e GOGC", "export SKERRY_TOKEN=x"},

@@ -2052,16 +2052,16 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12.\n" +
 	"\x04time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12/\n" +
 	"\x13environments_digest\x18\b \x01(\tR\x12environmentsDigest\x12\x16\n" +
-	"\x06damage\x18\t \x01(\tR\x06damage\"\xd3\x01\n" +
+	"\x06damage\x18\t \x01(\tR\x06damage\"\xdf\x01\n" +
 	"\x15ListWorkspacesRequest\x12 \n" +
 	"\vdescendants\x18\x14 \x01(\bR\vdescendants\x12\x10\n" +
 	"\x03all\x18\x15 \x01(\bR\x03all\x12\x16\n" +
 	"\x06runner\x18\x16 \x01(\tR\x06runner\x12\x14\n" +
 	"\x05limit\x18\x17 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x18 \x01(\tR\tpageToken\x12\x14\n" +
-	"\x05agent\x18\x19 \x01(\tR\x05agent\x12#\n" +
-	"\rlargest_first\x18\x1a \x01(\bR\flargestFirst\"\xad\x01\n" +
+	"page_token\x18\x18 \x01(\tR\tpageToken\x12\x1a\n" +
+	"\x05agent\x18\x19 \x01(\tB\x04\xea\x84\x1c\x00R\x05agent\x12)\n" +
+	"\rlargest_first\x18\x1a \x01(\bB\x04\xea\x84\x1c\x00R\flargestFirst\"\xad\x01\n" +
 	"\x16ListWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
