@@ -359,6 +359,30 @@ func TestFailuresAfterALink(t *testing.T) {
 }
 
 // Endpoints that fail are left until the others do as well.
+func TestAProxyIsDialedAgainFirst(t *testing.T) {
+	refused := errors.New("connection refused")
+	for _, tt := range []struct {
+		linked string
+		err    error
+		want   string
+	}{
+		{"proxy", refused, "proxy b proxy a proxy"},
+		{"proxy", context.DeadlineExceeded, "proxy b a a b"},
+		{"a", refused, "a b proxy a b"},
+	} {
+		r := &redialer{cfg: RunConfig{Endpoints: []string{"proxy"}}, learned: []string{"a", "b"}, failed: map[string]int{}}
+		var got []string
+		for turn, last := 1, tt.linked; turn <= 5; turn++ {
+			last = r.next(turn, last, turn == 1, tt.err)
+			r.failed[last]++
+			got = append(got, last)
+		}
+		if strings.Join(got, " ") != tt.want {
+			t.Errorf("after a link through %s and %v: dialed %v, want %s", tt.linked, tt.err, got, tt.want)
+		}
+	}
+}
+
 func TestPickPassesOverWhatFailed(t *testing.T) {
 	failed := map[string]int{"a": 2, "b": 1}
 	var got []string

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"time"
 )
@@ -74,8 +75,8 @@ func Run(ctx context.Context, cfg RunConfig, handler http.Handler, logger *slog.
 		}
 	}
 	r := &redialer{cfg: cfg, handler: handler, logger: logger, failed: map[string]int{}}
-	for next := 0; ctx.Err() == nil; next++ {
-		endpoint := pick(r.endpoints(), next, r.failed)
+	endpoint := cfg.Endpoints[0]
+	for turn := 1; ctx.Err() == nil; turn++ {
 		lasted, err := r.once(ctx, endpoint)
 		if refusal := (*StatusError)(nil); errors.As(err, &refusal) && refusal.Status == http.StatusConflict {
 			return fmt.Errorf("%w: %s", ErrDuplicate, refusal.Message)
@@ -92,6 +93,7 @@ func Run(ctx context.Context, cfg RunConfig, handler http.Handler, logger *slog.
 		r.failures++
 		r.report(endpoint, lasted, pause, err)
 		sleep(ctx, pause)
+		endpoint = r.next(turn, endpoint, lasted > 0, err)
 	}
 	return nil //nolint:nilerr // ctx ended, which is the order to stop
 }
@@ -105,6 +107,23 @@ type redialer struct {
 	learned []string
 	// How often an endpoint was dialled in vain since it last gave a link.
 	failed map[string]int
+	// proxy gave the last link, and is not a coordinator's own endpoint.
+	proxy string
+}
+
+// next chooses the endpoint to dial after last. A proxy is tried first and then on
+// every other dial, until it times out: the coordinators behind it may be unreachable.
+func (r *redialer) next(turn int, last string, linked bool, err error) string {
+	switch {
+	case linked && len(r.learned) > 0 && !slices.Contains(r.learned, last):
+		r.proxy = last
+	case linked, last == r.proxy && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)):
+		r.proxy = ""
+	}
+	if r.proxy != "" && (linked || last != r.proxy) {
+		return r.proxy
+	}
+	return pick(r.endpoints(), turn, r.failed)
 }
 
 // pick takes turns among the endpoints that failed least, so that those of
