@@ -86,6 +86,34 @@ func TestStoppedClusterFormsAgain(t *testing.T) {
 	}
 }
 
+func TestMovedMajorityFormsWithoutTheFirstMember(t *testing.T) {
+	f := startFleet(t, 3)
+	nodes := f.running()
+	for _, n := range nodes {
+		n.awaitRecorded(nodes)
+	}
+	secret := f.mustToken("agent", "ann")
+	var all []string
+	for _, n := range nodes {
+		n.kill()
+		n.moveSubnet()
+		all = append(all, n.cfg.Advertise)
+	}
+	for _, n := range nodes {
+		n.cfg.Cluster.Bootstrap, n.cfg.Cluster.Join = false, all
+	}
+	majority := []*node{f.node("c2"), f.node("c3")}
+	for _, n := range majority {
+		n.start()
+	}
+	for _, n := range majority {
+		n.awaitRecorded(majority)
+		f.until("a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
+	}
+	f.node("c1").start()
+	f.node("c1").awaitRecorded(nodes)
+}
+
 // awaitRecorded waits until all nodes have n's addresses, and n has a certificate for them.
 func (n *node) awaitRecorded(nodes []*node) {
 	n.fleet.t.Helper()

@@ -99,7 +99,7 @@ func (d Discovery) Run(ctx context.Context) {
 		if hearsay, reached = d.round(ctx, transport, endpoints); reached {
 			contact = time.Now()
 		} else if time.Since(contact) > lostAfter && ctx.Err() == nil {
-			m.Logger.WarnContext(ctx, "no other coordinator responds; if their addresses changed, list a new one in cluster.join and restart", "tried", endpoints)
+			m.Logger.WarnContext(ctx, "no other coordinator responds; if their addresses changed, list the new ones in cluster.join and restart", "tried", endpoints)
 			contact = time.Now().Add(time.Minute)
 		}
 	}
