@@ -4,7 +4,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
+	"syscall"
 
 	"connectrpc.com/connect"
 
@@ -25,6 +27,8 @@ func Message(err error) string {
 	text := wireError.Message()
 	if wireError.Code() == connect.CodeUnavailable && problem.Of(err) == nil {
 		text = "the coordinator cannot be reached: " + text + "; " + unreachableRemedy(err)
+	} else if problem.Of(err) == nil && connectionLost(wireError) {
+		text += "; " + lostRemedy
 	}
 	if problem.Of(err) == nil && strings.HasPrefix(strings.TrimPrefix(text, "HTTP status "), "413 ") {
 		text = "a proxy refused the size of the request; raise its limit, such as nginx's client_max_body_size (docs/proxy.md)"
@@ -82,9 +86,21 @@ func unreachableRemedy(err error) string {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return "pass its current CA certificate with --ca-file or SKERRY_CA_FILE"
 	case errors.As(err, new(x509.HostnameError)):
-		return "use a name that its certificate has, or add this one to the coordinator's tls.names"
+		return "if the coordinator has moved, it gets a new certificate once the cluster has a leader (docs/cluster.md#change-addresses); " +
+			"otherwise use a name that its certificate has, or add this one to its tls.names"
 	case errors.As(err, new(endpoint.LocalError)):
 		return "check the endpoint and its coordinator, or start one here with: skerry dev"
+	case connectionLost(err):
+		return lostRemedy
 	}
-	return "check that a coordinator is running (systemctl status coordinator) and that its port is open, or name another member with --endpoint"
+	return "check that the coordinator (systemctl status coordinator) and any proxy in front of it are running and that the port is open, " +
+		"or add another member where this endpoint is set: in the context file, SKERRY_ENDPOINT or --endpoint"
+}
+
+const lostRemedy = "the connection was lost, as when a coordinator or proxy restarts; repeat the command unless it has taken effect"
+
+// connectionLost reports whether an open connection broke. net/http does not export its GOAWAY error.
+func connectionLost(err error) bool {
+	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
+		strings.Contains(err.Error(), "server sent GOAWAY")
 }
