@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/pem"
 	"errors"
@@ -146,11 +147,13 @@ func TestContextHasTheMembers(t *testing.T) {
 		members, want string
 	}{
 		{Config{MembersFile: file}, `["https://a:1", "https://b:1", "http://plain:1"]`, "https://a:1,https://b:1"},
-		{Config{CAFile: dir + "/tls/identity.pem"}, `["https://b:1"]`, "https://a:1,https://b:1"},
+		{Config{CAFile: dir + "/tls/identity.pem"}, `["https://b:1"]`, "https://b:1,https://a:1"},
+		{Config{MembersFile: file}, `["https://b:1", "https://a:1"]`, "https://a:1,https://b:1"},
+		{Config{MembersFile: file, Endpoint: "https://127.0.0.1:1"}, `["https://b:1"]`, "https://127.0.0.1:1,https://b:1"},
 		{Config{MembersFile: file}, `["https://b:1"`, "https://a:1"},
 		{Config{MembersFile: file + ".missing"}, `["https://b:1"]`, "https://a:1"},
 	} {
-		tt.saved.Endpoint, tt.saved.Token = "https://a:1", "saved"
+		tt.saved.Endpoint, tt.saved.Token = cmp.Or(tt.saved.Endpoint, "https://a:1"), "saved"
 		_, err := tt.saved.Save()
 		if err := errors.Join(err, os.WriteFile(file, []byte(tt.members), 0o600)); err != nil {
 			t.Fatal(err)

@@ -49,8 +49,9 @@ func within(list, all string) bool {
 	return !slices.ContainsFunc(splitEndpoints(list), func(endpoint string) bool { return !slices.Contains(known, endpoint) })
 }
 
-// endpoints returns the saved endpoints, and then the cluster's other members. A
-// members file that cannot be read adds none: a single coordinator has no such file.
+// endpoints returns the saved endpoints, and then the cluster's other members. The
+// members come first if the cluster has left the saved addresses. A members file
+// that cannot be read adds none: a single coordinator has no such file.
 func (s savedContext) endpoints() string {
 	file := s.MembersFile
 	if dataDir, ok := strings.CutSuffix(s.CAFile, "/tls/identity.pem"); ok && file == "" {
@@ -60,13 +61,17 @@ func (s savedContext) endpoints() string {
 	if text, err := os.ReadFile(file); err != nil || json.Unmarshal(text, &members) != nil {
 		return s.Endpoint
 	}
-	all := splitEndpoints(s.Endpoint)
-	for _, member := range members {
-		if strings.HasPrefix(member, "https://") && !slices.Contains(all, member) {
-			all = append(all, member)
+	members = slices.DeleteFunc(members, func(member string) bool { return !strings.HasPrefix(member, "https://") })
+	first, rest := splitEndpoints(s.Endpoint), members
+	if !slices.ContainsFunc(first, func(saved string) bool { return slices.Contains(members, saved) || endpoint.OnLoopback(saved) }) {
+		first, rest = rest, first
+	}
+	for _, other := range rest {
+		if !slices.Contains(first, other) {
+			first = append(first, other)
 		}
 	}
-	return strings.Join(all, ",")
+	return strings.Join(first, ",")
 }
 
 // completed gives endpoints a scheme, and trims the token.

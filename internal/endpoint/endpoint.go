@@ -40,6 +40,12 @@ func loopback(u *url.URL) bool {
 	return u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
 }
 
+// OnLoopback reports whether a URL's host is a loopback address.
+func OnLoopback(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && loopback(u)
+}
+
 // Local reports whether u has no TLS and is on this host, as that of skerry dev.
 func Local(u *url.URL) bool { return u.Scheme == "http" && loopback(u) }
 

@@ -65,6 +65,11 @@ class Context(unittest.TestCase):
                     with open(members, "w") as f:
                         f.write(text)
                     self.assertEqual(resolve().endpoints, ("https://a:1", *more))
+            with open(members, "w") as f:
+                f.write('["https://b:1"]')
+            for saved, position in (("https://moved:1", 1), ("https://127.0.0.1:1", 0)):
+                self.save(json.dumps({"endpoint": saved, "token": "secret", "members_file": members}))
+                self.assertEqual(resolve().endpoints.index(saved), position)
 
     def test_endpoints_and_tokens_as_typed(self) -> None:
         context = resolve("head, head2:9,localhost:9", "\ufefftoken\r\n")

@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
+_LOOPBACK = r"localhost|127(\.\d+){3}|\[::1\]"
+
 
 @dataclass(frozen=True)
 class Context:
@@ -50,7 +52,7 @@ def resolve(endpoint: str = OMITTED, token: str = OMITTED, ca_file: str = "", co
         variables = {"token": "SKERRY_TOKEN", "endpoint": "SKERRY_ENDPOINT", "context_file": "SKERRY_CONTEXT"}
         empty += [variable for name, variable in variables.items() if not given[name] and _blank(os.environ.get(variable, "unset"))]
         saved = _saved(context_file)
-        known = tuple(dict.fromkeys(_split(saved.get("endpoint", "")) + _members(saved)))
+        known = _ordered(_split(saved.get("endpoint", "")), _members(saved))
         # A token goes only to the endpoint that it was saved with.
         if set(_split(endpoint)) <= set(known):
             token = token or saved.get("token", "")
@@ -60,7 +62,9 @@ def resolve(endpoint: str = OMITTED, token: str = OMITTED, ca_file: str = "", co
     if not endpoints:
         raise ValueError("no endpoint; set SKERRY_ENDPOINT and SKERRY_TOKEN, or start one here with: skerry dev")
     if not token:
-        raise ValueError(f"no token for {endpoint}; set SKERRY_TOKEN; a saved token goes only to its own endpoint")
+        raise ValueError(
+            f"no token for {endpoint}; set SKERRY_TOKEN, or if this is the context file's cluster, add the address to that file's \"endpoint\", after a comma"
+        )
     for one in endpoints:
         _check(one, alone=len(endpoints) == 1)
     if empty:
@@ -79,7 +83,7 @@ def _complete(text: str, tls: bool) -> str:
     match = re.fullmatch(r"([\w.-]+|\[[\da-fA-F:.]+\])(:\d+)?/*", text)
     if not match:
         return text
-    plain = not tls and re.fullmatch(r"localhost|127(\.\d+){3}|\[::1\]", match[1])
+    plain = not tls and re.fullmatch(_LOOPBACK, match[1])
     return f"{'http' if plain else 'https'}://{match[1]}{match[2] or ':7420'}"
 
 
@@ -119,6 +123,12 @@ def _members(saved: dict[str, str]) -> tuple[str, ...]:
         return tuple(e for e in json.loads(Path(path).read_bytes()) if isinstance(e, str) and e.startswith("https://"))
     except (OSError, ValueError, TypeError):
         return ()
+
+
+def _ordered(saved: tuple[str, ...], members: tuple[str, ...]) -> tuple[str, ...]:
+    """The members come first if the cluster has left the saved addresses."""
+    current = any(e in members or re.fullmatch(rf"https?://({_LOOPBACK})(:\d+)?", e) for e in saved)
+    return tuple(dict.fromkeys(saved + members if current else members + saved))
 
 
 def _default() -> Path:
