@@ -104,8 +104,8 @@ func (c Config) filled() (Config, error) {
 }
 
 // Save replaces the context file with c's endpoint, token and CA file, and returns
-// its path. The file has mode 0600. An earlier context for another https endpoint
-// is kept in PATH.previous.
+// its path. The file has mode 0600. An earlier https context with another endpoint
+// or token is kept in PATH.previous.
 func (c Config) Save() (path string, err error) {
 	if path, err = c.path(); err != nil {
 		return "", err
@@ -113,8 +113,8 @@ func (c Config) Save() (path string, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", fmt.Errorf("write context: %w", err)
 	}
-	if old, err := c.read(); err == nil && old.Endpoint != c.Endpoint && strings.HasPrefix(old.Endpoint, "https://") {
-		if err := old.write(path + ".previous"); err != nil {
+	if old, err := c.read(); err == nil && (old.Endpoint != c.Endpoint || old.Token != c.Token) && strings.HasPrefix(old.Endpoint, "https://") {
+		if err := old.write(path + clientfile.PreviousSuffix); err != nil {
 			return "", err
 		}
 	}
@@ -125,16 +125,7 @@ func (s savedContext) write(path string) error {
 	return clientfile.WriteSecret(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(s) })
 }
 
-func (c Config) path() (string, error) {
-	if path := cmp.Or(c.ContextFile, os.Getenv("SKERRY_CONTEXT")); path != "" {
-		return path, nil
-	}
-	dir, err := os.UserConfigDir()
-	if err != nil {
-		return "", fmt.Errorf("cannot locate the context file: %w; set SKERRY_CONTEXT", err)
-	}
-	return filepath.Join(dir, "skerry", "context.json"), nil
-}
+func (c Config) path() (string, error) { return clientfile.ContextPath(c.ContextFile) }
 
 func (c Config) read() (saved savedContext, err error) {
 	path, err := c.path()
@@ -159,7 +150,7 @@ func (c Config) check() error {
 	case len(splitEndpoints(c.Endpoint)) == 0:
 		return errors.New("no endpoint; set SKERRY_ENDPOINT and SKERRY_TOKEN, or start one here with: skerry dev")
 	case c.Token == "":
-		return fmt.Errorf("no token for %s; set SKERRY_TOKEN; a saved token is sent only to its own endpoint", c.Endpoint)
+		return fmt.Errorf("no token for %s; set SKERRY_TOKEN, or if this is the context file's cluster, add the address to that file's \"endpoint\", after a comma", c.Endpoint)
 	}
 	return checkEndpoints(c.Endpoint)
 }

@@ -108,6 +108,24 @@ func TestInitAndJoinAddACoordinator(t *testing.T) {
 	s.await("SKERRY_TOKEN=$(cat c1/admin.token) skerry --ca-file etc/cluster-ca.crt --endpoint " + second + " cluster members | grep -w c2")
 }
 
+func TestInitReportsAReplacedContext(t *testing.T) {
+	t.Parallel()
+	s, flags := newSetupShell(t), " --advertise "+suitetest.FreeAddress(t)
+	if out := s.run("coordinator init" + flags + hostFlags("first") + " 2>&1; cp context.json first.json"); strings.Contains(out, "replaced") {
+		t.Errorf("there was no context to replace:\n%s", out)
+	}
+	_, back, _ := strings.Cut(s.run("coordinator init"+flags+hostFlags("second")+" 2>&1"), "To switch back:")
+	back, _, _ = strings.Cut(back, "\n")
+	s.run(back + "\ncmp first.json $SKERRY_CONTEXT")
+}
+
+func TestATakenMetricsPortHasARemedy(t *testing.T) {
+	t.Parallel()
+	s, api := newSetupShell(t), suitetest.FreeAddress(t)
+	s.run("coordinator init --advertise " + api + hostFlags("head"))
+	s.refused("coordinator --config etc/head.yaml --metrics-listen "+api, "set metrics_listen in the configuration file")
+}
+
 func TestInitCanBeRepeatedAfterAFailure(t *testing.T) {
 	t.Parallel()
 	s := newSetupShell(t)

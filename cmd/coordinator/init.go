@@ -16,6 +16,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/coordinator"
 	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/clientfile"
 	"skerry.internal/internal/endpoint"
 	"skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -48,7 +49,7 @@ func (o *initOptions) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	var made credentials
-	var contextFile, caFile string
+	var contextFile, replaced, caFile string
 	err = o.configure(cmd.Context(), keys, func(cfg coordinator.Config) (err error) {
 		if made, err = createCluster(cmd.Context(), cfg, o.runners); err != nil {
 			return err
@@ -60,17 +61,36 @@ func (o *initOptions) run(cmd *cobra.Command, _ []string) error {
 		if cfg.TLS.Enabled() { // clients see the operator's certificate
 			made.admin.Endpoint, made.admin.CAFile = cfg.Advertise, ""
 		}
-		contextFile, err = made.admin.Save()
+		contextFile, replaced, err = saveContext(made.admin)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	cmd.Printf("Created the cluster.\n  configuration:   %s\n  CA for clients:  %s\n  admin context:   %s\n", o.service.Config, caFile, contextFile)
+	cmd.Print(replaced)
 	err = o.service.Start(cmd)
 	cmd.Printf("\nWithin an hour, run this on up to %d runner host(s). For more, use: skerry cluster join-token --runner\n\n", o.runners)
 	fmt.Fprintf(cmd.OutOrStdout(), "runnerd join %s --token %s\n", keys["advertise"], made.joinToken)
 	return err
+}
+
+// saveContext writes the admin's context. If that replaces another, notice says so.
+func saveContext(admin client.Config) (path, notice string, err error) {
+	if path, err = clientfile.ContextPath(""); err != nil {
+		return "", "", err
+	}
+	previous := path + clientfile.PreviousSuffix
+	old, _ := os.Stat(path)
+	before, _ := os.Stat(previous)
+	if _, err := admin.Save(); err != nil || old == nil {
+		return path, "", err
+	}
+	notice = "This replaced your earlier context, so the skerry command calls the new cluster.\n"
+	if after, err := os.Stat(previous); err == nil && !os.SameFile(before, after) {
+		notice += fmt.Sprintf("  To switch back:  export SKERRY_CONTEXT=%q\n", previous)
+	}
+	return path, notice + "  To keep a context, set SKERRY_CONTEXT to a new file before you run init.\n", nil
 }
 
 // credentials give access to a new cluster.

@@ -114,7 +114,7 @@ func run(ctx context.Context, cfg coordinator.Config, src config.Source, stderr 
 
 	ln, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
-		return fmt.Errorf("listen: %w", err)
+		return fmt.Errorf("listen: %w; set listen in the configuration file to a free port on an address of this host", err)
 	}
 	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -145,7 +145,7 @@ func serve(ctx context.Context, cfg coordinator.Config, c *coordinator.Coordinat
 	if cfg.MetricsListen != "" {
 		metrics, err := net.Listen("tcp", cfg.MetricsListen)
 		if err != nil {
-			return errors.Join(fmt.Errorf("metrics_listen: %w", err), ln.Close())
+			return errors.Join(fmt.Errorf(`metrics_listen: %w; set metrics_listen in the configuration file to a free host:port, or to "" to disable it`, err), ln.Close())
 		}
 		group.Go(func() error { return daemon.ServeMetrics(ctx, metrics, process.Registry, c.HealthHandler()) })
 	}

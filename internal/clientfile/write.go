@@ -1,5 +1,5 @@
 // Package clientfile replaces a client's local file only once its new content is
-// complete, on Linux, macOS and Windows.
+// complete, on Linux, macOS and Windows. It also locates the context file.
 package clientfile
 
 import (
