@@ -85,12 +85,14 @@ func TestAuditSkipsPolls(t *testing.T) {
 		bob = bearer{e.h2, credential}
 		return err == nil
 	})
-	want := func(action string, n int) {
+	want := func(action string, n int) []*skerryv1.AuditRecord {
 		t.Helper()
 		req := &skerryv1.ListAuditRecordsRequest{Action: action, Result: "ok"}
-		if got := must[skerryv1.ListAuditRecordsResponse](t)(rpc.NewAuditServiceClient(admin, e.url).ListAuditRecords(t.Context(), connect.NewRequest(req))).GetRecords(); len(got) != n {
-			t.Errorf("%s has %d records, want %d: %v", action, len(got), n, got)
+		got := must[skerryv1.ListAuditRecordsResponse](t)(rpc.NewAuditServiceClient(admin, e.url).ListAuditRecords(t.Context(), connect.NewRequest(req))).GetRecords()
+		if len(got) != n {
+			t.Fatalf("%s has %d records, want %d: %v", action, len(got), n, got)
 		}
+		return got
 	}
 	pools := rpc.NewPoolServiceClient(admin, e.url)
 	update := &skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "idle", MaxPilots: 1}}
@@ -110,7 +112,12 @@ func TestAuditSkipsPolls(t *testing.T) {
 		must[skerryv1.EndPilotResponse](t)(pools.EndPilot(t.Context(), connect.NewRequest(&skerryv1.EndPilotRequest{Pilot: pilot.GetName(), Gone: true})))
 		ask()
 	}
-	want("EndPilot", 1)
+	if ended, created := want("EndPilot", 1)[0].Details, want("CreatePilot", 1)[0].Details; ended["pilot"] != pilot.GetName() || created["pilot.name"] != pilot.GetName() || created["pool"] != "idle" {
+		t.Errorf("the records do not name the pilot: %v, %v", ended, created)
+	}
+	if held := want("UpdatePool", 4)[1].Details; held["problem.reason"] != "JOB_HELD" || held["spec.maxPilots"] != "2" {
+		t.Errorf("the record does not show the change: %v", held)
+	}
 	want("RequestApproval", 1)
 	decision := connect.NewRequest(&skerryv1.DecideApprovalRequest{ApprovalId: ask().GetId(), Approve: true})
 	must[skerryv1.DecideApprovalResponse](t)(rpc.NewApprovalServiceClient(admin, e.url).DecideApproval(t.Context(), decision))

@@ -114,7 +114,7 @@ func serve(ctx context.Context, cfg runnerd.Config, src config.Source, job *pilo
 	if cfg.MetricsListen != "" {
 		ln, err := net.Listen("tcp", cfg.MetricsListen)
 		if err != nil {
-			return errors.Join(fmt.Errorf("metrics_listen: %w", err), d.Close())
+			return errors.Join(fmt.Errorf(`metrics_listen: %w; set metrics_listen in the configuration file to a free host:port, or to "" to disable it`, err), d.Close())
 		}
 		group.Go(func() error { return daemon.ServeMetrics(ctx, ln, process.Registry, daemon.Health(d.Ready)) })
 	}

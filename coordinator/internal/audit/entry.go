@@ -60,7 +60,7 @@ func clean(text string, most int) string {
 func naming(name protoreflect.Name) bool {
 	switch name {
 	case "id", "name", "names", "agent", "subject", "project", "role", "runner", "workspace", "branch", "path", "snapshot", "source", "target", "to",
-		"network", "image", "period", "policy", "tool", "service", "kind", "paths", "permissions", "runners", "unset":
+		"network", "image", "period", "policy", "tool", "service", "kind", "paths", "permissions", "runners", "unset", "pool", "pilot":
 		return true
 	}
 	return strings.HasSuffix(string(name), "_id") || strings.HasSuffix(string(name), "_path")
@@ -72,12 +72,13 @@ func describe(details map[string]string, prefix string, m protoreflect.Message) 
 		key := prefix + f.JSONName()
 		switch kind := f.Kind(); {
 		case f.IsMap(), f.Name() == "first_use":
-		case kind == protoreflect.StringKind && naming(f.Name()):
+		case kind == protoreflect.StringKind && naming(f.Name()), f.FullName() == "skerry.v1.PoolProblem.reason":
 			details[key] = textOf(f, v)
 		case f.IsList():
 		case kind == protoreflect.MessageKind && strings.Count(prefix, ".") < 2:
 			describe(details, key+".", v.Message())
-		case kind == protoreflect.BoolKind, kind == protoreflect.DoubleKind, f.Name() == "storage_bytes", f.Name() == "npu", f.Name() == "port":
+		case kind == protoreflect.BoolKind, kind == protoreflect.DoubleKind, f.Name() == "storage_bytes", f.Name() == "npu", f.Name() == "port",
+			f.Parent().FullName() == "skerry.v1.PoolSpec":
 			details[key] = v.String()
 		}
 		return len(details) < maxDetails
@@ -119,7 +120,7 @@ func outcome(m protoreflect.Message) map[string]string {
 }
 
 // affected lists the objects of a response that its request does not name: what a
-// deletion removes, and the daemons that a successful reload call did not reload.
+// deletion removes, a new pilot, and the daemons that a successful reload call did not reload.
 func affected(res proto.Message) map[string][]string {
 	lists := map[string][]string{}
 	switch res := res.(type) {
@@ -130,6 +131,8 @@ func affected(res proto.Message) map[string][]string {
 				lists["deletion.workspaces"] = append(lists["deletion.workspaces"], item.GetWorkspace())
 			}
 		}
+	case *skerryv1.CreatePilotResponse:
+		lists["pilot.name"] = []string{res.GetPilot().GetName()}
 	case *skerryv1.ReloadDaemonsResponse:
 		for _, d := range res.GetDaemons() {
 			if d.GetProblem() != "" || d.GetLastReload().GetError() != "" {

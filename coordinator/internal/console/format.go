@@ -26,6 +26,7 @@ var functions = template.FuncMap{
 	"list":    func(items ...any) []any { return items },
 	"command": func(c *skerryv1.Command) string { return mask.Command(c) },
 	"words":   func(s string) string { return strings.ReplaceAll(s, "_", " ") },
+	"seconds": func(n uint32) string { return (time.Duration(n) * time.Second).String() },
 	"minus":   func(a, b uint64) uint64 { return a - min(a, b) },
 }
 

@@ -44,7 +44,7 @@ func TestErrorsNameWhatWasTyped(t *testing.T) {
 		{"file ls --workspace x", "workspace.id: no such workspace", "--workspace: no such workspace"},
 		{"file edit f --old a --new a", "newString: is the same as oldString; or set replaceAll", "--new: is the same as --old; or set --all"},
 		{"file put a", "path: a exists; set ifExists to overwrite", "REMOTE: a exists; set --if-exists to overwrite"},
-		{"file put a", "content: over the limit of 10737418240 bytes a file", `LOCAL "a": over the limit of 10 GiB a file`},
+		{"file put big", "content: over the limit of 10737418240 bytes a file", `LOCAL "big": over the limit of 10 GiB a file`},
 		{"quota set --storage 1", "quota.storageBytes: 1073741825 of 1073741824 bytes", "--storage: 1.0 GiB (1073741825 bytes) of 1 GiB"},
 		{"workspace replicate w --every 1s", "intervalS: is 1500 ms; use 10 to 604800 seconds", "--every: is 1500ms; use 10s to 7d"},
 		{"exec list --limit 999", "limit: too many; request fewer and use nextPageToken", "--limit: too many; request fewer and use the printed page token"},
