@@ -188,7 +188,8 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	}
 	d.health = health.New(d.tryLaunch, d.deps.Logger)
 	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: d.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly, SharedCgroup: cfg.Sandbox.NoCgroups,
-		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step},
+		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step,
+		Pilot: cfg.Pilot.Expires != ""},
 		d.journal, d.workspaces, d.launcher, d.deps.Logger, d.deps.Metrics)
 	if err != nil {
 		return err

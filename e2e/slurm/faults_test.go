@@ -26,8 +26,10 @@ func busySite(t *testing.T, slurmConf, keys string) (s *site, pilot *skerryv1.Pi
 
 func (s *site) wantVerdict(execution, reason, pilotEnd string) {
 	s.t.Helper()
-	if v := s.execution(execution, "").Verdict; v.GetReason() != reason || v.GetPilotEnd() != pilotEnd {
-		s.t.Errorf("verdict is %v, want %s and %s", v, reason, pilotEnd)
+	want := map[string][2]string{"ALLOCATION_ENDED": {"cancelled", "cancelled"}, "PILOT_LOST": {"unknown", "lost"}}[reason]
+	e := s.execution(execution, "")
+	if v := e.Verdict; [2]string{e.State, v.GetKind()} != want || v.GetReason() != reason || v.GetPilotEnd() != pilotEnd {
+		s.t.Errorf("execution is %s with verdict %v, want %v, %s and %s", e.State, v, want, reason, pilotEnd)
 	}
 }
 
@@ -65,6 +67,7 @@ func TestSlurmFaultSlurmEndsTheJob(t *testing.T) {
 				s.ended(pilot.Name, reason)
 				s.empty()
 				s.wantVerdict(execution, "ALLOCATION_ENDED", reason)
+				s.want("grep -E 'as root|switch them on|WARN.*fenced' pools.state/work/"+pilot.Name+".log; echo $?", "1")
 				s.want("ann sh --wait 4m 'cat first second'", "committed\npartial")
 			})
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -77,18 +79,35 @@ func (e *Engine) CutOff(why *skerryv1.PoolProblem) {
 
 const cutOffReason = "the pilot's allocation ended"
 
-// markCutOff blames the allocation for an end that nothing else explains. The
-// scheduler may signal a command before the daemon has cancelled it.
-func (e *Engine) markCutOff(x *live, v *skerryv1.Verdict) {
+// signalSkew is how long after a command the daemon may get the scheduler's SIGTERM.
+const signalSkew = 2 * time.Second
+
+// markCutOff turns an end that the allocation caused into a cancellation, and reports
+// whether it did. A scheduler may signal all processes of the job, in any order. That
+// ends the supervisor or the command before the daemon can cancel it.
+func (e *Engine) markCutOff(x *live, v *skerryv1.Verdict) bool {
+	terminated := v.Kind == skerryv1.VerdictLost || v.Kind == skerryv1.VerdictExited && v.GetExitCode() == 128+int32(syscall.SIGTERM) ||
+		v.Kind == skerryv1.VerdictSignaled && (v.Signal == "SIGTERM" || v.Signal == "SIGKILL")
+	if terminated && e.cfg.Pilot {
+		select {
+		case <-x.cancelled:
+		case <-time.After(signalSkew):
+		}
+	}
 	e.live.mu.Lock()
 	why := e.live.cutOff
 	e.live.mu.Unlock()
 	reason, _ := x.cancelReason()
-	killed := v.Kind == skerryv1.VerdictSignaled || v.Kind == skerryv1.VerdictLost
-	if why != nil && (killed || v.Kind == skerryv1.VerdictCancelled && (reason == cutOffReason || reason == "")) {
-		v.Reason, v.PilotEnd = problem.AllocationEnded, why.GetReason()
-		// Text clients show only the detail.
-		rest := strings.TrimPrefix(strings.TrimPrefix(v.Detail, cutOffReason), "; ")
-		v.Detail = strings.TrimSuffix(cutOffReason+" ("+v.PilotEnd+"); "+rest, "; ")
+	cancelled := v.Kind == skerryv1.VerdictCancelled && (reason == cutOffReason || reason == "")
+	if why == nil || !terminated && !cancelled && v.Kind != skerryv1.VerdictSignaled {
+		return false
 	}
+	if v.Kind == skerryv1.VerdictLost {
+		v.Detail = "the command was killed with its supervisor"
+	}
+	v.Kind, v.ExitCode, v.Reason, v.PilotEnd = skerryv1.VerdictCancelled, nil, problem.AllocationEnded, why.GetReason()
+	// Text clients show only the detail.
+	rest := strings.TrimPrefix(strings.TrimPrefix(v.Detail, cutOffReason), "; ")
+	v.Detail = strings.TrimSuffix(cutOffReason+" ("+v.PilotEnd+"); "+rest, "; ")
+	return true
 }

@@ -63,6 +63,8 @@ type Config struct {
 	StorageOnly bool
 	// SharedCgroup says that executions stay in the daemon's cgroup.
 	SharedCgroup bool
+	// Pilot says that a scheduler may signal the executions' processes; see CutOff.
+	Pilot bool
 	// Now is the clock; nil: time.Now.
 	Now func() time.Time
 	// Step is told of each step after which the daemon may crash. It is for tests,

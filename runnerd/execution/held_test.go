@@ -2,6 +2,7 @@ package execution
 
 import (
 	"testing"
+	"testing/synctest"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -12,12 +13,36 @@ func TestCutOffDetailNamesTheCause(t *testing.T) {
 	for _, c := range []struct{ kind, detail, want string }{
 		{skerryv1.VerdictCancelled, cutOffReason + "; the command was ended by SIGTERM", cause + "; the command was ended by SIGTERM"},
 		{skerryv1.VerdictSignaled, "", cause},
-		{skerryv1.VerdictLost, "no verdict", cause + "; no verdict"},
+		{skerryv1.VerdictLost, "no verdict", cause + "; the command was killed with its supervisor"},
 		{skerryv1.VerdictExited, "", ""},
 	} {
 		v := &skerryv1.Verdict{Kind: c.kind, Detail: c.detail}
 		if e.markCutOff(&live{}, v); v.Detail != c.want {
 			t.Errorf("%s: %q, want %q", c.kind, v.Detail, c.want)
 		}
+	}
+}
+
+func TestCommandIsSignalledBeforeThePilot(t *testing.T) {
+	for _, v := range []*skerryv1.Verdict{
+		{Kind: skerryv1.VerdictLost},
+		{Kind: skerryv1.VerdictSignaled, Signal: "SIGTERM"},
+		{Kind: skerryv1.VerdictSignaled, Signal: "SIGKILL"},
+		{Kind: skerryv1.VerdictExited, ExitCode: new(int32(143))},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			x := newLive(nil, nil, nil, Launch{})
+			e := &Engine{cfg: Config{Pilot: true}, live: &liveSet{byID: map[string]*live{"x": x}}}
+			if e.markCutOff(x, v) {
+				t.Errorf("while the allocation lasts: %v", v)
+			}
+			go e.markCutOff(x, v)
+			synctest.Wait()
+			e.CutOff(&skerryv1.PoolProblem{Reason: "CANCELLED"})
+			synctest.Wait()
+			if v.Kind != skerryv1.VerdictCancelled || v.ExitCode != nil || v.Reason != "ALLOCATION_ENDED" || v.PilotEnd != "CANCELLED" {
+				t.Errorf("after its end: %v", v)
+			}
+		})
 	}
 }

@@ -237,7 +237,9 @@ func (e *Engine) tell(x *live, h *supervisor.Handle, reason string) {
 func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Committed) {
 	stdout, stderr := e.Logs.output(x.record.Id)
 	state, verdict := outcome(e.oom.explain(exit, x.oomKills))
-	e.markCutOff(x, verdict)
+	if e.markCutOff(x, verdict) {
+		state = skerryv1.StateCancelled
+	}
 	verdict.Hint = x.hint(e.ctx, verdict, stdout.GetText(), stderr.GetText(), e.live)
 	record := x.update(func(r *skerryv1.Execution) {
 		r.State, r.Verdict = state, verdict
