@@ -203,7 +203,7 @@ func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog
 		}
 		report := host.Report()
 		if report.Tier.AtLeast(required) {
-			tellMissing(log, report)
+			tellMissing(log, report, cfg.Pilot.Expires != "")
 			log.Info("sandbox", "backend", backend, "tier", report.Tier)
 			return host, nil
 		}
@@ -218,9 +218,16 @@ func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog
 	return nil, errors.Join(refusals...)
 }
 
-func tellMissing(log *slog.Logger, report sandbox.Report) {
+// notForPilots are the guarantees that need root or cgroups, which a batch job does not have.
+var notForPilots = []string{sandbox.MemoryLimit, sandbox.ProcessLimit, sandbox.CPULimit, sandbox.UIDSeparation, sandbox.ProjectQuota}
+
+func tellMissing(log *slog.Logger, report sandbox.Report, pilot bool) {
 	for _, g := range report.Guarantees {
-		if !g.Available {
+		switch {
+		case g.Available:
+		case pilot && slices.Contains(notForPilots, g.Name):
+			log.Info("sandbox guarantee missing, as usual in a batch job", "guarantee", g.Name, "why", g.Why)
+		default:
 			log.Warn("sandbox guarantee missing", "guarantee", g.Name, "why", g.Why, "remedy", g.Remedy)
 		}
 	}

@@ -52,7 +52,7 @@ func (w *Workspace) Fence(ctx context.Context, epoch uint64) (bool, error) {
 	if err := w.manager.journal.SetWorkspaceState(context.WithoutCancel(ctx), w.ID, skerryv1.WorkspaceFenced, detail); err != nil {
 		return true, fmt.Errorf("fence workspace %s: %w", w.ID, err)
 	}
-	w.manager.log.Warn("workspace fenced: it moved to another runner, and is kept here as a branch", "workspace", w.ID, "epoch", w.Epoch(), "fence", epoch)
+	w.manager.log.Info("workspace fenced: it continues on another runner", "workspace", w.ID, "epoch", w.Epoch(), "fence", epoch)
 	w.manager.publish(w)
 	return true, nil
 }
