@@ -52,6 +52,10 @@ func TestPoolScalesFromZero(t *testing.T) {
 			t.Errorf("%v: %q, want %s", o, got, want)
 		}
 	}
+	_, tooLong := c.ex.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{TimeoutS: 3601}}))
+	if remedy := problem.Of(tooLong).GetRemedy(); !strings.Contains(remedy, "time_limit") || !strings.Contains(remedy, "handover and start-up") {
+		t.Errorf("the remedy %q does not explain the limit", remedy)
+	}
 
 	keyed := &skerryv1.RunOptions{Background: true, IdempotencyKey: "once", RunnerSelector: []string{"kind=plain"}}
 	const command = "cat input >> out; echo logged; " + makePayload

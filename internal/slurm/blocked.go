@@ -26,6 +26,7 @@ var obstacles = []struct {
 	{regexp.MustCompile(`DependencyNeverSatisfied|RESV_DEL_HOLD|Reservation(Deleted|Invalid|.\S+.(was.deleted|is.invalid))`), JobBlocked, "correct the pool's sbatch_options" + restart},
 	{regexp.MustCompile(`Grp(CPU|Mem|Memory|Node|GRES|Billing)Minutes|GrpWall|QOSUsageThreshold`), JobBlocked, "ask Slurm's admin for more time, or use another account or qos"},
 	{regexp.MustCompile(`Partition(Down|Inactive)`), PartitionDown, "ask Slurm's admin, or use another partition"},
+	{regexp.MustCompile(`JobHeldAdmin`), JobHeld, "ask Slurm's admin to release it, or replace it with scancel"},
 	{regexp.MustCompile(`JobHeld|JobHoldMaxRequeue|REQUEUE_HOLD|SPECIAL_EXIT|requeued.(held|in.held|in.special)`), JobHeld, "release it with scontrol release, or replace it with scancel"},
 }
 

@@ -138,6 +138,14 @@ func TestObstacle(t *testing.T) {
 	}
 }
 
+func TestOnlyAnAdminReleasesAnAdminsHold(t *testing.T) {
+	for reason, want := range map[string]string{"JobHeldAdmin": "ask Slurm's admin", "JobHeldUser": "scontrol release"} {
+		if got := (Job{State: "PENDING", Reason: reason}).Obstacle(); !strings.Contains(got.Message, want) {
+			t.Errorf("%s: %q lacks %q", reason, got.Message, want)
+		}
+	}
+}
+
 func FuzzOutput(f *testing.F) {
 	for _, seed := range []string{queue, "12;east\n", "1-02:03:04", "SUSPENDED|1:00|86000|N/A|", "sbatch: error: \xff"} {
 		f.Add(seed)

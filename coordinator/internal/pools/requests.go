@@ -151,7 +151,8 @@ func unservable(view state.Reader, n need) error {
 		}
 	}
 	if longest > 0 {
-		return problem.Limit("options.timeoutS", fmt.Sprintf("%d seconds, the longest allocation of a pool", longest), "use a shorter time limit or split the work")
+		return problem.Limit("options.timeoutS", fmt.Sprintf("%d seconds, the most that a pool allows", longest),
+			"use a shorter time limit, split the work, or ask an admin to raise the pool's time_limit; a command gets that less the pilot's handover and start-up margin")
 	}
 	return problem.New(connect.CodeUnavailable, problem.NoRunner, "relax the requirements, or ask an admin for a pool that meets them",
 		"no pool can serve the request: %s", cmp.Or(input.Clip(strings.Join(reasons, "; "), input.MaxDetail), "the token allows none"))

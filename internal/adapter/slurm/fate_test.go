@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,6 +47,16 @@ func TestFate(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestBlockedJobNamesTheTimeLimit(t *testing.T) {
+	m := &manager{cfg: &Pool{TimeLimit: timeLimit(2 * time.Hour)}, pool: &skerryv1.Pool{Pilots: []*skerryv1.Pilot{{Name: "p"}}}}
+	for _, reason := range []string{"PartitionTimeLimit", "PartitionConfig"} {
+		got := m.problem(map[string]slurm.Job{"p": {ID: "7", State: "PENDING", Reason: reason}}, nil)
+		if !strings.Contains(got.GetMessage(), "the pool's time_limit (2h") {
+			t.Errorf("%s: %v", reason, got)
 		}
 	}
 }

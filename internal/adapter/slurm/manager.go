@@ -3,12 +3,15 @@ package slurm
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/config"
 	"skerry.internal/internal/slurm"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -126,6 +129,8 @@ func (m *manager) problem(jobs map[string]slurm.Job, listErr error) *skerryv1.Po
 	}
 	for _, p := range m.pool.Pilots {
 		if obstacle := jobs[p.Name].Obstacle(); obstacle != nil {
+			// The remedy names the key, and only the pool knows its value.
+			obstacle.Message = strings.Replace(obstacle.Message, "time_limit", fmt.Sprintf("time_limit (%v)", config.Duration(m.cfg.TimeLimit)), 1)
 			return problemOf(obstacle)
 		}
 	}
