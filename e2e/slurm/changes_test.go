@@ -158,6 +158,19 @@ func TestSlurmFaultBlockedJobs(t *testing.T) {
 	s.served(execution, "2")
 }
 
+func TestSlurmFaultReleasedJobIsNoProblem(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	s.configure(lasting + ", min: 1, sbatch_options: [--hold]")
+	s.run("sed -i 's/interval: .*/interval: 20s/' pools.yaml")
+	s.provision()
+	s.run("scontrol release " + s.problem("JOB_HELD").Pilots[0].Job.Id)
+	pool := s.untilPool("the pilot", func(p *skerryv1.Pool) bool { return p.Pilots[0].State == skerryv1.PilotUp })
+	if job := pool.Pilots[0].Job; pool.Problem != nil || job.State == "PENDING" || job.Reason != "" {
+		t.Errorf("the pilot is up in %v", pool)
+	}
+}
+
 func (s *site) consolePage(name string) string {
 	return s.run("curl --silent --fail --location --cacert head/tls/identity.pem --cookie '' --data token=" + s.api.Token + " --data next=/ui/" + name + " " + s.api.Endpoint + "/ui/login")
 }

@@ -44,8 +44,43 @@ type observation struct {
 	problem         *skerryv1.PoolProblem
 	jobs            map[string]*skerryv1.PilotJob
 	waiting, demand int
+	// queued has the pilots whose jobs had a reason to wait, and that had not connected, at the last report.
+	queued map[string]bool
 	// ends counts pilots by the reason for their end.
 	ends map[string]int
+}
+
+// runners is the part of the state that shows which pilots have connected.
+type runners interface {
+	Runner(name string) *raftlogv1.Runner
+}
+
+// started reports whether a pilot has connected since the provisioner saw its job wait.
+func (o *observation) started(view runners, pilot string) bool {
+	return o.queued[pilot] && view.Runner(pilot).GetVersion() != ""
+}
+
+// job returns a pilot's job without the state and reason that its start has outdated.
+func (o *observation) job(view runners, pilot string) *skerryv1.PilotJob {
+	if o.started(view, pilot) {
+		return &skerryv1.PilotJob{Id: o.jobs[pilot].GetId()}
+	}
+	return o.jobs[pilot]
+}
+
+// obstacle returns the reported problem, unless it quotes the reason of jobs that have all started.
+func (o *observation) obstacle(view runners) *skerryv1.PoolProblem {
+	problem := o.problem
+	for pilot := range o.queued {
+		switch {
+		case !strings.Contains(o.problem.GetMessage(), o.jobs[pilot].GetReason()):
+		case o.started(view, pilot):
+			problem = nil
+		default:
+			return o.problem
+		}
+	}
+	return problem
 }
 
 // countEnd limits the values of a metric's label.
@@ -139,7 +174,7 @@ func (f *fleet) progress(view state.Reader, pool string) string {
 	switch {
 	case time.Since(o.seen) > provisionerLease:
 		return "its provisioner is not running"
-	case o.problem != nil:
+	case o.obstacle(view) != nil:
 		return o.problem.GetReason() + ": " + o.problem.GetMessage()
 	}
 	for _, p := range byAge(pilots) {

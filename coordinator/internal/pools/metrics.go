@@ -60,7 +60,7 @@ func (f *fleet) metrics() (all []prometheus.Metric) {
 		gauge(waitingMetric, float64(o.waiting))
 		gauge(demandMetric, float64(o.demand))
 		gauge(seenMetric, float64(max(o.seen.Unix(), 0)))
-		gauge(problemMetric, float64(count(o.problem != nil)))
+		gauge(problemMetric, float64(count(o.obstacle(view) != nil)))
 		for reason, n := range o.ends {
 			all = append(all, prometheus.MustNewConstMetric(endedMetric, prometheus.CounterValue, float64(n), name, reason))
 		}

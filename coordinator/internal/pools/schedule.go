@@ -76,7 +76,7 @@ func (s *scheduler) schedule(ctx context.Context) {
 func (s *scheduler) survey() (pilots []*machine, offers []offer) {
 	for _, pool := range s.view.Pools() {
 		spec, seen := state.PoolSpec(pool), s.fleet.observed(pool.GetName())
-		o := offer{machine: machineOf(spec), vacancies: int(spec.GetMaxPilots()), troubled: seen.problem != nil || time.Since(seen.seen) > provisionerLease}
+		o := offer{machine: machineOf(spec), vacancies: int(spec.GetMaxPilots()), troubled: seen.obstacle(s.view) != nil || time.Since(seen.seen) > provisionerLease}
 		for _, p := range byAge(s.view.PilotsOf(pool.GetName())) {
 			if m := s.fleet.accepting(s.view, p.GetName()); m != nil {
 				pilots, s.machines[m.name] = append(pilots, m), m

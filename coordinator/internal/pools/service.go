@@ -150,7 +150,12 @@ func (o *observation) take(view state.Reader, provisioner string, req *skerryv1.
 			jobs[p.GetName()] = &skerryv1.PilotJob{Id: short(j.GetId()), State: short(j.GetState()), Reason: short(j.GetReason()), Node: short(j.GetNode())}
 		}
 	}
-	o.jobs = jobs
+	o.jobs, o.queued = jobs, map[string]bool{}
+	for _, p := range view.PilotsOf(name) {
+		if jobs[p.GetName()].GetReason() != "" && view.Runner(p.GetName()).GetVersion() == "" {
+			o.queued[p.GetName()] = true
+		}
+	}
 }
 
 // DeletePool implements PoolServiceHandler.
@@ -202,11 +207,11 @@ func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Poo
 	s.fleet.mu.Lock()
 	defer s.fleet.mu.Unlock()
 	o := s.fleet.observed(pool.GetName())
-	out := &skerryv1.Pool{Spec: state.PoolSpec(pool), Waiting: uint32(o.waiting), Demand: uint32(o.demand), Problem: o.problem, ProvisionerSeen: stamp(o.seen)}
+	out := &skerryv1.Pool{Spec: state.PoolSpec(pool), Waiting: uint32(o.waiting), Demand: uint32(o.demand), Problem: o.obstacle(view), ProvisionerSeen: stamp(o.seen)}
 	for _, p := range byAge(view.PilotsOf(pool.GetName())) {
 		name := p.GetName()
 		known := cmp.Or(s.fleet.pilots[name], &pilot{})
-		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: s.fleet.stateOf(view, p), Job: o.jobs[name], Created: p.GetCreated(),
+		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: s.fleet.stateOf(view, p), Job: o.job(view, name), Created: p.GetCreated(),
 			Expires: known.allocation.GetExpires(), IdleSince: stamp(known.idleSince), End: endOf(p), Workspaces: uint32(len(view.WorkspacesOfRunner(name)))})
 	}
 	for _, p := range pool.GetEnded() {
