@@ -67,7 +67,7 @@ func TestSlurmFaultSlurmEndsTheJob(t *testing.T) {
 				s.ended(pilot.Name, reason)
 				s.empty()
 				s.wantVerdict(execution, "ALLOCATION_ENDED", reason)
-				s.want("grep -E 'as root|switch them on|WARN.*fenced' pools.state/work/"+pilot.Name+".log; echo $?", "1")
+				s.want("grep -cE 'as root|switch them on|WARN.*fenced' pools.state/work/"+pilot.Name+".log || true", "0")
 				s.want("ann sh --wait 4m 'cat first second'", "committed\npartial")
 			})
 		}
