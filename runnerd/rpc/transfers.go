@@ -94,8 +94,11 @@ func (s transfers) FenceWorkspaces(ctx context.Context, req *connect.Request[ske
 				return nil, err
 			}
 		}
-		if _, err := s.mover.Fence(ctx, w, f.GetEpoch()); err != nil {
+		planned := w.Fenced() // a move fences its source first
+		if fenced, err := s.mover.Fence(ctx, w, f.GetEpoch()); err != nil {
 			return nil, err
+		} else if fenced && !planned {
+			s.mover.Log.Warn("workspace fenced: it moved to another runner, and is kept here as a branch", "workspace", w.ID, "epoch", w.Epoch(), "fence", f.GetEpoch())
 		}
 		branch, err := s.workspaces.AtEpoch(ctx, w.ID, min(w.Epoch(), f.GetEpoch()-1))
 		if err != nil {
