@@ -55,6 +55,7 @@ func (w patience) fate(p *skerryv1.Pilot, job slurm.Job, unchanged time.Duration
 		}
 	case missing:
 		return end(reasonJobLost, "Slurm no longer lists its job")
+	case job.Queued() && p.State == skerryv1.PilotUp && unchanged == 0: // it may have started since squeue ran
 	case job.Queued() && !pending:
 		return end(slurm.Requeued, "job %s was requeued, and a pilot cannot start twice", job.ID)
 	case unchanged < w.start:

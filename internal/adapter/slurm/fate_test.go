@@ -26,6 +26,8 @@ func TestFate(t *testing.T) {
 		{"pending", "7", "RUNNING", 10, "START_FAILED gone=true"},
 		{"pending", "7", "FAILED", 0, "START_FAILED gone=true"},
 		{"up", "7", "", 9999, ""},
+		{"up", "7", "PENDING", 0, ""},
+		{"up", "7", "PENDING", 1, "REQUEUED gone=false"},
 		{"up", "7", "NODE_FAIL", 0, "NODE_FAILURE gone=false"},
 		{"down", "7", "RUNNING", 9, ""},
 		{"down", "7", "RUNNING", 10, "UNREACHABLE gone=true"},
