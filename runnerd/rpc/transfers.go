@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -20,6 +21,7 @@ type transfers struct {
 	envCalls   environmentCalls
 	workspaces *workspace.Manager
 	status     func(*workspace.Workspace) *skerryv1.Workspace
+	polled     *atomic.Bool // see pilot
 }
 
 // SetGrantKeys implements TransferControlService.
@@ -94,7 +96,7 @@ func (s transfers) FenceWorkspaces(ctx context.Context, req *connect.Request[ske
 				return nil, err
 			}
 		}
-		planned := w.Fenced() // a move fences its source first
+		planned := w.Fenced() || s.polled.Load() // a move fences its source first, and a pilot keeps no branch
 		if fenced, err := s.mover.Fence(ctx, w, f.GetEpoch()); err != nil {
 			return nil, err
 		} else if fenced && !planned {
