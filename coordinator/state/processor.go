@@ -51,7 +51,7 @@ type processor struct {
 	// nil: nobody is told.
 	changes *touched
 
-	watchRunners RunnerWatcher
+	watchRunners *RunnerWatcher
 	time         *timestamppb.Timestamp // of the current command
 }
 

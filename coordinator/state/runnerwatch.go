@@ -11,7 +11,7 @@ import (
 type RunnerWatcher func(at *timestamppb.Timestamp, old, now *raftlogv1.Runner)
 
 // WatchRunners sets the watcher. Call it before the first Apply.
-func (s *State) WatchRunners(watch RunnerWatcher) { s.watchRunners = watch }
+func (s *State) WatchRunners(watch RunnerWatcher) { s.watchRunners = &watch }
 
 // reportRunner calls the watcher if record is a runner that is about to be stored or removed.
 func (p processor) reportRunner(record any, removed bool) {
@@ -23,5 +23,5 @@ func (p processor) reportRunner(record any, removed bool) {
 	if removed {
 		now = nil
 	}
-	p.watchRunners(p.time, old, now)
+	(*p.watchRunners)(p.time, old, now)
 }

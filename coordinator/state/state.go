@@ -28,7 +28,7 @@ type State struct {
 	changed atomic.Pointer[chan struct{}]
 	waiters waiters
 
-	watchRunners RunnerWatcher
+	watchRunners *RunnerWatcher // a pointer keeps State comparable
 }
 
 // New is the empty state.
