@@ -149,6 +149,10 @@ func TestNginxWithTheExample(t *testing.T) {
 	s.run("skerry cluster join-token --coordinator >token")
 	s.run("coordinator join " + members + " --token-file token --advertise " + second + " --cluster-listen " + suitetest.FreeAddress(t) + hostFlags("c2"))
 	s.daemon("coordinator --config etc/c2.yaml")
+	s.await("skerry cluster members | grep -w c2")
+	if strings.Contains(s.log.String(), `announce this coordinator" error="unavailable: the cluster has no leader`) {
+		t.Error("c2 announced itself to itself, and waited for a leader")
+	}
 	s.run("skerry cluster join-token --runner >token")
 	s.refused("runnerd join --token-file token "+web+hostFlags("n1"), "no proxy terminates TLS")
 	s.run("runnerd join --token-file token " + members + hostFlags("n1"))
@@ -156,7 +160,7 @@ func TestNginxWithTheExample(t *testing.T) {
 	s.run(`mkdir -m 700 n2; skerry token create --runner n2 >n2/token; chmod 600 n2/token`)
 	s.run(fmt.Sprintf(`echo "{name: n2, data_dir: $PWD/n2/data, token_file: n2/token, coordinators: ['https://%s'], tls: {ca_file: %s}}" >etc/n2.yaml`, web, cert))
 	s.daemon("runnerd --config etc/n2.yaml")
-	s.await("skerry sh --runner n1 true && skerry sh --runner n2 true && skerry cluster members | grep -w c2")
+	s.await("skerry sh --runner n1 true && skerry sh --runner n2 true")
 
 	s.run("head -c 20000000 /dev/urandom >big; skerry file put --runner n1 big")
 	s.run(`ws() { skerry workspace list | grep -w $1 | grep -o 'ws_\w*'; }; skerry transfer start --wait $(ws n1):big $(ws n2)`)

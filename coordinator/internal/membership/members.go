@@ -2,11 +2,13 @@ package membership
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -205,14 +207,25 @@ func (c *Members) Announce(ctx context.Context) error {
 	req := &skerryv1.AnnounceMemberRequest{Name: m.GetName(), Address: m.GetAddress(), Endpoint: m.GetEndpoint(),
 		Version: m.GetVersion(), CommandVersion: m.GetCommandVersion(), Incarnation: m.GetIncarnation()}
 	err := errors.New("no other coordinator is known; set cluster.join")
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: c.hangUpOnSelf})
 	for _, endpoint := range c.OtherEndpoints() {
 		if _, err = c.clusterAt(endpoint).AnnounceMember(ctx, connect.NewRequest(req)); err == nil || removedByCluster(err) {
 			return err
 		}
 	}
-	// An endpoint may be a load balancer, which chose a member that knows no leader, or this one.
+	// An endpoint may be a load balancer, which chose a member that knows no leader.
 	(&http.Client{Transport: c.Peers}).CloseIdleConnections()
 	return err
+}
+
+// hangUpOnSelf closes a connection that a load balancer led back to this coordinator,
+// where a call would wait for the leader that the announcement is meant to find.
+func (c *Members) hangUpOnSelf(got httptrace.GotConnInfo) {
+	if conn, ok := got.Conn.(*tls.Conn); ok {
+		if peer, ok := pki.PeerOf(new(conn.ConnectionState())); ok && peer.Name == c.Name {
+			_ = conn.Close()
+		}
+	}
 }
 
 // OtherEndpoints are those of the other coordinators, the leader first.
