@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"path"
+	"strings"
 	"sync/atomic"
 
 	"skerry.internal/cas"
