@@ -106,7 +106,7 @@ func TestSlurmFaultNoHandover(t *testing.T) {
 
 	s.startStore()
 	s.want("ann sh --wait 4m 'echo next'", "next")
-	s.await("test -e scratch/*/kept")
+	s.await("grep 'an earlier pilot left workspaces' pools.state/work/*.log")
 	s.want(rescue, "partial")
 }
 

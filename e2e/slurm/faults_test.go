@@ -101,10 +101,13 @@ func TestSlurmFaultNodeFailure(t *testing.T) {
 
 	s.startNode()
 	s.want("ann sh --wait 4m 'cat first'", "committed")
-	s.await("touch --date='8 days ago' $(ls scratch/*/kept)")
+	s.await("grep 'an earlier pilot left workspaces' pools.state/work/*.log")
 	second := s.up().Name
 	s.run("skerry slurm stop " + second)
 	s.ended(second, "CANCELLED")
+	// The admin rescues the first pilot's workspace.
+	s.run("mv $(sed -n 's/.*an earlier pilot left.* scratch=//p' pools.state/work/" + second + ".log)/data/workspaces rescued")
+	s.want("cat rescued/*/tree/first", "committed")
 	s.run("ann sh --wait 4m true")
 	s.run("skerry slurm stop " + s.up().Name)
 	s.empty() // the third pilot has removed the first one's scratch directory
