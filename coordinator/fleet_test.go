@@ -55,7 +55,8 @@ func TestI9AcknowledgedSurvivesAnyMinority(t *testing.T) {
 		f.awaitVoters(3)
 	}
 	for _, n := range f.running() {
-		f.until(n.name+" has caught up", func() bool { return n.node.Raft.AppliedIndex() >= f.leader().node.Raft.CommitIndex() })
+		// Raft's applied index counts the entries that are only queued for the state.
+		f.until(n.name+" has caught up", func() bool { return len(n.state.Read().Tokens()) > len(secrets) })
 		if got := len(n.state.Read().Tokens()); got != len(secrets)+1 {
 			t.Errorf("%s has %d tokens, want %d", n.name, got, len(secrets)+1)
 		}
