@@ -40,6 +40,8 @@ const (
 	// it was declared on.
 	Artifact        Kind = "art"
 	ArtifactVersion Kind = "av"
+	// Instance lives on one runner.
+	Instance Kind = "in"
 )
 
 // MaxRunner is the largest runner number that an id can carry (24 bits).

@@ -48,6 +48,7 @@ var keyFields = map[skerryv1.Route]string{
 	skerryv1.Route_ROUTE_ENVIRONMENT:   "environment_id",
 	skerryv1.Route_ROUTE_REVISION:      "revision_id",
 	skerryv1.Route_ROUTE_OUTPUT:        "ref",
+	skerryv1.Route_ROUTE_INSTANCE:      "instance_id",
 }
 
 // Rule governs one URL path. The zero Rule admits nobody.

@@ -99,7 +99,13 @@ type RunOptions struct {
 	NetworkFilter *NetworkFilter `protobuf:"bytes,41,opt,name=network_filter,json=networkFilter,proto3" json:"network_filter,omitempty"`
 	// Kill background processes as soon as the main process exits. Otherwise they have
 	// 500 ms to finish.
-	KillOnExit    bool `protobuf:"varint,45,opt,name=kill_on_exit,json=killOnExit,proto3" json:"kill_on_exit,omitempty"`
+	KillOnExit bool `protobuf:"varint,45,opt,name=kill_on_exit,json=killOnExit,proto3" json:"kill_on_exit,omitempty"`
+	// ID of the instance to run in. The command is concurrent, its shell is plain, its
+	// background processes stay, and cwd may be absolute. Network, mounts and limits are the
+	// instance's.
+	Instance string `protobuf:"bytes,46,opt,name=instance,proto3" json:"instance,omitempty"`
+	// In an instance, the user to run as: USER or USER:GROUP, by name or number.
+	User          string `protobuf:"bytes,47,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -335,6 +341,20 @@ func (x *RunOptions) GetKillOnExit() bool {
 		return x.KillOnExit
 	}
 	return false
+}
+
+func (x *RunOptions) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *RunOptions) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
 }
 
 // NetworkFilter allows only what both it and the network policy allow.
@@ -1636,7 +1656,7 @@ func (*ResizeTerminalResponse) Descriptor() ([]byte, []int) {
 
 type PortForwardRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set in the first message alone.
+	// ID of an execution or an instance. Set in the first message alone.
 	ExecutionId string `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	// 1..65535, on 127.0.0.1 or else on ::1. Set in the first message alone.
 	Port uint32 `protobuf:"varint,2,opt,name=port,proto3" json:"port,omitempty"`
@@ -2280,6 +2300,8 @@ type Command struct {
 	PersistentHome   bool           `protobuf:"varint,16,opt,name=persistent_home,json=persistentHome,proto3" json:"persistent_home,omitempty"`
 	ShellMode        string         `protobuf:"bytes,17,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
 	NetworkFilter    *NetworkFilter `protobuf:"bytes,30,opt,name=network_filter,json=networkFilter,proto3" json:"network_filter,omitempty"`
+	Instance         string         `protobuf:"bytes,31,opt,name=instance,proto3" json:"instance,omitempty"`
+	User             string         `protobuf:"bytes,32,opt,name=user,proto3" json:"user,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2438,6 +2460,20 @@ func (x *Command) GetNetworkFilter() *NetworkFilter {
 		return x.NetworkFilter
 	}
 	return nil
+}
+
+func (x *Command) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
+}
+
+func (x *Command) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
 }
 
 // Verdict says how an execution ended.
@@ -2813,7 +2849,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xec\x11\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x8e\x13\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2852,7 +2888,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x0fskills_artifact\x18( \x01(\tB\x06\xea\x84\x1c\x02\b\x03R\x0eskillsArtifact\x12G\n" +
 	"\x0enetwork_filter\x18) \x01(\v2\x18.skerry.v1.NetworkFilterB\x06\xea\x84\x1c\x02\b\x03R\rnetworkFilter\x12(\n" +
 	"\fkill_on_exit\x18- \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\n" +
-	"killOnExit\x1a6\n" +
+	"killOnExit\x128\n" +
+	"\binstance\x18. \x01(\tB\x1c\xea\x84\x1c\x18\b\x04\x1a\x14run in this instanceR\binstance\x12f\n" +
+	"\x04user\x18/ \x01(\tBR\xea\x84\x1cN\b\x04\x1aJuser to run as in an instance, by name or number (default: the instance's)R\x04user\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
@@ -3014,7 +3052,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\xaa\x04\n" +
+	"outputList\"\xda\x04\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -3038,7 +3076,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x0fpersistent_home\x18\x10 \x01(\bR\x0epersistentHome\x12\x1d\n" +
 	"\n" +
 	"shell_mode\x18\x11 \x01(\tR\tshellMode\x12?\n" +
-	"\x0enetwork_filter\x18\x1e \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\"\x8b\x02\n" +
+	"\x0enetwork_filter\x18\x1e \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\x12\x1a\n" +
+	"\binstance\x18\x1f \x01(\tR\binstance\x12\x12\n" +
+	"\x04user\x18  \x01(\tR\x04user\"\x8b\x02\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +

@@ -177,6 +177,8 @@ const (
 	Route_ROUTE_REVISION Route = 9
 	// The runner of the saved output `ref`.
 	Route_ROUTE_OUTPUT Route = 10
+	// The runner of `instance_id`, which the agent must own.
+	Route_ROUTE_INSTANCE Route = 11
 )
 
 // Enum value maps for Route.
@@ -193,6 +195,7 @@ var (
 		8:  "ROUTE_ENVIRONMENT",
 		9:  "ROUTE_REVISION",
 		10: "ROUTE_OUTPUT",
+		11: "ROUTE_INSTANCE",
 	}
 	Route_value = map[string]int32{
 		"ROUTE_UNSPECIFIED":   0,
@@ -206,6 +209,7 @@ var (
 		"ROUTE_ENVIRONMENT":   8,
 		"ROUTE_REVISION":      9,
 		"ROUTE_OUTPUT":        10,
+		"ROUTE_INSTANCE":      11,
 	}
 )
 
@@ -501,7 +505,7 @@ const file_skerry_v1_rule_proto_rawDesc = "" +
 	"\x11EFFECT_IDEMPOTENT\x10\x02\x12\x10\n" +
 	"\fEFFECT_WRITE\x10\x03\x12\x15\n" +
 	"\x11EFFECT_WRITE_FILE\x10\x04\x12\x10\n" +
-	"\fEFFECT_START\x10\x05*\xe2\x01\n" +
+	"\fEFFECT_START\x10\x05*\xf6\x01\n" +
 	"\x05Route\x12\x15\n" +
 	"\x11ROUTE_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fROUTE_LEADER\x10\x01\x12\x0f\n" +
@@ -514,7 +518,8 @@ const file_skerry_v1_rule_proto_rawDesc = "" +
 	"\x11ROUTE_ENVIRONMENT\x10\b\x12\x12\n" +
 	"\x0eROUTE_REVISION\x10\t\x12\x10\n" +
 	"\fROUTE_OUTPUT\x10\n" +
-	":E\n" +
+	"\x12\x12\n" +
+	"\x0eROUTE_INSTANCE\x10\v:E\n" +
 	"\x04rule\x12\x1e.google.protobuf.MethodOptions\x18\xcc\xc0\x03 \x01(\v2\x0f.skerry.v1.RuleR\x04rule:K\n" +
 	"\x03opt\x12\x1d.google.protobuf.FieldOptions\x18\xcd\xc0\x03 \x01(\v2\x18.skerry.v1.RequestOptionR\x03optB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 

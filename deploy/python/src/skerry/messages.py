@@ -886,6 +886,10 @@ class Command(Message):
 
     network_filter: NetworkFilter = unset(NetworkFilter)
 
+    instance: str = ""
+
+    user: str = ""
+
 
 class EnvironmentUse(Message):
     """EnvironmentUse is what an execution was given."""
@@ -1142,6 +1146,14 @@ class RunOptions(Message):
     kill_on_exit: bool = False
     """Kill background processes as soon as the main process exits. Otherwise they have
     500 ms to finish."""
+
+    instance: str = ""
+    """ID of the instance to run in. The command is concurrent, its shell is plain, its
+    background processes stay, and cwd may be absolute. Network, mounts and limits are the
+    instance's."""
+
+    user: str = ""
+    """In an instance, the user to run as: USER or USER:GROUP, by name or number."""
 
 
 class RunCommandResponse(Message):
@@ -1716,6 +1728,92 @@ class ForkAgentResponse(Message):
     """The child's bearer secret. It is returned only once."""
 
 
+class ImageConfig(Message):
+    """ImageConfig holds the defaults of an image's commands."""
+
+    env: Sequence[str] = ()
+    """NAME=VALUE pairs."""
+
+    user: str = ""
+
+    workdir: str = ""
+
+    entrypoint: Sequence[str] = ()
+    """Kept for clients. An instance runs neither."""
+
+    cmd: Sequence[str] = ()
+
+    labels: Mapping[str, str] = MappingProxyType({})
+
+
+class Image(Message):
+    """Image is a stored root file system with its configuration."""
+
+    id: str = ""
+    """"sha256:" and the digest of its manifest."""
+
+    names: Sequence[str] = ()
+
+    agent: str = ""
+    """Its owner. Empty for an image from a registry."""
+
+    runners: Sequence[str] = ()
+    """Runners that have it."""
+
+    architecture: str = ""
+    """Such as "amd64" or "arm64"."""
+
+    size_bytes: int = 0
+    """Stored size of all layers, and of those that its parent lacks."""
+
+    own_bytes: int = 0
+
+    parent: str = ""
+    """For a snapshot, the ID of the instance's image."""
+
+    config: ImageConfig = unset(ImageConfig)
+
+    created: datetime.datetime | None = None
+
+    last_used: datetime.datetime | None = None
+
+    host_system: bool = False
+    """It is a snapshot of an instance without an image, and has only HOME and /tmp."""
+
+
+class PullImageResponse(Message):
+    """PullImageResponse."""
+
+    image: Image = unset(Image)
+
+
+class UploadImageResponse(Message):
+    """UploadImageResponse."""
+
+    image: Image = unset(Image)
+
+
+class ListImagesResponse(Message):
+    """ListImagesResponse."""
+
+    images: Sequence[Image] = ()
+
+    unreachable_runners: Sequence[str] = ()
+
+    truncated: bool = False
+    """Older images were left out."""
+
+
+class TagImageResponse(Message):
+    """TagImageResponse."""
+
+    image: Image = unset(Image)
+
+
+class DeleteImageResponse(Message):
+    """DeleteImageResponse."""
+
+
 class InboxEntry(Message):
     """InboxEntry."""
 
@@ -1756,6 +1854,232 @@ class WatchInboxResponse(Message):
     next_cursor: int = 0
 
     dropped: int = 0
+
+
+class InstanceFile(Message):
+    """InstanceFile describes one file, without following a symbolic link."""
+
+    name: str = ""
+
+    type: str = ""
+    """"file", "directory", "symlink" or "other"."""
+
+    size: int = 0
+
+    mode: int = 0
+    """Permission, set-id and sticky bits."""
+
+    uid: int = 0
+
+    gid: int = 0
+
+    modified: datetime.datetime | None = None
+
+    target: str = ""
+    """Target of a symbolic link."""
+
+
+class ListInstanceFilesResponse(Message):
+    """ListInstanceFilesResponse."""
+
+    file: InstanceFile = unset(InstanceFile)
+    """What path leads to. Its name is the absolute path."""
+
+    entries: Sequence[InstanceFile] = ()
+    """Sorted by name."""
+
+    truncated: bool = False
+    """More entries follow."""
+
+
+class DownloadInstanceFileResponse(Message):
+    """DownloadInstanceFileResponse."""
+
+    data: bytes = b""
+
+
+class WriteInstanceFileResponse(Message):
+    """WriteInstanceFileResponse."""
+
+    size: int = 0
+    """Bytes received."""
+
+
+class UploadInstanceFileResponse(Message):
+    """UploadInstanceFileResponse."""
+
+    size: int = 0
+    """Bytes received."""
+
+
+class InstanceSpec(Message):
+    """InstanceSpec is what an instance is made of."""
+
+    image: str = ""
+    """A registry reference, the name of one of the agent's images, or an image ID. Empty:
+    the host's read-only system with a persistent HOME and /tmp."""
+
+    labels: Mapping[str, str] = MappingProxyType({})
+    """At most 64, for finding the instance. Keys have at most 128 bytes and values 1024."""
+
+    timeout_s: int = 0
+    """Seconds until the instance stops, unless it is renewed. 0: the runner's default."""
+
+    network: str = ""
+    """Network policy, as for a command."""
+
+    network_filter: NetworkFilter = unset(NetworkFilter)
+
+    env: Mapping[str, str] = MappingProxyType({})
+    """Variables of every command, on top of the image's."""
+
+    user: str = ""
+    """Default user of commands: USER or USER:GROUP, by name or number. Empty: the image's."""
+
+    workdir: str = ""
+    """Default working directory, an absolute path. Empty: the image's."""
+
+    cpus: float = 0.0
+    """Limits of all its processes together, as for a command. They reserve nothing."""
+
+    memory: str = ""
+
+    shm: str = ""
+
+    disk: str = ""
+    """Limit of the writable layer, such as "20G". Empty: the runner's."""
+
+    workspace: bool = False
+    """Mount the agent's workspace at /workspace. The instance then runs on its runner."""
+
+    environment_id: str = ""
+    """Environment to mount at /opt/env, by name or ID."""
+
+    volumes: Sequence[str] = ()
+    """Volumes to mount at /data/NAME."""
+
+    ephemeral: bool = False
+    """Delete the instance when it stops."""
+
+
+class Instance(Message):
+    """Instance is the record of one instance."""
+
+    id: str = ""
+
+    agent: str = ""
+
+    runner: str = ""
+
+    state: str = ""
+    """"starting", "running", "paused", "stopped", or "failed" if it has no files to start from."""
+
+    detail: str = ""
+    """What a starting instance waits for, or why it stopped or failed."""
+
+    spec: InstanceSpec = unset(InstanceSpec)
+    """The request, with the network policy and timeout that apply."""
+
+    image_id: str = ""
+    """ID of the image. Empty while it is being pulled, and without an image."""
+
+    root_mode: str = ""
+    """"range": users and owners are real. "single": there is one id, and changes of user or
+    owner are faked. "none": an instance without an image has no root."""
+
+    layer: str = ""
+    """How the root is writable: "overlay", "fuse-overlayfs" or "copy". Empty without an image."""
+
+    user: str = ""
+    """The default user and working directory of commands."""
+
+    workdir: str = ""
+
+    created: datetime.datetime | None = None
+
+    started: datetime.datetime | None = None
+
+    expires: datetime.datetime | None = None
+    """When a running or paused instance stops, or a stopped or failed one is deleted."""
+
+    stopped: datetime.datetime | None = None
+
+    disk_bytes: int = 0
+    """Size of the writable layer when it was last measured."""
+
+    workspace: str = ""
+    """ID of the mounted workspace, if any."""
+
+    idempotency_key: str = ""
+
+
+class StartInstanceResponse(Message):
+    """StartInstanceResponse."""
+
+    instance: Instance = unset(Instance)
+
+
+class ListInstancesResponse(Message):
+    """ListInstancesResponse."""
+
+    instances: Sequence[Instance] = ()
+
+    next_page_token: str = ""
+
+    unreachable_runners: Sequence[str] = ()
+    """Runners whose instances are missing from this page."""
+
+    total: int = 0
+    """How many instances match, on all pages."""
+
+
+class GetInstanceResponse(Message):
+    """GetInstanceResponse."""
+
+    instance: Instance = unset(Instance)
+
+
+class UpdateInstanceResponse(Message):
+    """UpdateInstanceResponse."""
+
+    instance: Instance = unset(Instance)
+
+
+class PauseInstanceResponse(Message):
+    """PauseInstanceResponse."""
+
+    instance: Instance = unset(Instance)
+
+
+class ResumeInstanceResponse(Message):
+    """ResumeInstanceResponse."""
+
+    instance: Instance = unset(Instance)
+
+
+class StopInstanceResponse(Message):
+    """StopInstanceResponse."""
+
+    instance: Instance = unset(Instance)
+
+
+class DeleteInstanceResponse(Message):
+    """DeleteInstanceResponse."""
+
+
+class SnapshotInstanceResponse(Message):
+    """SnapshotInstanceResponse."""
+
+    image: Image = unset(Image)
+
+
+class ForkInstanceResponse(Message):
+    """ForkInstanceResponse."""
+
+    instances: Sequence[Instance] = ()
+
+    image: Image = unset(Image)
+    """The snapshot that they start from."""
 
 
 class DeviceLease(Message):

@@ -1260,6 +1260,101 @@ class ForkService:
         )
 
 
+class ImageService:
+    """ImageService manages the images of instances and commands. An agent sees its own images
+    and those that came from a registry."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def pull_image(
+        self,
+        *,
+        reference: str = "",
+        runner: str = "",
+    ) -> m.PullImageResponse:
+        """PullImage fetches an image from an allowed registry. A known tag is resolved again.
+
+        runner: Empty: one is chosen.
+        """
+        return await self._link.call(
+            "skerry.v1.ImageService/PullImage",
+            {
+                "reference": reference or None,
+                "runner": runner or None,
+            },
+            m.PullImageResponse,
+        )
+
+    async def list_images(
+        self,
+        *,
+        image: str = "",
+        runner: str = "",
+        everybody: bool = False,
+        limit: int = 0,
+    ) -> m.ListImagesResponse:
+        """ListImages lists the images on all runners, newest first.
+
+        image: Only the image with this name, reference or ID.
+        runner: Only images on this runner.
+        everybody: Those of all agents. For admins.
+        limit: 1..1000; 0: 200.
+        """
+        return await self._link.call(
+            "skerry.v1.ImageService/ListImages",
+            {
+                "image": image or None,
+                "runner": runner or None,
+                "everybody": everybody or None,
+                "limit": limit or None,
+            },
+            m.ListImagesResponse,
+        )
+
+    async def tag_image(
+        self,
+        *,
+        image: str = "",
+        name: str = "",
+        config: m.ImageConfig | None = None,
+        cache: bool = False,
+    ) -> m.TagImageResponse:
+        """TagImage gives an image a name and optionally a new configuration, which changes its ID.
+
+        image: A name, reference or ID.
+        name: Empty with config: the new image has no name.
+        cache: The name only caches a result, such as a build step's, so the image can be evicted.
+        """
+        return await self._link.call(
+            "skerry.v1.ImageService/TagImage",
+            {
+                "image": image or None,
+                "name": name or None,
+                "config": config,
+                "cache": cache or None,
+            },
+            m.TagImageResponse,
+        )
+
+    async def delete_image(
+        self,
+        *,
+        image: str = "",
+    ) -> m.DeleteImageResponse:
+        """DeleteImage removes one of the agent's images or names. Instances that use it continue.
+
+        image: A name removes that name, and the image with its last one. An ID removes all its names.
+        """
+        return await self._link.call(
+            "skerry.v1.ImageService/DeleteImage",
+            {
+                "image": image or None,
+            },
+            m.DeleteImageResponse,
+        )
+
+
 class InboxService:
     """InboxService notifies an agent, once each, of finished executions that it has not
     seen, fired timers and finished transfers."""
@@ -1304,6 +1399,347 @@ class InboxService:
                 "after": after or None,
             },
             m.WatchInboxResponse,
+        )
+
+
+class InstanceFileService:
+    """InstanceFileService reads and writes a running instance's files. Paths resolve inside
+    the instance, and a relative one starts at its working directory."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def list_instance_files(
+        self,
+        *,
+        instance_id: str = "",
+        path: str = "",
+        user: str = "",
+        limit: int = 0,
+        after: str = "",
+    ) -> m.ListInstanceFilesResponse:
+        """ListInstanceFiles describes a path, and the entries of a directory.
+
+        user: User who reads. Empty: root, or the only user of an instance without an image.
+        limit: Entries to return, 1..10000; 0: 1000.
+        after: Only entries whose name sorts after this one.
+        """
+        return await self._link.call(
+            "skerry.v1.InstanceFileService/ListInstanceFiles",
+            {
+                "instanceId": instance_id or None,
+                "path": path or None,
+                "user": user or None,
+                "limit": limit or None,
+                "after": after or None,
+            },
+            m.ListInstanceFilesResponse,
+        )
+
+    def download_instance_file(
+        self,
+        *,
+        instance_id: str = "",
+        path: str = "",
+        user: str = "",
+        archive: bool = False,
+        offset: int = 0,
+        length: int = 0,
+    ) -> AsyncIterator[m.DownloadInstanceFileResponse]:
+        """DownloadInstanceFile streams a file, or a directory as a tar archive.
+
+        user: See ListInstanceFilesRequest.
+        archive: Send a directory's content as a tar archive with relative names.
+        offset: Part of a file to send. A length of 0 means the rest.
+        """
+        return self._link.stream(
+            "skerry.v1.InstanceFileService/DownloadInstanceFile",
+            {
+                "instanceId": instance_id or None,
+                "path": path or None,
+                "user": user or None,
+                "archive": archive or None,
+                "offset": offset or None,
+                "length": length or None,
+            },
+            m.DownloadInstanceFileResponse,
+        )
+
+    async def write_instance_file(
+        self,
+        *,
+        instance_id: str = "",
+        path: str = "",
+        user: str = "",
+        archive: bool = False,
+        mode: int = 0,
+        data: bytes = b"",
+    ) -> m.WriteInstanceFileResponse:
+        """WriteInstanceFile is UploadInstanceFile for content that fits in one message.
+
+        user: User who writes and owns what is created. Empty: the instance's default user.
+        archive: The data is a tar archive to unpack into the directory at path.
+        mode: Permission bits of a file. 0: those that it has, or 0644.
+        data: At most 8 MiB.
+        """
+        return await self._link.call(
+            "skerry.v1.InstanceFileService/WriteInstanceFile",
+            {
+                "instanceId": instance_id or None,
+                "path": path or None,
+                "user": user or None,
+                "archive": archive or None,
+                "mode": mode or None,
+                "data": data or None,
+            },
+            m.WriteInstanceFileResponse,
+        )
+
+
+class InstanceService:
+    """InstanceService manages instances: long-lived sandboxes with their own writable root
+    file system, processes and loopback interface. RunOptions.instance runs a command in one."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def start_instance(
+        self,
+        *,
+        spec: m.InstanceSpec | None = None,
+        runner: str = "",
+        runner_selector: Sequence[str] = (),
+        idempotency_key: str = "",
+        first_use: bool = False,
+        wait_ms: int | None = None,
+        npu: int = 0,
+    ) -> m.StartInstanceResponse:
+        """StartInstance creates an instance and waits up to wait_ms for it to run.
+
+        runner: Runner or pool. Empty: one is chosen.
+        runner_selector: Conditions on the labels of the chosen runner, as for a command.
+        idempotency_key: The same key from the same agent gives the same instance, until that is deleted.
+        first_use: The key was made for this call, so no runner can know it. Never set it in a repetition.
+        wait_ms: 0..30000. Unset: 30000.
+        npu: Choose a runner that has at least this many devices. The instance holds none.
+        """
+        return await self._link.start(
+            "skerry.v1.InstanceService/StartInstance",
+            {
+                "spec": spec,
+                "runner": runner or None,
+                "runnerSelector": runner_selector or None,
+                "idempotencyKey": idempotency_key or None,
+                "firstUse": first_use or None,
+                "waitMs": wait_ms,
+                "npu": npu or None,
+            },
+            m.StartInstanceResponse,
+        )
+
+    async def list_instances(
+        self,
+        *,
+        labels: Mapping[str, str] | None = None,
+        state: str = "",
+        runner: str = "",
+        limit: int = 0,
+        page_token: str = "",
+        everybody: bool = False,
+        idempotency_key: str = "",
+    ) -> m.ListInstancesResponse:
+        """ListInstances lists the agent's instances on all runners, newest first.
+
+        labels: Only instances that have all of these labels.
+        state: Only instances in this state.
+        runner: Only instances on this runner.
+        limit: 1..1000; 0: 100.
+        everybody: Those of all agents, without their variables. For admins.
+        idempotency_key: Only the instance that was started with this key.
+        """
+        return await self._link.start(
+            "skerry.v1.InstanceService/ListInstances",
+            {
+                "labels": labels or None,
+                "state": state or None,
+                "runner": runner or None,
+                "limit": limit or None,
+                "pageToken": page_token or None,
+                "everybody": everybody or None,
+                "idempotencyKey": idempotency_key or None,
+            },
+            m.ListInstancesResponse,
+        )
+
+    async def get_instance(
+        self,
+        *,
+        instance_id: str = "",
+        wait_ms: int | None = None,
+    ) -> m.GetInstanceResponse:
+        """GetInstance reads one instance, waiting up to wait_ms while it is starting.
+
+        wait_ms: 0..30000. Unset: do not wait.
+        """
+        return await self._link.call(
+            "skerry.v1.InstanceService/GetInstance",
+            {
+                "instanceId": instance_id or None,
+                "waitMs": wait_ms,
+            },
+            m.GetInstanceResponse,
+        )
+
+    async def update_instance(
+        self,
+        *,
+        instance_id: str = "",
+        timeout_s: int = 0,
+        network_filter: m.NetworkFilter | None = None,
+        clear_network_filter: bool = False,
+    ) -> m.UpdateInstanceResponse:
+        """UpdateInstance renews the timeout or changes the network filter.
+
+        timeout_s: Stop this many seconds from now. 0 leaves the timeout as it is.
+        network_filter: Replaces the filter. Open connections that it does not allow are closed.
+        clear_network_filter: Removes the filter, so that the whole policy applies.
+        """
+        return await self._link.call(
+            "skerry.v1.InstanceService/UpdateInstance",
+            {
+                "instanceId": instance_id or None,
+                "timeoutS": timeout_s or None,
+                "networkFilter": network_filter,
+                "clearNetworkFilter": clear_network_filter or None,
+            },
+            m.UpdateInstanceResponse,
+        )
+
+    async def pause_instance(
+        self,
+        *,
+        instance_id: str = "",
+    ) -> m.PauseInstanceResponse:
+        """PauseInstance suspends all processes. They keep their memory, and the timeout still runs."""
+        return await self._link.call(
+            "skerry.v1.InstanceService/PauseInstance",
+            {
+                "instanceId": instance_id or None,
+            },
+            m.PauseInstanceResponse,
+        )
+
+    async def resume_instance(
+        self,
+        *,
+        instance_id: str = "",
+        timeout_s: int = 0,
+    ) -> m.ResumeInstanceResponse:
+        """ResumeInstance continues a paused instance, or starts a stopped one with its files.
+
+        timeout_s: Stop this many seconds from now. 0: a paused instance keeps its timeout, and a stopped
+            one gets that of its spec.
+        """
+        return await self._link.call(
+            "skerry.v1.InstanceService/ResumeInstance",
+            {
+                "instanceId": instance_id or None,
+                "timeoutS": timeout_s or None,
+            },
+            m.ResumeInstanceResponse,
+        )
+
+    async def stop_instance(
+        self,
+        *,
+        instance_id: str = "",
+        reason: str = "",
+    ) -> m.StopInstanceResponse:
+        """StopInstance ends all processes and keeps the files.
+
+        reason: Becomes the instance's detail. At most 1000 bytes.
+        """
+        return await self._link.call(
+            "skerry.v1.InstanceService/StopInstance",
+            {
+                "instanceId": instance_id or None,
+                "reason": reason or None,
+            },
+            m.StopInstanceResponse,
+        )
+
+    async def delete_instance(
+        self,
+        *,
+        instance_id: str = "",
+    ) -> m.DeleteInstanceResponse:
+        """DeleteInstance stops an instance and removes its files."""
+        return await self._link.call(
+            "skerry.v1.InstanceService/DeleteInstance",
+            {
+                "instanceId": instance_id or None,
+            },
+            m.DeleteInstanceResponse,
+        )
+
+    async def snapshot_instance(
+        self,
+        *,
+        instance_id: str = "",
+        name: str = "",
+        config: m.ImageConfig | None = None,
+    ) -> m.SnapshotInstanceResponse:
+        """SnapshotInstance stores the instance's files as a new image. A running instance is
+        paused meanwhile.
+
+        name: Name of the new image, NAME or NAME:TAG. It replaces the agent's image of that name.
+            An image without a name can be evicted once nothing uses it.
+        config: Replaces the image's configuration. Unset: that of the instance's image.
+        """
+        return await self._link.call(
+            "skerry.v1.InstanceService/SnapshotInstance",
+            {
+                "instanceId": instance_id or None,
+                "name": name or None,
+                "config": config,
+            },
+            m.SnapshotInstanceResponse,
+        )
+
+    async def fork_instance(
+        self,
+        *,
+        instance_id: str = "",
+        count: int = 0,
+        runner: str = "",
+        labels: Mapping[str, str] | None = None,
+        timeout_s: int = 0,
+        idempotency_key: str = "",
+        first_use: bool = False,
+        wait_ms: int | None = None,
+    ) -> m.ForkInstanceResponse:
+        """ForkInstance starts new instances from a snapshot. They get the files, not the processes.
+
+        count: 1..256; 0: 1.
+        runner: Runner of the forks. Empty: the instance's, as far as it has capacity.
+        labels: Added to the instance's labels.
+        timeout_s: 0: that of the instance's spec.
+        idempotency_key: The same key from the same agent gives the same forks.
+        first_use: See StartInstanceRequest.
+        """
+        return await self._link.start(
+            "skerry.v1.InstanceService/ForkInstance",
+            {
+                "instanceId": instance_id or None,
+                "count": count or None,
+                "runner": runner or None,
+                "labels": labels or None,
+                "timeoutS": timeout_s or None,
+                "idempotencyKey": idempotency_key or None,
+                "firstUse": first_use or None,
+                "waitMs": wait_ms,
+            },
+            m.ForkInstanceResponse,
         )
 
 
@@ -2680,7 +3116,10 @@ class AsyncCalls:
         self.executions = ExecutionService(link)
         self.files = FileService(link)
         self.forks = ForkService(link)
+        self.images = ImageService(link)
         self.inbox = InboxService(link)
+        self.instancefiles = InstanceFileService(link)
+        self.instances = InstanceService(link)
         self.npu = NPUService(link)
         self.outputs = OutputService(link)
         self.progress = ProgressService(link)

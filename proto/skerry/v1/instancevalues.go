@@ -1,0 +1,10 @@
+package skerryv1
+
+// States of an instance.
+const (
+	InstanceStarting = "starting"
+	InstanceRunning  = "running"
+	InstancePaused   = "paused"
+	InstanceStopped  = "stopped"
+	InstanceFailed   = "failed"
+)
