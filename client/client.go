@@ -19,26 +19,29 @@ import (
 
 // Client has the API's services. Create it with [New]. It is safe for concurrent use.
 type Client struct {
-	Agents       skerryv1connect.AgentServiceClient
-	Artifacts    skerryv1connect.ArtifactServiceClient
-	Cluster      skerryv1connect.ClusterServiceClient
-	Defaults     skerryv1connect.DefaultsServiceClient
-	Deletions    skerryv1connect.DeletionServiceClient
-	Environments skerryv1connect.EnvironmentServiceClient
-	Executions   skerryv1connect.ExecutionServiceClient
-	Files        skerryv1connect.FileServiceClient
-	Forks        skerryv1connect.ForkServiceClient
-	Inbox        skerryv1connect.InboxServiceClient
-	Joins        skerryv1connect.JoinServiceClient
-	NPU          skerryv1connect.NPUServiceClient
-	Outputs      skerryv1connect.OutputServiceClient
-	Runners      skerryv1connect.RunnerServiceClient
-	Timers       skerryv1connect.TimerServiceClient
-	Tokens       skerryv1connect.TokenServiceClient
-	Transfers    skerryv1connect.TransferServiceClient
-	Volumes      skerryv1connect.VolumeServiceClient
-	Work         skerryv1connect.WorkServiceClient
-	Workspaces   skerryv1connect.WorkspaceServiceClient
+	Agents        skerryv1connect.AgentServiceClient
+	Artifacts     skerryv1connect.ArtifactServiceClient
+	Cluster       skerryv1connect.ClusterServiceClient
+	Defaults      skerryv1connect.DefaultsServiceClient
+	Deletions     skerryv1connect.DeletionServiceClient
+	Environments  skerryv1connect.EnvironmentServiceClient
+	Executions    skerryv1connect.ExecutionServiceClient
+	Files         skerryv1connect.FileServiceClient
+	Forks         skerryv1connect.ForkServiceClient
+	Images        skerryv1connect.ImageServiceClient
+	Inbox         skerryv1connect.InboxServiceClient
+	InstanceFiles skerryv1connect.InstanceFileServiceClient
+	Instances     skerryv1connect.InstanceServiceClient
+	Joins         skerryv1connect.JoinServiceClient
+	NPU           skerryv1connect.NPUServiceClient
+	Outputs       skerryv1connect.OutputServiceClient
+	Runners       skerryv1connect.RunnerServiceClient
+	Timers        skerryv1connect.TimerServiceClient
+	Tokens        skerryv1connect.TokenServiceClient
+	Transfers     skerryv1connect.TransferServiceClient
+	Volumes       skerryv1connect.VolumeServiceClient
+	Work          skerryv1connect.WorkServiceClient
+	Workspaces    skerryv1connect.WorkspaceServiceClient
 
 	transport *transport
 	doer      *http.Client
@@ -64,27 +67,30 @@ func New(cfg Config) (*Client, error) {
 	endpoints := splitEndpoints(cfg.Endpoint)
 	retry := connect.WithInterceptors(failover.RepeatStarts(len(endpoints)))
 	return &Client{
-		Agents:       skerryv1connect.NewAgentServiceClient(doer, endpoints[0], retry),
-		Artifacts:    skerryv1connect.NewArtifactServiceClient(doer, endpoints[0], retry),
-		Cluster:      skerryv1connect.NewClusterServiceClient(doer, endpoints[0], retry),
-		Defaults:     skerryv1connect.NewDefaultsServiceClient(doer, endpoints[0], retry),
-		Deletions:    skerryv1connect.NewDeletionServiceClient(doer, endpoints[0], retry),
-		Environments: skerryv1connect.NewEnvironmentServiceClient(doer, endpoints[0], retry),
-		Executions:   skerryv1connect.NewExecutionServiceClient(doer, endpoints[0], retry),
-		Files:        skerryv1connect.NewFileServiceClient(doer, endpoints[0], retry),
-		Forks:        skerryv1connect.NewForkServiceClient(doer, endpoints[0], retry),
-		Inbox:        skerryv1connect.NewInboxServiceClient(doer, endpoints[0], retry),
-		Joins:        skerryv1connect.NewJoinServiceClient(doer, endpoints[0], retry),
-		NPU:          skerryv1connect.NewNPUServiceClient(doer, endpoints[0], retry),
-		Outputs:      skerryv1connect.NewOutputServiceClient(doer, endpoints[0], retry),
-		Runners:      skerryv1connect.NewRunnerServiceClient(doer, endpoints[0], retry),
-		Timers:       skerryv1connect.NewTimerServiceClient(doer, endpoints[0], retry),
-		Tokens:       skerryv1connect.NewTokenServiceClient(doer, endpoints[0], retry),
-		Transfers:    skerryv1connect.NewTransferServiceClient(doer, endpoints[0], retry),
-		Volumes:      skerryv1connect.NewVolumeServiceClient(doer, endpoints[0], retry),
-		Work:         skerryv1connect.NewWorkServiceClient(doer, endpoints[0], retry),
-		Workspaces:   skerryv1connect.NewWorkspaceServiceClient(doer, endpoints[0], retry),
-		transport:    t, doer: doer, baseURL: endpoints[0], retry: retry,
+		Agents:        skerryv1connect.NewAgentServiceClient(doer, endpoints[0], retry),
+		Artifacts:     skerryv1connect.NewArtifactServiceClient(doer, endpoints[0], retry),
+		Cluster:       skerryv1connect.NewClusterServiceClient(doer, endpoints[0], retry),
+		Defaults:      skerryv1connect.NewDefaultsServiceClient(doer, endpoints[0], retry),
+		Deletions:     skerryv1connect.NewDeletionServiceClient(doer, endpoints[0], retry),
+		Environments:  skerryv1connect.NewEnvironmentServiceClient(doer, endpoints[0], retry),
+		Executions:    skerryv1connect.NewExecutionServiceClient(doer, endpoints[0], retry),
+		Files:         skerryv1connect.NewFileServiceClient(doer, endpoints[0], retry),
+		Forks:         skerryv1connect.NewForkServiceClient(doer, endpoints[0], retry),
+		Inbox:         skerryv1connect.NewInboxServiceClient(doer, endpoints[0], retry),
+		Images:        skerryv1connect.NewImageServiceClient(doer, endpoints[0], retry),
+		InstanceFiles: skerryv1connect.NewInstanceFileServiceClient(doer, endpoints[0], retry),
+		Instances:     skerryv1connect.NewInstanceServiceClient(doer, endpoints[0], retry),
+		Joins:         skerryv1connect.NewJoinServiceClient(doer, endpoints[0], retry),
+		NPU:           skerryv1connect.NewNPUServiceClient(doer, endpoints[0], retry),
+		Outputs:       skerryv1connect.NewOutputServiceClient(doer, endpoints[0], retry),
+		Runners:       skerryv1connect.NewRunnerServiceClient(doer, endpoints[0], retry),
+		Timers:        skerryv1connect.NewTimerServiceClient(doer, endpoints[0], retry),
+		Tokens:        skerryv1connect.NewTokenServiceClient(doer, endpoints[0], retry),
+		Transfers:     skerryv1connect.NewTransferServiceClient(doer, endpoints[0], retry),
+		Volumes:       skerryv1connect.NewVolumeServiceClient(doer, endpoints[0], retry),
+		Work:          skerryv1connect.NewWorkServiceClient(doer, endpoints[0], retry),
+		Workspaces:    skerryv1connect.NewWorkspaceServiceClient(doer, endpoints[0], retry),
+		transport:     t, doer: doer, baseURL: endpoints[0], retry: retry,
 	}, nil
 }
 

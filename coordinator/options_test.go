@@ -3,7 +3,9 @@ package coordinator
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -26,6 +28,9 @@ func TestDefaultsReachEveryRouteAndOldRunnersRefuseThem(t *testing.T) {
 		{set, `{"defaults":{"memory":"lots"}}`, problem.InvalidArgument, "defaults.memory"},
 		{set, `{"defaults":{"checkpointEvery":"1ms"}}`, problem.InvalidArgument, "defaults.checkpointEvery"},
 		{set, `{"unset":["colour"]}`, problem.InvalidArgument, "unset[0]"},
+		{set, `{"defaults":{"instance":"mine"}}`, problem.InvalidArgument, "defaults.instance"},
+		{set, `{"defaults":{"instance":"` + ids.New(ids.Instance, 9, time.Now()).String() + `"}}`, "", "in_"},
+		{"ExecutionService/RunShell", `{"command":"true"}`, "", "ex_"}, // that default is for MCP tools
 		{set, `{"defaults":{"live":true}}`, "", "live"},
 		{set, `{"defaults":{"concurrent":true}}`, "", "live"},
 		{"ExecutionService/RunShell", `{"command":"true"}`, refused, "options.concurrent"},

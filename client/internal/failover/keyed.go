@@ -20,30 +20,30 @@ const electionWait = 20 * time.Second
 // keyedCall marks the context of a call that RepeatStarts can send again.
 type keyedCall struct{}
 
-// RepeatStarts gives each call that starts a command an idempotency key, and
-// sends it again if its endpoint fails. The command runs at most once.
+// RepeatStarts gives each call that starts a command or instances an idempotency
+// key, and sends it again if its endpoint fails. It takes effect at most once.
 func RepeatStarts(endpoints int) connect.UnaryInterceptorFunc {
 	return func(next connect.UnaryFunc) connect.UnaryFunc {
 		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 			if endpoints < 2 {
 				return next(ctx, req)
 			}
-			req, o := copyStart(req)
-			if o == nil {
+			req, key, firstUse := copyStart(req)
+			if key == nil {
 				return next(ctx, req)
 			}
-			if o.IdempotencyKey == "" {
-				o.IdempotencyKey, o.FirstUse = "cli-"+rand.Text(), true
+			if *key == "" {
+				*key, *firstUse = "cli-"+rand.Text(), true
 			}
 			ctx = context.WithValue(ctx, keyedCall{}, true)
 			res, err := next(ctx, req)
 			if !errors.Is(err, errLost) && problem.Of(err).GetReason() != problem.OutcomeUnknown || ctx.Err() != nil {
 				return res, err
 			}
-			o.FirstUse = false
+			*firstUse = false
 			if res, err = untilElected(ctx, func() (connect.AnyResponse, error) { return next(ctx, req) }); err != nil {
 				return nil, problem.Connect(problem.New(connect.CodeUnknown, problem.OutcomeUnknown,
-					fmt.Sprintf("repeat the call with the idempotency key %s; it runs at most once", o.IdempotencyKey),
+					fmt.Sprintf("repeat the call with the idempotency key %s; it runs at most once", *key),
 					"the response was lost, and a retry failed: %v", err).Retry())
 			}
 			return res, nil
@@ -51,22 +51,32 @@ func RepeatStarts(endpoints int) connect.UnaryInterceptorFunc {
 	}
 }
 
-// copyStart copies a request that starts a command, and returns the copy's options.
+// copyStart copies a request that starts something, and returns the copy's key fields.
 // A key left in the caller's request would suppress its next command.
-func copyStart(req connect.AnyRequest) (connect.AnyRequest, *skerryv1.RunOptions) {
+func copyStart(req connect.AnyRequest) (_ connect.AnyRequest, key *string, firstUse *bool) {
 	switch r := req.(type) {
 	case *connect.Request[skerryv1.RunShellRequest]:
 		own := *r
 		own.Msg = &skerryv1.RunShellRequest{Options: &skerryv1.RunOptions{}}
 		proto.Merge(own.Msg, r.Msg)
-		return &own, own.Msg.Options
+		return &own, &own.Msg.Options.IdempotencyKey, &own.Msg.Options.FirstUse
 	case *connect.Request[skerryv1.RunCommandRequest]:
 		own := *r
 		own.Msg = &skerryv1.RunCommandRequest{Options: &skerryv1.RunOptions{}}
 		proto.Merge(own.Msg, r.Msg)
-		return &own, own.Msg.Options
+		return &own, &own.Msg.Options.IdempotencyKey, &own.Msg.Options.FirstUse
+	case *connect.Request[skerryv1.StartInstanceRequest]:
+		own := *r
+		own.Msg = &skerryv1.StartInstanceRequest{}
+		proto.Merge(own.Msg, r.Msg)
+		return &own, &own.Msg.IdempotencyKey, &own.Msg.FirstUse
+	case *connect.Request[skerryv1.ForkInstanceRequest]:
+		own := *r
+		own.Msg = &skerryv1.ForkInstanceRequest{}
+		proto.Merge(own.Msg, r.Msg)
+		return &own, &own.Msg.IdempotencyKey, &own.Msg.FirstUse
 	}
-	return req, nil
+	return req, nil, nil
 }
 
 // untilElected retries for up to electionWait. If the failed endpoint was the

@@ -23,6 +23,7 @@ func Apply(agent *raftlogv1.Agent, options proto.Message) (filled []string) {
 		return nil
 	}
 	d, m := Of(agent), options.ProtoReflect()
+	d.Instance = "" // only the MCP adapter knows which commands are the agent's own, and which are workers
 	if readsHistory(options) {
 		d.Live = nil
 	}

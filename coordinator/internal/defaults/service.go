@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/internal/resources"
 	"skerry.internal/internal/units"
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -106,6 +107,9 @@ func validate(d *skerryv1.AgentDefaults) error {
 	}
 	if every, err := units.ParseDuration(cmp.Or(d.GetCheckpointEvery(), "0")); err != nil || every != 0 && every < time.Second {
 		return problem.Invalid("defaults.checkpointEvery", "use a duration such as 10m", "%.64q is not a duration of at least 1s", d.GetCheckpointEvery())
+	}
+	if _, err := ids.Parse(ids.Instance, d.GetInstance()); d.GetInstance() != "" && err != nil {
+		return problem.Invalid("defaults.instance", "use an ID from skerry instance list", "%.64q is not the ID of an instance", d.GetInstance())
 	}
 	_, err := resources.Parse("defaults.", d)
 	return cmp.Or(err, resources.CheckShellMode("defaults.", d.GetShellMode()))

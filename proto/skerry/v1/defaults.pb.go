@@ -34,8 +34,11 @@ type AgentDefaults struct {
 	Shm             string   `protobuf:"bytes,7,opt,name=shm,proto3" json:"shm,omitempty"`
 	Volumes         []string `protobuf:"bytes,8,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	ShellMode       string   `protobuf:"bytes,9,opt,name=shell_mode,json=shellMode,proto3" json:"shell_mode,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// ID of the instance in which the MCP tools for commands and files work. Other clients
+	// ignore it.
+	Instance      string `protobuf:"bytes,10,opt,name=instance,proto3" json:"instance,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AgentDefaults) Reset() {
@@ -127,6 +130,13 @@ func (x *AgentDefaults) GetVolumes() []string {
 func (x *AgentDefaults) GetShellMode() string {
 	if x != nil {
 		return x.ShellMode
+	}
+	return ""
+}
+
+func (x *AgentDefaults) GetInstance() string {
+	if x != nil {
+		return x.Instance
 	}
 	return ""
 }
@@ -347,7 +357,7 @@ var File_skerry_v1_defaults_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_defaults_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/defaults.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"\xd1\x02\n" +
+	"\x18skerry/v1/defaults.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"\xac\x03\n" +
 	"\rAgentDefaults\x12#\n" +
 	"\n" +
 	"concurrent\x18\x01 \x01(\bH\x00R\n" +
@@ -360,7 +370,9 @@ const file_skerry_v1_defaults_proto_rawDesc = "" +
 	"\x03shm\x18\a \x01(\tR\x03shm\x12\x18\n" +
 	"\avolumes\x18\b \x03(\tR\avolumes\x12\x1d\n" +
 	"\n" +
-	"shell_mode\x18\t \x01(\tR\tshellModeB\r\n" +
+	"shell_mode\x18\t \x01(\tR\tshellMode\x12Y\n" +
+	"\binstance\x18\n" +
+	" \x01(\tB=\xea\x84\x1c9\x1a7instance in which run_shell and the MCP file tools workR\binstanceB\r\n" +
 	"\v_concurrentB\a\n" +
 	"\x05_liveB\x12\n" +
 	"\x10_persistent_home\"/\n" +

@@ -342,6 +342,10 @@ class AgentDefaults(Message):
 
     shell_mode: str = ""
 
+    instance: str = ""
+    """ID of the instance in which the MCP tools for commands and files work. Other clients
+    ignore it."""
+
 
 class GetAgentDefaultsResponse(Message):
     """GetAgentDefaultsResponse."""
