@@ -169,3 +169,33 @@ func TestSilenceWithoutAlternative(t *testing.T) {
 		})
 	}
 }
+
+func TestRepeatedInstanceStartsKeepTheirKey(t *testing.T) {
+	type keyed interface {
+		proto.Message
+		GetIdempotencyKey() string
+		GetFirstUse() bool
+	}
+	for name, first := range map[string]keyed{"start": &skerryv1.StartInstanceRequest{}, "fork": &skerryv1.ForkInstanceRequest{}} {
+		synctest.Test(t, func(t *testing.T) {
+			n, second := &network{onCall: "resets"}, proto.Clone(first).(keyed)
+			doer := &http.Client{Transport: New([]string{"http://a", "http://b"}, n)}
+			instances := skerryv1connect.NewInstanceServiceClient(doer, "http://a", connect.WithInterceptors(RepeatStarts(2)))
+			var err error
+			if name == "start" {
+				_, err = instances.StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{}))
+			} else {
+				_, err = instances.ForkInstance(t.Context(), connect.NewRequest(&skerryv1.ForkInstanceRequest{}))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(proto.Unmarshal(n.bodies[0], first), proto.Unmarshal(n.bodies[1], second)); err != nil {
+				t.Fatal(err)
+			}
+			if first.GetIdempotencyKey() == "" || first.GetIdempotencyKey() != second.GetIdempotencyKey() || !first.GetFirstUse() || second.GetFirstUse() {
+				t.Errorf("%s sent %v, then %v", name, first, second)
+			}
+		})
+	}
+}

@@ -41,13 +41,16 @@ var argumentSources = map[string][]source{
 	"daemon list": {runnerNames}, "daemon reload": {runnerNames}, "debug bundle": {runnerNames},
 	"approval approve": {approvalIDs}, "approval deny": {approvalIDs},
 	"workspace delete": {workspaceIDs}, "workspace delete-branch": {nothing}, "deletion undo": {deletionIDs}, "agent purge": {agentNames}, "agent cancel": {agentNames},
+	"instance show": {instanceIDs}, "instance renew": {instanceIDs}, "instance network": {instanceIDs}, "instance pause": {instanceIDs}, "instance resume": {instanceIDs},
+	"instance snapshot": {instanceIDs}, "instance fork": {instanceIDs}, "instance stop": {instanceIDs}, "instance delete": {instanceIDs}, "instance ls": {instanceIDs},
+	"image list": {imageNames}, "image tag": {imageNames}, "image delete": {imageNames},
 	"timer cancel":  {timerIDs},
 	"agent archive": {agentNames}, "agent defaults": {agentNames}, "agent fork": {nothing},
 }
 
 // flagSources has what the values of flags are, wherever these stand.
 var flagSources = map[string]source{"runner": runnerNames, "to": runnerNames, "runner-scope": runnerNames, "workspace": workspaceIDs, "snapshot": snapshotIDs, "env": environmentIDs, "base": environmentIDs,
-	"join": executionIDs(skerryv1.StateRunning), "execution": executionIDs(skerryv1.StateRunning)}
+	"instance": instanceIDs, "image": imageNames, "join": executionIDs(skerryv1.StateRunning), "execution": executionIDs(skerryv1.StateRunning)}
 
 // completeFrom lets shells complete names, ids and paths of the cluster.
 func completeFrom(a *app, c *cobra.Command) {

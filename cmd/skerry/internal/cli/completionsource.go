@@ -207,3 +207,21 @@ func deletionIDs(ctx context.Context, c *client.Client, _ completing) ([]cobra.C
 		}
 	})
 }
+
+func instanceIDs(ctx context.Context, c *client.Client, _ completing) ([]cobra.Completion, error) {
+	return offered(ctx, c.Instances.ListInstances, &skerryv1.ListInstancesRequest{}, func(res *skerryv1.ListInstancesResponse, add func(string, ...string)) {
+		for _, in := range res.Instances {
+			add(in.Id, in.State, in.GetSpec().GetImage())
+		}
+	})
+}
+
+func imageNames(ctx context.Context, c *client.Client, _ completing) ([]cobra.Completion, error) {
+	return offered(ctx, c.Images.ListImages, &skerryv1.ListImagesRequest{}, func(res *skerryv1.ListImagesResponse, add func(string, ...string)) {
+		for _, m := range res.Images {
+			for _, name := range m.Names {
+				add(name, short(m.Id))
+			}
+		}
+	})
+}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -26,7 +27,7 @@ func execList(a *app) *cobra.Command {
 				defer a.warnUnreachable(res.UnreachableRunners)
 				rows := [][]string{{"ID", "STATE", "VERDICT", "AGENT", "RUNNER", "ACCEPTED", "COMMAND"}}
 				for _, e := range res.Executions {
-					rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), commandText(e.Command) + waitingSuffix(e)})
+					rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), placeText(e.Command) + commandText(e.Command) + waitingSuffix(e)})
 				}
 				return a.page(rows, res.NextPageToken)
 			})
@@ -39,6 +40,14 @@ func execList(a *app) *cobra.Command {
 	pageFlag(c, &req.PageToken)
 	choices(c, "state", skerryv1.StateQueued, skerryv1.StateRunning, skerryv1.StateCompleted, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown)
 	return c
+}
+
+// placeText names the instance and user of a command, if it has them.
+func placeText(c *skerryv1.Command) string {
+	if c.GetInstance() == "" {
+		return ""
+	}
+	return "[" + strings.TrimPrefix(c.User+"@"+c.Instance, "@") + "] "
 }
 
 func execStatus(a *app) *cobra.Command {
@@ -70,10 +79,13 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 	t := e.GetTimes()
 	rows := [][]string{
 		{"id", e.Id}, {"state", e.State}, {"verdict", display.VerdictText(e)}, {"detail", display.OrDash(e.GetVerdict().GetDetail())},
-		{"command", commandText(e.Command)}, {"agent", e.Agent}, {"runner", e.Runner}, {"workspace", e.Workspace}, {"tier", e.Tier}, {"backend", e.Backend},
+		{"command", commandText(e.Command)}, {"agent", e.Agent}, {"runner", e.Runner}, {"workspace", display.OrDash(e.Workspace)}, {"tier", e.Tier}, {"backend", e.Backend},
 		{"accepted", display.Stamp(t.GetAccepted())}, {"started", display.Stamp(t.GetStarted())}, {"ended", display.Stamp(t.GetEnded())},
 		{"snapshot", display.OrDash(e.GetSnapshot().GetDigest())}, {"parent", display.OrDash(e.GetSnapshot().GetParent())},
 		{"changes", fmt.Sprintf("%d created, %d modified, %d deleted", e.GetChanges().GetCreatedCount(), e.GetChanges().GetModifiedCount(), e.GetChanges().GetDeletedCount())},
+	}
+	if c := e.GetCommand(); c.GetInstance() != "" {
+		rows = append(rows, []string{"instance", c.Instance}, []string{"user", display.OrDash(c.User)})
 	}
 	if lost := notStored(e.GetSnapshot()); lost != "" {
 		rows = append(rows, []string{"not stored", lost})

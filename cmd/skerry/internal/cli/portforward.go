@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,12 +10,14 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -23,10 +26,10 @@ import (
 func portForwardCommand(a *app) *cobra.Command {
 	var address string
 	c := &cobra.Command{
-		Use: "port-forward EXECUTION [LOCAL:]PORT", Short: "Forward a local port into an execution's sandbox",
+		Use: "port-forward EXECUTION [LOCAL:]PORT", Short: "Forward a local port into an execution's sandbox or an instance",
 		Long: "Forward a local port to PORT on the sandbox's loopback interface. This also works for sandboxes without network access.\n" +
-			"LOCAL defaults to PORT; 0 picks a free port. Forwarding stops when the execution ends or you interrupt it.",
-		Example: "  skerry port-forward ex_01... 8888\n  skerry port-forward ex_01... 6007:6006",
+			"LOCAL defaults to PORT; 0 picks a free port. EXECUTION may be the ID of an instance. Forwarding stops when it ends or you interrupt it.",
+		Example: "  skerry port-forward ex_01... 8888\n  skerry port-forward in_01... 6007:6006",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			local, remote, err := parsePorts(args[1])
@@ -74,12 +77,12 @@ func portForward(ctx context.Context, a *app, id, address string, port uint32) e
 	if err != nil {
 		return err
 	}
-	e, err := c.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: id}))
-	if err != nil {
-		return err
+	what := "execution"
+	if isInstance(id) {
+		what = "instance"
 	}
-	if skerryv1.Terminal(e.Msg.Execution.State) {
-		return fmt.Errorf("execution %s has ended", id)
+	if ended, err := hasEnded(ctx, c, id, 0); err != nil || ended {
+		return cmp.Or(err, fmt.Errorf("%s %s has ended", what, id))
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
@@ -93,7 +96,7 @@ func portForward(ctx context.Context, a *app, id, address string, port uint32) e
 	go f.watch(ctx, c)
 	f.accept(ctx, listener)
 	if errors.Is(context.Cause(ctx), errEnded) {
-		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s has ended\n", id)
+		_, _ = fmt.Fprintf(a.stderr, "skerry: %s %s has ended\n", what, id)
 	}
 	return nil
 }
@@ -102,18 +105,30 @@ func portForward(ctx context.Context, a *app, id, address string, port uint32) e
 // while do not.
 func (f *forwarder) watch(ctx context.Context, c *client.Client) {
 	for {
-		var wait uint32 = maxWaitMS
-		res, err := c.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: f.id, WaitMs: &wait}))
-		switch {
+		switch ended, err := hasEnded(ctx, c, f.id, maxWaitMS); {
 		case ctx.Err() != nil:
 			return
-		case err == nil && skerryv1.Terminal(res.Msg.Execution.State):
+		case ended:
 			f.leave(errEnded)
 			return
 		case err != nil && !pause.For(ctx, resumePause):
 			return
 		}
 	}
+}
+
+// hasEnded reports whether an execution or an instance has ended. It waits at most waitMS for that.
+func hasEnded(ctx context.Context, c *client.Client, id string, waitMS uint32) (bool, error) {
+	if !isInstance(id) {
+		res, err := c.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: id, WaitMs: &waitMS}))
+		return err == nil && skerryv1.Terminal(res.Msg.Execution.State), err
+	}
+	pause.For(ctx, min(time.Duration(waitMS)*time.Millisecond, time.Second)) // GetInstance waits only for a start
+	res, err := c.Instances.GetInstance(ctx, connect.NewRequest(&skerryv1.GetInstanceRequest{InstanceId: id}))
+	if err != nil {
+		return connect.CodeOf(err) == connect.CodeNotFound, err
+	}
+	return instanceio.Started(res.Msg.Instance) != nil, nil
 }
 
 // accept serves until ctx ends, and returns when all connections are closed.

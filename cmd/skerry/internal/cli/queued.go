@@ -42,5 +42,8 @@ func awaited(e *skerryv1.Execution) string {
 	if e.WaitingFor != "" {
 		return display.OneLine(e.WaitingFor)
 	}
+	if e.GetCommand().GetInstance() != "" {
+		return "its instance's runner; see: skerry exec list"
+	}
 	return "the workspace, which another execution holds; see: skerry exec list"
 }

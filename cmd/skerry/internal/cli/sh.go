@@ -32,13 +32,13 @@ func (f *runFlags) register(c *cobra.Command) {
 	flags := c.Flags()
 	f.interactiveFlags.register(flags)
 	optionFlags(c, &f.request)
-	flags.DurationVar(&f.wait, "wait", 30*time.Second, "maximum time to wait, unlimited by default with -i or -t; then skerry exits with 124 and the command continues")
+	flags.DurationVar(&f.wait, "wait", 30*time.Second, "maximum time to wait, unlimited by default with -i, -t or --instance; then skerry exits with 124 and the command continues")
 	flags.BoolVar(&f.background, "background", false, "do not wait; print the execution's ID")
 	flags.DurationVar(&f.timeout, "timeout", 0, "wall-clock limit of the command (default: the runner's)")
 	flags.StringVar(&f.request.Runner, "runner", "", "runner to use (default: the agent's current runner)")
 	flags.StringArrayVar(&f.request.RunnerSelector, "runner-label", nil, "label selector for the agent's first runner: k=v, k!=v or \"k in (v, w)\" (repeatable)")
 	flags.StringVar(&f.request.IdempotencyKey, "idempotency-key", "", "run at most once for this key")
-	flags.StringVar(&f.request.Cwd, "cwd", "", "working directory, relative to the workspace")
+	flags.StringVar(&f.request.Cwd, "cwd", "", "working directory, relative to the workspace, or any path in an instance")
 	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE (repeatable), or the name or ID of an environment to use (see skerry env list)")
 	flags.BoolVar(&f.stdin, "stdin", false, "send standard input, at most 1 MiB (default: the command reads nothing)")
 	flags.StringVar(&f.request.Network, "network", "", "name of a network policy, or none (default: the runner's network.default)")
@@ -56,19 +56,9 @@ func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
 		return nil, errors.New("timeout: must be at least 1s")
 	}
 	o.TimeoutS = uint32((f.timeout + time.Second - 1) / time.Second)
-	for _, pair := range f.env {
-		name, value, ok := strings.Cut(pair, "=")
-		if !ok && pair != "" && o.EnvironmentId == "" {
-			o.EnvironmentId = pair
-			continue
-		}
-		if !ok {
-			return nil, fmt.Errorf("--env: %q is neither NAME=VALUE nor the only environment; a command uses at most one", pair)
-		}
-		if o.Env == nil {
-			o.Env = map[string]string{}
-		}
-		o.Env[name] = value
+	var err error
+	if o.Env, o.EnvironmentId, err = parseEnv(f.env); err != nil {
+		return nil, err
 	}
 	if f.stdin {
 		const most = 1 << 20
@@ -84,13 +74,32 @@ func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
 	return o, nil
 }
 
+// parseEnv splits the values of --env into variables and an environment.
+func parseEnv(values []string) (variables map[string]string, environment string, _ error) {
+	for _, pair := range values {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok && pair != "" && environment == "" {
+			environment = pair
+			continue
+		}
+		if !ok {
+			return nil, "", fmt.Errorf("--env: %q is neither NAME=VALUE nor the only environment; a command uses at most one", pair)
+		}
+		if variables == nil {
+			variables = map[string]string{}
+		}
+		variables[name] = value
+	}
+	return variables, environment, nil
+}
+
 func shCommand(a *app) *cobra.Command {
 	var f runFlags
 	var script bool
 	c := &cobra.Command{
-		Use: "sh [flags] 'COMMAND' [ARG...]", Short: "Run a shell command in the agent's workspace",
-		Long:    "Run a shell command in the agent's workspace. Bash runs with -euo pipefail, so it stops at the first failure, unless --shell-mode is plain.\nWith -it, it is attached to this terminal; omit COMMAND for an interactive bash.",
-		Example: "  skerry sh -it\n  tar c data | skerry sh -i 'tar x'\n  skerry sh 'python3 analyse.py > out.csv'\n  skerry sh --background --timeout 6h ./train.sh\n  skerry sh --env env_01... 'python train.py'\n  skerry sh --network pypi 'pip install --target lib attrs'\n  skerry sh --script jobs/run.sh -- --fast",
+		Use: "sh [flags] 'COMMAND' [ARG...]", Short: "Run a shell command in the agent's workspace or an instance",
+		Long:    "Run a shell command in the agent's workspace. Bash runs with -euo pipefail, so it stops at the first failure, unless --shell-mode is plain.\nWith -it, it is attached to this terminal; omit COMMAND for an interactive bash.\nWith --instance, it runs there in plain bash, or else sh, and its background processes stay.",
+		Example: "  skerry sh -it\n  tar c data | skerry sh -i 'tar x'\n  skerry sh 'python3 analyse.py > out.csv'\n  skerry sh --background --timeout 6h ./train.sh\n  skerry sh --env env_01... 'python train.py'\n  skerry sh --network pypi 'pip install --target lib attrs'\n  skerry sh --script jobs/run.sh -- --fast\n  skerry sh --instance in_01... --user root --cwd /srv 'make install'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if f.terminal && !script {
 				return nil
@@ -129,7 +138,11 @@ func interactiveShell(ctx context.Context, c *client.Client, o *skerryv1.RunOpti
 		}
 		o.Env["PS1"] = `skerry:\w\$ `
 	}
-	res, err := c.Executions.RunCommand(ctx, connect.NewRequest(&skerryv1.RunCommandRequest{Program: "/bin/bash", Args: []string{"--noprofile", "--norc", "-i"}, Options: o}))
+	req := &skerryv1.RunCommandRequest{Program: "/bin/bash", Args: []string{"--noprofile", "--norc", "-i"}, Options: o}
+	if o.Instance != "" { // an image may lack bash
+		req.Program, req.Args = "/bin/sh", []string{"-c", "command -v bash >/dev/null && exec bash -i; exec /bin/sh -i"}
+	}
+	res, err := c.Executions.RunCommand(ctx, connect.NewRequest(req))
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +152,7 @@ func interactiveShell(ctx context.Context, c *client.Client, o *skerryv1.RunOpti
 func runCommand(a *app) *cobra.Command {
 	var f runFlags
 	c := &cobra.Command{
-		Use: "run [flags] -- PROG [ARG...]", Short: "Run a program without a shell in the agent's workspace",
+		Use: "run [flags] -- PROG [ARG...]", Short: "Run a program without a shell in the agent's workspace or an instance",
 		Example: "  skerry run -- python3 analyse.py --input data.csv",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -174,6 +187,9 @@ func start(ctx context.Context, a *app, f *runFlags, call submit) error {
 			return err
 		}
 		o.Interactive = f.interactiveFlags.options(a)
+	}
+	if o.Instance != "" && !f.set.Changed("wait") {
+		f.wait = unlimitedWait
 	}
 	deadline := time.Now().Add(f.wait)
 	// With --json the answer is held back; else the output is followed as it comes.
@@ -214,6 +230,8 @@ func start(ctx context.Context, a *app, f *runFlags, call submit) error {
 }
 
 const maxWaitMS = 30_000
+
+const unlimitedWait = 10 * 365 * 24 * time.Hour
 
 func waitMS(d time.Duration) uint32 {
 	return uint32(min(max(d.Milliseconds(), 0), maxWaitMS))

@@ -19,6 +19,7 @@ var spellings = map[string]string{
 	"approvalTools": "require-approval", "artifact": "NAME", "baseVersionId": "base", "before": "REVISION", "after": "after REVISION", "clusterId": "FILE", "conflict": "overwrite",
 	"configPath": "config", "content": "LOCAL TEXT", "data": "LOCAL", "deniedTools": "deny-tool", "environmentId": "env ENV", "executionId": "execution ID EXECUTION",
 	"fileLimit": "limit", "fileState": "files", "firstDay": "from", "idempotencyKey": "idempotency-key key", "intervalS": "every", "keepSnapshots": "keep",
+	"hosts": "allow-host", "instanceId": "instance ID",
 	"lastDay": "through", "mappings": "SOURCE_WS", "migrateTo": "to", "name": "name NAME SKILL", "networkPolicies": "network", "newString": "new", "npu": "npu chips",
 	"oldString": "old", "pageToken": "page", "parameters": "set-parameter", "path": "path PATH REMOTE", "program": "PROG", "quota": "project agent",
 	"policy": "policy tool deny-tool require-approval", "replaceAll": "all", "role": "ROLE admin runner",

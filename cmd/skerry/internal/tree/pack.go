@@ -11,12 +11,15 @@ import (
 	"os"
 	"path"
 	"slices"
+	"time"
 )
 
 // Packer collects local files and writes them as an archive.
 type Packer struct {
 	// Exclude has path.Match patterns for names to leave out, at any depth.
 	Exclude []string
+	// Times keeps modification times.
+	Times bool
 	// Bytes is the total size of the files added.
 	Bytes uint64
 	// Skipped has an error for each file that could not be packed.
@@ -29,12 +32,16 @@ type entry struct {
 	local, name string
 	mode        fs.FileMode
 	target      string
+	modified    time.Time
 }
 
 // Add adds local, described by info, and everything below it under name. It does
 // not follow the symlinks that it finds.
 func (p *Packer) Add(local, name string, info fs.FileInfo) {
 	e := entry{local: local, name: name, mode: info.Mode()}
+	if p.Times {
+		e.modified = info.ModTime()
+	}
 	var children []fs.DirEntry
 	var err error
 	switch info.Mode().Type() {
@@ -52,11 +59,24 @@ func (p *Packer) Add(local, name string, info fs.FileInfo) {
 		return
 	}
 	p.entries = append(p.entries, e)
+	p.addChildren(local, name+"/", children)
+}
+
+// AddContents adds everything below the directory local, with relative names.
+func (p *Packer) AddContents(local string) {
+	children, err := os.ReadDir(local)
+	if err != nil {
+		p.Skipped = append(p.Skipped, err)
+	}
+	p.addChildren(local, "", children)
+}
+
+func (p *Packer) addChildren(local, prefix string, children []fs.DirEntry) {
 	for _, child := range slices.DeleteFunc(children, p.excluded) {
 		if info, err := child.Info(); err != nil {
 			p.Skipped = append(p.Skipped, err)
 		} else {
-			p.Add(local+"/"+child.Name(), name+"/"+child.Name(), info)
+			p.Add(local+"/"+child.Name(), prefix+child.Name(), info)
 		}
 	}
 }
@@ -75,7 +95,7 @@ func (p *Packer) excluded(e fs.DirEntry) bool {
 func (p *Packer) Pack(w, progress io.Writer) error {
 	archive := tar.NewWriter(w)
 	for _, e := range p.entries {
-		h := &tar.Header{Typeflag: tar.TypeDir, Name: e.name, Mode: int64(e.mode.Perm()), Linkname: e.target, Format: tar.FormatGNU}
+		h := &tar.Header{Typeflag: tar.TypeDir, Name: e.name, Mode: int64(e.mode.Perm()), Linkname: e.target, ModTime: e.modified, Format: tar.FormatGNU}
 		if e.target != "" {
 			h.Typeflag = tar.TypeSymlink
 		}

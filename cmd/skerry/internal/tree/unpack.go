@@ -17,13 +17,28 @@ import (
 // directory parent. It creates symlinks but never writes through one, and
 // replaces a file only with a complete one. Modes are subject to the umask. The
 // files' content is also written to progress.
-func Unpack(r io.Reader, parent, name string, progress io.Writer) (err error) {
-	root, err := os.OpenRoot(parent)
-	if err != nil {
+func Unpack(r io.Reader, parent, name string, progress io.Writer) error {
+	return (&unpacker{top: name}).all(r, parent, progress)
+}
+
+// UnpackContents is Unpack for an archive of a directory's contents as tar writes it. It
+// also makes hard links, and returns an error for each device or pipe that it skipped.
+func UnpackContents(r io.Reader, parent, name string, progress io.Writer) (skipped []error, _ error) {
+	u := &unpacker{top: name, files: map[string]bool{}}
+	err := u.all(r, parent, progress)
+	return u.skipped, err
+}
+
+func (u *unpacker) all(r io.Reader, parent string, progress io.Writer) (err error) {
+	if u.root, err = os.OpenRoot(parent); err != nil {
 		return err
 	}
-	u := &unpacker{root: root, top: name, dirs: map[string]bool{}}
-	defer func() { err = errors.Join(err, u.restrictDirs(), root.Close()) }()
+	defer func() { err = errors.Join(err, u.restrictDirs(), u.root.Close()) }()
+	if u.dirs = map[string]bool{".": u.files != nil}; u.files != nil {
+		if err := u.mkdir(u.top, 0o777); err != nil {
+			return fmt.Errorf("%s: %w", filepath.Join(parent, u.top), err)
+		}
+	}
 	archive := tar.NewReader(r)
 	for {
 		h, err := archive.Next()
@@ -35,7 +50,7 @@ func Unpack(r io.Reader, parent, name string, progress io.Writer) (err error) {
 			return err
 		}
 		if err := u.entry(h, io.TeeReader(archive, progress)); err != nil {
-			return fmt.Errorf("%s: %w", filepath.Join(parent, name, h.Name), err)
+			return fmt.Errorf("%s: %w", filepath.Join(parent, u.top, h.Name), err)
 		}
 	}
 }
@@ -47,9 +62,15 @@ type unpacker struct {
 	dirs map[string]bool
 	// restricted are new directories that get their mode once they are filled.
 	restricted []entry
+	// files are the names that a hard link may refer to. Only UnpackContents sets it.
+	files   map[string]bool
+	skipped []error
 }
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
+	if u.files != nil {
+		h.Name = path.Clean(h.Name)
+	}
 	isTop := h.Name == "." && h.Typeflag == tar.TypeDir
 	inside := h.Name != "." && filepath.IsLocal(h.Name) && path.Clean(filepath.ToSlash(h.Name)) == h.Name && u.dirs[path.Dir(h.Name)]
 	if !isTop && !inside {
@@ -67,7 +88,18 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	case tar.TypeReg:
 		err = u.create(tmp, mode, content)
 	default:
-		return errors.New("not a regular file, directory or symlink")
+		if u.files == nil {
+			return errors.New("not a regular file, directory or symlink")
+		}
+		if h.Typeflag != tar.TypeLink || !u.files[path.Clean(h.Linkname)] {
+			u.skipped = append(u.skipped, fmt.Errorf("%s was not copied: not a regular file, directory or symlink", to))
+			return nil
+		}
+		err = u.root.Link(path.Join(u.top, h.Linkname), tmp)
+		defer func() { _ = u.root.Remove(tmp) }() // renaming a file to its own hard link keeps both
+	}
+	if u.files != nil {
+		u.files[h.Name] = h.Typeflag != tar.TypeSymlink
 	}
 	if err == nil {
 		err = u.root.Rename(tmp, to)

@@ -64,3 +64,32 @@ func FuzzUnpack(f *testing.F) {
 	f.Add("l", "d", "d/../l/f")
 	f.Fuzz(func(t *testing.T, link, dir, file string) { _ = unpackBesideVictim(t, link, "../victim", dir, file) })
 }
+
+func TestUnpackContents(t *testing.T) {
+	parent := t.TempDir()
+	if err := os.WriteFile(parent+"/victim", []byte("mine"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var data bytes.Buffer
+	archive := tar.NewWriter(&data)
+	for _, h := range []*tar.Header{
+		{Typeflag: tar.TypeDir, Name: "./d/"}, {Typeflag: tar.TypeReg, Name: "./d/f"}, {Typeflag: tar.TypeLink, Name: "same", Linkname: "./d/f"},
+		{Typeflag: tar.TypeFifo, Name: "pipe"}, {Typeflag: tar.TypeLink, Name: "stolen", Linkname: "../victim"},
+		{Typeflag: tar.TypeSymlink, Name: "up", Linkname: ".."}, {Typeflag: tar.TypeLink, Name: "stolen2", Linkname: "up/victim"},
+		{Typeflag: tar.TypeReg, Name: "up/victim"},
+	} {
+		h.Mode = 0o4755
+		if err := archive.WriteHeader(h); err != nil {
+			t.Fatal(err)
+		}
+	}
+	skipped, err := UnpackContents(&data, parent, "out", io.Discard)
+	entries, _ := os.ReadDir(parent + "/out")
+	if content, _ := os.ReadFile(parent + "/victim"); err == nil || len(skipped) != 3 || len(entries) != 3 || string(content) != "mine" {
+		t.Errorf("error %v, skipped %v, entries %v, victim %q", err, skipped, entries, content)
+	}
+	first, _ := os.Stat(parent + "/out/d/f")
+	if second, err := os.Stat(parent + "/out/same"); err != nil || !os.SameFile(first, second) || second.Mode()&os.ModeSetuid != 0 {
+		t.Errorf("the hard link is %v, %v", second, err)
+	}
+}

@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func imageCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "image", Short: "Pull, load, build and manage images", Example: "  skerry image pull registry.example/debian:12\n  skerry image list"}
+	return group(c, imagePull(a), imageLoad(a), imageList(a), imageTag(a), imageDelete(a))
+}
+
+func imagePull(a *app) *cobra.Command {
+	req := &skerryv1.PullImageRequest{}
+	c := &cobra.Command{
+		Use: "pull REFERENCE", Short: "Fetch an image from a registry and print its ID", Example: "  skerry image pull registry.example/debian:12", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Reference = args[0]
+			return call(cmd, a, c.Images.PullImage, req, func(res *skerryv1.PullImageResponse) error { return a.println(res.Image.GetId()) })
+		}),
+	}
+	c.Flags().StringVar(&req.Runner, "runner", "", "runner that stores it (default: one is chosen)")
+	return c
+}
+
+func imageLoad(a *app) *cobra.Command {
+	req := &skerryv1.UploadImageRequest{}
+	c := &cobra.Command{
+		Use: "load ARCHIVE [NAME]", Short: "Upload an OCI or Docker archive and print the image's ID", Args: cobra.RangeArgs(1, 2),
+		Long:    "Upload an OCI or Docker archive, or standard input (-), and print the image's ID. It may be compressed with gzip or zstd.\nNAME defaults to the name in the archive.",
+		Example: "  skerry image load task.tar task:1\n  docker save task:1 | skerry image load -",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			in, info, err := a.openInput(args[0])
+			if err != nil {
+				return err
+			}
+			defer func() { _ = in.Close() }()
+			req.Name = optional(args, 1)
+			shown := a.progress(args[0], info.size)
+			res, err := instanceio.Send(cmd.Context(), c.Images.UploadImage, req, io.TeeReader(in, shown),
+				func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
+			if shown.clear(); err != nil {
+				return err
+			}
+			return a.report(res, "%s\n", res.Image.GetId())
+		}),
+	}
+	c.Flags().StringVar(&req.Runner, "runner", "", "runner that stores it (default: one is chosen)")
+	return c
+}
+
+func imageList(a *app) *cobra.Command {
+	req := &skerryv1.ListImagesRequest{}
+	c := &cobra.Command{
+		Use: "list [IMAGE]", Short: "List images, newest first", Example: "  skerry image list\n  skerry image list task:1 --json", Args: cobra.MaximumNArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.Image = optional(args, 0)
+			return call(cmd, a, c.Images.ListImages, req, func(res *skerryv1.ListImagesResponse) error {
+				defer a.warnUnreachable(res.UnreachableRunners)
+				rows := [][]string{{"ID", "NAMES", "AGENT", "ARCH", "SIZE", "CREATED", "RUNNERS"}}
+				for _, m := range res.Images {
+					rows = append(rows, []string{m.Id, display.OrDash(strings.Join(m.Names, ",")), display.OrDash(m.Agent), m.Architecture,
+						display.Size(m.SizeBytes), display.Stamp(m.Created), strings.Join(m.Runners, ",")})
+				}
+				if err := a.table(rows); err != nil || !res.Truncated {
+					return err
+				}
+				_, err := fmt.Fprintln(a.stderr, "more: raise --limit, or name an image")
+				return err
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
+	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the images of all agents (admin only)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 200, at most 1000)")
+	return c
+}
+
+func imageTag(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "tag IMAGE NAME", Short: "Give an image a name", Example: "  skerry image tag task:1 task:stable", Args: cobra.ExactArgs(2),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Images.TagImage, &skerryv1.TagImageRequest{Image: args[0], Name: args[1]}, func(res *skerryv1.TagImageResponse) error {
+				return a.println(res.Image.GetId())
+			})
+		}),
+	}
+}
+
+func imageDelete(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "delete IMAGE...", Short: "Remove names or images; instances that use them continue", Args: cobra.MinimumNArgs(1),
+		Long:    "Remove names or images. Removing an image's last name removes the image, and an ID removes all its names. Instances that use it continue.",
+		Example: "  skerry image delete task:1",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			var failures []error
+			for _, image := range args {
+				if _, err := c.Images.DeleteImage(cmd.Context(), connect.NewRequest(&skerryv1.DeleteImageRequest{Image: image})); err != nil {
+					failures = append(failures, err)
+				} else if err := a.report(map[string]string{"deleted": image}, "deleted %s\n", image); err != nil {
+					return err
+				}
+			}
+			return a.failAll(failures)
+		}),
+	}
+}

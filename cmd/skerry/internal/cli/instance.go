@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func instanceCommand(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "instance", Short: "Manage long-lived sandboxes with their own root file system",
+		Example: "  id=$(skerry instance start --image registry.example/debian:12 --timeout 2h)\n  skerry sh --instance $id 'cat /etc/os-release'\n  skerry instance delete $id"}
+	return group(c, instanceStart(a), instanceList(a), instanceShow(a), instanceRenew(a), instanceNetwork(a), instancePause(a), instanceResume(a),
+		instanceSnapshot(a), instanceFork(a), instanceStop(a), instanceDelete(a), instanceCopy(a), instanceLs(a))
+}
+
+// pairsFlag adds a repeatable flag of KEY=VALUE pairs. Values may contain commas.
+func pairsFlag(c *cobra.Command, into *map[string]string, name, usage string) {
+	c.Flags().Var(pairs{into}, name, usage+", as KEY=VALUE (repeatable)")
+}
+
+type pairs struct{ into *map[string]string }
+
+// Type implements pflag.Value.
+func (pairs) Type() string { return "stringArray" }
+
+// String implements pflag.Value.
+func (p pairs) String() string { return pairsText(*p.into) }
+
+// Set implements pflag.Value.
+func (p pairs) Set(text string) error {
+	key, value, ok := strings.Cut(text, "=")
+	if !ok || key == "" {
+		return errors.New("must be KEY=VALUE")
+	}
+	if *p.into == nil {
+		*p.into = map[string]string{}
+	}
+	(*p.into)[key] = value
+	return nil
+}
+
+func pairsText(m map[string]string) string {
+	var all []string
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		all = append(all, key+"="+m[key])
+	}
+	return strings.Join(all, ",")
+}
+
+func instanceList(a *app) *cobra.Command {
+	req := &skerryv1.ListInstancesRequest{}
+	c := &cobra.Command{
+		Use: "list", Short: "List the agent's instances, newest first", Example: "  skerry instance list --label run=7 --state running", Args: cobra.NoArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.Instances.ListInstances, req, func(res *skerryv1.ListInstancesResponse) error {
+				defer a.warnUnreachable(res.UnreachableRunners)
+				rows := [][]string{{"ID", "STATE", "AGENT", "RUNNER", "IMAGE", "EXPIRES", "LABELS"}}
+				for _, in := range res.Instances {
+					rows = append(rows, []string{in.Id, in.State, in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), display.Stamp(in.Expires), display.OrDash(clip(pairsText(in.GetSpec().GetLabels())))})
+				}
+				return a.page(rows, res.NextPageToken)
+			})
+		}),
+	}
+	pairsFlag(c, &req.Labels, "label", "filter by label")
+	c.Flags().StringVar(&req.State, "state", "", "filter by state: starting, running, paused, stopped or failed")
+	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
+	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the instances of all agents (admin only)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 100, at most 1000)")
+	pageFlag(c, &req.PageToken)
+	choices(c, "state", skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed)
+	return c
+}
+
+// imageText shortens an image's ID, but not its name.
+func imageText(image string) string {
+	if strings.HasPrefix(image, "sha256:") {
+		return short(image)
+	}
+	return display.OrDash(image)
+}
+
+func instanceShow(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use: "show ID", Short: "Show one instance", Example: "  skerry instance show in_01...", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			return call(cmd, a, c.Instances.GetInstance, &skerryv1.GetInstanceRequest{InstanceId: args[0]}, func(res *skerryv1.GetInstanceResponse) error {
+				return a.table(instanceRows(res.Instance))
+			})
+		}),
+	}
+}
+
+// instanceRows leaves out empty values, and the values of variables, which may be secret.
+func instanceRows(in *skerryv1.Instance) [][]string {
+	s, cpus := in.GetSpec(), ""
+	if s.GetCpus() > 0 {
+		cpus = fmt.Sprint(s.GetCpus())
+	}
+	return slices.DeleteFunc([][]string{
+		{"id", in.Id}, {"state", in.State}, {"detail", in.Detail}, {"agent", in.Agent}, {"runner", in.Runner},
+		{"image", s.GetImage()}, {"image id", in.ImageId}, {"root mode", in.RootMode}, {"layer", in.Layer}, {"user", in.User}, {"workdir", in.Workdir},
+		{"labels", pairsText(s.GetLabels())}, {"variables", strings.Join(slices.Sorted(maps.Keys(s.GetEnv())), ",")}, {"network", networkText(s)},
+		{"workspace", in.Workspace}, {"environment", s.GetEnvironmentId()}, {"volumes", strings.Join(s.GetVolumes(), ",")},
+		{"cpus", cpus}, {"memory", s.GetMemory()}, {"shm", s.GetShm()}, {"disk limit", s.GetDisk()}, {"disk used", display.Size(in.DiskBytes)},
+		{"created", display.Stamp(in.Created)}, {"started", display.Stamp(in.Started)}, {"stopped", display.Stamp(in.Stopped)}, {"expires", display.Stamp(in.Expires)},
+	}, func(row []string) bool { return row[1] == "" || row[1] == "-" })
+}
+
+func instanceStop(a *app) *cobra.Command {
+	var reason string
+	c := &cobra.Command{Use: "stop [ID...]", Short: "End the processes of instances and keep their files", Example: "  skerry instance stop in_01...\n  skerry instance stop --label run=7"}
+	c.Flags().StringVar(&reason, "reason", "", "reason to record")
+	return forInstances(a, c, "stopped", func(ctx context.Context, c *client.Client, id string) error {
+		_, err := c.Instances.StopInstance(ctx, connect.NewRequest(&skerryv1.StopInstanceRequest{InstanceId: id, Reason: reason}))
+		return err
+	})
+}
+
+func instanceDelete(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "delete [ID...]", Short: "Stop instances and remove their files", Example: "  skerry instance delete in_01...\n  skerry instance delete --label run=7"}
+	return forInstances(a, c, "deleted", func(ctx context.Context, c *client.Client, id string) error {
+		_, err := c.Instances.DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
+		return err
+	})
+}
+
+// forInstances makes c act on the instances that its arguments or --label select. It
+// continues after a failure.
+func forInstances(a *app, c *cobra.Command, verb string, act func(context.Context, *client.Client, string) error) *cobra.Command {
+	var labels map[string]string
+	pairsFlag(c, &labels, "label", "select the instances that have this label")
+	c.Args = func(_ *cobra.Command, args []string) error {
+		if (len(args) == 0) == (len(labels) == 0) {
+			return errors.New("give either IDs or --label")
+		}
+		return nil
+	}
+	c.RunE = a.connected(func(cmd *cobra.Command, c *client.Client, ids []string) error {
+		var failures []error
+		if len(ids) == 0 {
+			var err error
+			if ids, err = labelled(cmd.Context(), c, labels); err != nil {
+				failures = append(failures, err)
+			}
+		}
+		done, text := []string{}, ""
+		for i, err := range concurrently(ids, func(id string) error { return act(cmd.Context(), c, id) }) {
+			if err != nil {
+				failures = append(failures, fmt.Errorf("%s: %w", ids[i], err))
+			} else {
+				done, text = append(done, ids[i]), text+verb+" "+ids[i]+"\n"
+			}
+		}
+		return errors.Join(a.report(map[string][]string{verb: done}, "%s", text), a.failAll(failures))
+	})
+	return c
+}
+
+// labelled returns the IDs that it found, also with an error.
+func labelled(ctx context.Context, c *client.Client, labels map[string]string) (ids []string, partial error) {
+	for req := (&skerryv1.ListInstancesRequest{Labels: labels, Limit: 1000}); ; {
+		res, err := c.Instances.ListInstances(ctx, connect.NewRequest(req))
+		if err != nil {
+			return ids, err
+		}
+		for _, in := range res.Msg.Instances {
+			ids = append(ids, in.Id)
+		}
+		if away := res.Msg.UnreachableRunners; len(away) > 0 {
+			partial = fmt.Errorf("%s; repeat the command when they are up", display.WithoutRunners(away))
+		}
+		if req.PageToken = res.Msg.NextPageToken; req.PageToken == "" {
+			return ids, partial
+		}
+	}
+}
+
+// concurrently returns each item's result, in order.
+func concurrently(items []string, act func(string) error) []error {
+	errs, slots := make([]error, len(items)), make(chan struct{}, 8)
+	var all sync.WaitGroup
+	for i, item := range items {
+		slots <- struct{}{}
+		all.Go(func() {
+			errs[i] = act(item)
+			<-slots
+		})
+	}
+	all.Wait()
+	return errs
+}

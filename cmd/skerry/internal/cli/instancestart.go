@@ -1,0 +1,197 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func instanceStart(a *app) *cobra.Command {
+	req := &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{}}
+	w := &startWait{app: a}
+	var env []string
+	c := &cobra.Command{
+		Use: "start", Short: "Start an instance and print its ID", Args: cobra.NoArgs,
+		Long:    "Start an instance, wait until it runs, and print its ID. Without --image, it has the host's read-only system with a persistent HOME and /tmp.",
+		Example: "  id=$(skerry instance start --image registry.example/debian:12 --network mirror --timeout 2h)\n  skerry instance start --workspace --label run=7",
+	}
+	specFlags(c, req.Spec)
+	filter := filterFlags(c)
+	w.register(c)
+	c.Flags().StringArrayVar(&env, "env", nil, "variable of every command, as NAME=VALUE (repeatable), or the name or ID of an environment to mount")
+	c.Flags().StringVar(&req.Runner, "runner", "", "runner or pool to use (default: one is chosen)")
+	c.Flags().StringArrayVar(&req.RunnerSelector, "runner-label", nil, "label selector for the runner: k=v, k!=v or \"k in (v, w)\" (repeatable)")
+	c.Flags().Uint32Var(&req.Npu, "npu", 0, "choose a runner with at least this many devices; commands lease them with --npu")
+	c.Flags().StringVar(&req.IdempotencyKey, "idempotency-key", "", "start at most one instance for this key")
+	c.RunE = a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) (err error) {
+		if req.Spec.Env, req.Spec.EnvironmentId, err = parseEnv(env); err != nil {
+			return err
+		}
+		req.Spec.NetworkFilter, req.WaitMs = filter(), w.firstWait()
+		ctx, cancel := w.limit(cmd.Context())
+		defer cancel()
+		in, err := instanceio.Create(ctx, c.Instances, req, w.report)
+		if err != nil {
+			return err
+		}
+		res := []*skerryv1.Instance{in}
+		return w.finish(ctx, c, res, func() any { return &skerryv1.StartInstanceResponse{Instance: res[0]} })
+	})
+	return c
+}
+
+func specFlags(c *cobra.Command, s *skerryv1.InstanceSpec) {
+	flags := c.Flags()
+	flags.StringVar(&s.Image, "image", "", "registry reference, or the name or ID of an image (default: the host's system)")
+	pairsFlag(c, &s.Labels, "label", "label to find the instance by")
+	secondsFlag(c, &s.TimeoutS, "stop after this time unless it is renewed (default: the runner's)")
+	flags.StringVar(&s.Network, "network", "", "name of a network policy, or none (default: the runner's network.default)")
+	flags.StringVar(&s.User, "user", "", "default user of commands, as USER or USER:GROUP (default: the image's)")
+	flags.StringVar(&s.Workdir, "workdir", "", "default working directory of commands (default: the image's)")
+	flags.Float64Var(&s.Cpus, "cpus", 0, "CPU limit of all its processes")
+	flags.StringVar(&s.Memory, "memory", "", "memory limit of all its processes, such as 32G")
+	flags.StringVar(&s.Shm, "shm", "", "size of /dev/shm, such as 8G")
+	flags.StringVar(&s.Disk, "disk", "", "limit of its changed files, such as 20G (default: the runner's)")
+	flags.BoolVar(&s.Workspace, "workspace", false, "mount the agent's workspace at /workspace")
+	flags.StringSliceVar(&s.Volumes, "volume", nil, "volume to mount at /data/NAME (repeatable)")
+	flags.BoolVar(&s.Ephemeral, "ephemeral", false, "delete the instance when it stops")
+}
+
+// secondsFlag adds --timeout for a field that counts seconds.
+func secondsFlag(c *cobra.Command, into *uint32, usage string) {
+	d := c.Flags().Duration("timeout", 0, usage)
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if *d < 0 || *d > 0 && *d < time.Second {
+			return errors.New("--timeout: must be at least 1s")
+		}
+		*into = uint32(min(math.Ceil(d.Seconds()), math.MaxUint32))
+		return nil
+	}
+}
+
+func instanceFork(a *app) *cobra.Command {
+	req, w := &skerryv1.ForkInstanceRequest{}, &startWait{app: a}
+	c := &cobra.Command{
+		Use: "fork ID", Short: "Start copies of an instance and print their IDs", Args: cobra.ExactArgs(1),
+		Long:    "Start copies of an instance, wait until they run, and print their IDs. They get its files, but not its processes.",
+		Example: "  skerry instance fork in_01... --count 8 --label run=7",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if req.InstanceId, req.WaitMs = args[0], w.firstWait(); req.Count == 0 {
+				return errors.New("--count: must be at least 1")
+			}
+			res, err := c.Instances.ForkInstance(cmd.Context(), connect.NewRequest(req))
+			if err != nil {
+				return err
+			}
+			ctx, cancel := w.limit(cmd.Context())
+			defer cancel()
+			return w.finish(ctx, c, res.Msg.Instances, func() any { return res.Msg })
+		}),
+	}
+	w.register(c)
+	c.Flags().Uint32Var(&req.Count, "count", 1, "number of copies, at most 256")
+	c.Flags().StringVar(&req.Runner, "runner", "", "runner of the copies (default: the instance's, while it has capacity)")
+	pairsFlag(c, &req.Labels, "label", "label to add to the instance's")
+	secondsFlag(c, &req.TimeoutS, "stop after this time unless they are renewed (default: the instance's timeout)")
+	c.Flags().StringVar(&req.IdempotencyKey, "idempotency-key", "", "fork at most once for this key")
+	return c
+}
+
+func instanceResume(a *app) *cobra.Command {
+	req, w := &skerryv1.ResumeInstanceRequest{}, &startWait{app: a}
+	c := &cobra.Command{
+		Use: "resume ID", Short: "Continue a paused instance, or start a stopped one with its files", Example: "  skerry instance resume in_01... --timeout 1h", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			req.InstanceId = args[0]
+			res, err := c.Instances.ResumeInstance(cmd.Context(), connect.NewRequest(req))
+			if err != nil {
+				return err
+			}
+			if res.Msg.Instance, err = instanceio.Await(cmd.Context(), c.Instances, res.Msg.Instance, w.report); err != nil {
+				return err
+			}
+			return a.print(res.Msg, func() error { return a.printExpiry(res.Msg.Instance) })
+		}),
+	}
+	secondsFlag(c, &req.TimeoutS, "stop after this time (default: unchanged if paused, else the instance's timeout)")
+	return c
+}
+
+// startWait waits for starting instances.
+type startWait struct {
+	app        *app
+	most       time.Duration
+	background bool
+	shown      string
+}
+
+func (w *startWait) register(c *cobra.Command) {
+	c.Flags().DurationVar(&w.most, "wait", 0, "maximum time to wait; then skerry exits with 124 and the start continues (default: unlimited)")
+	c.Flags().BoolVar(&w.background, "background", false, "do not wait")
+}
+
+func (w *startWait) firstWait() *uint32 {
+	if w.background || w.most > 0 {
+		return new(uint32(0))
+	}
+	return new(waitMS(tellAfter))
+}
+
+// limit applies --wait. It sets no deadline, because the server would see that pass first.
+func (w *startWait) limit(ctx context.Context) (context.Context, func()) {
+	if w.most <= 0 {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(w.most, func() { cancel(context.DeadlineExceeded) })
+	return ctx, func() { timer.Stop(); cancel(nil) }
+}
+
+// report shows what a start waits for, whenever that changes.
+func (w *startWait) report(detail string) {
+	if detail != w.shown && !w.app.json {
+		w.shown = detail
+		_, _ = fmt.Fprintf(w.app.stderr, "skerry: %s\n", display.OneLine(detail))
+	}
+}
+
+// finish waits for the instances and updates them in place. It prints the IDs of those
+// that have not failed, or the response.
+func (w *startWait) finish(ctx context.Context, c *client.Client, all []*skerryv1.Instance, response func() any) error {
+	var ids string
+	var failures []error
+	starting := 0
+	for i, in := range all {
+		now, err := in, instanceio.Started(in)
+		if !w.background {
+			now, err = instanceio.Await(ctx, c.Instances, in, w.report)
+		}
+		switch {
+		case now != nil:
+			all[i] = now
+		case ctx.Err() != nil:
+			starting, err = starting+1, nil
+		default:
+			err = fmt.Errorf("instance %s was created, but waiting for it failed: %w", in.Id, err)
+		}
+		if err != nil {
+			failures = append(failures, err)
+		} else {
+			ids += in.Id + "\n"
+		}
+	}
+	if err := errors.Join(w.app.report(response(), "%s", ids), w.app.failAll(failures)); err != nil || starting == 0 {
+		return err
+	}
+	return &exitError{code: exitStillRunning, err: fmt.Errorf("%d of %d instances are still starting; see: skerry instance list", starting, len(all))}
+}

@@ -1,0 +1,76 @@
+// Package instanceio has the calls that the clients of instances share: waiting for a start,
+// and streaming files.
+package instanceio
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/client"
+	"skerry.internal/internal/pause"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+const (
+	// poll is how often a wait reports its reason.
+	poll = time.Second
+	// retryFor is how long a wait tolerates unreachable daemons.
+	retryFor = time.Minute
+)
+
+// Create calls StartInstance, again while a pool has no pilot, and passes that reason to
+// waiting. The instance may still be starting.
+func Create(ctx context.Context, api skerryv1connect.InstanceServiceClient, req *skerryv1.StartInstanceRequest, waiting func(string)) (*skerryv1.Instance, error) {
+	if req = proto.CloneOf(req); req.WaitMs == nil {
+		req.WaitMs = new(uint32(poll.Milliseconds()))
+	}
+	for {
+		res, err := api.StartInstance(ctx, connect.NewRequest(req))
+		if err == nil {
+			return res.Msg.Instance, nil
+		}
+		if problem.Of(err).GetReason() != problem.WaitingForPilot {
+			return nil, err
+		}
+		if waiting("waiting for a pilot of pool " + req.Runner); !pause.For(ctx, poll) {
+			return nil, err
+		}
+	}
+}
+
+// Await returns an instance once it has started, or an error with the detail of its failure.
+// It passes the detail to waiting about once a second.
+func Await(ctx context.Context, api skerryv1connect.InstanceServiceClient, in *skerryv1.Instance, waiting func(string)) (*skerryv1.Instance, error) {
+	for seen := time.Now(); in.State == skerryv1.InstanceStarting; {
+		waiting(cmp.Or(in.Detail, in.State))
+		res, err := api.GetInstance(ctx, connect.NewRequest(&skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: new(uint32(poll.Milliseconds()))}))
+		if err == nil {
+			in, seen = res.Msg.Instance, time.Now()
+		} else if !client.Temporary(err) || time.Since(seen) > retryFor || !pause.For(ctx, poll) {
+			return nil, err
+		}
+	}
+	return in, Started(in)
+}
+
+// Started returns an error for an instance that has stopped or failed.
+func Started(in *skerryv1.Instance) error {
+	if in.State != skerryv1.InstanceStopped && in.State != skerryv1.InstanceFailed {
+		return nil
+	}
+	return &NotStartedError{in}
+}
+
+// NotStartedError reports an instance that was expected to run.
+type NotStartedError struct{ Instance *skerryv1.Instance }
+
+// Error implements error.
+func (e *NotStartedError) Error() string {
+	return "instance " + e.Instance.Id + " " + e.Instance.State + ": " + cmp.Or(e.Instance.Detail, "the runner gave no reason")
+}
