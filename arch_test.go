@@ -244,8 +244,10 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 		for _, dep := range p.Deps {
 			first, _, _ := strings.Cut(dep, "/")
 			standard := !strings.Contains(first, ".")
-			small := strings.HasPrefix(dep, supervisor) || dep == module+"sandbox/diskquota" || dep == "golang.org/x/sys/unix"
-			if !standard && !small || slices.Contains([]string{"net", "os/user", "crypto/tls"}, dep) {
+			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" ||
+				slices.Contains([]string{"sandbox/diskquota", "internal/layer", "internal/userns"}, strings.TrimPrefix(dep, module))
+			// archive/tar brings in os/user, which is small without cgo.
+			if !standard && !small || slices.Contains([]string{"net", "crypto/tls"}, dep) {
 				t.Errorf("runnerd-shim depends on %s", dep)
 			}
 		}

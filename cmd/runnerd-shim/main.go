@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"skerry.internal/internal/layer"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -23,6 +24,8 @@ func run(args []string) error {
 		return supervisor.Supervise(args[1])
 	case len(args) > 1 && args[0] == "init":
 		return supervisor.Init(args[1:])
+	case len(args) > 1 && args[0] == "layer":
+		return layer.Main(args[1:])
 	}
 	return errors.New("usage: runnerd-shim supervise DIR | runnerd-shim init FD -- PROGRAM ARGS...\nIt is started by runnerd, not by hand")
 }

@@ -1,39 +1,106 @@
-// Package layer unpacks images and manages the writable roots of instances. It imports only
-// the standard library and x/sys, because runnerd-shim links it.
 package layer
 
 import (
-	"path/filepath"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"syscall"
+	"time"
 
-	"skerry.internal/internal/userns"
+	"golang.org/x/sys/unix"
 )
 
-// Method is how a root becomes writable.
-type Method string
+const fuseTimeout = time.Minute
 
-// The methods, best first.
-const (
-	Overlay Method = "overlay"
-	FUSE    Method = "fuse-overlayfs"
-	Copy    Method = "copy"
-)
+// Mount makes the root visible at Path. The calling thread must be locked and in a private
+// mount namespace, as the host's root if Privileged and otherwise as root of the user
+// namespace. fuse-overlayfs runs as its child and is killed when the thread ends.
+func (r Root) Mount() error { return r.mount("") }
 
-// Host is how this host makes writable roots.
-type Host struct {
-	Method Method     `json:"method"`
-	IDs    userns.IDs `json:"ids"`
-	// FUSEProgram is the path of fuse-overlayfs.
-	FUSEProgram string `json:"fuseProgram,omitempty"`
+func (r Root) mount(extraOptions string) error {
+	if r.Method == Copy {
+		return nil
+	}
+	// Descriptors keep the options short and free of separators.
+	var fds []uintptr
+	for _, dir := range append([]string{r.upper(), r.work()}, r.Lower...) {
+		fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return fmt.Errorf("open a layer: %w", err)
+		}
+		defer unix.Close(fd)
+		fds = append(fds, uintptr(fd))
+	}
+	if r.Method == FUSE {
+		return r.mountFUSE(fds)
+	}
+	options := layerOptions(fds) + ",index=off,metacopy=off" + extraOptions
+	if r.Privileged {
+		options += ",redirect_dir=on"
+	} else {
+		options += ",userxattr"
+	}
+	if len(options) >= os.Getpagesize() {
+		return fmt.Errorf("mount the overlay: %d layers are too many", len(r.Lower))
+	}
+	if err := unix.Mount("overlay", r.Path(), "overlay", unix.MS_NODEV, options); err != nil {
+		return fmt.Errorf("mount the overlay: %w", err)
+	}
+	return nil
 }
 
-// Root is one writable root file system.
-type Root struct {
-	Host
-	// Dir is private to the root. It holds the writable layer.
-	Dir string `json:"dir"`
-	// Lower has the image's unpacked layers, the top one first.
-	Lower []string `json:"lower"`
+// layerOptions names the upper, the work and the lower directories, in that order.
+func layerOptions(fds []uintptr) string {
+	paths := make([]string, len(fds))
+	for i, fd := range fds {
+		paths[i] = fmt.Sprint("/proc/self/fd/", fd)
+	}
+	return "upperdir=" + paths[0] + ",workdir=" + paths[1] + ",lowerdir=" + strings.Join(paths[2:], ":")
 }
 
-// Path is where the root is visible after Mount.
-func (r Root) Path() string { return filepath.Join(r.Dir, "root") }
+func (r Root) mountFUSE(fds []uintptr) error {
+	var before unix.Stat_t
+	if err := unix.Stat(r.Path(), &before); err != nil {
+		return fmt.Errorf("find the mount point: %w", err)
+	}
+	logFD, err := unix.MemfdCreate("fuse-overlayfs", unix.MFD_CLOEXEC)
+	if err != nil {
+		return err
+	}
+	log := os.NewFile(uintptr(logFD), "log")
+	defer log.Close()
+	inherited := make([]uintptr, len(fds))
+	for i := range fds {
+		inherited[i] = uintptr(3 + i)
+	}
+	// With the writeback cache, Diff would miss what was written to files that are still open.
+	argv := []string{r.FUSEProgram, "-f", "-o", layerOptions(inherited) + ",writeback=0,nodev", r.Path()}
+	pid, err := syscall.ForkExec(r.FUSEProgram, argv, &syscall.ProcAttr{
+		Dir: "/", Files: append([]uintptr{log.Fd(), log.Fd(), log.Fd()}, fds...),
+		Sys: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true},
+	})
+	if err != nil {
+		return fmt.Errorf("start fuse-overlayfs: %w", err)
+	}
+	if err := awaitMount(pid, r.Path(), before.Dev); err != nil {
+		text, _ := io.ReadAll(io.NewSectionReader(log, 0, 500))
+		return fmt.Errorf("fuse-overlayfs %w: %s", err, strings.TrimSpace(string(text)))
+	}
+	return nil
+}
+
+// awaitMount waits until dir is no longer on the device dev.
+func awaitMount(pid int, dir string, dev uint64) error {
+	for deadline := time.Now().Add(fuseTimeout); time.Now().Before(deadline); time.Sleep(500 * time.Microsecond) {
+		var st unix.Stat_t
+		if unix.Stat(dir, &st) == nil && st.Dev != dev {
+			return nil
+		}
+		if ended, err := unix.Wait4(pid, nil, unix.WNOHANG, nil); ended == pid || errors.Is(err, unix.ECHILD) {
+			return errors.New("exited")
+		}
+	}
+	return errors.Join(errors.New("did not mount in time"), unix.Kill(pid, unix.SIGKILL))
+}

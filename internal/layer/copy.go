@@ -1,0 +1,196 @@
+package layer
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// copier writes a view into the helper's root directory.
+type copier struct {
+	owners owners
+	buf    []byte
+	links  links
+	// share: link files instead of copying them.
+	share bool
+	// origins has pairs of inode numbers: a copy's and its source's.
+	origins []byte
+}
+
+func (j job) copyTo(dir string, share bool) (*copier, error) {
+	lower, err := openLower(j.Root.Lower)
+	if err != nil {
+		return nil, err
+	}
+	if err := confine(dir); err != nil {
+		return nil, err
+	}
+	c := &copier{owners: j.Owners, buf: make([]byte, bufferSize), links: links{}, share: share}
+	return c, c.directory("", lower)
+}
+
+func (j job) copy() error {
+	record, err := os.OpenFile(j.Root.originsFile(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return at("origins", err)
+	}
+	c, err := j.copyTo(j.Root.Path(), false)
+	if err != nil {
+		return err
+	}
+	_, err = record.Write(c.origins)
+	return at("origins", errors.Join(err, record.Close()))
+}
+
+func (c *copier) directory(prefix string, v view) error {
+	entries, err := v.entries()
+	if err != nil {
+		return at(prefix, err)
+	}
+	for _, e := range entries {
+		name := prefix + "/" + e.name
+		if c.share && !e.kind.IsDir() && unix.Linkat(e.in.handle(), e.name, unix.AT_FDCWD, name, 0) == nil {
+			continue
+		}
+		n, err := e.open(c.owners)
+		if err != nil {
+			return at(name, err)
+		}
+		if e.kind.IsDir() {
+			n.close()
+			err = c.subdirectory(name, n, v)
+		} else {
+			err = at(name, c.file(name, n))
+			n.close()
+		}
+		if err != nil {
+			return err
+		}
+		var st unix.Stat_t
+		if err := unix.Lstat(name, &st); err != nil {
+			return at(name, err)
+		}
+		c.origins = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(c.origins, st.Ino), n.stat.Ino)
+	}
+	return nil
+}
+
+func (c *copier) subdirectory(name string, n node, parent view) error {
+	if err := unix.Mkdir(name, 0o700); err != nil {
+		return at(name, err)
+	}
+	sub, err := parent.child(path.Base(name), nil)
+	if err != nil {
+		return at(name, err)
+	}
+	defer sub.close()
+	if err := c.directory(name, sub); err != nil {
+		return err
+	}
+	return at(name, errors.Join(c.owners.applyDir(name, n.attributes), setTime(name, n.mtime)))
+}
+
+func (c *copier) file(name string, n node) error {
+	if earlier := c.links.first(&n.stat, name); earlier != "" {
+		return unix.Link(earlier, name)
+	}
+	if n.content == nil {
+		return c.owners.special(name, n.target, n.attributes)
+	}
+	return c.owners.file(name, n.attributes, func(fd int) error {
+		if n.stat.Size == 0 || unix.IoctlFileClone(fd, int(n.content.Fd())) == nil {
+			return nil
+		}
+		return writeSparse(fd, n.content, n.stat.Size, c.buf)
+	})
+}
+
+// origins records which file of the image each file of a copy came from.
+type origins struct {
+	source map[uint64]uint64
+	// made is when the copy was complete, by the file system's clock.
+	made int64
+}
+
+func (r Root) originsFile() string { return filepath.Join(r.Dir, "origins") }
+
+// readOrigins reads what copy recorded. Without the record, every file counts as changed.
+func (r Root) readOrigins() *origins {
+	o := &origins{source: map[uint64]uint64{}}
+	var st unix.Stat_t
+	data, err := os.ReadFile(r.originsFile())
+	if err != nil || unix.Stat(r.originsFile(), &st) != nil {
+		return o
+	}
+	for o.made = st.Mtim.Nano(); len(data) >= 16; data = data[16:] {
+		o.source[binary.LittleEndian.Uint64(data)] = binary.LittleEndian.Uint64(data[8:])
+	}
+	return o
+}
+
+// untouched reports whether the inode is as copy left it.
+func (o *origins) untouched(st *unix.Stat_t) bool {
+	_, ok := o.source[st.Ino]
+	return ok && st.Ctim.Nano() <= o.made
+}
+
+// same reports whether e is an unchanged copy of old. It compares more than the change
+// time, which may be too coarse to show an early change.
+func (o *origins) same(e, old entry) bool {
+	now, err := e.stat()
+	if err != nil || !o.untouched(now) {
+		return false
+	}
+	before, err := old.stat()
+	return err == nil && o.source[now.Ino] == before.Ino && now.Mode == before.Mode && now.Mtim == before.Mtim &&
+		(e.kind.IsDir() || now.Size == before.Size)
+}
+
+func (j job) flatten() error {
+	if _, err := j.copyTo(j.Root.Dir, true); err != nil {
+		return err
+	}
+	for _, dir := range j.Dirs {
+		if err := mountPoint(dir, true); err != nil {
+			return fmt.Errorf("create the mount point %w", at(dir, err))
+		}
+	}
+	for _, file := range j.Files {
+		if err := mountPoint(file, false); err != nil {
+			return fmt.Errorf("create the mount point %w", at(file, err))
+		}
+	}
+	return nil
+}
+
+// mountPoint makes name a directory or a regular file. It replaces whatever is in the way,
+// except a relative link to a parent directory, such as /lib.
+func mountPoint(name string, dir bool) error {
+	if parent := path.Dir(name); parent != name {
+		target, _ := os.Readlink(parent)
+		if target == "" || path.IsAbs(target) || strings.Contains(target, "..") || !isDir(path.Join(path.Dir(parent), target)) {
+			if err := mountPoint(parent, true); err != nil {
+				return err
+			}
+		}
+	}
+	if info, err := os.Lstat(name); err == nil && (dir && info.IsDir() || !dir && info.Mode().IsRegular()) {
+		return nil
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.RemoveAll(name); err != nil {
+		return err
+	}
+	if dir {
+		return unix.Mkdir(name, 0o755)
+	}
+	return unix.Mknod(name, unix.S_IFREG|0o644, 0)
+}

@@ -1,0 +1,138 @@
+// Package layer unpacks images and manages the writable roots of instances. It imports only
+// the standard library and x/sys, because runnerd-shim links it.
+package layer
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"skerry.internal/internal/userns"
+)
+
+// Method is how a root becomes writable.
+type Method string
+
+// The methods, best first.
+const (
+	Overlay Method = "overlay"
+	FUSE    Method = "fuse-overlayfs"
+	Copy    Method = "copy"
+)
+
+// Host is how this host makes writable roots.
+type Host struct {
+	Method Method     `json:"method"`
+	IDs    userns.IDs `json:"ids"`
+	// FUSEProgram is the path of fuse-overlayfs.
+	FUSEProgram string `json:"fuseProgram,omitempty"`
+	// Shim is the path of runnerd-shim, which runs the helper.
+	Shim string `json:"shim,omitempty"`
+	// Privileged means that the host's root mounts, not the root of a user namespace.
+	Privileged bool `json:"privileged,omitempty"`
+}
+
+// Root is one writable root file system.
+type Root struct {
+	Host
+	// Dir is private to the root. It holds the writable layer.
+	Dir string `json:"dir"`
+	// Lower has the image's unpacked layers, the top one first.
+	Lower []string `json:"lower"`
+}
+
+// Path is where the root is visible after Mount.
+func (r Root) Path() string { return filepath.Join(r.Dir, "root") }
+
+// upper is the directory that receives the root's changes.
+func (r Root) upper() string {
+	if r.Method == Copy {
+		return r.Path()
+	}
+	return filepath.Join(r.Dir, "upper")
+}
+
+func (r Root) work() string { return filepath.Join(r.Dir, "work") }
+
+// Create makes an unchanged root. The parent of Dir must exist. After a failure, call Remove.
+func (r Root) Create(ctx context.Context) error {
+	err := errors.Join(r.mkdir(r.Dir, 0o700), r.mkdir(r.Path(), 0o755))
+	switch {
+	case err != nil:
+		return err
+	case r.Method != Copy:
+		return errors.Join(r.mkdir(r.upper(), 0o755), r.mkdir(r.work(), 0o700))
+	case len(r.Lower) == 0:
+		return nil
+	}
+	_, err = job{Op: opCopy, Root: r}.run(ctx, nil, nil)
+	return err
+}
+
+// mkdir makes a directory that belongs to the namespace's root.
+func (h Host) mkdir(dir string, mode fs.FileMode) error {
+	if err := os.Mkdir(dir, mode); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	uid, gid := h.IDs.Root()
+	return errors.Join(os.Chown(dir, uid, gid), os.Chmod(dir, mode))
+}
+
+// Diff writes what changed as an uncompressed OCI layer. The root may be mounted anywhere.
+// Sockets, devices, /.skerry and names that start with ".wh." are left out.
+func (r Root) Diff(ctx context.Context, w io.Writer) error { return r.Squash(ctx, w, 0) }
+
+// Squash is Diff for a layer that also replaces the top n directories of Lower.
+func (r Root) Squash(ctx context.Context, w io.Writer, n int) error {
+	_, err := job{Op: opDiff, Root: r, Squash: n}.run(ctx, nil, w)
+	return err
+}
+
+// Usage measures the disk space and inodes of the root's changes.
+func (r Root) Usage(ctx context.Context) (bytes, inodes int64, err error) {
+	size, err := job{Op: opUsage, Root: r}.run(ctx, nil, nil)
+	return size.Bytes, size.Inodes, err
+}
+
+// Remove deletes Dir, whatever its files' owners and modes are. Dir need not exist.
+func (r Root) Remove(ctx context.Context) error {
+	if err := os.Remove(r.Dir); err == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if _, err := (job{Op: opEmpty, Root: r}).run(ctx, nil, nil); err != nil {
+		// A host that refuses user namespaces has only files of the daemon's user.
+		if ctx.Err() != nil || os.RemoveAll(r.Dir) != nil {
+			return err
+		}
+		return nil
+	}
+	return os.Remove(r.Dir)
+}
+
+// Size is an amount of files.
+type Size struct {
+	Bytes  int64 `json:"bytes"`
+	Inodes int64 `json:"inodes"`
+}
+
+// Unpack extracts an uncompressed OCI layer into the new directory dir, which can then be
+// part of a Root's Lower. It fails with EFBIG beyond limit, and may leave files behind.
+func (h Host) Unpack(ctx context.Context, dir string, layer io.Reader, limit Size) (Size, error) {
+	if err := h.mkdir(dir, 0o755); err != nil {
+		return Size{}, err
+	}
+	return job{Op: opUnpack, Root: Root{Host: h, Dir: dir}, Limit: limit}.run(ctx, layer, nil)
+}
+
+// Flatten merges lower into the new directory dir and adds mount points for dirs and files.
+// The result shares inodes with lower, so it must be mounted read-only.
+func (h Host) Flatten(ctx context.Context, dir string, lower, dirs, files []string) error {
+	if err := h.mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	_, err := job{Op: opFlatten, Root: Root{Host: h, Dir: dir, Lower: lower}, Dirs: dirs, Files: files}.run(ctx, nil, nil)
+	return err
+}

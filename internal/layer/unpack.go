@@ -1,0 +1,256 @@
+package layer
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	whiteoutPrefix = ".wh."
+	opaqueMarker   = ".wh..wh..opq"
+	// reserved is where the sandbox mounts its own files.
+	reserved = "/.skerry"
+	// maxDeferred limits the memory for the names of directories and whiteouts.
+	maxDeferred = 256 << 20
+)
+
+// unpacker extracts a layer into the helper's root directory.
+type unpacker struct {
+	job
+	size      Size
+	buf       []byte
+	dirTimes  map[string]unix.Timespec
+	whiteouts []string
+	deferred  int
+}
+
+func (j job) unpack() (Size, error) {
+	if err := confine(j.Root.Dir); err != nil {
+		return Size{}, err
+	}
+	_, _ = unix.FcntlInt(0, unix.F_SETPIPE_SZ, 1<<20) // only for speed
+	u := unpacker{job: j, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}}
+	archive := tar.NewReader(bufio.NewReaderSize(os.Stdin, bufferSize))
+	for {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			return u.size, u.finish()
+		} else if err != nil {
+			return Size{}, fmt.Errorf("not a valid tar archive: %w", err)
+		}
+		if err := u.entry(h, archive); err != nil {
+			return Size{}, at(h.Name, err)
+		}
+	}
+}
+
+// entryPath returns the absolute path for a name in an archive.
+func entryPath(name string) (string, error) {
+	if len(name) >= unix.PathMax {
+		return "", unix.ENAMETOOLONG
+	}
+	if slices.Contains(strings.Split(name, "/"), "..") {
+		return "", errors.New(`the path contains ".."`)
+	}
+	name = path.Clean("/" + name)
+	if hidden, ok := strings.CutPrefix(path.Base(name), whiteoutPrefix); ok && (hidden == "" || hidden == "." || hidden == "..") {
+		return "", errors.New("the whiteout names no file")
+	}
+	return name, nil
+}
+
+func (u *unpacker) count(bytes int64) error {
+	if u.size.Inodes++; bytes > u.Limit.Bytes-u.size.Bytes || u.size.Inodes > u.Limit.Inodes || u.deferred > maxDeferred {
+		return unix.EFBIG
+	}
+	u.size.Bytes += max(bytes, 0)
+	return nil
+}
+
+func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
+	name, err := entryPath(h.Name)
+	if err != nil {
+		return err
+	}
+	if err := u.count(h.Size); err != nil {
+		return err
+	}
+	switch {
+	case name == "/", h.Typeflag == tar.TypeXGlobalHeader, strings.Contains(path.Dir(name), "/"+whiteoutPrefix):
+		return nil
+	case strings.HasPrefix(path.Base(name), whiteoutPrefix):
+		u.whiteouts, u.deferred = append(u.whiteouts, name), u.deferred+len(name)
+		return nil
+	case h.Typeflag == tar.TypeChar, h.Typeflag == tar.TypeBlock:
+		return nil
+	}
+	switch err = u.create(name, h, content); {
+	case errors.Is(err, unix.ENOENT):
+		err = u.parents(name)
+	case errors.Is(err, unix.EEXIST):
+		err = os.RemoveAll(name)
+	default:
+		return err
+	}
+	if err != nil {
+		return err
+	}
+	return u.create(name, h, content)
+}
+
+// parents creates the directories above name that the archive does not list.
+func (u *unpacker) parents(name string) error {
+	dir := path.Dir(name)
+	if unix.Access(dir, unix.F_OK) == nil {
+		return nil
+	}
+	if err := errors.Join(u.count(0), u.parents(dir)); err != nil {
+		return err
+	}
+	if err := unix.Mkdir(dir, 0o755); errors.Is(err, unix.EEXIST) {
+		return errors.New("the path leads through a symbolic link to a directory that is not in the layer")
+	} else if err != nil {
+		return err
+	}
+	return u.Owners.applyDir(dir, attributes{mode: 0o755})
+}
+
+func (u *unpacker) create(name string, h *tar.Header, content io.Reader) error {
+	a := attributesOf(h)
+	switch h.Typeflag {
+	case tar.TypeDir:
+		if err := unix.Mkdir(name, 0o700); err != nil && !isDir(name) {
+			return err
+		}
+		u.dirTimes[name], u.deferred = a.mtime, u.deferred+len(name)
+		return u.Owners.applyDir(name, a)
+	case tar.TypeReg, tar.TypeGNUSparse, tar.TypeCont:
+		return u.Owners.file(name, a, func(fd int) error { return writeSparse(fd, content, h.Size, u.buf) })
+	case tar.TypeSymlink:
+		if h.Linkname == "" {
+			return errors.New("the symbolic link has no target")
+		}
+		return u.Owners.special(name, h.Linkname, a)
+	case tar.TypeFifo:
+		return u.Owners.special(name, "", a)
+	case tar.TypeLink:
+		target, err := entryPath(h.Linkname)
+		if err == nil {
+			err = unix.Link(target, name)
+		}
+		if err != nil {
+			return fmt.Errorf("hard link to %.200q: %w", h.Linkname, err)
+		}
+		return nil
+	}
+	return fmt.Errorf("unknown entry type %q", h.Typeflag)
+}
+
+func attributesOf(h *tar.Header) attributes {
+	a := attributes{uid: h.Uid, gid: h.Gid, mode: uint32(h.Mode & 0o7777), xattrs: map[string]string{}}
+	a.mtime, _ = unix.TimeToTimespec(h.ModTime)
+	for key, value := range h.PAXRecords {
+		if name, ok := strings.CutPrefix(key, paxAttrPrefix); ok {
+			a.xattrs[name] = value
+		}
+	}
+	return a
+}
+
+func isDir(name string) bool {
+	var st unix.Stat_t
+	return unix.Lstat(name, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR
+}
+
+// writeSparse copies size bytes to a new file, and leaves a hole for each buffer of zeros.
+func writeSparse(fd int, content io.Reader, size int64, buf []byte) error {
+	for offset := int64(0); offset < size; {
+		part := buf[:min(int64(len(buf)), size-offset)]
+		if _, err := io.ReadFull(content, part); err != nil {
+			return err
+		}
+		if end := offset + int64(len(part)); end < size && part[0] == 0 && bytes.Equal(part[1:], part[:len(part)-1]) {
+			offset = end
+			continue
+		}
+		for len(part) > 0 {
+			n, err := unix.Pwrite(fd, part, offset)
+			if err != nil {
+				return err
+			}
+			part, offset = part[n:], offset+int64(n)
+		}
+	}
+	return nil
+}
+
+// finish writes the whiteouts last, because they hide only the files of lower layers.
+func (u *unpacker) finish() error {
+	for _, name := range u.whiteouts {
+		if err := u.parents(name); err != nil {
+			return at(name, err)
+		}
+		if err := u.Root.whiteout(name); err != nil {
+			return at(name, err)
+		}
+	}
+	for name, mtime := range u.dirTimes {
+		if isDir(name) {
+			if err := setTime(name, mtime); err != nil {
+				return at(name, err)
+			}
+		}
+	}
+	return os.RemoveAll(reserved)
+}
+
+// whiteout stores an OCI whiteout in the form that the method reads. Like the kernel, it
+// ignores an opaque root directory.
+func (h Host) whiteout(name string) error {
+	dir, base := path.Split(name)
+	if base == opaqueMarker {
+		switch {
+		case dir == "/":
+			return nil
+		case h.Method == Overlay:
+			return unix.Setxattr(dir, h.overlayAttr("opaque"), []byte("y"), 0)
+		}
+		return marker(name, unix.S_IFREG|0o600)
+	}
+	hidden := dir + strings.TrimPrefix(base, whiteoutPrefix)
+	var st unix.Stat_t
+	switch {
+	case isDir(hidden):
+		return h.whiteout(hidden + "/" + opaqueMarker)
+	case unix.Lstat(hidden, &st) == nil, strings.HasPrefix(base, whiteoutPrefix+whiteoutPrefix):
+		return nil
+	case h.Method == Overlay:
+		return marker(hidden, unix.S_IFCHR)
+	}
+	return marker(name, unix.S_IFREG|0o600)
+}
+
+func marker(name string, mode uint32) error {
+	if err := unix.Mknod(name, mode, 0); !errors.Is(err, unix.EEXIST) {
+		return err
+	}
+	return nil
+}
+
+// overlayAttr is the name of one of the kernel overlay's extended attributes.
+func (h Host) overlayAttr(name string) string {
+	if h.Privileged {
+		return "trusted.overlay." + name
+	}
+	return "user.overlay." + name
+}
