@@ -46,7 +46,9 @@ type AgentStorage struct {
 	// Snapshots that the workspace retains, including the latest.
 	Snapshots uint32 `protobuf:"varint,11,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
 	// Why the runner refuses the agent's new work, with the remedy. Empty if it does not.
-	Refusal       string `protobuf:"bytes,12,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	Refusal string `protobuf:"bytes,12,opt,name=refusal,proto3" json:"refusal,omitempty"`
+	// Its uploaded images and snapshots of instances, without the layers of registry images.
+	ImageBytes    uint64 `protobuf:"varint,20,opt,name=image_bytes,json=imageBytes,proto3" json:"image_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -163,6 +165,13 @@ func (x *AgentStorage) GetRefusal() string {
 		return x.Refusal
 	}
 	return ""
+}
+
+func (x *AgentStorage) GetImageBytes() uint64 {
+	if x != nil {
+		return x.ImageBytes
+	}
+	return 0
 }
 
 // RunnerStorage describes the file system of a runner's data directory.
@@ -582,7 +591,7 @@ var File_skerry_v1_storage_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x17skerry/v1/storage.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x96\x03\n" +
+	"\x17skerry/v1/storage.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xb7\x03\n" +
 	"\fAgentStorage\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x1f\n" +
@@ -598,7 +607,9 @@ const file_skerry_v1_storage_proto_rawDesc = "" +
 	"\fbranch_bytes\x18\n" +
 	" \x01(\x04R\vbranchBytes\x12\x1c\n" +
 	"\tsnapshots\x18\v \x01(\rR\tsnapshots\x12\x18\n" +
-	"\arefusal\x18\f \x01(\tR\arefusal\"\xb3\x01\n" +
+	"\arefusal\x18\f \x01(\tR\arefusal\x12\x1f\n" +
+	"\vimage_bytes\x18\x14 \x01(\x04R\n" +
+	"imageBytes\"\xb3\x01\n" +
 	"\rRunnerStorage\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x04R\n" +

@@ -2773,6 +2773,9 @@ class AgentStorage(Message):
     refusal: str = ""
     """Why the runner refuses the agent's new work, with the remedy. Empty if it does not."""
 
+    image_bytes: int = 0
+    """Its uploaded images and snapshots of instances, without the layers of registry images."""
+
 
 class RunnerStorage(Message):
     """RunnerStorage describes the file system of a runner's data directory."""
