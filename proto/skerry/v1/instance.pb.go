@@ -2347,16 +2347,16 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \v\x12h\n" +
 	"\x0eUpdateInstance\x12 .skerry.v1.UpdateInstanceRequest\x1a!.skerry.v1.UpdateInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12e\n" +
 	"\rPauseInstance\x12\x1f.skerry.v1.PauseInstanceRequest\x1a .skerry.v1.PauseInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12h\n" +
-	"\x0eResumeInstance\x12 .skerry.v1.ResumeInstanceRequest\x1a!.skerry.v1.ResumeInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \v\x12b\n" +
+	"\x0eResumeInstance\x12 .skerry.v1.ResumeInstanceRequest\x1a!.skerry.v1.ResumeInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x03\x12b\n" +
 	"\fStopInstance\x12\x1e.skerry.v1.StopInstanceRequest\x1a\x1f.skerry.v1.StopInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12h\n" +
 	"\x0eDeleteInstance\x12 .skerry.v1.DeleteInstanceRequest\x1a!.skerry.v1.DeleteInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12p\n" +
-	"\x10SnapshotInstance\x12\".skerry.v1.SnapshotInstanceRequest\x1a#.skerry.v1.SnapshotInstanceResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \v8\x01\x12b\n" +
-	"\fForkInstance\x12\x1e.skerry.v1.ForkInstanceRequest\x1a\x1f.skerry.v1.ForkInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x032\xf1\x03\n" +
+	"\x10SnapshotInstance\x12\".skerry.v1.SnapshotInstanceRequest\x1a#.skerry.v1.SnapshotInstanceResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \x038\x01\x12b\n" +
+	"\fForkInstance\x12\x1e.skerry.v1.ForkInstanceRequest\x1a\x1f.skerry.v1.ForkInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x032\xf5\x03\n" +
 	"\x13InstanceFileService\x12q\n" +
 	"\x11ListInstanceFiles\x12#.skerry.v1.ListInstanceFilesRequest\x1a$.skerry.v1.ListInstanceFilesResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x01 \v\x12|\n" +
-	"\x14DownloadInstanceFile\x12&.skerry.v1.DownloadInstanceFileRequest\x1a'.skerry.v1.DownloadInstanceFileResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x01 \v0\x01\x12q\n" +
-	"\x11WriteInstanceFile\x12#.skerry.v1.WriteInstanceFileRequest\x1a$.skerry.v1.WriteInstanceFileResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x03 \v\x12v\n" +
-	"\x12UploadInstanceFile\x12$.skerry.v1.UploadInstanceFileRequest\x1a%.skerry.v1.UploadInstanceFileResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x03 \x03(\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\x14DownloadInstanceFile\x12&.skerry.v1.DownloadInstanceFileRequest\x1a'.skerry.v1.DownloadInstanceFileResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x01 \v0\x01\x12s\n" +
+	"\x11WriteInstanceFile\x12#.skerry.v1.WriteInstanceFileRequest\x1a$.skerry.v1.WriteInstanceFileResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \v8\x01\x12x\n" +
+	"\x12UploadInstanceFile\x12$.skerry.v1.UploadInstanceFileRequest\x1a%.skerry.v1.UploadInstanceFileResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \x038\x01(\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_instance_proto_rawDescOnce sync.Once

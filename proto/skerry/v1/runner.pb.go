@@ -874,7 +874,9 @@ type Runner struct {
 	// Describes damage in its store that is not repaired yet. Empty if none is known.
 	Damage string `protobuf:"bytes,31,opt,name=damage,proto3" json:"damage,omitempty"`
 	// Up to 20, newest first, if the request named this runner. Coordinators keep them in memory.
-	Events        []*RunnerEvent `protobuf:"bytes,32,rep,name=events,proto3" json:"events,omitempty"`
+	Events []*RunnerEvent `protobuf:"bytes,32,rep,name=events,proto3" json:"events,omitempty"`
+	// Unset while the runner is down, and for one that is too old for instances.
+	Instances     *RunnerInstances `protobuf:"bytes,33,opt,name=instances,proto3" json:"instances,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1070,6 +1072,254 @@ func (x *Runner) GetEvents() []*RunnerEvent {
 	return nil
 }
 
+func (x *Runner) GetInstances() *RunnerInstances {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
+// RunnerInstances describes the instances that a runner has and can run.
+type RunnerInstances struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why it cannot run instances. Empty if it can.
+	Problem string `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Such as "amd64" or "arm64".
+	Architecture string `protobuf:"bytes,2,opt,name=architecture,proto3" json:"architecture,omitempty"`
+	// As in Instance, for those with an image.
+	RootMode string `protobuf:"bytes,3,opt,name=root_mode,json=rootMode,proto3" json:"root_mode,omitempty"`
+	Layer    string `protobuf:"bytes,4,opt,name=layer,proto3" json:"layer,omitempty"`
+	// Instances that are starting, running or paused, and the most that may be.
+	Live uint32 `protobuf:"varint,5,opt,name=live,proto3" json:"live,omitempty"`
+	Max  uint32 `protobuf:"varint,6,opt,name=max,proto3" json:"max,omitempty"`
+	// Instances that are stopped or failed.
+	Stopped       uint32 `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunnerInstances) Reset() {
+	*x = RunnerInstances{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunnerInstances) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunnerInstances) ProtoMessage() {}
+
+func (x *RunnerInstances) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunnerInstances.ProtoReflect.Descriptor instead.
+func (*RunnerInstances) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RunnerInstances) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *RunnerInstances) GetArchitecture() string {
+	if x != nil {
+		return x.Architecture
+	}
+	return ""
+}
+
+func (x *RunnerInstances) GetRootMode() string {
+	if x != nil {
+		return x.RootMode
+	}
+	return ""
+}
+
+func (x *RunnerInstances) GetLayer() string {
+	if x != nil {
+		return x.Layer
+	}
+	return ""
+}
+
+func (x *RunnerInstances) GetLive() uint32 {
+	if x != nil {
+		return x.Live
+	}
+	return 0
+}
+
+func (x *RunnerInstances) GetMax() uint32 {
+	if x != nil {
+		return x.Max
+	}
+	return 0
+}
+
+func (x *RunnerInstances) GetStopped() uint32 {
+	if x != nil {
+		return x.Stopped
+	}
+	return 0
+}
+
+// InstanceReport is what a runner reports to its coordinator about instances.
+type InstanceReport struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Summary *RunnerInstances       `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`
+	// The agents that have an instance, by name.
+	Agents []*AgentInstances `protobuf:"bytes,2,rep,name=agents,proto3" json:"agents,omitempty"`
+	// The network policies that it can serve, and those of them that every token may name.
+	Networks       []string `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"`
+	PublicNetworks []string `protobuf:"bytes,4,rep,name=public_networks,json=publicNetworks,proto3" json:"public_networks,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *InstanceReport) Reset() {
+	*x = InstanceReport{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceReport) ProtoMessage() {}
+
+func (x *InstanceReport) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceReport.ProtoReflect.Descriptor instead.
+func (*InstanceReport) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *InstanceReport) GetSummary() *RunnerInstances {
+	if x != nil {
+		return x.Summary
+	}
+	return nil
+}
+
+func (x *InstanceReport) GetAgents() []*AgentInstances {
+	if x != nil {
+		return x.Agents
+	}
+	return nil
+}
+
+func (x *InstanceReport) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *InstanceReport) GetPublicNetworks() []string {
+	if x != nil {
+		return x.PublicNetworks
+	}
+	return nil
+}
+
+// AgentInstances counts one agent's instances on a runner.
+type AgentInstances struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	// As in RunnerInstances.
+	Live uint32 `protobuf:"varint,2,opt,name=live,proto3" json:"live,omitempty"`
+	// Size of all their writable layers.
+	DiskBytes uint64 `protobuf:"varint,3,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
+	// The workspaces that live ones mount.
+	Workspaces    []string `protobuf:"bytes,4,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AgentInstances) Reset() {
+	*x = AgentInstances{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AgentInstances) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AgentInstances) ProtoMessage() {}
+
+func (x *AgentInstances) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AgentInstances.ProtoReflect.Descriptor instead.
+func (*AgentInstances) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *AgentInstances) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *AgentInstances) GetLive() uint32 {
+	if x != nil {
+		return x.Live
+	}
+	return 0
+}
+
+func (x *AgentInstances) GetDiskBytes() uint64 {
+	if x != nil {
+		return x.DiskBytes
+	}
+	return 0
+}
+
+func (x *AgentInstances) GetWorkspaces() []string {
+	if x != nil {
+		return x.Workspaces
+	}
+	return nil
+}
+
 // RunnerEvent is a change in a runner's condition.
 type RunnerEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1084,7 +1334,7 @@ type RunnerEvent struct {
 
 func (x *RunnerEvent) Reset() {
 	*x = RunnerEvent{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	mi := &file_skerry_v1_runner_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1346,7 @@ func (x *RunnerEvent) String() string {
 func (*RunnerEvent) ProtoMessage() {}
 
 func (x *RunnerEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[15]
+	mi := &file_skerry_v1_runner_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1359,7 @@ func (x *RunnerEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerEvent.ProtoReflect.Descriptor instead.
 func (*RunnerEvent) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RunnerEvent) GetTime() *timestamppb.Timestamp {
@@ -1151,7 +1401,7 @@ type Capacity struct {
 
 func (x *Capacity) Reset() {
 	*x = Capacity{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[16]
+	mi := &file_skerry_v1_runner_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1413,7 @@ func (x *Capacity) String() string {
 func (*Capacity) ProtoMessage() {}
 
 func (x *Capacity) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[16]
+	mi := &file_skerry_v1_runner_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1426,7 @@ func (x *Capacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Capacity.ProtoReflect.Descriptor instead.
 func (*Capacity) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Capacity) GetCpus() float64 {
@@ -1246,7 +1496,7 @@ type HostRoom struct {
 
 func (x *HostRoom) Reset() {
 	*x = HostRoom{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[17]
+	mi := &file_skerry_v1_runner_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1508,7 @@ func (x *HostRoom) String() string {
 func (*HostRoom) ProtoMessage() {}
 
 func (x *HostRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[17]
+	mi := &file_skerry_v1_runner_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1521,7 @@ func (x *HostRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostRoom.ProtoReflect.Descriptor instead.
 func (*HostRoom) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HostRoom) GetMemory() uint64 {
@@ -1329,7 +1579,7 @@ type DeviceCount struct {
 
 func (x *DeviceCount) Reset() {
 	*x = DeviceCount{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[18]
+	mi := &file_skerry_v1_runner_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1591,7 @@ func (x *DeviceCount) String() string {
 func (*DeviceCount) ProtoMessage() {}
 
 func (x *DeviceCount) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[18]
+	mi := &file_skerry_v1_runner_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1604,7 @@ func (x *DeviceCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCount.ProtoReflect.Descriptor instead.
 func (*DeviceCount) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeviceCount) GetKind() string {
@@ -1394,14 +1644,16 @@ type RunnerDrain struct {
 	Left   uint32 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
 	Detail string `protobuf:"bytes,8,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Set if the drain migrates.
-	Migration     *RunnerMigration `protobuf:"bytes,9,opt,name=migration,proto3" json:"migration,omitempty"`
+	Migration *RunnerMigration `protobuf:"bytes,9,opt,name=migration,proto3" json:"migration,omitempty"`
+	// Instances that have not stopped, until the drain ends.
+	Instances     uint32 `protobuf:"varint,10,opt,name=instances,proto3" json:"instances,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RunnerDrain) Reset() {
 	*x = RunnerDrain{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[19]
+	mi := &file_skerry_v1_runner_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1413,7 +1665,7 @@ func (x *RunnerDrain) String() string {
 func (*RunnerDrain) ProtoMessage() {}
 
 func (x *RunnerDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[19]
+	mi := &file_skerry_v1_runner_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1426,7 +1678,7 @@ func (x *RunnerDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerDrain.ProtoReflect.Descriptor instead.
 func (*RunnerDrain) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RunnerDrain) GetStarted() *timestamppb.Timestamp {
@@ -1492,6 +1744,13 @@ func (x *RunnerDrain) GetMigration() *RunnerMigration {
 	return nil
 }
 
+func (x *RunnerDrain) GetInstances() uint32 {
+	if x != nil {
+		return x.Instances
+	}
+	return 0
+}
+
 type WatchEndsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Log that after belongs to; another one than the runner's means: from the start.
@@ -1503,7 +1762,7 @@ type WatchEndsRequest struct {
 
 func (x *WatchEndsRequest) Reset() {
 	*x = WatchEndsRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[20]
+	mi := &file_skerry_v1_runner_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1515,7 +1774,7 @@ func (x *WatchEndsRequest) String() string {
 func (*WatchEndsRequest) ProtoMessage() {}
 
 func (x *WatchEndsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[20]
+	mi := &file_skerry_v1_runner_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1528,7 +1787,7 @@ func (x *WatchEndsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEndsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEndsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WatchEndsRequest) GetLog() string {
@@ -1557,7 +1816,7 @@ type WatchEndsResponse struct {
 
 func (x *WatchEndsResponse) Reset() {
 	*x = WatchEndsResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[21]
+	mi := &file_skerry_v1_runner_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +1828,7 @@ func (x *WatchEndsResponse) String() string {
 func (*WatchEndsResponse) ProtoMessage() {}
 
 func (x *WatchEndsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[21]
+	mi := &file_skerry_v1_runner_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +1841,7 @@ func (x *WatchEndsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEndsResponse.ProtoReflect.Descriptor instead.
 func (*WatchEndsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WatchEndsResponse) GetLog() string {
@@ -1625,7 +1884,7 @@ type ExecutionEnd struct {
 
 func (x *ExecutionEnd) Reset() {
 	*x = ExecutionEnd{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[22]
+	mi := &file_skerry_v1_runner_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1896,7 @@ func (x *ExecutionEnd) String() string {
 func (*ExecutionEnd) ProtoMessage() {}
 
 func (x *ExecutionEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[22]
+	mi := &file_skerry_v1_runner_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1909,7 @@ func (x *ExecutionEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionEnd.ProtoReflect.Descriptor instead.
 func (*ExecutionEnd) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExecutionEnd) GetSeq() uint64 {
@@ -1731,15 +1990,16 @@ func (x *ExecutionEnd) GetOutcome() string {
 }
 
 type FindExecutionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ExecutionId   string                 `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ID of an execution or an instance.
+	ExecutionId   string `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FindExecutionRequest) Reset() {
 	*x = FindExecutionRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[23]
+	mi := &file_skerry_v1_runner_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +2011,7 @@ func (x *FindExecutionRequest) String() string {
 func (*FindExecutionRequest) ProtoMessage() {}
 
 func (x *FindExecutionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[23]
+	mi := &file_skerry_v1_runner_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +2024,7 @@ func (x *FindExecutionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindExecutionRequest.ProtoReflect.Descriptor instead.
 func (*FindExecutionRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FindExecutionRequest) GetExecutionId() string {
@@ -1784,7 +2044,7 @@ type FindExecutionResponse struct {
 
 func (x *FindExecutionResponse) Reset() {
 	*x = FindExecutionResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[24]
+	mi := &file_skerry_v1_runner_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1796,7 +2056,7 @@ func (x *FindExecutionResponse) String() string {
 func (*FindExecutionResponse) ProtoMessage() {}
 
 func (x *FindExecutionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[24]
+	mi := &file_skerry_v1_runner_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1809,7 +2069,7 @@ func (x *FindExecutionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindExecutionResponse.ProtoReflect.Descriptor instead.
 func (*FindExecutionResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FindExecutionResponse) GetAgent() string {
@@ -1836,7 +2096,7 @@ type CountLiveRequest struct {
 
 func (x *CountLiveRequest) Reset() {
 	*x = CountLiveRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[25]
+	mi := &file_skerry_v1_runner_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1848,7 +2108,7 @@ func (x *CountLiveRequest) String() string {
 func (*CountLiveRequest) ProtoMessage() {}
 
 func (x *CountLiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[25]
+	mi := &file_skerry_v1_runner_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1861,7 +2121,7 @@ func (x *CountLiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLiveRequest.ProtoReflect.Descriptor instead.
 func (*CountLiveRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CountLiveRequest) GetCancel() bool {
@@ -1883,14 +2143,15 @@ type CountLiveResponse struct {
 	Live  uint32                 `protobuf:"varint,1,opt,name=live,proto3" json:"live,omitempty"`
 	// How many this request told to end, the first time that they were told; live
 	// counts those of them that have not ended yet.
-	Cancelled     uint32 `protobuf:"varint,2,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	Cancelled     uint32          `protobuf:"varint,2,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	Instances     *InstanceReport `protobuf:"bytes,3,opt,name=instances,proto3" json:"instances,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CountLiveResponse) Reset() {
 	*x = CountLiveResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[26]
+	mi := &file_skerry_v1_runner_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1902,7 +2163,7 @@ func (x *CountLiveResponse) String() string {
 func (*CountLiveResponse) ProtoMessage() {}
 
 func (x *CountLiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[26]
+	mi := &file_skerry_v1_runner_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1915,7 +2176,7 @@ func (x *CountLiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountLiveResponse.ProtoReflect.Descriptor instead.
 func (*CountLiveResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CountLiveResponse) GetLive() uint32 {
@@ -1932,6 +2193,13 @@ func (x *CountLiveResponse) GetCancelled() uint32 {
 	return 0
 }
 
+func (x *CountLiveResponse) GetInstances() *InstanceReport {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
 type RefreshCertificateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1940,7 +2208,7 @@ type RefreshCertificateRequest struct {
 
 func (x *RefreshCertificateRequest) Reset() {
 	*x = RefreshCertificateRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[27]
+	mi := &file_skerry_v1_runner_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2220,7 @@ func (x *RefreshCertificateRequest) String() string {
 func (*RefreshCertificateRequest) ProtoMessage() {}
 
 func (x *RefreshCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[27]
+	mi := &file_skerry_v1_runner_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2233,7 @@ func (x *RefreshCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefreshCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RefreshCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{30}
 }
 
 type RefreshCertificateResponse struct {
@@ -1976,7 +2244,7 @@ type RefreshCertificateResponse struct {
 
 func (x *RefreshCertificateResponse) Reset() {
 	*x = RefreshCertificateResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[28]
+	mi := &file_skerry_v1_runner_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2256,7 @@ func (x *RefreshCertificateResponse) String() string {
 func (*RefreshCertificateResponse) ProtoMessage() {}
 
 func (x *RefreshCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[28]
+	mi := &file_skerry_v1_runner_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2269,7 @@ func (x *RefreshCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefreshCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RefreshCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{31}
 }
 
 type TellCoordinatorsRequest struct {
@@ -2014,7 +2282,7 @@ type TellCoordinatorsRequest struct {
 
 func (x *TellCoordinatorsRequest) Reset() {
 	*x = TellCoordinatorsRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[29]
+	mi := &file_skerry_v1_runner_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2294,7 @@ func (x *TellCoordinatorsRequest) String() string {
 func (*TellCoordinatorsRequest) ProtoMessage() {}
 
 func (x *TellCoordinatorsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[29]
+	mi := &file_skerry_v1_runner_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2307,7 @@ func (x *TellCoordinatorsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellCoordinatorsRequest.ProtoReflect.Descriptor instead.
 func (*TellCoordinatorsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TellCoordinatorsRequest) GetEndpoints() []string {
@@ -2057,7 +2325,7 @@ type TellCoordinatorsResponse struct {
 
 func (x *TellCoordinatorsResponse) Reset() {
 	*x = TellCoordinatorsResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[30]
+	mi := &file_skerry_v1_runner_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2337,7 @@ func (x *TellCoordinatorsResponse) String() string {
 func (*TellCoordinatorsResponse) ProtoMessage() {}
 
 func (x *TellCoordinatorsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[30]
+	mi := &file_skerry_v1_runner_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2350,7 @@ func (x *TellCoordinatorsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellCoordinatorsResponse.ProtoReflect.Descriptor instead.
 func (*TellCoordinatorsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{33}
 }
 
 type AttachRequest struct {
@@ -2095,7 +2363,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[31]
+	mi := &file_skerry_v1_runner_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2107,7 +2375,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[31]
+	mi := &file_skerry_v1_runner_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2120,7 +2388,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AttachRequest) GetClusterId() string {
@@ -2143,14 +2411,17 @@ type AttachResponse struct {
 	// Process id, host and data directory of the daemon, for error messages.
 	Instance string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
 	// The generation of request fields that the runner understands. See APILevel.
-	ApiLevel      uint32 `protobuf:"varint,3,opt,name=api_level,json=apiLevel,proto3" json:"api_level,omitempty"`
+	ApiLevel  uint32          `protobuf:"varint,3,opt,name=api_level,json=apiLevel,proto3" json:"api_level,omitempty"`
+	Instances *InstanceReport `protobuf:"bytes,4,opt,name=instances,proto3" json:"instances,omitempty"`
+	// The agents that have executions in its journal.
+	Agents        []string `protobuf:"bytes,5,rep,name=agents,proto3" json:"agents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[32]
+	mi := &file_skerry_v1_runner_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2433,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[32]
+	mi := &file_skerry_v1_runner_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2446,7 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AttachResponse) GetRunner() *Runner {
@@ -2199,6 +2470,20 @@ func (x *AttachResponse) GetApiLevel() uint32 {
 	return 0
 }
 
+func (x *AttachResponse) GetInstances() *InstanceReport {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
+func (x *AttachResponse) GetAgents() []string {
+	if x != nil {
+		return x.Agents
+	}
+	return nil
+}
+
 type WatchWorkspacesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2207,7 +2492,7 @@ type WatchWorkspacesRequest struct {
 
 func (x *WatchWorkspacesRequest) Reset() {
 	*x = WatchWorkspacesRequest{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[33]
+	mi := &file_skerry_v1_runner_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2504,7 @@ func (x *WatchWorkspacesRequest) String() string {
 func (*WatchWorkspacesRequest) ProtoMessage() {}
 
 func (x *WatchWorkspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[33]
+	mi := &file_skerry_v1_runner_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2517,7 @@ func (x *WatchWorkspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchWorkspacesRequest.ProtoReflect.Descriptor instead.
 func (*WatchWorkspacesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{36}
 }
 
 type WatchWorkspacesResponse struct {
@@ -2257,13 +2542,15 @@ type WatchWorkspacesResponse struct {
 	Capacity *Capacity `protobuf:"bytes,27,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	// The revision of ListDamageResponse. Part of the inventory.
 	DamageRevision uint64 `protobuf:"varint,28,opt,name=damage_revision,json=damageRevision,proto3" json:"damage_revision,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Part of the inventory.
+	Instances     *InstanceReport `protobuf:"bytes,29,opt,name=instances,proto3" json:"instances,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WatchWorkspacesResponse) Reset() {
 	*x = WatchWorkspacesResponse{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[34]
+	mi := &file_skerry_v1_runner_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2562,7 @@ func (x *WatchWorkspacesResponse) String() string {
 func (*WatchWorkspacesResponse) ProtoMessage() {}
 
 func (x *WatchWorkspacesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[34]
+	mi := &file_skerry_v1_runner_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2575,7 @@ func (x *WatchWorkspacesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchWorkspacesResponse.ProtoReflect.Descriptor instead.
 func (*WatchWorkspacesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WatchWorkspacesResponse) GetWorkspaces() []*Workspace {
@@ -2375,6 +2662,13 @@ func (x *WatchWorkspacesResponse) GetDamageRevision() uint64 {
 	return 0
 }
 
+func (x *WatchWorkspacesResponse) GetInstances() *InstanceReport {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
 type RunnerMigration struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Workspaces at the start.
@@ -2390,7 +2684,7 @@ type RunnerMigration struct {
 
 func (x *RunnerMigration) Reset() {
 	*x = RunnerMigration{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[35]
+	mi := &file_skerry_v1_runner_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2696,7 @@ func (x *RunnerMigration) String() string {
 func (*RunnerMigration) ProtoMessage() {}
 
 func (x *RunnerMigration) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[35]
+	mi := &file_skerry_v1_runner_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2709,7 @@ func (x *RunnerMigration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerMigration.ProtoReflect.Descriptor instead.
 func (*RunnerMigration) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RunnerMigration) GetWorkspaces() uint32 {
@@ -2461,7 +2755,7 @@ type MigrationObstacle struct {
 
 func (x *MigrationObstacle) Reset() {
 	*x = MigrationObstacle{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[36]
+	mi := &file_skerry_v1_runner_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2767,7 @@ func (x *MigrationObstacle) String() string {
 func (*MigrationObstacle) ProtoMessage() {}
 
 func (x *MigrationObstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[36]
+	mi := &file_skerry_v1_runner_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2780,7 @@ func (x *MigrationObstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationObstacle.ProtoReflect.Descriptor instead.
 func (*MigrationObstacle) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{36}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MigrationObstacle) GetId() string {
@@ -2576,7 +2870,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x12ListRunnersRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"B\n" +
 	"\x13ListRunnersResponse\x12+\n" +
-	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\xd7\x06\n" +
+	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\x91\a\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -2601,10 +2895,32 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\fstorage_only\x18\x1d \x01(\bR\vstorageOnly\x12\x12\n" +
 	"\x04pool\x18\x1e \x01(\tR\x04pool\x12\x16\n" +
 	"\x06damage\x18\x1f \x01(\tR\x06damage\x12.\n" +
-	"\x06events\x18  \x03(\v2\x16.skerry.v1.RunnerEventR\x06events\x1a9\n" +
+	"\x06events\x18  \x03(\v2\x16.skerry.v1.RunnerEventR\x06events\x128\n" +
+	"\tinstances\x18! \x01(\v2\x1a.skerry.v1.RunnerInstancesR\tinstances\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"k\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x01\n" +
+	"\x0fRunnerInstances\x12\x18\n" +
+	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\"\n" +
+	"\farchitecture\x18\x02 \x01(\tR\farchitecture\x12\x1b\n" +
+	"\troot_mode\x18\x03 \x01(\tR\brootMode\x12\x14\n" +
+	"\x05layer\x18\x04 \x01(\tR\x05layer\x12\x12\n" +
+	"\x04live\x18\x05 \x01(\rR\x04live\x12\x10\n" +
+	"\x03max\x18\x06 \x01(\rR\x03max\x12\x18\n" +
+	"\astopped\x18\a \x01(\rR\astopped\"\xbe\x01\n" +
+	"\x0eInstanceReport\x124\n" +
+	"\asummary\x18\x01 \x01(\v2\x1a.skerry.v1.RunnerInstancesR\asummary\x121\n" +
+	"\x06agents\x18\x02 \x03(\v2\x19.skerry.v1.AgentInstancesR\x06agents\x12\x1a\n" +
+	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12'\n" +
+	"\x0fpublic_networks\x18\x04 \x03(\tR\x0epublicNetworks\"y\n" +
+	"\x0eAgentInstances\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
+	"\x04live\x18\x02 \x01(\rR\x04live\x12\x1d\n" +
+	"\n" +
+	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\x12\x1e\n" +
+	"\n" +
+	"workspaces\x18\x04 \x03(\tR\n" +
+	"workspaces\"k\n" +
 	"\vRunnerEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -2631,7 +2947,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\vDeviceCount\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x12\n" +
-	"\x04free\x18\x03 \x01(\rR\x04free\"\xf4\x02\n" +
+	"\x04free\x18\x03 \x01(\rR\x04free\"\x92\x03\n" +
 	"\vRunnerDrain\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x126\n" +
 	"\bdeadline\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12#\n" +
@@ -2641,7 +2957,9 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\tcancelled\x18\x06 \x01(\rR\tcancelled\x12\x12\n" +
 	"\x04left\x18\a \x01(\rR\x04left\x12\x16\n" +
 	"\x06detail\x18\b \x01(\tR\x06detail\x128\n" +
-	"\tmigration\x18\t \x01(\v2\x1a.skerry.v1.RunnerMigrationR\tmigration\":\n" +
+	"\tmigration\x18\t \x01(\v2\x1a.skerry.v1.RunnerMigrationR\tmigration\x12\x1c\n" +
+	"\tinstances\x18\n" +
+	" \x01(\rR\tinstances\":\n" +
 	"\x10WatchEndsRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"R\n" +
@@ -2671,10 +2989,11 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\"B\n" +
 	"\x10CountLiveRequest\x12\x16\n" +
 	"\x06cancel\x18\x01 \x01(\bR\x06cancel\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"E\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"~\n" +
 	"\x11CountLiveResponse\x12\x12\n" +
 	"\x04live\x18\x01 \x01(\rR\x04live\x12\x1c\n" +
-	"\tcancelled\x18\x02 \x01(\rR\tcancelled\"\x1b\n" +
+	"\tcancelled\x18\x02 \x01(\rR\tcancelled\x127\n" +
+	"\tinstances\x18\x03 \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\"\x1b\n" +
 	"\x19RefreshCertificateRequest\"\x1c\n" +
 	"\x1aRefreshCertificateResponse\"7\n" +
 	"\x17TellCoordinatorsRequest\x12\x1c\n" +
@@ -2683,12 +3002,14 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\rAttachRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
-	"\rrunner_number\x18\x02 \x01(\rR\frunnerNumber\"t\n" +
+	"\rrunner_number\x18\x02 \x01(\rR\frunnerNumber\"\xc5\x01\n" +
 	"\x0eAttachResponse\x12)\n" +
 	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x1b\n" +
-	"\tapi_level\x18\x03 \x01(\rR\bapiLevel\"\x18\n" +
-	"\x16WatchWorkspacesRequest\"\xe4\x03\n" +
+	"\tapi_level\x18\x03 \x01(\rR\bapiLevel\x127\n" +
+	"\tinstances\x18\x04 \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\x12\x16\n" +
+	"\x06agents\x18\x05 \x03(\tR\x06agents\"\x18\n" +
+	"\x16WatchWorkspacesRequest\"\x9d\x04\n" +
 	"\x17WatchWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
@@ -2703,7 +3024,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0elaunch_problem\x18\x19 \x01(\tR\rlaunchProblem\x12+\n" +
 	"\avolumes\x18\x1a \x03(\v2\x11.skerry.v1.VolumeR\avolumes\x12/\n" +
 	"\bcapacity\x18\x1b \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x12'\n" +
-	"\x0fdamage_revision\x18\x1c \x01(\x04R\x0edamageRevision\"\xbd\x01\n" +
+	"\x0fdamage_revision\x18\x1c \x01(\x04R\x0edamageRevision\x127\n" +
+	"\tinstances\x18\x1d \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\"\xbd\x01\n" +
 	"\x0fRunnerMigration\x12\x1e\n" +
 	"\n" +
 	"workspaces\x18\x01 \x01(\rR\n" +
@@ -2750,7 +3072,7 @@ func file_skerry_v1_runner_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runner_proto_rawDescData
 }
 
-var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_skerry_v1_runner_proto_goTypes = []any{
 	(*ExplainPlacementRequest)(nil),    // 0: skerry.v1.ExplainPlacementRequest
 	(*ExplainPlacementResponse)(nil),   // 1: skerry.v1.ExplainPlacementResponse
@@ -2767,32 +3089,35 @@ var file_skerry_v1_runner_proto_goTypes = []any{
 	(*ListRunnersRequest)(nil),         // 12: skerry.v1.ListRunnersRequest
 	(*ListRunnersResponse)(nil),        // 13: skerry.v1.ListRunnersResponse
 	(*Runner)(nil),                     // 14: skerry.v1.Runner
-	(*RunnerEvent)(nil),                // 15: skerry.v1.RunnerEvent
-	(*Capacity)(nil),                   // 16: skerry.v1.Capacity
-	(*HostRoom)(nil),                   // 17: skerry.v1.HostRoom
-	(*DeviceCount)(nil),                // 18: skerry.v1.DeviceCount
-	(*RunnerDrain)(nil),                // 19: skerry.v1.RunnerDrain
-	(*WatchEndsRequest)(nil),           // 20: skerry.v1.WatchEndsRequest
-	(*WatchEndsResponse)(nil),          // 21: skerry.v1.WatchEndsResponse
-	(*ExecutionEnd)(nil),               // 22: skerry.v1.ExecutionEnd
-	(*FindExecutionRequest)(nil),       // 23: skerry.v1.FindExecutionRequest
-	(*FindExecutionResponse)(nil),      // 24: skerry.v1.FindExecutionResponse
-	(*CountLiveRequest)(nil),           // 25: skerry.v1.CountLiveRequest
-	(*CountLiveResponse)(nil),          // 26: skerry.v1.CountLiveResponse
-	(*RefreshCertificateRequest)(nil),  // 27: skerry.v1.RefreshCertificateRequest
-	(*RefreshCertificateResponse)(nil), // 28: skerry.v1.RefreshCertificateResponse
-	(*TellCoordinatorsRequest)(nil),    // 29: skerry.v1.TellCoordinatorsRequest
-	(*TellCoordinatorsResponse)(nil),   // 30: skerry.v1.TellCoordinatorsResponse
-	(*AttachRequest)(nil),              // 31: skerry.v1.AttachRequest
-	(*AttachResponse)(nil),             // 32: skerry.v1.AttachResponse
-	(*WatchWorkspacesRequest)(nil),     // 33: skerry.v1.WatchWorkspacesRequest
-	(*WatchWorkspacesResponse)(nil),    // 34: skerry.v1.WatchWorkspacesResponse
-	(*RunnerMigration)(nil),            // 35: skerry.v1.RunnerMigration
-	(*MigrationObstacle)(nil),          // 36: skerry.v1.MigrationObstacle
-	nil,                                // 37: skerry.v1.Runner.LabelsEntry
-	(*timestamppb.Timestamp)(nil),      // 38: google.protobuf.Timestamp
-	(*Workspace)(nil),                  // 39: skerry.v1.Workspace
-	(*Volume)(nil),                     // 40: skerry.v1.Volume
+	(*RunnerInstances)(nil),            // 15: skerry.v1.RunnerInstances
+	(*InstanceReport)(nil),             // 16: skerry.v1.InstanceReport
+	(*AgentInstances)(nil),             // 17: skerry.v1.AgentInstances
+	(*RunnerEvent)(nil),                // 18: skerry.v1.RunnerEvent
+	(*Capacity)(nil),                   // 19: skerry.v1.Capacity
+	(*HostRoom)(nil),                   // 20: skerry.v1.HostRoom
+	(*DeviceCount)(nil),                // 21: skerry.v1.DeviceCount
+	(*RunnerDrain)(nil),                // 22: skerry.v1.RunnerDrain
+	(*WatchEndsRequest)(nil),           // 23: skerry.v1.WatchEndsRequest
+	(*WatchEndsResponse)(nil),          // 24: skerry.v1.WatchEndsResponse
+	(*ExecutionEnd)(nil),               // 25: skerry.v1.ExecutionEnd
+	(*FindExecutionRequest)(nil),       // 26: skerry.v1.FindExecutionRequest
+	(*FindExecutionResponse)(nil),      // 27: skerry.v1.FindExecutionResponse
+	(*CountLiveRequest)(nil),           // 28: skerry.v1.CountLiveRequest
+	(*CountLiveResponse)(nil),          // 29: skerry.v1.CountLiveResponse
+	(*RefreshCertificateRequest)(nil),  // 30: skerry.v1.RefreshCertificateRequest
+	(*RefreshCertificateResponse)(nil), // 31: skerry.v1.RefreshCertificateResponse
+	(*TellCoordinatorsRequest)(nil),    // 32: skerry.v1.TellCoordinatorsRequest
+	(*TellCoordinatorsResponse)(nil),   // 33: skerry.v1.TellCoordinatorsResponse
+	(*AttachRequest)(nil),              // 34: skerry.v1.AttachRequest
+	(*AttachResponse)(nil),             // 35: skerry.v1.AttachResponse
+	(*WatchWorkspacesRequest)(nil),     // 36: skerry.v1.WatchWorkspacesRequest
+	(*WatchWorkspacesResponse)(nil),    // 37: skerry.v1.WatchWorkspacesResponse
+	(*RunnerMigration)(nil),            // 38: skerry.v1.RunnerMigration
+	(*MigrationObstacle)(nil),          // 39: skerry.v1.MigrationObstacle
+	nil,                                // 40: skerry.v1.Runner.LabelsEntry
+	(*timestamppb.Timestamp)(nil),      // 41: google.protobuf.Timestamp
+	(*Workspace)(nil),                  // 42: skerry.v1.Workspace
+	(*Volume)(nil),                     // 43: skerry.v1.Volume
 }
 var file_skerry_v1_runner_proto_depIdxs = []int32{
 	2,  // 0: skerry.v1.ExplainPlacementResponse.candidates:type_name -> skerry.v1.PlacementCandidate
@@ -2802,58 +3127,64 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	14, // 4: skerry.v1.DrainRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 5: skerry.v1.RemoveRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 6: skerry.v1.ListRunnersResponse.runners:type_name -> skerry.v1.Runner
-	37, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
-	38, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
-	19, // 9: skerry.v1.Runner.drain:type_name -> skerry.v1.RunnerDrain
-	18, // 10: skerry.v1.Runner.devices:type_name -> skerry.v1.DeviceCount
-	17, // 11: skerry.v1.Runner.room:type_name -> skerry.v1.HostRoom
-	16, // 12: skerry.v1.Runner.capacity:type_name -> skerry.v1.Capacity
-	15, // 13: skerry.v1.Runner.events:type_name -> skerry.v1.RunnerEvent
-	38, // 14: skerry.v1.RunnerEvent.time:type_name -> google.protobuf.Timestamp
-	38, // 15: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
-	38, // 16: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
-	38, // 17: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
-	35, // 18: skerry.v1.RunnerDrain.migration:type_name -> skerry.v1.RunnerMigration
-	22, // 19: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
-	38, // 20: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
-	14, // 21: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
-	39, // 22: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
-	18, // 23: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
-	17, // 24: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
-	40, // 25: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
-	16, // 26: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
-	36, // 27: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
-	12, // 28: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
-	0,  // 29: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
-	4,  // 30: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
-	6,  // 31: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
-	8,  // 32: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
-	10, // 33: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
-	31, // 34: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
-	33, // 35: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
-	27, // 36: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
-	29, // 37: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
-	20, // 38: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
-	23, // 39: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
-	25, // 40: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
-	13, // 41: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
-	1,  // 42: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
-	5,  // 43: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
-	7,  // 44: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
-	9,  // 45: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
-	11, // 46: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
-	32, // 47: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
-	34, // 48: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
-	28, // 49: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
-	30, // 50: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
-	21, // 51: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
-	24, // 52: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
-	26, // 53: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
-	41, // [41:54] is the sub-list for method output_type
-	28, // [28:41] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	40, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
+	41, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
+	22, // 9: skerry.v1.Runner.drain:type_name -> skerry.v1.RunnerDrain
+	21, // 10: skerry.v1.Runner.devices:type_name -> skerry.v1.DeviceCount
+	20, // 11: skerry.v1.Runner.room:type_name -> skerry.v1.HostRoom
+	19, // 12: skerry.v1.Runner.capacity:type_name -> skerry.v1.Capacity
+	18, // 13: skerry.v1.Runner.events:type_name -> skerry.v1.RunnerEvent
+	15, // 14: skerry.v1.Runner.instances:type_name -> skerry.v1.RunnerInstances
+	15, // 15: skerry.v1.InstanceReport.summary:type_name -> skerry.v1.RunnerInstances
+	17, // 16: skerry.v1.InstanceReport.agents:type_name -> skerry.v1.AgentInstances
+	41, // 17: skerry.v1.RunnerEvent.time:type_name -> google.protobuf.Timestamp
+	41, // 18: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
+	41, // 19: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
+	41, // 20: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
+	38, // 21: skerry.v1.RunnerDrain.migration:type_name -> skerry.v1.RunnerMigration
+	25, // 22: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
+	41, // 23: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
+	16, // 24: skerry.v1.CountLiveResponse.instances:type_name -> skerry.v1.InstanceReport
+	14, // 25: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
+	16, // 26: skerry.v1.AttachResponse.instances:type_name -> skerry.v1.InstanceReport
+	42, // 27: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	21, // 28: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
+	20, // 29: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
+	43, // 30: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
+	19, // 31: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
+	16, // 32: skerry.v1.WatchWorkspacesResponse.instances:type_name -> skerry.v1.InstanceReport
+	39, // 33: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
+	12, // 34: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
+	0,  // 35: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
+	4,  // 36: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
+	6,  // 37: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
+	8,  // 38: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
+	10, // 39: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
+	34, // 40: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
+	36, // 41: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
+	30, // 42: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
+	32, // 43: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
+	23, // 44: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
+	26, // 45: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
+	28, // 46: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
+	13, // 47: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
+	1,  // 48: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
+	5,  // 49: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
+	7,  // 50: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
+	9,  // 51: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
+	11, // 52: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
+	35, // 53: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
+	37, // 54: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
+	31, // 55: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
+	33, // 56: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
+	24, // 57: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
+	27, // 58: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
+	29, // 59: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
+	47, // [47:60] is the sub-list for method output_type
+	34, // [34:47] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runner_proto_init() }
@@ -2865,15 +3196,15 @@ func file_skerry_v1_runner_proto_init() {
 	file_skerry_v1_volume_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runner_proto_msgTypes[8].OneofWrappers = []any{}
-	file_skerry_v1_runner_proto_msgTypes[17].OneofWrappers = []any{}
-	file_skerry_v1_runner_proto_msgTypes[22].OneofWrappers = []any{}
+	file_skerry_v1_runner_proto_msgTypes[20].OneofWrappers = []any{}
+	file_skerry_v1_runner_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runner_proto_rawDesc), len(file_skerry_v1_runner_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -31,7 +31,9 @@ type UsageAmounts struct {
 	// Workspaces and artifacts. For a period, the highest daily value.
 	StorageBytes uint64 `protobuf:"varint,4,opt,name=storage_bytes,json=storageBytes,proto3" json:"storage_bytes,omitempty"`
 	// Executions that ended.
-	Executions    uint64 `protobuf:"varint,5,opt,name=executions,proto3" json:"executions,omitempty"`
+	Executions uint64 `protobuf:"varint,5,opt,name=executions,proto3" json:"executions,omitempty"`
+	// Instances that are starting, running or paused. Only in a QuotaStatus.
+	Instances     uint32 `protobuf:"varint,6,opt,name=instances,proto3" json:"instances,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -97,6 +99,13 @@ func (x *UsageAmounts) GetStorageBytes() uint64 {
 func (x *UsageAmounts) GetExecutions() uint64 {
 	if x != nil {
 		return x.Executions
+	}
+	return 0
+}
+
+func (x *UsageAmounts) GetInstances() uint32 {
+	if x != nil {
+		return x.Instances
 	}
 	return 0
 }
@@ -362,8 +371,10 @@ type Quota struct {
 	MemoryGibHours *float64 `protobuf:"fixed64,5,opt,name=memory_gib_hours,json=memoryGibHours,proto3,oneof" json:"memory_gib_hours,omitempty"`
 	DeviceHours    *float64 `protobuf:"fixed64,6,opt,name=device_hours,json=deviceHours,proto3,oneof" json:"device_hours,omitempty"`
 	StorageBytes   *uint64  `protobuf:"varint,7,opt,name=storage_bytes,json=storageBytes,proto3,oneof" json:"storage_bytes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Instances that are starting, running or paused.
+	Instances     *uint32 `protobuf:"varint,8,opt,name=instances,proto3,oneof" json:"instances,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Quota) Reset() {
@@ -441,6 +452,13 @@ func (x *Quota) GetDeviceHours() float64 {
 func (x *Quota) GetStorageBytes() uint64 {
 	if x != nil && x.StorageBytes != nil {
 		return *x.StorageBytes
+	}
+	return 0
+}
+
+func (x *Quota) GetInstances() uint32 {
+	if x != nil && x.Instances != nil {
+		return *x.Instances
 	}
 	return 0
 }
@@ -921,7 +939,7 @@ var File_skerry_v1_usage_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_usage_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/usage.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\xbd\x01\n" +
+	"\x15skerry/v1/usage.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\xdb\x01\n" +
 	"\fUsageAmounts\x12\x1b\n" +
 	"\tcpu_hours\x18\x01 \x01(\x01R\bcpuHours\x12(\n" +
 	"\x10memory_gib_hours\x18\x02 \x01(\x01R\x0ememoryGibHours\x12!\n" +
@@ -929,7 +947,8 @@ const file_skerry_v1_usage_proto_rawDesc = "" +
 	"\rstorage_bytes\x18\x04 \x01(\x04R\fstorageBytes\x12\x1e\n" +
 	"\n" +
 	"executions\x18\x05 \x01(\x04R\n" +
-	"executions\"y\n" +
+	"executions\x12\x1c\n" +
+	"\tinstances\x18\x06 \x01(\rR\tinstances\"y\n" +
 	"\bUsageRow\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\tR\x03day\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x14\n" +
@@ -948,7 +967,7 @@ const file_skerry_v1_usage_proto_rawDesc = "" +
 	"\x04rows\x18\x03 \x03(\v2\x13.skerry.v1.UsageRowR\x04rows\x12'\n" +
 	"\x04days\x18\x04 \x03(\v2\x13.skerry.v1.UsageRowR\x04days\x12-\n" +
 	"\x05total\x18\x05 \x01(\v2\x17.skerry.v1.UsageAmountsR\x05total\x12/\n" +
-	"\x13unreachable_runners\x18\x06 \x03(\tR\x12unreachableRunners\"\xb8\x02\n" +
+	"\x13unreachable_runners\x18\x06 \x03(\tR\x12unreachableRunners\"\xe9\x02\n" +
 	"\x05Quota\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -956,12 +975,15 @@ const file_skerry_v1_usage_proto_rawDesc = "" +
 	"\tcpu_hours\x18\x04 \x01(\x01H\x00R\bcpuHours\x88\x01\x01\x12-\n" +
 	"\x10memory_gib_hours\x18\x05 \x01(\x01H\x01R\x0ememoryGibHours\x88\x01\x01\x12&\n" +
 	"\fdevice_hours\x18\x06 \x01(\x01H\x02R\vdeviceHours\x88\x01\x01\x12(\n" +
-	"\rstorage_bytes\x18\a \x01(\x04H\x03R\fstorageBytes\x88\x01\x01B\f\n" +
+	"\rstorage_bytes\x18\a \x01(\x04H\x03R\fstorageBytes\x88\x01\x01\x12!\n" +
+	"\tinstances\x18\b \x01(\rH\x04R\tinstances\x88\x01\x01B\f\n" +
 	"\n" +
 	"_cpu_hoursB\x13\n" +
 	"\x11_memory_gib_hoursB\x0f\n" +
 	"\r_device_hoursB\x10\n" +
-	"\x0e_storage_bytes\"\xb2\x01\n" +
+	"\x0e_storage_bytesB\f\n" +
+	"\n" +
+	"_instances\"\xb2\x01\n" +
 	"\vQuotaStatus\x12&\n" +
 	"\x05quota\x18\x01 \x01(\v2\x10.skerry.v1.QuotaR\x05quota\x12+\n" +
 	"\x04used\x18\x02 \x01(\v2\x17.skerry.v1.UsageAmountsR\x04used\x122\n" +

@@ -2476,6 +2476,9 @@ class RunnerDrain(Message):
     migration: RunnerMigration = unset(RunnerMigration)
     """Set if the drain migrates."""
 
+    instances: int = 0
+    """Instances that have not stopped, until the drain ends."""
+
 
 class DeviceCount(Message):
     """DeviceCount is how many devices of a kind a runner has."""
@@ -2537,6 +2540,29 @@ class RunnerEvent(Message):
     "draining", "drained", "uncordoned", "launch_failing" or "launch_recovered"."""
 
     message: str = ""
+
+
+class RunnerInstances(Message):
+    """RunnerInstances describes the instances that a runner has and can run."""
+
+    problem: str = ""
+    """Why it cannot run instances. Empty if it can."""
+
+    architecture: str = ""
+    """Such as "amd64" or "arm64"."""
+
+    root_mode: str = ""
+    """As in Instance, for those with an image."""
+
+    layer: str = ""
+
+    live: int = 0
+    """Instances that are starting, running or paused, and the most that may be."""
+
+    max: int = 0
+
+    stopped: int = 0
+    """Instances that are stopped or failed."""
 
 
 class Runner(Message):
@@ -2601,6 +2627,9 @@ class Runner(Message):
 
     events: Sequence[RunnerEvent] = ()
     """Up to 20, newest first, if the request named this runner. Coordinators keep them in memory."""
+
+    instances: RunnerInstances = unset(RunnerInstances)
+    """Unset while the runner is down, and for one that is too old for instances."""
 
 
 class ListRunnersResponse(Message):
@@ -3166,6 +3195,9 @@ class UsageAmounts(Message):
     executions: int = 0
     """Executions that ended."""
 
+    instances: int = 0
+    """Instances that are starting, running or paused. Only in a QuotaStatus."""
+
 
 class UsageRow(Message):
     """UsageRow is the usage of a day, a project or an agent."""
@@ -3219,6 +3251,9 @@ class Quota(Message):
     device_hours: float | None = None
 
     storage_bytes: int | None = None
+
+    instances: int | None = None
+    """Instances that are starting, running or paused."""
 
 
 class QuotaStatus(Message):

@@ -2667,7 +2667,9 @@ type End struct {
 	// The agent knows already.
 	Seen bool `protobuf:"varint,6,opt,name=seen,proto3" json:"seen,omitempty"`
 	// execution_id is the revision of an environment change. Needs command version 5.
-	Environment   bool `protobuf:"varint,7,opt,name=environment,proto3" json:"environment,omitempty"`
+	Environment bool `protobuf:"varint,7,opt,name=environment,proto3" json:"environment,omitempty"`
+	// The agent uses instances on the runner, so it needs no workspace there. Since version 7.
+	Guest         bool `protobuf:"varint,8,opt,name=guest,proto3" json:"guest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2747,6 +2749,13 @@ func (x *End) GetSeen() bool {
 func (x *End) GetEnvironment() bool {
 	if x != nil {
 		return x.Environment
+	}
+	return false
+}
+
+func (x *End) GetGuest() bool {
+	if x != nil {
+		return x.Guest
 	}
 	return false
 }
@@ -5400,10 +5409,11 @@ func (x *Deletion) GetErasures() []*Erasure {
 
 // Erasure is what one runner must still remove of a workspace.
 type Erasure struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Runner    string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
-	Workspace string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	Agent     string                 `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Runner string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
+	// Empty: the agent's instances, their commands and its images.
+	Workspace string `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Agent     string `protobuf:"bytes,3,opt,name=agent,proto3" json:"agent,omitempty"`
 	// Only the branch of this epoch. 0: everything.
 	Epoch         uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5470,11 +5480,14 @@ func (x *Erasure) GetEpoch() uint64 {
 
 // DeletionStep names a deletion and, for confirm_erasure, the runner that is done.
 type DeletionStep struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Runner        string                 `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Runner string                 `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	// For execute_deletion of a purge: the runners that may have instances or images of its
+	// agents. Since version 7.
+	InstanceRunners []string `protobuf:"bytes,3,rep,name=instance_runners,json=instanceRunners,proto3" json:"instance_runners,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DeletionStep) Reset() {
@@ -5519,6 +5532,13 @@ func (x *DeletionStep) GetRunner() string {
 		return x.Runner
 	}
 	return ""
+}
+
+func (x *DeletionStep) GetInstanceRunners() []string {
+	if x != nil {
+		return x.InstanceRunners
+	}
+	return nil
 }
 
 // Timer is one pending reminder.
@@ -8601,7 +8621,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
 	"\x03log\x18\x02 \x01(\tR\x03log\x12\x18\n" +
 	"\athrough\x18\x03 \x01(\x04R\athrough\x12*\n" +
-	"\x04ends\x18\x04 \x03(\v2\x16.skerry.raftlog.v1.EndR\x04ends\"\xb0\x01\n" +
+	"\x04ends\x18\x04 \x03(\v2\x16.skerry.raftlog.v1.EndR\x04ends\"\xc6\x01\n" +
 	"\x03End\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12!\n" +
 	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x14\n" +
@@ -8609,7 +8629,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x12\n" +
 	"\x04text\x18\x05 \x01(\tR\x04text\x12\x12\n" +
 	"\x04seen\x18\x06 \x01(\bR\x04seen\x12 \n" +
-	"\venvironment\x18\a \x01(\bR\venvironment\":\n" +
+	"\venvironment\x18\a \x01(\bR\venvironment\x12\x14\n" +
+	"\x05guest\x18\b \x01(\bR\x05guest\":\n" +
 	"\bAckInbox\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x18\n" +
 	"\athrough\x18\x02 \x01(\x04R\athrough\"I\n" +
@@ -8855,10 +8876,11 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x03 \x01(\tR\x05agent\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"6\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"a\n" +
 	"\fDeletionStep\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06runner\x18\x02 \x01(\tR\x06runner\"\xce\x01\n" +
+	"\x06runner\x18\x02 \x01(\tR\x06runner\x12)\n" +
+	"\x10instance_runners\x18\x03 \x03(\tR\x0finstanceRunners\"\xce\x01\n" +
 	"\x05Timer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12,\n" +
