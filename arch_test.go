@@ -126,6 +126,7 @@ var coordinatorParts = map[string][]string{
 	"audit":       {"auth"},
 	"usage":       {"auth", "links", "routing"},
 	"pools":       {"audit", "auth", "links", "routing"},
+	"instances":   {"auth", "links", "routing"},
 	"reclaim":     {"auth", "links"},
 	"records":     {"auth"},
 	"toolservice": {"audit", "auth", "records", "routing"},

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/inbox"
+	"skerry.internal/coordinator/internal/instances"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/mcphttp"
 	"skerry.internal/coordinator/internal/membership"
@@ -80,6 +81,7 @@ type parts struct {
 	eraser      *reclaim.Eraser
 	guard       *usage.Guard
 	pools       *pools.Manager
+	instances   *instances.Service
 }
 
 // wireCluster builds the parts that manage coordinators and callers.
@@ -132,7 +134,7 @@ func (c *Coordinator) wireRunners() {
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version, KeepAlive: c.cfg.KeepAlive.D()}
-	c.guard = &usage.Guard{Store: c.node, Collector: c.collector, Live: c.router.LiveWorkspace}
+	c.guard = &usage.Guard{Store: c.node, Links: c.links, Collector: c.collector, Live: c.router.LiveWorkspace}
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check})
@@ -145,6 +147,17 @@ func (c *Coordinator) wireRunners() {
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D()}
 	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
+	c.wireInstances()
+}
+
+// wireInstances builds the parts that place instances.
+func (c *Coordinator) wireInstances() {
+	router := routing.InstanceRouter{Router: c.router}
+	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
+	locator := &instances.Locator{Links: c.links, Router: router}
+	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Pools: c.pools.Submitter, Images: locator}
+	c.instances = &instances.Service{Router: router, Lister: lister, Images: locator,
+		Starter: &instances.Starter{Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
 }
 
 // wireLeader lists what a leader does.
@@ -158,7 +171,7 @@ func (c *Coordinator) wireLeader() {
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
-		c.stopper.StopArchived, c.eraser.Erase, c.pools.Run,
+		c.stopper.StopArchived, c.stopper.StopOrphans, c.eraser.Erase, c.pools.Run,
 	}
 }
 
@@ -175,7 +188,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	audits := &audit.Service{Store: c.node, Logs: c.auditLogs, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name}
 	calls.Handle(rpc.NewAuditServiceHandler(audits, opts...))
 	calls.Handle(rpc.NewMemberAuditServiceHandler(audits, opts...))
-	calls.Handle(rpc.NewUsageServiceHandler(&usage.Service{Store: c.node}, opts...))
+	calls.Handle(rpc.NewUsageServiceHandler(&usage.Service{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewStorageServiceHandler(storage, opts...))
 	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
@@ -202,5 +215,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
+	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
+	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	return calls
 }

@@ -92,6 +92,9 @@ func (c control) WatchEnds(ctx context.Context, req *connect.Request[skerryv1.Wa
 func (c control) FindExecution(_ context.Context, req *connect.Request[skerryv1.FindExecutionRequest]) (*connect.Response[skerryv1.FindExecutionResponse], error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if i := c.instances[req.Msg.GetExecutionId()]; i != nil {
+		return connect.NewResponse(&skerryv1.FindExecutionResponse{Agent: i.GetAgent()}), nil
+	}
 	ex := c.executions[req.Msg.GetExecutionId()]
 	if ex == nil {
 		return nil, problem.Connect(problem.Missing("executionId", "no such execution"))
@@ -106,5 +109,5 @@ func (c control) CountLive(_ context.Context, req *connect.Request[skerryv1.Coun
 	if req.Msg.GetCancel() {
 		c.cancelled = append(c.cancelled, req.Msg.GetReason())
 	}
-	return connect.NewResponse(&skerryv1.CountLiveResponse{Live: c.live}), nil
+	return connect.NewResponse(&skerryv1.CountLiveResponse{Live: c.live, Instances: c.instanceReport()}), nil
 }

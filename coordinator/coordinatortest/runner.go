@@ -36,7 +36,13 @@ type Runner struct {
 	// Transfers, when set, is its TransferControlService.
 	Transfers rpc.TransferControlServiceHandler
 
+	// Instances, when set, is its report without the counts. Images are those that it has.
+	Instances *skerryv1.InstanceReport
+	Images    []*skerryv1.Image
+
 	mu         sync.Mutex
+	instances  map[string]*skerryv1.Instance
+	imageLists int
 	number     uint32
 	attached   int
 	executions map[string]*skerryv1.Execution
@@ -63,6 +69,7 @@ func NewRunner(name string) *Runner {
 		Info:       &skerryv1.Runner{Name: name, Version: "test", Tier: "none", Slots: 2},
 		APILevel:   options.Level(),
 		executions: make(map[string]*skerryv1.Execution),
+		instances:  make(map[string]*skerryv1.Instance),
 		files:      make(map[string][]byte),
 		watchers:   make(map[chan *skerryv1.WatchWorkspacesResponse]bool),
 		endLog:     "log-" + name,
@@ -90,6 +97,9 @@ func (r *Runner) Handler(ctx context.Context) http.Handler {
 	mux.Handle(rpc.NewOutputServiceHandler(outputs{}))
 	mux.Handle(rpc.NewArtifactControlServiceHandler(artifacts{Runner: r}))
 	mux.Handle(rpc.NewWorkspaceServiceHandler(workspaces{Runner: r}))
+	mux.Handle(rpc.NewInstanceServiceHandler(instances{Runner: r}))
+	mux.Handle(rpc.NewInstanceFileServiceHandler(instances{Runner: r}))
+	mux.Handle(rpc.NewImageServiceHandler(instances{Runner: r}))
 	if r.Transfers == nil {
 		mux.Handle(rpc.NewTransferControlServiceHandler(offers{Runner: r}))
 	} else {
@@ -175,7 +185,13 @@ func (c control) Attach(_ context.Context, req *connect.Request[skerryv1.AttachR
 	defer c.mu.Unlock()
 	c.number = req.Msg.GetRunnerNumber()
 	c.attached++
-	return connect.NewResponse(&skerryv1.AttachResponse{Runner: c.Info, ApiLevel: c.APILevel}), nil
+	res := &skerryv1.AttachResponse{Runner: c.Info, ApiLevel: c.APILevel, Instances: c.instanceReport()}
+	for _, ex := range c.executions {
+		if ex.GetCommand().GetInstance() != "" {
+			res.Agents = append(res.Agents, ex.GetAgent())
+		}
+	}
+	return connect.NewResponse(res), nil
 }
 
 // WatchWorkspaces implements RunnerControlServiceHandler.

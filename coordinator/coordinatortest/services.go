@@ -34,7 +34,7 @@ func (e executions) RunShell(ctx context.Context, req *connect.Request[skerryv1.
 	defer e.mu.Unlock()
 	ex := e.executions[id]
 	ex.Workspace = req.Header().Get(skerryv1.HeaderWorkspace)
-	ex.Command = &skerryv1.Command{Shell: req.Msg.GetCommand()}
+	ex.Command = &skerryv1.Command{Shell: req.Msg.GetCommand(), Instance: req.Msg.GetOptions().GetInstance()}
 	return connect.NewResponse(&skerryv1.RunShellResponse{Execution: ex}), nil
 }
 

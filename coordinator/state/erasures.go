@@ -58,6 +58,15 @@ func (p processor) executeDeletion(cmd *raftlogv1.Command, op *raftlogv1.Deletio
 		return counted(0)
 	}
 	d.Executed, d.Erasures = true, p.Erasures(d)
+	var guests []*raftlogv1.Erasure
+	for _, runner := range op.GetInstanceRunners() {
+		for _, agent := range d.GetAgents() {
+			if !slices.ContainsFunc(d.Erasures, func(e *raftlogv1.Erasure) bool { return e.GetRunner() == runner && e.GetAgent() == agent }) {
+				guests = append(guests, &raftlogv1.Erasure{Runner: runner, Agent: agent})
+			}
+		}
+	}
+	d.Erasures = append(d.Erasures, guests...)
 	if b := p.Branch(d.GetTarget()); b != nil && d.GetKind() == skerryv1.DeletesBranch {
 		if p.Workspace(b.GetWorkspace()).GetRestore() != nil {
 			return refuse(problem.WorkspaceMoving, "branch", "the workspace's restore may need branch %s", b.GetId())

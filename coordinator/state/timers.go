@@ -119,7 +119,7 @@ func (p processor) recordEnds(cmd *raftlogv1.Command, op *raftlogv1.RecordEnds) 
 			continue
 		}
 		runner.EndSeq = end.GetSeq()
-		if p.worked(end.GetAgent(), runner.GetName()) {
+		if end.GetGuest() || p.worked(end.GetAgent(), runner.GetName()) {
 			p.takeEnd(cmd, end)
 			taken++
 		}

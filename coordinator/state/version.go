@@ -2,13 +2,14 @@ package state
 
 import (
 	"cmp"
+	"slices"
 
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 6
+const HighestCommand = 7
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -32,6 +33,8 @@ const (
 	reclaimVersion = 6
 	// poolVersion has pools, pilots and storage runners.
 	poolVersion = 6
+	// InstanceVersion has completions and purges on runners where an agent has no workspace.
+	InstanceVersion = 7
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -50,6 +53,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	}
 	if cmd.GetRegisterRunner().GetStorageOnly() {
 		return poolVersion
+	}
+	if len(cmd.GetExecuteDeletion().GetInstanceRunners()) > 0 || slices.ContainsFunc(cmd.GetRecordEnds().GetEnds(), (*raftlogv1.End).GetGuest) {
+		return InstanceVersion
 	}
 	if c, op := commandOf(cmd); op != nil {
 		return c.version

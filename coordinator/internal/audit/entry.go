@@ -60,7 +60,8 @@ func clean(text string, most int) string {
 func naming(name protoreflect.Name) bool {
 	switch name {
 	case "id", "name", "names", "agent", "subject", "project", "role", "runner", "workspace", "branch", "path", "snapshot", "source", "target", "to",
-		"network", "image", "period", "policy", "tool", "service", "kind", "paths", "permissions", "runners", "unset", "pool", "pilot":
+		"network", "image", "period", "policy", "tool", "service", "kind", "paths", "permissions", "runners", "unset", "pool", "pilot",
+		"instance", "user", "reference", "volumes":
 		return true
 	}
 	return strings.HasSuffix(string(name), "_id") || strings.HasSuffix(string(name), "_path")
@@ -120,7 +121,7 @@ func outcome(m protoreflect.Message) map[string]string {
 }
 
 // affected lists the objects of a response that its request does not name: what a
-// deletion removes, a new pilot, and the daemons that a successful reload call did not reload.
+// deletion removes, new forks, a new pilot, and the daemons that a successful reload call did not reload.
 func affected(res proto.Message) map[string][]string {
 	lists := map[string][]string{}
 	switch res := res.(type) {
@@ -130,6 +131,10 @@ func affected(res proto.Message) map[string][]string {
 			if res.GetDeletion().GetKind() == "agent" && item.GetWorkspace() != "" {
 				lists["deletion.workspaces"] = append(lists["deletion.workspaces"], item.GetWorkspace())
 			}
+		}
+	case *skerryv1.ForkInstanceResponse:
+		for _, fork := range res.GetInstances() {
+			lists["instances"] = append(lists["instances"], fork.GetId())
 		}
 	case *skerryv1.CreatePilotResponse:
 		lists["pilot.name"] = []string{res.GetPilot().GetName()}

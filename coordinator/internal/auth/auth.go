@@ -62,6 +62,11 @@ func (id Identity) Networks() string {
 	return strings.Join(id.policies, ",")
 }
 
+// GrantsNetwork reports whether the token may name a network policy that is not public.
+func (id Identity) GrantsNetwork(policy string) bool {
+	return id.Role == skerryv1.RoleAdmin || slices.Contains(id.policies, policy)
+}
+
 type identityKey struct{}
 
 // WithIdentity sets the identity that Caller returns.

@@ -79,11 +79,28 @@ func (id Identity) checkPolicy(r *http.Request, rule rules.Rule) *problem.Error 
 		return toolpolicy.Denied("call a tool through MCP", "direct API calls")
 	}
 	name := rule.Method.Name()
+	if shapesInstance(rule) && !id.RunsAnyCommand() {
+		return toolpolicy.Denied("use a token that may call run_shell without limits", "instances, their files and images, because it restricts run_shell")
+	}
 	starts := rule.GetEffect() == skerryv1.Effect_EFFECT_START && name != "RunCommand" && rule.GetPermission() != skerryv1.PermissionTransfer
 	if id.Policy.LimitsCommands() && (starts || name == "WriteInput" || name == "PortForward") {
 		return toolpolicy.Denied("run a listed program without a shell, with run_command", "code other than its listed commands")
 	}
 	return nil
+}
+
+// shapesInstance reports whether a call decides what runs in an instance, or reaches its
+// files. Either is as powerful as a shell.
+func shapesInstance(rule rules.Rule) bool {
+	switch rule.Method.Name() {
+	case "PauseInstance", "StopInstance", "DeleteInstance":
+		return false
+	}
+	switch rule.Method.Parent().Name() {
+	case "InstanceService", "InstanceFileService", "ImageService":
+		return rule.GetPermission() == skerryv1.PermissionShell
+	}
+	return false
 }
 
 // RunsAnyCommand reports whether nothing limits the commands of the token.
@@ -99,6 +116,8 @@ func CheckCommand(ctx context.Context, req *connect.Request[skerryv1.RunCommandR
 	switch {
 	case !policy.LimitsCommands(), IsFromTool(ctx) && req.Header().Get(toolpolicy.OwnCommandHeader) != "":
 		return nil
+	case o.GetInstance() != "": // its files and variables decide what a program's name means
+		return toolpolicy.Denied("omit the instance", "commands in instances")
 	// A tool's env comes from the policy itself.
 	case len(o.GetEnv()) > 0 && !IsFromTool(ctx), len(o.GetStdin()) > 0, o.GetInteractive() != nil, o.GetImage() != "", o.GetSkillsArtifact() != "":
 		return toolpolicy.Denied("omit them", "variables, input, skills or an image for its commands")

@@ -137,11 +137,13 @@ func gatherEnds(first toldEnds, told <-chan toldEnds) []toldEnds {
 // That the agent works there is for the state to check.
 func (s *Completions) addEnds(op *raftlogv1.RecordEnds, l *links.Link, msg *skerryv1.WatchEndsResponse) {
 	changes := s.Store.Read().ActiveVersion() >= state.EnvironmentEndVersion
+	guests := s.Store.Read().ActiveVersion() >= state.InstanceVersion
 	for _, end := range msg.GetEnds() {
 		out := &raftlogv1.End{Seq: end.GetSeq()}
 		if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && id.Runner() == l.Number && input.NamePattern.MatchString(end.GetAgent()) {
 			out.ExecutionId, out.Agent, out.State = end.GetExecutionId(), end.GetAgent(), input.Clip(end.GetState(), 32)
 			out.Text, out.Seen = endText(end), s.Seen.has(end.GetExecutionId()) || changes && end.GetStep()
+			out.Guest = guests && l.Census.HasGuest(end.GetAgent())
 		}
 		if id, err := ids.Parse(ids.Revision, end.GetRevisionId()); changes && err == nil && id.Runner() == l.Number && input.NamePattern.MatchString(end.GetAgent()) {
 			out.ExecutionId, out.Agent, out.State = end.GetRevisionId(), end.GetAgent(), input.Clip(end.GetState(), 32)

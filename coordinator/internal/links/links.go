@@ -62,6 +62,12 @@ type Link struct {
 	Reclaim      rpc.ReclaimControlServiceClient
 	Held         rpc.HoldControlServiceClient
 	Pilot        rpc.PilotControlServiceClient
+
+	Instances     rpc.InstanceServiceClient
+	InstanceFiles rpc.InstanceFileServiceClient
+	Images        rpc.ImageServiceClient
+	Census        *Census
+
 	// Grant keys that it was told, as one text.
 	KeysTold atomic.Pointer[string]
 	// Branches of which it was told that they are.
@@ -126,6 +132,9 @@ func (l *Link) Take(msg *skerryv1.WatchWorkspacesResponse) {
 	told.Capacity, told.Volumes = msg.GetCapacity(), msg.GetVolumes()[:min(len(msg.GetVolumes()), maxVolumes)]
 	told.DamageRevision = msg.GetDamageRevision()
 	l.told.Store(told)
+	if report := msg.GetInstances(); report != nil {
+		l.Census.Take(report)
+	}
 }
 
 // New creates the clients for a runner's connection.
@@ -146,6 +155,11 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Store:        rpc.NewStoreControlServiceClient(conn, link.BaseURL, opts...),
 		Repair:       rpc.NewRepairControlServiceClient(conn, link.BaseURL, opts...),
 		Artifacts:    rpc.NewArtifactControlServiceClient(conn, link.BaseURL, opts...),
+
+		Instances:     rpc.NewInstanceServiceClient(conn, link.BaseURL, opts...),
+		InstanceFiles: rpc.NewInstanceFileServiceClient(conn, link.BaseURL, opts...),
+		Images:        rpc.NewImageServiceClient(conn, link.BaseURL, opts...),
+		Census:        &Census{},
 	}
 }
 
@@ -167,6 +181,8 @@ type Set struct {
 	mu      sync.RWMutex
 	byName  map[string]*Link
 	closing bool
+	// censuses outlive their links.
+	censuses map[string]*Census
 	// Pending "did it come back?" timers by runner name.
 	grace map[string]*time.Timer
 	// Links and timers under way.
@@ -175,7 +191,7 @@ type Set struct {
 
 // NewSet returns an empty Set.
 func NewSet() *Set {
-	return &Set{byName: make(map[string]*Link), grace: make(map[string]*time.Timer)}
+	return &Set{byName: make(map[string]*Link), grace: make(map[string]*time.Timer), censuses: map[string]*Census{}}
 }
 
 // Get is the live link of a runner, or nil.
@@ -230,7 +246,7 @@ func (s *Set) Add(l *Link) bool {
 	if s.closing {
 		return false
 	}
-	s.byName[l.Name] = l
+	s.byName[l.Name], s.censuses[l.Name] = l, l.Census
 	s.stopGrace(l.Name)
 	return true
 }
@@ -311,6 +327,7 @@ func (s *Set) Drop() {
 	for name := range s.grace {
 		s.stopGrace(name)
 	}
+	clear(s.censuses)
 	s.mu.Unlock()
 	for _, l := range s.All() {
 		_ = l.Conn.Close()
@@ -348,4 +365,6 @@ type Directory interface {
 	Get(name string) *Link
 	Open(name string) *Link
 	All() []*Link
+	Census(name string) *Census
+	Hosts(agent string) []string
 }

@@ -82,6 +82,7 @@ func (m *Manager) reset() {
 	}
 	m.queue.entries, m.queue.loaded, m.queue.wishes = map[string]*entry{}, map[string]*links.Link{}, map[string]*wish{}
 	m.fleet.pilots, m.fleet.pools, m.fleet.leading = map[string]*pilot{}, map[string]*observation{}, false
+	m.queue.instanceWishes = map[string]*wish{}
 	m.jobs.byID = map[string]*job{}
 }
 

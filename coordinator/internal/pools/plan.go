@@ -132,6 +132,8 @@ type claim struct {
 	// on is the pilot that has the workspace. If busy, it cannot leave.
 	on   string
 	busy bool
+	// fresh: it needs a new pilot.
+	fresh bool
 }
 
 // outcome has the pilot for a claim, or else the pool that it waits for. With neither,
@@ -159,7 +161,7 @@ type planner struct {
 }
 
 func (p *planner) serve(c claim) outcome {
-	able := slices.DeleteFunc(slices.Clone(p.pilots), func(m *machine) bool { return m.lacks(c.need) != "" })
+	able := slices.DeleteFunc(slices.Clone(p.pilots), func(m *machine) bool { return c.fresh || m.lacks(c.need) != "" })
 	if m := choose(c, able); m != nil {
 		m.used = m.used.plus(amountOf(c.Held))
 		return outcome{pilot: m.name}

@@ -72,6 +72,8 @@ type queue struct {
 	entries map[string]*entry
 	loaded  map[string]*links.Link
 	wishes  map[string]*wish // by workspace
+	// instanceWishes are by agent and need.
+	instanceWishes map[string]*wish
 }
 
 // open returns a storage runner's link, once its executions are in the mirror.

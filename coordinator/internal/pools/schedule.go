@@ -65,9 +65,13 @@ func (s *scheduler) schedule(ctx context.Context) {
 			next, claims = append(next, e), append(claims, claim{need: s.needOf(e), on: l.ws.GetRunner(), busy: l.busy})
 		}
 	}
-	outcomes, demand := plan(claims, pilots, offers)
-	for i, o := range outcomes {
-		s.act(ctx, next[i], claims[i], o)
+	forInstances, wishes := s.instanceClaims()
+	outcomes, demand := plan(append(claims, forInstances...), pilots, offers)
+	for i, e := range next {
+		s.act(ctx, e, claims[i], outcomes[i])
+	}
+	for i, w := range wishes {
+		w.pool = outcomes[len(next)+i].pool
 	}
 	s.publish(ctx, offers, demand)
 }
@@ -301,7 +305,7 @@ func (s *scheduler) publish(ctx context.Context, offers []offer, demand map[stri
 	for name, p := range s.fleet.pilots {
 		m, l := s.machines[name], s.links.Get(name)
 		p.counted = p.counted || m != nil
-		if m == nil || l == nil || m.used.slots > 0 || l.Running.Load()+l.Queued.Load() > 0 {
+		if m == nil || l == nil || m.used.slots > 0 || l.Running.Load()+l.Queued.Load() > 0 || hasInstances(l) {
 			p.idleSince = time.Time{}
 			continue
 		}

@@ -24,7 +24,7 @@ const archivedReason = "the agent was archived"
 // Stopper implements skerry.v1.WorkService, and cancels what archived agents queued.
 type Stopper struct {
 	Store  statestore.Store
-	Links  links.Directory
+	Links  *links.Set
 	Logger *slog.Logger
 	// CancelHeld cancels what agents have waiting for pilots.
 	CancelHeld func(ctx context.Context, agents []string, allows func(runner string) bool, reason string) (cancelled uint32, unreachable []string)
@@ -73,14 +73,18 @@ func family(view state.Reader, name string, descendants bool) []string {
 	return names
 }
 
-// stop cancels on the allowed runners where the agents have a workspace.
+// stop cancels on the allowed runners where the agents have a workspace or instances.
 func (s *Stopper) stop(ctx context.Context, agents []string, allows func(runner string) bool, queuedOnly bool, reason string) *skerryv1.CancelWorkResponse {
 	out := &skerryv1.CancelWorkResponse{}
 	out.Cancelled, out.UnreachableRunners = s.CancelHeld(ctx, agents, allows, reason) // first, or they could start
 	byRunner, view := map[string][]string{}, s.Store.Read()
 	for _, agent := range agents {
+		runners := s.Links.Hosts(agent)
 		for _, ws := range view.WorkspacesOfAgent(agent) {
-			if runner := ws.GetRunner(); allows(runner) && view.Runner(runner) != nil {
+			runners = append(runners, ws.GetRunner())
+		}
+		for _, runner := range runners {
+			if allows(runner) && view.Runner(runner) != nil {
 				byRunner[runner] = append(byRunner[runner], agent)
 			}
 		}

@@ -41,6 +41,8 @@ func (m *Migrator) quiesce(ctx context.Context, l *links.Link, ws *raftlogv1.Wor
 			return nil, inUse("unfinished executions")
 		case m.transferring(ws):
 			return nil, inUse("transfers in flight")
+		case mounts(l.Census.Report(), ws):
+			return nil, mounted()
 		}
 	}
 	release = m.Gate.Hold(ws.GetId())
@@ -69,7 +71,23 @@ func (m *Migrator) awaitQuiet(ctx context.Context, l *links.Link, ws *raftlogv1.
 	if err == nil && !now.GetIdle() {
 		return inUse("unfinished executions")
 	}
+	if err != nil {
+		return err
+	}
+	report, err := l.CountInstances(ctx)
+	if mounts(report, ws) {
+		return mounted()
+	}
 	return err
+}
+
+// mounts reports whether a live instance mounts a workspace.
+func mounts(report *skerryv1.InstanceReport, ws *raftlogv1.Workspace) bool {
+	return slices.ContainsFunc(report.GetAgents(), func(a *skerryv1.AgentInstances) bool { return slices.Contains(a.GetWorkspaces(), ws.GetId()) })
+}
+
+func mounted() error {
+	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait for them, or stop them (skerry instance list)", "instances mount it").Retry()
 }
 
 // cancelWork leaves what does not stop in time to the handover's fence.
@@ -78,6 +96,9 @@ func (m *Migrator) cancelWork(ctx context.Context, l *links.Link, ws *raftlogv1.
 	defer cancel()
 	if _, err := askIdle(ctx, l, ws.GetAgent(), 0); err != nil {
 		return err
+	}
+	if l.Census.HasGuest(ws.GetAgent()) {
+		_ = l.StopInstances(ctx, ws.GetAgent(), ws.GetId(), "its workspace moves to another runner")
 	}
 	_, err := l.Reclaim.StopAgents(ctx, connect.NewRequest(&skerryv1.StopAgentsRequest{Agents: []string{ws.GetAgent()}, Reason: "the runner is drained"}))
 	if err == nil {

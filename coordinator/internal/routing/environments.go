@@ -29,7 +29,7 @@ func begun[Req, Res any](ctx context.Context, c *Router, to Target, key string, 
 		return nil, err
 	}
 	defer end()
-	return Forward(ctx, to, msg, call, byKey(key))
+	return Forward(ctx, to, msg, call, ByKey(key))
 }
 
 // ListEnvironments implements EnvironmentServiceHandler. An agent that has no

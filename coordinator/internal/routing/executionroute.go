@@ -79,14 +79,14 @@ func (c ExecutionRouter) describe(ctx context.Context, e *skerryv1.Execution) (o
 
 // RouteOwnExecution finds the runner whose number the id carries. Ids that are
 // malformed, of unknown runners, of runners that the token is not for or where
-// the agent has no workspace are all answered alike, so that nobody learns what
+// the agent has nothing are all answered alike, so that nobody learns what
 // exists. Whether the execution is the agent's own is for the runner to check.
 func (c ExecutionRouter) RouteOwnExecution(ctx context.Context, text string) (Target, error) {
 	runner, err := c.executionRunner(ctx, text)
 	if err != nil {
 		return Target{}, err
 	}
-	ws := recordsAt(c.Router.Store.Read(), auth.Caller(ctx).Subject, runner)
+	ws := recordsOn(c.Router, auth.Caller(ctx).Subject, runner)
 	if ws == nil {
 		return Target{}, noExecution()
 	}
@@ -102,7 +102,7 @@ func (c ExecutionRouter) routeExecution(ctx context.Context, text string) (Targe
 	}
 	view, agent := c.Router.Store.Read(), auth.Caller(ctx).Subject
 	for _, child := range view.Descendants(agent) {
-		if ws := recordsAt(view, child.GetName(), runner); ws != nil {
+		if ws := recordsOn(c.Router, child.GetName(), runner); ws != nil {
 			return c.routeFamily(ctx, view, ws, text)
 		}
 	}
@@ -130,7 +130,7 @@ func (c ExecutionRouter) routeFamily(ctx context.Context, view state.Reader, ws 
 	if !auth.Caller(ctx).InFamily(view, owner) {
 		return Target{}, noExecution()
 	}
-	if to.Workspace = recordsAt(view, owner, ws.GetRunner()); to.Workspace == nil {
+	if to.Workspace = recordsOn(c.Router, owner, ws.GetRunner()); to.Workspace == nil {
 		return Target{}, noExecution()
 	}
 	return to, nil
@@ -153,7 +153,7 @@ func (c ExecutionRouter) routeForeign(ctx context.Context, text string) (Target,
 	if err != nil {
 		return Target{}, to.Failure(ctx, err, Reads)
 	}
-	if to.Workspace = recordsAt(c.Router.Store.Read(), res.Msg.GetAgent(), runner); to.Workspace == nil {
+	if to.Workspace = recordsOn(c.Router, res.Msg.GetAgent(), runner); to.Workspace == nil {
 		return Target{}, noExecution()
 	}
 	return to, nil

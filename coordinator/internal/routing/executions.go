@@ -59,6 +59,13 @@ func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions,
 	if opts.GetNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU) {
 		return nil, auth.NoPermission(skerryv1.PermissionNPU)
 	}
+	if opts.GetInstance() != "" {
+		res, err := InstanceRouter{s.Router}.run(ctx, launch{body: req})
+		if err == nil {
+			s.Seen.Saw(ctx, res.execution)
+		}
+		return res, err
+	}
 	w := Request{runner: opts.GetRunner(), field: "options.runner", npu: opts.GetNpu(), prefix: "options.", executes: true}
 	if w.selector, err = Conditions(opts.GetRunnerSelector(), "options.runnerSelector"); err != nil {
 		return nil, err
@@ -119,7 +126,7 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 		return nil, err
 	}
 	partial := ask.GetRunner() == "" && (ask.GetEverybody() || req.Msg.GetAllowPartial())
-	pages, missing, err := fanOut(ctx, asked, partial, func(ctx context.Context, ws *raftlogv1.Workspace) (*skerryv1.ListExecutionsResponse, error) {
+	pages, missing, err := FanOut(ctx, asked, partial, func(ctx context.Context, ws *raftlogv1.Workspace) (*skerryv1.ListExecutionsResponse, error) {
 		return s.ask(ctx, ws, ask)
 	})
 	if rpcerr.RunnerGone(err) && ask.GetRunner() == "" {
@@ -165,14 +172,14 @@ func (c *Router) runnersToAsk(ctx context.Context, runner string) ([]*raftlogv1.
 	view, id := c.Store.Read(), auth.Caller(ctx)
 	if runner == "" {
 		all := withStorage(view, id.Subject, append(view.WorkspacesOfAgent(id.Subject), c.formerWorkspaces(view, id.Subject)...))
-		return slices.DeleteFunc(all, func(ws *raftlogv1.Workspace) bool {
+		return slices.DeleteFunc(withHosts(c, id.Subject, all), func(ws *raftlogv1.Workspace) bool {
 			return ws.GetLost() || ws.GetRestore() != nil || !id.Allows(ws.GetRunner())
 		}), nil
 	}
 	if err := CheckRunner(view, id, runner, "runner"); err != nil {
 		return nil, err
 	}
-	if ws := recordsAt(view, id.Subject, runner); ws != nil && !ws.GetLost() && ws.GetRestore() == nil {
+	if ws := recordsOn(c, id.Subject, runner); ws != nil && !ws.GetLost() && ws.GetRestore() == nil {
 		return []*raftlogv1.Workspace{ws}, nil
 	}
 	return nil, nil
@@ -215,6 +222,6 @@ func mergePages(pages []*skerryv1.ListExecutionsResponse, limit int) *skerryv1.L
 		more = more || page.GetNextPageToken() != ""
 	}
 	out.Executions = withoutCopies(out.Executions, func(e *skerryv1.Execution) *skerryv1.Execution { return e })
-	out.Executions, out.NextPageToken = newestPage(out.Executions, limit, more)
+	out.Executions, out.NextPageToken = NewestPage(out.Executions, limit, more)
 	return out
 }

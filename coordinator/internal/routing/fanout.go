@@ -14,10 +14,10 @@ import (
 // partialWait is how long a list that may be partial waits for a runner.
 const partialWait = 3 * time.Second
 
-// fanOut calls the runners of the workspaces concurrently. With partial, it
+// FanOut calls the runners of the workspaces concurrently. With partial, it
 // returns the sorted names of those that are down or do not respond in time.
 // Without, such a runner fails the call.
-func fanOut[Page any](ctx context.Context, asked []*raftlogv1.Workspace, partial bool,
+func FanOut[Page any](ctx context.Context, asked []*raftlogv1.Workspace, partial bool,
 	ask func(context.Context, *raftlogv1.Workspace) (Page, error)) (pages []Page, missing []string, err error) {
 	limited, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -55,9 +55,9 @@ func oncePerRunner(all []*raftlogv1.Workspace) []*raftlogv1.Workspace {
 	return slices.CompactFunc(all, func(a, b *raftlogv1.Workspace) bool { return a.GetRunner() == b.GetRunner() })
 }
 
-// newestPage returns the newest limit items and the next page's token. Ids sort
+// NewestPage returns the newest limit items and the next page's token. Ids sort
 // by time. more says that a runner has items beyond these.
-func newestPage[Item interface{ GetId() string }](items []Item, limit int, more bool) (page []Item, next string) {
+func NewestPage[Item interface{ GetId() string }](items []Item, limit int, more bool) (page []Item, next string) {
 	slices.SortFunc(items, func(a, b Item) int { return cmp.Compare(b.GetId(), a.GetId()) })
 	page = items[:min(len(items), limit)]
 	if len(page) > 0 && (more || len(items) > limit) {

@@ -12,7 +12,7 @@ import (
 func TestFanOutLeavesOutAHungRunner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := []*raftlogv1.Workspace{{Runner: "hung"}, {Runner: "up"}}
-		pages, missing, err := fanOut(t.Context(), asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (string, error) {
+		pages, missing, err := FanOut(t.Context(), asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (string, error) {
 			if ws.GetRunner() == "hung" {
 				<-ctx.Done()
 			}

@@ -38,30 +38,32 @@ func (s *FileService) UploadFile(ctx context.Context, in *connect.ClientStream[s
 		if err := in.Err(); err != nil {
 			return nil, err
 		}
-		return nil, noHeader()
+		return nil, NoHeader()
 	}
 	header := in.Msg().GetHeader()
 	if header == nil {
-		return nil, noHeader()
+		return nil, NoHeader()
 	}
 	to, err := s.Router.RouteSelector(ctx, header.GetWorkspace())
 	if err != nil {
 		return nil, err
 	}
-	return upload(ctx, to, in, byMode(header.GetIfExists()))
+	return Upload(ctx, to, in, to.Link.Files.UploadFile, byMode(header.GetIfExists()))
 }
 
-func noHeader() *problem.Error {
+// NoHeader refuses an upload that does not start with its header.
+func NoHeader() *problem.Error {
 	return problem.Invalid("header", "send the header as the first message, then data", "is missing from the first message")
 }
 
-// upload copies the caller's stream to the runner. When the caller's stream
+// Upload copies the caller's stream to the runner. When the caller's stream
 // breaks, the runner's is reset, never ended: an end would make it commit half
 // a file.
-func upload(ctx context.Context, to Target, in *connect.ClientStream[skerryv1.UploadFileRequest], e effect) (*connect.Response[skerryv1.UploadFileResponse], error) {
+func Upload[Req, Res any](ctx context.Context, to Target, in *connect.ClientStream[Req],
+	open func(context.Context) *connect.ClientStreamForClient[Req, Res], e Effect) (*connect.Response[Res], error) {
 	ctx, reset := context.WithCancel(ctx)
 	defer reset()
-	out := to.Link.Files.UploadFile(ctx)
+	out := open(ctx)
 	if err := to.prepare(ctx, out.RequestHeader(), in.Msg()); err != nil {
 		return nil, err
 	}

@@ -29,8 +29,8 @@ var (
 	Unrepeatable = effect{changes: true, remedy: "check whether the change took effect before you repeat the call"}
 )
 
-// byKey is the effect of a call that starts an execution.
-func byKey(idempotencyKey string) effect {
+// ByKey is the effect of a call that starts an execution.
+func ByKey(idempotencyKey string) Effect {
 	if idempotencyKey != "" {
 		return keyed
 	}
@@ -39,7 +39,7 @@ func byKey(idempotencyKey string) effect {
 
 // StartOf is the effect of holding a request.
 func StartOf(req *skerryv1.HeldRequest) Effect {
-	return byKey(cmp.Or(req.GetShell().GetOptions().GetIdempotencyKey(), req.GetCommand().GetOptions().GetIdempotencyKey(), req.GetJob().GetIdempotencyKey()))
+	return ByKey(cmp.Or(req.GetShell().GetOptions().GetIdempotencyKey(), req.GetCommand().GetOptions().GetIdempotencyKey(), req.GetJob().GetIdempotencyKey()))
 }
 
 // Effect names effect for other packages.

@@ -102,6 +102,11 @@ func (f forwarder) route(ctx context.Context, req *message, send func(proto.Mess
 		return f.router.environments().routeByID(ctx, ids.Revision, field, key.String())
 	case skerryv1.Route_ROUTE_OUTPUT:
 		return f.executions.routeOutput(ctx, field, key.String())
+	case skerryv1.Route_ROUTE_INSTANCE:
+		if ownerOnly(string(f.rule.Method.Name())) {
+			return InstanceRouter{f.router}.Route(ctx, field, key.String())
+		}
+		return InstanceRouter{f.router}.routeAny(ctx, field, key.String())
 	}
 	return Target{}, fmt.Errorf("cannot forward by %s", f.rule.GetRoute())
 }
@@ -115,7 +120,7 @@ func (f forwarder) effect(req *message) effect {
 	case skerryv1.Effect_EFFECT_WRITE_FILE:
 		return byMode(req.text("if_exists"))
 	case skerryv1.Effect_EFFECT_START:
-		return byKey(req.text("idempotency_key"))
+		return ByKey(req.text("idempotency_key"))
 	}
 	return Unrepeatable
 }
@@ -146,6 +151,7 @@ func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*c
 		return nil, explainMissing(f.router.Store.Read(), to, cmp.Or(req.Msg.text("execution_id"), req.Msg.text("ref")), err)
 	}
 	f.noteCompletion(ctx, res.Msg)
+	hideVariables(ctx, res.Msg.Message)
 	return res, nil
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -22,7 +24,12 @@ func (s *ExecutionService) PortForward(ctx context.Context, stream *forwardStrea
 	if err != nil {
 		return err
 	}
-	to, err := s.Executions.RouteOwnExecution(ctx, first.GetExecutionId())
+	var to Target
+	if id := first.GetExecutionId(); strings.HasPrefix(id, string(ids.Instance)+"_") {
+		to, err = InstanceRouter{s.Router}.Route(ctx, "executionId", id)
+	} else {
+		to, err = s.Executions.RouteOwnExecution(ctx, id)
+	}
 	if err != nil {
 		return err
 	}

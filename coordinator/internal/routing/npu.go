@@ -108,7 +108,7 @@ func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1
 	if len(asked) < 2 {
 		return ask(ctx, req.Msg.GetRunner())
 	}
-	pages, missing, err := fanOut(ctx, asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (*connect.Response[skerryv1.ListJobsResponse], error) {
+	pages, missing, err := FanOut(ctx, asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (*connect.Response[skerryv1.ListJobsResponse], error) {
 		return ask(ctx, ws.GetRunner())
 	})
 	if err != nil {
@@ -125,7 +125,7 @@ func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1
 	if s.Store.Read().Homed(auth.Caller(ctx).Subject) != nil {
 		out.Jobs = withoutCopies(out.Jobs, (*skerryv1.Job).GetExecution)
 	}
-	out.Jobs, out.NextPageToken = newestPage(out.Jobs, int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
+	out.Jobs, out.NextPageToken = NewestPage(out.Jobs, int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
 	return connect.NewResponse(out), nil
 }
 

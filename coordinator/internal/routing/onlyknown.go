@@ -10,6 +10,12 @@ func OnlyKnown(ctx context.Context, why string) context.Context {
 	return context.WithValue(ctx, onlyKnownKey{}, why)
 }
 
+// WhyOnlyKnown returns the argument of OnlyKnown, or "".
+func WhyOnlyKnown(ctx context.Context) string {
+	why, _ := ctx.Value(onlyKnownKey{}).(string)
+	return why
+}
+
 // Unwrap returns the generated message of a request that an interceptor sees.
 func Unwrap(req any) any {
 	if m, ok := req.(*message); ok {

@@ -48,6 +48,9 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 		return nil
 	}
 	options, prefix := optionsOf(req)
+	if run, ok := options.(*skerryv1.RunOptions); ok && run.GetInstance() != "" {
+		return nil // defaults and skills do not apply in an instance
+	}
 	filled := defaults.Apply(auth.Caller(ctx).Agent, options)
 	if len(filled) > 0 {
 		h.Set(skerryv1.HeaderDefaulted, strings.Join(filled, ","))

@@ -99,15 +99,19 @@ func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (str
 	if name := placement.Best(runners, relaxed); name != "" {
 		return "", w.needs.Check(w.prefix, runners[slices.IndexFunc(runners, func(r placement.Runner) bool { return r.Name == name })])
 	}
-	d := placement.Place(runners, req)
+	return "", NoneEligible(placement.Place(runners, req).Rejected)
+}
+
+// NoneEligible reports why placement found no runner.
+func NoneEligible(rejected []placement.Rejection) error {
 	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd, or wait until one is up (skerry runner list)", "no runner is up").Retry()
 	// Of runners outside of the token's scope nothing is told.
-	visible := slices.DeleteFunc(d.Rejected, func(r placement.Rejection) bool { return r.Reason == placement.OutOfScope })
+	visible := slices.DeleteFunc(rejected, func(r placement.Rejection) bool { return r.Reason == placement.OutOfScope })
 	if slices.ContainsFunc(visible, func(r placement.Rejection) bool { return r.Reason != placement.Down }) {
 		e.Message = "no runner is eligible: " + reject(visible)
 		e.Remedy = "relax the requirements, or see the details (skerry runner explain)"
 	}
-	return "", e
+	return e
 }
 
 // reject tells the first few rejections.

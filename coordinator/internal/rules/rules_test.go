@@ -32,19 +32,22 @@ var expected = map[access]string{
 		GetArtifact GetExecution GetFileProvenance GetOwnToken GetProgress GlobFiles GrepFiles History ListSkills ReadSkill
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
-		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords GetStorage`,
+		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords GetStorage GetInstance ListInstances ListImages`,
 	{"agent admin", "environments", false}: `CancelChange CreateEnvironment DeleteEnvironment InstallPackages PinRevision
 		RebuildEnvironment RollbackEnvironment ShipEnvironment UninstallPackages`,
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,
 	{"agent admin", "npu", false}:         `CancelJob SubmitJob`,
 	{"agent admin", "npu", true}:          `GetDeviceUsage GetJob GetJobResult ListDevices ListJobs ListWorkloads`,
-	{"agent admin", "shell", false}:       `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput`,
-	{"agent admin", "transfer", false}:    `CancelTransfer StartTransfer`,
-	{"agent admin", "transfer", true}:     `GetTransfer ListTransferWorkspaces ListTransfers`,
-	{"coordinator", "", true}:             `ReadMemberAudit VerifyMemberAudit GetMemberStats`,
-	{"coordinator", "", false}:            `ReportDaemon`,
-	{"open", "", false}:                   `AnnounceMember Join Renew`,
-	{"runner", "", true}:                  `Fetch`,
+	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput
+		StartInstance UpdateInstance PauseInstance ResumeInstance StopInstance DeleteInstance SnapshotInstance ForkInstance
+		WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage`,
+	{"agent admin", "shell", true}:     `ListInstanceFiles DownloadInstanceFile`,
+	{"agent admin", "transfer", false}: `CancelTransfer StartTransfer`,
+	{"agent admin", "transfer", true}:  `GetTransfer ListTransferWorkspaces ListTransfers`,
+	{"coordinator", "", true}:          `ReadMemberAudit VerifyMemberAudit GetMemberStats`,
+	{"coordinator", "", false}:         `ReportDaemon`,
+	{"open", "", false}:                `AnnounceMember Join Renew`,
+	{"runner", "", true}:               `Fetch`,
 }
 
 func TestRulesGrantTheExpectedAccess(t *testing.T) {

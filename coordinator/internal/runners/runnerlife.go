@@ -207,6 +207,11 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 		d.advanceMigration(ctx, r, past)
 		return
 	}
+	instances, done := d.awaitInstances(ctx, r, drain, now)
+	if !done {
+		_, _, _ = d.countLive(ctx, r.GetName(), false) // for ListRunners
+		return
+	}
 	cancel := past && !drain.GetLeaveRunning()
 	left, cancelled, err := d.countLive(ctx, r.GetName(), cancel)
 	asked := drain.GetCancelled() > 0
@@ -233,7 +238,7 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 	default:
 		return
 	}
-	drain.Ended, drain.Detail = timestamppb.New(now), migrationDetail(drain.GetMigration())+drain.GetDetail()
+	drain.Ended, drain.Detail = timestamppb.New(now), migrationDetail(drain.GetMigration())+instances+drain.GetDetail()
 	d.commitDrain(ctx, r, skerryv1.RunnerDrained, drain)
 }
 

@@ -222,7 +222,8 @@ func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
 	l.Queued.Store(told.GetQueued())
 	l.APILevel = res.Msg.GetApiLevel()
 	l.Instance = input.Clip(res.Msg.GetInstance(), input.MaxDetail)
-	l.Take(&skerryv1.WatchWorkspacesResponse{Devices: told.GetDevices(), Environments: told.GetEnvironments()})
+	l.Take(&skerryv1.WatchWorkspacesResponse{Devices: told.GetDevices(), Environments: told.GetEnvironments(), Instances: res.Msg.GetInstances()})
+	noteGuests(a.Store.Read(), l, res.Msg.GetAgents())
 	if known := a.Store.Read().Runner(l.Name); sameRunner(known, told) {
 		return nil
 	}
@@ -230,6 +231,15 @@ func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
 		RegisterRunner: &raftlogv1.RegisterRunner{Name: l.Name, Version: told.GetVersion(), Tier: told.GetTier(),
 			Labels: told.GetLabels(), Slots: told.GetSlots(), StorageOnly: told.GetStorageOnly()}}})
 	return err
+}
+
+// noteGuests finds the agents whose executions on a runner belong to no workspace.
+func noteGuests(view state.Reader, l *links.Link, agents []string) {
+	for _, agent := range agents {
+		if !view.Runner(l.Name).GetStorageOnly() && view.WorkspaceOf(agent, l.Name) == nil && view.BranchOf(agent, l.Name) == nil {
+			l.Census.AddGuest(agent)
+		}
+	}
 }
 
 // addPoolLabels gives a pilot the labels that its pool promises.

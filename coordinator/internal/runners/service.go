@@ -62,7 +62,7 @@ func (s *Service) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {
 	if live != nil {
 		told := live.Inventory()
 		out.Devices, out.Environments, out.Room, out.LaunchProblem = told.Devices, told.Environments, told.Room, told.LaunchProblem
-		out.Capacity = told.Capacity
+		out.Capacity, out.Instances = told.Capacity, live.Census.Report().GetSummary()
 		out.State, out.LastSeen = skerryv1.RunnerUp, timestamppb.New(live.Conn.LastSeen())
 		out.Running, out.Queued = live.Running.Load(), live.Queued.Load()
 	}
@@ -77,7 +77,7 @@ func apiDrain(r *raftlogv1.Runner, live *links.Link) *skerryv1.RunnerDrain {
 	out := &skerryv1.RunnerDrain{Started: d.GetStarted(), Deadline: d.GetDeadline(), LeaveRunning: d.GetLeaveRunning(), Ended: d.GetEnded(),
 		Cancelled: d.GetCancelled(), Left: d.GetLeft(), Detail: d.GetDetail(), Migration: apiMigration(d.GetMigration())}
 	if live != nil && d.GetEnded() == nil {
-		out.Remaining = live.Live.Load()
+		out.Remaining, out.Instances = live.Live.Load(), live.Census.Report().GetSummary().GetLive()
 	}
 	return out
 }

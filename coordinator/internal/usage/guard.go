@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/cleanup"
 	"skerry.internal/proto/problem"
@@ -29,9 +30,12 @@ const statusTTL = time.Second
 // Guard is the interceptor that refuses calls over a quota.
 type Guard struct {
 	Store     statestore.Store
+	Links     links.Directory
 	Collector *Collector
 	// Live returns a workspace as its runner has it now, or nil.
 	Live func(ctx context.Context, ws *raftlogv1.Workspace, timeout time.Duration) *skerryv1.Workspace
+
+	starts task.KeyLock // by quota
 
 	mu       sync.Mutex
 	statuses map[*raftlogv1.Record]*skerryv1.QuotaStatus
@@ -121,7 +125,8 @@ func (g *Guard) withLiveStorage(ctx context.Context, q *skerryv1.Quota, caller s
 	})
 	var used atomic.Uint64
 	var asked sync.WaitGroup
-	used.Store(storageUsed(view, q))
+	_, layers := instancesUsed(view, g.Links, q)
+	used.Store(storageUsed(view, q) + layers)
 	for i, ws := range slices.Concat(own, others) {
 		if i < maxAsked && g.Live != nil {
 			asked.Go(func() {
@@ -143,7 +148,7 @@ func (g *Guard) status(view state.Reader, record *raftlogv1.Record) *skerryv1.Qu
 		g.statuses, g.filled = map[*raftlogv1.Record]*skerryv1.QuotaStatus{}, time.Now()
 	}
 	if g.statuses[record] == nil {
-		g.statuses[record] = statusOf(view, quotaOf(record), g.Store.Now())
+		g.statuses[record] = statusOf(view, g.Links, quotaOf(record), g.Store.Now())
 	}
 	return g.statuses[record]
 }
@@ -157,7 +162,7 @@ func limitsOf(procedure string, req any) []string {
 	run, _ := req.(runRequest)
 	switch {
 	case starts && (rule.GetPermission() == skerryv1.PermissionNPU || run != nil && run.GetOptions().GetNpu() > 0):
-		return limitFields
+		return []string{cpuHours, memoryHours, deviceHours, storageBytes}
 	case starts && rule.GetPermission() != skerryv1.PermissionTransfer:
 		return []string{cpuHours, memoryHours, storageBytes}
 	case starts, rule.GetEffect() == skerryv1.Effect_EFFECT_WRITE_FILE, rule.GetAddsStorage():
@@ -177,14 +182,18 @@ func mayBeRepeat(procedure string, req any) bool {
 	return ok && keyed.GetIdempotencyKey() != "" && rule.GetEffect() == skerryv1.Effect_EFFECT_START && !rule.GetNoKeyLookup()
 }
 
+func ownerOf(q *skerryv1.Quota) string {
+	if q.GetAgent() != "" {
+		return "agent " + q.GetAgent()
+	}
+	return "project " + q.GetProject()
+}
+
 func exceeded(status *skerryv1.QuotaStatus, field string) *problem.Error {
 	q := status.GetQuota()
-	owner := "project " + q.GetProject()
-	if q.GetAgent() != "" {
-		owner = "agent " + q.GetAgent()
-	}
+	owner := ownerOf(q)
 	limit, used := fmt.Sprintf("%d bytes of storage", q.GetStorageBytes()), fmt.Sprintf("%d bytes", status.GetUsed().GetStorageBytes())
-	remedy := "delete files (a plain rm command still runs) or artifacts"
+	remedy := "delete files (a plain rm command still runs), artifacts or instances"
 	for _, l := range hourLimits {
 		if l.field == field {
 			limit, used = fmt.Sprintf("%g %s per %s", l.most(q), l.unit, cmp.Or(q.GetPeriod(), "month")), fmt.Sprintf("%.4g", l.used(status.GetUsed()))

@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -26,9 +27,10 @@ const (
 	memoryHours  = "memory_gib_hours"
 	deviceHours  = "device_hours"
 	storageBytes = "storage_bytes"
+	instances    = "instances"
 )
 
-var limitFields = []string{cpuHours, memoryHours, deviceHours, storageBytes}
+var limitFields = []string{cpuHours, memoryHours, deviceHours, storageBytes, instances}
 
 // hourLimit describes a limit that applies per period.
 type hourLimit struct {
@@ -120,10 +122,11 @@ func storageUsed(view state.Reader, q *skerryv1.Quota) (bytes uint64) {
 	return bytes
 }
 
-func statusOf(view state.Reader, q *skerryv1.Quota, now time.Time) *skerryv1.QuotaStatus {
+func statusOf(view state.Reader, runners links.Directory, q *skerryv1.Quota, now time.Time) *skerryv1.QuotaStatus {
 	_, end := periodOf(q.GetPeriod(), now)
 	status := &skerryv1.QuotaStatus{Quota: q, Used: hoursUsed(view, q, now), Resets: timestamppb.New(end)}
-	status.Used.StorageBytes = storageUsed(view, q)
+	status.Used.Instances, status.Used.StorageBytes = instancesUsed(view, runners, q)
+	status.Used.StorageBytes += storageUsed(view, q)
 	for _, limit := range hourLimits {
 		if hasLimit(q, limit.field) && limit.used(status.Used) >= limit.most(q) {
 			status.Exceeded = append(status.Exceeded, limit.field)
@@ -131,6 +134,9 @@ func statusOf(view state.Reader, q *skerryv1.Quota, now time.Time) *skerryv1.Quo
 	}
 	if q.StorageBytes != nil && status.Used.StorageBytes >= q.GetStorageBytes() {
 		status.Exceeded = append(status.Exceeded, storageBytes)
+	}
+	if q.Instances != nil && status.Used.Instances >= q.GetInstances() {
+		status.Exceeded = append(status.Exceeded, instances)
 	}
 	return status
 }
@@ -141,7 +147,7 @@ func (s *Service) ListQuotas(ctx context.Context, _ *connect.Request[skerryv1.Li
 	own := applicable(view, id.Agent)
 	for _, r := range quotaRecords(view, "") {
 		if q := quotaOf(r); slices.Contains(own, r) || id.Oversees(view, q.GetAgent()) {
-			out.Quotas = append(out.Quotas, statusOf(view, q, s.Store.Now()))
+			out.Quotas = append(out.Quotas, statusOf(view, s.Links, q, s.Store.Now()))
 		}
 	}
 	return connect.NewResponse(out), nil
@@ -171,12 +177,12 @@ func (s *Service) SetQuota(ctx context.Context, req *connect.Request[skerryv1.Se
 			return nil, err
 		}
 	} else if len(req.Msg.GetUnset()) == 0 {
-		return nil, problem.Invalid("quota", "set CPU, memory or device hours, or storage", "has no limit")
+		return nil, problem.Invalid("quota", "set CPU, memory or device hours, storage or instances", "has no limit")
 	}
 	if _, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PutRecord{PutRecord: &raftlogv1.PutRecord{Record: record}}}); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.SetQuotaResponse{Status: statusOf(s.Store.Read(), q, s.Store.Now())}), nil
+	return connect.NewResponse(&skerryv1.SetQuotaResponse{Status: statusOf(s.Store.Read(), s.Links, q, s.Store.Now())}), nil
 }
 
 // recordName refuses an unknown project or agent, because a typing error would limit nobody.

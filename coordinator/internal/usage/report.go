@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
@@ -25,6 +26,7 @@ const maxRows = 100_000
 // Service implements skerry.v1.UsageService.
 type Service struct {
 	Store statestore.Store
+	Links links.Directory
 	edits task.KeyLock // by quota
 }
 

@@ -1,0 +1,212 @@
+package coordinatortest
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// instances keeps instances and images as records.
+type instances struct {
+	rpc.UnimplementedInstanceServiceHandler
+	rpc.UnimplementedInstanceFileServiceHandler
+	rpc.UnimplementedImageServiceHandler
+	*Runner
+}
+
+// instanceReport needs mu.
+func (r *Runner) instanceReport() *skerryv1.InstanceReport {
+	report := proto.CloneOf(r.Instances)
+	if report == nil {
+		return nil
+	}
+	agents := map[string]*skerryv1.AgentInstances{}
+	for _, i := range r.instances {
+		a := cmp.Or(agents[i.GetAgent()], &skerryv1.AgentInstances{Agent: i.GetAgent()})
+		if agents[i.GetAgent()] = a; i.GetState() == skerryv1.InstanceStopped {
+			report.Summary.Stopped++
+			continue
+		}
+		report.Summary.Live++
+		if a.Live++; i.GetWorkspace() != "" {
+			a.Workspaces = append(a.Workspaces, i.GetWorkspace())
+		}
+	}
+	report.Agents = slices.Collect(maps.Values(agents))
+	return report
+}
+
+// changed reports the instances, and returns a copy of one. It needs mu.
+func (s instances) changed(i *skerryv1.Instance) *skerryv1.Instance {
+	for ch := range s.watchers {
+		ch <- &skerryv1.WatchWorkspacesResponse{Inventory: true, Instances: s.instanceReport()}
+	}
+	return proto.CloneOf(i)
+}
+
+// with calls do, under mu, for the caller's instance.
+func (s instances) with(h http.Header, id string, do func(*skerryv1.Instance)) (*skerryv1.Instance, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := s.instances[id]
+	if i.GetAgent() != h.Get(skerryv1.HeaderAgent) {
+		return nil, problem.Connect(problem.Missing("instanceId", "no such instance"))
+	}
+	if do == nil {
+		return proto.CloneOf(i), nil
+	}
+	do(i)
+	return s.changed(i), nil
+}
+
+// StartInstance implements InstanceServiceHandler.
+func (s instances) StartInstance(_ context.Context, req *connect.Request[skerryv1.StartInstanceRequest]) (*connect.Response[skerryv1.StartInstanceResponse], error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	agent, key := req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetIdempotencyKey()
+	for _, i := range s.instances {
+		if key != "" && i.GetAgent() == agent && i.GetIdempotencyKey() == key {
+			return connect.NewResponse(&skerryv1.StartInstanceResponse{Instance: proto.CloneOf(i)}), nil
+		}
+	}
+	switch summary := s.instanceReport().GetSummary(); {
+	case req.Header().Get(skerryv1.HeaderOnlyKnown) != "":
+		return nil, problem.Connect(problem.Draining(s.Info.GetName(), skerryv1.RunnerDraining))
+	case summary.GetProblem() != "":
+		return nil, problem.Connect(problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "%s", summary.GetProblem()))
+	case summary.GetLive() >= summary.GetMax():
+		return nil, problem.Connect(problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "stop one", "the runner is full"))
+	}
+	i := &skerryv1.Instance{Id: ids.New(ids.Instance, s.number, time.Now()).String(), Agent: agent, Runner: s.Info.GetName(), State: skerryv1.InstanceRunning,
+		Spec: req.Msg.GetSpec(), IdempotencyKey: key, Workspace: req.Header().Get(skerryv1.HeaderWorkspace)}
+	s.instances[i.GetId()] = i
+	return connect.NewResponse(&skerryv1.StartInstanceResponse{Instance: s.changed(i)}), nil
+}
+
+// ListInstances implements InstanceServiceHandler.
+func (s instances) ListInstances(_ context.Context, req *connect.Request[skerryv1.ListInstancesRequest]) (*connect.Response[skerryv1.ListInstancesResponse], error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out, ask := &skerryv1.ListInstancesResponse{}, req.Msg
+	for _, id := range slices.Backward(slices.Sorted(maps.Keys(s.instances))) {
+		i := s.instances[id]
+		if !ask.GetEverybody() && i.GetAgent() != req.Header().Get(skerryv1.HeaderAgent) || !slices.Contains([]string{"", i.GetIdempotencyKey()}, ask.GetIdempotencyKey()) {
+			continue
+		}
+		switch out.Total++; {
+		case ask.GetPageToken() != "" && id >= ask.GetPageToken():
+		case len(out.Instances) < int(ask.GetLimit()):
+			out.Instances = append(out.Instances, proto.CloneOf(i))
+		default:
+			out.NextPageToken = out.Instances[len(out.Instances)-1].GetId()
+		}
+	}
+	return connect.NewResponse(out), nil
+}
+
+// GetInstance implements InstanceServiceHandler.
+func (s instances) GetInstance(_ context.Context, req *connect.Request[skerryv1.GetInstanceRequest]) (*connect.Response[skerryv1.GetInstanceResponse], error) {
+	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
+	return connect.NewResponse(&skerryv1.GetInstanceResponse{Instance: i}), err
+}
+
+// UpdateInstance implements InstanceServiceHandler.
+func (s instances) UpdateInstance(_ context.Context, req *connect.Request[skerryv1.UpdateInstanceRequest]) (*connect.Response[skerryv1.UpdateInstanceResponse], error) {
+	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
+	return connect.NewResponse(&skerryv1.UpdateInstanceResponse{Instance: i}), err
+}
+
+// PauseInstance implements InstanceServiceHandler.
+func (s instances) PauseInstance(_ context.Context, req *connect.Request[skerryv1.PauseInstanceRequest]) (*connect.Response[skerryv1.PauseInstanceResponse], error) {
+	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) { i.State = skerryv1.InstancePaused })
+	return connect.NewResponse(&skerryv1.PauseInstanceResponse{Instance: i}), err
+}
+
+// ResumeInstance implements InstanceServiceHandler.
+func (s instances) ResumeInstance(_ context.Context, req *connect.Request[skerryv1.ResumeInstanceRequest]) (*connect.Response[skerryv1.ResumeInstanceResponse], error) {
+	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) { i.State = skerryv1.InstanceRunning })
+	return connect.NewResponse(&skerryv1.ResumeInstanceResponse{Instance: i}), err
+}
+
+// StopInstance implements InstanceServiceHandler.
+func (s instances) StopInstance(_ context.Context, req *connect.Request[skerryv1.StopInstanceRequest]) (*connect.Response[skerryv1.StopInstanceResponse], error) {
+	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) { i.State, i.Detail = skerryv1.InstanceStopped, req.Msg.GetReason() })
+	return connect.NewResponse(&skerryv1.StopInstanceResponse{Instance: i}), err
+}
+
+// DeleteInstance implements InstanceServiceHandler.
+func (s instances) DeleteInstance(_ context.Context, req *connect.Request[skerryv1.DeleteInstanceRequest]) (*connect.Response[skerryv1.DeleteInstanceResponse], error) {
+	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) { delete(s.instances, i.GetId()) })
+	return connect.NewResponse(&skerryv1.DeleteInstanceResponse{}), err
+}
+
+// SnapshotInstance implements InstanceServiceHandler.
+func (s instances) SnapshotInstance(_ context.Context, req *connect.Request[skerryv1.SnapshotInstanceRequest]) (*connect.Response[skerryv1.SnapshotInstanceResponse], error) {
+	var image *skerryv1.Image
+	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) {
+		image = &skerryv1.Image{Id: "sha256:" + ids.New(ids.Instance, 0, time.Now()).String(), Agent: i.GetAgent(), Names: []string{req.Msg.GetName()},
+			Architecture: s.Instances.GetSummary().GetArchitecture()}
+		s.Images = append(s.Images, image)
+	})
+	return connect.NewResponse(&skerryv1.SnapshotInstanceResponse{Image: image}), err
+}
+
+// ListImages implements ImageServiceHandler.
+func (s instances) ListImages(_ context.Context, req *connect.Request[skerryv1.ListImagesRequest]) (*connect.Response[skerryv1.ListImagesResponse], error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.imageLists++
+	return connect.NewResponse(&skerryv1.ListImagesResponse{Images: slices.DeleteFunc(slices.Clone(s.Images), func(i *skerryv1.Image) bool {
+		return i.GetAgent() != "" && i.GetAgent() != req.Header().Get(skerryv1.HeaderAgent) || !slices.Contains(append([]string{"", i.GetId()}, i.GetNames()...), req.Msg.GetImage())
+	})}), nil
+}
+
+// ImageLists counts the calls of ListImages.
+func (r *Runner) ImageLists() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.imageLists
+}
+
+// ListInstanceFiles implements InstanceFileServiceHandler.
+func (s instances) ListInstanceFiles(_ context.Context, req *connect.Request[skerryv1.ListInstanceFilesRequest]) (*connect.Response[skerryv1.ListInstanceFilesResponse], error) {
+	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
+	return connect.NewResponse(&skerryv1.ListInstanceFilesResponse{}), err
+}
+
+// DownloadInstanceFile implements InstanceFileServiceHandler.
+func (s instances) DownloadInstanceFile(_ context.Context, req *connect.Request[skerryv1.DownloadInstanceFileRequest], _ *connect.ServerStream[skerryv1.DownloadInstanceFileResponse]) error {
+	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
+	return err
+}
+
+// WriteInstanceFile implements InstanceFileServiceHandler.
+func (s instances) WriteInstanceFile(_ context.Context, req *connect.Request[skerryv1.WriteInstanceFileRequest]) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
+	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
+	return connect.NewResponse(&skerryv1.WriteInstanceFileResponse{}), err
+}
+
+// UploadInstanceFile implements InstanceFileServiceHandler. It only counts the bytes.
+func (s instances) UploadInstanceFile(_ context.Context, in *connect.ClientStream[skerryv1.UploadInstanceFileRequest]) (*connect.Response[skerryv1.UploadInstanceFileResponse], error) {
+	out := &skerryv1.UploadInstanceFileResponse{}
+	for in.Receive() {
+		if h := in.Msg().GetHeader(); h != nil {
+			if _, err := s.with(in.RequestHeader(), h.GetInstanceId(), nil); err != nil {
+				return nil, err
+			}
+		}
+		out.Size += uint64(len(in.Msg().GetData()))
+	}
+	return connect.NewResponse(out), in.Err()
+}

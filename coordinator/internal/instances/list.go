@@ -1,0 +1,96 @@
+package instances
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	defaultPage = 100
+	maxPage     = 1000
+)
+
+// Lister merges the runners' lists of instances.
+type Lister struct {
+	Store  statestore.Store
+	Links  links.Directory
+	Router routing.InstanceRouter
+}
+
+// List returns one page. Ids sort by time, so the last id is the page token for every runner.
+func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*skerryv1.ListInstancesResponse, error) {
+	if err := checkList(auth.Caller(ctx), req); err != nil {
+		return nil, err
+	}
+	asked, single, err := l.runners(auth.Caller(ctx), req)
+	if err != nil {
+		return nil, err
+	}
+	ask := proto.CloneOf(req)
+	ask.Limit, ask.Runner = cmp.Or(req.GetLimit(), defaultPage), ""
+	pages, missing, err := routing.FanOut(ctx, asked, !single, func(ctx context.Context, at *raftlogv1.Workspace) (*connect.Response[skerryv1.ListInstancesResponse], error) {
+		to, err := l.Router.Reach(at.GetAgent(), at.GetRunner(), "runner")
+		if err != nil {
+			return nil, err
+		}
+		return routing.Forward(ctx, to, ask, to.Link.Instances.ListInstances, routing.Reads)
+	})
+	if err != nil {
+		return nil, err
+	}
+	out, more := &skerryv1.ListInstancesResponse{UnreachableRunners: missing}, false
+	for _, page := range pages {
+		out.Instances, out.Total = append(out.Instances, page.Msg.GetInstances()...), out.Total+page.Msg.GetTotal()
+		more = more || page.Msg.GetNextPageToken() != ""
+	}
+	out.Instances, out.NextPageToken = routing.NewestPage(out.Instances, int(ask.GetLimit()), more)
+	return out, nil
+}
+
+func checkList(caller auth.Identity, req *skerryv1.ListInstancesRequest) error {
+	states := []string{"", skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed}
+	_, badToken := ids.Parse(ids.Instance, req.GetPageToken())
+	switch {
+	case req.GetEverybody() && caller.Role != skerryv1.RoleAdmin:
+		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit everybody, or use an admin token", "only an admin can list the instances of all agents")
+	case req.GetLimit() > maxPage:
+		return problem.Limit("limit", "1000 instances", "request fewer and use nextPageToken")
+	case req.GetPageToken() != "" && badToken != nil:
+		return rpcerr.BadPageToken()
+	case !slices.Contains(states, req.GetState()):
+		return problem.Invalid("state", "use starting, running, paused, stopped or failed", "unknown state")
+	}
+	return nil
+}
+
+// runners returns those that may have a matching instance. single says that the request names one.
+func (l Lister) runners(caller auth.Identity, req *skerryv1.ListInstancesRequest) (asked []*raftlogv1.Workspace, single bool, err error) {
+	view, named := l.Store.Read(), req.GetRunner()
+	if named != "" && (view.Runner(named) != nil || view.Pool(named) == nil) {
+		return []*raftlogv1.Workspace{{Agent: caller.Subject, Runner: named}}, true, routing.CheckRunner(view, caller, named, "runner")
+	}
+	for _, r := range view.Runners() {
+		name := r.GetName()
+		if r.GetStorageOnly() || !caller.Allows(name) || named != "" && view.Pilot(name).GetPool() != named {
+			continue
+		}
+		if census := l.Links.Census(name); census == nil || census.HasGuest(caller.Subject) || req.GetEverybody() && census.Report() != nil {
+			asked = append(asked, &raftlogv1.Workspace{Agent: caller.Subject, Runner: name})
+		}
+	}
+	return asked, false, nil
+}

@@ -1,0 +1,213 @@
+package instances
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/placement"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/resources"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// maxAttempts limits the runners that one start tries.
+const maxAttempts = 16
+
+type pools interface {
+	// Check returns an error if no pool could serve the caller's request.
+	Check(ctx context.Context, need *skerryv1.Held) error
+	// Pilots lists the pilots that could run an instance, even if they are full.
+	Pilots(ctx context.Context, need *skerryv1.Held) []string
+	// SummonForInstance requests a pilot with capacity, and waits for it.
+	SummonForInstance(ctx context.Context, need *skerryv1.Held, wait time.Duration) error
+}
+
+// Scheduler finds the runner for a new instance.
+type Scheduler struct {
+	Store  statestore.Store
+	Links  links.Directory
+	Placer *routing.Placer
+	Pools  pools
+	Images *Locator
+	// CopyImage brings an image that cannot be pulled to a runner that lacks it. If it is
+	// nil, an instance starts only where its image is.
+	CopyImage func(ctx context.Context, image Location, to routing.Target) error
+}
+
+// search is one start's way through the runners.
+type search struct {
+	need
+	image string
+	// named is the only runner to consider, or "". mounts says that it has the workspace or
+	// the environment.
+	named  string
+	mounts bool
+	// pooled is the request to pools, or nil. poolOnly excludes permanent runners.
+	pooled   *skerryv1.Held
+	poolOnly bool
+	until    time.Time
+}
+
+// newSearch checks the parts of a request that placement reads.
+func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRequest, until time.Time) (*search, error) {
+	caller, view, spec := auth.Caller(ctx), s.Store.Read(), req.GetSpec()
+	selector, err := routing.Conditions(req.GetRunnerSelector(), "runnerSelector")
+	if err != nil {
+		return nil, err
+	}
+	r, err := resources.Parse("spec.", spec)
+	if err != nil {
+		return nil, err
+	}
+	q := &search{image: spec.GetImage(), named: req.GetRunner(), until: until, need: need{
+		Request: placement.Request{Scope: caller.Runners, Selector: selector, NPU: req.GetNpu(),
+			Needs: placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: spec.GetVolumes()}},
+		network: spec.GetNetwork(), granted: caller.GrantsNetwork(spec.GetNetwork()), copies: s.CopyImage != nil}}
+	pool := view.Runner(q.named) == nil && view.Pool(q.named) != nil
+	if q.poolOnly = pool || view.Runner(q.named).GetStorageOnly() && caller.Allows(q.named); q.named != "" && !q.poolOnly {
+		return q, nil
+	}
+	if q.named = ""; q.poolOnly || len(view.Pools()) > 0 {
+		q.pooled = &skerryv1.Held{Selector: slices.Clone(req.GetRunnerSelector()), Npus: req.GetNpu(), Cpus: r.CPUs,
+			Memory: uint64(cmp.Or(r.Memory, r.Shm)), Volumes: spec.GetVolumes(), TimeoutS: spec.GetTimeoutS()}
+	}
+	if pool {
+		q.pooled.Selector = append(q.pooled.Selector, skerryv1.LabelPool+"="+req.GetRunner())
+	}
+	return q, nil
+}
+
+// run calls try for the runners in order of preference, until one takes the instance.
+func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) error) error {
+	hosts := s.hosts(ctx, q)
+	if q.image != "" && (len(s.Links.All()) > 1 || q.pooled != nil) { // a single runner needs no lookup
+		var err error
+		if q.need.image, err = s.Images.Locate(ctx, q.image); err != nil {
+			return err
+		}
+	}
+	d := place(hosts, q.need)
+	next, err := tryEach(d.able, try)
+	if !next {
+		return err
+	}
+	if s.needsPilot(q, d, err) {
+		unserved := s.Pools.Check(ctx, q.pooled)
+		if unserved == nil {
+			return s.runOnNewPilot(ctx, q, try)
+		}
+		if err == nil && !slices.ContainsFunc(hosts, func(h host) bool { return !h.Storage && !h.Pilot }) {
+			return unserved
+		}
+	}
+	return s.refusal(q, d, err, try)
+}
+
+// needsPilot reports whether a further pilot could help. It would refuse what the others refuse.
+func (s *Scheduler) needsPilot(q *search, d decision, err error) bool {
+	stranded := q.need.image.Image != nil && !q.need.image.Pullable && !q.copies
+	return q.pooled != nil && !stranded && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.pooled })
+}
+
+func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) error {
+	if err := s.Pools.SummonForInstance(ctx, q.pooled, time.Until(q.until)); err != nil {
+		return err
+	}
+	q.poolOnly = true
+	d := place(s.hosts(ctx, q), q.need)
+	next, err := tryEach(d.able, try)
+	if !next {
+		return err
+	}
+	return s.refusal(q, d, err, try)
+}
+
+// tryEach returns the first runner's error, with next, if every runner declined.
+func tryEach(hosts []host, try func(runner string) error) (next bool, first error) {
+	for _, h := range hosts[:min(len(hosts), maxAttempts)] {
+		err := try(h.Name)
+		if !declined(err) {
+			return false, err
+		}
+		first = cmp.Or(first, err)
+	}
+	return true, first
+}
+
+// declined reports whether a runner started nothing, and another might.
+func declined(err error) bool {
+	switch problem.Of(err).GetReason() {
+	case problem.RunnerDraining, problem.RunnerUnreachable, problem.Unsupported, problem.TierUnavailable:
+		return true
+	case problem.QuotaExceeded:
+		return connect.IsWireError(err)
+	}
+	return connect.CodeOf(err) == connect.CodeResourceExhausted
+}
+
+// refusal explains why no runner took the instance. err is that of a runner that was tried.
+func (s *Scheduler) refusal(q *search, d decision, err error, try func(runner string) error) error {
+	switch {
+	case err != nil:
+		return err
+	case len(d.unable) > 0:
+		return try(d.unable[0].Name)
+	case q.named == "" || len(d.rejected) == 0:
+		return routing.NoneEligible(d.rejected)
+	}
+	switch why := d.rejected[0]; why.Reason {
+	case placement.Down:
+		return rpcerr.Unreachable(q.named)
+	case placement.Draining:
+		return problem.Draining(q.named, s.Store.Read().Runner(q.named).GetSchedule())
+	case placement.Cordoned:
+		return problem.New(connect.CodeFailedPrecondition, problem.RunnerCordoned, "name another runner, or omit the runner to have one chosen",
+			"runner %q is cordoned and takes no new instances", q.named)
+	default:
+		return problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "use another runner", "runner %q cannot run the instance: %s", q.named, why.Message)
+	}
+}
+
+// hosts describes the runners that a search considers.
+func (s *Scheduler) hosts(ctx context.Context, q *search) (hosts []host) {
+	view := s.Store.Read()
+	var pilots []string
+	if q.pooled != nil {
+		pilots = s.Pools.Pilots(ctx, q.pooled)
+	}
+	for _, r := range s.Placer.RunnersFor(view, auth.Caller(ctx).Subject) {
+		if q.named != "" && r.Name != q.named || q.poolOnly && !r.Pilot {
+			continue
+		}
+		h := host{Runner: r, pooled: r.Pilot && (q.named != "" || slices.Contains(pilots, r.Name))}
+		if q.mounts && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
+			h.Schedule = ""
+		}
+		if l := s.Links.Get(r.Name); l != nil {
+			h.report, h.live, h.memoryFree = l.Census.Report(), l.Census.Live(), l.Inventory().Room.GetMemoryFree()
+		}
+		hosts = append(hosts, h)
+	}
+	return hosts
+}
+
+// refuseStart returns an error if a runner takes no further instance, wherever it was placed.
+func refuseStart(view state.Reader, runner string) error {
+	if s := view.Runner(runner).GetSchedule(); s == skerryv1.RunnerDraining || s == skerryv1.RunnerDrained {
+		return problem.Draining(runner, s)
+	}
+	if view.Pilot(runner).GetReason() != "" {
+		return problem.Draining(runner, skerryv1.PilotLeaving)
+	}
+	return nil
+}

@@ -1,0 +1,115 @@
+// Package instances places instances on runners, and serves the calls that concern more
+// than one runner. It stores nothing: runners keep the records.
+package instances
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// Service implements skerry.v1.InstanceService and skerry.v1.InstanceFileService.
+type Service struct {
+	rpc.UnimplementedInstanceServiceHandler     // forwarded by rule
+	rpc.UnimplementedInstanceFileServiceHandler // forwarded by rule
+
+	Router  routing.InstanceRouter
+	Starter *Starter
+	Lister  Lister
+	Images  *Locator
+}
+
+// StartInstance implements InstanceServiceHandler.
+func (s *Service) StartInstance(ctx context.Context, req *connect.Request[skerryv1.StartInstanceRequest]) (*connect.Response[skerryv1.StartInstanceResponse], error) {
+	instance, err := s.Starter.Start(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.StartInstanceResponse{Instance: instance}), nil
+}
+
+// ListInstances implements InstanceServiceHandler.
+func (s *Service) ListInstances(ctx context.Context, req *connect.Request[skerryv1.ListInstancesRequest]) (*connect.Response[skerryv1.ListInstancesResponse], error) {
+	res, err := s.Lister.List(ctx, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(res), nil
+}
+
+// ResumeInstance implements InstanceServiceHandler. For drains and quotas, resuming a
+// stopped instance is a start.
+func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerryv1.ResumeInstanceRequest]) (res *connect.Response[skerryv1.ResumeInstanceResponse], err error) {
+	to, instance, err := s.get(ctx, req.Msg.GetInstanceId())
+	if err != nil {
+		return nil, err
+	}
+	resume := func(bool) error {
+		res, err = routing.Forward(ctx, to, req.Msg, to.Link.Instances.ResumeInstance, routing.Repeatable)
+		return err
+	}
+	if instance.GetState() != skerryv1.InstanceStopped {
+		err = resume(false)
+		return res, err
+	}
+	if id := instance.GetWorkspace(); id != "" {
+		if to, err = s.Router.Router.RouteSelector(ctx, &skerryv1.WorkspaceSelector{Id: id}); err != nil {
+			return nil, err
+		}
+		if to.Link.Name != instance.GetRunner() {
+			return nil, problem.New(connect.CodeFailedPrecondition, problem.Fenced, "start a new instance; a snapshot of this one keeps its files",
+				"the workspace that the instance mounts has moved to runner %q", to.Link.Name)
+		}
+	}
+	err = s.Starter.admit(ctx, to, resume)
+	return res, err
+}
+
+func (s *Service) get(ctx context.Context, id string) (routing.Target, *skerryv1.Instance, error) {
+	to, err := s.Router.Route(ctx, "instanceId", id)
+	if err != nil {
+		return to, nil, err
+	}
+	res, err := routing.Forward(ctx, to, &skerryv1.GetInstanceRequest{InstanceId: id}, to.Link.Instances.GetInstance, routing.Reads)
+	if err != nil {
+		return to, nil, err
+	}
+	return to, res.Msg.GetInstance(), nil
+}
+
+// SnapshotInstance implements InstanceServiceHandler.
+func (s *Service) SnapshotInstance(ctx context.Context, req *connect.Request[skerryv1.SnapshotInstanceRequest]) (*connect.Response[skerryv1.SnapshotInstanceResponse], error) {
+	to, err := s.Router.Route(ctx, "instanceId", req.Msg.GetInstanceId())
+	if err != nil {
+		return nil, err
+	}
+	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Instances.SnapshotInstance, routing.Unrepeatable)
+	if req.Msg.GetName() != "" {
+		s.Images.Forget(auth.Caller(ctx).Subject)
+	}
+	if err == nil {
+		s.Images.created(auth.Caller(ctx).Subject, to.Link.Name, res.Msg.GetImage())
+	}
+	return res, err
+}
+
+// UploadInstanceFile implements InstanceFileServiceHandler. The header routes the stream.
+func (s *Service) UploadInstanceFile(ctx context.Context, in *connect.ClientStream[skerryv1.UploadInstanceFileRequest]) (*connect.Response[skerryv1.UploadInstanceFileResponse], error) {
+	if !in.Receive() && in.Err() != nil {
+		return nil, in.Err()
+	}
+	if in.Msg().GetHeader() == nil {
+		return nil, routing.NoHeader()
+	}
+	to, err := s.Router.Route(ctx, "header.instanceId", in.Msg().GetHeader().GetInstanceId())
+	if err != nil {
+		return nil, err
+	}
+	return routing.Upload(ctx, to, in, to.Link.InstanceFiles.UploadInstanceFile, routing.Repeatable)
+}

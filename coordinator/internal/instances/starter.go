@@ -1,0 +1,237 @@
+package instances
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// doubtLife is how long the leader remembers where a start with an unknown outcome went.
+	doubtLife = 10 * time.Minute
+	// downDoubt is how long a runner that is down blocks the keys that it may know.
+	downDoubt = time.Hour
+	maxKey    = 128
+)
+
+type quotas interface {
+	// AdmitInstance returns an error if the caller is at a limit of instances. If it has a
+	// limit, release is not nil, and its other starts wait for it.
+	AdmitInstance(ctx context.Context) (release func(), err error)
+}
+
+// Starter starts instances. It writes nothing to the replicated state.
+type Starter struct {
+	Store     statestore.Store
+	Router    routing.InstanceRouter
+	Launcher  *routing.Launcher
+	Scheduler *Scheduler
+	Lister    Lister
+	Quotas    quotas
+
+	keys task.KeyLock
+	// doubts has the runner of each key whose start may still be on its way.
+	doubts cache[string]
+}
+
+// waitUntil returns the end of a call's wait.
+func waitUntil(waitMS *uint32) (time.Time, error) {
+	wait := *cmp.Or(waitMS, proto.Uint32(input.MaxWaitMS))
+	if wait > input.MaxWaitMS {
+		return time.Time{}, problem.Limit("waitMs", "30000 milliseconds", "wait again with GetInstance")
+	}
+	return time.Now().Add(time.Duration(wait) * time.Millisecond), nil
+}
+
+func millisecondsUntil(t time.Time) *uint32 {
+	return proto.Uint32(uint32(max(time.Until(t).Milliseconds(), 0)))
+}
+
+// Start starts an instance, or returns the one that the request's key has started. It may change req.
+func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+	req.Spec = cmp.Or(req.Spec, &skerryv1.InstanceSpec{})
+	until, err := waitUntil(req.WaitMs)
+	if err = cmp.Or(err, routing.NotPurged(s.Store.Read(), auth.Caller(ctx).Subject)); err != nil {
+		return nil, err
+	}
+	q, err := s.Scheduler.newSearch(ctx, req, until)
+	if err != nil {
+		return nil, err
+	}
+	if key := req.GetIdempotencyKey(); key != "" {
+		unlock, err := s.keys.Lock(ctx, auth.Caller(ctx).Subject+" "+key)
+		if err != nil {
+			return nil, err
+		}
+		defer unlock()
+		if instance, err := s.repeat(ctx, req, q); instance != nil || err != nil {
+			return instance, err
+		}
+	}
+	if why := routing.WhyOnlyKnown(ctx); why != "" {
+		return nil, problem.Draining(req.GetRunner(), why)
+	}
+	return s.startNew(ctx, req, q)
+}
+
+func (s *Starter) startNew(ctx context.Context, req *skerryv1.StartInstanceRequest, q *search) (instance *skerryv1.Instance, err error) {
+	agent, view := auth.Caller(ctx).Subject, s.Store.Read()
+	var mounted routing.Target
+	switch doubted, _ := s.doubts.get(agentKey{agent, req.GetIdempotencyKey()}); {
+	case req.GetSpec().GetWorkspace() || req.GetSpec().GetEnvironmentId() != "":
+		if q.poolOnly && view.Runner(req.GetRunner()) == nil {
+			return nil, problem.Invalid("runner", "omit it, or name a storage runner", "an instance that mounts the workspace or an environment runs where that is, and cannot choose a pool")
+		}
+		if mounted, err = s.Launcher.MountTarget(ctx, req, q.Request); err != nil {
+			return nil, err
+		}
+		q.named, q.mounts, q.pooled, q.poolOnly = mounted.Link.Name, true, nil, false
+	case view.Runner(doubted) != nil:
+		q.named, q.pooled, q.poolOnly = doubted, nil, false
+	case q.named != "":
+		if err := routing.CheckRunner(view, auth.Caller(ctx), q.named, "runner"); err != nil {
+			return nil, err
+		}
+	}
+	err = s.Scheduler.run(ctx, q, func(runner string) error {
+		to, err := s.Router.Reach(agent, runner, "runner")
+		if err != nil {
+			return err
+		}
+		if q.mounts {
+			to = mounted
+		}
+		instance, err = s.startOn(ctx, to, req, q)
+		return err
+	})
+	return instance, err
+}
+
+// startOn starts an instance on one runner.
+func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, q *search) (instance *skerryv1.Instance, err error) {
+	if at := q.need.image; q.copies && at.Image != nil && !at.Pullable {
+		if _, has := at.Holders[to.Link.Name]; !has {
+			if err := s.Scheduler.CopyImage(ctx, at, to); err != nil {
+				return nil, err
+			}
+		}
+	}
+	err = s.admit(ctx, to, func(limited bool) error {
+		if req.WaitMs = millisecondsUntil(q.until); limited {
+			req.WaitMs = proto.Uint32(0) // other starts wait for this call
+		}
+		instance, err = s.send(ctx, to, req)
+		return err
+	})
+	if err != nil || instance.GetState() != skerryv1.InstanceStarting {
+		return instance, err
+	}
+	return await(ctx, to, instance, q.until), nil
+}
+
+// admit calls start if the runner and the caller's quotas allow one more live instance.
+func (s *Starter) admit(ctx context.Context, to routing.Target, start func(limited bool) error) error {
+	to.Link.Starting.Add(1) // first, so that a drain either waits for the call or refuses it
+	defer to.Link.Starting.Add(-1)
+	if err := refuseStart(s.Store.Read(), to.Link.Name); err != nil {
+		return err
+	}
+	release, err := s.Quotas.AdmitInstance(ctx)
+	if err != nil {
+		return err
+	}
+	if release != nil {
+		defer release()
+	}
+	end := to.Link.Census.BeginStart(auth.Caller(ctx).Subject)
+	err = start(release != nil)
+	end(connect.IsWireError(err))
+	return err
+}
+
+func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+	key := req.GetIdempotencyKey()
+	res, err := routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.ByKey(key))
+	if err == nil {
+		return res.Msg.GetInstance(), nil
+	}
+	if key != "" && len(key) <= maxKey && !connect.IsWireError(err) {
+		s.doubts.put(agentKey{auth.Caller(ctx).Subject, key}, to.Link.Name, doubtLife)
+	}
+	return nil, err
+}
+
+// await waits while an instance is starting. It never fails, because the caller needs the id.
+func await(ctx context.Context, to routing.Target, instance *skerryv1.Instance, until time.Time) *skerryv1.Instance {
+	if req := (&skerryv1.GetInstanceRequest{InstanceId: instance.GetId(), WaitMs: millisecondsUntil(until)}); req.GetWaitMs() > 0 {
+		if res, err := routing.Forward(ctx, to, req, to.Link.Instances.GetInstance, routing.Reads); err == nil {
+			return res.Msg.GetInstance()
+		}
+	}
+	return instance
+}
+
+// repeat returns the instance that the request's key has started, or nil. Its runner
+// checks that the request is the same.
+func (s *Starter) repeat(ctx context.Context, req *skerryv1.StartInstanceRequest, q *search) (*skerryv1.Instance, error) {
+	if req.GetFirstUse() {
+		return nil, nil
+	}
+	known, err := s.find(ctx, req.GetIdempotencyKey(), q.named)
+	if known == nil {
+		return nil, err
+	}
+	ctx = routing.OnlyKnown(ctx, "repeating a start")
+	to, err := s.Router.Route(ctx, "idempotencyKey", known.GetId())
+	if err != nil {
+		return nil, err
+	}
+	if spec := req.GetSpec(); spec.GetWorkspace() || spec.GetEnvironmentId() != "" {
+		mounted, err := s.Launcher.MountTarget(ctx, req, q.Request)
+		if err != nil || mounted.Link != to.Link {
+			return known, nil //nolint:nilerr // what it mounted has moved or is gone
+		}
+		to = mounted
+	}
+	instance, err := s.send(ctx, to, req)
+	if problem.Of(err).GetReason() == problem.RunnerDraining { // it was deleted meanwhile
+		return nil, nil
+	}
+	return instance, err
+}
+
+// find looks a key up on the runners. It fails if one that may know it is unreachable.
+// named is the runner that an earlier call with the key would have used, or "".
+func (s *Starter) find(ctx context.Context, key, named string) (*skerryv1.Instance, error) {
+	res, err := s.Lister.List(ctx, &skerryv1.ListInstancesRequest{IdempotencyKey: key})
+	if err != nil {
+		return nil, err
+	}
+	if n := len(res.GetInstances()); n > 0 {
+		return res.GetInstances()[n-1], nil
+	}
+	view := s.Store.Read()
+	doubtful := slices.DeleteFunc(res.GetUnreachableRunners(), func(name string) bool {
+		r := view.Runner(name)
+		return named != "" && name != named || r.GetVersion() == "" || view.Pilot(name).GetGone() ||
+			r.GetState() != skerryv1.RunnerUp && s.Store.Now().Sub(r.GetChanged().AsTime()) > downDoubt
+	})
+	if len(doubtful) == 0 {
+		return nil, nil
+	}
+	return nil, problem.New(connect.CodeUnavailable, problem.OutcomeUnknown,
+		"retry after the runner reconnects or an admin removes it; if the key is new, set firstUse or omit idempotencyKey",
+		"runner %q is unreachable and may already have an instance with this idempotency key", doubtful[0]).Retry()
+}

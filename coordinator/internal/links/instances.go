@@ -1,0 +1,174 @@
+package links
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"skerry.internal/coordinator/internal/input"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// instanceLevel is the API level from which a runner knows instances.
+	instanceLevel = 4
+	// reportLag is how long a runner's report may take to include a new instance.
+	reportLag = 3 * time.Second
+)
+
+// KnowsInstances reports whether the runner's version has instances.
+func (l *Link) KnowsInstances() bool { return l.APILevel >= instanceLevel }
+
+// Census is what the leader knows of the instances on one runner. Nothing of it is in
+// the replicated state. The methods that only read accept a nil Census.
+type Census struct {
+	mu     sync.Mutex
+	report *skerryv1.InstanceReport
+	// guests have, or had, instances there, and so may have executions without a workspace.
+	guests map[string]bool
+	starts []*start
+}
+
+// start is an instance that the report may lack. until is zero while its call is in flight.
+type start struct {
+	agent string
+	until time.Time
+}
+
+// Take stores a runner's report.
+func (c *Census) Take(report *skerryv1.InstanceReport) {
+	if s := report.GetSummary(); s != nil {
+		for _, text := range []*string{&s.Problem, &s.Architecture, &s.RootMode, &s.Layer} {
+			*text = input.Clip(*text, input.MaxDetail)
+		}
+	}
+	for _, a := range report.GetAgents() {
+		c.AddGuest(a.GetAgent())
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.report = report
+}
+
+// Report returns the last report, which the caller must not change.
+func (c *Census) Report() *skerryv1.InstanceReport {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.report
+}
+
+// AddGuest notes that an agent uses instances on the runner.
+func (c *Census) AddGuest(agent string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.guests == nil {
+		c.guests = map[string]bool{}
+	}
+	c.guests[agent] = true
+}
+
+// RemoveGuest undoes AddGuest.
+func (c *Census) RemoveGuest(agent string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.guests, agent)
+}
+
+// HasGuest reports whether an agent may have instances, or their commands, on the runner.
+func (c *Census) HasGuest(agent string) bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.guests[agent]
+}
+
+// BeginStart counts an instance until the report includes it. refused says that the
+// runner certainly did not start it.
+func (c *Census) BeginStart(agent string) (end func(refused bool)) {
+	c.AddGuest(agent)
+	s := &start{agent: agent}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.starts = append(c.recent(), s)
+	return func(refused bool) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if s.until = time.Now().Add(reportLag); refused {
+			c.starts = slices.DeleteFunc(c.starts, func(other *start) bool { return other == s })
+		}
+	}
+}
+
+// recent needs mu.
+func (c *Census) recent() []*start {
+	now := time.Now()
+	c.starts = slices.DeleteFunc(c.starts, func(s *start) bool { return !s.until.IsZero() && s.until.Before(now) })
+	return c.starts
+}
+
+// Live returns an upper limit of the number of live instances. A new one may count twice.
+func (c *Census) Live() uint32 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.report.GetSummary().GetLive() + uint32(len(c.recent()))
+}
+
+// LiveOf is Live for some agents.
+func (c *Census) LiveOf(agents map[string]bool) uint32 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	live, _ := Sum(c.report, agents)
+	for _, s := range c.recent() {
+		if agents[s.agent] {
+			live++
+		}
+	}
+	return live
+}
+
+// Sum adds up the live instances and the writable layers of some agents in a report.
+func Sum(report *skerryv1.InstanceReport, agents map[string]bool) (live uint32, diskBytes uint64) {
+	for _, a := range report.GetAgents() {
+		if agents[a.GetAgent()] {
+			live, diskBytes = live+a.GetLive(), diskBytes+a.GetDiskBytes()
+		}
+	}
+	return live, diskBytes
+}
+
+// Census returns that of a runner's current or last link. It returns nil if the runner
+// has not connected to this leader.
+func (s *Set) Census(name string) *Census {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.censuses[name]
+}
+
+// Hosts lists the runners, connected or not, that have an agent as a guest.
+func (s *Set) Hosts(agent string) (names []string) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for name, c := range s.censuses {
+		if c.HasGuest(agent) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// KeepCensuses forgets the runners that no longer exist.
+func (s *Set) KeepCensuses(exists func(name string) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name := range s.censuses {
+		if s.byName[name] == nil && !exists(name) {
+			delete(s.censuses, name)
+		}
+	}
+}

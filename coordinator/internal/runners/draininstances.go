@@ -1,0 +1,58 @@
+package runners
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"skerry.internal/coordinator/internal/rpcerr"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// awaitInstances reports whether a drain can go on to the executions. Until its deadline it
+// waits for the instances, and then it stops them. note is for the drain's summary.
+func (d *Drainer) awaitInstances(ctx context.Context, r *raftlogv1.Runner, drain *raftlogv1.Drain, now time.Time) (note string, done bool) {
+	late := now.Sub(drain.GetDeadline().AsTime())
+	l := d.Links.Get(r.GetName())
+	if l == nil {
+		return drain.GetDetail(), true // counting the executions fails too
+	}
+	if late < 0 && l.Census.Report() != nil && l.Starting.Load() > 0 { // before the count, which may miss that start
+		return "", false
+	}
+	report, err := l.CountInstances(ctx)
+	live := report.GetSummary().GetLive()
+	switch {
+	case err == nil && live == 0:
+		return drain.GetDetail(), true
+	case late < 0:
+		return "", false
+	case err == nil && drain.GetLeaveRunning():
+		return fmt.Sprintf("%d instances continue; ", live), true
+	case err == nil:
+		if err = d.stopInstances(ctx, r.GetName(), report); err == nil {
+			drain.Detail = fmt.Sprintf("the deadline stopped %d instances; ", live)
+			d.commitDrain(ctx, r, skerryv1.RunnerDraining, drain)
+			return drain.GetDetail(), true
+		}
+	}
+	d.Logger.WarnContext(ctx, "drain instances", "runner", r.GetName(), "error", err)
+	return "instances may still be running; ", late > cancelledFor
+}
+
+func (d *Drainer) stopInstances(ctx context.Context, runner string, report *skerryv1.InstanceReport) (err error) {
+	l := d.Links.Get(runner)
+	if l == nil {
+		return rpcerr.Unreachable(runner)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cancelledFor)
+	defer cancel()
+	for _, a := range report.GetAgents() {
+		if a.GetLive() > 0 {
+			err = errors.Join(err, l.StopInstances(ctx, a.GetAgent(), "", "the runner is drained"))
+		}
+	}
+	return err
+}

@@ -1,0 +1,98 @@
+package usage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func agentSet(view state.Reader, q *skerryv1.Quota) map[string]bool {
+	agents := map[string]bool{}
+	for _, name := range agentsUnder(view, q) {
+		agents[name] = true
+	}
+	return agents
+}
+
+// instancesUsed sums what the connected runners last reported for a quota's agents.
+func instancesUsed(view state.Reader, runners links.Directory, q *skerryv1.Quota) (live uint32, diskBytes uint64) {
+	agents := agentSet(view, q)
+	for _, l := range runners.All() {
+		n, bytes := links.Sum(l.Census.Report(), agents)
+		live, diskBytes = live+n, diskBytes+bytes
+	}
+	return live, diskBytes
+}
+
+// AdmitInstance returns an error if the caller is at a limit of instances. If it has a
+// limit, release is not nil, and other starts under that limit wait for it.
+func (g *Guard) AdmitInstance(ctx context.Context) (release func(), err error) {
+	view := g.Store.Read()
+	records := applicable(view, auth.Caller(ctx).Agent)
+	slices.SortFunc(records, func(a, b *raftlogv1.Record) int { return cmp.Compare(a.GetName(), b.GetName()) }) // the order of locks
+	var unlocks []func()
+	unlockAll := func() {
+		for _, unlock := range unlocks {
+			unlock()
+		}
+	}
+	for _, record := range records {
+		q := quotaOf(record)
+		if q.Instances == nil {
+			continue
+		}
+		unlock, err := g.starts.Lock(ctx, record.GetName())
+		if err == nil {
+			unlocks, release = append(unlocks, unlock), unlockAll
+			err = g.checkInstances(ctx, q, agentSet(view, q))
+		}
+		if err != nil {
+			unlockAll()
+			return nil, err
+		}
+	}
+	return release, nil
+}
+
+// checkInstances asks the runners only if their last reports leave a doubt.
+func (g *Guard) checkInstances(ctx context.Context, q *skerryv1.Quota, agents map[string]bool) error {
+	var hosts []*links.Link
+	var most uint32
+	for _, l := range g.Links.All() {
+		if n := l.Census.LiveOf(agents); n > 0 {
+			hosts, most = append(hosts, l), most+n
+		}
+	}
+	if most < q.GetInstances() {
+		return nil
+	}
+	var live atomic.Uint32
+	task.Each(hosts, links.MaxConcurrent, func(_ int, l *links.Link) {
+		report, err := l.CountInstances(ctx)
+		n, _ := links.Sum(report, agents)
+		if err != nil {
+			n = l.Census.LiveOf(agents)
+		}
+		live.Add(n)
+	})
+	if live.Load() < q.GetInstances() {
+		return nil
+	}
+	limit := fmt.Sprintf("%d instances", q.GetInstances())
+	e := problem.New(connect.CodeResourceExhausted, problem.QuotaExceeded, "stop or delete an instance, or ask an admin to raise the quota",
+		"%s has used %d of its quota of %s", ownerOf(q), live.Load(), limit)
+	e.Limit = ownerOf(q) + ": " + limit
+	return e
+}
