@@ -31,16 +31,16 @@ type Network struct {
 
 // NetworkPolicy is an allowlist with its limits, which hold for each execution.
 type NetworkPolicy struct {
-	// Allowed targets: `name`, `name:port`, `*.suffix`, `*.suffix:port` or `address:port`. No port means 443 and 80. A non-public
-	// address needs a rule with its exact address and port.
+	// Allowed targets: `name`, `name:port`, `*.suffix`, `*.suffix:port` or `address:port`. `*` and `*:port` allow every public name.
+	// No port means 443 and 80. A non-public address needs a rule with its exact address and port.
 	Allow []string `yaml:"allow"`
 	// Let every token use the policy. Otherwise a token must list it.
 	Public bool `yaml:"public"`
 	// Maximum concurrent connections per execution, up to 256. 0 means 64.
 	MaxConnections int `yaml:"max_connections"`
-	// Maximum total download per execution. 0 means 64GiB.
+	// Maximum total download per execution, or per day of an instance. 0 means 64GiB.
 	MaxBytesDown config.Bytes `yaml:"max_bytes_down"`
-	// Maximum total upload per execution. 0 means 8GiB.
+	// Maximum total upload per execution, or per day of an instance. 0 means 8GiB.
 	MaxBytesUp config.Bytes `yaml:"max_bytes_up"`
 	// Time after which an idle connection is closed. 0 means 5m.
 	IdleTimeout config.Duration `yaml:"idle_timeout"`
@@ -100,9 +100,9 @@ func (p NetworkPolicy) validate(name string) error {
 		return &config.FieldError{Field: field + ".idle_timeout", Problem: "idle_timeout and max_duration must not be negative", Remedy: "use 0 for the defaults"}
 	}
 	for i, text := range p.Allow {
-		if _, err := egress.ParseRule(text); err != nil {
+		if _, err := egress.ParseAllowRule(text); err != nil {
 			return &config.FieldError{Field: fmt.Sprintf("%s.allow[%d]", field, i), Problem: err.Error(),
-				Remedy: "use a form such as pypi.example, pypi.example:443, *.example.org or 10.0.0.7:8443"}
+				Remedy: "use a form such as pypi.example, pypi.example:443, *.example.org, 10.0.0.7:8443 or \"*\""}
 		}
 	}
 	return p.validateCredentials(field)
@@ -133,7 +133,7 @@ func (n Network) policies() (map[string]*egress.Policy, error) {
 		policy := &egress.Policy{Name: name, MaxConnections: p.MaxConnections, IdleTimeout: p.IdleTimeout.D(), MaxDuration: p.MaxDuration.D(),
 			MaxBytesDown: cmp.Or(int64(p.MaxBytesDown), launch.DefaultBytesDown), MaxBytesUp: cmp.Or(int64(p.MaxBytesUp), launch.DefaultBytesUp)}
 		for _, text := range p.Allow {
-			r, err := egress.ParseRule(text)
+			r, err := egress.ParseAllowRule(text)
 			if err != nil {
 				return nil, fmt.Errorf("network.policies.%s: %w", name, err)
 			}

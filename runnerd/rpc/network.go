@@ -72,9 +72,9 @@ func networkFilter(f *skerryv1.NetworkFilter) (*execution.NetworkFilter, error) 
 	}
 	out := &execution.NetworkFilter{Addresses: f.Addresses}
 	for _, host := range f.Hosts {
-		rule, err := egress.ParseRule(host)
+		rule, err := egress.ParseAllowRule(host)
 		if err != nil {
-			return nil, problem.Invalid(field, "use host, *.host or host:port", "%.400s", err.Error())
+			return nil, problem.Invalid(field, "use host, *.host or *, with an optional :port", "%.400s", err.Error())
 		}
 		out.Hosts = append(out.Hosts, rule.String())
 	}

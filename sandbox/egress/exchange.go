@@ -14,6 +14,9 @@ import (
 type exchange struct {
 	s     *session
 	began time.Time
+	// policy is the session's when the request arrived. revoked says that a later one ended it.
+	policy  *Policy
+	revoked atomic.Bool
 
 	method   string
 	target   string // HOST:PORT
@@ -27,7 +30,7 @@ type exchange struct {
 func (x *exchange) refuse(client net.Conn, r *refusal) {
 	x.decision, x.reason = r.decision, r.reason
 	_ = client.SetWriteDeadline(time.Now().Add(answerTimeout))
-	_, _ = client.Write([]byte(r.response(x.s.policy, x.s.g.cfg.Runner, x.target)))
+	_, _ = client.Write([]byte(r.response(x.policy, x.s.g.cfg.Runner, x.target)))
 }
 
 // serve judges the request and, if it is allowed, serves it.
@@ -36,7 +39,8 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 	if q.tunnel {
 		x.method = "connect"
 	}
-	p := x.s.policy
+	p := x.s.policy.Load()
+	x.policy = p
 	r := judge(p, q.target)
 	if r == nil {
 		r = x.s.g.cfg.Site.checkSiteAddress(p, q.target)
@@ -56,6 +60,12 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 	defer func() { _ = server.Close() }()
 	defer context.AfterFunc(x.s.ctx, func() { _ = server.Close() })()
 	x.decision, x.address = allowed, server.RemoteAddr().String()
+	c := &connection{x: x, target: q.target, client: client, server: server}
+	if r := x.s.track(c); r != nil {
+		x.refuse(client, r)
+		return
+	}
+	defer x.s.untrack(c)
 	f := newFlow(p)
 	to := &flowConn{Conn: server, f: f, read: x.countDown, wrote: x.countUp}
 	from := &flowConn{Conn: client, f: f}
@@ -70,9 +80,9 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 func (x *exchange) reach(q *request) (net.Conn, error) {
 	g := x.s.g
 	if !x.viaUpstream(q.target) {
-		return g.direct(x.s.ctx, x.s.policy, q.target)
+		return g.direct(x.s.ctx, x.policy, q.target)
 	}
-	if err := g.checkUnlisted(x.s.ctx, x.s.policy, q.target); err != nil {
+	if err := g.checkUnlisted(x.s.ctx, x.policy, q.target); err != nil {
 		return nil, err
 	}
 	if q.tunnel {
@@ -133,6 +143,9 @@ func (x *exchange) ended(err error) {
 // audit records the exchange once, at its end.
 func (x *exchange) audit() {
 	s := x.s
+	if x.revoked.Load() {
+		x.decision, x.reason = denied, reasonNotAllowed
+	}
 	s.g.metrics.ended(x)
 	budget := s.audits[0]
 	if x.decision != allowed {
@@ -144,7 +157,7 @@ func (x *exchange) audit() {
 		return
 	}
 	s.flushSuppressed()
-	s.g.log.LogAttrs(s.ctx, slog.LevelInfo, "egress", slog.String("execution", s.execution), slog.String("policy", s.policy.Name),
+	s.g.log.LogAttrs(s.ctx, slog.LevelInfo, "egress", slog.String("execution", s.execution), slog.String("policy", x.policy.Name),
 		slog.String("method", x.method), slog.String("target", x.target), slog.String("address", x.address),
 		slog.String("decision", string(x.decision)), slog.String("reason", x.reason),
 		slog.Int64("bytes_up", x.up.Load()), slog.Int64("bytes_down", x.down.Load()), slog.Duration("duration", time.Since(x.began)))
@@ -153,6 +166,6 @@ func (x *exchange) audit() {
 // flushSuppressed tells how many records were left out since the last one.
 func (s *session) flushSuppressed() {
 	if n := s.suppressed.Swap(0); n > 0 {
-		s.g.log.Warn("egress audit records left out: too many", "execution", s.execution, "policy", s.policy.Name, "count", n)
+		s.g.log.Warn("egress audit records left out: too many", "execution", s.execution, "policy", s.policy.Load().Name, "count", n)
 	}
 }

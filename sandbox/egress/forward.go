@@ -69,7 +69,7 @@ func (x *exchange) answerFailure(client bufferedConn, err error) {
 	case errors.Is(err, errCapped):
 		r = fail(http.StatusBadGateway, reasonBroken, "the server's response header is over %d bytes", maxHeadBytes)
 	case timedOut(x.s.ctx, err):
-		r = fail(http.StatusGatewayTimeout, reasonTimeout, "the server did not respond within %s", x.s.policy.IdleTimeout)
+		r = fail(http.StatusGatewayTimeout, reasonTimeout, "the server did not respond within %s", x.policy.IdleTimeout)
 	default:
 		r = fail(http.StatusBadGateway, reasonBroken, "the server gave no valid response")
 	}
@@ -78,7 +78,7 @@ func (x *exchange) answerFailure(client bufferedConn, err error) {
 
 // head is the request for the next hop.
 func (x *exchange) head(q *request) (string, error) {
-	fields, err := x.s.policy.addHeaders(q.target, q.endToEnd())
+	fields, err := x.policy.addHeaders(q.target, q.endToEnd())
 	if err != nil {
 		return "", err
 	}

@@ -40,6 +40,6 @@ func newMetrics(reg prometheus.Registerer, g *Gateway) *metrics {
 
 func (m *metrics) ended(x *exchange) {
 	method := cmp.Or(x.method, "none") // none: refused before its head was understood
-	m.requests.WithLabelValues(x.s.policy.Name, method, string(x.decision), x.reason).Inc()
+	m.requests.WithLabelValues(x.policy.Name, method, string(x.decision), x.reason).Inc()
 	m.seconds.Observe(time.Since(x.began).Seconds())
 }

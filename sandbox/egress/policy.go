@@ -15,6 +15,9 @@ type Policy struct {
 	Allow []Rule
 	// AnyName also allows ports 80 and 443 of every name that has only public addresses.
 	AnyName bool
+	// Narrows is the policy that an agent's filter has reduced to this one, or nil. Only the
+	// names in that one go to an upstream proxy unchecked.
+	Narrows *Policy
 	// Site names those hosts of Allow that may have non-public addresses. Link-local
 	// and metadata addresses, and those in Site.Deny, are still refused.
 	Site []Rule
@@ -25,6 +28,8 @@ type Policy struct {
 	// MaxBytesUp and MaxBytesDown of one execution in all; 0: no limit. They are
 	// counted from the start of the gateway on.
 	MaxBytesUp, MaxBytesDown int64
+	// BytePeriod, if set, lets the counts start from zero at a limit, at most this often.
+	BytePeriod time.Duration
 	// IdleTimeout ends a connection on which nothing moves, MaxDuration any.
 	IdleTimeout, MaxDuration time.Duration
 }

@@ -19,6 +19,7 @@ const (
 //	name:port       the name, one port
 //	*.suffix[:port] every name below suffix, at any depth, never suffix itself
 //	address:port    an IPv4 address or one of IPv6 in brackets
+//	*[:port]        every name with public addresses; only from ParseAllowRule
 //
 // A name's rule reaches public addresses. An address's rule reaches that one
 // address at that port, whatever kind it is, both when it is named itself and
@@ -82,7 +83,7 @@ func (r Rule) String() string {
 }
 
 func (r Rule) allows(t target) bool {
-	if r.port != t.port && (r.port != 0 || (t.port != portHTTP && t.port != portHTTPS)) {
+	if !r.allowsPort(t.port) {
 		return false
 	}
 	switch {
@@ -94,4 +95,8 @@ func (r Rule) allows(t target) bool {
 		return strings.HasSuffix(t.host, "."+r.host)
 	}
 	return t.host == r.host
+}
+
+func (r Rule) allowsPort(port uint16) bool {
+	return r.port == port || r.port == 0 && (port == portHTTP || port == portHTTPS)
 }

@@ -35,7 +35,7 @@ const (
 type session struct {
 	g         *Gateway
 	execution string
-	policy    *Policy
+	policy    atomic.Pointer[Policy]
 	dir       string
 	listener  *net.UnixListener
 	ctx       context.Context //nolint:containedctx // the execution's lifetime
@@ -46,10 +46,16 @@ type session struct {
 	audits     [2]*rate.Limiter // of what was allowed, of all else: neither can hide the other
 	suppressed atomic.Int64
 	handlers   sync.WaitGroup
+
+	mu          sync.Mutex
+	connections map[*connection]bool
+	// counted is when the byte counts last started from zero.
+	counted time.Time
 }
 
 func newSession(g *Gateway, execution string, p *Policy, dir string, l *net.UnixListener) *session {
-	s := &session{g: g, execution: execution, policy: p, dir: dir, listener: l}
+	s := &session{g: g, execution: execution, dir: dir, listener: l, counted: time.Now()}
+	s.policy.Store(p)
 	for i := range s.audits {
 		s.audits[i] = rate.NewLimiter(auditRate, auditBurst)
 	}
@@ -95,7 +101,7 @@ func (s *session) admit() *refusal {
 		s.g.conns.Add(-1)
 		return &refusal{http.StatusServiceUnavailable, limited, reasonGateway, "the runner's gateway has as many connections as it may have (network.max_connections)"}
 	}
-	if n := s.conns.Add(1); n > int64(s.policy.MaxConnections) {
+	if n := s.conns.Add(1); n > int64(s.policy.Load().MaxConnections) {
 		s.leave()
 		return &refusal{http.StatusTooManyRequests, limited, reasonConns, "this execution has as many connections as the policy allows at once (max_connections)"}
 	}
@@ -110,7 +116,7 @@ func (s *session) leave() {
 // turnAway answers without having read anything.
 func (s *session) turnAway(conn net.Conn, r *refusal) {
 	defer func() { _ = conn.Close() }()
-	x := &exchange{s: s, began: time.Now()}
+	x := &exchange{s: s, policy: s.policy.Load(), began: time.Now()}
 	x.refuse(conn, r)
 	x.audit()
 }
@@ -120,7 +126,7 @@ func (s *session) handle(conn net.Conn) {
 	defer s.leave()
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(s.ctx, func() { _ = conn.Close() })()
-	x := &exchange{s: s, began: time.Now()}
+	x := &exchange{s: s, policy: s.policy.Load(), began: time.Now()}
 	defer func() {
 		if p := recover(); p != nil { // one client must not end the daemon
 			panics.Report(s.g.log, "egress gateway", p, "execution", s.execution)
@@ -149,7 +155,25 @@ func gone(err error) bool {
 
 // overBytes is a refusal once a byte limit is passed.
 func (s *session) overBytes() *refusal {
-	p := s.policy
+	p := s.policy.Load()
+	r := s.passedLimit(p)
+	if r == nil || p.BytePeriod == 0 {
+		return r
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.counted) >= p.BytePeriod {
+		s.counted = time.Now()
+		s.down.Store(0)
+		s.up.Store(0)
+	}
+	if r = s.passedLimit(p); r != nil {
+		r.why += " until " + s.counted.Add(p.BytePeriod).UTC().Format(time.RFC3339)
+	}
+	return r
+}
+
+func (s *session) passedLimit(p *Policy) *refusal {
 	switch {
 	case p.MaxBytesDown > 0 && s.down.Load() > p.MaxBytesDown:
 		return &refusal{http.StatusTooManyRequests, limited, reasonBytes, "this execution has received as much as the policy allows (max_bytes_down)"}

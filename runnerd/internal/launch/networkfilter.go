@@ -18,6 +18,7 @@ func filtered(name string, p *egress.Policy, filter *execution.NetworkFilter) *e
 	}
 	narrowed := *p
 	narrowed.Allow, narrowed.AnyName = filterRules(p.Allow, filter), false
+	narrowed.Narrows = p
 	return &narrowed
 }
 
@@ -43,7 +44,7 @@ func intersectRules(a, b string) (rules []egress.Rule) {
 		wide, narrow = narrow, wide
 	}
 	for _, port := range widePorts {
-		rule, err := egress.ParseRule(net.JoinHostPort(narrow, port))
+		rule, err := egress.ParseAllowRule(net.JoinHostPort(narrow, port))
 		if err == nil && coversHost(wide, narrow) && slices.Contains(narrowPorts, port) {
 			rules = append(rules, rule)
 		}
