@@ -58,7 +58,8 @@ func area(path string) string {
 		return ""
 	}
 	switch rest {
-	case "internal/resources", "internal/options", "internal/outcome", "internal/wspath", "internal/cleanup", "internal/toolpolicy", "internal/usagecsv": // they work on API fields, so the rules of proto apply
+	case "internal/resources", "internal/options", "internal/outcome", "internal/wspath", "internal/cleanup", "internal/toolpolicy", "internal/usagecsv",
+		"internal/textform", "internal/linesearch", "internal/pathglob": // they work on API fields, so the rules of proto apply
 		return "proto"
 	}
 	if strings.HasPrefix(rest, "internal/adapter/") {

@@ -6,17 +6,15 @@ import (
 	"io"
 	"os"
 	"path"
-	"strings"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/textform"
 	"skerry.internal/proto/problem"
-	"skerry.internal/runnerd/internal/textform"
 )
 
 // MaxEdited is the size in bytes of the largest file that Edit reads and writes.
-const MaxEdited = 8 << 20
+const MaxEdited = textform.MaxEdited
 
 // Edit asks for an exact text in a file to be replaced.
 type Edit struct {
@@ -33,13 +31,7 @@ func (w *writer) CheckEdit(e Edit) error {
 	if _, err := w.Check(Write{Path: e.Path}); err != nil {
 		return err
 	}
-	switch e.Old {
-	case "":
-		return problem.Invalid("oldString", "give the text to replace, or write the whole file with WriteFile", "is empty")
-	case e.New:
-		return problem.Invalid("newString", "give another text", "is the same as oldString")
-	}
-	return nil
+	return e.text().Check()
 }
 
 // Edit replaces the text and says how many times. The caller holds the lane.
@@ -56,7 +48,7 @@ func (w *writer) Edit(ctx context.Context, e Edit) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	content, count, err := e.apply(content)
+	content, count, err := e.text().Apply(content)
 	if err != nil {
 		return 0, err
 	}
@@ -72,88 +64,8 @@ func (w *writer) Edit(ctx context.Context, e Edit) (int, error) {
 	return count, staged.Install(ctx, Write{Path: p, IfExists: IfExistsOverwrite})
 }
 
-func (e Edit) apply(content []byte) ([]byte, int, error) {
-	named, err := textform.Lookup(e.Encoding)
-	if err != nil {
-		return nil, 0, err
-	}
-	text, form, err := textform.Editable(content, named)
-	if err != nil {
-		return nil, 0, err
-	}
-	if err := form.Check(e.New); err != nil {
-		return nil, 0, err
-	}
-	if strings.HasPrefix(e.Old, "\ufeff") && form.BOM != "" { // the edit covers the mark
-		text, form.BOM = "\ufeff"+text, ""
-	}
-	text, count, err := e.replace(text, form)
-	if err != nil {
-		return nil, 0, err
-	}
-	text, err = form.Encode("newString", text)
-	return []byte(form.BOM + text), count, err
-}
-
-// replace ignores the kind of line ending, unless Old spells out a CR that the text has.
-func (e Edit) replace(text string, form textform.Form) (string, int, error) {
-	exact := form.Binary || strings.Contains(e.Old, "\r") && strings.Contains(text, e.Old)
-	clean := text
-	if !exact {
-		if strings.Contains(e.Old, "\r\n") {
-			e.Old, e.New = textform.LF(e.Old), textform.LF(e.New)
-		}
-		if clean, e.New = textform.LF(text), form.Lines(e.New); form.Ending == "\r" {
-			clean = strings.ReplaceAll(clean, "\r", "\n")
-		}
-	}
-	count, err := e.count(clean)
-	if err != nil {
-		return "", 0, err
-	}
-	if exact {
-		return strings.ReplaceAll(text, e.Old, e.New), count, nil
-	}
-	var out strings.Builder
-	for range count {
-		at := strings.Index(clean, e.Old)
-		start := rawLength(text, at)
-		out.WriteString(text[:start])
-		out.WriteString(e.New)
-		text, clean = text[start+rawLength(text[start:], len(e.Old)):], clean[at+len(e.Old):]
-	}
-	return out.String() + text, count, nil
-}
-
-// rawLength returns the length of the prefix of text that has n bytes if CRLF counts as one.
-func rawLength(text string, n int) int {
-	for i := 0; i < n; i++ {
-		if strings.HasPrefix(text[i:], "\r\n") {
-			n++
-		}
-	}
-	return n
-}
-
-// count returns the number of replacements, or why the edit is refused.
-func (e Edit) count(content string) (int, error) {
-	first, count := strings.Index(content, e.Old), strings.Count(content, e.Old)
-	if first < 0 {
-		err := problem.Missing("oldString", "is not in the file: 0 matches")
-		err.Remedy = "read the file again and copy the text exactly, with its spaces"
-		return 0, err
-	}
-	// Occurrences that overlap are several too: which is meant is not clear.
-	if !e.All && strings.LastIndex(content, e.Old) != first {
-		err := problem.New(connect.CodeFailedPrecondition, problem.NotUnique, "add lines around it, or set replaceAll",
-			"is in the file %d times", max(count, 2))
-		err.Field = "oldString"
-		return 0, err
-	}
-	if size := int64(len(content)) + int64(count)*int64(len(e.New)-len(e.Old)); size > MaxEdited {
-		return 0, problem.Limit("newString", fmt.Sprintf("%d bytes a file after the edit", MaxEdited), "change the file by a command")
-	}
-	return count, nil
+func (e Edit) text() textform.Edit {
+	return textform.Edit{Old: e.Old, New: e.New, All: e.All, Encoding: e.Encoding}
 }
 
 func (w *writer) readToEdit(p string, is *unix.Stat_t) ([]byte, error) {

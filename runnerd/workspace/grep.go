@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/linesearch"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -145,20 +146,20 @@ func (g *grep) collect() (*GrepPage, error) {
 	return page, nil
 }
 
-func (p *GrepPage) add(path string, s *fileSearch, limit int) {
-	if s.binary {
+func (p *GrepPage) add(path string, s *linesearch.File, limit int) {
+	if s.Binary {
 		p.Binary++
 		return
 	}
 	p.Searched++
 	room := limit - len(p.Matches)
-	if len(s.found) <= room {
-		p.Matches = append(p.Matches, s.found...)
+	if len(s.Found) <= room {
+		p.Matches = append(p.Matches, s.Found...)
 		return
 	}
-	p.Matches = append(p.Matches, s.found[:room]...)
+	p.Matches = append(p.Matches, s.Found[:room]...)
 	p.Next = &GrepPlace{Path: path}
 	if room > 0 {
-		p.Next.Line = s.found[room-1].Line
+		p.Next.Line = s.Found[room-1].Line
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linesearch"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -186,7 +187,7 @@ func TestGrepLongLines(t *testing.T) {
 	}
 	for i, omitted := range []bool{false, true, true, false} {
 		m := page.Matches[i]
-		if (m.OmittedBytes > 0) != omitted || len(m.Text) > maxShownLine || !strings.Contains(m.Text, "needle") || strings.Contains(m.Text, "\uFFFD") {
+		if (m.OmittedBytes > 0) != omitted || len(m.Text) > linesearch.MaxShownLine || !strings.Contains(m.Text, "needle") || strings.Contains(m.Text, "\uFFFD") {
 			t.Errorf("%s:%d shows %d bytes, %d omitted", m.Path, m.Line, len(m.Text), m.OmittedBytes)
 		}
 	}

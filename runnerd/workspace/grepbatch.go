@@ -2,10 +2,10 @@ package workspace
 
 import (
 	"context"
-	"errors"
 
 	"skerry.internal/cas"
-	"skerry.internal/runnerd/internal/textform"
+	"skerry.internal/internal/linesearch"
+	"skerry.internal/internal/textform"
 )
 
 // grepBatch is some files and, once done is closed, what was found in them.
@@ -13,7 +13,7 @@ type grepBatch struct {
 	files    []located
 	bytes    int64
 	done     chan struct{}
-	searched []fileSearch
+	searched []linesearch.File
 	err      error
 
 	// kept are the matches in searched. Files from end on are of a later page.
@@ -25,11 +25,11 @@ func (b *grepBatch) search(ctx context.Context, req *Grep, source fileSource) er
 	if err != nil {
 		return err
 	}
-	b.searched, b.end = make([]fileSearch, len(b.files)), len(b.files)
+	b.searched, b.end = make([]linesearch.File, len(b.files)), len(b.files)
 	for i, f := range b.files {
-		b.searched[i] = fileSearch{ctx: ctx, pattern: req.Pattern, most: req.Limit + 1, decoder: textform.Decoder{Named: named}}
+		b.searched[i] = linesearch.File{Context: ctx, Pattern: req.Pattern, Most: req.Limit + 1, Decoder: textform.Decoder{Named: named}}
 		if f.path == req.After.Path {
-			b.searched[i].after = req.After.Line
+			b.searched[i].After = req.After.Line
 		}
 	}
 	return source.scan(ctx, b)
@@ -70,21 +70,16 @@ func (b *grepBatch) file(i int, read func(add func([]byte) error) error) error {
 		return nil
 	}
 	s := &b.searched[i]
-	err := read(s.add)
-	if err == nil {
-		err = s.end()
-	}
-	if err != nil && !errors.Is(err, errEnough) {
+	if err := s.Search(read); err != nil {
 		return err
 	}
-	s.carry = nil
-	for _, m := range s.found {
+	for _, m := range s.Found {
 		if m.Path = Display(b.files[i].path); m.Path != b.files[i].path {
 			m.RawPath = []byte(b.files[i].path)
 		}
 	}
-	if b.kept += len(s.found); b.kept > 2*s.most {
-		b.drop(s.most)
+	if b.kept += len(s.Found); b.kept > 2*s.Most {
+		b.drop(s.Most)
 	}
 	return nil
 }
@@ -95,9 +90,9 @@ func (b *grepBatch) drop(most int) {
 	b.kept = 0
 	for i := range b.searched {
 		if b.kept >= most {
-			b.searched[i].found = nil
+			b.searched[i].Found = nil
 			b.end = min(b.end, i)
 		}
-		b.kept += len(b.searched[i].found)
+		b.kept += len(b.searched[i].Found)
 	}
 }

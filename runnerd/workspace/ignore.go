@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/pathglob"
 )
 
 const (
@@ -22,9 +23,9 @@ const (
 // ignoreRule is a line of a .gitignore file.
 type ignoreRule struct {
 	pattern       string
-	literal       string // text that every match contains
-	glob          *Glob  // nil if the pattern applies to names at any depth
-	base          int    // length of the file's directory, with its slash
+	literal       string         // text that every match contains
+	glob          *pathglob.Glob // nil if the pattern applies to names at any depth
+	base          int            // length of the file's directory, with its slash
 	keep, dirOnly bool
 }
 
@@ -39,14 +40,14 @@ func parseIgnore(text string, base int) (rules []ignoreRule) {
 		r := ignoreRule{base: base}
 		line, r.keep = strings.CutPrefix(line, "!")
 		line, r.dirOnly = strings.CutSuffix(line, "/")
-		g := &Glob{}
-		if g.add("", line) != nil { // git skips invalid lines too
+		g := &pathglob.Glob{}
+		if g.Add("", line) != nil { // git skips invalid lines too
 			continue
 		}
 		if strings.Contains(line, "/") {
 			r.glob = g
 		}
-		r.pattern, r.literal = namePattern(line), strings.TrimLeft(line, "*/")
+		r.pattern, r.literal = pathglob.NamePattern(line), strings.TrimLeft(line, "*/")
 		r.literal = r.literal[:strings.IndexAny(r.literal+"*", `*?[\`)]
 		rules = append(rules, r)
 	}
@@ -116,7 +117,7 @@ func (g *ignorer) matches(r *ignoreRule, p, name string) bool {
 	if r.glob != nil {
 		return r.glob.Match(name)
 	}
-	return matchName(r.pattern, name)
+	return pathglob.MatchName(r.pattern, name)
 }
 
 // enter returns the directory at prefix, or its outermost ignored or missing parent.

@@ -116,7 +116,7 @@ func (s liveSource) scan(_ context.Context, b *grepBatch) error {
 	defer scanBuffers.Put(buf)
 	return s.with(func(c *livetree.Cursor) error {
 		for i, f := range b.files {
-			b.searched[i].growing = true
+			b.searched[i].Growing = true
 			err := b.file(i, func(add func([]byte) error) error { return c.Scan(f.path, buf[:], add) })
 			if err != nil && !unreadable(err) {
 				return err

@@ -173,7 +173,7 @@ func FuzzGlobNegation(f *testing.F) {
 		parseIgnore(pattern, 0)
 		g, err := ParseGlob("glob", pattern)
 		not, notErr := ParseGlob("glob", "!"+pattern)
-		if err == nil && notErr == nil && !g.negated && g.Match(name) && not.Match(name) {
+		if err == nil && notErr == nil && !strings.HasPrefix(pattern, "!") && g.Match(name) && not.Match(name) {
 			t.Fatal("both match")
 		}
 	})

@@ -46,6 +46,8 @@ func ReadContent(ctx context.Context, file Content, info *skerryv1.FileInfo, req
 	return out, err
 }
 
+var errEnough = errors.New("found")
+
 // pathWith finds a readable file by its content. It must not ask the store, which
 // also has the files of other agents.
 func (v *View) pathWith(ctx context.Context, digest string) (found string, err error) {

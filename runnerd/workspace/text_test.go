@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/runnerd/internal/textform"
+	"skerry.internal/internal/textform"
 )
 
 func TestToolsKeepAFilesForm(t *testing.T) {
@@ -57,7 +57,7 @@ func TestEditUnusualText(t *testing.T) {
 		{"café x", "x", "名", "", "café 名", ""},
 		{"x", "x", "y", "none", "", "not a known encoding"},
 	} {
-		got, _, err := Edit{Old: c.old, New: c.with, Encoding: c.encoding}.apply([]byte(c.content))
+		got, _, err := Edit{Old: c.old, New: c.with, Encoding: c.encoding}.text().Apply([]byte(c.content))
 		if string(got) != c.want || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("%q: %q, %v", c, got, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/pathglob"
 )
 
 // treeWalk visits the files and symlinks below a directory in order of their raw
@@ -31,9 +32,9 @@ func (t *treeWalk) below(ctx context.Context, dir cas.Entry, at string) error {
 	if at == "." {
 		at = ""
 	}
-	var reached reach
+	var reached pathglob.Reach
 	if t.glob != nil {
-		reached = t.glob.start(at)
+		reached = t.glob.pattern.Start(at)
 	}
 	t.ignore = ignorer{source: t.view.source(), searched: at}
 	if t.shallow || t.skipIgnored {
@@ -50,7 +51,7 @@ func (t *treeWalk) below(ctx context.Context, dir cas.Entry, at string) error {
 	return t.dir(ctx, dir, at, reached)
 }
 
-func (t *treeWalk) dir(ctx context.Context, dir cas.Entry, at string, reached reach) error {
+func (t *treeWalk) dir(ctx context.Context, dir cas.Entry, at string, reached pathglob.Reach) error {
 	if at != "" {
 		at += "/"
 	}
@@ -74,15 +75,15 @@ func (t *treeWalk) dir(ctx context.Context, dir cas.Entry, at string, reached re
 	return ctx.Err()
 }
 
-func (t *treeWalk) entry(ctx context.Context, e cas.Entry, p string, reached reach) error {
+func (t *treeWalk) entry(ctx context.Context, e cas.Entry, p string, reached pathglob.Reach) error {
 	isDir := e.Type == cas.TypeDir
 	visit, descend := t.dirs || !isDir, isDir && !t.shallow
 	if t.from != "" && compareWalk(p, t.from) < 0 {
 		visit, descend = false, descend && strings.HasPrefix(t.from, p+"/")
 	}
 	if t.glob != nil {
-		reached = t.glob.step(reached, e.Name)
-		visit, descend = visit && t.glob.done(reached), descend && t.glob.open(reached)
+		reached = t.glob.pattern.Step(reached, e.Name)
+		visit, descend = visit && t.glob.pattern.Done(reached), descend && t.glob.pattern.Open(reached)
 	}
 	if !visit && !descend {
 		return nil
@@ -113,7 +114,7 @@ func (t *treeWalk) files(ctx context.Context, asked string) error {
 	if start.Type == cas.TypeDir {
 		return storeError("path", t.below(ctx, start, resolved))
 	}
-	if g := t.glob; g != nil && !g.done(g.step(g.start(path.Dir(resolved)), path.Base(resolved))) {
+	if g := t.glob; g != nil && !g.pattern.Done(g.pattern.Step(g.pattern.Start(path.Dir(resolved)), path.Base(resolved))) {
 		return nil
 	}
 	return t.visit(resolved, start)

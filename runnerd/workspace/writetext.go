@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/textform"
 	"skerry.internal/proto/problem"
-	"skerry.internal/runnerd/internal/textform"
 )
 
 // EncodeText returns the bytes that a write of text must store. Appended text takes
@@ -23,11 +23,7 @@ func (w *writer) EncodeText(ctx context.Context, req Write, text, encoding strin
 			return nil, err
 		}
 	}
-	if err := form.Check(text); err != nil {
-		return nil, err
-	}
-	text, err = form.Encode("content", form.Lines(text))
-	return []byte(form.BOM + text), err
+	return form.Bytes(text)
 }
 
 // appendedForm has a byte order mark only if the file is missing or empty.
@@ -45,13 +41,8 @@ func (w *writer) appendedForm(ctx context.Context, req Write, named textform.Enc
 		return fresh, err
 	}
 	defer func() { _ = file.Close() }()
-	d := textform.Decoder{Named: named}
-	if err := d.Learn(contextReader{ctx, file}); err != nil || st.Size == 0 {
-		return fresh, err
+	if st.Size == 0 {
+		return fresh, nil
 	}
-	if d.Binary {
-		d.Encoding = named
-	}
-	d.BOM = ""
-	return d.Form, nil
+	return textform.Appended(contextReader{ctx, file}, named)
 }

@@ -1,4 +1,4 @@
-package workspace
+package pathglob
 
 import (
 	"fmt"
@@ -21,8 +21,8 @@ var (
 		"[:xdigit:]", "0-9a-fA-F", "[:space:]", " \t-\r", "[:blank:]", " \t", "[:punct:]", "\\!-/:-@\\[-`{-~", "[[]", `\[`, "[]", `[\]`, "[!]", `[!\]`, "[^]", `[^\]`)
 )
 
-// namePattern translates one component, with literal braces, for doublestar.
-func namePattern(name string) string {
+// NamePattern translates one component, with literal braces, for doublestar.
+func NamePattern(name string) string {
 	return globToken.ReplaceAllStringFunc(name, func(token string) string {
 		switch {
 		case token == "{" || token == "}":

@@ -1,4 +1,5 @@
-package workspace
+// Package pathglob matches paths against the glob patterns of the file tools.
+package pathglob
 
 import (
 	"slices"
@@ -15,16 +16,19 @@ import (
 // backtracking, which would take exponential time.
 type Glob struct {
 	parts   []string // the components of each alternative, followed by ""
-	first   reach
+	first   Reach
 	negated bool
 	rooted  bool // relative to the workspace, not to the searched directory
 }
 
-const maxGlobParts = 64
+const (
+	maxGlobParts = 64
+	maxBytes     = 4096
+)
 
-// ParseGlob checks a pattern.
-func ParseGlob(field, pattern string) (*Glob, error) {
-	if len(pattern) > MaxPath {
+// Parse checks a pattern.
+func Parse(field, pattern string) (*Glob, error) {
+	if len(pattern) > maxBytes {
 		return nil, problem.Limit(field, "4096 bytes", "use a shorter pattern")
 	}
 	if extendedGlob.MatchString(pattern) {
@@ -43,20 +47,20 @@ func ParseGlob(field, pattern string) (*Glob, error) {
 	}
 	for _, p := range alternatives {
 		if strings.HasPrefix(p, "/") {
-			return nil, outside(field, "pattern is absolute and not below /workspace")
+			return nil, wspath.Outside(field, "pattern is absolute and not below /workspace")
 		}
 		if !anchored {
 			p = "**/" + p
 		}
-		if err := g.add(field, p); err != nil {
+		if err := g.Add(field, p); err != nil {
 			return nil, err
 		}
 	}
 	return g, nil
 }
 
-// add appends an alternative, in which braces are literal.
-func (g *Glob) add(field, pattern string) error {
+// Add appends an alternative, in which braces are literal.
+func (g *Glob) Add(field, pattern string) error {
 	if strings.Count(pattern, "/") >= maxGlobParts {
 		return problem.Limit(field, "64 components", "use a shorter pattern")
 	}
@@ -65,9 +69,9 @@ func (g *Glob) add(field, pattern string) error {
 	}
 	begin := len(g.parts)
 	for name := range strings.SplitSeq(pattern, "/") {
-		part := namePattern(name)
+		part := NamePattern(name)
 		if part == ".." || !doublestar.ValidatePattern(part) {
-			return problem.Invalid(field, "use *, ?, [a-z], {a,b} and **", "%q is not a pattern", clip(name))
+			return problem.Invalid(field, "use *, ?, [a-z], {a,b} and **", "%.80q is not a pattern", name)
 		}
 		if part != "" && part != "." {
 			g.parts = append(g.parts, part)
@@ -80,36 +84,36 @@ func (g *Glob) add(field, pattern string) error {
 
 // Match reports whether a workspace-relative path matches. The time is bounded
 // by the product of the numbers of components.
-func (g *Glob) Match(p string) bool { return g.done(g.after(p)) }
+func (g *Glob) Match(p string) bool { return g.Done(g.after(p)) }
 
-// reach has the indexes of the parts that can match the next name, ascending.
-type reach []int
+// Reach has the indexes of the parts that can match the next name, ascending.
+type Reach []int
 
-func (g *Glob) after(p string) reach {
+func (g *Glob) after(p string) Reach {
 	at := g.first
 	for name := range strings.SplitSeq(p, "/") {
-		at = g.step(at, name)
+		at = g.Step(at, name)
 	}
 	return at
 }
 
-// start returns the state for a search of dir.
-func (g *Glob) start(dir string) reach {
+// Start returns the state for a search of dir.
+func (g *Glob) Start(dir string) Reach {
 	if g.rooted && dir != "" && dir != "." {
 		return g.after(dir)
 	}
 	return g.first
 }
 
-// step takes one more name.
-func (g *Glob) step(at reach, name string) (next reach) {
+// Step takes one more name.
+func (g *Glob) Step(at Reach, name string) (next Reach) {
 	if g.negated && g.complete(at) { // inside an excluded directory
 		return at
 	}
 	for _, i := range at {
 		if part := g.parts[i]; part == "**" {
 			next = g.include(next, i)
-		} else if part != "" && matchName(part, name) {
+		} else if part != "" && MatchName(part, name) {
 			next = g.include(next, i+1)
 		}
 	}
@@ -117,7 +121,7 @@ func (g *Glob) step(at reach, name string) (next reach) {
 }
 
 // include adds part i, and those that follow if "**" matches nothing.
-func (g *Glob) include(at reach, i int) reach {
+func (g *Glob) include(at Reach, i int) Reach {
 	if len(at) > 0 && at[len(at)-1] >= i {
 		return at
 	}
@@ -127,18 +131,20 @@ func (g *Glob) include(at reach, i int) reach {
 	return append(at, i)
 }
 
-func (g *Glob) complete(at reach) bool {
+func (g *Glob) complete(at Reach) bool {
 	return slices.ContainsFunc(at, func(i int) bool { return g.parts[i] == "" })
 }
 
-func (g *Glob) done(at reach) bool { return g.complete(at) != g.negated }
+// Done reports whether the names so far match.
+func (g *Glob) Done(at Reach) bool { return g.complete(at) != g.negated }
 
-// open reports whether more names could still make a match.
-func (g *Glob) open(at reach) bool {
+// Open reports whether more names could still make a match.
+func (g *Glob) Open(at Reach) bool {
 	if g.negated {
 		return !g.complete(at)
 	}
 	return slices.ContainsFunc(at, func(i int) bool { return g.parts[i] != "" })
 }
 
-func matchName(pattern, name string) bool { return doublestar.MatchUnvalidated(pattern, name) }
+// MatchName matches one name against a result of NamePattern.
+func MatchName(pattern, name string) bool { return doublestar.MatchUnvalidated(pattern, name) }
