@@ -21,6 +21,8 @@ WORDS = {
     "AsyncIterator": "Iterator",
     "AsyncClient": "Client",
     "AsyncCalls": "Calls",
+    "AsyncInstance": "Instance",
+    "off_loop": "in_place",
     "AsyncLink": "Link",
     "AsyncByteStream": "SyncByteStream",
     "__aiter__": "__iter__",

@@ -89,6 +89,7 @@ func kind(method *protogen.Method) (how, more string) {
 		return slices.ContainsFunc(method.Input.Fields, func(f *protogen.Field) bool { return string(f.Desc.Name()) == name })
 	}
 	switch {
+	case strings.HasPrefix(method.GoName, "List"): // its key is a filter
 	case has("idempotency_key"):
 		return "await self._link.start", ""
 	case has("options") && strings.HasPrefix(method.GoName, "Run"):

@@ -30,6 +30,9 @@ func forAgents(s *descriptorpb.ServiceDescriptorProto) (found bool) {
 // attribute returns the client's name for a service: "files" for FileService.
 func attribute(s *protogen.Service) string {
 	name := strings.ToLower(strings.TrimSuffix(s.GoName, "Service"))
+	if name == "instancefile" {
+		return "instance_files"
+	}
 	if name == "npu" || strings.HasSuffix(name, "x") || strings.HasSuffix(name, "s") || strings.HasSuffix(name, "h") {
 		return name
 	}

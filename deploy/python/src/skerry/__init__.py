@@ -8,16 +8,22 @@ AsyncClient has the same calls to await. The services of the API are attributes
 """
 
 from ._async.client import AsyncClient
+from ._async.instance import AsyncInstance
 from ._sync.client import Client
+from ._sync.instance import Instance
 from .errors import OUTCOME_UNKNOWN, UNAVAILABLE, SkerryError
 from .messages import ArtifactSelector, RunOptions, TransferMapping, WorkspaceSelector
+from .result import ExecResult
 
 __all__ = [
     "OUTCOME_UNKNOWN",
     "UNAVAILABLE",
     "ArtifactSelector",
     "AsyncClient",
+    "AsyncInstance",
     "Client",
+    "ExecResult",
+    "Instance",
     "RunOptions",
     "SkerryError",
     "TransferMapping",

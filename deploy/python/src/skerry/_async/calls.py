@@ -1557,7 +1557,7 @@ class InstanceService:
         everybody: Those of all agents, without their variables. For admins.
         idempotency_key: Only the instance that was started with this key.
         """
-        return await self._link.start(
+        return await self._link.call(
             "skerry.v1.InstanceService/ListInstances",
             {
                 "labels": labels or None,
@@ -3118,7 +3118,7 @@ class AsyncCalls:
         self.forks = ForkService(link)
         self.images = ImageService(link)
         self.inbox = InboxService(link)
-        self.instancefiles = InstanceFileService(link)
+        self.instance_files = InstanceFileService(link)
         self.instances = InstanceService(link)
         self.npu = NPUService(link)
         self.outputs = OutputService(link)

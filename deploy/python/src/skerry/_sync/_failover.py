@@ -17,6 +17,9 @@ from ..errors import UNAVAILABLE, SkerryError, lost
 _DIRECT = ("all://localhost", "all://127.0.0.1", "all://[::1]")
 # Methods that have the same effect when they are sent twice.
 _REPEATABLE = re.compile(r"/((Get|List|Read|Follow|Watch|Download|Grep|Glob|Diff|Explain)\w*|History|FileHistory|WriteInput|ResizeTerminal)$")
+# Methods that are silent for as long as an image takes.
+_SLOW = re.compile(r"/(PullImage|UploadImage|(Snapshot|Fork|Resume|Delete)Instance)$")
+_SLOW_S = 3600
 
 
 class Failover:
@@ -57,6 +60,8 @@ class Failover:
     def _send(self, flight: Flight, path: str, kind: str, content: bytes | Iterator[bytes]) -> httpx.Response:
         to = flight.endpoint
         request = self._http.build_request("POST", f"{to.url}/{path}", headers={"Content-Type": kind}, content=content, extensions=self._trace(to))
+        if _SLOW.search(path):
+            request.extensions["timeout"]["read"] = max(_SLOW_S, self._http.timeout.read or 0)
         self._watchdog.begin(flight)
         try:
             response = self._http.send(request, stream=True)

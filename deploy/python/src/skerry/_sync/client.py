@@ -8,7 +8,7 @@ import hashlib
 import os
 import tempfile
 import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from types import TracebackType
 from typing import Any, TypeVar
 
@@ -17,11 +17,13 @@ from ..context import OMITTED, resolve
 from ..errors import SkerryError
 from ..patience import PAUSE_S, Patience
 from .calls import Calls
+from .instance import Instance, all_ready, messages_of, seconds
 from .link import Link
 
-T = TypeVar("T", m.Execution, m.Job, m.Transfer, m.EnvironmentRevision)
+T = TypeVar("T", m.Execution, m.Job, m.Transfer, m.EnvironmentRevision, m.Instance)
 
 _WAIT_MS = 30_000  # the most that a call may wait
+_START_MS = 1000  # until then, an interrupted start does not know what to delete
 _CHUNK = 512 << 10
 _GOING_ON = ("queued", "running", "building")
 
@@ -60,11 +62,69 @@ class Client(Calls):
         started = self.executions.run_shell(command=command, arguments=arguments, options=options)
         return self.wait(started.execution)
 
+    def start_instance(
+        self,
+        image: str = "",
+        *,
+        timeout: float | None = None,
+        network: str = "",
+        env: Mapping[str, str] | None = None,
+        labels: Mapping[str, str] | None = None,
+        runner: str = "",
+        runner_selector: Sequence[str] = (),
+        npu: int = 0,
+        idempotency_key: str = "",
+        **spec: Any,
+    ) -> Instance:
+        """Starts an instance and waits until it runs, also for a pool's pilot. One that fails is deleted.
+
+        timeout: seconds until it stops, unless it is renewed. None uses the runner's default.
+        npu: choose a runner with this many devices. Commands lease them.
+        spec: other fields of messages.InstanceSpec, such as user, workdir, memory and workspace.
+        """
+        fields = m.InstanceSpec(**{"image": image, "timeout_s": seconds(timeout), "network": network, "env": env or {}, "labels": labels or {}, **spec})
+        while True:
+            try:
+                started = self.instances.start_instance(
+                    spec=fields, runner=runner, runner_selector=runner_selector, npu=npu, idempotency_key=idempotency_key, wait_ms=_START_MS
+                )
+                break
+            except SkerryError as e:
+                if e.reason != "WAITING_FOR_PILOT":
+                    raise
+                time.sleep(_START_MS / 1000)
+        instance = Instance(self, self._link, started.instance)
+        all_ready([instance])
+        return instance
+
+    def instance(self, instance_id: str) -> Instance:
+        """Returns an existing instance, in any state."""
+        return Instance(self, self._link, (self.instances.get_instance(instance_id=instance_id)).instance)
+
+    def list_instances(self, labels: Mapping[str, str] | None = None, *, state: str = "") -> list[Instance]:
+        """Returns all instances with these labels, newest first. An unreachable runner causes a RuntimeWarning."""
+        found: list[Instance] = []
+        token = ""
+        while True:
+            page = self.instances.list_instances(labels=labels, state=state, limit=1000, page_token=token)
+            found += [Instance(self, self._link, record) for record in page.instances]
+            if page.unreachable_runners:
+                warnings.warn(f"partial list; unreachable runners: {', '.join(page.unreachable_runners)}", RuntimeWarning, stacklevel=2)
+            if not (token := page.next_page_token):
+                return found
+
+    def load_image(self, archive: str | os.PathLike[str], name: str = "", *, runner: str = "") -> m.Image:
+        """Uploads an OCI or Docker archive, which may be compressed. name defaults to the one in the archive."""
+        with open(archive, "rb") as f:
+            parts = messages_of({"name": name, "runner": runner}, f)
+            return (self._link.upload("skerry.v1.ImageService/UploadImage", parts, m.UploadImageResponse)).image
+
     def wait(self, started: T) -> T:
         """Waits for the end of an execution, a job, a transfer or a change of an
-        environment, and gives its record. A restart of the daemons is waited out."""
+        environment, or for the start of an instance, and gives its record. A restart of the
+        daemons is waited out."""
         patience = Patience()
-        while started.state in _GOING_ON:
+        while started.state in (("starting",) if isinstance(started, m.Instance) else _GOING_ON):
             try:
                 started = self._again(started)
                 patience.answered()
@@ -77,6 +137,8 @@ class Client(Calls):
     def _again(self, item: Any) -> Any:
         if isinstance(item, m.Execution):
             return (self.executions.get_execution(execution_id=item.id, wait_ms=_WAIT_MS)).execution
+        if isinstance(item, m.Instance):
+            return (self.instances.get_instance(instance_id=item.id, wait_ms=_WAIT_MS)).instance
         if isinstance(item, m.Job):
             return (self.npu.get_job(job_id=item.id, wait_ms=_WAIT_MS)).job
         if isinstance(item, m.Transfer):

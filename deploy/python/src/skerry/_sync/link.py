@@ -43,7 +43,7 @@ class Link:
         options = plain.setdefault(within, {}) if within else plain
         if not options.get("idempotencyKey"):
             options["idempotencyKey"] = "py-" + secrets.token_hex(16)
-            options.update({"firstUse": True} if within else {})
+            options.update({"firstUse": True} if within or "firstUse" in request else {})
         patience, unknown = Patience(), False
         while True:
             try:

@@ -1,0 +1,239 @@
+# Written by `make gen` from skerry/_async; do not change it by hand.
+"""One instance, with its commands and files."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import math
+import os
+import secrets
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from types import TracebackType
+from typing import IO, TYPE_CHECKING, Any
+
+from .. import _archive
+from .. import messages as m
+from ..errors import SkerryError
+from ..result import ExecResult, complete, exit_code
+from .link import Link
+
+if TYPE_CHECKING:
+    from .client import Client
+
+_CHUNK = 512 << 10
+_MAX_COMMAND = 20_000
+_FIRST_WAIT_MS = 250  # until then, an interrupted exec does not know what to cancel
+
+
+class Instance:
+    """A long-lived sandbox. Get one from the client's start_instance or instance.
+
+    Leaving a with block deletes it. record is its state after the last call that returned one.
+    Paths are absolute, or start at its working directory. Times are in seconds.
+    """
+
+    def __init__(self, client: Client, link: Link, record: m.Instance) -> None:
+        self._client, self._link = client, link
+        self.id, self.record = record.id, record
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.id} {self.record.state}>"
+
+    def __enter__(self) -> Instance:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        self.delete()
+
+    def exec(
+        self,
+        command: str,
+        cwd: str | None = None,
+        env: Mapping[str, str] | None = None,
+        timeout: float | None = None,
+        user: str | int | None = None,
+        *,
+        stdin: bytes = b"",
+        npu: int = 0,
+    ) -> ExecResult:
+        """Runs a shell command and returns its exit code and all of its output.
+
+        Its background processes stay. Interrupting or cancelling this call cancels the command.
+        timeout: None uses the runner's default. npu: devices to lease for this command.
+        """
+        name = "" if user is None else str(user)
+        if len(command) > _MAX_COMMAND:
+            script = "/tmp/.skerry-" + secrets.token_hex(8)
+            self.write(script, command, mode=0o600, user=name)
+            command = f'eval "$(cat {script}; rm -f {script})"'
+        options = m.RunOptions(instance=self.id, user=name, cwd=cwd or "", env=env or {}, timeout_s=seconds(timeout), stdin=stdin, npu=npu)
+        done = (self._client.executions.run_shell(command=command, options=options.__replace__(wait_ms=_FIRST_WAIT_MS))).execution
+        try:
+            done = self._client.wait(done)
+        except BaseException:
+            with contextlib.suppress(SkerryError):
+                self._client.executions.cancel_execution(execution_id=done.id, wait_ms=0)
+            raise
+        return self._result(done)
+
+    def _result(self, done: m.Execution) -> ExecResult:
+        code, stdout, stderr = exit_code(done), complete(done.stdout), complete(done.stderr)
+        if stdout is not None and stderr is not None:
+            return ExecResult(code, stdout, stderr, done)
+        out, err, dropped = bytearray(), bytearray(), 0
+        for page in self._client.follow(done.id):
+            dropped += page.dropped_bytes
+            for record in page.records:
+                (err if record.stream == "stderr" else out).extend(record.data)
+        return ExecResult(code, bytes(out), bytes(err), done, dropped)
+
+    def run(self, command: str, *arguments: str, options: m.RunOptions | None = None) -> m.Execution:
+        """The client's run, in this instance."""
+        return self._client.run(command, *arguments, options=(options or m.RunOptions()).__replace__(instance=self.id))
+
+    def list_files(self, path: str = ".", *, user: str = "") -> list[m.InstanceFile]:
+        """Lists a directory, sorted by name."""
+        entries: list[m.InstanceFile] = []
+        while True:
+            page = self._client.instance_files.list_instance_files(instance_id=self.id, path=path, user=user, after=entries[-1].name if entries else "")
+            entries += page.entries
+            if not page.truncated:
+                return entries
+
+    def stat(self, path: str, *, user: str = "") -> m.InstanceFile:
+        """Describes what a path leads to, or raises NOT_FOUND."""
+        return (self._client.instance_files.list_instance_files(instance_id=self.id, path=path, user=user, limit=1)).file
+
+    def read(self, path: str, *, user: str = "") -> bytes:
+        """Returns the content of a file."""
+        content = io.BytesIO()
+        self._receive(content, path, user, archive=False)
+        return content.getvalue()
+
+    def write(self, path: str, content: bytes | str, *, mode: int = 0, user: str = "") -> None:
+        """Replaces a file and creates missing parents. mode 0 keeps the file's, or is 0o644."""
+        self._send(io.BytesIO(content.encode() if isinstance(content, str) else content), path, user, mode=mode)
+
+    def upload(self, source: str | os.PathLike[str], path: str, *, user: str = "") -> None:
+        """Copies a local file to path, or the contents of a local directory into the directory path."""
+        if not os.path.isdir(source):
+            with open(source, "rb") as f:
+                self._send(f, path, user, mode=os.fstat(f.fileno()).st_mode & 0o777)
+            return
+        with tempfile.TemporaryFile() as archive:
+            _archive.in_place(_archive.pack, os.fspath(source), archive)
+            archive.seek(0)
+            self._send(archive, path, user, archive=True)
+
+    def download(self, path: str, target: str | os.PathLike[str], *, user: str = "") -> None:
+        """Copies a file to target, or the contents of a directory into the local directory target.
+
+        It creates missing parents. Nothing is written outside target, but symlinks can point anywhere.
+        """
+        info, folder = self.stat(path, user=user), os.path.dirname(os.path.abspath(target))
+        os.makedirs(folder, exist_ok=True)
+        if info.type == "directory":
+            with tempfile.TemporaryFile() as archive:
+                self._receive(archive, path, user, archive=True)
+                archive.seek(0)
+                _archive.in_place(_archive.unpack, archive, os.fspath(target))
+            return
+        with tempfile.TemporaryDirectory(dir=folder, prefix=".skerry-") as staging:
+            with open(staged := os.path.join(staging, "file"), "wb") as f:
+                self._receive(f, path, user, archive=False)
+            os.chmod(staged, info.mode & 0o755)
+            os.replace(staged, target)
+
+    def _receive(self, out: IO[bytes], path: str, user: str, *, archive: bool) -> None:
+        for part in self._client.instance_files.download_instance_file(instance_id=self.id, path=path, user=user, archive=archive):
+            out.write(part.data)
+
+    def _send(self, content: IO[bytes], path: str, user: str, *, mode: int = 0, archive: bool = False) -> None:
+        data = content.read(_CHUNK)
+        if len(data) < _CHUNK:
+            self._client.instance_files.write_instance_file(instance_id=self.id, path=path, user=user, archive=archive, mode=mode, data=data)
+            return
+        header = {"instanceId": self.id, "path": path, "user": user, "archive": archive, "mode": mode, "data": data}
+        self._link.upload("skerry.v1.InstanceFileService/UploadInstanceFile", messages_of({"header": header}, content), m.UploadInstanceFileResponse)
+
+    def refresh(self) -> m.Instance:
+        """Reads the record again."""
+        self.record = (self._client.instances.get_instance(instance_id=self.id)).instance
+        return self.record
+
+    def ready(self) -> None:
+        """Waits while the instance is starting, and raises if it has stopped or failed."""
+        self.record = self._client.wait(self.record)
+        if self.record.state in ("stopped", "failed"):
+            raise SkerryError(f"instance {self.id} {self.record.state}: {self.record.detail}", reason="EXECUTION_NOT_RUNNING", code="failed_precondition")
+
+    def renew(self, timeout: float) -> None:
+        """Makes the instance stop this long from now."""
+        self.record = (self._client.instances.update_instance(instance_id=self.id, timeout_s=seconds(timeout))).instance
+
+    def restrict_network(self, hosts: Sequence[str] | None, *, addresses: bool = False) -> None:
+        """Narrows the network policy to these hosts. An empty list allows none, and None the whole policy."""
+        narrowed = None if hosts is None else m.NetworkFilter(hosts=hosts, addresses=addresses)
+        self.record = (self._client.instances.update_instance(instance_id=self.id, network_filter=narrowed, clear_network_filter=hosts is None)).instance
+
+    def pause(self) -> None:
+        """Suspends all processes. The timeout still runs."""
+        self.record = (self._client.instances.pause_instance(instance_id=self.id)).instance
+
+    def resume(self, timeout: float | None = None) -> None:
+        """Continues a paused instance, or starts a stopped one with its files."""
+        self.record = (self._client.instances.resume_instance(instance_id=self.id, timeout_s=seconds(timeout))).instance
+        self.ready()
+
+    def snapshot(self, name: str = "") -> m.Image:
+        """Stores the files as an image. One without a name can be evicted once nothing uses it."""
+        return (self._client.instances.snapshot_instance(instance_id=self.id, name=name)).image
+
+    def fork(self, count: int = 1, *, labels: Mapping[str, str] | None = None, timeout: float | None = None, runner: str = "") -> list[Instance]:
+        """Starts copies with the files, but not the processes. If one fails, all are deleted."""
+        if count < 1:
+            raise ValueError("count must be at least 1")
+        forked = self._client.instances.fork_instance(instance_id=self.id, count=count, labels=labels, timeout_s=seconds(timeout), runner=runner)
+        forks = [Instance(self._client, self._link, record) for record in forked.instances]
+        all_ready(forks)
+        return forks
+
+    def stop(self, reason: str = "") -> None:
+        """Ends all processes and keeps the files."""
+        self.record = (self._client.instances.stop_instance(instance_id=self.id, reason=reason)).instance
+
+    def delete(self) -> None:
+        """Stops the instance and removes its files, unless it is gone already."""
+        try:
+            self._client.instances.delete_instance(instance_id=self.id)
+        except SkerryError as e:
+            if e.reason != "NOT_FOUND":
+                raise
+
+
+def all_ready(instances: Sequence[Instance]) -> None:
+    """Waits for new instances. After a failure or an interruption it deletes them, because the caller never gets them."""
+    try:
+        for instance in instances:
+            instance.ready()
+    except BaseException:
+        for instance in instances:
+            with contextlib.suppress(SkerryError):
+                instance.delete()
+        raise
+
+
+def messages_of(first: Mapping[str, Any], content: IO[bytes]) -> Iterator[Mapping[str, Any]]:
+    """The messages of an upload."""
+    yield first
+    while data := content.read(_CHUNK):
+        yield {"data": data}
+
+
+def seconds(timeout: float | None) -> int:
+    """A timeout as the API has it, where 0 is the default."""
+    if timeout is not None and timeout < 0:
+        raise ValueError("timeout must not be negative")
+    return math.ceil(timeout or 0)
