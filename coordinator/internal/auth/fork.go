@@ -3,6 +3,8 @@ package auth
 import (
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -35,5 +37,22 @@ func (i *Issuer) CreateFork(ctx context.Context, name string, policy *skerryv1.T
 	if err != nil {
 		return nil, err
 	}
+	if err := i.dropDefaultInstance(ctx, name); err != nil {
+		return nil, err
+	}
 	return &skerryv1.ForkAgentResponse{Agent: apiAgent(i.Store.Read().Agent(name)), Token: apiToken(answer.GetToken()), Secret: secret}, nil
+}
+
+// dropDefaultInstance removes the one default that a fork cannot use: its parent's instance.
+func (i *Issuer) dropDefaultInstance(ctx context.Context, agent string) error {
+	d := &skerryv1.AgentDefaults{}
+	if err := proto.Unmarshal(i.Store.Read().Agent(agent).GetDefaults(), d); err != nil || d.Instance == "" {
+		return err
+	}
+	d.Instance = ""
+	encoded, err := proto.Marshal(d)
+	if err == nil {
+		_, err = i.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetAgentDefaults{SetAgentDefaults: &raftlogv1.SetAgentDefaults{Agent: agent, Defaults: encoded}}})
+	}
+	return err
 }

@@ -174,7 +174,7 @@ type Follower interface {
 	Follow(ctx context.Context, news func())
 }
 
-// asCaller makes unary calls on a handler, as who made the request whose
+// asCaller makes calls on a handler, as who made the request whose
 // context they have.
 type asCaller struct{ handler http.Handler }
 
@@ -184,9 +184,31 @@ func (p asCaller) Do(r *http.Request) (*http.Response, error) {
 	r = r.Clone(auth.FromTool(r.Context()))
 	r.Header.Set("Authorization", authorization)
 	var res *http.Response
-	err := outOfTurn(r.Context(), func() { res = inprocess.Unary(p.handler, r) }) //nolint:bodyclose // Connect closes it
+	send := inprocess.Unary
+	if r.URL.Path == rpc.InstanceFileServiceDownloadInstanceFileProcedure { // it can be of any size
+		send = streamed
+	}
+	err := outOfTurn(r.Context(), func() { res = send(p.handler, r) }) //nolint:bodyclose // Connect closes it
 	if err = cmp.Or(err, r.Context().Err()); err != nil {
 		return nil, err
 	}
 	return res, nil
+}
+
+// streamed returns a response whose reader does not hold its turn while it waits.
+func streamed(handler http.Handler, r *http.Request) *http.Response {
+	res := inprocess.Stream(handler, r)
+	res.Body = turnlessBody{res.Body, r}
+	return res
+}
+
+type turnlessBody struct {
+	io.ReadCloser
+	of *http.Request
+}
+
+// Read implements io.Reader.
+func (b turnlessBody) Read(p []byte) (n int, err error) {
+	lost := outOfTurn(b.of.Context(), func() { n, err = b.ReadCloser.Read(p) })
+	return n, cmp.Or(lost, err)
 }

@@ -139,6 +139,9 @@ func (c catalog) reaches(name string) bool {
 
 // usableInstructions returns the lines of the server's instructions that apply to the caller.
 func (c catalog) usableInstructions(text string) string {
+	if c.inInstance {
+		text = withInstanceInstructions(text)
+	}
 	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool {
 		same, _, ok := c.adviseClause(line)
 		return !ok || same != line

@@ -60,9 +60,10 @@ func agentDefaults(ctx context.Context, c Clients, a struct {
 	liveArgs
 	optionArgs[skerryv1.AgentDefaults]
 	shellArgs
-	Unset []string `json:"unset,omitempty" jsonschema:"Names of the defaults to remove, or all."`
+	Instance string   `json:"instance,omitempty" jsonschema:"ID of the instance in which your commands and file tools work, instead of the workspace."`
+	Unset    []string `json:"unset,omitempty" jsonschema:"Names of the defaults to remove, or all."`
 }) (*result, error) {
-	a.Options.Live, a.Options.ShellMode = a.Live, a.ShellMode
+	a.Options.Live, a.Options.ShellMode, a.Options.Instance = a.Live, a.ShellMode, a.Instance
 	res, err := invoke(ctx, skerryv1connect.NewDefaultsServiceClient(c.API.Connection()).SetAgentDefaults, &skerryv1.SetAgentDefaultsRequest{Unset: a.Unset, Defaults: a.Options})
 	if err != nil {
 		return nil, err
@@ -70,6 +71,9 @@ func agentDefaults(ctx context.Context, c Clients, a struct {
 	text, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(res.Defaults)
 	if err != nil {
 		return nil, err
+	}
+	if res.Defaults.GetInstance() != "" {
+		text = append(text, "\n"+instanceInstructions...)
 	}
 	return message(res, fmt.Sprintf("defaults of %s: %s", res.Agent, text))
 }

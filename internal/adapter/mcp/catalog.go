@@ -26,6 +26,8 @@ type catalog struct {
 	serves func(string) bool
 	// called is the tool that the request calls, if any.
 	called string
+	// inInstance is set while tools are described to an agent that has a default instance.
+	inInstance bool
 }
 
 type (
@@ -92,11 +94,18 @@ func (c catalog) handle(ctx context.Context, method string, req sdk.Request, nex
 	case *sdk.ListToolsResult:
 		res.Tools, err = c.list(ctx)
 	case *sdk.InitializeResult:
-		res.Instructions = c.usableInstructions(res.Instructions)
+		res.Instructions = c.withDefault(ctx).usableInstructions(res.Instructions)
 	case *sdk.DiscoverResult:
-		res.Instructions = c.usableInstructions(res.Instructions)
+		res.Instructions = c.withDefault(ctx).usableInstructions(res.Instructions)
 	}
 	return res, err
+}
+
+// withDefault looks up the agent's default instance. If that fails, so do its calls.
+func (c catalog) withDefault(ctx context.Context) catalog {
+	id, _ := c.clients.defaultInstance(ctx)
+	c.inInstance = id != ""
+	return c
 }
 
 func (c catalog) policy() toolpolicy.Chain { return c.Policies }
@@ -143,14 +152,14 @@ func (c catalog) available(ctx context.Context, s Selection) (out []*sdk.Tool) {
 			all = append(all, t)
 		}
 	}
-	out = []*sdk.Tool{}
+	c, out = c.withDefault(ctx), []*sdk.Tool{}
 	for i, t := range all {
 		switch brief := profiles[s.Profile].brief[t.name]; {
 		case !s.lists(t) || named(all[:i], t.name) != nil || !c.offers(t) || !c.configured(t) || !c.allows(t):
 		case brief != "" && !s.has(t.toolset):
-			out = append(out, shorten(c.guarded(t), brief))
+			out = append(out, c.describePlace(shorten(c.guarded(t), brief), s.has(instanceToolset)))
 		default:
-			out = append(out, c.guarded(t).declare())
+			out = append(out, c.describePlace(c.guarded(t).declare(), s.has(instanceToolset)))
 		}
 	}
 	slices.SortFunc(out, func(a, b *sdk.Tool) int { return strings.Compare(a.Name, b.Name) })
@@ -158,7 +167,7 @@ func (c catalog) available(ctx context.Context, s Selection) (out []*sdk.Tool) {
 }
 
 func (c catalog) list(ctx context.Context) ([]*sdk.Tool, error) {
-	if c.serves != nil || len(c.Toolsets) == 0 && c.Profile == "" && !c.Desktop {
+	if c.serves != nil || len(c.Toolsets) == 0 && c.Profile == "" && !c.Desktop && (!c.policy().ToolsOnly() || c.clients.API == nil) {
 		return c.available(ctx, c.Selection), nil
 	}
 	res, err := remote[sdk.ListToolsResult](ctx, c, "tools/list", struct{}{})

@@ -104,7 +104,7 @@ func transport(err error) failed {
 // parameterName is the tool's name of a field of the API; what is no parameter
 // of the tool keeps its name in snake case.
 func parameterName(field string, params []param) string {
-	field = strings.TrimPrefix(strings.TrimPrefix(field, "options."), "defaults.")
+	field = strings.TrimPrefix(strings.TrimPrefix(strings.TrimPrefix(field, "options."), "defaults."), "spec.")
 	base, index, _ := strings.Cut(field, "[")
 	if index != "" {
 		index = "[" + index
@@ -115,6 +115,8 @@ func parameterName(field string, params []param) string {
 	switch base {
 	case "runner":
 		return "runner_id" + index
+	case "instanceId":
+		return "instance"
 	case "pageToken":
 		return "cursor" + index
 	case "text", "data":

@@ -56,6 +56,9 @@ var fileTools = []tool{{
 			return nil, err
 		}
 		head := fmt.Sprintf("%d entries in %s, snapshot %s\n", len(page.Files), pathText(cmp.Or(a.Path, "the workspace")), cmp.Or(page.Snapshot, "none (live, or nothing was committed yet)"))
+		if id := placeOf(ctx); id != "" {
+			head = fmt.Sprintf("%d entries in instance %s\n", len(page.Files), id)
+		}
 		return message(page, staleText(ctx, page.RunningExecutions)+head+rows(page.Files, fileText)+nextPage(ctx, page.NextPageToken))
 	}),
 }, {
@@ -111,6 +114,9 @@ var fileTools = []tool{{
 
 // committedText describes a written file and shortens the snapshot's list of skipped paths.
 func committedText(f *skerryv1.FileInfo, s *skerryv1.Snapshot) string {
+	if s == nil { // in an instance
+		return fmt.Sprintf("%s has %d bytes", pathText(f.GetPath()), f.GetSize())
+	}
 	boundSkipped(s, skippedPaths)
 	return fmt.Sprintf("%s has %d bytes, %s; snapshot %s", pathText(f.GetPath()), f.GetSize(), f.GetDigest(), snapshotText(s))
 }

@@ -21,7 +21,8 @@ import (
 
 // allows also hides the code tools of a token with allowed commands. The API refuses their calls.
 func (c catalog) allows(t tool) bool {
-	return c.policy().Allows(t.name, t.like) && (!c.policy().LimitsCommands() || !slices.Contains(toolpolicy.CodeTools, t.name))
+	return c.policy().Allows(t.name, t.like) && (!c.policy().LimitsCommands() || !slices.Contains(toolpolicy.CodeTools, t.name) && t.toolset != instanceToolset) &&
+		(t.toolset != instanceToolset || t.effect == readOnly || c.allowsInstances(tool{name: "run_shell"}))
 }
 
 // fixed returns the parameters that the token's policy sets. Of the two names of
@@ -58,13 +59,17 @@ func (c catalog) guarded(t tool) tool {
 			return nil, c.unavailable(t)
 		}
 		raw, err := override(raw, t.handler.params(), fixed)
+		ctx = context.WithValue(ctx, toolNameKey{}, t.name)
+		if err == nil && placeable(t.name) {
+			return c.runPlaced(ctx, clients, t, raw)
+		}
 		if err == nil && c.policy().NeedsApproval(t.name, t.like) {
-			err = approved(ctx, clients, t, raw)
+			err = approved(ctx, clients, t, raw, raw)
 		}
 		if err != nil {
 			return nil, err
 		}
-		return t.handler.run(context.WithValue(ctx, toolNameKey{}, t.name), clients, raw)
+		return t.handler.run(ctx, clients, raw)
 	}
 	return out
 }
@@ -102,10 +107,11 @@ func override(raw json.RawMessage, params []param, fixed map[string]json.RawMess
 	return json.Marshal(merged)
 }
 
-// approved asks for a person's decision on exactly this call.
-func approved(ctx context.Context, c Clients, t tool, raw json.RawMessage) error {
+// approved asks for a person's decision on exactly this call. own are those of its
+// arguments that the handler takes.
+func approved(ctx context.Context, c Clients, t tool, own, raw json.RawMessage) error {
 	if t.handler.check != nil {
-		if err := t.handler.check(raw); err != nil {
+		if err := t.handler.check(own); err != nil {
 			return err
 		}
 	}
@@ -157,7 +163,7 @@ func CheckPolicy(p *skerryv1.ToolPolicy) error {
 		takes := func(p param) bool {
 			return foldName(p.name) == foldName(parameter) && p.set(reflect.New(p.Type).Elem(), p.canonical([]byte(strings.TrimSpace(value)))) == nil
 		}
-		if !json.Valid([]byte(value)) || !slices.ContainsFunc(all, func(t tool) bool { return t.name == name && slices.ContainsFunc(t.handler.params(), takes) }) {
+		if !json.Valid([]byte(value)) || !slices.ContainsFunc(all, func(t tool) bool { return t.name == name && slices.ContainsFunc(paramsWithPlace(t), takes) }) {
 			return problem.Invalid("policy.parameters", remedy, "%.64q is not a TOOL.PARAMETER that takes the JSON value %.64s", key, value)
 		}
 	}

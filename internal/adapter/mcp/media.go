@@ -41,6 +41,9 @@ var mediaTools = []tool{{
 // handleMedia looks in the project's artifacts, which are indexed, and then in the workspace.
 func handleMedia(ctx context.Context, c Clients, handle string) (*result, error) {
 	r, err := artifactMedia(ctx, c, &skerryv1.ReadArtifactRequest{Handle: handle, Media: true})
+	if f, ok := c.Files.(instanceFiles); ok {
+		c.Files = f.Files // only the workspace's files have handles
+	}
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		r, err = fileMedia(ctx, c, handle, new(false))
 	}

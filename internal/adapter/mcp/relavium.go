@@ -92,7 +92,7 @@ func readGlob(ctx context.Context, c Clients, pattern string) (*result, error) {
 	var content strings.Builder
 	size, newest := uint64(0), ""
 	for _, info := range files {
-		f, err := readLines(ctx, c, "./"+info.Path, 1, 0)
+		f, err := readLines(ctx, c, strings.Replace("./"+info.Path, ".//", "/", 1), 1, 0)
 		if err != nil {
 			return nil, err
 		}

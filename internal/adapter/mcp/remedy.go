@@ -31,6 +31,20 @@ var toolTerms = [][2]string{
 	{"workspace_transfer with operation cancel", `skerry transfer cancel`},
 	{"list_volumes", `ListVolumes|skerry (volume list|(agent|runner) volumes)`},
 	{"agent_defaults", `[GS]etAgentDefaults|skerry agent defaults`},
+	{"instance_start", `StartInstance|skerry instance start`},
+	{"instance_list", `ListInstances|GetInstance|skerry instance (list|show)`},
+	{"instance_change with operation renew", `UpdateInstance|skerry instance renew`},
+	{"instance_change with operation pause", `PauseInstance|skerry instance pause`},
+	{"instance_change with operation resume", `ResumeInstance|skerry instance resume`},
+	{"instance_change with operation stop", `StopInstance|skerry instance stop`},
+	{"instance_change with operation delete", `DeleteInstance|skerry instance delete`},
+	{"instance_change with operation snapshot", `SnapshotInstance|skerry instance snapshot`},
+	{"instance_change with operation fork", `ForkInstance|skerry instance fork`},
+	{"list_files", `ListInstanceFiles|skerry instance ls`},
+	{"a command in run_shell", `(Upload|Write|Download)InstanceFile|skerry instance cp`},
+	{"image_list", `ListImages|skerry image list`},
+	{askAdmin + "provide the image", `(Pull|Upload|Tag)Image|skerry image (pull|load|tag|build)`},
+	{askAdmin + "delete images", `DeleteImage|skerry image delete`},
 	{"timer_cancel", `skerry timer cancel`},
 	{"read_inbox", `skerry inbox`},
 	{"workspace_prune with keep_snapshots 1", `skerry workspace prune --keep 1`},
@@ -60,7 +74,7 @@ var toolTerms = [][2]string{
 }
 
 // apiField matches request fields whose parameters are in snake case.
-const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|shellMode|keepSnapshots|workerFiles)|options\.(runner|cwd|network|npu|background|environmentId)`
+const apiField = `(options\.)?(oldString|replaceAll|ifExists|idempotencyKey|timeoutS|waitMs|executionId|afterMs|baseVersionId|shellMode|keepSnapshots|workerFiles)|options\.(runner|cwd|network|npu|background|environmentId|instance|user)`
 
 // termPatterns has one pattern per row of toolTerms, then one for apiField. A term
 // must stand alone, so that paths such as src/ReadFile.go do not match.

@@ -46,7 +46,7 @@ func TestRemediesNameNoCommandOrRPC(t *testing.T) {
 	mention, found := regexp.MustCompile(`\b(`+strings.Join(names, "|")+`)\b`), 0
 	// Signature prefixes, configuration help and the local admin socket never reach a tool.
 	exempt := regexp.MustCompile(`skerry peer grant|skerry dev|yaml:"`)
-	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/toolpolicy"} {
+	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/toolpolicy", "internal/textform"} {
 		for text, file := range stringLiterals(t, dir) {
 			if !strings.Contains(text, " ") || !mention.MatchString(text) || exempt.MatchString(text) {
 				continue

@@ -41,7 +41,7 @@ func repeatable(h handler) handler {
 			return run(ctx, c, raw)
 		}
 		tool, _ := ctx.Value(toolNameKey{}).(string)
-		record := callRecord{c, fmt.Sprintf("%x", sha256.Sum256(append([]byte(tool), toolspec.Canonical(raw)...)))}
+		record := callRecord{c, fmt.Sprintf("%x", sha256.Sum256(append([]byte(tool+placeOf(ctx)), toolspec.Canonical(raw)...)))}
 		call, err := record.load(ctx)
 		if err != nil {
 			return nil, err

@@ -28,7 +28,9 @@ var shellTools = []tool{{
 		Timeout uint32 `json:"timeout,omitempty" jsonschema:"Stop the command after this many seconds. Default: 30."`
 	}) (*result, error) {
 		dir, err := wspath.Clean("working_directory", a.Dir)
-		if err = cmp.Or(err, wspath.CheckLiteral("working_directory", a.Dir)); err != nil {
+		if placeOf(ctx) != "" {
+			dir = a.Dir
+		} else if err = cmp.Or(err, wspath.CheckLiteral("working_directory", a.Dir)); err != nil {
 			return nil, err
 		}
 		res, err := invoke(ctx, c.Starter.RunShell, &skerryv1.RunShellRequest{Command: "exec 2>&1; " + a.Command,
@@ -54,6 +56,12 @@ var shellTools = []tool{{
 		dir, _ := wspath.Clean("path", a.Path) // the runner accepted it
 		if rest, ok := skillpack.CutDir(a.Path); ok {
 			dir = path.Join(skillpack.Dir, rest)
+		}
+		if f, ok := c.Files.(instanceFiles); ok {
+			top, err := f.in.Stat(ctx, cmp.Or(a.Path, "."))
+			if dir = strings.TrimSuffix(top.GetName(), "/"); err != nil {
+				return nil, err
+			}
 		}
 		entries := []object{}
 		for _, f := range files {

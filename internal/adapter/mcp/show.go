@@ -50,6 +50,9 @@ func executionText(ctx context.Context, e *skerryv1.Execution) string {
 	if e.Problem != "" {
 		fmt.Fprintf(&out, "problem: %s\n", clipText(e.Problem, 1000))
 	}
+	if c := e.GetCommand(); c.GetInstance() != "" {
+		fmt.Fprintln(&out, strings.TrimSuffix("instance "+c.Instance+", user "+pathText(c.User), ", user "))
+	}
 	if e.Workspace != "" {
 		writePlacement(&out, e)
 	}

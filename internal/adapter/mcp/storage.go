@@ -40,6 +40,9 @@ var storageTools = []tool{{
 		Path      string `json:"path" jsonschema:"Path in the workspace."`
 		Recursive bool   `json:"recursive,omitempty" jsonschema:"Delete a directory with everything in it."`
 	}) (*result, error) {
+		if placeOf(ctx) != "" {
+			return removeInInstance(ctx, c, a.Path, a.Recursive)
+		}
 		client := skerryv1connect.NewFileServiceClient(c.API.Connection())
 		return forward(ctx, client.DeleteFile, &skerryv1.DeleteFileRequest{Path: a.Path, Recursive: a.Recursive}, func(*skerryv1.DeleteFileResponse) string {
 			return "deleted " + pathText(a.Path)

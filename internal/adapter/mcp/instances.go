@@ -1,0 +1,201 @@
+package mcp
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+const (
+	instanceToolset = "instances"
+	listedInstances = 50
+)
+
+var instanceTools = []tool{{
+	name: "instance_start", title: "Start an instance", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: destructive, like: "run_shell",
+	description: "Start an instance: a long-lived machine, made from a container image, with its own writable files, users, processes and localhost. " +
+		"Pass its ID as instance to run_shell and the file tools, or once to agent_defaults.",
+	handler: typed(startInstance),
+}, {
+	name: "instance_list", title: "List instances", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: readOnly,
+	description: "List your instances, newest first, or show one after waiting up to 30 seconds for its start.",
+	handler:     typed(listInstances),
+}, {
+	name: "instance_change", title: "Change an instance", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: destructive, like: "run_shell",
+	description: "renew sets an instance's timeout. pause suspends its processes, and stop ends them; resume continues after either, with its files. " +
+		"snapshot stores its files as an image. fork starts copies with its files but not its processes. delete removes it.",
+	handler: typed(changeInstance),
+}, {
+	name: "image_list", title: "List images", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: readOnly,
+	description: "List the stored images that an instance can start from.",
+	handler: typed(func(ctx context.Context, c Clients, _ struct{}) (*result, error) {
+		return forward(ctx, skerryv1connect.NewImageServiceClient(c.API.Connection()).ListImages, &skerryv1.ListImagesRequest{Limit: listedInstances}, func(r *skerryv1.ListImagesResponse) string {
+			return listHead(len(r.Images), "images", r.Truncated, r.UnreachableRunners) + rows(r.Images, imageText)
+		})
+	}),
+}}
+
+func (c Clients) instances() skerryv1connect.InstanceServiceClient {
+	return skerryv1connect.NewInstanceServiceClient(c.API.Connection())
+}
+
+type labelArgs struct {
+	Labels []string `json:"labels,omitempty" max:"64" jsonschema:"Labels, each as key=value."`
+}
+
+func (a labelArgs) parse() (map[string]string, error) {
+	labels := map[string]string{}
+	for _, pair := range a.Labels {
+		key, value, ok := strings.Cut(pair, "=")
+		if labels[key] = value; !ok {
+			return nil, problem.Invalid("labels", "write it as key=value", "%.64q has no value", pair)
+		}
+	}
+	return labels, nil
+}
+
+func startInstance(ctx context.Context, c Clients, a struct {
+	Image     string `json:"image,omitempty" jsonschema:"Registry reference, or a name or ID from image_list. Default: the host's read-only system without root, with a persistent HOME and /tmp."`
+	Timeout   uint32 `json:"timeout_s,omitempty" jsonschema:"Stop after this many seconds unless it is renewed. Default: the runner's."`
+	Network   string `json:"network,omitempty" jsonschema:"Name of a network policy. Default: the runner's, usually no network access."`
+	Workspace bool   `json:"workspace,omitempty" jsonschema:"Mount your workspace at /workspace."`
+	Memory    string `json:"memory,omitempty" jsonschema:"Memory limit, such as 32G."`
+	NPU       uint32 `json:"npu,omitempty" max:"1024" jsonschema:"Choose a runner with this many devices. Commands lease them."`
+	Runner    string `json:"runner_id,omitempty" jsonschema:"Runner or pool. Default: one is chosen."`
+	Key       string `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first instance."`
+	labelArgs
+}) (*result, error) {
+	labels, err := a.parse()
+	if err != nil {
+		return nil, err
+	}
+	key := keyOrNew(ctx, a.Key)
+	res, err := invoke(ctx, c.instances().StartInstance, &skerryv1.StartInstanceRequest{Runner: a.Runner, Npu: a.NPU, IdempotencyKey: key, FirstUse: a.Key == "",
+		Spec: &skerryv1.InstanceSpec{Image: a.Image, TimeoutS: a.Timeout, Network: a.Network, Workspace: a.Workspace, Memory: a.Memory, Labels: labels}})
+	if err != nil {
+		return nil, instanceStartError(err, key)
+	}
+	if err := instanceio.Started(res.Instance); err != nil {
+		return nil, problem.Invalid("", "fix the cause and start another", "%s", inToolTerms(err.Error()))
+	}
+	return message(res, instanceText(res.Instance))
+}
+
+// instanceStartError names the key that makes a repetition safe.
+func instanceStartError(err error, key string) error {
+	lost, ok := startError(err, key).(*problem.Error) //nolint:errorlint // startError returns it unwrapped
+	if !ok || !unknownOutcome(err) {
+		return err
+	}
+	lost.Message = strings.Replace(lost.Message, "the command", "the instance", 1)
+	lost.Remedy = fmt.Sprintf("repeat the call with idempotency_key %q, which takes effect at most once", key)
+	return lost
+}
+
+func listInstances(ctx context.Context, c Clients, a struct {
+	Instance string `json:"instance,omitempty" jsonschema:"Show only the instance with this ID."`
+	Cursor   string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page."`
+	labelArgs
+}) (*result, error) {
+	if a.Instance != "" {
+		return forward(ctx, c.instances().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: a.Instance, WaitMs: new(uint32(30000))},
+			func(r *skerryv1.GetInstanceResponse) string { return instanceText(r.Instance) })
+	}
+	labels, err := a.parse()
+	if err != nil {
+		return nil, err
+	}
+	return forward(ctx, c.instances().ListInstances, &skerryv1.ListInstancesRequest{Labels: labels, Limit: listedInstances, PageToken: a.Cursor}, func(r *skerryv1.ListInstancesResponse) string {
+		return listHead(len(r.Instances), "instances", false, r.UnreachableRunners) + rows(r.Instances, instanceText) + nextPage(ctx, r.NextPageToken)
+	})
+}
+
+func changeInstance(ctx context.Context, c Clients, a struct {
+	Operation string `json:"operation" enum:"renew,pause,resume,stop,snapshot,fork,delete" jsonschema:"What to do."`
+	Instance  string `json:"instance" jsonschema:"ID of the instance."`
+	Timeout   uint32 `json:"timeout_s,omitempty" jsonschema:"For renew, resume and fork: stop this many seconds from now."`
+	Name      string `json:"name,omitempty" jsonschema:"For snapshot: name of the image."`
+	Count     uint32 `json:"count,omitempty" min:"1" max:"32" jsonschema:"For fork: number of copies. Default: 1."`
+	Key       string `json:"idempotency_key,omitempty" jsonschema:"For fork: the same key returns the same copies."`
+}) (*result, error) {
+	api, id := c.instances(), a.Instance
+	switch a.Operation {
+	case "renew":
+		if a.Timeout == 0 {
+			return nil, problem.Invalid("timeout_s", "give the seconds from now", "is missing")
+		}
+		return changed(ctx, api.UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: id, TimeoutS: a.Timeout})
+	case "pause":
+		return changed(ctx, api.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: id})
+	case "resume":
+		return changed(ctx, api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: id, TimeoutS: a.Timeout})
+	case "stop":
+		return changed(ctx, api.StopInstance, &skerryv1.StopInstanceRequest{InstanceId: id})
+	case "snapshot":
+		return forward(ctx, api.SnapshotInstance, &skerryv1.SnapshotInstanceRequest{InstanceId: id, Name: a.Name}, func(r *skerryv1.SnapshotInstanceResponse) string { return imageText(r.Image) })
+	case "fork":
+		req := &skerryv1.ForkInstanceRequest{InstanceId: id, Count: a.Count, TimeoutS: a.Timeout, IdempotencyKey: keyOrNew(ctx, a.Key), FirstUse: a.Key == ""}
+		res, err := invoke(ctx, api.ForkInstance, req)
+		if err != nil {
+			return nil, instanceStartError(err, req.IdempotencyKey)
+		}
+		return message(res, rows(res.Instances, instanceText))
+	}
+	return forward(ctx, api.DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: id}, func(*skerryv1.DeleteInstanceResponse) string { return "deleted " + id })
+}
+
+// changed forwards a call whose response has an instance.
+func changed[In, Out any](ctx context.Context, m method[In, Out], req *In) (*result, error) {
+	return forward(ctx, m, req, func(r *Out) string {
+		return instanceText(any(r).(interface{ GetInstance() *skerryv1.Instance }).GetInstance())
+	})
+}
+
+// instanceText describes an instance on one line, and removes its variables, which may be long or secret.
+func instanceText(in *skerryv1.Instance) string {
+	spec := cmp.Or(in.GetSpec(), &skerryv1.InstanceSpec{})
+	spec.Env = nil
+	text := "instance " + in.GetId() + " is " + in.GetState()
+	if in.GetDetail() != "" {
+		text += " (" + pathText(clipText(inToolTerms(in.Detail), 300)) + ")"
+	}
+	var labels []string
+	for _, key := range slices.Sorted(maps.Keys(spec.Labels)) {
+		labels = append(labels, key+"="+spec.Labels[key])
+	}
+	for _, part := range [][2]string{{"image", spec.Image}, {"user", in.GetUser()}, {"directory", in.GetWorkdir()}, {"network", spec.Network},
+		{"runner", in.GetRunner()}, {"expires", stamp(in.GetExpires())}, {"labels", strings.Join(labels, " ")}} {
+		if part[1] != "" && part[1] != "-" {
+			text += ", " + part[0] + " " + pathText(clipText(part[1], 300))
+		}
+	}
+	if in.GetState() == skerryv1.InstanceStarting {
+		text += "; wait for it with instance_list"
+	}
+	return text + "\n"
+}
+
+// imageText describes an image on one line, and removes its configuration, which may be long.
+func imageText(m *skerryv1.Image) string {
+	m.Config = nil
+	return strings.TrimSpace(fmt.Sprintf("image %s  %s  %s", m.Id, m.Architecture, firstOf(m.Names, len(m.Names)))) + "\n"
+}
+
+func listHead(n int, noun string, more bool, unreachable []string) string {
+	head := fmt.Sprintf("%d %s\n", n, noun)
+	if more {
+		head = "the newest " + head
+	}
+	if len(unreachable) > 0 {
+		head += "partial list; unreachable runners: " + firstOf(unreachable, len(unreachable)) + "\n"
+	}
+	return head
+}

@@ -1,0 +1,202 @@
+package mcp
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/bmatcuk/doublestar/v4"
+
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/linesearch"
+	"skerry.internal/internal/pathglob"
+	"skerry.internal/internal/textform"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// search is what the lists and searches of an instance's files share.
+type search struct {
+	dir  string
+	glob *pathglob.Glob
+	// skip counts the results of earlier pages. It is the cursor.
+	skip int
+}
+
+// newSearch moves the fixed beginning of an absolute pattern into the directory.
+func newSearch(dir, field, pattern, cursor string, skipIgnored bool) (s search, err error) {
+	if skipIgnored {
+		return s, problem.Invalid("skip_ignored", "remove it", "does not apply in an instance")
+	}
+	if s.skip, err = strconv.Atoi(cmp.Or(cursor, "0")); err != nil || s.skip < 0 || s.skip > 100_000 {
+		return s, problem.Invalid("cursor", "pass it unchanged, or narrow the path", "is not valid")
+	}
+	if s.dir = cmp.Or(dir, "."); path.IsAbs(pattern) {
+		s.dir, pattern = doublestar.SplitPattern(pattern)
+		pattern = "./" + pattern
+	}
+	s.glob, err = pathglob.Parse(field, cmp.Or(pattern, "*"))
+	return s, err
+}
+
+// walk visits the matching entries in order of their paths. It follows no symlink, and
+// enters neither .git nor the kernel's directories.
+func (s search) walk(ctx context.Context, in instanceio.Files, dir string, at pathglob.Reach, recursive bool, visit func(*skerryv1.FileInfo) error) error {
+	res, err := in.List(ctx, dir)
+	if code := connect.CodeOf(err); dir != s.dir && (code == connect.CodeNotFound || code == connect.CodePermissionDenied) {
+		return nil // it vanished, or the user cannot read it
+	} else if err != nil {
+		return err
+	}
+	if dir == s.dir && res.File.GetType() != instanceio.Directory {
+		return problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "read it with read_file", "%s is not a directory", pathText(dir))
+	}
+	for _, e := range res.Entries {
+		name, next := path.Join(res.File.GetName(), e.Name), s.glob.Step(at, e.Name)
+		if s.glob.Done(next) {
+			err = visit(fileInfo(name, e))
+		}
+		if err == nil && recursive && e.Type == instanceio.Directory && s.glob.Open(next) && e.Name != ".git" && name != "/proc" && name != "/sys" {
+			err = s.walk(ctx, in, name, next, true, visit)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ListFiles implements Files.
+func (f instanceFiles) ListFiles(ctx context.Context, req *connect.Request[skerryv1.ListFilesRequest]) (*connect.Response[skerryv1.ListFilesResponse], error) {
+	m := req.Msg
+	s, err := newSearch(m.Path, "glob", m.Glob, m.PageToken, m.GetSkipIgnored())
+	if err != nil {
+		return nil, err
+	}
+	return inTime(ctx, "narrow the path", func(ctx context.Context) (*skerryv1.ListFilesResponse, error) {
+		out, seen := &skerryv1.ListFilesResponse{}, 0
+		err := s.walk(ctx, f.in, s.dir, s.glob.Start(""), m.Recursive || strings.Contains(m.Glob, "/"), func(info *skerryv1.FileInfo) error {
+			if len(out.Files) == int(cmp.Or(m.Limit, 500)) {
+				out.NextPageToken = strconv.Itoa(seen)
+				return fs.SkipAll
+			}
+			if seen++; seen > s.skip {
+				out.Files = append(out.Files, info)
+			}
+			return nil
+		})
+		if errors.Is(err, fs.SkipAll) {
+			err = nil
+		}
+		return out, err
+	})
+}
+
+// GlobFiles implements Files.
+func (f instanceFiles) GlobFiles(ctx context.Context, req *connect.Request[skerryv1.GlobFilesRequest]) (*connect.Response[skerryv1.GlobFilesResponse], error) {
+	s, err := newSearch(req.Msg.Path, "pattern", req.Msg.Pattern, "", req.Msg.GetSkipIgnored())
+	if err != nil {
+		return nil, err
+	}
+	return inTime(ctx, "narrow the path, or use find in run_shell", func(ctx context.Context) (*skerryv1.GlobFilesResponse, error) {
+		out := &skerryv1.GlobFilesResponse{}
+		return out, s.walk(ctx, f.in, s.dir, s.glob.Start(""), true, func(info *skerryv1.FileInfo) error {
+			if info.Type != "dir" {
+				older, _ := slices.BinarySearchFunc(out.Files, info, func(a, b *skerryv1.FileInfo) int { return cmp.Or(b.Mtime.AsTime().Compare(a.Mtime.AsTime()), -1) })
+				out.Files, out.Total = slices.Insert(out.Files, older, info), out.Total+1
+				out.Files = out.Files[:min(len(out.Files), int(cmp.Or(req.Msg.Limit, listedFiles)))]
+			}
+			return nil
+		})
+	})
+}
+
+// GrepFiles implements Files. It reads a directory as one archive.
+func (f instanceFiles) GrepFiles(ctx context.Context, req *connect.Request[skerryv1.GrepFilesRequest]) (*connect.Response[skerryv1.GrepFilesResponse], error) {
+	m, g := req.Msg, &instanceGrep{limit: int(cmp.Or(req.Msg.Limit, 100))}
+	var errs [3]error
+	g.search, errs[0] = newSearch(m.Path, "glob", m.Glob, m.PageToken, m.GetSkipIgnored())
+	g.pattern, errs[1] = linesearch.ParsePattern(m.Pattern, m.Regex, m.CaseSensitive)
+	g.encoding, errs[2] = textform.Lookup(m.Encoding)
+	if err := cmp.Or(errs[:]...); err != nil {
+		return nil, err
+	}
+	return inTime(ctx, "narrow the path, or use grep in run_shell", func(ctx context.Context) (*skerryv1.GrepFilesResponse, error) {
+		top, err := f.in.Stat(ctx, g.dir)
+		if err != nil {
+			return nil, err
+		}
+		content, err := f.in.Open(ctx, g.dir, top.GetType() == instanceio.Directory)
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = content.Close() }()
+		if top.GetType() == instanceio.Directory {
+			return &g.out, g.archive(ctx, top.Name, tar.NewReader(content))
+		}
+		return &g.out, g.file(ctx, top.GetName(), content)
+	})
+}
+
+// instanceGrep is one page of a search.
+type instanceGrep struct {
+	search
+	pattern     *linesearch.Pattern
+	encoding    textform.Encoding
+	limit, seen int
+	out         skerryv1.GrepFilesResponse
+	buffer      [64 << 10]byte
+}
+
+func (g *instanceGrep) archive(ctx context.Context, dir string, archive *tar.Reader) error {
+	for g.out.NextPageToken == "" {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err == nil && h.Typeflag == tar.TypeReg && g.glob.Match(path.Clean(h.Name)) && !strings.Contains("/"+h.Name, "/.git/") {
+			err = g.file(ctx, path.Join(dir, h.Name), archive)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (g *instanceGrep) file(ctx context.Context, name string, content io.Reader) error {
+	s := linesearch.File{Context: ctx, Pattern: g.pattern, Most: g.skip + g.limit - g.seen + 1, Growing: true, Decoder: textform.Decoder{Named: g.encoding}}
+	err := s.Search(func(add func([]byte) error) error {
+		_, err := io.CopyBuffer(pieces(add), content, g.buffer[:])
+		return err
+	})
+	if err != nil || s.Binary {
+		g.out.BinaryFiles++
+		return err
+	}
+	g.out.SearchedFiles++
+	for _, match := range s.Found {
+		if len(g.out.Matches) == g.limit {
+			g.out.NextPageToken = strconv.Itoa(g.seen)
+			break
+		}
+		if g.seen++; g.seen > g.skip {
+			match.Path = strings.ToValidUTF8(name, "\uFFFD")
+			g.out.Matches = append(g.out.Matches, match)
+		}
+	}
+	return nil
+}
+
+type pieces func([]byte) error
+
+// Write implements io.Writer.
+func (add pieces) Write(p []byte) (int, error) { return len(p), add(p) }

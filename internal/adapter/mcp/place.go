@@ -1,0 +1,193 @@
+package mcp
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/origin"
+	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// place is where a command or file tool works. The zero value is the workspace.
+type place struct {
+	Instance string `json:"instance,omitempty" jsonschema:"ID of the instance to work in, or none for the workspace. Default: your default instance, if you have one."`
+	User     string `json:"user,omitempty" jsonschema:"User in the instance, such as root. Default: the instance's."`
+}
+
+// noInstance overrides the agent's default instance.
+const noInstance = "none"
+
+var placeParams = sync.OnceValue(func() []param { return paramsOf(reflect.TypeFor[place]()) })
+
+func placeable(name string) bool { return inInstance[name] != "" }
+
+// paramsWithPlace returns all parameters that a call of t may have.
+func paramsWithPlace(t tool) []param {
+	if !placeable(t.name) {
+		return t.handler.params()
+	}
+	return slices.Concat(t.handler.params(), placeParams())
+}
+
+type placeKey struct{}
+
+// placeOf returns the instance of the current call, or "".
+func placeOf(ctx context.Context) string {
+	p, _ := ctx.Value(placeKey{}).(place)
+	return p.Instance
+}
+
+// defaultInstance returns "" if the caller is not an agent yet, or the coordinator has no defaults.
+func (c Clients) defaultInstance(ctx context.Context) (string, error) {
+	if c.API == nil {
+		return "", nil
+	}
+	res, err := invoke(ctx, skerryv1connect.NewDefaultsServiceClient(c.API.Connection()).GetAgentDefaults, &skerryv1.GetAgentDefaultsRequest{})
+	if code := connect.CodeOf(err); code == connect.CodeNotFound || code == connect.CodeUnimplemented {
+		return "", nil
+	}
+	return res.GetDefaults().GetInstance(), err
+}
+
+// placedCall is a call of a placeable tool.
+type placedCall struct {
+	place
+	byDefault bool
+	// rest are the tool's own arguments. all also names the place, for an approval.
+	rest, all json.RawMessage
+}
+
+// locate takes the place out of a call's arguments, and applies the agent's default.
+func locate(ctx context.Context, c Clients, raw json.RawMessage) (call placedCall, err error) {
+	call.rest, call.all = raw, raw
+	given, own := map[string]json.RawMessage{}, map[string]json.RawMessage{}
+	if len(raw) > 0 && json.Unmarshal(raw, &given) != nil || given == nil {
+		return call, problem.Invalid("", "send an object with the tool's parameters", "the arguments are not a JSON object")
+	}
+	for name, value := range given {
+		if isPlaceParam(name) {
+			own[name] = value
+			delete(given, name)
+		}
+	}
+	if len(own) > 0 {
+		call.rest = encodeArguments(given)
+		if _, err := decode(encodeArguments(own), placeParams(), reflect.ValueOf(&call.place).Elem()); err != nil {
+			return call, err
+		}
+	}
+	if call.byDefault = call.Instance == "" || call.Instance == defaultChoice; call.byDefault {
+		if call.Instance, err = c.defaultInstance(ctx); err != nil {
+			return call, err
+		}
+	}
+	if call.Instance == noInstance {
+		call.Instance = ""
+	}
+	if call.Instance == "" && call.User != "" {
+		return call, problem.Invalid("user", "remove it", "applies only in an instance")
+	} else if call.Instance != "" {
+		given["instance"], _ = json.Marshal(call.Instance)
+		given["user"], _ = json.Marshal(call.User)
+		call.all = encodeArguments(given)
+	}
+	return call, nil
+}
+
+func isPlaceParam(name string) bool { return foldName(name) == "instance" || foldName(name) == "user" }
+
+func encodeArguments(given map[string]json.RawMessage) json.RawMessage {
+	raw, _ := json.Marshal(given) // the values were decoded as JSON
+	return raw
+}
+
+// runPlaced runs a placeable tool. In an instance, each has the power of run_shell: it can
+// replace any program, and no path is protected.
+func (c catalog) runPlaced(ctx context.Context, clients Clients, t tool, raw json.RawMessage) (*result, error) {
+	call, err := locate(ctx, clients, raw)
+	if err != nil {
+		return nil, err
+	}
+	if call.Instance != "" && !c.allowsInstances(t) {
+		return nil, origin.Refused(ctx, toolpolicy.Denied("work in the workspace: pass \"none\" as the instance", t.name+" in an instance"))
+	}
+	if p := c.policy(); p.NeedsApproval(t.name, t.like) || call.Instance != "" && p.NeedsApproval("run_shell", "") {
+		if err := approved(ctx, clients, t, call.rest, call.all); err != nil {
+			return nil, err
+		}
+	}
+	if call.Instance == "" {
+		return t.handler.run(ctx, clients, call.rest)
+	}
+	clients.Starter = instanceStarter{clients.Starter, call.place}
+	clients.Files = instanceFiles{clients.Files, instanceio.Files{API: skerryv1connect.NewInstanceFileServiceClient(clients.API.Connection()), Instance: call.Instance, User: call.User}}
+	r, err := t.handler.run(context.WithValue(ctx, placeKey{}, call.place), clients, call.rest)
+	if err != nil && call.byDefault {
+		err = cmp.Or(unusableDefault(ctx, clients, call.Instance), err)
+	}
+	return r, err
+}
+
+// allowsInstances refuses a token whose fixed parameters were meant for the workspace.
+func (c catalog) allowsInstances(t tool) bool {
+	p := c.policy()
+	for _, name := range []string{t.name, "run_shell"} {
+		fixed := slices.Collect(maps.Keys(p.Parameters(name)))
+		if slices.ContainsFunc(fixed, func(key string) bool {
+			return !isPlaceParam(key) && !strings.HasPrefix(key, "timeout") && key != "wait_ms"
+		}) {
+			return false
+		}
+		if name != t.name && slices.ContainsFunc(fixed, func(key string) bool {
+			return isPlaceParam(key) && string(p.Parameters(name)[key]) != string(p.Parameters(t.name)[key])
+		}) {
+			return false
+		}
+	}
+	return p.Allows("run_shell", "") && !p.LimitsCommands()
+}
+
+// unusableDefault returns an error if the agent's default instance does not run.
+func unusableDefault(ctx context.Context, c Clients, id string) error {
+	const leave = "return to the workspace: call agent_defaults with unset [\"instance\"]"
+	res, err := invoke(ctx, c.instances().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: id})
+	switch in := res.GetInstance(); {
+	case connect.CodeOf(err) == connect.CodeNotFound, in.GetState() == skerryv1.InstanceFailed:
+		return problem.New(connect.CodeNotFound, problem.NotFound, "start another with instance_start and pass its ID to agent_defaults, or "+leave,
+			"your default instance %s and its files no longer exist", id)
+	case in.GetState() == skerryv1.InstanceStopped, in.GetState() == skerryv1.InstancePaused:
+		return problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "continue with its files: call instance_change with operation resume, or "+leave,
+			"your default instance %s is %s", id, strings.TrimSuffix(in.State+": "+clipText(in.Detail, 200), ": "))
+	}
+	return nil
+}
+
+// instanceStarter starts commands in an instance.
+type instanceStarter struct {
+	Starter
+	in place
+}
+
+// RunShell implements Starter.
+func (s instanceStarter) RunShell(ctx context.Context, req *connect.Request[skerryv1.RunShellRequest]) (*connect.Response[skerryv1.RunShellResponse], error) {
+	req.Msg.Options.Instance, req.Msg.Options.User = s.in.Instance, s.in.User
+	return s.Starter.RunShell(ctx, req)
+}
+
+// RunCommand implements Starter.
+func (s instanceStarter) RunCommand(ctx context.Context, req *connect.Request[skerryv1.RunCommandRequest]) (*connect.Response[skerryv1.RunCommandResponse], error) {
+	req.Msg.Options.Instance, req.Msg.Options.User = s.in.Instance, s.in.User
+	return s.Starter.RunCommand(ctx, req)
+}
