@@ -22,6 +22,12 @@ var actions = map[string]func(v *visit) (any, error){
 		return call(v, v.api.executions.CancelExecution, &skerryv1.CancelExecutionRequest{
 			ExecutionId: v.PathValue("id"), Reason: "cancelled in the console by " + v.Token.GetSubject()})
 	},
+	"instances/{id}/stop": func(v *visit) (any, error) {
+		return call(v, v.api.instances.StopInstance, &skerryv1.StopInstanceRequest{InstanceId: v.PathValue("id"), Reason: "stopped in the console by " + v.Token.GetSubject()})
+	},
+	"instances/{id}/delete": func(v *visit) (any, error) {
+		return call(v, v.api.instances.DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: v.PathValue("id")})
+	},
 	"tokens/{id}/revoke": func(v *visit) (any, error) {
 		return call(v, v.api.tokens.RevokeToken, &skerryv1.RevokeTokenRequest{TokenId: v.PathValue("id")})
 	},

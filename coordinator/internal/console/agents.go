@@ -77,6 +77,8 @@ type agentData struct {
 	Children   int
 	Tokens     paged[*skerryv1.Token]
 	Workspaces []*skerryv1.Workspace
+	// Instances is nil if the visitor may not list them.
+	Instances *skerryv1.ListInstancesResponse
 }
 
 func agentPage(v *visit) (any, error) {
@@ -100,7 +102,7 @@ func agentPage(v *visit) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.Workspaces = workspaces.Workspaces
+	d.Workspaces, d.Instances = workspaces.Workspaces, newestInstances(v, name)
 	tokens, err := newestTokens(v)
 	if err != nil {
 		return nil, err

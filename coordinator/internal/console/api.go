@@ -19,6 +19,7 @@ type api struct {
 	environments rpc.EnvironmentServiceClient
 	executions   rpc.ExecutionServiceClient
 	files        rpc.FileServiceClient
+	instances    rpc.InstanceServiceClient
 	npu          rpc.NPUServiceClient
 	pools        rpc.PoolServiceClient
 	progress     rpc.ProgressServiceClient
@@ -41,6 +42,7 @@ func newAPI(calls http.Handler) *api {
 		environments: rpc.NewEnvironmentServiceClient(h, base),
 		executions:   rpc.NewExecutionServiceClient(h, base),
 		files:        rpc.NewFileServiceClient(h, base),
+		instances:    rpc.NewInstanceServiceClient(h, base),
 		npu:          rpc.NewNPUServiceClient(h, base),
 		pools:        rpc.NewPoolServiceClient(h, base),
 		progress:     rpc.NewProgressServiceClient(h, base),

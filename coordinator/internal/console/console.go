@@ -48,6 +48,7 @@ func New(calls http.Handler, log *slog.Logger) http.Handler {
 		"pools":             {"pools", poolsPage},
 		"queue":             {"queue", queuePage},
 		"queue/{id}":        {"queued", queuedPage},
+		"instances":         {"instances", instancesPage},
 		"agents":            {"agents", agentsPage},
 		"agents/{name}":     {"agent", agentPage},
 		"tokens":            {"tokens", tokensPage},

@@ -22,7 +22,7 @@ var functions = template.FuncMap{
 	"link": link, "text": visible, "clip": clip, "message": message, "tone": tone, "base": path.Base, "segment": url.PathEscape,
 	"size": humanize.IBytes, "join": strings.Join, "ended": skerryv1.Terminal, "hasPrefix": strings.HasPrefix,
 	"stamp": stamp, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
-	"agentState": agentState, "tokenState": tokenState, "cause": cause, "blocker": executionID.FindString,
+	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "blocker": executionID.FindString,
 	"list":    func(items ...any) []any { return items },
 	"command": func(c *skerryv1.Command) string { return mask.Command(c) },
 	"words":   func(s string) string { return strings.ReplaceAll(s, "_", " ") },
@@ -73,9 +73,9 @@ func tone(state string) string {
 	switch state {
 	case "up", "ok", "ready", "completed", "succeeded", "available", "approved", "free", "healthy", "created", "active", "valid", "reconnected", "launch_recovered":
 		return "good"
-	case "running", "building", "held", "in_progress", "restoring", "modified":
+	case "running", "starting", "building", "held", "in_progress", "restoring", "modified":
 		return "busy"
-	case "queued", "pending", "leaving", "cordoned", "draining", "drained", "reclaiming", "warning", "partial", "unreachable", "budget_exhausted", "disconnected":
+	case "queued", "pending", "paused", "leaving", "cordoned", "draining", "drained", "reclaiming", "warning", "partial", "unreachable", "budget_exhausted", "disconnected":
 		return "warn"
 	case "down", "failed", "lost", "unknown", "withdrawn", "alarm", "critical", "denied", "refused", "unhealthy", "needs_repair", "deleted", "launch_failing":
 		return "bad"

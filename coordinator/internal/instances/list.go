@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
@@ -42,6 +43,7 @@ func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*
 	}
 	ask := proto.CloneOf(req)
 	ask.Limit, ask.Runner = cmp.Or(req.GetLimit(), defaultPage), ""
+	ask.Agent, ask.Everybody = "", req.GetEverybody() && req.GetAgent() == ""
 	pages, missing, err := routing.FanOut(ctx, asked, !single, func(ctx context.Context, at *raftlogv1.Workspace) (*connect.Response[skerryv1.ListInstancesResponse], error) {
 		to, err := l.Router.Reach(at.GetAgent(), at.GetRunner(), "runner")
 		if err != nil {
@@ -58,6 +60,11 @@ func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*
 		more = more || page.Msg.GetNextPageToken() != ""
 	}
 	out.Instances, out.NextPageToken = routing.NewestPage(out.Instances, int(ask.GetLimit()), more)
+	for _, i := range out.Instances {
+		if req.GetEverybody() && i.GetSpec() != nil {
+			i.Spec.Env = nil
+		}
+	}
 	return out, nil
 }
 
@@ -67,6 +74,8 @@ func checkList(caller auth.Identity, req *skerryv1.ListInstancesRequest) error {
 	switch {
 	case req.GetEverybody() && caller.Role != skerryv1.RoleAdmin:
 		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit everybody, or use an admin token", "only an admin can list the instances of all agents")
+	case req.GetAgent() != "" && (!req.GetEverybody() || !input.NamePattern.MatchString(req.GetAgent())):
+		return problem.Invalid("agent", "set everybody and use a name from skerry agent list, or omit it", "is not an agent's name in an admin's list")
 	case req.GetLimit() > maxPage:
 		return problem.Limit("limit", "1000 instances", "request fewer and use nextPageToken")
 	case req.GetPageToken() != "" && badToken != nil:
@@ -79,17 +88,17 @@ func checkList(caller auth.Identity, req *skerryv1.ListInstancesRequest) error {
 
 // runners returns those that may have a matching instance. single says that the request names one.
 func (l Lister) runners(caller auth.Identity, req *skerryv1.ListInstancesRequest) (asked []*raftlogv1.Workspace, single bool, err error) {
-	view, named := l.Store.Read(), req.GetRunner()
+	view, named, agent := l.Store.Read(), req.GetRunner(), cmp.Or(req.GetAgent(), caller.Subject)
 	if named != "" && (view.Runner(named) != nil || view.Pool(named) == nil) {
-		return []*raftlogv1.Workspace{{Agent: caller.Subject, Runner: named}}, true, routing.CheckRunner(view, caller, named, "runner")
+		return []*raftlogv1.Workspace{{Agent: agent, Runner: named}}, true, routing.CheckRunner(view, caller, named, "runner")
 	}
 	for _, r := range view.Runners() {
 		name := r.GetName()
 		if r.GetStorageOnly() || !caller.Allows(name) || named != "" && view.Pilot(name).GetPool() != named {
 			continue
 		}
-		if census := l.Links.Census(name); census == nil || census.HasGuest(caller.Subject) || req.GetEverybody() && census.Report() != nil {
-			asked = append(asked, &raftlogv1.Workspace{Agent: caller.Subject, Runner: name})
+		if census := l.Links.Census(name); census == nil || census.HasGuest(agent) || req.GetEverybody() && req.GetAgent() == "" && census.Report() != nil {
+			asked = append(asked, &raftlogv1.Workspace{Agent: agent, Runner: name})
 		}
 	}
 	return asked, false, nil

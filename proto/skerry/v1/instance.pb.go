@@ -550,8 +550,10 @@ type ListInstancesRequest struct {
 	Everybody bool `protobuf:"varint,6,opt,name=everybody,proto3" json:"everybody,omitempty"`
 	// Only the instance that was started with this key.
 	IdempotencyKey string `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// With everybody: only those of this agent.
+	Agent         string `protobuf:"bytes,8,opt,name=agent,proto3" json:"agent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListInstancesRequest) Reset() {
@@ -629,6 +631,13 @@ func (x *ListInstancesRequest) GetEverybody() bool {
 func (x *ListInstancesRequest) GetIdempotencyKey() string {
 	if x != nil {
 		return x.IdempotencyKey
+	}
+	return ""
+}
+
+func (x *ListInstancesRequest) GetAgent() string {
+	if x != nil {
+		return x.Agent
 	}
 	return ""
 }
@@ -2214,7 +2223,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
 	"\b_wait_ms\"H\n" +
 	"\x15StartInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xc0\x02\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xd6\x02\n" +
 	"\x14ListInstancesRequest\x12C\n" +
 	"\x06labels\x18\x01 \x03(\v2+.skerry.v1.ListInstancesRequest.LabelsEntryR\x06labels\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -2223,7 +2232,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x1c\n" +
 	"\teverybody\x18\x06 \x01(\bR\teverybody\x12'\n" +
-	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x1a9\n" +
+	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12\x14\n" +
+	"\x05agent\x18\b \x01(\tR\x05agent\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb9\x01\n" +

@@ -12,7 +12,7 @@ import (
 )
 
 func quotaCommand(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "quota", Short: "Limit the hours and storage of projects and agents", Example: "  skerry quota list"}
+	c := &cobra.Command{Use: "quota", Short: "Limit the hours, storage and instances of projects and agents", Example: "  skerry quota list"}
 	return group(c, quotaSet(a), quotaUnset(a), &cobra.Command{
 		Use: "list", Short: "List quotas and their use", Example: "  skerry quota list", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -43,11 +43,12 @@ func quotaSet(a *app) *cobra.Command {
 	flags := c.Flags()
 	period := flags.String("period", "", "when the hours start again: day, week or month, in UTC (default month)")
 	cpu, memory := flags.Float64("cpu-hours", 0, "CPU hours per period"), flags.Float64("memory-gib-hours", 0, "GiB hours of memory per period")
-	devices, storage := flags.Float64("device-hours", 0, "device hours per period"), flags.Uint64("storage", 0, "bytes of workspaces and artifacts, such as 500GiB")
+	devices, storage := flags.Float64("device-hours", 0, "device hours per period"), flags.Uint64("storage", 0, "bytes of workspaces, artifacts and instances, such as 500GiB")
+	instances := flags.Uint32("instances", 0, "instances that are starting, running or paused")
 	choices(c, "period", "day", "week", "month")
 	return quotaChange(a, c, func(req *skerryv1.SetQuotaRequest, _ []string) {
 		q := req.Quota
-		q.Period, q.StorageBytes = *period, ifChanged(c, "storage", storage)
+		q.Period, q.StorageBytes, q.Instances = *period, ifChanged(c, "storage", storage), ifChanged(c, "instances", instances)
 		q.CpuHours, q.MemoryGibHours, q.DeviceHours = ifChanged(c, "cpu-hours", cpu), ifChanged(c, "memory-gib-hours", memory), ifChanged(c, "device-hours", devices)
 	})
 }
@@ -62,8 +63,8 @@ func ifChanged[T any](c *cobra.Command, flag string, value *T) *T {
 func quotaUnset(a *app) *cobra.Command {
 	return quotaChange(a, &cobra.Command{
 		Use: "unset LIMIT...", Short: "Remove limits", Args: cobra.MatchAll(cobra.MinimumNArgs(1), cobra.OnlyValidArgs),
-		Long:      "Remove limits: cpu-hours, memory-gib-hours, device-hours, storage or all.",
-		ValidArgs: []string{"cpu-hours", "memory-gib-hours", "device-hours", "storage", "all"},
+		Long:      "Remove limits: cpu-hours, memory-gib-hours, device-hours, storage, instances or all.",
+		ValidArgs: []string{"cpu-hours", "memory-gib-hours", "device-hours", "storage", "instances", "all"},
 		Example:   "  skerry quota unset storage --project genomics\n  skerry quota unset all --agent alice",
 	}, func(req *skerryv1.SetQuotaRequest, args []string) {
 		for _, name := range args {
@@ -74,15 +75,18 @@ func quotaUnset(a *app) *cobra.Command {
 
 func quotaRows(all ...*skerryv1.QuotaStatus) [][]string {
 	of := func(used float64, most *float64) string { return hours(used) + " / " + display.Measured(most, "%g") }
-	rows := [][]string{{"PROJECT", "AGENT", "PERIOD", "CPU HOURS", "MEMORY GiB HOURS", "DEVICE HOURS", "STORAGE", "RESETS", "EXCEEDED"}}
+	rows := [][]string{{"PROJECT", "AGENT", "PERIOD", "CPU HOURS", "MEMORY GiB HOURS", "DEVICE HOURS", "STORAGE", "RESETS", "EXCEEDED", "INSTANCES"}}
 	for _, s := range all {
-		q, u, storage := s.GetQuota(), s.GetUsed(), "-"
+		q, u, storage, instances := s.GetQuota(), s.GetUsed(), "-", "-"
+		if q.Instances != nil {
+			instances = fmt.Sprint(q.GetInstances())
+		}
 		if q.StorageBytes != nil {
 			storage = display.Size(q.GetStorageBytes())
 		}
 		rows = append(rows, []string{display.OrDash(q.Project), display.OrDash(q.Agent), q.Period, of(u.GetCpuHours(), q.CpuHours),
 			of(u.GetMemoryGibHours(), q.MemoryGibHours), of(u.GetDeviceHours(), q.DeviceHours), fmt.Sprint(display.Size(u.GetStorageBytes()), " / ", storage),
-			display.Stamp(s.Resets), display.OrDash(strings.Join(s.Exceeded, ","))})
+			display.Stamp(s.Resets), display.OrDash(strings.Join(s.Exceeded, ",")), fmt.Sprint(u.GetInstances(), " / ", instances)})
 	}
 	return rows
 }

@@ -62,6 +62,10 @@ func runnerNote(r *skerryv1.Runner) string {
 	for _, d := range r.GetDevices() {
 		notes = append(notes, fmt.Sprintf("%s: %d of %d free", d.GetKind(), d.GetFree(), d.GetCount()))
 	}
+	if i := r.GetInstances(); i.GetLive()+i.GetStopped() > 0 {
+		notes = append(notes, fmt.Sprintf("instances: %d of %d, %d stopped (%s)", i.GetLive(), i.GetMax(), i.GetStopped(),
+			strings.Join(strings.Fields(i.GetArchitecture()+" "+i.GetRootMode()+" "+i.GetLayer()), ", ")))
+	}
 	if text := display.RunnerWarning(r); text != "" {
 		notes = append(notes, text)
 	}

@@ -60,6 +60,8 @@ func RunnerWarning(r *skerryv1.Runner) string {
 	case d.GetMigration() != nil:
 		m := d.GetMigration()
 		notes = append(notes, fmt.Sprintf("%d of %d workspaces and %d artifact versions left to move", m.GetWorkspacesLeft(), m.GetWorkspaces(), m.GetArtifactsLeft()))
+	case d.GetInstances() > 0:
+		notes = append(notes, fmt.Sprintf("%d executions and %d instances until %s", d.GetRemaining(), d.GetInstances(), Stamp(d.GetDeadline())))
 	default:
 		notes = append(notes, fmt.Sprintf("%d executions until %s", d.GetRemaining(), Stamp(d.GetDeadline())))
 	}

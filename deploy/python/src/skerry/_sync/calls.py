@@ -1547,6 +1547,7 @@ class InstanceService:
         page_token: str = "",
         everybody: bool = False,
         idempotency_key: str = "",
+        agent: str = "",
     ) -> m.ListInstancesResponse:
         """ListInstances lists the agent's instances on all runners, newest first.
 
@@ -1556,6 +1557,7 @@ class InstanceService:
         limit: 1..1000; 0: 100.
         everybody: Those of all agents, without their variables. For admins.
         idempotency_key: Only the instance that was started with this key.
+        agent: With everybody: only those of this agent.
         """
         return self._link.call(
             "skerry.v1.InstanceService/ListInstances",
@@ -1567,6 +1569,7 @@ class InstanceService:
                 "pageToken": page_token or None,
                 "everybody": everybody or None,
                 "idempotencyKey": idempotency_key or None,
+                "agent": agent or None,
             },
             m.ListInstancesResponse,
         )

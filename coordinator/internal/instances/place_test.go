@@ -1,0 +1,100 @@
+package instances
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/coordinator/placement"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func TestPlace(t *testing.T) {
+	on := func(runner, architecture string, pullable bool) Location {
+		return Location{Image: &skerryv1.Image{Architecture: architecture}, Holders: map[string]string{runner: architecture}, Pullable: pullable}
+	}
+	zone, err := placement.ParseCondition("zone=b")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		change       func(a, b *host, n *need)
+		able, unable string
+		why          string
+	}{
+		"by name":         {func(_, _ *host, _ *need) {}, "a b", "", ""},
+		"fewer instances": {func(a, _ *host, _ *need) { a.live, a.memoryFree = 1, 9 }, "b a", "", ""},
+		"more memory":     {func(_, b *host, _ *need) { b.memoryFree = 9 }, "b a", "", ""},
+		"has the image":   {func(_, b *host, n *need) { b.live, n.image = 5, on("b", "amd64", true) }, "b a", "", ""},
+		"full":            {func(_, b *host, n *need) { b.live, n.image = 10, on("b", "amd64", true) }, "a b", "", ""},
+		"own image":       {func(_, _ *host, n *need) { n.image = on("b", "amd64", false) }, "b", "", "does not have the image"},
+		"copied image":    {func(_, _ *host, n *need) { n.image, n.copies = on("b", "amd64", false), true }, "b a", "", ""},
+		"architecture": {func(a, _ *host, n *need) {
+			a.report.Summary.Architecture, n.image, n.copies = "arm64", on("c", "amd64", false), true
+		}, "b", "", "it is arm64, and the image is for amd64"},
+		"known architecture of a tag": {func(a, _ *host, n *need) { a.report.Summary.Architecture, n.image = "arm64", on("c", "amd64", true) }, "b", "", ""},
+		"other architecture of a tag": {func(_, _ *host, n *need) { n.image = on("c", "arm64", true) }, "a b", "", ""},
+		"selector": {func(_, b *host, n *need) {
+			b.Labels, n.Selector = map[string]string{"zone": "b"}, []placement.Condition{zone}
+		}, "b", "", "zone"},
+		"devices": {func(_, b *host, n *need) {
+			b.Devices, n.NPU = map[string]placement.Devices{skerryv1.DeviceNPU: {Count: 2}}, 2
+		}, "b", "", "0 NPUs"},
+		"volume": {func(_, b *host, n *need) { b.Volumes, n.Needs.Volumes = []string{"v"}, []string{"v"} }, "b", "a", "lacks the volumes v"},
+		"public network": {func(a, b *host, n *need) {
+			a.report.Networks, b.report.PublicNetworks, n.network = []string{"web"}, []string{"web"}, "web"
+		}, "b", "a", "no network policy"},
+		"granted network": {func(_, b *host, n *need) { b.report.Networks, n.network, n.granted = []string{"web"}, "web", true }, "b", "a", "no network policy"},
+		"no bubblewrap":   {func(a, _ *host, _ *need) { a.report.Summary.Problem = "no bubblewrap" }, "b", "a", "no bubblewrap"},
+		"old":             {func(a, _ *host, _ *need) { a.report = nil }, "b", "a", "too old"},
+		"cordoned":        {func(a, _ *host, _ *need) { a.Schedule = skerryv1.RunnerCordoned }, "b", "", "cordoned"},
+		"draining":        {func(a, _ *host, _ *need) { a.Schedule = skerryv1.RunnerDraining }, "b", "", "draining"},
+		"down":            {func(a, _ *host, _ *need) { a.Up = false }, "b", "", "not connected"},
+		"out of scope":    {func(_, _ *host, n *need) { n.Scope = []string{"b"} }, "b", "", ""},
+		"has a workspace": {func(a, _ *host, _ *need) { a.Occupied = true }, "a b", "", ""},
+		"pilot":           {func(a, _ *host, n *need) { a.Pilot, a.pooled, n.image = true, true, on("a", "amd64", true) }, "b a", "", ""},
+		"pilot with a snapshot": {func(_, b *host, n *need) {
+			b.Pilot, b.pooled, n.image, n.copies = true, true, on("b", "amd64", false), true
+		}, "b a", "", ""},
+		"pilots fill": {func(a, b *host, _ *need) { a.pooled, b.pooled, b.live = true, true, 3 }, "b a", "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			hosts, n := make([]host, 2), need{}
+			for i, name := range []string{"a", "b"} {
+				hosts[i] = host{Runner: placement.Runner{Name: name, Up: true}, report: &skerryv1.InstanceReport{Summary: &skerryv1.RunnerInstances{Architecture: "amd64", Max: 10}}}
+			}
+			c.change(&hosts[0], &hosts[1], &n)
+			for range 2 {
+				slices.Reverse(hosts)
+				d := place(hosts, n)
+				if names(d.able) != c.able || names(d.unable) != c.unable || (c.why == "") != (len(d.rejected) == 0) || c.why != "" && !strings.Contains(d.rejected[0].Message, c.why) {
+					t.Errorf("able %q, unable %q, rejected %v", names(d.able), names(d.unable), d.rejected)
+				}
+			}
+		})
+	}
+}
+
+func names(hosts []host) string {
+	var out []string
+	for _, h := range hosts {
+		out = append(out, h.Name)
+	}
+	return strings.Join(out, " ")
+}
+
+func TestANameMeansTheAgentsNewestImage(t *testing.T) {
+	image := func(id, agent string, day int64) *skerryv1.Image {
+		return &skerryv1.Image{Id: id, Agent: agent, Created: timestamppb.New(time.Unix(day*86400, 0))}
+	}
+	at := locationOf("base", []copyOf{{"a", image("old", "ann", 1)}, {"b", image("public", "", 9)}, {"c", image("new", "ann", 2)}, {"d", nil}, {"e", image("new", "ann", 2)}})
+	if _, stale := at.Holders["a"]; at.Image.GetId() != "new" || at.Pullable || len(at.Holders) != 2 || stale {
+		t.Errorf("got %+v", at)
+	}
+	if at := locationOf("sha256:1", []copyOf{{"a", image("sha256:1", "", 1)}}); at.Pullable {
+		t.Error("no registry knows an ID")
+	}
+}
