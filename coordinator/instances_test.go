@@ -303,8 +303,8 @@ func TestQuotaOfInstances(t *testing.T) {
 	ann.start(&startRequest{})
 	wantProblem(t, ann.resume(first), problem.QuotaExceeded, "")
 	k.until("the quota shows its use", func() bool {
-		_, body := k.post(rpc.UsageServiceListQuotasProcedure, parent, `{}`)
-		return strings.Contains(strings.ReplaceAll(body, " ", ""), `"used":{"instances":5}`)
+		res, err := rpc.NewUsageServiceClient(bearer{k.h2, parent}, k.url).ListQuotas(t.Context(), connect.NewRequest(&skerryv1.ListQuotasRequest{}))
+		return must[skerryv1.ListQuotasResponse](t)(res, err).GetQuotas()[0].GetUsed().GetInstances() == 5
 	})
 }
 
