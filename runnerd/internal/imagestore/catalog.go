@@ -1,0 +1,261 @@
+package imagestore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"skerry.internal/cas"
+	"skerry.internal/proto/problem"
+)
+
+const maxNames = 1000
+
+// nameKey is a normalized name among one owner's images.
+type nameKey struct{ agent, name string }
+
+// catalog indexes the pinned images. A change is durable before it is visible.
+type catalog struct {
+	store *cas.Store
+	holds *holds
+	// writing is held for a whole change, and mu only while the maps are used.
+	writing sync.Mutex
+
+	mu     sync.Mutex
+	images map[string]map[string]*image // by ID and owner
+	names  map[nameKey]*image
+}
+
+func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.Logger) (*catalog, error) {
+	c := &catalog{store: store, holds: holds, images: map[string]map[string]*image{}, names: map[nameKey]*image{}}
+	pins, err := store.Pinned(ctx)
+	for _, p := range pins {
+		if p.Lease || !strings.HasPrefix(p.Name, pinPrefix) {
+			continue
+		}
+		img, err := readImage(ctx, store, p.Tree)
+		if err != nil {
+			log.ErrorContext(ctx, "a stored image is unreadable", "pin", p.Name, "err", err)
+			continue
+		}
+		c.index(img)
+	}
+	// A crash can leave a name on the image that had it before.
+	for _, img := range c.all() {
+		if err := c.dropMovedNames(ctx, img); err != nil {
+			log.WarnContext(ctx, "an image keeps an old name", "image", img.id, "err", err)
+		}
+	}
+	return c, errors.Join(err, ctx.Err())
+}
+
+// index makes img visible, and returns the images whose names it took.
+func (c *catalog) index(img *image) (losers []*image) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unindex(img)
+	if c.images[img.id] == nil {
+		c.images[img.id] = map[string]*image{}
+	}
+	c.images[img.id][img.Agent] = img
+	for text, n := range img.Names {
+		key := nameKey{img.Agent, text}
+		other := c.names[key]
+		if other != nil && other.Names[text].Given.After(n.Given) {
+			continue
+		}
+		if c.names[key] = img; other != nil && !slices.Contains(losers, other) {
+			losers = append(losers, other)
+		}
+	}
+	return losers
+}
+
+// unindex removes the owner's copy of img. The caller holds mu.
+func (c *catalog) unindex(img *image) {
+	old := c.images[img.id][img.Agent]
+	if old == nil {
+		return
+	}
+	for text := range old.Names {
+		if key := (nameKey{old.Agent, text}); c.names[key] == old {
+			delete(c.names, key)
+		}
+	}
+	if delete(c.images[img.id], img.Agent); len(c.images[img.id]) == 0 {
+		delete(c.images, img.id)
+	}
+}
+
+func (c *catalog) all() (images []*image) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, owners := range c.images {
+		images = slices.AppendSeq(images, maps.Values(owners))
+	}
+	return images
+}
+
+// owned returns an owner's image, even a deleted one, or nil.
+func (c *catalog) owned(agent string, r ref) *image {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lookup(agent, r)
+}
+
+func (c *catalog) lookup(agent string, r ref) *image {
+	if r.id != "" {
+		return c.images[r.id][agent]
+	}
+	return c.names[nameKey{agent, r.named.String()}]
+}
+
+// find returns the image that an agent means, or nil. The agent's own comes before a
+// registry's. If holder is not empty, it holds the image.
+func (c *catalog) find(agent string, r ref, holder string) *image {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, owner := range [...]string{agent, ""} {
+		if img := c.lookup(owner, r); img != nil && !img.Deleted {
+			return c.held(img, holder)
+		}
+	}
+	return nil
+}
+
+// byID is find for any owner's image, even a deleted one. It prefers a registry's.
+func (c *catalog) byID(id, holder string) *image {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if owners := c.images[id]; len(owners) > 0 {
+		return c.held(owners[slices.Min(slices.Collect(maps.Keys(owners)))], holder)
+	}
+	return nil
+}
+
+func (c *catalog) held(img *image, holder string) *image {
+	if holder != "" {
+		c.holds.add(holder, img.id)
+		img.touch()
+	}
+	return img
+}
+
+// touch marks the images with these IDs as used.
+func (c *catalog) touch(ids []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range ids {
+		for _, img := range c.images[id] {
+			img.touch()
+		}
+	}
+}
+
+// add stores an image, or adds its names to the owner's copy. A name belongs to the image
+// that got it last.
+func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	next := img.edited()
+	clear(next.Names)
+	if old := c.owned(img.Agent, ref{id: img.id}); old != nil {
+		next.record, next.used = old.edited().record, old.used
+	}
+	next.Deleted = false
+	next.touch()
+	c.mu.Lock()
+	for text, n := range img.Names {
+		if other := c.names[nameKey{img.Agent, text}]; other == nil || !other.Names[text].Given.After(n.Given) {
+			next.Names[text] = n
+		}
+	}
+	c.mu.Unlock()
+	if len(next.Names) > maxNames {
+		return nil, problem.Limit("name", fmt.Sprint(maxNames, " names of one image"), "delete a name first")
+	}
+	return next, c.write(ctx, next)
+}
+
+func (c *catalog) write(ctx context.Context, img *image) error {
+	if err := img.save(ctx, c.store); err != nil {
+		return err
+	}
+	var errs []error
+	for _, loser := range c.index(img) {
+		errs = append(errs, c.dropMovedNames(context.WithoutCancel(ctx), loser))
+	}
+	return errors.Join(errs...)
+}
+
+func (c *catalog) dropMovedNames(ctx context.Context, img *image) error {
+	next := img.edited()
+	c.mu.Lock()
+	maps.DeleteFunc(next.Names, func(text string, _ name) bool { return c.names[nameKey{img.Agent, text}] != img })
+	c.mu.Unlock()
+	if len(next.Names) == len(img.Names) {
+		return nil
+	}
+	return c.write(ctx, next)
+}
+
+// delete removes a name, and the image with its last name or for an ID. An image in use stays hidden.
+func (c *catalog) delete(ctx context.Context, agent string, r ref) error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	img := c.owned(agent, r)
+	if img == nil {
+		return nil
+	}
+	next := img.edited()
+	if r.id != "" {
+		clear(next.Names)
+	} else {
+		delete(next.Names, r.named.String())
+	}
+	if next.Deleted = len(next.Names) == 0; next.Deleted {
+		if dropped, err := c.unpin(ctx, img); dropped || err != nil {
+			return err
+		}
+	}
+	return c.write(ctx, next)
+}
+
+// evict removes an image unless it is held or has changed.
+func (c *catalog) evict(ctx context.Context, img *image) (bool, error) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	return c.unpin(ctx, img)
+}
+
+func (c *catalog) unpin(ctx context.Context, img *image) (bool, error) {
+	c.mu.Lock()
+	free := c.images[img.id][img.Agent] == img && (!c.holds.has(img.id) || len(c.images[img.id]) > 1)
+	if free {
+		c.unindex(img)
+	}
+	c.mu.Unlock()
+	if !free {
+		return false, nil
+	}
+	if err := c.store.Unpin(ctx, img.pin()); err != nil && !errors.Is(err, cas.ErrNotFound) {
+		c.index(img)
+		return false, err
+	}
+	return true, nil
+}
+
+// saveUse writes an image's last use, so that it is known after a restart.
+func (c *catalog) saveUse(ctx context.Context, img *image) error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	if c.owned(img.Agent, ref{id: img.id}) != img {
+		return nil
+	}
+	return c.write(ctx, img.edited())
+}

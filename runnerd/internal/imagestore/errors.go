@@ -1,0 +1,62 @@
+package imagestore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/cas"
+	"skerry.internal/internal/layer"
+	"skerry.internal/proto/problem"
+)
+
+const fieldImage = "image"
+
+// invalid is a fault of an image's content. Its text is safe to show.
+type invalid string
+
+func (e invalid) Error() string { return string(e) }
+
+func invalidf(format string, args ...any) error { return invalid(fmt.Sprintf(format, args...)) }
+
+func notStored(field, ref string) error {
+	e := problem.Missing(field, "there is no image %.200q", ref)
+	e.Remedy = "see skerry image list"
+	return e
+}
+
+func tooLarge(limit int64, unit, key string) *problem.Error {
+	return problem.Limit("", fmt.Sprintf("%d %s (images.%s)", limit, unit, key), "use a smaller image, or ask the operator to raise the limit")
+}
+
+// explain turns a failure into an error for the caller, without a host path.
+func explain(field string, err error) error {
+	var typed *problem.Error
+	var content invalid
+	var helper *layer.Error
+	var errno syscall.Errno
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &typed):
+		return typed
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		return err
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		e := problem.Limit("", "disk space of the runner", "free space on the runner, then try again").Retry().Because(err)
+		e.Message = "the runner's disk is full"
+		return e
+	case errors.Is(err, cas.ErrCorrupt), errors.Is(err, cas.ErrNotFound):
+		return problem.New(connect.CodeDataLoss, problem.StoreFailed, "pull, upload or build the image again", "the stored image is damaged").Because(err)
+	case errors.As(err, &content):
+		return problem.Invalid(field, "build or save the image again", "is not a usable image: %s", content)
+	case errors.As(err, &helper) && !errors.Is(err, syscall.EIO):
+		return problem.Invalid(field, "correct or remove that entry", "a layer cannot be used: %s", helper.Text)
+	case errors.As(err, &errno):
+		return problem.New(connect.CodeInternal, problem.StoreFailed, "see the runner's log", "the image cannot be stored: %v", errno).Because(err)
+	}
+	return problem.New(connect.CodeInternal, problem.Internal, "see the runner's log", "the image cannot be stored").Because(err)
+}

@@ -1,0 +1,143 @@
+package imagestore
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/opencontainers/go-digest"
+)
+
+const (
+	maintainEvery = 30 * time.Second
+	// grace protects an image between its snapshot or copy and its first use.
+	grace = 5 * time.Minute
+	// saveUseAfter is how stale the stored time of last use may be.
+	saveUseAfter = time.Hour
+)
+
+// Start begins eviction. All images in use must be held by then.
+func (s *Store) Start() {
+	s.tasks.Go(func() {
+		tick := time.NewTicker(maintainEvery)
+		defer tick.Stop()
+		for {
+			select {
+			case <-s.life.Done():
+				return
+			case <-tick.C:
+			}
+			if err := errors.Join(s.evict(s.life, time.Now()), s.trees.sync()); err != nil && s.life.Err() == nil {
+				s.log.Error("image eviction failed", "err", err)
+			}
+		}
+	})
+}
+
+// census is what the images need at one moment.
+type census struct {
+	// images are sorted by last use, oldest first.
+	images []*image
+	// users counts the images that keep each blob, and unpackers those that keep its tree.
+	users, unpackers map[digest.Digest]int
+	// trees has the directories that were made of each layer or image.
+	trees map[digest.Digest][]string
+	sizes map[string]int64
+	// cached is the size of what can be evicted.
+	cached int64
+}
+
+func (s *Store) census() *census {
+	c := &census{users: map[digest.Digest]int{}, unpackers: map[digest.Digest]int{}, trees: map[digest.Digest][]string{}, sizes: map[string]int64{}}
+	for dir, t := range s.trees.all() {
+		subject := digest.Digest(t.subject())
+		if c.trees[subject], c.sizes[dir] = append(c.trees[subject], dir), t.Size.Bytes; !s.holds.has(t.subject()) {
+			c.cached += t.Size.Bytes
+		}
+	}
+	c.images = s.catalog.all()
+	slices.SortFunc(c.images, func(a, b *image) int { return a.lastUsed().Compare(b.lastUsed()) })
+	loose, kept := map[digest.Digest]int64{}, map[digest.Digest]bool{}
+	for _, img := range c.images {
+		keep := !img.evictable() || s.holds.has(img.id)
+		for d, blob := range img.blobs {
+			c.users[d]++
+			c.unpackers[d]++
+			loose[d], kept[d] = blob.Size, kept[d] || keep
+		}
+	}
+	for d, size := range loose {
+		if !kept[d] {
+			c.cached += size
+		}
+	}
+	return c
+}
+
+// evict removes what is deleted or too old, and then the least recently used while the cache
+// is over its limit or the disk is low. An agent's named image loses only its unpacked trees.
+func (s *Store) evict(ctx context.Context, now time.Time) error {
+	errs := []error{s.removeOrphans(ctx)}
+	c, limits := s.census(), s.cfg.Settings()
+	for _, img := range c.images {
+		if s.holds.has(img.id) {
+			img.touch()
+		}
+		idle := now.Sub(img.lastUsed())
+		switch {
+		case s.holds.has(img.id):
+		case img.Deleted, limits.EvictAfter > 0 && idle > limits.EvictAfter,
+			idle > grace && (limits.CacheBytes > 0 && c.cached > limits.CacheBytes || s.cfg.LowOnSpace(ctx)):
+			errs = append(errs, s.evictImage(ctx, c, img), s.trees.emptyTrash(ctx))
+		}
+		if img.lastUsed().Sub(img.Used) > saveUseAfter {
+			errs = append(errs, s.catalog.saveUse(ctx, img))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Store) evictImage(ctx context.Context, c *census, img *image) (err error) {
+	dropped := false
+	if img.evictable() {
+		if dropped, err = s.catalog.evict(ctx, img); !dropped {
+			return err
+		}
+		s.metrics.evictions.WithLabelValues("image").Inc()
+	}
+	for d, blob := range img.blobs {
+		if dropped {
+			if c.users[d]--; c.users[d] == 0 {
+				c.cached -= blob.Size
+			}
+		}
+		if c.unpackers[d]--; c.unpackers[d] == 0 {
+			err = errors.Join(err, s.evictTrees(c, d))
+		}
+	}
+	return err
+}
+
+func (s *Store) evictTrees(c *census, subject digest.Digest) error {
+	for _, dir := range c.trees[subject] {
+		if gone, err := s.trees.evict(dir); err != nil {
+			return err
+		} else if gone {
+			c.cached -= c.sizes[dir]
+			s.metrics.evictions.WithLabelValues("tree").Inc()
+		}
+	}
+	return nil
+}
+
+// removeOrphans removes the trees that belong to no image.
+func (s *Store) removeOrphans(ctx context.Context) (err error) {
+	c := s.census()
+	for subject := range c.trees {
+		if c.users[subject] == 0 {
+			err = errors.Join(err, s.evictTrees(c, subject))
+		}
+	}
+	return errors.Join(err, s.trees.emptyTrash(ctx))
+}

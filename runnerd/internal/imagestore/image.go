@@ -1,0 +1,235 @@
+package imagestore
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/cas"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// An image's tree has each blob under the hex digits of its digest, and its record.
+const (
+	pinPrefix  = "image:"
+	recordName = "record.json"
+)
+
+// record is what a runner knows of an image besides its blobs.
+type record struct {
+	Manifest digest.Digest `json:"manifest"`
+	// Agent is empty for an image from a registry.
+	Agent    string    `json:"agent,omitempty"`
+	Parent   string    `json:"parent,omitempty"`
+	OwnBytes int64     `json:"ownBytes"`
+	Created  time.Time `json:"created"`
+	// Used is the last use when the record was written.
+	Used time.Time `json:"used"`
+	// Names are keyed by their normalized form.
+	Names map[string]name `json:"names,omitempty"`
+	// Deleted hides an image that an instance still uses.
+	Deleted bool `json:"deleted,omitempty"`
+}
+
+type name struct {
+	Text  string    `json:"text"`
+	Given time.Time `json:"given"`
+	// Cache: the name does not keep the image from eviction.
+	Cache bool `json:"cache,omitempty"`
+}
+
+// image is one owner's copy of an image. Only used changes after it is in the catalog.
+type image struct {
+	record
+	id   string
+	tree cas.Digest
+	// blobs has the manifest, the configuration and the layers.
+	blobs map[digest.Digest]cas.Entry
+	// layers are to be mounted, the top one first.
+	layers []digest.Digest
+	// fixed has the fields of the API's message that follow from the blobs.
+	fixed *skerryv1.Image
+	used  *atomic.Int64
+}
+
+func newImage(c contents, blobs map[digest.Digest]cas.Entry, r record) (*image, error) {
+	r.Manifest = digest.FromBytes(c.rawManifest)
+	img := &image{record: r, id: string(r.Manifest), blobs: map[digest.Digest]cas.Entry{}, used: new(atomic.Int64)}
+	img.used.Store(r.Used.UnixNano())
+	img.fixed = &skerryv1.Image{Id: img.id, Architecture: c.config.Architecture, Config: configOf(c.config.Config), HostSystem: c.manifest.Annotations[hostSystemKey] != ""}
+	for _, i := range c.manifest.stack() {
+		d := c.manifest.Layers[i].Digest
+		img.layers, img.fixed.SizeBytes = append(img.layers, d), img.fixed.SizeBytes+uint64(blobs[d].Size)
+	}
+	for _, d := range append([]digest.Digest{r.Manifest, c.manifest.Config.Digest}, img.layers...) {
+		blob, ok := blobs[d]
+		if !ok {
+			return nil, invalidf("the blob %s is missing", d)
+		}
+		img.blobs[d] = blob
+	}
+	if r.Parent == "" {
+		img.OwnBytes = int64(img.fixed.SizeBytes)
+	}
+	return img, nil
+}
+
+// putImage stores the documents of an image whose layers are in blobs. The caller keeps a
+// session open until the image is in the catalog.
+func putImage(ctx context.Context, store *cas.Store, c contents, blobs map[digest.Digest]cas.Entry, r record) (*image, error) {
+	blobs = maps.Clone(blobs)
+	for _, raw := range [][]byte{c.rawManifest, c.rawConfig} {
+		blob, err := store.PutFile(ctx, bytes.NewReader(raw))
+		if err != nil {
+			return nil, err
+		}
+		blobs[digestOf(blob)] = blob
+	}
+	r.Created = time.Now()
+	r.Used = r.Created
+	return newImage(c, blobs, r)
+}
+
+func digestOf(blob cas.Entry) digest.Digest { return digest.Digest(blob.Digest.String()) }
+
+func (img *image) pin() string { return pinPrefix + img.Manifest.Encoded() + ":" + img.Agent }
+
+// save pins the image's tree with its current record.
+func (img *image) save(ctx context.Context, store *cas.Store) error {
+	session, err := store.NewSession(ctx)
+	if err != nil {
+		return err
+	}
+	defer session.End()
+	img.Used = img.lastUsed()
+	data, err := json.Marshal(img.record)
+	if err != nil {
+		return err
+	}
+	last, err := store.PutFile(ctx, bytes.NewReader(data))
+	if err != nil {
+		return err
+	}
+	dir := &cas.Directory{Root: true}
+	add := func(name string, e cas.Entry) {
+		dir.Entries = append(dir.Entries, cas.Entry{Name: name, Type: cas.TypeFile, Mode: 0o444, Size: e.Size, Digest: e.Digest, Chunks: e.Chunks})
+	}
+	for _, d := range slices.Sorted(maps.Keys(img.blobs)) {
+		add(d.Encoded(), img.blobs[d])
+	}
+	add(recordName, last)
+	if img.tree, err = store.PutDirectory(ctx, dir); err != nil {
+		return err
+	}
+	return store.Pin(ctx, img.pin(), img.tree)
+}
+
+// readImage reads an image's tree, which may come from another runner.
+func readImage(ctx context.Context, store *cas.Store, tree cas.Digest) (*image, error) {
+	dir, err := store.ReadDir(ctx, tree)
+	if err != nil {
+		return nil, err
+	}
+	var r record
+	blobs := map[digest.Digest]cas.Entry{}
+	for _, e := range dir.Entries {
+		if e.Name != recordName {
+			blobs[digestOf(e)] = e
+			continue
+		}
+		data, err := readBlob(ctx, store, e, "record")
+		if err != nil {
+			return nil, err
+		}
+		if err := decode(data, "record", &r); err != nil {
+			return nil, err
+		}
+	}
+	c, err := readContents(ctx, store, blobs, r.Manifest)
+	if err != nil {
+		return nil, err
+	}
+	img, err := newImage(c, blobs, r)
+	if err == nil {
+		img.tree = tree
+	}
+	return img, err
+}
+
+func readContents(ctx context.Context, store *cas.Store, blobs map[digest.Digest]cas.Entry, manifest digest.Digest) (contents, error) {
+	fetch := blobFetcher(ctx, store, blobs)
+	raw, err := fetch.verified(ocispec.Descriptor{Digest: manifest}, "manifest")
+	if err != nil {
+		return contents{}, err
+	}
+	return resolve(raw, fetch)
+}
+
+// blobFetcher reads only blobs, never another object of the store that has the same digest.
+func blobFetcher(ctx context.Context, store *cas.Store, blobs map[digest.Digest]cas.Entry) fetcher {
+	return func(d ocispec.Descriptor, what string) ([]byte, error) {
+		blob, ok := blobs[d.Digest]
+		if !ok {
+			return nil, invalidf("its %s %s is missing", what, d.Digest)
+		}
+		return readBlob(ctx, store, blob, what)
+	}
+}
+
+func readBlob(ctx context.Context, store *cas.Store, blob cas.Entry, what string) ([]byte, error) {
+	file, err := store.OpenFile(ctx, blob)
+	if err != nil {
+		return nil, fmt.Errorf("open the %s: %w", what, err)
+	}
+	defer file.Close()
+	return readDocument(file, what)
+}
+
+func (img *image) lastUsed() time.Time { return time.Unix(0, img.used.Load()) }
+
+func (img *image) touch() { img.used.Store(time.Now().UnixNano()) }
+
+// edited returns a copy whose record can be changed.
+func (img *image) edited() *image {
+	next := *img
+	next.Names = map[string]name{}
+	maps.Copy(next.Names, img.Names)
+	return &next
+}
+
+// evictable is false for an image that an agent has named.
+func (img *image) evictable() bool {
+	return img.Agent == "" || !slices.ContainsFunc(slices.Collect(maps.Values(img.Names)), func(n name) bool { return !n.Cache })
+}
+
+func (img *image) stored() *skerryv1.StoredImage {
+	m := proto.CloneOf(img.fixed)
+	m.Agent, m.Parent, m.OwnBytes = img.Agent, img.Parent, uint64(img.OwnBytes)
+	m.Created, m.LastUsed = timestamppb.New(img.Created), timestamppb.New(img.lastUsed())
+	out := &skerryv1.StoredImage{Image: m, Tree: img.tree.String()}
+	for _, n := range slices.SortedFunc(maps.Values(img.Names), func(a, b name) int { return strings.Compare(a.Text, b.Text) }) {
+		m.Names, out.Named = append(m.Names, n.Text), append(out.Named, timestamppb.New(n.Given))
+	}
+	return out
+}
+
+func (img *image) message() *skerryv1.Image { return img.stored().GetImage() }
+
+// names returns the names of a new image: r, or none if that is empty.
+func (r ref) names(cache bool) map[string]name {
+	if r.named == nil {
+		return nil
+	}
+	return map[string]name{r.named.String(): {Text: r.text, Given: time.Now(), Cache: cache}}
+}

@@ -1,0 +1,243 @@
+package imagestore
+
+import (
+	"encoding/json"
+	"io"
+	"runtime"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skerry.internal/cas"
+	"skerry.internal/internal/decodelimit"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	maxDocumentBytes = 4 << 20
+	// maxConfigBytes limits the part of a configuration that is kept in memory and listed.
+	maxConfigBytes = 256 << 10
+	maxLayers      = 128
+	maxNameBytes   = 512
+	maxIndexDepth  = 4
+
+	// hostSystemKey marks the manifest of a snapshot that has only HOME and /tmp. Such an
+	// image is trusted to have directories there, so only Commit makes one.
+	hostSystemKey = "internal.skerry.host-system"
+	// snapshotKey marks a layer that Commit made, and may squash.
+	snapshotKey = "internal.skerry.snapshot"
+)
+
+var documentLimits = decodelimit.Limits{Depth: 100, Items: 20_000}
+
+// document is an image's manifest, or an index of manifests. Docker's have the same fields.
+type document struct {
+	SchemaVersion int                  `json:"schemaVersion"`
+	MediaType     string               `json:"mediaType,omitempty"`
+	Config        ocispec.Descriptor   `json:"config"`
+	Layers        []ocispec.Descriptor `json:"layers"`
+	Manifests     []ocispec.Descriptor `json:"manifests,omitempty"`
+	Annotations   map[string]string    `json:"annotations,omitempty"`
+}
+
+// contents is a checked manifest with its configuration.
+type contents struct {
+	manifest               document
+	config                 ocispec.Image
+	rawManifest, rawConfig []byte
+}
+
+// readDocument reads a manifest, an index or a configuration.
+func readDocument(r io.Reader, what string) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(r, maxDocumentBytes+1))
+	if len(data) > maxDocumentBytes {
+		return nil, invalidf("its %s is larger than 4 MiB", what)
+	}
+	return data, err
+}
+
+func decode(data []byte, what string, into any) error {
+	if err := documentLimits.JSON(data); err != nil {
+		return invalidf("its %s is over the limit of %s", what, err.Limit)
+	}
+	if err := json.Unmarshal(data, into); err != nil {
+		return invalidf("its %s is not valid: %.200v", what, err)
+	}
+	return nil
+}
+
+// fetcher returns a document whose descriptor has been checked.
+type fetcher func(d ocispec.Descriptor, what string) ([]byte, error)
+
+func (f fetcher) verified(d ocispec.Descriptor, what string) ([]byte, error) {
+	if err := checkDescriptor(d); err != nil {
+		return nil, err
+	}
+	if d.Size > maxDocumentBytes {
+		return nil, invalidf("its %s is larger than 4 MiB", what)
+	}
+	data, err := f(d, what)
+	if err == nil && digest.FromBytes(data) != d.Digest {
+		return nil, invalidf("its %s does not have the digest %s", what, d.Digest)
+	}
+	return data, err
+}
+
+func checkDescriptor(d ocispec.Descriptor) error {
+	if parsed, err := cas.ParseDigest(string(d.Digest)); err != nil || parsed.String() != string(d.Digest) || parsed.IsZero() || d.Size < 0 {
+		return invalidf("%.100q with size %d is not a SHA-256 descriptor", d.Digest, d.Size)
+	}
+	return nil
+}
+
+// resolve follows indexes from the document raw to this platform's image.
+func resolve(raw []byte, fetch fetcher) (c contents, err error) {
+	for depth := 0; ; depth++ {
+		c = contents{rawManifest: raw}
+		if err := decode(raw, "manifest", &c.manifest); err != nil {
+			return c, err
+		}
+		if len(c.manifest.Manifests) == 0 {
+			break
+		}
+		if depth == maxIndexDepth {
+			return c, invalid("its indexes are nested too deeply")
+		}
+		chosen, err := choose(c.manifest.Manifests)
+		if err != nil {
+			return c, err
+		}
+		if raw, err = fetch.verified(chosen, "manifest"); err != nil {
+			return c, err
+		}
+	}
+	if err := c.manifest.check(); err != nil {
+		return c, err
+	}
+	if c.rawConfig, err = fetch.verified(c.manifest.Config, "configuration"); err != nil {
+		return c, err
+	}
+	if err := decode(c.rawConfig, "configuration", &c.config); err != nil {
+		return c, err
+	}
+	if len(c.config.RootFS.DiffIDs) != len(c.manifest.Layers) {
+		return c, invalid("its manifest and its configuration list different layers")
+	}
+	return c, checkConfig(configOf(c.config.Config))
+}
+
+func choose(manifests []ocispec.Descriptor) (ocispec.Descriptor, error) {
+	var others []string
+	for _, m := range manifests {
+		if m.Platform == nil || runsHere(*m.Platform) {
+			return m, nil
+		}
+		if name := platformName(*m.Platform); m.Platform.OS != "unknown" && !slices.Contains(others, name) {
+			others = append(others, name)
+		}
+	}
+	return ocispec.Descriptor{}, wrongPlatform(strings.Join(others, ", "))
+}
+
+func runsHere(p ocispec.Platform) bool { return p.OS == "linux" && p.Architecture == runtime.GOARCH }
+
+func platformName(p ocispec.Platform) string { return p.OS + "/" + p.Architecture }
+
+func wrongPlatform(names string) error {
+	return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use an image for linux/"+runtime.GOARCH+", or another runner",
+		"the image is for %.200q, but this runner is linux/%s", names, runtime.GOARCH)
+}
+
+func (m document) check() error {
+	switch {
+	case m.SchemaVersion != 2:
+		return invalidf("its manifest has schema version %d, not 2", m.SchemaVersion)
+	case len(m.Layers) == 0 || len(m.Layers) > maxLayers:
+		return invalidf("it has %d layers, not 1 to %d", len(m.Layers), maxLayers)
+	}
+	for _, l := range m.Layers {
+		if err := checkDescriptor(l); err != nil {
+			return err
+		}
+		if !strings.Contains(l.MediaType, ".tar") || strings.Contains(l.MediaType, "encrypted") {
+			return invalidf("a layer has the media type %.100q, which is not a tar archive", l.MediaType)
+		}
+	}
+	return nil
+}
+
+// admit checks an image that comes from a registry or an archive.
+func (c contents) admit(limits Settings) error {
+	if !runsHere(c.config.Platform) {
+		return wrongPlatform(platformName(c.config.Platform))
+	}
+	if c.manifest.Annotations[hostSystemKey] != "" {
+		return invalid("its manifest has the reserved annotation " + hostSystemKey)
+	}
+	left := limits.MaxBytes
+	for _, l := range c.manifest.Layers {
+		if left -= l.Size; left < 0 {
+			return tooLarge(limits.MaxBytes, "bytes", "max_bytes")
+		}
+	}
+	return nil
+}
+
+// stack returns the indexes of the layers to mount, the top one first. An overlay refuses a
+// directory twice, and a repeated layer replaces all of its earlier self.
+func (m document) stack() (indexes []int) {
+	seen := map[digest.Digest]bool{}
+	for i, l := range slices.Backward(m.Layers) {
+		if !seen[l.Digest] {
+			seen[l.Digest], indexes = true, append(indexes, i)
+		}
+	}
+	return indexes
+}
+
+// encode makes the contents of a new image.
+func encode(config ocispec.Image, layers []ocispec.Descriptor, hostSystem bool) (c contents, err error) {
+	c.config, c.config.RootFS.Type = config, "layers"
+	if c.rawConfig, err = json.Marshal(c.config); err != nil {
+		return c, err
+	}
+	c.manifest = document{SchemaVersion: 2, MediaType: ocispec.MediaTypeImageManifest, Layers: layers,
+		Config: ocispec.Descriptor{MediaType: ocispec.MediaTypeImageConfig, Digest: digest.FromBytes(c.rawConfig), Size: int64(len(c.rawConfig))}}
+	if hostSystem {
+		c.manifest.Annotations = map[string]string{hostSystemKey: "true"}
+	}
+	c.rawManifest, err = json.Marshal(c.manifest)
+	return c, err
+}
+
+func configOf(c ocispec.ImageConfig) *skerryv1.ImageConfig {
+	return &skerryv1.ImageConfig{Env: c.Env, User: c.User, Workdir: c.WorkingDir, Entrypoint: c.Entrypoint, Cmd: c.Cmd, Labels: c.Labels}
+}
+
+// setConfig replaces the fields that the API has, unless from is nil.
+func setConfig(c *ocispec.ImageConfig, from *skerryv1.ImageConfig) {
+	if from != nil {
+		c.Env, c.User, c.WorkingDir, c.Entrypoint, c.Cmd, c.Labels = from.Env, from.User, from.Workdir, from.Entrypoint, from.Cmd, from.Labels
+	}
+}
+
+func checkConfig(c *skerryv1.ImageConfig) error {
+	const perItem = 16
+	size := 0
+	for _, text := range slices.Concat(c.GetEnv(), c.GetEntrypoint(), c.GetCmd(), []string{c.GetUser(), c.GetWorkdir()}) {
+		if size += len(text) + perItem; strings.ContainsRune(text, 0) {
+			return invalid("its configuration contains a NUL character")
+		}
+	}
+	for key, value := range c.GetLabels() {
+		size += len(key) + len(value) + perItem
+	}
+	if size > maxConfigBytes {
+		return invalid("its variables, command and labels are larger than 256 KiB")
+	}
+	return nil
+}

@@ -1,0 +1,53 @@
+package imagestore
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+type metrics struct {
+	pulls     *prometheus.CounterVec
+	seconds   prometheus.Histogram
+	bytes     prometheus.Counter
+	evictions *prometheus.CounterVec
+}
+
+func newMetrics(reg prometheus.Registerer, s *Store) *metrics {
+	const prefix = "skerry_runner_image_"
+	m := &metrics{
+		pulls: prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + "pulls_total", Help: "Pulls from registries, by result: ok or error."}, []string{"result"}),
+		seconds: prometheus.NewHistogram(prometheus.HistogramOpts{Name: prefix + "pull_seconds", Help: "Duration of successful pulls, including unpacking.",
+			Buckets: prometheus.ExponentialBuckets(0.1, 3, 10)}),
+		bytes:     prometheus.NewCounter(prometheus.CounterOpts{Name: prefix + "pulled_bytes_total", Help: "Bytes of layers downloaded from registries."}),
+		evictions: prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + "evictions_total", Help: "Evictions, by kind: image, or tree for an unpacked layer."}, []string{"kind"}),
+	}
+	m.pulls.WithLabelValues("ok")
+	m.pulls.WithLabelValues("error")
+	m.evictions.WithLabelValues("image")
+	m.evictions.WithLabelValues("tree")
+	gauge := func(name, help string, value func() int64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: prefix + name, Help: help}, func() float64 { return float64(value()) })
+	}
+	if reg != nil {
+		reg.MustRegister(m.pulls, m.seconds, m.bytes, m.evictions,
+			gauge("records", "Stored images, including snapshots.", func() int64 { return int64(len(s.catalog.all())) }),
+			gauge("cache_bytes", "Size of the unused images and unpacked layers that can be evicted (see images.cache_bytes).", func() int64 { return s.census().cached }),
+			gauge("unpacked_bytes", "Size of the files in all unpacked layers.", func() (sum int64) {
+				for _, t := range s.trees.all() {
+					sum += t.Size.Bytes
+				}
+				return sum
+			}))
+	}
+	return m
+}
+
+func (m *metrics) pulled(began time.Time, err error) {
+	if err != nil {
+		m.pulls.WithLabelValues("error").Inc()
+		return
+	}
+	m.pulls.WithLabelValues("ok").Inc()
+	m.seconds.Observe(time.Since(began).Seconds())
+}

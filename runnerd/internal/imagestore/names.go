@@ -1,0 +1,120 @@
+package imagestore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"runtime"
+	"slices"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/cas"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// List returns the images that an agent sees, or everybody's, newest first.
+func (s *Store) List(req *skerryv1.ListStoredImagesRequest) (images []*skerryv1.StoredImage, truncated bool, err error) {
+	var only ref
+	if req.GetImage() != "" {
+		if only, err = parseRef(req.GetImage(), fieldImage); err != nil {
+			return nil, false, err
+		}
+	}
+	var found []*image
+	if req.GetImage() != "" && !req.GetEverybody() {
+		found = []*image{s.catalog.find(req.GetAgent(), only, "")}
+	} else {
+		found = s.catalog.all()
+	}
+	found = slices.DeleteFunc(found, func(img *image) bool {
+		return img == nil || img.Deleted || !req.GetEverybody() && img.Agent != "" && img.Agent != req.GetAgent() || !img.matches(only)
+	})
+	slices.SortFunc(found, func(a, b *image) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.id, b.id)) })
+	const maxConfigs = 8 << 20 // the response must fit in a message
+	size := 0
+	for i, img := range found {
+		if size += proto.Size(img.fixed) + len(img.Names)*maxNameBytes; i == int(cmp.Or(req.GetLimit(), 200)) || size > maxConfigs {
+			return images, true, nil
+		}
+		images = append(images, img.stored())
+	}
+	return images, false, nil
+}
+
+func (img *image) matches(r ref) bool {
+	if r.named != nil {
+		_, ok := img.Names[r.named.String()]
+		return ok
+	}
+	return r.id == "" || r.id == img.id
+}
+
+// Tag names an image for an agent. With a configuration it derives a new image.
+func (s *Store) Tag(ctx context.Context, agent string, req *skerryv1.TagImageRequest) (*skerryv1.Image, error) {
+	source, sourceErr := parseRef(req.GetImage(), fieldImage)
+	named, err := parseName(req.GetName())
+	if err = errors.Join(sourceErr, err, checkNewConfig(req.GetConfig())); err != nil {
+		return nil, explain("", err)
+	}
+	if req.GetName() == "" && req.GetConfig() == nil {
+		return nil, problem.Invalid("name", "give a name, a configuration or both", "is empty")
+	}
+	img, err := s.storing(ctx, agent, fieldImage, func(j *job) (*image, error) {
+		img := s.catalog.find(agent, source, j.holder)
+		if img != nil && req.GetConfig() == nil {
+			img = img.edited()
+			img.Agent, img.Names = agent, named.names(req.GetCache())
+			return img, nil
+		}
+		d, err := s.draftOf(ctx, img, req.GetImage())
+		if err != nil {
+			return nil, err
+		}
+		return d.put(ctx, s.cas, req.GetConfig(), record{Agent: agent, Parent: img.id, Names: named.names(req.GetCache())})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return img.message(), nil
+}
+
+// Delete removes one of an agent's images or names. Instances that use the image continue.
+func (s *Store) Delete(ctx context.Context, agent, text string) error {
+	r, err := parseRef(text, fieldImage)
+	if err != nil {
+		return err
+	}
+	switch img := s.catalog.find(agent, r, ""); {
+	case img == nil:
+		return notStored(fieldImage, text)
+	case img.Agent != agent:
+		e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it; it is evicted when it is unused", "%.200q came from a registry, and all agents share it", text)
+		e.Field = fieldImage
+		return e
+	}
+	return explain(fieldImage, s.catalog.delete(ctx, agent, r))
+}
+
+// Adopt adds the image with that ID from a tree that another runner sent. The caller keeps the
+// tree in the CAS meanwhile. agent is the owner, or "" for an image from a registry.
+func (s *Store) Adopt(ctx context.Context, agent, id string, tree cas.Digest) (*skerryv1.Image, error) {
+	img, err := s.storing(ctx, agent, fieldImage, func(*job) (*image, error) {
+		img, err := readImage(ctx, s.cas, tree)
+		switch {
+		case err != nil:
+			return nil, err
+		case img.id != id || img.Agent != agent:
+			return nil, invalid("the other runner sent another image")
+		case img.fixed.GetArchitecture() != runtime.GOARCH:
+			return nil, wrongPlatform("linux/" + img.fixed.GetArchitecture())
+		}
+		return img, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return img.message(), nil
+}

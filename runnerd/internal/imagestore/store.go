@@ -1,0 +1,217 @@
+// Package imagestore keeps a runner's images. Each is a pinned tree of OCI blobs in the CAS.
+// Its layers are unpacked once, into a cache that instances and commands share.
+package imagestore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/singleflight"
+
+	"skerry.internal/cas"
+	"skerry.internal/internal/layer"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Settings are what a reload can change.
+type Settings struct {
+	Allow Allowlist
+	// CredentialsFile has the format of Docker's config.json. It may be empty.
+	CredentialsFile string
+	Registries      map[string]Registry
+	// MaxBytes limits an image, compressed or not, and MaxEntries the files of one layer.
+	MaxBytes, MaxEntries int64
+	// CacheBytes limits what could be evicted, and EvictAfter its idle time. 0: no limit.
+	CacheBytes int64
+	EvictAfter time.Duration
+}
+
+// Config describes a Store.
+type Config struct {
+	// Probe.Dir is the store's own directory.
+	Probe    layer.Options
+	Settings func() Settings
+	// StoreOnly keeps images without unpacking them, for a runner that executes nothing.
+	StoreOnly bool
+	// Admit refuses more data when the disk is nearly full. LowOnSpace is true somewhat earlier.
+	Admit      func(ctx context.Context, agent string) error
+	LowOnSpace func(context.Context) bool
+}
+
+// Store is safe for concurrent use.
+type Store struct {
+	cfg     Config
+	cas     *cas.Store
+	catalog *catalog
+	trees   *trees
+	holds   *holds
+	log     *slog.Logger
+	metrics *metrics
+	pulls   singleflight.Group
+
+	// life ends with Close. Pulls run under it, so that they outlast an impatient caller.
+	life  context.Context //nolint:containedctx // as long as the store
+	stop  context.CancelFunc
+	mu    sync.Mutex // orders additions to tasks before Close
+	tasks sync.WaitGroup
+}
+
+// Unpacked is an image that is ready for a layer.Root.
+type Unpacked struct {
+	Image *skerryv1.Image
+	// Lower has the layers' directories, the top one first.
+	Lower []string
+}
+
+// Open loads the images of a store. The caller calls Hold for those in use, Start, and finally Close.
+func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Store, error) {
+	s := &Store{cfg: cfg, cas: store, holds: newHolds(), log: log}
+	var err error
+	if s.catalog, err = loadCatalog(ctx, store, s.holds, log); err != nil {
+		return nil, fmt.Errorf("load images: %w", err)
+	}
+	if s.trees, err = loadTrees(cfg.Probe, s.holds); err != nil {
+		return nil, fmt.Errorf("load unpacked images: %w", err)
+	}
+	s.metrics = newMetrics(reg, s)
+	s.life, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	return s, nil
+}
+
+// Close ends pulls and eviction.
+func (s *Store) Close() {
+	s.mu.Lock()
+	s.stop()
+	s.mu.Unlock()
+	s.tasks.Wait()
+}
+
+// begin registers a task that Close waits for. The task calls s.tasks.Done.
+func (s *Store) begin() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.life.Err() != nil {
+		return problem.New(connect.CodeUnavailable, problem.ShuttingDown, "retry", "the runner is shutting down").Retry()
+	}
+	s.tasks.Add(1)
+	return nil
+}
+
+// Host returns how this host makes writable roots. The first call probes it.
+func (s *Store) Host(ctx context.Context) (layer.Host, error) {
+	a, err := s.trees.area(ctx)
+	return a.host, err
+}
+
+// Check refuses a reference that is neither stored for the agent nor allowed.
+func (s *Store) Check(agent, ref, field string) error {
+	r, err := parseRef(ref, field)
+	if err != nil || s.catalog.find(agent, r, "") != nil {
+		return err
+	}
+	return s.cfg.Settings().Allow.check(r, field)
+}
+
+// Allows reports whether the store may pull ref.
+func (s *Store) Allows(ref string) bool {
+	r, err := parseRef(ref, "")
+	return err == nil && s.cfg.Settings().Allow.check(r, "") == nil
+}
+
+// Use makes an image ready, and keeps it until Release(holder). It asks a registry only for
+// an image that is not stored.
+func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, error) {
+	r, err := parseRef(ref, fieldImage)
+	if err != nil {
+		return Unpacked{}, err
+	}
+	if img := s.catalog.find(agent, r, holder); img != nil {
+		u, err := s.unpacked(ctx, agent, img, holder)
+		if !errors.Is(err, cas.ErrCorrupt) || img.Agent != "" || !s.Allows(ref) {
+			return u, err
+		}
+	}
+	img, err := s.pull(ctx, agent, r, fieldImage)
+	if err != nil {
+		return Unpacked{}, err
+	}
+	return s.hold(ctx, agent, img.id, holder)
+}
+
+// Hold is Use for the image of a running or stopped instance, even if its owner has deleted it.
+func (s *Store) Hold(id, holder string) (Unpacked, error) { return s.hold(s.life, "", id, holder) }
+
+func (s *Store) hold(ctx context.Context, agent, id, holder string) (Unpacked, error) {
+	img := s.catalog.byID(id, holder)
+	if img == nil {
+		return Unpacked{}, notStored(fieldImage, id)
+	}
+	return s.unpacked(ctx, agent, img, holder)
+}
+
+// Release ends all holds of a holder.
+func (s *Store) Release(holder string) {
+	s.catalog.touch(s.holds.names(holder))
+	s.holds.release(holder)
+}
+
+// Flat is Use for a read-only root: one directory with the whole image, and with mount
+// points for dirs and files. Only the daemon's user can reach the directory by its path.
+func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files []string) (dir string, image *skerryv1.Image, err error) {
+	u, err := s.Use(ctx, agent, ref, holder)
+	if err != nil {
+		return "", nil, err
+	}
+	if u.Image.GetHostSystem() {
+		return "", nil, problem.Invalid(fieldImage, "start an instance from it", "%.200q has only the HOME and /tmp of an instance", ref)
+	}
+	name := flatName(u.Image.GetId(), dirs, files)
+	dir, err = s.trees.ensure(ctx, name, func(h layer.Host, dir string) (string, layer.Size, error) {
+		return name, layer.Size{}, h.Flatten(ctx, dir, u.Lower, dirs, files)
+	})
+	return dir, u.Image, explain(fieldImage, err)
+}
+
+// EraseAgent deletes all of an agent's images.
+func (s *Store) EraseAgent(ctx context.Context, agent string) error {
+	if agent == "" {
+		return os.ErrInvalid
+	}
+	for _, img := range s.catalog.all() {
+		if img.Agent == agent {
+			if err := s.catalog.delete(ctx, agent, ref{id: img.id}); err != nil {
+				return err
+			}
+		}
+	}
+	return s.removeOrphans(ctx)
+}
+
+// StoredBytes returns the size of each agent's images, without the layers of registry images.
+func (s *Store) StoredBytes() map[string]uint64 {
+	type owned struct {
+		agent string
+		blob  cas.Digest
+	}
+	sizes := map[owned]int64{}
+	for _, img := range s.catalog.all() {
+		for _, blob := range img.blobs {
+			sizes[owned{img.Agent, blob.Digest}] = blob.Size
+		}
+	}
+	sums := map[string]uint64{}
+	for key, size := range sizes {
+		if _, public := sizes[owned{"", key.blob}]; !public {
+			sums[key.agent] += uint64(size)
+		}
+	}
+	return sums
+}
