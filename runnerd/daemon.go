@@ -34,6 +34,7 @@ import (
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/images"
+	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -80,6 +81,7 @@ type Daemon struct {
 	shim       string
 	host       *sandbox.Host
 	images     *images.Allowlist
+	imageStore *imagestore.Store
 	gateway    *egress.Gateway
 	accounts   launch.Accounts
 	devices    *devices.Devices   // nil: the host has none
@@ -173,6 +175,9 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if err := d.openState(ctx); err != nil {
 		return err
 	}
+	if err := d.openImages(ctx); err != nil {
+		return err
+	}
 	if err := d.openDevices(ctx); err != nil {
 		return err
 	}
@@ -215,6 +220,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	d.engine.StartRetention()
 	d.keeper.DropIdle(cfg.Store.DropIdleAfter.D(), d.workspaces.DropIdle)
 	d.keeper.Start()
+	d.imageStore.Start()
 	d.damage = damage.Start(d.store, damage.Owners{Journal: d.journal, Workspaces: d.workspaces, Prefixes: d.prefixes}, d.deps.Logger, d.deps.Metrics)
 	if err := d.serveCache(ctx); err != nil {
 		return err
@@ -249,7 +255,7 @@ func (d *Daemon) openCalls() error {
 	calls := rpc.Config{Outputs: results, Storage: d.watchDisk(results), Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: d.launcher.Tier(),
 		TierAtLeast: func(tier string) bool { return d.host.Report().Tier.AtLeast(sandbox.Tier(tier)) }, ResolveImage: d.images.Resolve,
 		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, Journal: d.journal,
-		Damage: d.damage, Workers: d.workers, ToolServices: cfg.toolServices(),
+		Images: d.imageStore, Damage: d.damage, Workers: d.workers, ToolServices: cfg.toolServices(),
 		Owner:    d.accounts.Owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
 		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.releaseQueue(); d.setAttached(true) }, Collect: d.keeper.CollectSoon, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: d.devices, Workloads: d.workloads}
@@ -342,6 +348,9 @@ func (d *Daemon) Close() error {
 	}
 	if d.engine != nil {
 		d.engine.Close()
+	}
+	if d.imageStore != nil {
+		d.imageStore.Close()
 	}
 	d.tracer.Close()
 	if d.workers != nil {

@@ -27,7 +27,7 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 	ctx, cancel := context.WithCancel(context.Background())
 	d.stopDiskTasks = cancel
 	log := d.deps.Logger
-	meter := diskuse.Meter{Store: d.store, Workspaces: d.workspaces, Engine: d.engine, Outputs: results, Environments: d.environments, Workers: d.workers}
+	meter := diskuse.Meter{Store: d.store, Workspaces: d.workspaces, Engine: d.engine, Outputs: results, Images: d.imageStore.StoredBytes, Environments: d.environments, Workers: d.workers}
 	brake := diskuse.Brake{Space: d.keeper, Log: log,
 		Workspaces: func() []*workspace.Workspace { return slices.Concat(d.workspaces.All(), d.revisions.All()) },
 		Cancel:     func(agent, reason string) { d.engine.CancelAgents([]string{agent}, false, reason) }}

@@ -13,9 +13,6 @@ import (
 )
 
 func (s Sandbox) validateImages() error {
-	if len(s.Images) > 0 && !s.uses(sandbox.Containerd) {
-		return &config.FieldError{Field: "sandbox.images", Problem: "needs the containerd backend", Remedy: "put containerd first in sandbox.backends"}
-	}
 	for i, name := range s.Images {
 		if _, err := images.FullName(name); err != nil {
 			return &config.FieldError{Field: fmt.Sprintf("sandbox.images[%d]", i), Problem: fmt.Sprintf("%q is not an image name: %v", name, err),

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"skerry.internal/config"
+	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/rpc"
 	"skerry.internal/runnerd/workspace"
@@ -21,6 +22,7 @@ var reloadable = []string{
 	"limits.memory", "limits.processes", "limits.cpus", "limits.threads_hint", "limits.open_files", "limits.file_bytes", "limits.tmp_bytes",
 	"limits.shm_bytes", "limits.log_head", "limits.log_tail", "limits.upload_bytes", "limits.workspace_bytes", "limits.workspace_entries",
 	"resources.max_cpus", "resources.max_memory", "resources.max_shm",
+	"images.allow", "images.credentials_file", "images.registries", "images.max_bytes", "images.max_entries", "images.cache_bytes", "images.evict_after",
 }
 
 // settings are the configuration in effect. A reload replaces them as a whole.
@@ -29,11 +31,15 @@ type settings struct {
 	// loaded is Config as the operator wrote it, without derived values.
 	loaded Config
 	launch launch.Settings
+	images imagestore.Settings
 }
 
 func newSettings(loaded Config) (s *settings, err error) {
 	s = &settings{Config: loaded, loaded: loaded}
 	s.Sandbox.ReadOnly = loaded.Sandbox.readOnly()
+	if s.images, err = loaded.imageSettings(); err != nil {
+		return nil, err
+	}
 	s.launch, err = s.launchSettings()
 	return s, err
 }

@@ -21,7 +21,7 @@ type Sandbox struct {
 	// Backends to try in order: bubblewrap, containerd. The first that works and meets require_tier runs all sandboxes.
 	Backends   []string   `yaml:"backends"`
 	Containerd Containerd `yaml:"containerd"`
-	// Images that a request may select. The runner pulls each on first use. Needs the containerd backend.
+	// Images that a request may select. The runner pulls each on first use. With bubblewrap they add to images.allow.
 	Images []string `yaml:"images"`
 	// Path of bubblewrap. Empty searches PATH.
 	Bwrap string `yaml:"bwrap"`

@@ -29,6 +29,7 @@ import (
 	"skerry.internal/runnerd/internal/damage"
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/erase"
+	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -64,6 +65,8 @@ type Config struct {
 	MaxRequestBytes int
 	// Transfers does what TransferControlService is asked.
 	Transfers *transfer.Manager
+	// Images serves ImageService. It may be nil.
+	Images *imagestore.Store
 	// Damage reports damage in the store. It may be nil.
 	Damage *damage.Monitor
 	// Environments does what EnvironmentService is asked, with the files that Wheels
@@ -148,9 +151,14 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine.Queries, c.StorageOnly}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{c.Name, c.Transfers, s.mover, envCalls, s.workspaces, s.status, &s.polled}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
-	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Workers: c.Workers, Collect: c.Collect}, options...))
+	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Workers: c.Workers, Collect: c.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
+	if c.Images != nil {
+		calls := imageCalls{c.Name, c.Images, s.store, c.Transfers}
+		mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))
+		mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
+	}
 	if c.Damage != nil {
 		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: c.Damage, Transfers: c.Transfers}, options...))
 	}

@@ -36,7 +36,8 @@ type Meter struct {
 	Workspaces *workspace.Manager
 	Engine     *execution.Engine
 	Outputs    *outputs.Store
-	// Environments and Workers may be nil.
+	// Images returns the size of each agent's images. It, Environments and Workers may be nil.
+	Images       func() map[string]uint64
 	Environments *envmgr.Service
 	Workers      *toolhost.Host
 }
@@ -71,7 +72,25 @@ func (m Meter) Measure(ctx context.Context, only string) (map[string]*Use, error
 		u.TotalBytes = u.FileBytes + u.SnapshotBytes + u.HistoryBytes + u.EnvironmentBytes + u.LogBytes + u.WorkerBytes + u.BranchBytes
 		all[agent] = u
 	}
+	m.addImages(all, only)
 	return all, ctx.Err()
+}
+
+// addImages includes the agents that have images but no workspace.
+func (m Meter) addImages(all map[string]*Use, only string) {
+	if m.Images == nil {
+		return
+	}
+	for agent, size := range m.Images() {
+		if only != "" && agent != only {
+			continue
+		}
+		if all[agent] == nil {
+			all[agent] = &Use{AgentStorage: &skerryv1.AgentStorage{Agent: agent}}
+		}
+		u := all[agent]
+		u.ImageBytes, u.TotalBytes, u.stored.Bytes = size, u.TotalBytes+size, u.stored.Bytes+int64(size)
+	}
 }
 
 func (m Meter) addFiles(u *Use, workspaces []*workspace.Workspace, logs []string) {

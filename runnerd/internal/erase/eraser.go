@@ -12,6 +12,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/outputs"
@@ -22,7 +23,8 @@ import (
 type Eraser struct {
 	Mover   move.Mover
 	Outputs *outputs.Store
-	// Workers and Collect, which requests a garbage collection, may be nil.
+	// Images, Workers and Collect, which requests a garbage collection, may be nil.
+	Images  *imagestore.Store
 	Workers *toolhost.Host
 	Collect func(release func())
 }
@@ -120,7 +122,7 @@ func (e Eraser) executions(ctx context.Context, s scope, envs []envmgr.Portable)
 	})
 }
 
-// eraseHistory removes executions, environments and outputs.
+// eraseHistory removes executions, environments, outputs and images.
 func (e Eraser) eraseHistory(ctx context.Context, s scope) error {
 	envs, err := e.environments(ctx, s)
 	if err != nil {
@@ -135,6 +137,9 @@ func (e Eraser) eraseHistory(ctx context.Context, s scope) error {
 	}
 	if err == nil && s.last {
 		err = e.Outputs.Erase(s.GetAgent())
+	}
+	if err == nil && s.GetPurge() && s.last && e.Images != nil {
+		err = e.Images.EraseAgent(ctx, s.GetAgent())
 	}
 	return err
 }

@@ -1,0 +1,172 @@
+package runnerd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"skerry.internal/config"
+	"skerry.internal/internal/layer"
+	"skerry.internal/internal/userns"
+	"skerry.internal/runnerd/internal/images"
+	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/upkeep"
+)
+
+// Images configures the images of instances and commands; see docs/images.md.
+type Images struct {
+	// Images that agents may pull, as HOST/REPOSITORY with an optional :TAG. A * matches any text in the repository or tag, and
+	// *.DOMAIN matches subdomains. Uploads need no entry.
+	Allow []string `yaml:"allow"`
+	// File with registry credentials, in the format of Docker's config.json. It is read for each pull.
+	CredentialsFile string `yaml:"credentials_file"`
+	// Settings of registries and mirrors, by HOST or HOST:PORT.
+	Registries map[string]Registry `yaml:"registries"`
+	// Maximum size of an image, compressed or unpacked, and of a snapshot's changes. 0 means the default.
+	MaxBytes config.Bytes `yaml:"max_bytes"`
+	// Maximum number of files and directories in one layer. 0 means the default.
+	MaxEntries uint32 `yaml:"max_entries"`
+	// Maximum size of unused images and unpacked layers. The least recently used are evicted. 0 means unlimited.
+	CacheBytes config.Bytes `yaml:"cache_bytes"`
+	// Evict what was unused for this long. Images that agents have named stay. 0 never evicts by age.
+	EvictAfter config.Duration `yaml:"evict_after"`
+	// How an instance's root is made writable: overlay, fuse-overlayfs or copy. With auto, the first that works.
+	Layer string `yaml:"layer"`
+	// With auto, instances get 65,536 user and group IDs if the daemon is root or has a subuid range. With single, they get one.
+	IDs string `yaml:"ids"`
+	// First of the 65,536 host UIDs and GIDs that a root daemon gives to instances. Nothing else on the host may use them. 0 means
+	// 2100000000, or the range next to agent_uids if that overlaps.
+	FirstID uint32 `yaml:"first_id"`
+}
+
+// Registry is how a runner reaches one registry or mirror.
+type Registry struct {
+	// Mirrors to try first, in order, as HOST or HOST/PREFIX.
+	Mirrors []string `yaml:"mirrors"`
+	// Use HTTP without TLS.
+	PlainHTTP bool `yaml:"plain_http"`
+	// PEM file of CAs to trust, besides the system's.
+	CAFile string `yaml:"ca_file"`
+}
+
+const (
+	imagesAuto   = "auto"
+	imagesSingle = "single"
+	// defaultFirstID is above the ranges of useradd and systemd-nspawn, and below 2^31.
+	defaultFirstID = 2_100_000_000
+)
+
+var registryPattern = regexp.MustCompile(`^([a-zA-Z0-9][a-zA-Z0-9.-]*|\[[0-9a-fA-F:]+\])(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*$`)
+
+func defaultImages() Images {
+	return Images{Allow: []string{}, Registries: map[string]Registry{}, MaxBytes: 128 << 30, MaxEntries: 5_000_000, CacheBytes: 200 << 30,
+		EvictAfter: config.Duration(7 * 24 * time.Hour), Layer: imagesAuto, IDs: imagesAuto}
+}
+
+func (c Config) validateImages() error {
+	i, first := c.Images, uint64(c.firstImageID())
+	switch {
+	case !slices.Contains([]layer.Method{"", imagesAuto, layer.Overlay, layer.FUSE, layer.Copy}, layer.Method(i.Layer)):
+		return &config.FieldError{Field: "images.layer", Problem: "is not auto, overlay, fuse-overlayfs or copy", Remedy: "use the default, auto"}
+	case !slices.Contains([]string{"", imagesAuto, imagesSingle}, i.IDs):
+		return &config.FieldError{Field: "images.ids", Problem: "is neither auto nor single", Remedy: "use the default, auto"}
+	case i.EvictAfter < 0:
+		return &config.FieldError{Field: "images.evict_after", Problem: "is negative", Remedy: "use 0 to never evict by age"}
+	case i.CredentialsFile != "" && !filepath.IsAbs(i.CredentialsFile):
+		return &config.FieldError{Field: "images.credentials_file", Problem: "is not an absolute path", Remedy: "give one, such as /etc/skerry/registries.json"}
+	case i.FirstID != 0 && (first < userns.Size || first+userns.Size >= math.MaxUint32 || c.AgentUIDs.overlaps(first) || inSubordinateRange(first)):
+		return &config.FieldError{Field: "images.first_id", Problem: "must start 65,536 IDs between 65536 and 4294967294, outside agent_uids, /etc/subuid and /etc/subgid", Remedy: "use the default, 0"}
+	}
+	for host, r := range i.Registries {
+		field := "images.registries." + host
+		if !registryPattern.MatchString(host) || strings.Contains(host, "/") {
+			return &config.FieldError{Field: field, Problem: "is not a host", Remedy: "use HOST or HOST:PORT, without a scheme"}
+		}
+		if n := slices.IndexFunc(r.Mirrors, func(m string) bool { return !registryPattern.MatchString(m) }); n >= 0 {
+			return &config.FieldError{Field: fmt.Sprintf("%s.mirrors[%d]", field, n), Problem: "is not a mirror", Remedy: "use HOST, HOST:PORT or HOST/PREFIX, without a scheme"}
+		}
+	}
+	_, err := c.imageSettings()
+	return err
+}
+
+// overlaps reports whether the range shares an id with the instances' range from first.
+func (u UIDs) overlaps(first uint64) bool {
+	return u.Count > 0 && first < uint64(u.First)+uint64(u.Count) && uint64(u.First) < first+userns.Size
+}
+
+func inSubordinateRange(first uint64) bool {
+	uids, _ := os.ReadFile("/etc/subuid") // most hosts have neither
+	gids, _ := os.ReadFile("/etc/subgid")
+	for line := range strings.Lines(string(uids) + "\n" + string(gids)) {
+		var r UIDs
+		_, numbers, _ := strings.Cut(line, ":")
+		if _, err := fmt.Sscanf(numbers, "%d:%d", &r.First, &r.Count); err == nil && r.overlaps(first) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c Config) firstImageID() int {
+	switch agents := c.AgentUIDs; {
+	case c.Images.FirstID != 0:
+		return int(c.Images.FirstID)
+	case !agents.overlaps(defaultFirstID):
+		return defaultFirstID
+	case agents.First > defaultFirstID/2:
+		return int(agents.First) - userns.Size
+	default:
+		return int(agents.First) + int(agents.Count)
+	}
+}
+
+func (c Config) imageSettings() (imagestore.Settings, error) {
+	i, defaults := c.Images, defaultImages()
+	s := imagestore.Settings{CredentialsFile: i.CredentialsFile, Registries: map[string]imagestore.Registry{}, EvictAfter: i.EvictAfter.D(),
+		MaxBytes: int64(min(cmp.Or(i.MaxBytes, defaults.MaxBytes), math.MaxInt64)), MaxEntries: int64(cmp.Or(i.MaxEntries, defaults.MaxEntries)),
+		CacheBytes: int64(min(i.CacheBytes, math.MaxInt64))}
+	for host, r := range i.Registries {
+		s.Registries[host] = imagestore.Registry(r)
+	}
+	for n, pattern := range i.Allow {
+		if err := s.Allow.Add(pattern); err != nil {
+			return s, &config.FieldError{Field: fmt.Sprintf("images.allow[%d]", n), Problem: fmt.Sprintf("%q %v", pattern, err),
+				Remedy: "write for example registry.example/team/* or registry.example/debian:12"}
+		}
+	}
+	for _, name := range c.Sandbox.Images {
+		if full, err := images.FullName(name); err == nil { // Sandbox.validate reports the others
+			_ = s.Allow.Add(full)
+		}
+	}
+	return s, nil
+}
+
+// layerOptions are the options for probing in dir.
+func (c Config) layerOptions(shim, dir string) layer.Options {
+	o := layer.Options{Shim: shim, Dir: dir, Single: c.Images.IDs == imagesSingle, FirstID: c.firstImageID()}
+	if c.Images.Layer != imagesAuto {
+		o.Method = layer.Method(c.Images.Layer)
+	}
+	return o
+}
+
+func (d *Daemon) openImages(ctx context.Context) (err error) {
+	d.imageStore, err = imagestore.Open(ctx, d.store, imagestore.Config{
+		Probe: d.cfg.layerOptions(d.shim, filepath.Join(d.cfg.DataDir, "images")), StoreOnly: d.cfg.StorageOnly, Admit: d.diskGuard.Admit,
+		Settings: func() imagestore.Settings { return d.settings.Load().images },
+		LowOnSpace: func(ctx context.Context) bool {
+			limits, _ := d.keeper.Limits(ctx) // Admit reports this error
+			return slices.ContainsFunc(limits, func(l upkeep.Limit) bool { return l.Left < l.Low })
+		},
+	}, d.deps.Logger, d.deps.Metrics)
+	return err
+}
