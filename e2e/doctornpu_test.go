@@ -48,7 +48,7 @@ func TestDoctorNPU(t *testing.T) {
 	doctor(strings.Replace(config, "dev:", "topology: {server: none}, dev:", 1), false, "valid counts [1 2 3]", "FAILED smoke test", "cannot load the CANN toolkit")
 	doctor("npu: {ascend: {topology: {server: a9}}}", false, "npu.ascend.topology.server", "a2-box16")
 	doctor("npu: {ascend: {scan: never}}", false, "npu.ascend.scan", "host or sandbox")
-	doctor("sandbox: {images: [localhost/cann]}", false, "sandbox.images", "needs the containerd backend")
+	doctor("sandbox: {images: [localhost/CANN]}", false, "sandbox.images", "is not an image name")
 	wantDoctor(t, nil, config, []string{"--framework", "jax"}, false, "--framework", "torch_npu, mindspore, torch")
 	wantDoctor(t, nil, config, []string{"--python", root + "/absent/python"}, false, "--python", "add --image")
 	wantDoctor(t, nil, config, []string{"--report", root + "/absent/report.json"}, false, "--report", "that you can write")

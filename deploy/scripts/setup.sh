@@ -30,6 +30,11 @@ for_test() {
 	command -v containerd >/dev/null || need+=(containerd)
 	PATH=$PATH:/usr/sbin command -v runc >/dev/null || need+=(runc)
 	command -v umoci >/dev/null || need+=(umoci)
+	# Images and the writable layers of instances.
+	command -v busybox >/dev/null || need+=(busybox-static)
+	command -v fuse-overlayfs >/dev/null || need+=(fuse-overlayfs)
+	command -v newuidmap >/dev/null || need+=(uidmap)
+	command -v docker-registry >/dev/null || programs+=(docker-registry)
 	# The test cluster: network namespaces, dropped packets, disks that stall.
 	PATH=$PATH:/usr/sbin:/sbin command -v ip >/dev/null || need+=(iproute2)
 	PATH=$PATH:/usr/sbin:/sbin command -v iptables >/dev/null || need+=(iptables)
@@ -52,6 +57,7 @@ for_tools() {
 	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)
 	[ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream)
 	[ -x /usr/sbin/munged ] || programs+=(munge)
+	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 }
 
 for_lint() {
@@ -182,6 +188,21 @@ packages() {
 }
 if ! packages; then
 	echo "setup: the test packages could not be downloaded; their tests are left out" >&2
+	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+fi
+
+# The root file system of the tests' Debian image.
+debian() {
+	local to=$tools/debian
+	[ ! -e $to/rootfs.tar.gz ] || return 0
+	need_root a Debian root file system
+	echo "setup: building a Debian root file system in $to"
+	"${sudo[@]}" mkdir -p $to &&
+		"${sudo[@]}" mmdebstrap --quiet --variant=minbase --include=ca-certificates bookworm $to/new.tar.gz &&
+		"${sudo[@]}" mv $to/new.tar.gz $to/rootfs.tar.gz
+}
+if ! debian; then
+	echo "setup: the Debian image could not be built; its tests are left out" >&2
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 fi
 [ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
