@@ -53,6 +53,19 @@ func (p Policy) checkUncovered(field, dir string) error {
 	return nil
 }
 
+// scratchMounts are the places that a read-only root needs for writing. Secrets stay out of a writable one.
+func (p Policy) scratchMounts() []specs.Mount {
+	switch {
+	case p.writableRoot() && len(p.Secrets) > 0:
+		return []specs.Mount{tmpfs(SecretDir, runBytes, "700")}
+	case p.writableRoot():
+		return nil
+	case p.Tmp != "":
+		return []specs.Mount{writable(p.Tmp, "/tmp"), tmpfs("/run", runBytes, "755"), p.homeMount()}
+	}
+	return []specs.Mount{tmpfs("/tmp", p.TmpBytes, "1777"), tmpfs("/run", runBytes, "755"), p.homeMount()}
+}
+
 func (p Policy) homeMount() specs.Mount {
 	if p.Home != "" {
 		return writable(p.Home, HomeDir)

@@ -174,15 +174,22 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	if err != nil {
 		return supervisor.Spec{}, err
 	}
-	spec, err := h.backend.Command(doc)
+	var spec supervisor.Spec
+	command := p.takeCommand(doc)
+	if p.Root != nil {
+		spec, err = h.rootCommand(doc, p)
+	} else {
+		spec, err = h.backend.Command(doc)
+	}
 	if err != nil {
 		return supervisor.Spec{}, err
 	}
+	spec.Command, spec.Serve = command, p.Serve
 	spec.ID, spec.SealMounts = id, true
 	triggerAutomounts(p.ReadOnly)
 	spec.Forward, spec.Secrets = p.forward(), p.secrets()
 	spec.CPUs = p.CPUSet
-	if len(p.Devices) > 0 {
+	if len(p.Devices) > 0 || command != nil {
 		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)
 	}
 	if p.Join != "" {
@@ -195,7 +202,7 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	}
 	limits := cgroup.Limits{MemoryBytes: int64(spec.Limits.MemoryBytes), CPUs: spec.Limits.CPUs}
 	// Entering a group can take 10 ms: none for what a resource limit does too.
-	if !h.processesByRlimit {
+	if !h.processesByRlimit || p.writableRoot() && p.Root.Layer.IDs.Ranged() { // the resource limit counts per user
 		limits.MaxProcs = int64(spec.Limits.MaxProcs)
 	}
 	spec.Cgroups = h.layout.Dirs(id, limits)

@@ -26,6 +26,9 @@ func (h *Host) PullImage(ctx context.Context, name string, from containerd.Regis
 
 // Image returns the image that a policy runs in, or "" for the host's system.
 func (h *Host) Image(p Policy) string {
+	if p.Root != nil {
+		return cmp.Or(p.Image, "image")
+	}
 	if h.config.Backend != Containerd {
 		return ""
 	}
@@ -35,6 +38,9 @@ func (h *Host) Image(p Policy) string {
 // backendSpec is Policy.Spec with the additions that only containerd understands.
 func (h *Host) backendSpec(p Policy) (*specs.Spec, error) {
 	b, ok := h.backend.(*containerd.Backend)
+	if p.Root != nil {
+		return p.rootSpec()
+	}
 	if !ok {
 		if p.Image != "" {
 			return nil, errNoImages

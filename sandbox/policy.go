@@ -82,10 +82,14 @@ type Policy struct {
 	Rootfs string
 	// Image replaces the default root file system. Call Host.PullImage first.
 	Image string
+	// Root, if set, replaces Rootfs and System.
+	Root *Root
+	// Serve makes the sandbox an instance: it has no Args, and starts commands on request.
+	Serve bool
 	// System directories of the host are seen read-only at their own paths.
 	System []string
 	// Workspace is the host path of the directory seen at WorkspaceDir. It must
-	// belong to HostUID.
+	// belong to HostUID. An instance and the sandboxes that join it may have none.
 	Workspace string
 	// EnvPrefix, if not empty, is seen at EnvDir: read-only, unless EnvWritable, and
 	// then it must belong to HostUID.
@@ -100,6 +104,8 @@ type Policy struct {
 	Volumes []Volume
 	// Home, if set, is the host directory mounted at HomeDir. It must belong to HostUID.
 	Home string
+	// Tmp is like Home, for /tmp.
+	Tmp string
 	// Join is the supervisor directory of a running execution whose loopback interface
 	// and proxy the sandbox shares. The caller must check that their networks are equal.
 	Join string
@@ -115,6 +121,10 @@ type Policy struct {
 	PCIDevices []string
 
 	Args []string
+	// Shell makes sh stand in for Args[0] if that is not installed.
+	Shell bool
+	// User is USER or USER:GROUP of a writable Root; empty is root.
+	User string
 	// Cwd inside the sandbox; empty is WorkspaceDir.
 	Cwd string
 	// Env adds to, and overrides, the environment every sandbox has.
@@ -222,7 +232,7 @@ func (p Policy) validate() error {
 	if os.Getuid() != 0 && (p.HostUID != uint32(os.Getuid()) || p.HostGID != uint32(os.Getgid())) {
 		return &PolicyError{"HostUID", fmt.Sprintf("only a daemon that is root can run code as another user (%d)", p.HostUID), nil}
 	}
-	if len(p.Args) == 0 || p.Args[0] == "" {
+	if !p.Serve && (len(p.Args) == 0 || p.Args[0] == "") {
 		return &PolicyError{"Args", "no program to run", nil}
 	}
 	if p.Network != NetworkNone && p.Network != NetworkAllowlist {
@@ -251,7 +261,10 @@ func (p Policy) validateSecrets() error {
 
 func (p Policy) validatePaths() error {
 	needed := []struct{ field, path string }{
-		{"Rootfs", p.Rootfs}, {"Workspace", p.Workspace}, {"Init", p.Init},
+		{"Rootfs", p.Rootfs}, {"Init", p.Init},
+	}
+	if p.Workspace != "" || p.Tmp == "" && !p.writableRoot() {
+		needed = append(needed, struct{ field, path string }{"Workspace", p.Workspace})
 	}
 	for _, dir := range p.System {
 		needed = append(needed, struct{ field, path string }{"System", dir})

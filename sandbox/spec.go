@@ -168,11 +168,11 @@ func (p Policy) mounts() []specs.Mount {
 		specs.Mount{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "strictatime", "mode=755", "size=65536k"}},
 		specs.Mount{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"}},
 		tmpfs("/dev/shm", p.ShmBytes, "1777"),
-		tmpfs("/tmp", p.TmpBytes, "1777"),
-		tmpfs("/run", runBytes, "755"),
-		p.homeMount(),
-		writable(p.Workspace, WorkspaceDir),
 	)
+	mounts = append(mounts, p.scratchMounts()...)
+	if p.Workspace != "" {
+		mounts = append(mounts, writable(p.Workspace, WorkspaceDir))
+	}
 	mounts = append(mounts, p.volumeMounts()...)
 	for _, d := range p.Devices {
 		mounts = append(mounts, specs.Mount{Destination: d.Target, Type: "bind", Source: d.Source, Options: []string{"bind", "rw", "nosuid", "dev"}})

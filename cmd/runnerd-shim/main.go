@@ -1,5 +1,6 @@
 // Command runnerd-shim supervises one execution ("supervise DIR", started by
-// runnerd) and is pid 1 inside the sandbox ("init FD -- PROGRAM ARGS...").
+// runnerd) and is pid 1 inside the sandbox ("init FD -- PROGRAM ARGS..."). Its other
+// subcommands mount an image, enter it, and access its files.
 package main
 
 import (
@@ -7,6 +8,7 @@ import (
 	"fmt"
 	"os"
 
+	"skerry.internal/internal/instancefs"
 	"skerry.internal/internal/layer"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -24,6 +26,12 @@ func run(args []string) error {
 		return supervisor.Supervise(args[1])
 	case len(args) > 1 && args[0] == "init":
 		return supervisor.Init(args[1:])
+	case len(args) > 2 && args[0] == "enter":
+		return supervisor.Enter(args[1:])
+	case len(args) > 2 && args[0] == "mount":
+		return supervisor.Mount(args[1:])
+	case len(args) == 2 && args[0] == "files":
+		os.Exit(instancefs.Main(args[1]))
 	case len(args) > 1 && args[0] == "layer":
 		return layer.Main(args[1:])
 	}

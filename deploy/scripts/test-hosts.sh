@@ -8,7 +8,7 @@ cd "$(dirname "$0")/../.."
 scripts=$PWD/deploy/scripts
 debian=/opt/skerry-tools/bubblewrap-debian11
 conda=/opt/skerry-tools/bubblewrap-conda
-conformance='Conformance|I7(Sealed|EscapeSuite|HostMounts|GrantedDevices)|F21|GrantedPath|ProbeThisHost'
+conformance='Conformance|I7(Sealed|EscapeSuite|HostMounts|GrantedDevices)|F21|GrantedPath|ProbeThisHost|InstanceRoot|I7Instance|ReadOnlyImage'
 
 die() { echo "test-hosts: $*" >&2; exit 1; }
 [ "$(id -u)" -eq 0 ] || die "run this as root"
@@ -54,7 +54,7 @@ check() {
 check_bubblewrap() {
 	check "as root" "$1" ./sandbox.test -test.run "$conformance" -test.skip /containerd
 	check "as a user" "$1" setpriv --reuid 54377 --regid 54377 --clear-groups \
-		./sandbox.test -test.run 'Conformance|I7Sealed|F21' -test.skip /containerd
+		./sandbox.test -test.run 'Conformance|I7Sealed|F21|InstanceRoot|I7Instance|ReadOnlyImage' -test.skip /containerd
 }
 
 export CGO_ENABLED=0 SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$work
@@ -70,5 +70,7 @@ fi
 [ -x $conda/bin/bwrap ] || install_conda
 check_bubblewrap $debian/usr/bin
 check_bubblewrap $conda/bin
+check "as a user with subuid" $debian/usr/bin ./sandbox.test -test.run InstancesAsAnOrdinaryUser
+check "instances with Linux 4.19's calls" $debian/usr/bin ./oldkernel ./sandbox.test -test.run 'InstanceRoot|I1Instance'
 check "containerd and Linux 4.19's calls" $debian/usr/bin ./oldkernel ./sandbox.test -test.run 'Conformance|I7Sealed'
 check "supervisor with Linux 4.19's calls" $conda/bin ./oldkernel ./supervisor.test -test.run 'Guest|ShimKilled|RecycledPid|F01|F08|F09'

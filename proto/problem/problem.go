@@ -90,6 +90,8 @@ const (
 	InputConflict = "INPUT_CONFLICT"
 	// NotRunning (failed_precondition): The execution has ended or is still queued. Remedy: Retry if it is queued.
 	NotRunning = "EXECUTION_NOT_RUNNING"
+	// InstanceNotRunning (failed_precondition): The instance is starting, paused, stopped or has failed. Remedy: Wait for it, resume it, or start another.
+	InstanceNotRunning = "INSTANCE_NOT_RUNNING"
 	// NotEnded (failed_precondition): The job has no result yet. Remedy: Retry after it ends.
 	NotEnded = "JOB_NOT_ENDED"
 	// ConfigInvalid (invalid_argument): The file at configPath is not JSON or does not match the workload's schema. Remedy: Correct

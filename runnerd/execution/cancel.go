@@ -36,21 +36,27 @@ func (e *Engine) Cancel(ctx context.Context, agent, id, reason string) error {
 // CancelWorkspace asks for the end of all that runs or waits in a workspace.
 func (e *Engine) CancelWorkspace(ctx context.Context, workspace, reason string) error {
 	var errs []error
+	e.Instances.StopEach(func(_, mounted string) bool { return mounted == workspace }, reason)
 	for _, x := range e.live.all() {
-		if x.w.ID == workspace {
-			errs = append(errs, e.Cancel(ctx, x.w.Agent, x.record.Id, reason))
+		if x.workspaceID() == workspace {
+			errs = append(errs, e.Cancel(ctx, x.record.Agent, x.record.Id, reason))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // CancelAll asks for the end of all that has not ended.
-func (e *Engine) CancelAll(reason string) (told int) { return e.cancelEach(e.live.all(), reason) }
+func (e *Engine) CancelAll(reason string) (told int) {
+	return e.cancelEach(e.live.all(), reason) + e.Instances.StopEach(func(string, string) bool { return true }, reason)
+}
 
 // CancelAgents cancels the executions of agents, and counts those that had not been cancelled.
 func (e *Engine) CancelAgents(agents []string, queuedOnly bool, reason string) (cancelled int) {
-	return e.cancelEach(slices.DeleteFunc(e.live.all(), func(x *live) bool {
-		return !slices.Contains(agents, x.w.Agent) || queuedOnly && x.state() != skerryv1.StateQueued
+	if !queuedOnly {
+		cancelled = e.Instances.StopEach(func(agent, _ string) bool { return slices.Contains(agents, agent) }, reason)
+	}
+	return cancelled + e.cancelEach(slices.DeleteFunc(e.live.all(), func(x *live) bool {
+		return !slices.Contains(agents, x.record.Agent) || queuedOnly && x.state() != skerryv1.StateQueued
 	}), reason)
 }
 

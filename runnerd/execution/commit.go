@@ -16,6 +16,15 @@ import (
 // complete commits and records an execution's end. No other commit comes between
 // the two, so that after a crash the latest commits still name the execution.
 func (e *Engine) complete(x *live, exit supervisor.Exit, freeSlot func()) {
+	if x.w == nil {
+		e.finish(x, exit, x.unchanged())
+		return
+	}
+	if in := x.launch.Instance; in != nil {
+		if err := e.Instances.BeforeCommit(e.ctx, in.ID); err != nil {
+			e.log.Warn("an instance's files in the workspace keep their owners", "instance", in.ID, "err", err)
+		}
+	}
 	lock := x.w.LockCommits()
 	defer lock.Release()
 	if lock.Position() > 0 { // its holder may be waiting for a repair
@@ -93,7 +102,7 @@ func (e *Engine) checkpoints(x *live) (stop func()) {
 // crowding says why x's agent may not add to the disk now, or returns "".
 func crowding(ctx context.Context, workspaces *workspace.Manager, x *live) string {
 	var refused *problem.Error
-	if err := workspaces.Admit(ctx, x.w.Agent); !x.launch.Cleanup && errors.Is(err, workspace.ErrCrowding) && errors.As(err, &refused) {
+	if err := workspaces.Admit(ctx, x.record.Agent); !x.launch.Cleanup && errors.Is(err, workspace.ErrCrowding) && errors.As(err, &refused) {
 		return refused.Message + "; " + refused.Remedy
 	}
 	return ""

@@ -85,6 +85,7 @@ type Engine struct {
 	Interaction *Interaction
 	Held        *HeldRecords
 	Retention   *Retention
+	Instances   *InstanceWork
 
 	cfg        Config
 	journal    *journal.Journal
@@ -136,6 +137,8 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	e.Interaction = &Interaction{live: e.live, queries: e.Queries, open: e.ctx}
 	e.Held = &HeldRecords{journal: j, live: e.live, logs: e.Logs, ids: e.ids, now: cfg.Now}
 	e.Retention = &Retention{root: cfg.Dir, keepFor: cfg.KeepLogs, keepMost: cfg.KeepExecutions, journal: j, queries: e.Queries, log: log, now: cfg.Now, open: e.ctx}
+	e.Instances = &InstanceWork{e, noInstances{}}
+	e.Queries.instances = e.Instances
 	e.metrics = newMetrics(reg, e)
 	return e, nil
 }
@@ -159,7 +162,8 @@ func (e *Engine) Close() {
 
 // Submit accepts an execution: when it returns, the execution is durable and
 // will run once, whatever happens to the caller. req identifies the request for
-// idempotency. A repeated idempotency key gives the first execution.
+// idempotency. A repeated idempotency key gives the first execution. w may be nil
+// for a command in an instance.
 func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *skerryv1.Execution, l Launch, req proto.Message) (string, error) {
 	hash, err := requestHash(req)
 	if err != nil {
@@ -168,7 +172,7 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if first, err := e.Queries.known(ctx, record, hash); err != nil || first != "" {
 		return first, err
 	}
-	if err := w.Admit(ctx); err != nil && (!l.Cleanup || w.Writable() != nil) {
+	if err := e.admit(ctx, w, record.Agent); err != nil && (!l.Cleanup || w != nil && w.Writable() != nil) {
 		return "", err
 	}
 	l.Trace = traceparent.Of(ctx)
@@ -191,6 +195,13 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	return x.record.Id, nil
 }
 
+func (e *Engine) admit(ctx context.Context, w *workspace.Workspace, agent string) error {
+	if w == nil {
+		return e.workspaces.Admit(ctx, agent)
+	}
+	return w.Admit(ctx)
+}
+
 func keyError(err error) error {
 	if !errors.Is(err, journal.ErrKeyReused) {
 		return err
@@ -210,19 +221,29 @@ func requestHash(req proto.Message) ([]byte, error) {
 	return sum[:], nil
 }
 
+// refusal says why nothing new is accepted. The caller holds live.mu.
+func (e *Engine) refusal() error {
+	switch {
+	case e.live.closed:
+		return shuttingDown()
+	case e.live.cutOff != nil:
+		return allocation.Refusal()
+	case e.cfg.StorageOnly:
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "a storage runner executes nothing")
+	}
+	return nil
+}
+
 // enqueue gives the execution its id and its place. Both in one step, so that
 // ids sort as the queue does, which is how Recover rebuilds the queue.
 func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l Launch) (*live, error) {
 	e.live.mu.Lock()
 	defer e.live.mu.Unlock()
 	accepted := e.cfg.Now()
+	if err := e.refusal(); err != nil {
+		return nil, err
+	}
 	switch id, err := ids.Parse(ids.Execution, record.Id); {
-	case e.live.closed:
-		return nil, shuttingDown()
-	case e.live.cutOff != nil:
-		return nil, allocation.Refusal()
-	case e.cfg.StorageOnly:
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "a storage runner executes nothing")
 	case err != nil:
 		record.Id = e.ids.next(ids.Execution)
 	case e.live.byID[record.Id] != nil:
@@ -230,13 +251,15 @@ func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l L
 	default: // a storage runner accepted it
 		accepted = id.Time()
 	}
-	ticket, err := w.Enqueue(l.claim(record.Id, false))
+	ticket, err := enqueueIn(w, record.Id, l, false)
 	if err != nil {
 		return nil, err
 	}
 	record.State = skerryv1.StateQueued
 	record.Tier, record.Backend = e.launcher.Tier(), e.launcher.Backend()
-	record.Workspace, record.Epoch = w.ID, w.Epoch()
+	if w != nil {
+		record.Workspace, record.Epoch = w.ID, w.Epoch()
+	}
 	record.Times = &skerryv1.Times{Accepted: timestamppb.New(accepted)}
 	x := newLive(w, ticket, record, l)
 	e.live.byID[record.Id] = x

@@ -25,6 +25,8 @@ func (x *live) hint(ctx context.Context, v *skerryv1.Verdict, stdout, stderr str
 	switch {
 	case l.Build != nil:
 		return "" // the revision explains its failure
+	case v.Kind == skerryv1.VerdictOOMKilled && l.served():
+		return "the instance reached its memory limit; end some of its processes, or start one with more memory"
 	case v.Kind == skerryv1.VerdictOOMKilled:
 		return "the command reached its memory limit; set memory to a larger size, if the runner allows it"
 	case l.Job != nil:
@@ -43,6 +45,9 @@ func (x *live) hint(ctx context.Context, v *skerryv1.Verdict, stdout, stderr str
 		Networks: l.Networks, Joined: l.Attachments.Join != "", Environment: l.Environment != "", PersistentHome: l.Attachments.PersistentHome, HasDevices: l.Devices != nil}
 	if l.Network != skerryv1.NetworkNone {
 		run.Network = l.Network
+	}
+	if l.Instance != nil {
+		return hint.InInstance(run, l.Instance.HostSystem)
 	}
 	if !run.Failed {
 		return hint.Of(run)

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -250,30 +251,36 @@ func (i *Interaction) Connect(ctx context.Context, agent, id string, port uint16
 	if x == nil {
 		return nil, notRunning()
 	}
-	if x.forwards.Add(1) > MaxForwards {
-		x.forwards.Add(-1)
+	waiting, done := whileOpen(ctx, i.open)
+	defer done()
+	h, err := started(waiting, x)
+	if err != nil {
+		return nil, err
+	}
+	return i.forward(ctx, h, port, &x.forwards, x.done)
+}
+
+func (i *Interaction) forward(ctx context.Context, h *supervisor.Handle, port uint16, open *atomic.Int32, ended <-chan struct{}) (*Forward, error) {
+	if open.Add(1) > MaxForwards {
+		open.Add(-1)
 		return nil, tooManyForwards()
 	}
-	release := sync.OnceFunc(func() { x.forwards.Add(-1) })
-	conn, err := i.connect(ctx, x, port)
+	release := sync.OnceFunc(func() { open.Add(-1) })
+	conn, err := i.connect(ctx, h, port)
 	if err != nil {
 		release()
 		return nil, err
 	}
-	return &Forward{TCPConn: conn, Ended: x.done, Closing: i.open.Done(), release: release, handle: x.supervisor()}, nil
+	return &Forward{TCPConn: conn, Ended: ended, Closing: i.open.Done(), release: release, handle: h}, nil
 }
 
 func tooManyForwards() error {
 	return problem.Limit("executionId", strconv.Itoa(MaxForwards)+" connections to one execution", "close some of them first").Retry()
 }
 
-func (i *Interaction) connect(ctx context.Context, x *live, port uint16) (*net.TCPConn, error) {
+func (i *Interaction) connect(ctx context.Context, h *supervisor.Handle, port uint16) (*net.TCPConn, error) {
 	ctx, done := whileOpen(ctx, i.open)
 	defer done()
-	h, err := started(ctx, x)
-	if err != nil {
-		return nil, err
-	}
 	f, err := h.Connect(ctx, port)
 	if err != nil {
 		if cause := context.Cause(ctx); cause != nil {

@@ -48,6 +48,8 @@ type Launch struct {
 	Resources Resources `json:"resources,omitzero"`
 	// Trace is the W3C traceparent of the call that started it, if tracing is on.
 	Trace string `json:"trace,omitempty"`
+	// Instance is set for an instance and its commands. Cwd may then be absolute.
+	Instance *Instance `json:"instance,omitempty"`
 	// Attachments are what its sandbox gets besides the workspace.
 	Attachments Attachments `json:"attachments,omitzero"`
 }

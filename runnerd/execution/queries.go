@@ -18,6 +18,7 @@ import (
 
 // Queries reads the records of executions, finished or not.
 type Queries struct {
+	instances  *InstanceWork
 	journal    *journal.Journal
 	live       *liveSet
 	logs       *Logs
@@ -198,7 +199,7 @@ func (q *Queries) Owner(ctx context.Context, id string) (agent, workspace string
 // Oldest returns the age of an agent's oldest unfinished execution, and whether it has one.
 func (q *Queries) Oldest(agent string) (age time.Duration, busy bool) {
 	for _, x := range q.live.all() {
-		if x.w.Agent != agent {
+		if x.record.Agent != agent {
 			continue
 		}
 		x.mu.Lock()
@@ -229,7 +230,7 @@ func (q *Queries) Live(id string) bool { return q.live.find(id) != nil }
 // Uses tells whether an execution that has not ended needs the directory of a
 // revision of an environment.
 func (q *Queries) Uses(revision string) bool {
-	return slices.ContainsFunc(q.live.all(), func(x *live) bool { return x.w.ID == revision || x.launch.uses(revision) })
+	return q.instances.Uses(revision) || slices.ContainsFunc(q.live.all(), func(x *live) bool { return x.workspaceID() == revision || x.launch.uses(revision) })
 }
 
 // Load tells how many executions run and wait.

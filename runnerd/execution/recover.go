@@ -74,7 +74,7 @@ func (e *Engine) unfinished(ctx context.Context, workspaces map[string]*workspac
 	blocked := map[*workspace.Workspace]bool{}
 	for _, o := range open {
 		r := &recovered{record: o.Record, w: workspaces[o.Record.Workspace]}
-		if r.w == nil {
+		if r.w == nil && o.Record.Workspace != "" {
 			return nil, fmt.Errorf("%s: its workspace %s has no record", o.Record.Id, o.Record.Workspace)
 		}
 		if err := json.Unmarshal(o.Launch, &r.launch); err != nil {
@@ -168,7 +168,7 @@ func (e *Engine) inspect(ctx context.Context, r *recovered) (err error) {
 	}
 	if r.lost {
 		e.log.Warn("execution lost: the host was restarted or its directory removed", "execution", id)
-		r.w.Running.Add(id)
+		writes(r.w, id)
 		return nil
 	}
 	h, state, err := e.attach(ctx, id)
@@ -184,13 +184,13 @@ func (e *Engine) inspect(ctx context.Context, r *recovered) (err error) {
 		e.log.Error("execution continues without its network", "execution", id, "err", err)
 	}
 	r.handle = h
-	r.w.Running.Add(id)
+	writes(r.w, id)
 	return nil
 }
 
 // resume puts an execution back into its queue and returns what continues it.
 func (e *Engine) resume(r *recovered) (run func(), err error) {
-	ticket, err := r.w.Enqueue(r.launch.claim(r.record.Id, true))
+	ticket, err := enqueueIn(r.w, r.record.Id, r.launch, true)
 	if err != nil {
 		return nil, err
 	}

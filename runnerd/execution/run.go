@@ -25,10 +25,10 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 		if x.launch.Devices != nil {
 			e.launcher.Release(x.record.Id)
 		}
-		e.finish(x, cancelledBeforeStart(x), workspace.Committed{Snapshot: x.w.HeadSnapshot(), Changes: &skerryv1.Changes{}})
+		e.finish(x, cancelledBeforeStart(x), x.unchanged())
 	case turnHeld:
 		defer x.free()
-		x.w.Running.Add(x.record.Id)
+		writes(x.w, x.record.Id)
 		e.cfg.step("turn")
 		stop := e.checkpoints(x)
 		exit, ok := e.supervise(x, found)
@@ -36,7 +36,7 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 		if !ok {
 			return
 		}
-		if exit.Kind == supervisor.KindStartFailed && exit.Code == nil && e.cfg.LaunchFailed != nil {
+		if exit.Kind == supervisor.KindStartFailed && exit.Code == nil && x.launch.Instance == nil && e.cfg.LaunchFailed != nil {
 			e.cfg.LaunchFailed()
 		}
 		e.cfg.step("ended")
@@ -70,7 +70,7 @@ func (e *Engine) turn(x *live, started bool) turn {
 	case <-e.ctx.Done():
 		return turnClosed
 	}
-	if !started && x.w.Fenced() { // accepted just before the fence
+	if !started && x.fenced() { // accepted just before the fence
 		return turnCancelled
 	}
 	if x.launch.acquires() {
@@ -126,7 +126,7 @@ func overQuota(exit supervisor.Exit, c workspace.Committed) supervisor.Exit {
 
 func cancelledBeforeStart(x *live) supervisor.Exit {
 	reason, _ := x.cancelReason()
-	if reason == "" && x.w.Fenced() {
+	if reason == "" && x.fenced() {
 		reason = "fenced: the workspace was assigned to another runner"
 	}
 	detail := "cancelled before it started"
@@ -171,6 +171,9 @@ func (e *Engine) supervise(x *live, h *supervisor.Handle) (exit supervisor.Exit,
 	if err != nil && e.ctx.Err() != nil {
 		return exit, false
 	}
+	if errors.Is(err, supervisor.ErrNeverStarted) && x.launch.served() {
+		return supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: instanceStopped, Ended: e.cfg.Now()}, true
+	}
 	if errors.Is(err, supervisor.ErrNeverStarted) {
 		e.log.Error("execution not started", "execution", id, "err", err)
 		return supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: "the supervisor could not start; the runner's log says why", Ended: e.cfg.Now()}, true
@@ -213,10 +216,13 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 	}
 	e.cfg.step("input written")
 	spec.Input = x.launch.Input
+	if x.launch.served() {
+		return e.startInInstance(x, dir, spec)
+	}
 	if l := x.launch; l.Build != nil || l.Job != nil || l.Devices != nil {
 		spec.Parts = nil // the next command needs other mounts
 	}
-	h, path, err := e.pool.Start(e.ctx, x.w.ID, dir, spec)
+	h, path, err := e.pool.Start(e.ctx, x.workspaceID(), dir, spec)
 	if err == nil {
 		x.spec = spec
 		e.metrics.launches.WithLabelValues(string(path)).Inc()
@@ -256,8 +262,10 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	e.metrics.ended(record) // who waits for the end may count at once
 	e.cfg.step("recorded")
 	e.live.remove(record.Id)
-	x.w.Announce() // the commit was told while this one was still counted
-	if !x.w.Fenced() {
+	if x.w != nil {
+		x.w.Announce() // the commit was told while this one was still counted
+	}
+	if x.w != nil && !x.w.Fenced() {
 		e.pool.Prepare(e.ctx, x.w.ID, x.spec)
 	}
 	x.ticket.Release()

@@ -48,7 +48,7 @@ func (q *Queries) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (
 	sheet := meter.Sheet{}
 	for _, end := range ends {
 		id := end.Record.GetId()
-		if end.Record.GetTimes().GetEnded() != nil && end.Record.GetWorkspace() != "" { // not the end of an environment change
+		if end.Record.GetTimes().GetEnded() != nil && (end.Record.GetWorkspace() != "" || end.Record.GetCommand().GetInstance() != "") { // not the end of an environment change
 			sheet.AddEnded(end.Record, from.GetRunning()[id])
 		}
 		next.After = end.Seq

@@ -49,22 +49,29 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 	if o.GetBackground() {
 		d = 0
 	}
-	w, err := workspaceOf(ctx, s.workspaces, req.Header())
-	if err != nil {
-		return nil, err
-	}
-	record := &skerryv1.Execution{Agent: w.Agent, Runner: s.name, Command: command, IdempotencyKey: o.GetIdempotencyKey(),
+	record := &skerryv1.Execution{Agent: req.Header().Get(skerryv1.HeaderAgent), Runner: s.name, Command: command, IdempotencyKey: o.GetIdempotencyKey(),
 		Interactive: l.Input != nil, Terminal: l.Input != nil && l.Input.Terminal != nil}
+	var w *workspace.Workspace
+	if o.GetInstance() == "" {
+		if w, err = workspaceOf(ctx, s.workspaces, req.Header()); err != nil {
+			return nil, err
+		}
+	}
 	if record.Environment, err = s.submitter.useEnvironment(ctx, req.Header(), o.GetEnvironmentId(), &l); err != nil {
 		return nil, err
 	}
 	if err := s.submitter.useDevices(ctx, req.Header(), o, &l); err != nil {
 		return nil, err
 	}
-	if err := s.submitter.applyOptions(ctx, submission{req.Header(), w, o, o.GetJoin(), "options.", &l, command}); err != nil {
-		// A repeat finds its execution even if the one that it joined has ended.
+	if o.GetInstance() == "" {
+		err = s.submitter.applyOptions(ctx, submission{req.Header(), w, o, o.GetJoin(), "options.", &l, command})
+	} else {
+		w, err = s.submitter.useInstance(ctx, req.Header(), o, &l, command)
+	}
+	if err != nil {
+		// A repeat finds its execution even if its instance, or the one that it joined, has ended.
 		if id, _ := s.engine.Known(ctx, record, callIdentity(req)); id != "" {
-			return s.engine.Await(ctx, w.Agent, id, d)
+			return s.engine.Await(ctx, record.Agent, id, d)
 		}
 		return nil, err
 	}
@@ -73,7 +80,7 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 	if err != nil {
 		return nil, err
 	}
-	return s.engine.Await(ctx, w.Agent, id, d)
+	return s.engine.Await(ctx, record.Agent, id, d)
 }
 
 // begin accepts an execution, or finds the one that used the key before; while

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -20,7 +22,6 @@ type forwardStream = connect.BidiStream[skerryv1.PortForwardRequest, skerryv1.Po
 
 // PortForward implements ExecutionService.
 func (s executions) PortForward(ctx context.Context, stream *forwardStream) error {
-	agent := stream.RequestHeader().Get(skerryv1.HeaderAgent)
 	first, err := stream.Receive()
 	if errors.Is(err, io.EOF) {
 		return problem.Invalid("executionId", "name the execution and its port in the first message", "the stream is empty")
@@ -31,12 +32,26 @@ func (s executions) PortForward(ctx context.Context, stream *forwardStream) erro
 	if first.Port < 1 || first.Port > 65535 {
 		return problem.Invalid("port", "use 1..65535", "%d is not a port", first.Port)
 	}
-	conn, err := s.engine.Interaction.Connect(ctx, agent, first.ExecutionId, uint16(first.Port))
+	conn, err := s.connect(ctx, stream.RequestHeader(), first.ExecutionId, uint16(first.Port))
 	if err != nil {
 		return err
 	}
 	f := &forwarding{stream: stream, conn: conn, patience: s.current().ForwardIdle, gone: make(chan struct{})}
 	return f.run(ctx, first)
+}
+
+func (s executions) connect(ctx context.Context, h http.Header, id string, port uint16) (*execution.Forward, error) {
+	if _, err := ids.Parse(ids.Instance, id); err != nil {
+		return s.engine.Interaction.Connect(ctx, h.Get(skerryv1.HeaderAgent), id, port)
+	}
+	x, err := s.submitter.instance(h, id)
+	if err == nil {
+		err = s.submitter.checkInstanceNetwork(h, x)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return x.Connect(ctx, port)
 }
 
 // forwarding moves the bytes of one connection.

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
@@ -32,6 +33,8 @@ type submitter struct {
 	devices      *devices.Devices
 	allocation   *allocation.Clock
 	engine       *execution.Engine
+	instances    *instances.Manager // nil: there are none
+	backend      string
 }
 
 // sharedOptions are the options that commands and jobs have in common.

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -70,6 +71,9 @@ func (s *submitter) shellLaunch(h http.Header, req *skerryv1.RunShellRequest) (e
 	if err := checkArgs("arguments", req.Arguments, maxShellArgs, maxShellArg, maxShellArgs*maxShellArg); err != nil {
 		return none, nil, err
 	}
+	if err := checkInstanceOptions(req.Options, req.ScriptPath); err != nil {
+		return none, nil, err
+	}
 	script, err := s.scriptPath(h, req.ScriptPath)
 	if err != nil {
 		return none, nil, err
@@ -78,7 +82,13 @@ func (s *submitter) shellLaunch(h http.Header, req *skerryv1.RunShellRequest) (e
 	if err := resources.CheckShellMode("options.", mode); err != nil {
 		return none, nil, err
 	}
+	if req.Options.GetInstance() != "" {
+		mode = cmp.Or(mode, skerryv1.ShellPlain)
+	}
 	argv := shell.Bash(mode != skerryv1.ShellPlain)
+	if req.Options.GetInstance() != "" && mode == skerryv1.ShellPlain {
+		argv = []string{"bash"} // wherever the image has it; sh may stand in
+	}
 	if req.Command != "" {
 		argv = append(argv, "-c", shell.Clean(req.Command), "bash")
 	} else {
@@ -101,6 +111,9 @@ func (s *submitter) commandLaunch(h http.Header, req *skerryv1.RunCommandRequest
 		return execution.Launch{}, nil, err
 	}
 	if err := checkArgs("args", req.Args, maxArgs, maxArg, maxArgsTotal); err != nil {
+		return execution.Launch{}, nil, err
+	}
+	if err := checkInstanceOptions(req.Options, ""); err != nil {
 		return execution.Launch{}, nil, err
 	}
 	argv := append([]string{req.Program}, req.Args...)
@@ -134,6 +147,10 @@ func checkArgs(field string, args []string, most, each, total int) error {
 func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions, command *skerryv1.Command) (execution.Launch, error) {
 	l := execution.Launch{Argv: argv, Env: o.GetEnv(), Stdin: o.GetStdin(), KillOnExit: o.GetKillOnExit()}
 	cwd, err := workspace.CleanPath("options.cwd", o.GetCwd())
+	network := o.GetNetwork()
+	if o.GetInstance() != "" { // it has its own paths and network
+		cwd, network, err = o.Cwd, skerryv1.NetworkNone, nil
+	}
 	if err != nil {
 		return l, err
 	}
@@ -141,7 +158,7 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if err := checkKey("options.idempotencyKey", o.GetIdempotencyKey()); err != nil {
 		return l, err
 	}
-	if l.Network, err = s.network(h, o.GetNetwork()); err != nil {
+	if l.Network, err = s.network(h, network); err != nil {
 		return l, err
 	}
 	if n := s.current().Networks; n.Missing == nil {

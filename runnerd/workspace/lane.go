@@ -80,6 +80,12 @@ func (l *lane) take(c Claim) (*Ticket, error) {
 	return t, nil
 }
 
+// FreeTicket returns an admitted ticket that blocks nobody.
+func FreeTicket() *Ticket {
+	t, _ := new(lane).take(Claim{}) // the lane has no limit
+	return t
+}
+
 // Wait returns when the ticket holds the lane, or ctx ends.
 func (t *Ticket) Wait(ctx context.Context) error {
 	select {

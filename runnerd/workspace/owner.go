@@ -5,12 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"skerry.internal/internal/instancefs"
 	"skerry.internal/runnerd/journal"
 )
 
@@ -97,30 +95,9 @@ func (w *Workspace) SetOwner(ctx context.Context, uid, gid int) error {
 		if err := w.manager.owners.save(ctx, w.ID, ownerRecord{UID: uid, GID: gid, Partial: true}); err != nil {
 			return err
 		}
-		if err := errors.Join(chownAll(unix.AT_FDCWD, w.Tree(), uid, gid), chownAll(unix.AT_FDCWD, w.Home(), uid, gid)); err != nil {
+		if err := errors.Join(instancefs.ChownTree(w.Tree(), uid, gid), instancefs.ChownTree(w.Home(), uid, gid)); err != nil {
 			return fmt.Errorf("change the workspace's owner: %w", err)
 		}
 		return w.manager.owners.save(ctx, w.ID, want)
 	})
-}
-
-// chownAll follows no symlink. It uses descriptors, because paths can be too long.
-func chownAll(parent int, name string, uid, gid int) error {
-	fd, err := -1, unix.Fchownat(parent, name, uid, gid, unix.AT_SYMLINK_NOFOLLOW)
-	if err == nil {
-		fd, err = unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	}
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	dir := os.NewFile(uintptr(fd), name)
-	defer dir.Close()
-	names, err := dir.Readdirnames(-1)
-	for i := 0; err == nil && i < len(names); i++ {
-		err = chownAll(fd, names[i], uid, gid)
-	}
-	return err
 }

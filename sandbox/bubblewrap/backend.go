@@ -65,23 +65,36 @@ func New(config Config) *Backend {
 // Command translates the document. daemonUID tells whether the command needs a
 // change of user, and with it whether paths must be staged.
 func (b *Backend) Command(spec *specs.Spec, daemonUID int) (supervisor.Spec, error) {
+	return b.command(&translation{config: b.config, spec: spec}, daemonUID)
+}
+
+func (b *Backend) command(t *translation, daemonUID int) (supervisor.Spec, error) {
 	var out supervisor.Spec
+	spec := t.spec
 	if err := errors.Join(document.Check(spec), checkMasks(spec)); err != nil {
 		return out, fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
-	t := &translation{config: b.config, spec: spec}
 	options, err := t.options()
 	if err != nil {
 		return out, err
 	}
+	out.Argv = []string{b.config.Path, "--args", "{fd:args}", "--", b.config.Init}
 	if spec.Linux.Seccomp != nil {
 		program, err := b.filters.Program(spec.Linux.Seccomp)
 		if err != nil {
 			return out, err
 		}
-		options = append(options, "--seccomp", t.addFile(supervisor.FileArg{Name: "seccomp", Data: program}))
+		if t.image == nil {
+			options = append(options, "--seccomp", t.addFile(supervisor.FileArg{Name: "seccomp", Data: program}))
+		} else if entry, err := t.entry(program); err == nil {
+			out.Argv, out.Root = append(out.Argv, entry...), t.image.Root
+		} else {
+			return out, err
+		}
+	} else if t.image != nil {
+		return out, unsupported("an image without a seccomp filter")
 	}
-	out.Argv = []string{b.config.Path, "--args", "{fd:args}", "--", b.config.Init, "init"}
+	out.Argv = append(out.Argv, "init")
 	if checks := t.bindChecks(); len(checks) > 0 {
 		t.files = append(t.files, supervisor.FileArg{Name: "binds", Args: checks})
 		out.Argv = append(out.Argv, "--check-binds", "{path:binds}")
@@ -122,6 +135,11 @@ func (t *translation) setCredential(out *supervisor.Spec, daemonUID int) error {
 		return nil
 	}
 	out.Credential = &supervisor.Credential{UID: uid, GID: gid}
+	if t.ownsUsers() { // the agent's group reaches the gateway
+		root, group := t.image.Root.IDs.Root()
+		uid, gid, out.Credential.Groups = uint32(root), uint32(group), []uint32{gid}
+		out.Credential.UID, out.Credential.GID = uid, gid
+	}
 	open := openDirs{}
 	for _, f := range t.files {
 		if f.Path == "" || open.reachable(f.Path, uid, gid) {

@@ -19,6 +19,9 @@ func (t *translation) mounts() ([]string, error) {
 	for _, m := range t.spec.Mounts {
 		// Init cannot see, and need not check, a bind that this mount covers.
 		t.unchecked = slices.DeleteFunc(t.unchecked, func(b uncheckedBind) bool { return under(b.target, []string{m.Destination}) })
+		if t.entryMounts(m) {
+			continue
+		}
 		args, err := t.mount(m)
 		if err != nil {
 			return nil, err

@@ -14,6 +14,8 @@ import (
 type translation struct {
 	config    Config
 	spec      *specs.Spec
+	image     *Image // nil: the root is trusted
+	asRoot    bool   // the daemon is root; set only with an image
 	files     []supervisor.FileArg
 	named     []string // sources named by path
 	unsized   []supervisor.Tmpfs
@@ -40,7 +42,9 @@ func (t *translation) options() ([]string, error) {
 		return nil, err
 	}
 	out = append(out, "--die-with-parent", "--new-session", "--as-pid-1", "--cap-drop", "ALL")
-	if t.config.LeavesBoundingSet {
+	if t.image != nil {
+		out = append(out, "--cap-add", "ALL")
+	} else if t.config.LeavesBoundingSet {
 		out = append(out, "--cap-add", "CAP_SETPCAP")
 	}
 	if t.config.Legacy {
@@ -57,7 +61,7 @@ func (t *translation) options() ([]string, error) {
 		out = append(out, "--setenv", supervisor.Literal(name), supervisor.Literal(value))
 	}
 	t.envEnd = len(out)
-	out = append(out, t.bind(true, t.spec.Root.Path, "/")...)
+	out = append(out, t.root()...)
 	mounts, err := t.mounts()
 	if err != nil {
 		return nil, err
@@ -82,7 +86,7 @@ func (t *translation) namespaces() ([]string, error) {
 			return nil, unsupported("namespace %s %s", ns.Type, ns.Path)
 		}
 		have = append(have, ns.Type)
-		if flag != "" {
+		if flag != "" && (ns.Type != specs.UserNamespace || !t.ownsUsers()) {
 			out = append(out, flag)
 		}
 	}
@@ -97,9 +101,12 @@ func (t *translation) namespaces() ([]string, error) {
 		}
 		out = append(out, "--hostname", supervisor.Literal(t.spec.Hostname))
 	}
+	if t.ownsUsers() {
+		return out, nil
+	}
 	user := t.spec.Process.User
 	out = append(out, "--uid", strconv.Itoa(int(user.UID)), "--gid", strconv.Itoa(int(user.GID)))
-	if t.config.DisableUserns {
+	if t.config.DisableUserns && t.image == nil {
 		out = append(out, "--disable-userns")
 	}
 	return out, nil

@@ -181,3 +181,6 @@ func encode(t testing.TB, v any) []byte {
 	}
 	return b
 }
+
+// Layer returns the image's files as a tar archive.
+func (i Image) Layer(t testing.TB) []byte { return i.layer(t) }

@@ -15,7 +15,11 @@ type (
 	Spec          = wire.Spec
 	CgroupDir     = wire.CgroupDir
 	CgroupSetting = wire.CgroupSetting
+	Command       = wire.Command
 	Credential    = wire.Credential
+	Entry         = wire.Entry
+	Root          = wire.Root
+	EntryMount    = wire.EntryMount
 	FileArg       = wire.FileArg
 	Forward       = wire.Forward
 	Input         = wire.Input
@@ -100,6 +104,12 @@ func Supervise(dir string) error { return shim.Supervise(dir) }
 
 // Init is the main function of pid 1 in the sandbox. It returns only if it fails.
 func Init(args []string) error { return sandboxinit.Init(args) }
+
+// Enter is the main function of the program that makes an image the sandbox's root and becomes init.
+func Enter(args []string) error { return sandboxinit.Enter(args) }
+
+// Mount is the main function of the program that mounts Spec.Root for an ordinary user.
+func Mount(args []string) error { return shim.Mount(args) }
 
 // ReadExit returns the verdict in dir, or false while there is none.
 func ReadExit(dir string) (Exit, bool, error) { return execdir.ReadExit(dir) }

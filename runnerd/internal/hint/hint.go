@@ -66,6 +66,30 @@ func Of(r Run) string {
 	return ""
 }
 
+// InInstance is Of for a command in an instance, which has no image if hostSystem is set.
+func InInstance(r Run, hostSystem bool) string {
+	noNetwork := r.cannotResolve() || r.says("Temporary failure resolving", "(from versions: none)")
+	switch {
+	case !r.Failed && !installsApt(r.Command):
+		return ""
+	case hostSystem && r.says("Read-only file system", "are you root", "sudo: command not found", `"no new privileges" flag`, "externally-managed-environment"):
+		return "an instance without an image has no root user, and its system is read-only; start an instance from an image"
+	case r.says(`"no new privileges" flag`, "effective uid is not 0"):
+		return "sudo cannot raise a user's privileges in an instance; run the command with user root"
+	case r.Network == "" && noNetwork && len(r.Networks) > 0:
+		return "the instance has no network; start one with one of these network policies: " + strings.Join(r.Networks, ", ")
+	case r.Network == "" && noNetwork:
+		return "the instance has no network; ask an admin for a network policy, and start an instance with it"
+	case r.Network != "" && r.says("CONNECT tunnel failed, response 403", "Tunnel connection failed: 403", "HTTP code 403 from proxy", "Proxy tunneling failed: Forbidden"):
+		return "network policy " + r.Network + " or the instance's filter does not allow that host"
+	case r.Network != "" && noNetwork && r.cannotResolve():
+		return "a network policy works only through its HTTP proxy; use a program or option that follows $https_proxy"
+	case !r.HasDevices && r.says("npu-smi: command not found", "nvidia-smi: command not found", "No CUDA GPUs are available", "libascend_hal.so"):
+		return "the command had no accelerator; set npu to the number of devices"
+	}
+	return ""
+}
+
 func (r Run) addPackages() string {
 	if r.Environment {
 		return "add packages with environment_install"

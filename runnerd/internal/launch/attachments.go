@@ -34,7 +34,7 @@ func volumeHook(accounts Accounts, log *slog.Logger) hook {
 	return hook{apply: func(r *request, p *sandbox.Policy) error {
 		project := r.Attachments.Project
 		for _, name := range r.Attachments.Volumes {
-			if uid, gid := accounts.Owner(project, r.workspace); uid >= 0 && (user{uid, gid}) != r.owner {
+			if owner := accounts[project].owner(r.agent); owner.uid >= 0 && owner != r.owner {
 				return refuse("the project's host user changed while the command was queued; repeat the call")
 			}
 			v := r.settings.Volumes[name]

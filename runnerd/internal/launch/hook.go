@@ -40,6 +40,7 @@ type hook struct {
 func hooks(c Config) []hook {
 	return []hook{
 		imageHook(c.Images, c.Log), // first, so that no device is idle during a download
+		instanceHook(),
 		environmentHook(c),
 		cpuHook(c.CPUs),
 		toolHook(c.ToolProgram, c.Host),
@@ -64,7 +65,7 @@ type request struct {
 	// agent is the agent's host identity. owner owns the files, and differs if the
 	// project has a host user. Both are negative if the daemon is not root.
 	agent, owner user
-	// Exactly one of workspace and worker is set.
+	// At most one of workspace and worker is set. An instance may have neither.
 	workspace *workspace.Workspace
 	worker    *Worker
 }

@@ -23,7 +23,12 @@ type Accounts map[string]Account
 
 // Owner returns who should own a workspace of the project.
 func (a Accounts) Owner(project string, w *workspace.Workspace) (uid, gid int) {
-	return cmp.Or(a[project].UID, w.UID), cmp.Or(a[project].GID, w.GID)
+	owner := a[project].owner(user{w.UID, w.GID})
+	return owner.uid, owner.gid
+}
+
+func (a Account) owner(agent user) user {
+	return user{cmp.Or(a.UID, agent.uid), cmp.Or(a.GID, agent.gid)}
 }
 
 // identityHook sets the command's host user and groups.

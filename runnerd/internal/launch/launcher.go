@@ -62,16 +62,26 @@ func (l *Launcher) Held(id string) []*skerryv1.DeviceUse {
 }
 
 func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.Launch) *request {
-	uid, gid := w.Owner()
-	return &request{Launch: launch, id: id, settings: l.cfg.Settings(), files: w.Tree(), dir: l.cfg.ExecutionDir(id),
-		agent: user{w.UID, w.GID}, owner: user{uid, gid}, workspace: w}
+	r := &request{Launch: launch, id: id, settings: l.cfg.Settings(), dir: l.cfg.ExecutionDir(id), workspace: w}
+	if w != nil {
+		uid, gid := w.Owner()
+		r.files, r.agent, r.owner = w.Tree(), user{w.UID, w.GID}, user{uid, gid}
+	} else if !r.served() {
+		r.agent, r.owner = instanceUsers(launch.Instance, l.cfg.Accounts[launch.Attachments.Project])
+	}
+	return r
 }
 
 // Spec implements execution.Launcher.
-func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch) (supervisor.Spec, error) {
+func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch) (spec supervisor.Spec, err error) {
 	r := l.request(id, w, launch)
-	spec, err := l.command(ctx, r)
-	spec.Timeout, spec.Grace, spec.Log, spec.Quota = launch.Timeout, r.settings.Grace, r.settings.Log, w.WatchedQuota()
+	if !r.served() {
+		spec, err = l.command(ctx, r)
+	}
+	spec.Timeout, spec.Grace, spec.Log = launch.Timeout, r.settings.Grace, r.settings.Log
+	if w != nil && !r.served() {
+		spec.Quota = w.WatchedQuota()
+	}
 	if launch.KillOnExit {
 		spec.Drain = 1 // 0 would select the default
 	}
@@ -144,7 +154,7 @@ func (l *Launcher) Resume(id string, w *workspace.Workspace, launch execution.La
 
 func (l *Launcher) resume(r *request) (err error) {
 	for _, h := range l.hooks {
-		if h.resume != nil {
+		if h.resume != nil && !r.served() {
 			err = errors.Join(err, h.resume(r))
 		}
 	}

@@ -18,6 +18,8 @@ type Identity struct {
 	BootID string  `json:"bootId"`
 	Shim   proc.ID `json:"shim"`
 	Init   proc.ID `json:"init"`
+	// Host is the host command of a sandbox with a writable root, which is mounted in its namespace.
+	Host proc.ID `json:"host,omitzero"`
 }
 
 func ReadIdentity(dir string) (Identity, bool, error) {
@@ -39,6 +41,15 @@ func ReadIdentity(dir string) (Identity, bool, error) {
 var ErrJoinEnded = errors.New("the execution to join has ended")
 
 func OpenNamespace(dir, kind string) (*os.File, error) {
+	return openNamespace(dir, kind, func(id Identity) proc.ID { return id.Init })
+}
+
+// OpenHostNamespace is OpenNamespace for Identity.Host.
+func OpenHostNamespace(dir, kind string) (*os.File, error) {
+	return openNamespace(dir, kind, func(id Identity) proc.ID { return id.Host })
+}
+
+func openNamespace(dir, kind string, of func(Identity) proc.ID) (*os.File, error) {
 	id, found, err := ReadIdentity(dir)
 	boot, bootErr := proc.BootID()
 	if err := errors.Join(err, bootErr); err != nil {
@@ -47,9 +58,9 @@ func OpenNamespace(dir, kind string) (*os.File, error) {
 	if !found || id.BootID != boot {
 		return nil, ErrJoinEnded
 	}
-	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/%s", id.Init.PID, kind))
+	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/%s", of(id).PID, kind))
 	// Checking the start time afterwards rules out a reused PID.
-	if now, _, _ := proc.Identify(id.Init.PID); now != id.Init || errors.Is(err, os.ErrNotExist) {
+	if now, _, _ := proc.Identify(of(id).PID); now != of(id) || errors.Is(err, os.ErrNotExist) {
 		_ = ns.Close()
 		return nil, ErrJoinEnded
 	}

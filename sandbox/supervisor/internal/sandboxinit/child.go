@@ -46,10 +46,8 @@ func becomeLeader(p *leaderPlan) {
 	for sig := uintptr(1); sig <= 64; sig++ {
 		syscall.RawSyscall6(unix.SYS_RT_SIGACTION, sig, uintptr(unsafe.Pointer(&p.action[0])), 0, 8, 0, 0)
 	}
-	if p.streams > 0 {
-		if errno = takeTerminal(p); errno != 0 {
-			giveUp(p, stageInput, errno)
-		}
+	if errno = takeStreams(p); errno != 0 {
+		giveUp(p, stageInput, errno)
 	}
 	if errno = p.caps.apply(); errno != 0 {
 		giveUp(p, stageCapabilities, errno)
@@ -61,20 +59,31 @@ func becomeLeader(p *leaderPlan) {
 			giveUp(p, stageLimits, errno)
 		}
 	}
-	_, _, errno = syscall.RawSyscall6(unix.SYS_SENDTO, p.control, uintptr(unsafe.Pointer(&p.message[0])), 1, unix.MSG_NOSIGNAL, 0, 0)
-	if errno != 0 {
-		giveUp(p, stageHandshake, errno)
+	if errno = becomeUser(p); errno != 0 {
+		giveUp(p, stageUser, errno)
 	}
-	n, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, p.control, uintptr(unsafe.Pointer(&p.answer[0])), 16, 0, 0, 0)
-	if errno != 0 || n == 0 || p.answer[0] != wire.MsgGo {
-		giveUp(p, stageHandshake, errno)
+	if p.control != 0 {
+		_, _, errno = syscall.RawSyscall6(unix.SYS_SENDTO, p.control, uintptr(unsafe.Pointer(&p.message[0])), 1, unix.MSG_NOSIGNAL, 0, 0)
+		if errno != 0 {
+			giveUp(p, stageHandshake, errno)
+		}
+		n, _, errno := syscall.RawSyscall6(unix.SYS_RECVFROM, p.control, uintptr(unsafe.Pointer(&p.answer[0])), 16, 0, 0, 0)
+		if errno != 0 || n == 0 || p.answer[0] != wire.MsgGo {
+			giveUp(p, stageHandshake, errno)
+		}
 	}
 	syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&p.noMask)), 0, 8, 0, 0)
 	if p.image != nil {
 		stage, errno := execImage(p)
 		giveUp(p, stage, errno)
 	}
-	if errno = checkCwd(p); errno != 0 {
+	if p.dir != nil {
+		_, _, errno = syscall.RawSyscall(unix.SYS_CHDIR, uintptr(unsafe.Pointer(p.dir)), 0, 0)
+	}
+	if errno == 0 {
+		errno = checkCwd(p)
+	}
+	if errno != 0 {
 		giveUp(p, stageChdir, errno)
 	}
 	giveUp(p, stageExec, execFirst(p))
@@ -128,13 +137,18 @@ func enterCgroups(p *leaderPlan) syscall.Errno {
 	return 0
 }
 
-// takeTerminal makes fd the standard streams and the controlling terminal. It
+// takeStreams sets the standard streams and the controlling terminal. It
 // runs in the forked child, see becomeLeader.
 //
 //go:norace
 //go:nosplit
 //go:nocheckptr
-func takeTerminal(p *leaderPlan) syscall.Errno {
+func takeStreams(p *leaderPlan) syscall.Errno {
+	for to, from := range p.stdio {
+		if _, _, errno := syscall.RawSyscall(unix.SYS_DUP3, uintptr(from), uintptr(to), 0); errno != 0 {
+			return errno
+		}
+	}
 	if p.terminal {
 		if _, _, errno := syscall.RawSyscall(unix.SYS_IOCTL, p.input, unix.TIOCSCTTY, 0); errno != 0 {
 			return errno
@@ -146,6 +160,31 @@ func takeTerminal(p *leaderPlan) syscall.Errno {
 		}
 	}
 	return 0
+}
+
+// becomeUser also gives the user its input, which programs open again as /dev/stdin.
+//
+//go:norace
+//go:nosplit
+//go:nocheckptr
+func becomeUser(p *leaderPlan) (errno syscall.Errno) {
+	if p.user == nil {
+		return 0
+	}
+	uid, gid := uintptr(p.user.uid), uintptr(p.user.gid)
+	if p.streams > 0 {
+		_, _, _ = syscall.RawSyscall(unix.SYS_FCHOWN, p.input, uid, gid)
+	}
+	if groups := p.user.groups; len(groups) > 0 {
+		_, _, errno = syscall.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
+	}
+	if errno == 0 {
+		_, _, errno = syscall.RawSyscall(unix.SYS_SETRESGID, gid, gid, gid)
+	}
+	if errno == 0 {
+		_, _, errno = syscall.RawSyscall(unix.SYS_SETRESUID, uid, uid, uid)
+	}
+	return errno
 }
 
 // checkCwd refuses a working directory outside the sandbox's root, to which a link

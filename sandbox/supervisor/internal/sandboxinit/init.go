@@ -39,7 +39,12 @@ func Init(args []string) error {
 	if err := wire.Send(control, []byte{wire.MsgHello}); err != nil {
 		return err
 	}
-	leader, err := m.start()
+	leader := 0
+	if err = m.prepare(); err == nil && config.Serve {
+		return m.serve()
+	} else if err == nil {
+		leader, err = m.start()
+	}
 	if err != nil {
 		return errors.Join(err, wire.Send(control, asStartFailure(err).Encode()))
 	}
@@ -54,26 +59,37 @@ func Init(args []string) error {
 	return nil
 }
 
-// start sets up what the command needs and returns its pid once it runs.
-func (m *meeting) start() (int, error) {
+// prepare sets up what all commands need.
+func (m *meeting) prepare() error {
 	if err := m.settle(); err != nil {
-		return 0, err
+		return err
+	}
+	if m.config.Command > 0 {
+		os.Clearenv()
+		if err := wire.ReadJSON(m.config.Command, &m.command); err != nil {
+			return err
+		}
 	}
 	if err := receiveSecrets(m.control, m.config.Secrets); err != nil {
-		return 0, err
+		return err
 	}
 	if m.config.Forward != nil {
 		f, err := listenForward(m.config.Forward)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		go f.run()
 	}
+	return nil
+}
+
+// start returns the command's pid once it runs.
+func (m *meeting) start() (int, error) {
 	input, err := openInput(m.control, m.config.Input)
 	if err != nil {
 		return 0, err
 	}
-	leader, err := startLeader(m.control, m.argv, m.config, input)
+	leader, err := m.startLeader(input)
 	if err == nil {
 		input.leaderHasIt()
 	}
@@ -135,17 +151,21 @@ func obeyControl(control int) {
 		if err != nil || n == 0 {
 			os.Exit(1)
 		}
-		switch buf[0] {
-		case wire.MsgTerm:
-			signalAll(unix.SIGTERM)
-		case wire.MsgKill:
-			endRest()
-		case wire.MsgHangUp:
-			signalAll(unix.SIGHUP)
-		case wire.MsgConnect:
-			if q, ok := wire.ParseConnectRequest(buf[:n]); ok {
-				go answerConnect(control, q)
-			}
+		obeyMessage(control, buf[:n])
+	}
+}
+
+func obeyMessage(control int, msg []byte) {
+	switch msg[0] {
+	case wire.MsgTerm:
+		signalAll(unix.SIGTERM)
+	case wire.MsgKill:
+		endRest()
+	case wire.MsgHangUp:
+		signalAll(unix.SIGHUP)
+	case wire.MsgConnect:
+		if q, ok := wire.ParseConnectRequest(msg); ok {
+			go answerConnect(control, q)
 		}
 	}
 }

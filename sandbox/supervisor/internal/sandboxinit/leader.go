@@ -17,8 +17,14 @@ import (
 // leaderPlan is everything that the forked child needs, laid out beforehand:
 // between fork and exec it may neither allocate nor grow its stack.
 type leaderPlan struct {
-	control  uintptr
+	control  uintptr // 0: there is no handshake
 	failures uintptr // write end of the pipe that tells why exec failed
+	reports  int     // its read end
+	stdio    []int   // replace the standard streams
+	user     *account
+	dir      *byte
+	dirName  string
+	mark     uint64
 	// The interactive input: the descriptor, how many of the standard streams it
 	// becomes, and whether it is a terminal.
 	input    uintptr
@@ -54,42 +60,59 @@ const (
 	stageInput
 	stageCapabilities
 	stageChdir
+	stageUser
 )
 
 // startLeader forks the leader into a session of its own and returns when it
 // executes argv or failed to. A fork of our own, not os/exec, because resource
 // limits and the handshake with the shim have to happen in the child alone:
 // init itself must never run into the limits of the code that it watches.
-func startLeader(control int, argv []string, config wire.InitConfig, in leaderInput) (int, error) {
-	plan, err := newLeaderPlan(control, argv, config.Limits)
-	if err == nil && config.Image > 0 {
-		err = plan.expectImage(config.Image)
+func (m *meeting) startLeader(in leaderInput) (pid int, err error) {
+	var plan *leaderPlan
+	if m.command != nil {
+		m.argv = m.command.Args
+		plan, err = planCommand(*m.command, m.config.Limits)
+	} else {
+		plan, err = newLeaderPlan(wire.LookPath(m.argv[0], os.Getenv("PATH")), m.argv, os.Environ(), m.config.Limits)
+	}
+	if err == nil && m.config.Image > 0 {
+		err = plan.expectImage(m.config.Image)
 	}
 	if err != nil {
 		return 0, err
 	}
-	plan.tasks = config.Tasks
+	plan.control, plan.tasks = uintptr(m.control), m.config.Tasks
 	plan.setInput(in)
+	pid, err = plan.start()
+	closeAll(m.config.Tasks)
+	if err != nil {
+		return 0, err
+	}
+	if err = plan.awaitExec(m.argv[0]); err != nil {
+		_, _ = syscall.Wait4(pid, nil, 0, nil)
+	}
+	return pid, nameFromImage(err, m.config.Image)
+}
+
+// start forks the leader. Call awaitExec after it.
+func (p *leaderPlan) start() (int, error) {
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {
 		return 0, &wire.StartFailure{Errno: errnoOf(err), What: "pipe"}
 	}
-	defer unix.Close(pipe[0])
-	plan.failures = uintptr(pipe[1])
-	pid, errno := fork(plan)
-	runtime.KeepAlive(plan)
+	p.reports, p.failures = pipe[0], uintptr(pipe[1])
+	pid, errno := fork(p)
+	runtime.KeepAlive(p)
 	unix.Close(pipe[1])
-	for _, fd := range config.Tasks {
-		unix.Close(fd)
-	}
 	if errno != 0 {
+		unix.Close(pipe[0])
 		return 0, &wire.StartFailure{Errno: errno, What: "fork"}
 	}
-	return pid, nameFromImage(awaitExec(pipe[0], pid, argv[0]), config.Image)
+	return pid, nil
 }
 
-func newLeaderPlan(control int, argv []string, limits []wire.Rlimit) (*leaderPlan, error) {
-	plan := &leaderPlan{control: uintptr(control), message: [1]byte{wire.MsgReady}, caps: newCapabilityDrop()}
+func newLeaderPlan(paths, argv, environ []string, limits []wire.Rlimit) (*leaderPlan, error) {
+	plan := &leaderPlan{message: [1]byte{wire.MsgReady}, caps: newCapabilityDrop()}
 	for _, l := range limits {
 		v := l.Value
 		var now syscall.Rlimit
@@ -98,7 +121,7 @@ func newLeaderPlan(control int, argv []string, limits []wire.Rlimit) (*leaderPla
 		}
 		plan.limits = append(plan.limits, rlimitArg{uintptr(l.Resource), [2]uint64{v, v}})
 	}
-	for _, path := range wire.LookPath(argv[0], os.Getenv("PATH")) {
+	for _, path := range paths {
 		p, err := unix.BytePtrFromString(path)
 		if err != nil {
 			return nil, &wire.StartFailure{Errno: syscall.EINVAL, What: "program name"}
@@ -109,7 +132,7 @@ func newLeaderPlan(control int, argv []string, limits []wire.Rlimit) (*leaderPla
 	if err != nil {
 		return nil, &wire.StartFailure{Errno: syscall.EINVAL, What: "arguments"}
 	}
-	env, err := syscall.SlicePtrFromStrings(os.Environ())
+	env, err := syscall.SlicePtrFromStrings(environ)
 	if err != nil {
 		return nil, &wire.StartFailure{Errno: syscall.EINVAL, What: "environment"}
 	}
@@ -129,13 +152,16 @@ func (p *leaderPlan) setInput(in leaderInput) {
 
 // awaitExec reads the child's report; the end of the pipe without one means
 // that exec succeeded and closed it.
-func awaitExec(pipe, pid int, program string) error {
+func (p *leaderPlan) awaitExec(program string) error {
+	defer unix.Close(p.reports)
 	var b [8]byte
-	if n, _ := read(pipe, b[:]); n != len(b) {
+	if n, _ := read(p.reports, b[:]); n != len(b) {
 		return nil
 	}
-	_, _ = syscall.Wait4(pid, nil, 0, nil)
 	report := (*[2]uint32)(unsafe.Pointer(&b[0]))
+	if err := p.explain(report[0], syscall.Errno(report[1])); err != nil {
+		return err
+	}
 	what := fmt.Sprintf("set up the process (step %d)", report[0])
 	switch report[0] {
 	case stageExec:

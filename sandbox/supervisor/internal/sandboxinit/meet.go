@@ -23,7 +23,8 @@ type meeting struct {
 	control int
 	argv    []string
 	config  wire.InitConfig
-	rights  []int // descriptors that came with the configuration
+	rights  []int         // descriptors that came with the configuration
+	command *wire.Command // nil: argv is the command
 }
 
 // meetShim gets init's configuration by the inherited control socket, or by one

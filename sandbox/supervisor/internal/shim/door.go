@@ -118,7 +118,7 @@ func (r *run) superviseGuest() error {
 
 // deserted: nobody is in the sandbox and nobody can come any more.
 func (r *run) deserted() bool {
-	return r.spec.Launch == wire.LaunchConnect && !r.door.open() && r.initFD < 0
+	return r.spec.Launch == wire.LaunchConnect && !r.door.open() && r.initFD < 0 || r.guest != nil && r.killed
 }
 
 // admit lets init in, gives it what it needs, and shuts the door.
@@ -133,7 +133,7 @@ func (r *run) admit() {
 		return
 	}
 	if err = r.checkInit(pid, uid); err == nil {
-		r.guest, _, err = proc.Identify(pid)
+		r.visitor, _, err = proc.Identify(pid)
 	}
 	if err != nil {
 		unix.Close(conn)
@@ -142,7 +142,7 @@ func (r *run) admit() {
 		return
 	}
 	r.child.pid, r.child.control, r.initFD = pid, conn, pidfd
-	r.reaper.setInit(r.guest, pidfd)
+	r.reaper.setInit(r.visitor, pidfd)
 	if err := r.furnish(conn); err != nil {
 		r.breakOff(err.Error())
 	}

@@ -77,7 +77,7 @@ func (t *fdTable) addFiles(files []wire.FileArg, open func(wire.FileArg) (*os.Fi
 			continue
 		}
 		args := t.resolve(f.Args)
-		file, err := anonymousFile(f.Name, []byte(strings.Join(args, "\x00")+"\x00"))
+		file, err := wire.AnonymousFile(f.Name, []byte(strings.Join(args, "\x00")+"\x00"))
 		if err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (t *fdTable) addFiles(files []wire.FileArg, open func(wire.FileArg) (*os.Fi
 // openFile opens a file argument as the shim itself sees it.
 func openFile(f wire.FileArg) (*os.File, error) {
 	if f.Path == "" {
-		return anonymousFile(f.Name, f.Data)
+		return wire.AnonymousFile(f.Name, f.Data)
 	}
 	return openPath(f.Name, f.Path)
 }
@@ -100,17 +100,4 @@ func openPath(name, path string) (*os.File, error) {
 		return nil, fmt.Errorf("open %s %s: %w", name, path, err)
 	}
 	return os.NewFile(uintptr(fd), path), nil
-}
-
-func anonymousFile(name string, data []byte) (*os.File, error) {
-	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
-	if err != nil {
-		return nil, fmt.Errorf("create memory file %s: %w", name, err)
-	}
-	f := os.NewFile(uintptr(fd), name)
-	if _, err := f.WriteAt(data, 0); err != nil { // the offset stays at the start
-		f.Close()
-		return nil, fmt.Errorf("fill memory file %s: %w", name, err)
-	}
-	return f, nil
 }

@@ -18,6 +18,9 @@ import (
 // only ever passes if something outside the sandbox got hold of a pipe.
 const pipeLimit = 2 * time.Second
 
+// backgroundOutput is how long the output of an instance's command is kept after its end.
+const backgroundOutput = 50 * time.Millisecond
+
 // finish writes the verdict. By now no process of the command is alive.
 func (r *run) finish(broken string) error {
 	if r.standby != nil && r.standby.assigned == nil {
@@ -29,7 +32,7 @@ func (r *run) finish(broken string) error {
 	}
 	notes := r.notes
 	r.closePipes(&notes)
-	r.out.oomKills = r.cgroups.OomKills()
+	r.out.oomKills += r.cgroups.OomKills()
 	r.noteFullProject()
 	usage := r.usage()
 	if !r.endsEarly() {
@@ -52,17 +55,16 @@ func (r *run) finish(broken string) error {
 		exit.Log = r.log.Snapshot()
 	}
 	exit.Detail = joinDetail(exit.Detail, notes)
-	if r.server != nil {
-		r.server.close()
-	}
-	return execdir.WriteExit(".", exit, r.exitFile)
+	r.server.close()
+	return execdir.WriteExit(r.dir, exit, r.exitFile)
 }
 
 // closePipes waits for the last output. Before init said hello the pipes carry
 // what bwrap has to say about a sandbox that it could not set up.
 func (r *run) closePipes(notes *[]string) {
 	if r.pump != nil {
-		if r.endsEarly() { // init and bubblewrap still hold the pipes
+		// Init and bubblewrap still hold the pipes, or an instance's background processes do.
+		if r.endsEarly() || r.guest != nil && !r.pump.wait(backgroundOutput) {
 			_, _ = unix.Write(r.pump.stop, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 		}
 		if !r.pump.wait(pipeLimit) {
@@ -70,7 +72,7 @@ func (r *run) closePipes(notes *[]string) {
 		}
 		return
 	}
-	if r.child.err < 1 {
+	if r.child.err < 1 || r.guest != nil {
 		return
 	}
 	f := os.NewFile(uintptr(r.child.err), "stderr")

@@ -24,7 +24,7 @@ func TestWordOfAnInitThatIsGone(t *testing.T) {
 		"stranger": {1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRun()
+			r := newRun(".")
 			var err error
 			if r.reaper, err = newReaper(); err != nil {
 				t.Fatal(err)

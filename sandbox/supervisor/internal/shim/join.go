@@ -50,6 +50,9 @@ func joinNetwork(table *fdTable, spec *wire.Spec) ([]string, error) {
 	if spec.Nsenter == "" {
 		return nil, errors.New("join: a runner that is not root needs nsenter; ask the operator to install util-linux")
 	}
+	if spec.Root != nil {
+		return joinRoot(table, spec)
+	}
 	owner, err := unix.IoctlRetInt(int(ns.Fd()), unix.NS_GET_USERNS)
 	if err != nil {
 		return nil, fmt.Errorf("join: open user namespace: %w", err)

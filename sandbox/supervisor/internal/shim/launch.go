@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -39,6 +40,10 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 	if err := addControl(table, spec, &l); err != nil {
 		return l, err
 	}
+	root, err := prepareRoot(table, spec)
+	if err != nil {
+		return l, err
+	}
 	if spec.Credential != nil && spec.StageDir != "" {
 		err = addStagedFiles(table, spec)
 	} else {
@@ -51,10 +56,14 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 	if err != nil {
 		return l, err
 	}
-	argv = table.resolve(argv)
+	argv, attr := append(root.prefix, table.resolve(argv)...), procAttr(dir, spec, table)
+	root.apply(attr.Sys)
 	restore := firstToGo()
-	l.pid, err = syscall.ForkExec(argv[0], argv, procAttr(dir, spec, table))
+	l.pid, err = syscall.ForkExec(argv[0], argv, attr)
 	restore()
+	if err == nil && root.gate != nil {
+		err = root.ids.Map(context.Background(), l.pid, root.gate)
+	}
 	if err != nil {
 		return l, fmt.Errorf("start %s: %w", argv[0], err)
 	}
@@ -103,12 +112,15 @@ func addStdio(t *fdTable, dir string, spec *wire.Spec, l *launched) error {
 		}
 		*end = p[0]
 		t.add("", os.NewFile(uintptr(p[1]), "output"))
-		if c := spec.Credential; c != nil {
-			// Programs open /dev/stdout and /dev/stderr, which asks the inode.
-			if err := unix.Fchown(p[1], int(c.UID), int(c.GID)); err != nil {
-				l.close()
-				return fmt.Errorf("output pipe: %w", err)
-			}
+		// Programs open /dev/stdout and /dev/stderr, which asks the inode.
+		if spec.Command != nil { // its user is not known here
+			err = unix.Fchmod(p[1], 0o622)
+		} else if c := spec.Credential; c != nil {
+			err = unix.Fchown(p[1], int(c.UID), int(c.GID))
+		}
+		if err != nil {
+			l.close()
+			return fmt.Errorf("output pipe: %w", err)
 		}
 	}
 	return nil
@@ -145,6 +157,14 @@ func addControl(t *fdTable, spec *wire.Spec, l *launched) error {
 			return err
 		}
 	}
+	if spec.Command != nil {
+		command, err := wire.JSONFile("command", spec.Command)
+		if err != nil {
+			return err
+		}
+		config.Command, config.Serve = len(t.files), spec.Serve
+		t.add("", command)
+	}
 	if entersItself(spec) {
 		if config.Tasks, err = addTasks(t, spec.Cgroups); err != nil {
 			return err
@@ -158,7 +178,7 @@ func addControl(t *fdTable, spec *wire.Spec, l *launched) error {
 
 // addImage shares an empty file with init and returns its descriptor there.
 func addImage(t *fdTable, l *launched) (fd int, err error) {
-	if l.image, err = anonymousFile("command", nil); err != nil {
+	if l.image, err = wire.AnonymousFile("command", nil); err != nil {
 		return 0, err
 	}
 	if fd, err = unix.FcntlInt(l.image.Fd(), unix.F_DUPFD_CLOEXEC, 0); err != nil {

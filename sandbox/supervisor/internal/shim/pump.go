@@ -16,18 +16,30 @@ type pump struct {
 	err  int
 	stop int // eventfd, or -1: return once the pipes are empty
 	done chan struct{}
+	open []int // the read ends that it did not close, once it is done
 }
 
 func newPump(log *execlog.Writer, out, err int) *pump {
 	return &pump{log: log, out: out, err: err, stop: -1, done: make(chan struct{})}
 }
 
+// stopRounds limits the reads after a stop, in case a background process keeps writing.
+// They empty the largest pipe.
+const stopRounds = 256
+
 func (p *pump) run() {
 	defer close(p.done)
 	fds := []unix.PollFd{{Fd: int32(p.out), Events: unix.POLLIN}, {Fd: int32(p.err), Events: unix.POLLIN}, {Fd: int32(p.stop), Events: unix.POLLIN}}
 	streams := []execlog.Stream{execlog.Stdout, execlog.Stderr}
-	stopping := false
-	for open := len(streams); open > 0; {
+	defer func() {
+		for _, fd := range fds[:len(streams)] {
+			if fd.Fd >= 0 {
+				p.open = append(p.open, int(fd.Fd))
+			}
+		}
+	}()
+	stopping, rounds := false, 0
+	for open := len(streams); open > 0 && rounds < stopRounds; {
 		if _, err := unix.Poll(fds, -1); err != nil {
 			continue // EINTR: nothing else can go wrong with valid arguments
 		}
@@ -35,7 +47,9 @@ func (p *pump) run() {
 		if stopping && fds[0].Revents|fds[1].Revents == 0 {
 			return
 		}
-		stopping = fds[2].Revents != 0
+		if stopping = fds[2].Revents != 0; stopping {
+			rounds++
+		}
 		for i := range streams {
 			if fds[i].Revents != 0 && !p.forward(int(fds[i].Fd), streams[i]) {
 				unix.Close(int(fds[i].Fd))

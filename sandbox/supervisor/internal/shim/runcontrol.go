@@ -21,6 +21,9 @@ func (r *run) readControl() bool {
 		if errors.Is(err, unix.EAGAIN) {
 			return true
 		}
+		if errors.Is(err, unix.ECONNRESET) { // init left a message unread; its own are still queued
+			continue
+		}
 		if err != nil || n == 0 {
 			return false
 		}
@@ -83,7 +86,7 @@ func (r *run) hello(pid int) {
 	ours := gone || err == nil && (parent == r.child.pid || parent == os.Getpid())
 	if r.spec.Launch == wire.LaunchConnect {
 		ours = pid == r.child.pid // admitted, and held by a pidfd
-		gone = gone || ours && errors.Is(r.guest.Signal(r.initFD, 0), unix.ESRCH)
+		gone = gone || ours && errors.Is(r.visitor.Signal(r.initFD, 0), unix.ESRCH)
 	}
 	if !ours || !gone && err != nil || r.identity.Init.PID != 0 {
 		r.breakOff(fmt.Sprintf("init reported itself as process %d, which isn't the sandbox's", pid))
@@ -116,7 +119,7 @@ func (r *run) startPump(out int) {
 	}
 	r.pump = newPump(r.log, out, r.child.err)
 	r.child.out, r.child.err = -1, -1
-	if r.standby != nil {
+	if r.standby != nil || r.guest != nil {
 		r.pump.stop, _ = unix.Eventfd(0, unix.EFD_CLOEXEC) // without one, it waits for the pipes to close
 	}
 	go r.pump.run()

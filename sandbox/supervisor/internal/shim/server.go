@@ -47,10 +47,16 @@ func (s *server) serve(r *run) {
 			return
 		}
 		patience := unix.Timeval{Usec: 100_000}
+		if r.instance != nil { // its requests leave no file
+			patience = unix.Timeval{Sec: 10}
+		}
 		_ = unix.SetsockoptTimeval(conn, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &patience)
 		buf := s.buffer(r)
-		if n, err := unix.Read(conn, buf); err == nil && n > 0 {
-			reply := r.react(conn, buf[:n])
+		if n, _, file, err := wire.Receive(conn, buf, 0); err == nil && n > 0 {
+			reply := r.react(conn, buf[:n], file)
+			if file >= 0 {
+				unix.Close(file)
+			}
 			if reply == nil {
 				continue // it comes later, and conn is closed then
 			}
@@ -68,13 +74,21 @@ func (s *server) buffer(r *run) []byte {
 		if r.input != nil {
 			size = wire.MaxInputRequest
 		}
+		if r.instance != nil {
+			size = wire.MaxControlMsg
+		}
 		s.buf = make([]byte, size)
 	}
 	return s.buf
 }
 
 // react gives the answer to a request, or nil for one that has to wait.
-func (r *run) react(conn int, request []byte) []byte {
+func (r *run) react(conn int, request []byte, file int) []byte {
+	if r.instance != nil {
+		if reply, handled := r.serveInstance(conn, string(request), file); handled {
+			return reply
+		}
+	}
 	switch {
 	case bytes.HasPrefix(request, []byte(wire.AskInput)):
 		return r.takeInput(conn, request)
@@ -133,6 +147,9 @@ func (r *run) status() wire.Status {
 	if r.leader != 0 {
 		s.Started = r.started
 	}
+	if r.guest != nil {
+		s.LeaderPID = 0 // only init knows it
+	}
 	s.Stopping = r.out.cause
 	if r.input != nil {
 		s.InputBytes = r.input.total
@@ -142,8 +159,11 @@ func (r *run) status() wire.Status {
 }
 
 func (s *server) close() {
-	unix.Close(s.fd)
-	_ = unix.Unlink(s.name)
+	if s != nil && s.fd >= 0 {
+		unix.Close(s.fd)
+		_ = unix.Unlink(s.name)
+		s.fd = -1
+	}
 }
 
 // encode returns an answer as JSON.

@@ -100,6 +100,10 @@ func (r *run) startFailed(f wire.StartFailure) {
 		r.out.broken = fmt.Sprintf("the sandbox could not be set up: can't chdir to %s: %v", s.assigned.Process.Cwd, f.Errno)
 		return
 	}
+	if f.Errno == 0 {
+		r.out.broken = f.What
+		return
+	}
 	r.out.failure = &f
 }
 

@@ -56,7 +56,7 @@ func Supervise(dir string) error {
 	if err := refuseIfDone("."); err != nil {
 		return fmt.Errorf("supervise %s: %w", dir, err)
 	}
-	r := newRun()
+	r := newRun(".")
 	defer r.tearDown()
 	if err := r.supervise(dir); err != nil {
 		return fmt.Errorf("supervise %s: %w", dir, err)
@@ -82,9 +82,9 @@ func refuseIfDone(dir string) error {
 	return nil
 }
 
-// run is one execution as its shim sees it. All fields belong to the main
-// goroutine.
+// run is one execution as its shim sees it. All fields belong to one goroutine.
 type run struct {
+	dir     string
 	spec    wire.Spec
 	cgroups proc.Cgroups
 	log     *execlog.Writer
@@ -93,10 +93,13 @@ type run struct {
 	quota   *quotaWatch // nil: none
 	child   launched
 	door    *door   // of a sandbox that connects, else nil
-	guest   proc.ID // the init that connected
+	visitor proc.ID // the init that connected
 	reaper  *reaper
 	input   *input   // nil unless it is interactive
 	standby *standby // nil unless a Pool started it
+	// instance is set if the sandbox is one, and guest if the execution is a command in one.
+	instance *instance
+	guest    *guest
 
 	connects connects
 
@@ -119,7 +122,9 @@ type run struct {
 // exitReserve is more than a verdict needs, details included.
 const exitReserve = 8 << 10
 
-func newRun() *run { return &run{initFD: -1} }
+func newRun(dir string) *run { return &run{dir: dir, initFD: -1} }
+
+func (r *run) path(name string) string { return filepath.Join(r.dir, name) }
 
 func (r *run) supervise(dir string) error {
 	r.started = time.Now()
@@ -147,6 +152,12 @@ func (r *run) supervise(dir string) error {
 	if r.child, err = launch(dir, &r.spec); err != nil {
 		return r.finish(err.Error())
 	}
+	if spec.Root != nil {
+		r.identity.Host, _, _ = proc.Identify(r.child.pid) // it is not reaped yet
+	}
+	if spec.Serve {
+		r.instance = &instance{}
+	}
 	r.reaper.start(r.child.pid)
 	go r.toEnter().Warm(r.child.pid)
 	// bwrap takes milliseconds to build the sandbox, in which no command runs
@@ -154,24 +165,31 @@ func (r *run) supervise(dir string) error {
 	if err := r.prepare(); err != nil {
 		r.breakOff(err.Error())
 	}
-	r.loop()
+	if r.loop(); r.instance != nil {
+		r.server.close()
+		r.instance.commands.Wait()
+	}
 	return r.finish("")
 }
 
 // prepare gets ready what the command's start needs.
 func (r *run) prepare() (err error) {
-	if err := os.Mkdir(execdir.LogDir, 0o700); err != nil && !os.IsExist(err) {
+	if err := os.Mkdir(r.path(execdir.LogDir), 0o700); err != nil && !os.IsExist(err) {
 		return fmt.Errorf("make log directory: %w", err)
 	}
-	r.log = execlog.NewWriter(execdir.LogDir, r.spec.Log)
-	if r.shimFile, err = execdir.NewPendingFile(".", execdir.ShimFile); err != nil {
+	r.log = execlog.NewWriter(r.path(execdir.LogDir), r.spec.Log)
+	if r.shimFile, err = execdir.NewPendingFile(r.dir, execdir.ShimFile); err != nil {
 		return err
 	}
-	if r.exitFile, err = execdir.NewPendingFile(".", execdir.ExitFile); err != nil {
+	if r.exitFile, err = execdir.NewPendingFile(r.dir, execdir.ExitFile); err != nil {
 		return err
 	}
 	// A command that fills the disk must not lose its own verdict thereby (I2).
 	if err := r.exitFile.Reserve(exitReserve); err != nil {
+		return err
+	}
+	if r.guest != nil {
+		r.server, err = listen(r.path(execdir.SockFile))
 		return err
 	}
 	if r.identity.BootID, err = proc.BootID(); err != nil {
@@ -186,7 +204,7 @@ func (r *run) prepare() (err error) {
 	if r.quota, err = openQuota(r.spec.Quota); err != nil {
 		return err
 	}
-	if r.server, err = listen(execdir.SockFile); err != nil {
+	if r.server, err = listen(r.path(execdir.SockFile)); err != nil {
 		return err
 	}
 	// Whoever cancelled before the socket was there has left a file.
@@ -220,7 +238,9 @@ func (r *run) loop() {
 		}
 		// The leader's report first: an end of its own outranks a time-out.
 		if fds[pollControl].Revents != 0 && !r.readControl() {
-			fds[pollControl].Fd = -1
+			if fds[pollControl].Fd = -1; r.guest != nil {
+				return // init has closed the session
+			}
 		}
 		if fds[pollServer].Revents != 0 {
 			r.server.serve(r)
@@ -247,7 +267,9 @@ func (r *run) pollList() []unix.PollFd {
 	for i := range fds {
 		fds[i] = unix.PollFd{Fd: -1, Events: unix.POLLIN}
 	}
-	fds[pollEnd].Fd, fds[pollControl].Fd = int32(r.reaper.event), int32(r.child.control)
+	if fds[pollControl].Fd = int32(r.child.control); r.reaper != nil {
+		fds[pollEnd].Fd = int32(r.reaper.event)
+	}
 	if r.server != nil {
 		fds[pollServer].Fd = int32(r.server.fd)
 	}
@@ -304,7 +326,9 @@ func (r *run) stop(cause wire.Kind, reason string) {
 	if r.out.cause != "" || r.out.end != nil {
 		return
 	}
-	r.out.cause, r.out.reason = cause, reason
+	if r.out.cause, r.out.reason = cause, reason; r.instance != nil {
+		r.instance.stopped.Store(&reason)
+	}
 	if r.leader == 0 || wire.Send(r.child.control, []byte{wire.MsgTerm}) != nil {
 		r.kill()
 		return
@@ -334,13 +358,14 @@ func (r *run) kill() {
 		return
 	}
 	r.killed = true
-	r.door.close()
-	r.reaper.kill()
+	if r.door.close(); r.guest == nil {
+		r.reaper.kill()
+	}
 }
 
 // checkCancel obeys the cancel file, if there is one.
 func (r *run) checkCancel() {
-	b, err := os.ReadFile(execdir.CancelFile)
+	b, err := os.ReadFile(r.path(execdir.CancelFile))
 	if err != nil {
 		return
 	}

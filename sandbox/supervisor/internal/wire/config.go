@@ -17,10 +17,12 @@ type InitConfig struct {
 	Secrets int      // messages that follow, see Secret
 	Image   int      // descriptor from which the leader reads its command; 0 if init has it
 	Tasks   []int    // descriptors of the tasks files by which the leader enters its cgroups
+	Command int      // descriptor of a Command; 0 if init's arguments are the command
+	Serve   bool     // see Spec
 }
 
 // Encode gives "drain=NANOS", "rlimit=RESOURCE:VALUE", "forward=PORT:SOCKET",
-// "file=NAME", "image=FD", "tasks=FD", "secrets=NUMBER" and "input=..." lines.
+// "file=NAME", "image=FD", "tasks=FD", "command=FD", "serve=1", "secrets=NUMBER" and "input=..." lines.
 func (c InitConfig) Encode() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "drain=%d\n", c.Drain.Nanoseconds())
@@ -41,6 +43,12 @@ func (c InitConfig) Encode() []byte {
 	}
 	if c.Image > 0 {
 		fmt.Fprintf(&b, "image=%d\n", c.Image)
+	}
+	if c.Command > 0 {
+		fmt.Fprintf(&b, "command=%d\n", c.Command)
+	}
+	if c.Serve {
+		b.WriteString("serve=1\n")
 	}
 	if c.Secrets > 0 {
 		fmt.Fprintf(&b, "secrets=%d\n", c.Secrets)
@@ -91,6 +99,10 @@ func ParseInitConfig(b []byte) (InitConfig, error) {
 			c.Tasks = append(c.Tasks, fd)
 		case "image":
 			c.Image, err = strconv.Atoi(value)
+		case "command":
+			c.Command, err = strconv.Atoi(value)
+		case "serve":
+			c.Serve = true
 		case "secrets":
 			c.Secrets, err = strconv.Atoi(value)
 		default:

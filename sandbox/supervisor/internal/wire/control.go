@@ -70,7 +70,12 @@ type StartFailure struct {
 	What  string
 }
 
-func (f StartFailure) Error() string { return f.What + ": " + f.Errno.Error() }
+func (f StartFailure) Error() string {
+	if f.Errno == 0 {
+		return f.What
+	}
+	return f.What + ": " + f.Errno.Error()
+}
 
 func (f StartFailure) Encode() []byte {
 	b := append(make([]byte, 0, 64), MsgFail)

@@ -29,7 +29,7 @@ const (
 type Spec struct {
 	Version int    `json:"version"`
 	ID      string `json:"id"`
-	// Launch is empty or LaunchConnect.
+	// Launch is empty, LaunchConnect or LaunchInstance.
 	Launch string `json:"launch,omitempty"`
 	// Argv is the complete host command, program first. "{fd:NAME}" stands for
 	// the number of the inherited descriptor of the file NAME, "{path:NAME}" for
@@ -76,6 +76,12 @@ type Spec struct {
 	Input *Input `json:"input,omitempty"`
 	// Secrets that init gives to the command.
 	Secrets []Secret `json:"secrets,omitempty"`
+	// Command, if set, replaces init's arguments, variables and directory.
+	Command *Command `json:"command,omitempty"`
+	// Serve makes the sandbox an instance. Command then has the defaults of its commands.
+	Serve bool `json:"serve,omitempty"`
+	// Root, if set, is the sandbox's writable root.
+	Root *Root `json:"root,omitempty"`
 	// Parts, if set, lets a Pool prepare the sandbox.
 	Parts *Parts `json:"-"`
 	// Prepared is set by a Pool: the shim receives the command later.

@@ -57,7 +57,9 @@ func (s *Spec) validateLaunch() error {
 	switch {
 	case s.Launch == "" && (len(s.Argv) == 0 || !filepath.IsAbs(s.Argv[0])):
 		return fmt.Errorf("%w: argv must start with an absolute program path", ErrSpec)
-	case s.Launch == "":
+	case s.Serve && s.Command == nil, s.Launch == LaunchInstance && (s.Command == nil || len(s.Command.Args) == 0):
+		return fmt.Errorf("%w: no command", ErrSpec)
+	case s.Launch == "", s.Launch == LaunchInstance:
 		return nil
 	case s.Launch != LaunchConnect:
 		return fmt.Errorf("%w: unknown launch %q", ErrSpec, s.Launch)

@@ -1,0 +1,57 @@
+package runnerd
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"skerry.internal/config"
+	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/journal"
+)
+
+// Instances limits long-lived sandboxes; see docs/instances.md.
+type Instances struct {
+	// Maximum number of instances that are starting, running or paused. 0 refuses instances.
+	Max int `yaml:"max"`
+	// Size limit of an instance's writable layer, and the most that it may request. An instance that exceeds it is stopped.
+	// limits.workspace_entries limits its files. 0 means unlimited.
+	Disk config.Bytes `yaml:"disk"`
+	// How long a stopped instance keeps its files. 0 keeps them until it is deleted.
+	KeepStopped config.Duration `yaml:"keep_stopped"`
+}
+
+func defaultInstances() Instances {
+	return Instances{Max: 1024, Disk: 100 << 30, KeepStopped: config.Duration(24 * time.Hour)}
+}
+
+func (i Instances) validate() error {
+	switch {
+	case i.Max < 0:
+		return &config.FieldError{Field: "instances.max", Problem: "is negative", Remedy: "use the default, 1024"}
+	case i.Disk > 0 && i.Disk < 1<<20:
+		return &config.FieldError{Field: "instances.disk", Problem: "is less than 1M", Remedy: "write a size with its unit, such as 100G"}
+	case i.KeepStopped < 0:
+		return &config.FieldError{Field: "instances.keep_stopped", Problem: "is negative", Remedy: "use the default, 24h"}
+	}
+	return nil
+}
+
+// instanceConfig needs the engine, the launcher and the image store.
+func instanceConfig(d *Daemon) instances.Config {
+	workspaces := d.workspaceConfig()
+	return instances.Config{Dir: filepath.Join(d.cfg.DataDir, "instances"), Shim: d.shim, Records: journal.Instances{Journal: d.journal},
+		Images: d.imageStore, Launcher: d.launcher, Engine: d.engine, Workspaces: d.workspaces, Log: d.deps.Logger, Metrics: d.deps.Metrics,
+		Limits: func() instances.Limits {
+			s := d.settings.Load()
+			return instances.Limits{Max: s.Instances.Max, Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
+				KeepFree: int64(s.Store.MinFree), KeepStopped: s.Instances.KeepStopped.D()}
+		},
+		AgentUID: func(ctx context.Context, agent string) (int, error) {
+			if workspaces.UIDs == 0 {
+				return -1, nil
+			}
+			uid, err := d.journal.AgentUID(ctx, agent, workspaces.FirstUID, workspaces.UIDs)
+			return int(uid), err
+		}}
+}

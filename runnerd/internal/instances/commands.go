@@ -1,0 +1,134 @@
+package instances
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path"
+	"sync"
+	"time"
+
+	"skerry.internal/internal/instancefs"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// startWait is how long a call waits for an instance that is starting.
+const startWait = 10 * time.Second
+
+// running returns the run of an instance that is neither paused nor stopping.
+func (x *Instance) running(ctx context.Context) (r *run, h supervisor.Instance, err error) {
+	h, paused, err := x.active()
+	if err != nil {
+		if _, err := x.Await(ctx, startWait); err != nil {
+			return nil, h, err
+		}
+		h, paused, err = x.active()
+	}
+	x.update(func() {
+		if r = x.run; err == nil && (paused || r == nil) {
+			err = x.notRunning()
+		}
+	})
+	return r, h, err
+}
+
+// Command makes l a command of the instance, and returns the workspace that it writes to, or nil.
+// One with devices gets what a second sandbox needs.
+func (x *Instance) Command(ctx context.Context, l *execution.Launch, user string, shell bool) (*workspace.Workspace, error) {
+	if _, _, err := x.running(ctx); err != nil {
+		return nil, err
+	}
+	var own execution.Launch
+	x.update(func() { own = x.Launch })
+	in := *own.Instance
+	in.User, in.Shell = cmp.Or(user, in.User), shell
+	l.Instance, l.Concurrent, l.Network = &in, true, own.Network
+	if l.Devices == nil {
+		in.Sandbox = nil
+		return x.workspace, nil
+	}
+	env := map[string]string{}
+	maps.Copy(env, own.Env)
+	maps.Copy(env, l.Env)
+	l.Env, l.Environment, l.Attachments, l.NetworkFilter = env, own.Environment, own.Attachments, own.NetworkFilter
+	if !path.IsAbs(l.Cwd) {
+		l.Cwd = path.Join(own.Cwd, l.Cwd)
+	}
+	return x.workspace, nil
+}
+
+// Connect connects to a port of the instance's loopback interface.
+func (x *Instance) Connect(ctx context.Context, port uint16) (*execution.Forward, error) {
+	r, h, err := x.running(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return x.m.cfg.Engine.Instances.Connect(ctx, h, port, &x.forwards, r.done)
+}
+
+// reown gives the workspace's owner the files that the instance's users made there, so that
+// other commands and the daemon can change them.
+func (x *Instance) reown(ctx context.Context) error {
+	root, w := x.root(), x.workspace
+	if w == nil || x.Status().RootMode == "none" {
+		return nil
+	}
+	if uid, gid := w.Owner(); uid >= 0 {
+		return instancefs.ChownTree(w.Tree(), uid, gid)
+	}
+	if !root.IDs.Ranged() {
+		return nil
+	}
+	var failure bytes.Buffer
+	cmd := exec.CommandContext(ctx, x.m.cfg.Shim, instancefs.Request{Op: instancefs.Reown, Path: w.Tree()}.Args()...)
+	cmd.Stderr = &failure
+	if err := root.IDs.Start(ctx, cmd); err != nil {
+		return err
+	}
+	if err := cmd.Wait(); err != nil {
+		return fmt.Errorf("%w: %s", err, failure.Bytes())
+	}
+	return nil
+}
+
+// engineView implements execution.Instances.
+type engineView struct{ m *Manager }
+
+func (v engineView) StopEach(match func(agent, workspace string) bool, reason string) int {
+	found := v.m.where(func(x *Instance) bool { return x.run != nil && x.run.stop == nil && match(x.agent, x.status.Workspace) })
+	var requests sync.WaitGroup
+	for _, x := range found {
+		requests.Go(func() {
+			x.requestStop(stopRequest{cause: causeRequested, reason: cmp.Or(reason, "the runner's work was cancelled")})
+		})
+	}
+	requests.Wait()
+	return len(found)
+}
+
+func (v engineView) Uses(revision string) bool {
+	return len(v.m.where(func(x *Instance) bool {
+		return x.Launch.Environment == revision && x.status.State != skerryv1.InstanceFailed
+	})) > 0
+}
+
+func (v engineView) BeforeCommit(ctx context.Context, id string) error {
+	x, err := v.m.Find(v.m.Owner(id), id)
+	if err != nil {
+		return nil //nolint:nilerr // its removal has done it
+	}
+	return x.reown(ctx)
+}
+
+func closeFiles(files ...*os.File) {
+	for _, f := range files {
+		_ = f.Close() // pipes, and nil after an error
+	}
+}

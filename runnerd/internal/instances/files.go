@@ -1,0 +1,120 @@
+package instances
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"syscall"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/instancefs"
+	"skerry.internal/proto/problem"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// FileCall is one operation on an instance's files. Its functions get pipes to a process that
+// the instance's root can tamper with.
+type FileCall struct {
+	instancefs.Request
+	// User is the instance's default if it is empty.
+	User string
+	// Send writes the operation's input, and Receive reads its output. One of them is set.
+	Send    func(io.Writer) error
+	Receive func(io.Reader) error
+}
+
+// abortGrace lets an interrupted write remove its temporary file.
+const abortGrace = time.Second
+
+// Files runs a call inside the instance.
+func (x *Instance) Files(ctx context.Context, call FileCall) error {
+	_, h, err := x.running(ctx)
+	if err != nil {
+		return err
+	}
+	readEnd, writeEnd, err1 := os.Pipe()
+	failures, report, err2 := os.Pipe()
+	defer closeFiles(readEnd, writeEnd, failures, report)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	ours, theirs := readEnd, writeEnd
+	if call.Send != nil {
+		ours, theirs = writeEnd, readEnd
+	}
+	session, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
+	defer context.AfterFunc(ctx, func() { closeFiles(ours); time.AfterFunc(abortGrace, abort) })()
+	ended := make(chan error, 1)
+	go func() {
+		status, err := h.Run(session, supervisor.Command{Args: append([]string{sandbox.InitPath}, call.Args()...), User: call.User, Cwd: call.cwd()},
+			int(theirs.Fd()), int(theirs.Fd()), int(report.Fd()))
+		closeFiles(theirs, report)
+		_ = failures.SetReadDeadline(time.Now().Add(abortGrace)) // a pipe supports it
+		ended <- cmp.Or(x.runProblem(err), fileProblem(status, failures))
+	}()
+	if call.Send != nil {
+		err = call.Send(ours)
+	} else {
+		err = call.Receive(ours)
+	}
+	if closeFiles(ours); err != nil {
+		defer time.AfterFunc(abortGrace, abort).Stop()
+	}
+	// The operation's own failure explains a broken pipe or a short response.
+	if failed := <-ended; err == nil || failed != nil && !errors.As(err, new(*problem.Error)) {
+		return cmp.Or(ctx.Err(), failed)
+	}
+	return err
+}
+
+// cwd does not depend on the working directory unless the path does.
+func (c FileCall) cwd() string {
+	if strings.HasPrefix(c.Path, "/") {
+		return "/"
+	}
+	return ""
+}
+
+func (x *Instance) runProblem(err error) error {
+	if !errors.Is(err, supervisor.ErrNeverStarted) {
+		return x.explain(err)
+	}
+	text, remedy, _ := strings.Cut(strings.TrimPrefix(err.Error(), supervisor.ErrNeverStarted.Error()+": "), "; ")
+	field := "path"
+	if strings.Contains(text, " user ") || strings.Contains(text, " group ") {
+		field = "user"
+	}
+	return problem.Invalid(field, cmp.Or(remedy, "use an absolute path"), "%s", text)
+}
+
+func fileProblem(status syscall.WaitStatus, report io.Reader) error {
+	if status == 0 {
+		return nil
+	}
+	f := instancefs.Failure{Message: "the process that accessed the file was killed in the instance"}
+	_ = json.NewDecoder(io.LimitReader(report, 16<<10)).Decode(&f) // a killed one reports nothing
+	code, reason, remedy := connect.CodeInvalidArgument, problem.InvalidArgument, "check the path and the data"
+	switch f.Errno { //nolint:exhaustive // the others are invalid arguments
+	case syscall.ENOENT:
+		code, reason, remedy = connect.CodeNotFound, problem.NotFound, "check the path"
+	case syscall.EISDIR, syscall.ENOTDIR:
+		code, reason, remedy = connect.CodeFailedPrecondition, problem.NotAFile, "name a file, or copy a directory as an archive"
+	case syscall.EACCES, syscall.EPERM:
+		code, reason, remedy = connect.CodeFailedPrecondition, problem.PermissionDenied, "name another user, or change the file's mode"
+	case syscall.EROFS:
+		code, reason, remedy = connect.CodeFailedPrecondition, problem.PermissionDenied, "write elsewhere; without an image, only HOME and /tmp are writable"
+	case syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG:
+		code, reason, remedy = connect.CodeResourceExhausted, problem.LimitExceeded, "delete files in the instance, or write less"
+	}
+	e := problem.New(code, reason, remedy, "%.1000s", strings.ToValidUTF8(f.Message, "?"))
+	e.Field = "path"
+	return e
+}

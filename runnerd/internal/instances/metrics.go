@@ -1,0 +1,37 @@
+package instances
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+type metrics struct {
+	starts prometheus.Histogram
+	stops  *prometheus.CounterVec
+}
+
+func newMetrics(reg prometheus.Registerer, m *Manager) metrics {
+	f := promauto.With(reg)
+	for _, state := range []string{skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed} {
+		f.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_instances", Help: "Instances, by state.", ConstLabels: prometheus.Labels{"state": state}},
+			func() float64 {
+				return float64(len(m.where(func(x *Instance) bool { return x.status.State == state })))
+			})
+	}
+	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_instance_disk_bytes", Help: "Size of the instances' writable layers when they were last measured."},
+		func() (sum float64) {
+			m.where(func(x *Instance) bool { sum += float64(x.status.DiskBytes); return false })
+			return sum
+		})
+	out := metrics{
+		starts: f.NewHistogram(prometheus.HistogramOpts{Name: "skerry_runner_instance_start_seconds", Help: "Time until an instance runs, including the pull of its image.",
+			Buckets: prometheus.ExponentialBuckets(0.005, 3, 11)}),
+		stops: f.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_instance_stops_total", Help: "Instances that stopped, by cause."}, []string{"cause"}),
+	}
+	for _, cause := range []string{causeRequested, "timeout", "memory", causeDisk, "start_failed", "reboot", "lost"} {
+		out.stops.WithLabelValues(cause)
+	}
+	return out
+}

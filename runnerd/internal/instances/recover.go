@@ -1,0 +1,159 @@
+package instances
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/internal/layer"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// Recover finds the instances of an earlier daemon. Call it before the engine's Recover, which
+// must know who writes to a workspace, and call resume after that.
+func (m *Manager) Recover(ctx context.Context, workspaces map[string]*workspace.Workspace) (resume func(), err error) {
+	bodies, err := m.cfg.Records.All(ctx)
+	if err := errors.Join(err, os.MkdirAll(m.cfg.Dir, 0o700)); err != nil {
+		return nil, fmt.Errorf("recover instances: %w", err)
+	}
+	var next []func()
+	for _, body := range bodies {
+		r, status := record{}, &skerryv1.Instance{}
+		if err := errors.Join(json.Unmarshal(body, &r), proto.Unmarshal(r.Status, status)); err != nil {
+			return nil, fmt.Errorf("recover instances: %w", err)
+		}
+		m.mu.Lock()
+		x := m.add(r, status)
+		m.mu.Unlock()
+		if w := workspaces[status.Workspace]; w != nil && w.Epoch() == r.Epoch {
+			x.workspace = w
+		}
+		x.saved = true
+		next = append(next, x.recover(ctx))
+	}
+	orphans := m.orphans()
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		for _, f := range append(next, func() { m.removeOrphans(orphans) }) {
+			m.spawn(f)
+		}
+	}, nil
+}
+
+// recover returns what continues the instance. Nothing else uses it yet.
+func (x *Instance) recover(ctx context.Context) func() {
+	m, state := x.m, x.status.State
+	x.Launch.Instance.Dir = x.dir("run") // the data directory may have moved
+	if root := &x.Launch.Instance.Sandbox.Root; root.Dir != "" {
+		root.Dir = x.dir("layer")
+	}
+	if x.status.ImageId != "" {
+		if _, err := m.cfg.Images.Hold(x.status.ImageId, x.id); err != nil {
+			m.cfg.Log.WarnContext(ctx, "an instance's image is not available", "instance", x.id, "err", err)
+		}
+	}
+	if state == skerryv1.InstanceStopped || state == skerryv1.InstanceFailed {
+		return func() {} // the watcher removes it if that was begun
+	}
+	h, found, err := supervisor.AttachInstance(ctx, x.dir("run"))
+	r := newRun(func() {})
+	if x.run = r; state == skerryv1.InstanceStarting && (!x.Created || found == supervisor.StateNeverStarted) && !x.Deleting {
+		return func() {
+			x.update(func() {
+				if r.stop == nil {
+					x.begin(x.Launch.Timeout)
+				}
+			})
+			x.handOver(r)
+		}
+	}
+	x.rejoinWorkspace(r)
+	if found != supervisor.StateRunning {
+		return x.endedMeanwhile(r, err)
+	}
+	r.handle = h
+	if err := m.cfg.Launcher.Resume(x.id, x.workspace, x.Launch); err != nil {
+		m.cfg.Log.ErrorContext(ctx, "instance continues without its network", "instance", x.id, "err", err)
+	}
+	return func() {
+		// The earlier daemon may have died in a snapshot, or between a pause and its record.
+		if h.AwaitStart(m.ctx) == nil && (state == skerryv1.InstancePaused || h.Resume(m.ctx) == nil) {
+			x.update(func() {
+				if state == skerryv1.InstanceStarting {
+					x.status.State = skerryv1.InstanceRunning
+				}
+			})
+			r.markStarted()
+		}
+		x.watch(r)
+	}
+}
+
+// handOver ends the run that stood in for an instance until it was started again.
+func (x *Instance) handOver(r *run) {
+	var next *run
+	if x.update(func() { next = x.run }); next == r {
+		x.end(r, supervisor.Exit{}, false)
+		return
+	}
+	r.markStarted()
+	close(r.done)
+}
+
+func (x *Instance) rejoinWorkspace(r *run) {
+	if w := x.workspace; w != nil {
+		if r.ticket, _ = w.Enqueue(x.claim()); r.ticket != nil { // a fenced workspace has no queue
+			w.Running.Add(x.id)
+		}
+	}
+}
+
+// endedMeanwhile takes a supervisor's files that are torn or missing for a sign of a reboot.
+func (x *Instance) endedMeanwhile(r *run, attach error) func() {
+	exit, found, _ := supervisor.ReadExit(x.dir("run"))
+	if !found {
+		exit = supervisor.Exit{Kind: supervisor.KindLost, Detail: "the host was restarted"}
+		x.m.cfg.Log.Warn("instance lost", "instance", x.id, "err", attach)
+		_, _ = supervisor.EndAbandoned(x.dir("run")) // if somebody removed the directory
+	}
+	_, err := os.Stat(x.root().Path())
+	lost := errors.Is(err, os.ErrNotExist)
+	if lost {
+		exit, r.stop = supervisor.Exit{}, &stopRequest{cause: "lost", reason: errFilesLost.Error()}
+	}
+	return func() { x.end(r, exit, lost) }
+}
+
+// orphans are the directories of instances that a crash kept from being recorded.
+func (m *Manager) orphans() (dirs []string) {
+	entries, _ := os.ReadDir(m.cfg.Dir) // the first start reports a failure
+	for _, e := range entries {
+		if m.Owner(e.Name()) == "" {
+			dirs = append(dirs, filepath.Join(m.cfg.Dir, e.Name()))
+		}
+	}
+	return dirs
+}
+
+func (m *Manager) removeOrphans(dirs []string) {
+	for _, dir := range dirs {
+		_, err := supervisor.EndAbandoned(filepath.Join(dir, "run"))
+		if err == nil && os.RemoveAll(dir) != nil { // its files may belong to other ids
+			var host layer.Host
+			if host, err = m.cfg.Images.Host(m.ctx); err == nil {
+				err = errors.Join(layer.Root{Host: host, Dir: filepath.Join(dir, "layer")}.Remove(m.ctx), os.RemoveAll(dir))
+			}
+		}
+		if err != nil && m.ctx.Err() == nil {
+			m.cfg.Log.Warn("directory of an unknown instance not removed", "dir", dir, "err", err)
+		}
+	}
+}

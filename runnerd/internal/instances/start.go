@@ -1,0 +1,260 @@
+package instances
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/internal/layer"
+	"skerry.internal/internal/userns"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
+)
+
+// Request is a validated request for an instance.
+type Request struct {
+	// Status has the agent, the runner, the spec and the idempotency key. Hash identifies the request.
+	Status *skerryv1.Instance
+	Hash   []byte
+	// Launch has the variables, network, mounts and timeout. Its Resources become limits.
+	Launch    execution.Launch
+	Workspace *workspace.Workspace
+	DiskLimit int64
+}
+
+// Known returns the instance that an earlier request with this key started, or nil.
+func (m *Manager) Known(agent, key string, hash []byte) (*Instance, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.known(agent, key, hash)
+}
+
+func (m *Manager) known(agent, key string, hash []byte) (*Instance, error) {
+	x := m.byKey[agentKey{agent, key}]
+	if x == nil || bytes.Equal(x.Request, hash) {
+		return x, nil
+	}
+	e := problem.New(connect.CodeAlreadyExists, problem.IdempotencyMismatch, "use a new key for a new request", "was already used with a different request")
+	e.Field = "idempotencyKey"
+	return nil, e
+}
+
+// Start begins to start an instance. Await makes it durable.
+func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
+	status, l := req.Status, req.Launch
+	uid, err := m.cfg.AgentUID(ctx, status.Agent)
+	if err == nil {
+		err = m.cfg.Engine.Instances.Admit(ctx, req.Workspace, status.Agent)
+	}
+	if err != nil {
+		return nil, err
+	}
+	status.Id, status.Created = m.cfg.Engine.NewID(ids.Instance), timestamppb.Now()
+	l.Instance = &execution.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &execution.InstanceSandbox{UID: uid, Limits: l.Resources}}
+	l.Resources = execution.Resources{Family: l.Resources.Family}
+	r := record{Launch: l, Request: req.Hash, DiskLimit: req.DiskLimit}
+	if w := req.Workspace; w != nil {
+		status.Workspace, r.Epoch = w.ID, w.Epoch()
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if x, err := m.known(status.Agent, status.IdempotencyKey, req.Hash); x != nil || err != nil {
+		return x, err
+	}
+	if err := m.checkCapacity(); err != nil {
+		return nil, err
+	}
+	x := m.add(r, status)
+	x.workspace = req.Workspace
+	x.begin(l.Timeout)
+	return x, nil
+}
+
+// checkCapacity needs mu.
+func (m *Manager) checkCapacity() error {
+	active, most := 0, m.cfg.Limits().Max
+	for _, x := range m.byID {
+		if x.run != nil {
+			active++
+		}
+	}
+	if active < most {
+		return nil
+	}
+	return problem.Limit("", fmt.Sprintf("%d instances on this runner (instances.max)", most), "stop some, or use another runner").Retry()
+}
+
+// Await waits up to d while the instance is starting. The record that it returns is durable.
+func (x *Instance) Await(ctx context.Context, d time.Duration) (*skerryv1.Instance, error) {
+	var r *run
+	if x.update(func() { r = x.run }); r != nil && d > 0 {
+		timer := time.NewTimer(d)
+		defer timer.Stop()
+		select {
+		case <-r.started:
+		case <-timer.C:
+		case <-ctx.Done():
+		case <-x.m.ctx.Done():
+		}
+	}
+	saved := false
+	if x.update(func() { saved = x.saved }); !saved {
+		if err := x.save(ctx); err != nil {
+			x.update(func() { x.m.spawn(func() { _ = x.Delete(x.m.ctx) }) })
+			return nil, err
+		}
+	}
+	return x.Status(), nil
+}
+
+// create makes the writable layer, after pulling the image if necessary.
+func (x *Instance) create(ctx context.Context) error {
+	var l execution.Launch
+	status := x.Status()
+	x.update(func() { l = x.Launch })
+	in, box, image := *l.Instance, *l.Instance.Sandbox, imagestore.Unpacked{}
+	if ref := status.Spec.Image; ref != "" {
+		x.update(func() { x.status.Detail = "pulling and unpacking the image" })
+		var err error
+		if image, err = x.m.cfg.Images.Use(ctx, x.agent, ref, x.id); err != nil {
+			return err
+		}
+	}
+	in.HostSystem = image.Image == nil || image.Image.HostSystem
+	host, err := x.layerHost(ctx, l, in.HostSystem)
+	if err != nil {
+		return err
+	}
+	config := image.Image.GetConfig()
+	box.Root, box.ImageEnv = layer.Root{Host: host, Dir: x.dir("layer"), Lower: image.Lower}, config.GetEnv()
+	in.Sandbox, in.User, l.Instance = &box, cmp.Or(status.Spec.User, config.GetUser()), &in
+	l.Cwd = filepath.Join("/", cmp.Or(status.Spec.Workdir, defaultWorkdir(status.Spec, config, in.HostSystem)))
+	x.update(func() { x.Launch = l }) // from here on, removal needs the layer's owners
+	base, err := makeLayer(ctx, box.Root, in.HostSystem)
+	x.update(func() {
+		s := x.status
+		x.Created, x.Base = err == nil, base
+		s.ImageId, s.Workdir, s.User, s.RootMode = image.Image.GetId(), l.Cwd, cmp.Or(in.User, sandbox.UserName), "none"
+		if !in.HostSystem {
+			s.User, s.RootMode, s.Layer = cmp.Or(in.User, "root"), RootMode(host), string(host.Method)
+		}
+	})
+	return err
+}
+
+// RootMode names how a host gives instances a root user.
+func RootMode(host layer.Host) string {
+	if host.IDs.Ranged() {
+		return "range"
+	}
+	return "single"
+}
+
+func defaultWorkdir(spec *skerryv1.InstanceSpec, config *skerryv1.ImageConfig, hostSystem bool) string {
+	switch {
+	case spec.Workspace:
+		return sandbox.WorkspaceDir
+	case hostSystem:
+		return sandbox.HomeDir
+	}
+	return config.GetWorkdir()
+}
+
+// layerHost gives the files of an instance without an image to the user of the agent's commands.
+func (x *Instance) layerHost(ctx context.Context, l execution.Launch, hostSystem bool) (layer.Host, error) {
+	if !hostSystem {
+		return x.m.cfg.Images.Host(ctx)
+	}
+	host := layer.Host{Method: layer.Copy, IDs: userns.Single(), Shim: x.m.cfg.Shim}
+	if uid, gid := x.m.cfg.Launcher.InstanceOwner(x.workspace, l); uid >= 0 {
+		host.IDs.UIDs[0].Host, host.IDs.GIDs[0].Host = uid, gid
+	}
+	return host, nil
+}
+
+// makeLayer returns the size of a copied image, which does not count against the limit.
+func makeLayer(ctx context.Context, root layer.Root, hostSystem bool) (base size, err error) {
+	if _, err := os.Lstat(root.Dir); err == nil { // an earlier daemon was interrupted
+		if err := root.Remove(ctx); err != nil {
+			return base, err
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(root.Dir), 0o700); err != nil {
+		return base, err
+	}
+	if err := root.Create(ctx); err != nil {
+		return base, err
+	}
+	if hostSystem {
+		return base, makeScratch(root)
+	}
+	if root.Method == layer.Copy {
+		base.Bytes, base.Entries, err = root.Usage(ctx)
+	}
+	return base, err
+}
+
+// makeScratch creates what an instance without an image mounts. A snapshot may have brought them.
+func makeScratch(root layer.Root) error {
+	uid, gid := root.IDs.Root()
+	for _, name := range []string{filepath.Dir(sandbox.HomeDir), sandbox.HomeDir, "tmp"} {
+		dir := filepath.Join(root.Path(), name)
+		err := os.Mkdir(dir, 0o700)
+		if err == nil {
+			err = os.Chown(dir, uid, gid)
+		} else if info, _ := os.Lstat(dir); info != nil && info.IsDir() {
+			err = nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var errFilesLost = errors.New("its files are missing on the runner")
+
+// reopen checks that the layer of an earlier run is usable, and finds its image again.
+func (x *Instance) reopen(ctx context.Context) error {
+	var l execution.Launch
+	var imageID string
+	x.update(func() { l, imageID = x.Launch, x.status.ImageId })
+	in, box := *l.Instance, *l.Instance.Sandbox
+	if _, err := os.Stat(box.Root.Path()); errors.Is(err, os.ErrNotExist) {
+		return errFilesLost
+	}
+	if box.Root.Shim = x.m.cfg.Shim; !in.HostSystem {
+		host, err := x.m.cfg.Images.Host(ctx)
+		if err != nil {
+			return err
+		}
+		if host.Method != box.Root.Method || !reflect.DeepEqual(host.IDs.UIDs, box.Root.IDs.UIDs) {
+			return &execution.RefusedError{Detail: "the runner's images.layer or its ids have changed since the instance was created; ask the operator to restore them"}
+		}
+		image, err := x.m.cfg.Images.Use(ctx, x.agent, imageID, x.id)
+		if err != nil {
+			image, err = x.m.cfg.Images.Hold(imageID, x.id) // the agent has deleted it
+		}
+		if err != nil {
+			return err
+		}
+		box.Root.Host, box.Root.Lower = host, image.Lower
+	}
+	in.Sandbox, l.Instance = &box, &in
+	x.update(func() { x.Launch = l })
+	return nil
+}

@@ -1,0 +1,70 @@
+package launch
+
+import (
+	"cmp"
+	"path/filepath"
+
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
+)
+
+// instanceHook gives a sandbox an instance's files. The instance's own sandbox serves its
+// commands. A command with devices gets a second one, on the same root and network.
+func instanceHook() hook {
+	return hook{apply: func(r *request, p *sandbox.Policy) error {
+		if r.Instance == nil {
+			return nil
+		}
+		in, box := r.Instance, r.Instance.Sandbox
+		p.Cwd, p.User, p.Shell = r.Cwd, in.User, in.Shell
+		if p.Serve = r.serves(); !p.Serve {
+			p.Join = in.Dir
+		}
+		if in.HostSystem {
+			p.Home, p.Tmp = filepath.Join(box.Root.Path(), sandbox.HomeDir), filepath.Join(box.Root.Path(), "tmp")
+		} else {
+			p.Root = &sandbox.Root{Layer: &box.Root, Env: box.ImageEnv}
+		}
+		p.Limits.CPUs = cmp.Or(r.Resources.CPUs, box.Limits.CPUs, p.Limits.CPUs)
+		p.Limits.MemoryBytes = cmp.Or(r.Resources.Memory, box.Limits.Memory, p.Limits.MemoryBytes)
+		p.ShmBytes = cmp.Or(r.Resources.Shm, box.Limits.Shm, p.ShmBytes)
+		return nil
+	}}
+}
+
+// serves reports whether the sandbox is an instance.
+func (r *request) serves() bool { return r.Instance != nil && r.Instance.ID == r.id }
+
+// served reports whether it is a command that needs no sandbox, because an instance's init starts it.
+func (r *request) served() bool { return r.Instance != nil && r.Instance.Sandbox == nil }
+
+// instanceUsers returns the agent's host user, and the one that its files belong to.
+func instanceUsers(in *execution.Instance, account Account) (agent, owner user) {
+	box := in.Sandbox
+	agent = user{box.UID, box.UID}
+	switch {
+	case box.UID < 0:
+		return agent, agent
+	case in.HostSystem:
+		uid, gid := box.Root.IDs.Root()
+		return agent, user{uid, gid}
+	}
+	return agent, account.owner(agent)
+}
+
+// UpdateNetwork applies a launch's network filter to its running sandbox.
+func (l *Launcher) UpdateNetwork(id string, launch execution.Launch) error {
+	n, _, err := l.request(id, nil, launch).network()
+	if err != nil || n.Policy == nil {
+		return err
+	}
+	l.cfg.Gateway.Update(id, n.Policy)
+	return nil
+}
+
+// InstanceOwner returns the host user of an agent's commands, which is negative if the daemon is not root. w may be nil.
+func (l *Launcher) InstanceOwner(w *workspace.Workspace, launch execution.Launch) (uid, gid int) {
+	r := l.request(launch.Instance.ID, w, launch)
+	return r.owner.uid, r.owner.gid
+}

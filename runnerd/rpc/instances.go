@@ -1,0 +1,191 @@
+package rpc
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/workspace"
+)
+
+// instanceCalls implements InstanceService, except for ForkInstance, which is the coordinator's.
+type instanceCalls struct {
+	skerryv1connect.UnimplementedInstanceServiceHandler
+	submitter  *submitter
+	workspaces *workspace.Manager
+	// checkImage refuses a reference that the agent cannot use.
+	checkImage func(agent, ref, field string) error
+}
+
+func (s *submitter) instance(h http.Header, id string) (*instances.Instance, error) {
+	if s.instances == nil {
+		return nil, problem.Missing("instanceId", "no such instance")
+	}
+	return s.instances.Find(h.Get(skerryv1.HeaderAgent), id)
+}
+
+// change applies f to the caller's instance and returns its record.
+func (s instanceCalls) change(h http.Header, id string, f func(*instances.Instance) error) (*skerryv1.Instance, error) {
+	x, err := s.submitter.instance(h, id)
+	if err == nil {
+		err = f(x)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return x.Status(), nil
+}
+
+// GetInstance implements InstanceService.
+func (s instanceCalls) GetInstance(ctx context.Context, req *connect.Request[skerryv1.GetInstanceRequest]) (*connect.Response[skerryv1.GetInstanceResponse], error) {
+	d, err := wait("waitMs", req.Msg.WaitMs, 0)
+	if err != nil {
+		return nil, err
+	}
+	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
+		if d == 0 {
+			x.Measure(ctx)
+		}
+		_, err := x.Await(ctx, d)
+		return err
+	})
+	return answer(&skerryv1.GetInstanceResponse{Instance: in}, err)
+}
+
+var instanceStates = []string{"", skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed}
+
+// ListInstances implements InstanceService. A page token is the id of the last instance before it.
+func (s instanceCalls) ListInstances(_ context.Context, req *connect.Request[skerryv1.ListInstancesRequest]) (*connect.Response[skerryv1.ListInstancesResponse], error) {
+	q, agent, out := req.Msg, req.Header().Get(skerryv1.HeaderAgent), &skerryv1.ListInstancesResponse{}
+	limit, err := limited("limit", q.Limit, 100, 1000)
+	switch {
+	case err != nil || s.submitter.instances == nil:
+		return answer(out, err)
+	case !slices.Contains(instanceStates, q.State):
+		return nil, problem.Invalid("state", "use starting, running, paused, stopped or failed", "%.64q is not a state", q.State)
+	case q.Everybody && req.Header().Get(skerryv1.HeaderRole) != skerryv1.RoleAdmin:
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it out, or use an admin's token", "everybody: is for admins")
+	}
+	found := s.submitter.instances.List(func(in *skerryv1.Instance) bool { return (q.Everybody || in.Agent == agent) && instanceMatches(in, q) })
+	out.Total = uint32(len(found))
+	found = slices.DeleteFunc(found, func(x *instances.Instance) bool { return q.PageToken != "" && x.ID() >= q.PageToken })
+	if len(found) > limit {
+		found, out.NextPageToken = found[:limit], found[limit-1].ID()
+	}
+	for _, x := range found {
+		in := x.Status()
+		if out.Instances = append(out.Instances, in); q.Everybody {
+			in.Spec.Env = nil
+		}
+	}
+	return connect.NewResponse(out), nil
+}
+
+func instanceMatches(in *skerryv1.Instance, q *skerryv1.ListInstancesRequest) bool {
+	for key, want := range q.Labels {
+		if have, ok := in.Spec.Labels[key]; !ok || have != want {
+			return false
+		}
+	}
+	return (q.State == "" || in.State == q.State) && (q.IdempotencyKey == "" || in.IdempotencyKey == q.IdempotencyKey)
+}
+
+// renewal returns 0 for 0.
+func (s instanceCalls) renewal(seconds uint32) (time.Duration, error) {
+	if seconds == 0 {
+		return 0, nil
+	}
+	d, err := s.submitter.timeout(seconds)
+	return d, renameField(err, "")
+}
+
+// UpdateInstance implements InstanceService.
+func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[skerryv1.UpdateInstanceRequest]) (*connect.Response[skerryv1.UpdateInstanceResponse], error) {
+	q := req.Msg
+	timeout, err := s.renewal(q.TimeoutS)
+	var filter *execution.NetworkFilter
+	switch {
+	case err != nil || q.NetworkFilter == nil:
+	case q.ClearNetworkFilter:
+		err = problem.Invalid("clearNetworkFilter", "set only one of them", "is set together with networkFilter")
+	default:
+		filter, err = networkFilter(q.NetworkFilter)
+	}
+	if err != nil {
+		return nil, renameField(err, "")
+	}
+	in, err := s.change(req.Header(), q.InstanceId, func(x *instances.Instance) (err error) {
+		if filter != nil || q.ClearNetworkFilter {
+			if err = s.submitter.checkInstanceNetwork(req.Header(), x); err == nil {
+				err = x.Filter(ctx, filter, q.NetworkFilter)
+			}
+		}
+		if err != nil || timeout == 0 {
+			return err
+		}
+		return x.Renew(ctx, timeout)
+	})
+	return answer(&skerryv1.UpdateInstanceResponse{Instance: in}, err)
+}
+
+// PauseInstance implements InstanceService.
+func (s instanceCalls) PauseInstance(ctx context.Context, req *connect.Request[skerryv1.PauseInstanceRequest]) (*connect.Response[skerryv1.PauseInstanceResponse], error) {
+	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error { return x.Pause(ctx) })
+	return answer(&skerryv1.PauseInstanceResponse{Instance: in}, err)
+}
+
+// ResumeInstance implements InstanceService.
+func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[skerryv1.ResumeInstanceRequest]) (*connect.Response[skerryv1.ResumeInstanceResponse], error) {
+	timeout, err := s.renewal(req.Msg.TimeoutS)
+	if err != nil {
+		return nil, err
+	}
+	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
+		err := x.Resume(ctx, timeout, func() error {
+			if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why != "" {
+				return problem.Draining(s.submitter.name, why)
+			}
+			return s.submitter.checkInstanceNetwork(req.Header(), x)
+		})
+		if err == nil {
+			_, err = x.Await(ctx, MaxWait)
+		}
+		return err
+	})
+	return answer(&skerryv1.ResumeInstanceResponse{Instance: in}, err)
+}
+
+// StopInstance implements InstanceService.
+func (s instanceCalls) StopInstance(ctx context.Context, req *connect.Request[skerryv1.StopInstanceRequest]) (*connect.Response[skerryv1.StopInstanceResponse], error) {
+	if len(req.Msg.Reason) > maxReason {
+		return nil, problem.Limit("reason", "1000 bytes", "use a shorter reason")
+	}
+	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error { return x.Stop(ctx, req.Msg.Reason) })
+	return answer(&skerryv1.StopInstanceResponse{Instance: in}, err)
+}
+
+// DeleteInstance implements InstanceService.
+func (s instanceCalls) DeleteInstance(ctx context.Context, req *connect.Request[skerryv1.DeleteInstanceRequest]) (*connect.Response[skerryv1.DeleteInstanceResponse], error) {
+	_, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error { return x.Delete(ctx) })
+	return answer(&skerryv1.DeleteInstanceResponse{}, err)
+}
+
+// SnapshotInstance implements InstanceService.
+func (s instanceCalls) SnapshotInstance(ctx context.Context, req *connect.Request[skerryv1.SnapshotInstanceRequest]) (*connect.Response[skerryv1.SnapshotInstanceResponse], error) {
+	out := &skerryv1.SnapshotInstanceResponse{}
+	_, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) (err error) {
+		if err = s.workspaces.Admit(ctx, req.Header().Get(skerryv1.HeaderAgent)); err == nil {
+			out.Image, err = x.Snapshot(ctx, req.Msg.Name, req.Msg.Config)
+		}
+		return err
+	})
+	return answer(out, err)
+}

@@ -1,0 +1,170 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/internal/resources"
+	"skerry.internal/internal/units"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/sandbox"
+)
+
+// Limits of an instance's spec.
+const (
+	maxLabels, maxLabelKey, maxLabelValue = 64, 128, 1024
+	maxInstancePath                       = 4096
+)
+
+// StartInstance implements InstanceService.
+func (s instanceCalls) StartInstance(ctx context.Context, req *connect.Request[skerryv1.StartInstanceRequest]) (*connect.Response[skerryv1.StartInstanceResponse], error) {
+	d, err := wait("waitMs", req.Msg.WaitMs, MaxWait)
+	if err != nil {
+		return nil, err
+	}
+	x, err := s.start(ctx, req.Header(), req.Msg)
+	if err != nil {
+		return nil, renameField(err, "spec.")
+	}
+	in, err := x.Await(ctx, d)
+	return answer(&skerryv1.StartInstanceResponse{Instance: in}, err)
+}
+
+func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.StartInstanceRequest) (*instances.Instance, error) {
+	sub, agent, spec := s.submitter, h.Get(skerryv1.HeaderAgent), cmp.Or(req.Spec, &skerryv1.InstanceSpec{})
+	if err := cmp.Or(sub.checkInstances(), checkKey("idempotencyKey", req.IdempotencyKey)); err != nil {
+		return nil, err
+	}
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(spec)
+	if err != nil {
+		return nil, err
+	}
+	hash := sha256.Sum256(encoded)
+	if x, err := sub.instances.Known(agent, req.IdempotencyKey, hash[:]); x != nil || err != nil {
+		return x, err
+	}
+	if why := h.Get(skerryv1.HeaderOnlyKnown); why != "" {
+		return nil, problem.Draining(sub.name, why)
+	}
+	r := instances.Request{Status: &skerryv1.Instance{Agent: agent, Runner: sub.name, Spec: spec, IdempotencyKey: req.IdempotencyKey}, Hash: hash[:]}
+	if r.DiskLimit, err = s.checkSpec(agent, spec); err != nil {
+		return nil, err
+	}
+	if r.Launch, err = sub.instanceLaunch(ctx, h, spec); err != nil {
+		return nil, err
+	}
+	if spec.Workspace {
+		if r.Workspace, err = workspaceOf(ctx, s.workspaces, h); err == nil {
+			err = sub.applyOwner(ctx, submission{workspace: r.Workspace, prefix: "spec.", launch: &r.Launch, command: &skerryv1.Command{Volumes: spec.Volumes}})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return sub.instances.Start(ctx, r)
+}
+
+func (s *submitter) checkInstances() error {
+	if s.instances != nil && s.backend == sandbox.Bubblewrap {
+		return nil
+	}
+	return unsupported("runner", "runner "+s.name+" cannot run instances, because its sandboxes are not made by bubblewrap",
+		"use another runner, or ask the operator to install bubblewrap and put it first in sandbox.backends")
+}
+
+// renameField gives a field of RunOptions another prefix.
+func renameField(err error, prefix string) error {
+	if p, ok := errors.AsType[*problem.Error](err); ok && strings.HasPrefix(p.Field, "options.") {
+		p.Field = prefix + strings.TrimPrefix(p.Field, "options.")
+	}
+	return err
+}
+
+// instanceLaunch checks what a spec has in common with a command's options, and completes the spec.
+func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *skerryv1.InstanceSpec) (execution.Launch, error) {
+	l, err := s.launch(h, nil, &skerryv1.RunOptions{Network: spec.Network, NetworkFilter: spec.NetworkFilter, Env: spec.Env, TimeoutS: spec.TimeoutS}, &skerryv1.Command{})
+	if err != nil {
+		return l, err
+	}
+	spec.Network, spec.TimeoutS = l.Network, uint32(l.Timeout/time.Second)
+	r, err := resources.Parse("spec.", spec)
+	if err != nil {
+		return l, err
+	}
+	l.Resources = execution.Resources{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Family: h.Get(skerryv1.HeaderFamily)}
+	l.Attachments = execution.Attachments{Project: h.Get(skerryv1.HeaderProject), Volumes: slices.Compact(slices.Sorted(slices.Values(spec.Volumes)))}
+	if err := cmp.Or(r.Check("spec.", capacity(s.engine, s.current().MaxResources)), s.checkVolumes("spec.volumes", l.Attachments)); err != nil {
+		return l, err
+	}
+	_, err = s.useEnvironment(ctx, h, spec.EnvironmentId, &l)
+	return l, err
+}
+
+// checkSpec checks the fields that only instances have.
+func (s instanceCalls) checkSpec(agent string, spec *skerryv1.InstanceSpec) (disk int64, err error) {
+	if err := cmp.Or(checkLabels(spec.Labels), checkUser("spec.user", spec.User), checkInstancePath("spec.workdir", spec.Workdir)); err != nil {
+		return 0, err
+	}
+	if spec.Workdir != "" && !path.IsAbs(spec.Workdir) {
+		return 0, problem.Invalid("spec.workdir", "use an absolute path, such as /app", "%.200q is relative", spec.Workdir)
+	}
+	if spec.Image != "" {
+		err = s.checkImage(agent, spec.Image, "spec.image")
+	} else if spec.User != "" && spec.User != sandbox.UserName {
+		err = problem.Invalid("spec.user", "set an image", "an instance without an image has only the user %s", sandbox.UserName)
+	}
+	if err != nil || spec.Disk == "" {
+		return 0, err
+	}
+	most := s.submitter.instances.Limits().Bytes
+	switch disk, err = units.ParseSize(spec.Disk[:min(len(spec.Disk), 64)]); {
+	case err != nil || disk < 1<<20:
+		return 0, problem.Invalid("spec.disk", "use a size such as 512M or 20G", "%.64q is not a size of at least 1M", spec.Disk)
+	case most > 0 && disk > most:
+		return 0, problem.Limit("spec.disk", resources.Size(most)+" (instances.disk)", "ask for less, or use another runner")
+	}
+	return disk, nil
+}
+
+func checkLabels(labels map[string]string) error {
+	if len(labels) > maxLabels {
+		return problem.Limit("spec.labels", fmt.Sprintf("%d labels", maxLabels), "use fewer")
+	}
+	for key, value := range labels {
+		if key == "" || len(key) > maxLabelKey || len(value) > maxLabelValue {
+			return problem.Invalid("spec.labels", fmt.Sprintf("use keys of 1 to %d bytes and values of at most %d", maxLabelKey, maxLabelValue), "the label %.64q is empty or too long", key)
+		}
+	}
+	return nil
+}
+
+var userPattern = regexp.MustCompile(`^([^:\s\x00]{1,64}(:[^:\s\x00]{1,64})?)?$`)
+
+func checkUser(field, user string) error {
+	if !userPattern.MatchString(user) {
+		return problem.Invalid(field, "use USER or USER:GROUP, by name or number", "%.64q is not a user", user)
+	}
+	return nil
+}
+
+func checkInstancePath(field, name string) error {
+	if len(name) > maxInstancePath {
+		return problem.Limit(field, fmt.Sprintf("%d bytes", maxInstancePath), "use a shorter path")
+	}
+	return noNUL(field, name)
+}

@@ -1,0 +1,71 @@
+package bubblewrap
+
+import (
+	"encoding/json"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"skerry.internal/sandbox/supervisor"
+)
+
+// imageDir is where bubblewrap mounts an image, beside the other mounts and not below them.
+const imageDir = "/.skerry-image"
+
+// Image says that a document's root is an untrusted image. bubblewrap looks up no path in it:
+// a first process with all capabilities moves the mounts there, drops them and becomes init.
+type Image struct {
+	// Entry has the files to adjust and the capabilities to keep.
+	Entry supervisor.Entry
+	// Root, if set, makes the image writable and the sandbox's user root.
+	Root *supervisor.Root
+}
+
+// ImageCommand is Command for a document whose root is an image.
+func (b *Backend) ImageCommand(spec *specs.Spec, daemonUID int, image Image) (supervisor.Spec, error) {
+	return b.command(&translation{config: b.config, spec: spec, image: &image, asRoot: daemonUID == 0}, daemonUID)
+}
+
+// entry returns the arguments that precede init's.
+func (t *translation) entry(filter []byte) ([]string, error) {
+	e := t.image.Entry
+	e.Image, e.Filter, e.Mounts = imageDir, filter, []supervisor.EntryMount{{Path: path.Dir(t.config.Init)}}
+	for _, m := range t.spec.Mounts {
+		carried := false // by a bind above it
+		for _, earlier := range e.Mounts {
+			if under(m.Destination, []string{earlier.Path}) {
+				carried = earlier.Tmpfs == ""
+			}
+		}
+		if t.entryMounts(m) {
+			options := slices.DeleteFunc(slices.Clone(m.Options), func(o string) bool { return !strings.Contains(o, "=") })
+			e.Mounts = append(e.Mounts, supervisor.EntryMount{Path: m.Destination, Tmpfs: strings.Join(options, ",")})
+		} else if !carried {
+			e.Mounts = append(e.Mounts, supervisor.EntryMount{Path: m.Destination})
+		}
+	}
+	data, err := json.Marshal(e)
+	return []string{"enter", t.addFile(supervisor.FileArg{Name: "entry", Data: data})}, err
+}
+
+// ownsUsers reports whether the supervisor makes the user namespace.
+func (t *translation) ownsUsers() bool { return t.image != nil && t.image.Root != nil }
+
+// entryMounts reports whether the first process mounts m itself. It can set a tmpfs's size, which
+// bubblewrap 0.4 cannot.
+func (t *translation) entryMounts(m specs.Mount) bool {
+	return t.image != nil && m.Type == "tmpfs" && m.Destination != "/dev"
+}
+
+func (t *translation) root() []string {
+	switch source := t.spec.Root.Path; {
+	case t.image == nil:
+		return t.bind(true, source, "/")
+	case t.ownsUsers() && !t.asRoot: // it is mounted after the supervisor has opened its descriptors
+		return []string{"--bind", source, imageDir}
+	default:
+		return t.bind(!t.ownsUsers(), source, imageDir)
+	}
+}

@@ -1,0 +1,151 @@
+package sandbox
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/layer"
+	"skerry.internal/internal/userns"
+	"skerry.internal/sandbox/bubblewrap"
+	"skerry.internal/sandbox/seccomp"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// Root is an unpacked image that replaces the host's system. It needs bubblewrap.
+type Root struct {
+	// Layer, if set, makes it writable, with a root user. With Policy.Join, it is that sandbox's.
+	Layer *layer.Root
+	// Dir is the image otherwise. It is read-only, so it needs the MountPoints already.
+	Dir string
+	// Env has the image's variables, as NAME=VALUE.
+	Env []string
+}
+
+// rootCapabilities apply only to the sandbox's own files, processes and ports.
+const rootCapabilities = 1<<unix.CAP_CHOWN | 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_FOWNER | 1<<unix.CAP_FSETID |
+	1<<unix.CAP_KILL | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETUID | 1<<unix.CAP_SETPCAP | 1<<unix.CAP_SETFCAP |
+	1<<unix.CAP_NET_BIND_SERVICE | 1<<unix.CAP_SYS_CHROOT
+
+const rootPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+// rootUserFiles replace a read-only image's, which does not know the sandbox's user and host name.
+var rootUserFiles = []string{"/etc/passwd", "/etc/group", "/etc/hosts"}
+
+func (p Policy) writableRoot() bool { return p.Root != nil && p.Root.Layer != nil }
+
+// sharesHostFiles reports whether the sandbox gets something that only the agent's host user may open.
+func (p Policy) sharesHostFiles() bool {
+	return p.Workspace != "" || p.EnvPrefix != "" || len(p.Volumes) > 0 || len(p.Devices) > 0
+}
+
+// rootSpec is Policy.Spec with the image as the root.
+func (p Policy) rootSpec() (*specs.Spec, error) {
+	env := p.Root.Env
+	if p.writableRoot() {
+		env = append([]string{"PATH=" + rootPath}, env...)
+	}
+	p.Env, p.System = p.envWithImage(env), nil
+	if !p.writableRoot() {
+		for _, name := range rootUserFiles {
+			p.ReadOnly = append(p.ReadOnly, Bind{Source: p.Rootfs + name, Target: name})
+		}
+	}
+	doc, err := p.Spec()
+	if err != nil {
+		return nil, err
+	}
+	// The mount at /sys is the copy that other sandboxes have in their root.
+	doc.Linux.MaskedPaths = slices.DeleteFunc(doc.Linux.MaskedPaths, func(name string) bool { return strings.HasPrefix(name, sysDir) })
+	if doc.Root.Path = p.Root.Dir; p.writableRoot() {
+		doc.Root.Path = p.Root.Layer.Path()
+		doc.Linux.Seccomp = seccomp.ForRoot(doc.Linux.Seccomp, !p.Root.Layer.IDs.Ranged())
+	}
+	return doc, nil
+}
+
+// MountPoints returns what Root.Dir must have for a policy.
+func (p Policy) MountPoints() (dirs, files []string) {
+	p.Init, p.System = "", nil
+	dirs, files = []string{path.Dir(InitPath), sysDir}, slices.Clone(rootUserFiles)
+	for _, m := range p.withDefaults().mounts() {
+		if slices.ContainsFunc(dirs, func(dir string) bool { return strings.HasPrefix(m.Destination+"/", dir+"/") }) {
+			continue
+		}
+		if info, err := os.Stat(m.Source); m.Type == "bind" && err == nil && !info.IsDir() {
+			files = append(files, m.Destination)
+		} else {
+			dirs = append(dirs, m.Destination)
+		}
+	}
+	return dirs, files
+}
+
+func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
+	b, ok := h.backend.(bwrapBackend)
+	if !ok {
+		return supervisor.Spec{}, &PolicyError{Field: "Root", Problem: "needs the bubblewrap backend"}
+	}
+	var image bubblewrap.Image
+	if p.writableRoot() {
+		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs()}, rootCapabilities
+	}
+	if p.writableRoot() && p.Serve {
+		image.Entry.Dirs, image.Entry.Files = []string{p.Cwd}, p.rootFiles()
+		image.Entry.Lines = map[string][]string{"/etc/hosts": {"127.0.0.1\tlocalhost", "127.0.1.1\t" + doc.Hostname}}
+	}
+	return b.ImageCommand(doc, os.Getuid(), image)
+}
+
+// rootIDs adds the agent's host user after the range, so that root can use its files.
+func (p Policy) rootIDs() userns.IDs {
+	ids := p.Root.Layer.IDs
+	if os.Getuid() == 0 && p.sharesHostFiles() {
+		ids.UIDs = append(slices.Clip(ids.UIDs), userns.Range{Inside: userns.Size, Host: int(p.HostUID), Count: 1})
+		ids.GIDs = append(slices.Clip(ids.GIDs), userns.Range{Inside: userns.Size, Host: int(p.HostGID), Count: 1})
+	}
+	return ids
+}
+
+// rootFiles keep the proxy in effect where su or sudo clears the variables. The files that do
+// not apply are removed, because a snapshot may have brought them.
+func (p Policy) rootFiles() map[string]string {
+	var profile, apt, sudo string
+	if proxy := p.proxyEnvironment(); proxy != nil {
+		names := slices.Sorted(maps.Keys(proxy))
+		for _, name := range names {
+			profile += fmt.Sprintf("export %s=\"${%[1]s-%s}\"\n", name, proxy[name])
+		}
+		sudo = fmt.Sprintf("Defaults env_keep += %q\n", strings.Join(names, " "))
+	}
+	if !p.Root.Layer.IDs.Ranged() { // apt checks that it has changed its user
+		apt = "APT::Sandbox::User \"root\";\n"
+	}
+	return map[string]string{"/etc/profile.d/skerry.sh": profile, "/etc/apt/apt.conf.d/00skerry": apt, "/etc/sudoers.d/skerry": sudo}
+}
+
+// takeCommand moves the process out of the document where init has to look up its user or directory.
+func (p Policy) takeCommand(doc *specs.Spec) *supervisor.Command {
+	if !p.Serve && p.Root == nil && p.Tmp == "" {
+		return nil
+	}
+	c := &supervisor.Command{Args: p.Args, Shell: p.Shell, Env: doc.Process.Env, Cwd: doc.Process.Cwd, User: p.User, KeepGroups: p.sharesHostFiles()}
+	if p.writableRoot() { // init sets them for the user
+		c.Env = slices.DeleteFunc(c.Env, func(pair string) bool {
+			name, _, _ := strings.Cut(pair, "=")
+			_, given := p.Env[name]
+			return !given && slices.Contains([]string{"HOME", "USER", "LOGNAME", "SHELL", "TMPDIR"}, name)
+		})
+		c.Env = append(slices.DeleteFunc(slices.Clone(p.Root.Env), func(pair string) bool {
+			return !strings.HasPrefix(pair, "HOME=") && !strings.HasPrefix(pair, "TMPDIR=") && !strings.HasPrefix(pair, "SHELL=")
+		}), c.Env...)
+	}
+	doc.Process.Args, doc.Process.Env, doc.Process.Cwd = []string{"-"}, []string{"GOMAXPROCS=1"}, "/"
+	return c
+}

@@ -1,0 +1,91 @@
+package sandboxinit
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// inherit fills in what a session's command leaves to its instance's.
+func inherit(c, instance wire.Command) wire.Command {
+	if !path.IsAbs(c.Cwd) {
+		c.Cwd = path.Join(instance.Cwd, c.Cwd)
+	}
+	c.User, c.Env, c.KeepGroups = cmp.Or(c.User, instance.User), slices.Concat(instance.Env, c.Env), instance.KeepGroups
+	return c
+}
+
+// planCommand looks up the user and the program. Init's own variables are the secrets.
+func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
+	user, err := lookUpUser(c.User, readText("/etc/passwd"), readText("/etc/group"))
+	if err != nil {
+		return nil, refusal(err)
+	}
+	root := os.Getuid() == 0
+	if !root && int(user.uid) != os.Getuid() {
+		return nil, refusal(errors.New("an instance without an image has only the user agent; start one from an image to be root or another user"))
+	}
+	env, search := mergeEnv([]string{"HOME=" + user.home, "USER=" + user.name, "LOGNAME=" + user.name}, c.Env, os.Environ(), []string{"PWD=" + c.Cwd})
+	paths := wire.LookPath(c.Args[0], search)
+	if c.Shell {
+		paths = append(paths, "/bin/"+c.Args[0])
+		if !slices.ContainsFunc(paths, func(p string) bool { return unix.Access(p, unix.X_OK) == nil }) {
+			c.Args[0], paths = "sh", append(wire.LookPath("sh", search), "/bin/sh")
+		}
+	}
+	plan, err := newLeaderPlan(paths, c.Args, env, limits)
+	if err != nil {
+		return nil, err
+	}
+	plan.dirName = c.Cwd
+	if plan.dir, err = unix.BytePtrFromString(c.Cwd); err != nil {
+		return nil, &wire.StartFailure{Errno: syscall.EINVAL, What: "working directory"}
+	}
+	if root { // the kernel drops the capabilities with the change to another user
+		plan.caps.needed, plan.user = false, &user
+		if c.KeepGroups {
+			user.groups = nil
+		}
+	}
+	return plan, nil
+}
+
+// mergeEnv lets later pairs replace earlier ones, and also returns PATH.
+func mergeEnv(lists ...[]string) (env []string, search string) {
+	index := map[string]int{}
+	for _, pair := range slices.Concat(lists...) {
+		name, value, _ := strings.Cut(pair, "=")
+		if i, seen := index[name]; seen {
+			env[i] = pair
+		} else {
+			index[name], env = len(env), append(env, pair)
+		}
+		if name == "PATH" {
+			search = value
+		}
+	}
+	return env, search
+}
+
+// refusal is a failure whose text is complete without an error number.
+func refusal(err error) error { return &wire.StartFailure{What: err.Error()} }
+
+// explain replaces the failures that a command's own settings caused.
+func (p *leaderPlan) explain(stage uint32, errno syscall.Errno) error {
+	switch {
+	case stage == stageChdir && p.dir != nil:
+		return refusal(fmt.Errorf("cannot change to the directory %.1000q: %w", p.dirName, errno))
+	case stage == stageUser:
+		return refusal(fmt.Errorf("cannot change to user %d and group %d: %w", p.user.uid, p.user.gid, errno))
+	}
+	return nil
+}

@@ -1,0 +1,187 @@
+package sandboxinit
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// Enter is "runnerd-shim enter ENTRY_FD init ARGS...". It makes an image the root, gives up
+// the capabilities that this took, and becomes init.
+//
+// bubblewrap follows links while the host's root is still mounted, so it must not look up
+// a path in an image. It builds all mounts in an empty directory instead. Here, with the host
+// gone, a link in the image can lead only to what the sandbox gets anyway.
+func Enter(args []string) error {
+	runtime.LockOSThread() // the mount namespace and the capabilities are this thread's
+	fd, err := strconv.Atoi(args[0])
+	if err != nil {
+		return err
+	}
+	var e wire.Entry
+	if err := wire.ReadJSON(fd, &e); err != nil {
+		return err
+	}
+	if i := slices.Index(args[:slices.Index(args, "--")], checkBindsFlag); i > 0 {
+		if err := checkBinds(args[i+1]); err != nil {
+			return err
+		}
+		args = slices.Delete(args, i, i+2)
+	}
+	_ = os.WriteFile("/proc/sys/user/max_user_namespaces", []byte("0"), 0) // the filter denies them too
+	if err := changeRoot(&e, path.Dir(os.Args[0])); err != nil {
+		return err
+	}
+	if err := keepCapabilities(e.Capabilities); err != nil {
+		return fmt.Errorf("drop capabilities: %w", err)
+	}
+	if err := loadFilter(e.Filter); err != nil {
+		return err
+	}
+	args[0] = os.Args[0]
+	return unix.Exec(args[0], args, os.Environ())
+}
+
+// changeRoot keeps the working directory at the old root, so that relative paths name its
+// mounts while absolute ones resolve in the image. own is the directory of this program.
+func changeRoot(e *wire.Entry, own string) error {
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil { // bubblewrap's may belong to an outer user namespace
+		return os.NewSyscallError("unshare", err)
+	}
+	if err := errors.Join(unix.Chdir("/"), unix.Mount(e.Image, e.Image, "", unix.MS_BIND, ""), unix.Chroot(e.Image)); err != nil {
+		return fmt.Errorf("enter the image: %w", err)
+	}
+	adjustFiles(e)
+	for _, m := range e.Mounts {
+		if err := mountInto(m); err != nil {
+			return fmt.Errorf("mount %s in the image: %w", m.Path, err)
+		}
+	}
+	err := errors.Join(unix.Mount("", own, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, ""), unix.Chroot("."), unix.Chdir(e.Image))
+	if err == nil {
+		err = errors.Join(unix.PivotRoot(".", "."), unix.Unmount(".", unix.MNT_DETACH), unix.Chdir("/"))
+	}
+	return os.NewSyscallError("pivot_root", err)
+}
+
+func mountInto(m wire.EntryMount) error {
+	if m.Tmpfs != "" {
+		if err := makeMountPoint(m.Path, true); err != nil {
+			return err
+		}
+		return unix.Mount("tmpfs", m.Path, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, m.Tmpfs)
+	}
+	source, err := os.Stat("." + m.Path)
+	if err == nil {
+		err = makeMountPoint(m.Path, source.IsDir())
+	}
+	if err != nil {
+		return err
+	}
+	return unix.Mount("."+m.Path, m.Path, "", unix.MS_BIND|unix.MS_REC, "")
+}
+
+// makeMountPoint replaces a link, so that init finds itself and /proc where it expects them.
+func makeMountPoint(name string, dir bool) error {
+	if have, err := os.Lstat(name); err == nil {
+		if have.IsDir() == dir && have.Mode()&os.ModeSymlink == 0 {
+			return nil
+		}
+		if err := os.Remove(name); err != nil {
+			return err
+		}
+	}
+	if dir {
+		return os.MkdirAll(name, 0o755)
+	}
+	return errors.Join(os.MkdirAll(path.Dir(name), 0o755), unix.Mknod(name, unix.S_IFREG|0o644, 0))
+}
+
+// adjustFiles ignores failures: an instance must start with a full disk or an odd /etc.
+func adjustFiles(e *wire.Entry) {
+	for _, dir := range e.Dirs {
+		_ = os.MkdirAll(dir, 0o755)
+	}
+	if os.Mkdir("/tmp", 0o777) == nil {
+		_ = unix.Chmod("/tmp", 0o1777)
+	}
+	for name, text := range e.Files {
+		if text == "" {
+			_ = unix.Unlink(name)
+		} else if readText(name) != text {
+			replaceFile(name, text)
+		}
+	}
+	for name, lines := range e.Lines {
+		text := readText(name)
+		missing := slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(text, line) })
+		if len(missing) > 0 {
+			replaceFile(name, strings.TrimPrefix(strings.TrimSuffix(text, "\n")+"\n", "\n")+strings.Join(missing, "\n")+"\n")
+		}
+	}
+}
+
+func replaceFile(name, text string) {
+	_ = os.MkdirAll(path.Dir(name), 0o755)
+	_ = unix.Unlink(name + ".new")
+	if os.WriteFile(name+".new", []byte(text), 0o644) != nil || os.Rename(name+".new", name) != nil {
+		_ = unix.Unlink(name + ".new")
+	}
+}
+
+// maxText limits a file of the sandbox that init reads.
+const maxText = 4 << 20
+
+// readText returns "" for anything but a readable regular file.
+func readText(name string) string {
+	fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return ""
+	}
+	b := make([]byte, min(st.Size, maxText))
+	n, _ := io.ReadFull(descriptor(fd), b)
+	return string(b[:n])
+}
+
+// descriptor reads without the runtime's poller.
+type descriptor int
+
+func (d descriptor) Read(b []byte) (int, error) {
+	n, err := read(int(d), b)
+	if n == 0 {
+		err = io.EOF
+	}
+	return max(n, 0), err
+}
+
+// keepCapabilities removes all others from every set of the calling thread.
+func keepCapabilities(mask uint64) error {
+	for capability := range uintptr(64) {
+		if mask&(1<<capability) != 0 {
+			continue
+		}
+		if err := unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0); errors.Is(err, unix.EINVAL) {
+			break // past the kernel's last capability
+		} else if err != nil {
+			return err
+		}
+	}
+	low, high := uint32(mask), uint32(mask>>32)
+	sets := [2]unix.CapUserData{{Effective: low, Permitted: low}, {Effective: high, Permitted: high}} // which also empties the ambient set
+	return unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
+}

@@ -1,0 +1,159 @@
+package sandboxinit
+
+import (
+	"errors"
+	"os"
+	"runtime"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// instance is init's state when it serves sessions.
+type instance struct {
+	control  int
+	config   wire.InitConfig
+	defaults wire.Command
+	sessions sync.WaitGroup
+	// changed wakes the reaper while it has no child to wait for.
+	changed chan struct{}
+	freezer freezer
+
+	mu       sync.Mutex
+	leaders  map[int]chan ending
+	marks    marks
+	stopping bool
+}
+
+// ending is how a leader ended.
+type ending struct {
+	status syscall.WaitStatus
+	usage  syscall.Rusage
+}
+
+// spareThreads are started early. Init is in the instance's cgroups, where it may not get
+// another thread later, and the runtime takes that for a fatal error.
+const spareThreads = 5
+
+// serve takes the place of a leader: it enters the cgroups, and its children inherit them.
+func (m *meeting) serve() error {
+	in := &instance{control: m.control, config: m.config, defaults: *m.command, changed: make(chan struct{}, 1),
+		leaders: map[int]chan ending{}, marks: newMarks()}
+	if err := wire.Send(m.control, []byte{wire.MsgReady}); err != nil {
+		return err
+	}
+	reserveThreads(spareThreads)
+	answer := make([]byte, 1)
+	if n, err := read(m.control, answer); n != 1 || answer[0] != wire.MsgGo {
+		return errors.Join(errors.New("the supervisor did not start the instance"), err)
+	}
+	go in.obey()
+	usage := in.reap()
+	time.AfterFunc(wire.KillPatience/2, func() { os.Exit(0) })
+	in.sessions.Wait()
+	if err := errors.Join(wire.Send(m.control, wire.LeaderEnd{}.Encode()), wire.Send(m.control, wire.EncodeUsage(usage))); err != nil {
+		return err
+	}
+	os.Exit(0)
+	return nil
+}
+
+// reserveThreads leaves n idle threads, which the runtime never ends.
+func reserveThreads(n int) {
+	var locked sync.WaitGroup
+	locked.Add(n)
+	for range n {
+		go func() {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			locked.Done()
+			locked.Wait()
+		}()
+	}
+	locked.Wait()
+}
+
+// obey ends when the shim does, and init with it.
+func (in *instance) obey() {
+	buf := make([]byte, 16)
+	for {
+		n, _, file, err := wire.Receive(in.control, buf, 0)
+		if err != nil || n == 0 {
+			os.Exit(1)
+		}
+		switch buf[0] {
+		case wire.MsgSession:
+			if file >= 0 {
+				in.sessions.Go(func() { in.runSession(file) })
+			}
+		case wire.MsgTerm, wire.MsgKill:
+			in.mu.Lock()
+			in.stopping = true
+			in.mu.Unlock()
+			in.wake()
+			fallthrough
+		default:
+			obeyMessage(in.control, buf[:n])
+		}
+	}
+}
+
+func (in *instance) wake() {
+	select {
+	case in.changed <- struct{}{}:
+	default:
+	}
+}
+
+// reap collects children until the instance stops and none is left. It returns what they used.
+func (in *instance) reap() (sum wire.Usage) {
+	for last := false; ; {
+		var end ending
+		pid, err := syscall.Wait4(-1, &end.status, syscall.WALL, &end.usage)
+		in.mu.Lock()
+		stopping := in.stopping
+		if err == nil && !end.status.Stopped() {
+			wire.AddUsage(&sum, &end.usage)
+			if waiter := in.leaders[pid]; waiter != nil {
+				delete(in.leaders, pid)
+				waiter <- end
+			}
+		}
+		in.mu.Unlock()
+		switch {
+		case !errors.Is(err, syscall.ECHILD):
+		case last:
+			return sum
+		case !stopping:
+			<-in.changed
+		}
+		last = stopping // nothing is forked after that, so the next ECHILD is final
+	}
+}
+
+// fork starts a leader, and returns where its end will be reported.
+func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err error) {
+	in.freezer.mu.Lock()
+	defer in.freezer.mu.Unlock()
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.stopping {
+		return 0, nil, refusal(errors.New("the instance is stopping"))
+	}
+	plan.mark = in.marks.next()
+	plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
+	if pid, err = plan.start(); err != nil {
+		return 0, nil, err
+	}
+	if in.freezer.paused {
+		_ = unix.Kill(pid, unix.SIGSTOP)
+	}
+	waiter := make(chan ending, 1)
+	in.leaders[pid] = waiter
+	in.wake()
+	return pid, waiter, nil
+}

@@ -1,0 +1,107 @@
+package sandboxinit
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/proc"
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// marks tell which command a process descends from. A mark is a value of the hard limit on
+// file locks, which Linux ignores. It survives fork, setsid, exec and a change of user, and
+// needs neither a cgroup nor a process per command.
+type marks struct{ highest, used uint64 }
+
+func newMarks() marks {
+	limit := unix.Rlimit{Max: unix.RLIM_INFINITY}
+	_ = unix.Getrlimit(unix.RLIMIT_LOCKS, &limit)
+	return marks{highest: max(min(limit.Max, 1<<40), 1)}
+}
+
+func (m *marks) next() uint64 {
+	m.used++
+	return m.highest - m.used%m.highest
+}
+
+// marked lists the living processes with a mark.
+func marked(mark uint64) []int {
+	want := strconv.FormatUint(mark, 10)
+	return slices.DeleteFunc(others(), func(pid int) bool {
+		limits, _ := os.ReadFile(fmt.Sprintf("/proc/%d/limits", pid))
+		_, rest, _ := bytes.Cut(limits, []byte("Max file locks"))
+		fields := bytes.Fields(rest)
+		return len(fields) < 2 || string(fields[1]) != want || stateOf(pid) == 0
+	})
+}
+
+// others lists all processes but init, in ascending order.
+func others() []int {
+	pids, _ := proc.Numbers("/proc")
+	slices.Sort(pids)
+	return slices.DeleteFunc(pids, func(pid int) bool { return pid == 1 })
+}
+
+// stateOf returns 0 for a process that has ended.
+func stateOf(pid int) byte {
+	const threads = 17
+	fields, err := proc.StatFields(pid)
+	if err != nil || len(fields) <= threads || fields[0][0] == 'Z' && string(fields[threads]) == "1" {
+		return 0
+	}
+	return fields[0][0]
+}
+
+func signalEach(pids []int, signals ...unix.Signal) {
+	for _, sig := range signals {
+		for _, pid := range pids {
+			_ = unix.Kill(pid, sig) // it may have ended
+		}
+	}
+}
+
+// freezer pauses an instance with signals, which need no cgroup.
+type freezer struct {
+	mu     sync.Mutex
+	paused bool
+	// stopped were stopped before the pause, and stay so.
+	stopped []int
+}
+
+func (f *freezer) act(action string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	switch action {
+	case wire.ActionPause:
+		f.pause()
+	case wire.ActionResume:
+		// Children first, so that no shell finds its job stopped.
+		pids := slices.DeleteFunc(others(), func(pid int) bool { return !f.paused || slices.Contains(f.stopped, pid) })
+		slices.Reverse(pids)
+		signalEach(pids, unix.SIGCONT)
+		f.paused = false
+	default:
+		return errors.ErrUnsupported
+	}
+	return nil
+}
+
+// pause does not wait long for a process that is blocked in the kernel. It stops when it returns.
+func (f *freezer) pause() {
+	if !f.paused {
+		f.paused, f.stopped = true, slices.DeleteFunc(others(), func(pid int) bool { return stateOf(pid) != 'T' })
+	}
+	running := func(pid int) bool { return !slices.Contains([]byte{0, 'T', 't', 'Z'}, stateOf(pid)) }
+	for deadline := time.Now().Add(wire.KillPatience); slices.ContainsFunc(others(), running) && time.Now().Before(deadline); {
+		_ = unix.Kill(-1, unix.SIGSTOP)
+		time.Sleep(time.Millisecond)
+	}
+}

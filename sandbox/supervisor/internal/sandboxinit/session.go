@@ -1,0 +1,206 @@
+package sandboxinit
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// session is one command of an instance. It waits in the runtime's poller, so it needs no thread.
+type session struct {
+	control int
+	socket  *os.File
+	leader  int
+	mark    uint64
+}
+
+func (in *instance) runSession(control int) {
+	_ = unix.SetNonblock(control, true) // the descriptor is valid
+	s := &session{control: control, socket: os.NewFile(uintptr(control), "session")}
+	defer s.socket.Close()
+	m, err := s.receive()
+	var c wire.Command
+	if err == nil {
+		err = wire.ReadJSON(m.rights[3], &c)
+		m.rights = m.rights[:3]
+	}
+	switch {
+	case err != nil:
+		closeAll(m.rights)
+	case c.Action != "":
+		closeAll(m.rights)
+		if err = in.freezer.act(c.Action); err == nil {
+			_ = wire.Send(control, wire.LeaderEnd{}.Encode())
+		}
+	default:
+		err = s.run(in, inherit(c, in.defaults), m)
+	}
+	if err != nil {
+		_ = wire.Send(control, asStartFailure(err).Encode())
+	}
+}
+
+func (s *session) receive() (m meeting, err error) {
+	raw, err := s.socket.SyscallConn()
+	if err != nil {
+		return m, err
+	}
+	waited := raw.Read(func(uintptr) bool {
+		m, err = receiveConfig(s.control)
+		return !errors.Is(err, unix.EAGAIN)
+	})
+	if err == nil && len(m.rights) != 4 {
+		err = fmt.Errorf("a session came with %d descriptors", len(m.rights))
+	}
+	return m, errors.Join(waited, err)
+}
+
+func closeAll(fds []int) {
+	for _, fd := range fds {
+		unix.Close(fd)
+	}
+}
+
+// run returns an error only if the command did not start.
+func (s *session) run(in *instance, c wire.Command, m meeting) error {
+	plan, err := planCommand(c, in.config.Limits)
+	input := noInput
+	if err == nil {
+		input, err = openInput(s.control, m.config.Input)
+	}
+	var ended <-chan ending
+	if err == nil {
+		plan.stdio = m.rights
+		plan.setInput(input)
+		s.leader, ended, err = in.fork(plan)
+	}
+	closeAll(m.rights)
+	input.leaderHasIt()
+	if input.terminal {
+		defer unix.Close(input.fd)
+	}
+	if err != nil {
+		return err
+	}
+	s.mark = plan.mark
+	end, stopped := s.await(ended, c.KillRest)
+	if err := plan.awaitExec(c.Args[0]); err != nil {
+		return err
+	}
+	var usage wire.Usage
+	wire.AddUsage(&usage, &end.usage)
+	_ = wire.Send(s.control, wire.LeaderEnd{Status: end.status, MaxRSS: usage.MaxRSSBytes}.Encode()) // the caller may have left
+	_ = wire.Send(s.control, wire.EncodeUsage(usage))
+	if stopped != nil {
+		s.awaitRest(stopped)
+	}
+	return nil
+}
+
+// await obeys the caller until the leader ends. If the command's other processes must end too,
+// it also returns the caller's further orders.
+func (s *session) await(ended <-chan ending, killRest bool) (end ending, stopped <-chan byte) {
+	orders := s.readOrders()
+	for {
+		select {
+		case end = <-ended:
+			s.leader = 0
+			if killRest {
+				s.obey(wire.MsgKill)
+				return end, orders
+			}
+			return end, stopped
+		case order := <-orders:
+			if s.obey(order); order != wire.MsgHangUp {
+				stopped = orders
+			}
+		}
+	}
+}
+
+// awaitRest returns when no process of the command is left.
+func (s *session) awaitRest(orders <-chan byte) {
+	for pause := time.Millisecond; len(marked(s.mark)) > 0; pause = min(2*pause, 100*time.Millisecond) {
+		select {
+		case order := <-orders:
+			s.obey(order)
+		case <-time.After(pause):
+		}
+	}
+}
+
+// maxOrders is more than a caller sends: one each of hang-up, terminate and kill.
+const maxOrders = 8
+
+// readOrders takes the end of the socket for an order to kill.
+func (s *session) readOrders() <-chan byte {
+	orders := make(chan byte, maxOrders)
+	go func() {
+		for open, buf := true, make([]byte, 16); open; {
+			n, err := s.socket.Read(buf)
+			if open = err == nil; !open {
+				buf[0] = wire.MsgKill
+			}
+			if q, ok := wire.ParseConnectRequest(buf[:n]); ok {
+				s.connect(q)
+				continue
+			}
+			select {
+			case orders <- buf[0]:
+			default:
+			}
+		}
+	}()
+	return orders
+}
+
+// connect responds on a copy of the socket, because the session may end meanwhile.
+func (s *session) connect(q wire.ConnectRequest) {
+	raw, err := s.socket.SyscallConn()
+	if err != nil {
+		return
+	}
+	_ = raw.Control(func(fd uintptr) {
+		if control, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
+			go func() {
+				defer unix.Close(control)
+				answerConnect(control, q)
+			}()
+		}
+	})
+}
+
+func (s *session) obey(order byte) {
+	switch order {
+	case wire.MsgTerm:
+		signalEach(s.processes(), unix.SIGTERM, unix.SIGCONT)
+	case wire.MsgHangUp:
+		signalEach(s.processes(), unix.SIGHUP, unix.SIGCONT)
+	case wire.MsgKill:
+		// A process can fork between the listing and the signal, but not after it.
+		killed := map[int]bool{}
+		for more := true; more; {
+			fresh := slices.DeleteFunc(s.processes(), func(pid int) bool { return killed[pid] })
+			for _, pid := range fresh {
+				killed[pid] = true
+			}
+			signalEach(fresh, unix.SIGKILL)
+			more = len(fresh) > 0
+		}
+	}
+}
+
+// processes includes a leader that has no mark yet.
+func (s *session) processes() []int {
+	pids := marked(s.mark)
+	if s.leader != 0 && !slices.Contains(pids, s.leader) {
+		pids = append(pids, s.leader)
+	}
+	return pids
+}

@@ -1,0 +1,150 @@
+package shim
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/layer"
+	"skerry.internal/internal/userns"
+	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// A writable root is mounted in a namespace that only the host command is in, so it goes
+// with the sandbox and adds nothing to the host's mount table.
+
+// rootLaunch adapts a launch to Spec.Root. The zero value changes nothing.
+type rootLaunch struct {
+	// prefix precedes the host command.
+	prefix []string
+	// ids, if set, are those of the host command's new user namespace.
+	ids *userns.IDs
+	// gate lets the host command continue when its maps are written.
+	gate *os.File
+}
+
+// prepareRoot runs on the thread that starts the host command, before any path is opened.
+func prepareRoot(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
+	switch {
+	case spec.Root == nil:
+		return rootLaunch{}, nil
+	case os.Geteuid() == 0:
+		return rootLaunch{ids: &spec.Root.IDs}, mountAsRoot(spec)
+	case spec.Join != "":
+		return rootLaunch{}, nil // see joinNetwork
+	}
+	l := rootLaunch{ids: &spec.Root.IDs}
+	if l.ids.NewUIDMap != "" {
+		theirs, ours, err := os.Pipe()
+		if err != nil {
+			return l, err
+		}
+		l.gate, l.prefix = ours, userns.Gate(nil, len(t.files))
+		t.add("", theirs)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return l, err
+	}
+	root, err := wire.JSONFile("root", spec.Root.Layer)
+	if err != nil {
+		return l, err
+	}
+	l.prefix = append(l.prefix, self, "mount", strconv.Itoa(len(t.files)))
+	t.add("", root)
+	return l, nil
+}
+
+func mountAsRoot(spec *wire.Spec) error {
+	// The host command keeps the thread's groups, since it cannot name unmapped ones.
+	groups := make([]int, len(spec.Credential.Groups))
+	for i, g := range spec.Credential.Groups {
+		groups[i] = int(g)
+	}
+	if err := unix.Setgroups(groups); err != nil {
+		return os.NewSyscallError("setgroups", err)
+	}
+	if spec.Join != "" {
+		return copyMounts(spec.Join)
+	}
+	if _, err := enterStage(""); err != nil {
+		return err
+	}
+	return spec.Root.Layer.Mount()
+}
+
+// copyMounts gives the thread a copy of the mounts around the instance in dir, without its stage.
+func copyMounts(dir string) error {
+	instance, err := execdir.ReadSpec(dir)
+	if err != nil {
+		return execdir.ErrJoinEnded
+	}
+	ns, err := execdir.OpenHostNamespace(dir, "mnt")
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	cwd, err := os.Open(".")
+	if err != nil {
+		return err
+	}
+	defer cwd.Close()
+	if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setns(int(ns.Fd()), unix.CLONE_NEWNS), unix.Fchdir(int(cwd.Fd()))); err != nil {
+		return fmt.Errorf("join the instance's mounts: %w", err)
+	}
+	if _, err := enterStage(""); err != nil || instance.StageDir == "" {
+		return err
+	}
+	return unix.Unmount(instance.StageDir, unix.MNT_DETACH)
+}
+
+// joinRoot returns what an ordinary user needs to start the host command beside an instance's.
+func joinRoot(t *fdTable, spec *wire.Spec) ([]string, error) {
+	argv := []string{spec.Nsenter, "--preserve-credentials", "--net=" + t.values["{path:netns}"]}
+	for _, ns := range [][2]string{{"user", "--user="}, {"mnt", "--mount="}} {
+		f, err := execdir.OpenHostNamespace(spec.Join, ns[0])
+		if err != nil {
+			return nil, err
+		}
+		t.add(ns[0]+"ns", f)
+		argv = append(argv, ns[1]+t.values["{path:"+ns[0]+"ns}"])
+	}
+	return slices.Concat(argv, []string{"--"}, spec.Argv), nil
+}
+
+func (l rootLaunch) apply(attr *syscall.SysProcAttr) {
+	if l.ids == nil {
+		return
+	}
+	l.ids.Apply(attr)
+	if os.Geteuid() == 0 {
+		attr.Credential.NoSetGroups = true
+	} else {
+		attr.Cloneflags |= unix.CLONE_NEWNS
+	}
+}
+
+// Mount is "runnerd-shim mount ROOT_FD PROGRAM ARGS...", by which an ordinary user mounts a
+// writable root as root of a user namespace.
+func Mount(args []string) error {
+	runtime.LockOSThread()
+	fd, err := strconv.Atoi(args[0])
+	if err != nil {
+		return err
+	}
+	var root layer.Root
+	if err := wire.ReadJSON(fd, &root); err != nil {
+		return err
+	}
+	if err := root.Mount(); err != nil {
+		return err
+	}
+	return unix.Exec(args[1], args[1:], os.Environ())
+}

@@ -1,0 +1,138 @@
+package wire
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/layer"
+	"skerry.internal/internal/userns"
+)
+
+// An instance is a sandbox whose init has no command, and starts any number of them instead.
+// Each has a session: a control socket of its own, whose far end the shim passes to init.
+//
+//	shim -> init     'N' with the session's socket
+//	caller -> init   config, with the three standard streams and the Command; then 'T', 'K', 'P', 'C'
+//	init -> caller   'I', 'X', 'E', 'U' and 'D' as on the sandbox's socket
+//
+// Init closes a session when its command has ended, and kills the command if the caller does.
+// No path leads to either socket, so the instance's root cannot reach them.
+const MsgSession = 'N'
+
+// LaunchInstance as Spec.Launch: the shim of an instance supervises Spec.Command.
+const LaunchInstance = "instance"
+
+// Requests on the socket of an instance's shim.
+const (
+	// AskRun comes with an execution's directory. The connection ends when it has a verdict.
+	AskRun = "run"
+	// AskSession is answered with a ConnectReply and a session's socket.
+	AskSession = "session"
+	// AskWait gets no response. The connection ends with the shim.
+	AskWait = "wait"
+	// AskRenew is followed by the nanoseconds until the new deadline.
+	AskRenew = "renew "
+	// AskKill ends the instance without a grace time. The reason follows it.
+	AskKill = "kill "
+)
+
+// Command is a program that init starts after it has looked up the user. The fields that
+// a session leaves empty are those of the instance's Command, and Env adds to its Env.
+type Command struct {
+	Args []string `json:"args,omitempty"`
+	// Shell makes sh stand in for Args[0] if that is not installed.
+	Shell bool     `json:"shell,omitempty"`
+	Env   []string `json:"env,omitempty"`
+	// Cwd, if relative, starts at the instance's.
+	Cwd string `json:"cwd,omitempty"`
+	// User is USER or USER:GROUP, by name or number.
+	User string `json:"user,omitempty"`
+	// KeepGroups keeps the host's groups, which devices and mounts may need, instead of the user's.
+	KeepGroups bool `json:"keepGroups,omitempty"`
+	// KillRest ends the command's background processes with it.
+	KillRest bool `json:"killRest,omitempty"`
+	// Action, if set, is done instead of a program.
+	Action string `json:"action,omitempty"`
+}
+
+// Actions of a session.
+const (
+	ActionPause  = "pause"
+	ActionResume = "resume"
+)
+
+// Root is a writable root that the shim mounts before it starts the host command, which
+// then is root of a user namespace with IDs. With Spec.Join, that instance has mounted it.
+type Root struct {
+	Layer layer.Root `json:"layer"`
+	IDs   userns.IDs `json:"ids"`
+}
+
+// Entry tells "runnerd-shim enter" how to make an image the sandbox's root.
+type Entry struct {
+	// Image is where the image is mounted, and Mounts are made in it, in order.
+	Image  string       `json:"image"`
+	Mounts []EntryMount `json:"mounts"`
+	// Dirs and Files are created in the image. A file without content is removed.
+	Dirs  []string          `json:"dirs,omitempty"`
+	Files map[string]string `json:"files,omitempty"`
+	// Lines are added to files that lack them.
+	Lines map[string][]string `json:"lines,omitempty"`
+	// Capabilities is the mask of those that the sandbox keeps.
+	Capabilities uint64 `json:"capabilities,omitempty"`
+	Filter       []byte `json:"filter"`
+}
+
+// EntryMount is a new tmpfs with the given options, or else what bubblewrap has mounted at the same path.
+type EntryMount struct {
+	Path  string `json:"path"`
+	Tmpfs string `json:"tmpfs,omitempty"`
+}
+
+// AnonymousFile returns a memory file with data, whose offset is at the start.
+func AnonymousFile(name string, data []byte) (*os.File, error) {
+	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("create memory file %s: %w", name, err)
+	}
+	f := os.NewFile(uintptr(fd), name)
+	if _, err := f.WriteAt(data, 0); err != nil {
+		return nil, errors.Join(fmt.Errorf("fill memory file %s: %w", name, err), f.Close())
+	}
+	return f, nil
+}
+
+// JSONFile is AnonymousFile for a value, which ReadJSON reads back.
+func JSONFile(name string, v any) (*os.File, error) {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	return AnonymousFile(name, b)
+}
+
+// ReadJSON decodes the file fd and closes it.
+func ReadJSON(fd int, v any) error {
+	f := os.NewFile(uintptr(fd), "json")
+	defer f.Close()
+	b, err := io.ReadAll(f)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, v)
+}
+
+// StartSession sends a session's first message.
+func StartSession(session int, c *Command, input *Input, stdin, stdout, stderr int) error {
+	f, err := JSONFile("command", c)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return Send(session, InitConfig{Input: input, Files: []string{"command"}}.Encode(), stdin, stdout, stderr, int(f.Fd()))
+}
