@@ -13,7 +13,7 @@ export SKERRY_CONTEXT=$work/context.json
 
 "$skerry" dev --data "$data" --listen 127.0.0.1:0 --ready-file "$work/ready.json" 2>"$work/dev.log" &
 dev=$!
-trap 'kill $dev 2>/dev/null || true; wait $dev 2>/dev/null || true; rm -rf "$work" "$canary"' EXIT
+trap '"$skerry" instance delete --label demo=1 &>/dev/null || true; kill $dev 2>/dev/null || true; wait $dev 2>/dev/null || true; rm -rf "$work" "$canary"' EXIT
 for _ in $(seq 600); do
 	[ -s "$work/ready.json" ] && break
 	kill -0 $dev 2>/dev/null || { echo "skerry dev ended early:" >&2; cat "$work/dev.log" >&2; exit 1; }
@@ -62,4 +62,16 @@ expect() { # label, actual, expected
 expect "on the host" "$(bash -c "$probe")" "file visible, port reachable"
 expect "in the sandbox" "$("$skerry" sh "$probe")" "file hidden, port unreachable"
 expect "sandbox user" "$("$skerry" sh 'id -un')" agent
+
+say "8. Start an instance, whose files and processes outlast a command, and fork it"
+instance=$("$skerry" instance start --timeout 10m --label demo=1)
+"$skerry" instance cp "$work/proteins.csv" "$instance:/tmp/"
+"$skerry" sh --instance "$instance" 'python3 -m http.server -b 127.0.0.1 -d /tmp 8000 >~/server.log 2>&1 &
+until (: <>/dev/tcp/127.0.0.1/8000) 2>/dev/null; do sleep 0.1; done'
+get='python3 -c "from urllib.request import urlopen; print(urlopen(\"http://127.0.0.1:8000/proteins.csv\").status)"'
+expect "its server" "$("$skerry" sh --instance "$instance" "$get")" 200
+fork=$("$skerry" instance fork "$instance")
+expect "in the fork" "$("$skerry" sh --instance "$fork" 'sha256sum </tmp/proteins.csv' | cut -d' ' -f1)" "$outside"
+"$skerry" instance list
+"$skerry" instance delete "$instance" "$fork"
 echo "demo: ok"
