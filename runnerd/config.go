@@ -70,6 +70,7 @@ type Config struct {
 	AllowSecretPaths bool         `yaml:"allow_secret_paths"`
 	Sandbox          Sandbox      `yaml:"sandbox"`
 	Images           Images       `yaml:"images"`
+	Instances        Instances    `yaml:"instances"`
 	Environments     Environments `yaml:"environments"`
 	NPU              NPU          `yaml:"npu"`
 	// Host directories that commands can mount at /data/NAME, by name.
@@ -210,7 +211,7 @@ func DefaultConfig() Config {
 			ScrubEvery: config.Duration(7 * 24 * time.Hour), ScrubRate: 16 << 20, MinFree: 256 << 20, MinFreeInodes: 1000, ChangeTracking: string(cas.TrackingAuto)},
 		Network: Network{Default: "none", Policies: map[string]NetworkPolicy{}, UpstreamProxy: UpstreamProxy{NoProxy: []string{}}, DenyAddresses: []netip.Prefix{}, NAT64Prefixes: []netip.Prefix{}},
 		REAPI:   REAPI{MaxBytes: 64 << 30, MaxBlobs: 1_000_000},
-		Sandbox: defaultSandbox(), Images: defaultImages(), Environments: defaultEnvironments(), NPU: defaultNPU(),
+		Sandbox: defaultSandbox(), Images: defaultImages(), Instances: defaultInstances(), Environments: defaultEnvironments(), NPU: defaultNPU(),
 		Volumes: map[string]Volume{}, Projects: map[string]Project{},
 		KeepLogs: config.Duration(30 * 24 * time.Hour), KeepExecutions: 20_000,
 		ForwardIdle: config.Duration(time.Hour), Transfers: Transfers{MaxRunning: 4}, Resources: Resources{EnforceMemory: true},
@@ -274,7 +275,7 @@ func (c Config) Validate() error {
 			return &config.FieldError{Field: field, Problem: "is over 9223372036854775807", Remedy: "use 0 for no limit"}
 		}
 	}
-	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate(), c.validateVolumes(), c.validateImages(), c.validateTools()); err != nil {
+	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate(), c.validateVolumes(), c.validateImages(), c.Instances.validate(), c.validateTools()); err != nil {
 		return err
 	}
 	if err := c.Resources.validate(); err != nil {

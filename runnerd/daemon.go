@@ -35,6 +35,7 @@ import (
 	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/images"
 	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -82,6 +83,7 @@ type Daemon struct {
 	host       *sandbox.Host
 	images     *images.Allowlist
 	imageStore *imagestore.Store
+	instances  *instances.Manager
 	gateway    *egress.Gateway
 	accounts   launch.Accounts
 	devices    *devices.Devices   // nil: the host has none
@@ -221,6 +223,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	d.keeper.DropIdle(cfg.Store.DropIdleAfter.D(), d.workspaces.DropIdle)
 	d.keeper.Start()
 	d.imageStore.Start()
+	d.instances.Watch()
 	d.damage = damage.Start(d.store, damage.Owners{Journal: d.journal, Workspaces: d.workspaces, Prefixes: d.prefixes}, d.deps.Logger, d.deps.Metrics)
 	if err := d.serveCache(ctx); err != nil {
 		return err
@@ -255,7 +258,7 @@ func (d *Daemon) openCalls() error {
 	calls := rpc.Config{Outputs: results, Storage: d.watchDisk(results), Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: d.launcher.Tier(),
 		TierAtLeast: func(tier string) bool { return d.host.Report().Tier.AtLeast(sandbox.Tier(tier)) }, ResolveImage: d.images.Resolve,
 		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, Journal: d.journal,
-		Images: d.imageStore, Damage: d.damage, Workers: d.workers, ToolServices: cfg.toolServices(),
+		Images: d.imageStore, Instances: d.instances, Backend: d.launcher.Backend(), Damage: d.damage, Workers: d.workers, ToolServices: cfg.toolServices(),
 		Owner:    d.accounts.Owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
 		MaxRequestBytes: maxRequestBytes, Attached: d.attach, Watched: func() { d.suspect.Store(false); d.releaseQueue(); d.setAttached(true) }, Collect: d.keeper.CollectSoon, Refresh: d.refreshCertificate, Coordinators: d.membership.learn, Transfers: d.transfers, Environments: d.environments, Wheels: d.wheels, Devices: d.devices, Workloads: d.workloads}
@@ -324,13 +327,21 @@ func (d *Daemon) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.engine.Recover(ctx, recorded); err != nil {
+	d.instances = instances.New(instanceConfig(d))
+	resumeInstances, err := d.instances.Recover(ctx, recorded)
+	if err == nil {
+		err = d.engine.Recover(ctx, recorded)
+	}
+	if err != nil {
 		return err
 	}
+	defer resumeInstances()
 	if err := d.openWorkers(ctx); err != nil {
 		return err
 	}
-	return d.launcher.Sweep(func(id string) bool { return d.engine.Live(id) || d.workers != nil && d.workers.Live(id) })
+	return d.launcher.Sweep(func(id string) bool {
+		return d.engine.Live(id) || d.instances.Live(id) || d.workers != nil && d.workers.Live(id)
+	})
 }
 
 // Close releases everything. Running executions go on under their supervisors.
@@ -342,6 +353,9 @@ func (d *Daemon) Close() error {
 	errs := []error{d.closeTransfers()}
 	if d.engine != nil {
 		d.engine.Stop()
+	}
+	if d.instances != nil {
+		d.instances.Close()
 	}
 	if d.environments != nil {
 		d.environments.Close()

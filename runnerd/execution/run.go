@@ -22,7 +22,7 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 	defer x.ticket.Release()
 	switch e.turn(x, found != nil) {
 	case turnCancelled:
-		if x.launch.Devices != nil {
+		if x.launch.acquires() {
 			e.launcher.Release(x.record.Id)
 		}
 		e.finish(x, cancelledBeforeStart(x), x.unchanged())

@@ -21,8 +21,6 @@ type instanceCalls struct {
 	skerryv1connect.UnimplementedInstanceServiceHandler
 	submitter  *submitter
 	workspaces *workspace.Manager
-	// checkImage refuses a reference that the agent cannot use.
-	checkImage func(agent, ref, field string) error
 }
 
 func (s *submitter) instance(h http.Header, id string) (*instances.Instance, error) {

@@ -124,7 +124,7 @@ func (s instanceCalls) checkSpec(agent string, spec *skerryv1.InstanceSpec) (dis
 		return 0, problem.Invalid("spec.workdir", "use an absolute path, such as /app", "%.200q is relative", spec.Workdir)
 	}
 	if spec.Image != "" {
-		err = s.checkImage(agent, spec.Image, "spec.image")
+		err = s.submitter.images.Check(agent, spec.Image, "spec.image")
 	} else if spec.User != "" && spec.User != sandbox.UserName {
 		err = problem.Invalid("spec.user", "set an image", "an instance without an image has only the user %s", sandbox.UserName)
 	}

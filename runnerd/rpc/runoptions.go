@@ -16,6 +16,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/workspace"
@@ -34,6 +35,7 @@ type submitter struct {
 	allocation   *allocation.Clock
 	engine       *execution.Engine
 	instances    *instances.Manager // nil: there are none
+	images       *imagestore.Store  // nil: there is none
 	backend      string
 }
 

@@ -30,6 +30,7 @@ import (
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/erase"
 	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -67,6 +68,10 @@ type Config struct {
 	Transfers *transfer.Manager
 	// Images serves ImageService. It may be nil.
 	Images *imagestore.Store
+	// Instances may be nil, and otherwise needs Images.
+	Instances *instances.Manager
+	// Backend makes the sandboxes.
+	Backend string
 	// Damage reports damage in the store. It may be nil.
 	Damage *damage.Monitor
 	// Environments does what EnvironmentService is asked, with the files that Wheels
@@ -151,9 +156,11 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine.Queries, c.StorageOnly}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{c.Name, c.Transfers, s.mover, envCalls, s.workspaces, s.status, &s.polled}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
-	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Workers: c.Workers, Collect: c.Collect}, options...))
+	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Instances: c.Instances, Workers: c.Workers, Collect: c.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
+	mux.Handle(forAgents(skerryv1connect.NewInstanceServiceHandler(instanceCalls{submitter: submit, workspaces: s.workspaces}, options...)))
+	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submit}, options...)))
 	if c.Images != nil {
 		calls := imageCalls{c.Name, c.Images, s.store, c.Transfers}
 		mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))
@@ -192,7 +199,8 @@ func (s *Services) Handler() http.Handler {
 func (s *Services) submitter() *submitter {
 	c := &s.cfg
 	return &submitter{name: c.Name, tier: c.Tier, tierAtLeast: c.TierAtLeast, resolveImage: c.ResolveImage, owner: c.Owner, current: s.current,
-		skillSets: skillsets.In(c.Data), environments: c.Environments, devices: c.Devices, allocation: c.Allocation, engine: s.engine}
+		skillSets: skillsets.In(c.Data), environments: c.Environments, devices: c.Devices, allocation: c.Allocation, engine: s.engine,
+		instances: c.Instances, images: c.Images, backend: c.Backend}
 }
 
 func (s *Services) control() control {

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/shell"
 	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
 )
 
 // Limits of a request to run something.
@@ -182,7 +183,7 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if err := s.checkTier(o.GetRequireTier()); err != nil {
 		return l, err
 	}
-	if l.Image, err = s.image(o.GetImage()); err != nil {
+	if l.Image, err = s.image(h.Get(skerryv1.HeaderAgent), o.GetImage()); err != nil {
 		return l, err
 	}
 	l.Timeout, err = s.timeout(o.GetTimeoutS())
@@ -190,7 +191,10 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	return l, err
 }
 
-func (s *submitter) image(name string) (string, error) {
+func (s *submitter) image(agent, name string) (string, error) {
+	if name != "" && s.images != nil && s.backend == sandbox.Bubblewrap {
+		return name, s.images.Check(agent, name, "options.image")
+	}
 	if name == "" {
 		return "", nil
 	}

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/outputs"
@@ -23,10 +24,11 @@ import (
 type Eraser struct {
 	Mover   move.Mover
 	Outputs *outputs.Store
-	// Images, Workers and Collect, which requests a garbage collection, may be nil.
-	Images  *imagestore.Store
-	Workers *toolhost.Host
-	Collect func(release func())
+	// Images, Instances, Workers and Collect, which requests a garbage collection, may be nil.
+	Images    *imagestore.Store
+	Instances *instances.Manager
+	Workers   *toolhost.Host
+	Collect   func(release func())
 }
 
 // scope is what one request removes.
@@ -78,6 +80,11 @@ func (e Eraser) EraseWorkspace(ctx context.Context, req *connect.Request[skerryv
 
 // stop fences the workspaces, which also ties their environments to them, and ends their work.
 func (e Eraser) stop(ctx context.Context, s scope) error {
+	if s.GetPurge() && s.last && e.Instances != nil {
+		if err := e.Instances.Erase(ctx, s.GetAgent()); err != nil {
+			return err
+		}
+	}
 	for _, w := range s.open {
 		if e.Workers != nil {
 			if err := e.Workers.Erase(ctx, w.ID); err != nil {

@@ -245,10 +245,7 @@ func (x *Instance) reopen(ctx context.Context) error {
 		if host.Method != box.Root.Method || !reflect.DeepEqual(host.IDs.UIDs, box.Root.IDs.UIDs) {
 			return &execution.RefusedError{Detail: "the runner's images.layer or its ids have changed since the instance was created; ask the operator to restore them"}
 		}
-		image, err := x.m.cfg.Images.Use(ctx, x.agent, imageID, x.id)
-		if err != nil {
-			image, err = x.m.cfg.Images.Hold(imageID, x.id) // the agent has deleted it
-		}
+		image, err := x.m.cfg.Images.Hold(imageID, x.id)
 		if err != nil {
 			return err
 		}

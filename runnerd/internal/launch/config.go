@@ -7,6 +7,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/images"
+	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
 	"skerry.internal/sandbox/supervisor"
@@ -26,7 +27,8 @@ type Config struct {
 	Accounts    Accounts
 	Host        *sandbox.Host
 	CPUs        *sandbox.Processors
-	Images      *images.Allowlist
+	Images      *images.Allowlist // for containerd
+	ImageStore  *imagestore.Store // for bubblewrap
 	Gateway     *egress.Gateway
 	Devices     *devices.Devices // nil if the host has none
 	Log         *slog.Logger

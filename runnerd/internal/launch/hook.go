@@ -28,6 +28,8 @@ type hook struct {
 	// apply adds the resource to the policy. It runs again when containerd creates
 	// the sandbox, possibly in a later daemon, and must give the same result.
 	apply func(*request, *sandbox.Policy) error
+	// complete runs once, when the policy has everything else.
+	complete func(context.Context, *request, *sandbox.Policy) error
 	// resume restores the daemon's state for a sandbox that an earlier daemon started.
 	resume func(*request) error
 	// release frees the resource. It also runs for sandboxes that never had it.
@@ -38,8 +40,12 @@ type hook struct {
 
 // hooks lists the resources. Every phase runs in this order.
 func hooks(c Config) []hook {
+	image := imageHook(c.Images, c.Log)
+	if c.ImageStore != nil && c.Host.Backend() == sandbox.Bubblewrap {
+		image = storedImageHook(c.ImageStore)
+	}
 	return []hook{
-		imageHook(c.Images, c.Log), // first, so that no device is idle during a download
+		image, // first, so that no device is idle during a download
 		instanceHook(),
 		environmentHook(c),
 		cpuHook(c.CPUs),

@@ -100,6 +100,11 @@ func (l *Launcher) command(ctx context.Context, r *request) (spec supervisor.Spe
 		}
 	}
 	p, err := l.apply(r)
+	for _, h := range l.hooks {
+		if h.complete != nil && err == nil {
+			err = h.complete(ctx, r, &p)
+		}
+	}
 	if err == nil {
 		spec, err = l.cfg.Host.Command(r.id, p)
 	}

@@ -1,0 +1,81 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/sandbox"
+)
+
+// imageFile, in the execution's directory, has the image's ID, because its name may move to another.
+const imageFile = "image"
+
+// storedImageHook gives a command a read-only image from the runner's store.
+func storedImageHook(store *imagestore.Store) hook {
+	var pulling sync.Map // execution id to image
+	return hook{
+		acquire: func(ctx context.Context, record *skerryv1.Execution, l execution.Launch) error {
+			if l.Image == "" {
+				return nil
+			}
+			pulling.Store(record.Id, l.Image)
+			defer pulling.Delete(record.Id)
+			_, err := store.Use(ctx, record.Agent, l.Image, record.Id)
+			return refuseImage(err)
+		},
+		waitingFor: func(id string) string {
+			if name, ok := pulling.Load(id); ok {
+				return "image: pulling " + name.(string)
+			}
+			return ""
+		},
+		apply: func(r *request, p *sandbox.Policy) error {
+			if r.Image != "" { // later hooks mount other files for an image
+				p.Image, p.Root = r.Image, &sandbox.Root{}
+			}
+			return nil
+		},
+		complete: func(ctx context.Context, r *request, p *sandbox.Policy) error {
+			if r.Image == "" {
+				return nil
+			}
+			dirs, files := p.MountPoints()
+			dir, image, err := store.Flat(ctx, r.workspace.Agent, r.Image, r.id, dirs, files)
+			if err != nil {
+				return refuseImage(err)
+			}
+			p.Root.Dir, p.Root.Env = dir, image.GetConfig().GetEnv()
+			return errors.Join(os.MkdirAll(r.dir, 0o700), os.WriteFile(filepath.Join(r.dir, imageFile), []byte(image.Id), 0o600))
+		},
+		resume: func(r *request) error {
+			if r.Image == "" {
+				return nil
+			}
+			id, err := os.ReadFile(filepath.Join(r.dir, imageFile))
+			if err == nil {
+				_, err = store.Hold(string(id), r.id)
+			}
+			return err
+		},
+		release: func(id string) {
+			if _, err := ids.Parse(ids.Instance, id); err != nil { // a stopped instance keeps its image
+				store.Release(id)
+			}
+		},
+	}
+}
+
+func refuseImage(err error) error {
+	if p, ok := errors.AsType[*problem.Error](err); ok {
+		return refuse("%s; %s", p.Message, p.Remedy)
+	}
+	return err
+}
