@@ -191,15 +191,21 @@ if ! packages; then
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 fi
 
-# The root file system of the tests' Debian image.
+# The root file system of the tests' Debian image, and a mirror of the packages that they install in it.
 debian() {
-	local to=$tools/debian
-	[ ! -e $to/rootfs.tar.gz ] || return 0
+	local to=$tools/debian names='tmux git sudo cron nginx-light redis-server openssh-server openssh-client postgresql'
+	[ ! -e $to/rootfs.tar.gz ] || [ ! -e $to/mirror/Packages ] || return 0
 	need_root a Debian root file system
 	echo "setup: building a Debian root file system in $to"
-	"${sudo[@]}" mkdir -p $to &&
-		"${sudo[@]}" mmdebstrap --quiet --variant=minbase --include=ca-certificates bookworm $to/new.tar.gz &&
-		"${sudo[@]}" mv $to/new.tar.gz $to/rootfs.tar.gz
+	# shellcheck disable=SC2016 # mmdebstrap's shell expands these
+	local mirror='APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qq install --download-only '$names' && cd '$to'/mirror &&
+		cp "$1"/var/cache/apt/archives/*.deb . && for deb in *.deb; do
+			name=${deb%%_*}.deb && mv "$deb" "$name" && dpkg-deb -f "$name" &&
+			printf "Filename: %s\nSize: %s\nSHA256: %s\n\n" "$name" "$(stat -c %s "$name")" "$(sha256sum "$name" | cut -c-64)"
+		done >index'
+	"${sudo[@]}" rm -rf $to/mirror && "${sudo[@]}" mkdir -p $to/mirror &&
+		"${sudo[@]}" mmdebstrap --quiet --variant=minbase --include=ca-certificates --customize-hook="$mirror" bookworm $to/new.tar.gz &&
+		"${sudo[@]}" mv $to/new.tar.gz $to/rootfs.tar.gz && "${sudo[@]}" mv $to/mirror/index $to/mirror/Packages
 }
 if ! debian; then
 	echo "setup: the Debian image could not be built; its tests are left out" >&2
