@@ -139,6 +139,11 @@ var matrix = map[string]cell{
 	"WorkService/CancelWork":                   {body: `{"agent":"annabel"}`, want: problem.NotFound},
 	"ForkService/ForkAgent":                    {body: `{"name":"copy","workspace":{"id":"$WS"}}`, want: problem.NotFound, named: `{"name":"copy","runner":"$RUNNER"}`},
 	"VolumeService/ListVolumes":                {body: `{}`, named: `{"runner":"$RUNNER"}`},
+	"ImageService/DeleteImage":                 {body: `{"image":"$IMAGE"}`, want: problem.NotFound},
+	"ImageService/ListImages":                  {body: `{}`, named: `{"runner":"$RUNNER"}`},
+	"ImageService/PullImage":                   {body: `{"reference":"registry.example/a"}`, want: problem.Unsupported, named: `{"runner":"$RUNNER"}`},
+	"ImageService/TagImage":                    {body: `{"image":"$IMAGE","name":"mine"}`, want: problem.NotFound},
+	"ImageService/UploadImage":                 {body: `{}`, want: problem.InvalidArgument, named: `{"runner":"$RUNNER"}`},
 	"InboxService/ReadInbox":                   {body: `{}`},
 	"InboxService/WatchInbox":                  {body: `{}`, endless: true},
 	"InstanceFileService/DownloadInstanceFile": {body: byInstance, want: problem.NotFound},
@@ -259,11 +264,14 @@ func newEstate(t *testing.T) *estate {
 	if err != nil {
 		t.Fatal(err)
 	}
+	instances := k.instancesAs(secret)
+	instance := instances.start(&skerryv1.StartInstanceRequest{Runner: "far"}).GetId()
+	snapshot := must[skerryv1.SnapshotInstanceResponse](t)(instances.SnapshotInstance(t.Context(), connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: instance})))
 	return &estate{cluster: k, secret: secret, things: map[string]string{
 		"$WS": k.state.Read().WorkspaceOf("annabel", "far").GetId(), "$EX": ex.GetId(), "$TIMER": timer.GetId(), "$TOKEN": token.GetId(), "$RUNNER": "far", "$TR": transfer,
 		"$ART": artifact, "$JOB": job.As(ids.Job).String(), "$OUT": job.As(ids.Output).String(),
 		"$ENV": made.GetEnvironment().GetId(), "$REV": made.GetRevision().GetId(),
-		"$VM":   k.instancesAs(secret).start(&skerryv1.StartInstanceRequest{Runner: "far"}).GetId(),
+		"$VM": instance, "$IMAGE": snapshot.GetImage().GetId(),
 		"$NEAR": k.state.Read().WorkspaceOf("annabel", "near").GetId(),
 	}}
 }

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/daemons"
 	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/gateway"
+	"skerry.internal/coordinator/internal/images"
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/instances"
 	"skerry.internal/coordinator/internal/links"
@@ -154,7 +155,9 @@ func (c *Coordinator) wireRunners() {
 func (c *Coordinator) wireInstances() {
 	router := routing.InstanceRouter{Router: c.router}
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
-	locator := &instances.Locator{Links: c.links, Router: router}
+	finder := images.Finder{Links: c.links, Router: router}
+	locator := &instances.Locator{Finder: finder, Copier: &images.Copier{Store: c.node, Finder: finder, Grants: c.grants}}
+	c.router.Images = locator.Ensure
 	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Pools: c.pools.Submitter, Images: locator}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: locator,
 		Starter: &instances.Starter{Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
@@ -215,6 +218,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
+	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.instances.Images.Finder}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	return calls

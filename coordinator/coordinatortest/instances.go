@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -22,6 +23,7 @@ type instances struct {
 	rpc.UnimplementedInstanceServiceHandler
 	rpc.UnimplementedInstanceFileServiceHandler
 	rpc.UnimplementedImageServiceHandler
+	rpc.UnimplementedImageControlServiceHandler
 	*Runner
 }
 
@@ -172,7 +174,64 @@ func (s instances) ListImages(_ context.Context, req *connect.Request[skerryv1.L
 	})}), nil
 }
 
-// ImageLists counts the calls of ListImages.
+// ListStoredImages implements ImageControlServiceHandler.
+func (s instances) ListStoredImages(ctx context.Context, req *connect.Request[skerryv1.ListStoredImagesRequest]) (*connect.Response[skerryv1.ListStoredImagesResponse], error) {
+	ask := connect.NewRequest(&skerryv1.ListImagesRequest{Image: req.Msg.GetImage()})
+	ask.Header().Set(skerryv1.HeaderAgent, req.Msg.GetAgent())
+	res, err := s.ListImages(ctx, ask)
+	out := &skerryv1.ListStoredImagesResponse{}
+	for _, image := range res.Msg.GetImages() {
+		out.Images = append(out.Images, &skerryv1.StoredImage{Image: image, Tree: "sha256:" + strings.Repeat("1", 64)})
+	}
+	return connect.NewResponse(out), err
+}
+
+// CopyImage implements ImageControlServiceHandler.
+func (s instances) CopyImage(_ context.Context, req *connect.Request[skerryv1.CopyImageRequest]) (*connect.Response[skerryv1.CopyImageResponse], error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	image := &skerryv1.Image{Id: req.Msg.GetId(), Agent: req.Msg.GetAgent(), Architecture: s.Instances.GetSummary().GetArchitecture()}
+	s.Images = append(s.Images, image)
+	return connect.NewResponse(&skerryv1.CopyImageResponse{Image: image}), nil
+}
+
+// owns returns an error unless the calling agent has the image with that ID.
+func (s instances) owns(h http.Header, id string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slices.ContainsFunc(s.Images, func(i *skerryv1.Image) bool { return i.GetId() == id && i.GetAgent() == h.Get(skerryv1.HeaderAgent) }) {
+		return nil
+	}
+	return problem.Connect(problem.Missing("image", "no such image"))
+}
+
+// TagImage implements ImageServiceHandler. It only checks the owner.
+func (s instances) TagImage(_ context.Context, req *connect.Request[skerryv1.TagImageRequest]) (*connect.Response[skerryv1.TagImageResponse], error) {
+	return connect.NewResponse(&skerryv1.TagImageResponse{}), s.owns(req.Header(), req.Msg.GetImage())
+}
+
+// DeleteImage implements ImageServiceHandler.
+func (s instances) DeleteImage(_ context.Context, req *connect.Request[skerryv1.DeleteImageRequest]) (*connect.Response[skerryv1.DeleteImageResponse], error) {
+	if err := s.owns(req.Header(), req.Msg.GetImage()); err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Images = slices.DeleteFunc(s.Images, func(i *skerryv1.Image) bool { return i.GetId() == req.Msg.GetImage() })
+	return connect.NewResponse(&skerryv1.DeleteImageResponse{}), nil
+}
+
+// PullImage implements ImageServiceHandler. It allows no registry.
+func (instances) PullImage(context.Context, *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
+	return nil, problem.Connect(problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "", "not allowed"))
+}
+
+// UploadImage implements ImageServiceHandler. It accepts no archive.
+func (instances) UploadImage(context.Context, *connect.ClientStream[skerryv1.UploadImageRequest]) (*connect.Response[skerryv1.UploadImageResponse], error) {
+	return nil, problem.Connect(problem.Invalid("data", "", "not an archive"))
+}
+
+// ImageLists counts the listings of images.
 func (r *Runner) ImageLists() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -100,6 +100,7 @@ func (r *Runner) Handler(ctx context.Context) http.Handler {
 	mux.Handle(rpc.NewInstanceServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewInstanceFileServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewImageServiceHandler(instances{Runner: r}))
+	mux.Handle(rpc.NewImageControlServiceHandler(instances{Runner: r}))
 	if r.Transfers == nil {
 		mux.Handle(rpc.NewTransferControlServiceHandler(offers{Runner: r}))
 	} else {

@@ -29,8 +29,6 @@ type need struct {
 	network string
 	granted bool
 	image   Location
-	// copies says that an image can be brought to a runner that cannot pull it.
-	copies bool
 }
 
 // decision names each runner once.
@@ -90,14 +88,10 @@ func (h host) rejection(n need) (why placement.Rejection, refuses bool) {
 }
 
 func (h host) lacksImage(n need) string {
-	switch {
-	case h.report == nil || n.image.Image == nil || n.image.Pullable:
-	case !n.matches(h):
-		return fmt.Sprintf("it is %s, and the image is for %s", h.report.GetSummary().GetArchitecture(), n.image.Image.GetArchitecture())
-	case !n.copies && !n.holds(h):
-		return "it does not have the image"
+	if h.report == nil || n.image.Image == nil || n.image.Pullable || n.matches(h) {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf("it is %s, and the image is for %s", h.report.GetSummary().GetArchitecture(), n.image.Image.GetArchitecture())
 }
 
 func (h host) refusal(n need) string {

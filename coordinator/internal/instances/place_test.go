@@ -4,9 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/placement"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -30,10 +27,9 @@ func TestPlace(t *testing.T) {
 		"more memory":     {func(_, b *host, _ *need) { b.memoryFree = 9 }, "b a", "", ""},
 		"has the image":   {func(_, b *host, n *need) { b.live, n.image = 5, on("b", "amd64", true) }, "b a", "", ""},
 		"full":            {func(_, b *host, n *need) { b.live, n.image = 10, on("b", "amd64", true) }, "a b", "", ""},
-		"own image":       {func(_, _ *host, n *need) { n.image = on("b", "amd64", false) }, "b", "", "does not have the image"},
-		"copied image":    {func(_, _ *host, n *need) { n.image, n.copies = on("b", "amd64", false), true }, "b a", "", ""},
+		"copied image":    {func(_, _ *host, n *need) { n.image = on("b", "amd64", false) }, "b a", "", ""},
 		"architecture": {func(a, _ *host, n *need) {
-			a.report.Summary.Architecture, n.image, n.copies = "arm64", on("c", "amd64", false), true
+			a.report.Summary.Architecture, n.image = "arm64", on("c", "amd64", false)
 		}, "b", "", "it is arm64, and the image is for amd64"},
 		"known architecture of a tag": {func(a, _ *host, n *need) { a.report.Summary.Architecture, n.image = "arm64", on("c", "amd64", true) }, "b", "", ""},
 		"other architecture of a tag": {func(_, _ *host, n *need) { n.image = on("c", "arm64", true) }, "a b", "", ""},
@@ -57,7 +53,7 @@ func TestPlace(t *testing.T) {
 		"has a workspace": {func(a, _ *host, _ *need) { a.Occupied = true }, "a b", "", ""},
 		"pilot":           {func(a, _ *host, n *need) { a.Pilot, a.pooled, n.image = true, true, on("a", "amd64", true) }, "b a", "", ""},
 		"pilot with a snapshot": {func(_, b *host, n *need) {
-			b.Pilot, b.pooled, n.image, n.copies = true, true, on("b", "amd64", false), true
+			b.Pilot, b.pooled, n.image = true, true, on("b", "amd64", false)
 		}, "b a", "", ""},
 		"pilots fill": {func(a, b *host, _ *need) { a.pooled, b.pooled, b.live = true, true, 3 }, "b a", "", ""},
 	} {
@@ -84,17 +80,4 @@ func names(hosts []host) string {
 		out = append(out, h.Name)
 	}
 	return strings.Join(out, " ")
-}
-
-func TestANameMeansTheAgentsNewestImage(t *testing.T) {
-	image := func(id, agent string, day int64) *skerryv1.Image {
-		return &skerryv1.Image{Id: id, Agent: agent, Created: timestamppb.New(time.Unix(day*86400, 0))}
-	}
-	at := locationOf("base", []copyOf{{"a", image("old", "ann", 1)}, {"b", image("public", "", 9)}, {"c", image("new", "ann", 2)}, {"d", nil}, {"e", image("new", "ann", 2)}})
-	if _, stale := at.Holders["a"]; at.Image.GetId() != "new" || at.Pullable || len(at.Holders) != 2 || stale {
-		t.Errorf("got %+v", at)
-	}
-	if at := locationOf("sha256:1", []copyOf{{"a", image("sha256:1", "", 1)}}); at.Pullable {
-		t.Error("no registry knows an ID")
-	}
 }

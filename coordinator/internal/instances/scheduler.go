@@ -39,9 +39,6 @@ type Scheduler struct {
 	Placer *routing.Placer
 	Pools  pools
 	Images *Locator
-	// CopyImage brings an image that cannot be pulled to a runner that lacks it. If it is
-	// nil, an instance starts only where its image is.
-	CopyImage func(ctx context.Context, image Location, to routing.Target) error
 }
 
 // search is one start's way through the runners.
@@ -72,7 +69,7 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 	q := &search{image: spec.GetImage(), named: req.GetRunner(), until: until, need: need{
 		Request: placement.Request{Scope: caller.Runners, Selector: selector, NPU: req.GetNpu(),
 			Needs: placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: spec.GetVolumes()}},
-		network: spec.GetNetwork(), granted: caller.GrantsNetwork(spec.GetNetwork()), copies: s.CopyImage != nil}}
+		network: spec.GetNetwork(), granted: caller.GrantsNetwork(spec.GetNetwork())}}
 	pool := view.Runner(q.named) == nil && view.Pool(q.named) != nil
 	if q.poolOnly = pool || view.Runner(q.named).GetStorageOnly() && caller.Allows(q.named); q.named != "" && !q.poolOnly {
 		return q, nil
@@ -115,8 +112,7 @@ func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) 
 
 // needsPilot reports whether a further pilot could help. It would refuse what the others refuse.
 func (s *Scheduler) needsPilot(q *search, d decision, err error) bool {
-	stranded := q.need.image.Image != nil && !q.need.image.Pullable && !q.copies
-	return q.pooled != nil && !stranded && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.pooled })
+	return q.pooled != nil && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.pooled })
 }
 
 func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) error {

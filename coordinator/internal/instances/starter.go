@@ -121,12 +121,8 @@ func (s *Starter) startNew(ctx context.Context, req *skerryv1.StartInstanceReque
 
 // startOn starts an instance on one runner.
 func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, q *search) (instance *skerryv1.Instance, err error) {
-	if at := q.need.image; q.copies && at.Image != nil && !at.Pullable {
-		if _, has := at.Holders[to.Link.Name]; !has {
-			if err := s.Scheduler.CopyImage(ctx, at, to); err != nil {
-				return nil, err
-			}
-		}
+	if err := s.Scheduler.Images.Ensure(ctx, to, q.image); err != nil {
+		return nil, err
 	}
 	err = s.admit(ctx, to, func(limited bool) error {
 		if req.WaitMs = millisecondsUntil(q.until); limited {

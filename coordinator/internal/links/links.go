@@ -66,6 +66,7 @@ type Link struct {
 	Instances     rpc.InstanceServiceClient
 	InstanceFiles rpc.InstanceFileServiceClient
 	Images        rpc.ImageServiceClient
+	ImageCopies   rpc.ImageControlServiceClient
 	Census        *Census
 
 	// Grant keys that it was told, as one text.
@@ -159,6 +160,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Instances:     rpc.NewInstanceServiceClient(conn, link.BaseURL, opts...),
 		InstanceFiles: rpc.NewInstanceFileServiceClient(conn, link.BaseURL, opts...),
 		Images:        rpc.NewImageServiceClient(conn, link.BaseURL, opts...),
+		ImageCopies:   rpc.NewImageControlServiceClient(conn, link.BaseURL, opts...),
 		Census:        &Census{},
 	}
 }

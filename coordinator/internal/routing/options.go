@@ -63,6 +63,11 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	}
 	field := declared.Unsupported(options, t.Link.APILevel)
 	if field == nil {
+		if run, ok := options.(*skerryv1.RunOptions); ok && t.images != nil {
+			if err := t.images(ctx, t, run.GetImage()); err != nil {
+				return err
+			}
+		}
 		return t.mountSkills(ctx, h, options)
 	}
 	e := TooOld(t.Link, prefix+field.JSONName(), "this option")
@@ -71,6 +76,9 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	}
 	return e
 }
+
+// EnsureImage brings a command's image, which may be empty, to its runner.
+type EnsureImage func(ctx context.Context, to Target, image string) error
 
 // TooOld refuses a feature that a runner's version lacks.
 func TooOld(l *links.Link, field, feature string) *problem.Error {

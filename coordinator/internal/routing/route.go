@@ -29,6 +29,7 @@ type Target struct {
 	family    string // of the workspace's agent
 	project   string
 	skills    MountSkills
+	images    EnsureImage
 	// onlyKnown, when set, is the schedule that lets the runner start nothing new.
 	onlyKnown string
 	// execution, when set, is the id that a storage runner gave to what the call starts.
@@ -60,6 +61,7 @@ type Router struct {
 	Links   links.Directory
 	Placer  *Placer
 	Skills  MountSkills
+	Images  EnsureImage
 	Gate    Gate
 	Assigns task.KeyLock // by agent: its first workspace
 }
@@ -231,7 +233,7 @@ func (c *Router) Reach(ws *raftlogv1.Workspace) (Target, error) {
 		return Target{}, rpcerr.Unreachable(ws.GetRunner())
 	}
 	view := c.Store.Read()
-	return Target{Link: live, Workspace: ws, skills: c.Skills, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject()}, nil
+	return Target{Link: live, Workspace: ws, skills: c.Skills, images: c.Images, family: view.Root(ws.GetAgent()), project: view.Agent(ws.GetAgent()).GetProject()}, nil
 }
 
 // CheckRunner rejects a runner that the caller may not use, or that does not exist.

@@ -1,0 +1,133 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Service implements skerry.v1.ImageService.
+type Service struct {
+	Store  statestore.Store
+	Finder Finder
+}
+
+// connected returns the caller's runners that can store images now, the preferred one first.
+func (s Service) connected(ctx context.Context) (runners []string) {
+	for _, link := range s.Finder.Links.All() {
+		if link.KnowsInstances() && auth.Caller(ctx).Allows(link.Name) {
+			runners = append(runners, link.Name)
+		}
+	}
+	return preferred(s.Store.Read(), runners)
+}
+
+// choose returns the named runner, or else the first that passes the most of the tests, in their order.
+func (s Service) choose(ctx context.Context, named string, tests ...func(runner string) bool) (routing.Target, error) {
+	view, caller := s.Store.Read(), auth.Caller(ctx)
+	if err := routing.NotPurged(view, caller.Subject); err != nil {
+		return routing.Target{}, err
+	}
+	if named != "" {
+		if err := routing.CheckRunner(view, caller, named, "runner"); err != nil {
+			return routing.Target{}, err
+		}
+		return s.Finder.Router.Reach(caller.Subject, named, "runner")
+	}
+	runners := s.connected(ctx)
+	for _, test := range tests {
+		if passed := slices.DeleteFunc(slices.Clone(runners), func(name string) bool { return !test(name) }); len(passed) > 0 {
+			runners = passed
+		}
+	}
+	if len(runners) == 0 {
+		return routing.Target{}, problem.New(connect.CodeUnavailable, problem.NoRunner, "check skerry runner list", "no runner that stores images is connected").Retry()
+	}
+	return s.Finder.Router.Reach(caller.Subject, runners[0], "runner")
+}
+
+// usable is false for a runner that executes, but cannot run instances.
+func (s Service) usable(runner string) bool {
+	return s.Store.Read().Runner(runner).GetStorageOnly() || s.Finder.Links.Census(runner).Report().GetSummary().GetProblem() == ""
+}
+
+func in(runners map[string]string) func(string) bool {
+	return func(name string) bool {
+		_, ok := runners[name]
+		return ok
+	}
+}
+
+// PullImage implements ImageServiceHandler. The other runners get a moved tag when they next use it.
+func (s Service) PullImage(ctx context.Context, req *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
+	var at Location
+	if req.Msg.GetRunner() == "" {
+		at = s.Finder.Locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetReference())
+	}
+	to, err := s.choose(ctx, req.Msg.GetRunner(), in(at.pullers), func(name string) bool { return s.Store.Read().Pilot(name) == nil }, in(at.Holders), s.usable)
+	if err != nil {
+		return nil, err
+	}
+	return routing.Forward(ctx, to, req.Msg, to.Link.Images.PullImage, routing.Repeatable)
+}
+
+// UploadImage implements ImageServiceHandler.
+func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[skerryv1.UploadImageRequest]) (*connect.Response[skerryv1.UploadImageResponse], error) {
+	if !stream.Receive() && stream.Err() != nil {
+		return nil, stream.Err()
+	}
+	to, err := s.choose(ctx, stream.Msg().GetRunner(), s.usable)
+	if err != nil {
+		return nil, err
+	}
+	return routing.Upload(ctx, to, stream, to.Link.Images.UploadImage, routing.Repeatable)
+}
+
+// TagImage implements ImageServiceHandler.
+func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.TagImageRequest]) (*connect.Response[skerryv1.TagImageResponse], error) {
+	to, err := s.choose(ctx, "", in(s.Finder.Locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage()).Holders))
+	if err != nil {
+		return nil, err
+	}
+	return routing.Forward(ctx, to, req.Msg, to.Link.Images.TagImage, routing.Repeatable)
+}
+
+// DeleteImage implements ImageServiceHandler. It deletes the copies on all connected runners.
+func (s Service) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.DeleteImageRequest]) (*connect.Response[skerryv1.DeleteImageResponse], error) {
+	if _, err := s.choose(ctx, ""); err != nil {
+		return nil, err
+	}
+	runners := s.connected(ctx)
+	errs := make([]error, len(runners))
+	task.Each(runners, links.MaxConcurrent, func(i int, runner string) {
+		var to routing.Target
+		if to, errs[i] = s.Finder.Router.Reach(auth.Caller(ctx).Subject, runner, ""); errs[i] == nil {
+			_, errs[i] = routing.Forward(ctx, to, req.Msg, to.Link.Images.DeleteImage, routing.Repeatable)
+		}
+	})
+	// A failure counts most, then a deletion, then a registry's image of that name.
+	weight := func(err error) int {
+		if err == nil {
+			return 2
+		}
+		return cmp.Or(map[connect.Code]int{connect.CodeNotFound: -1, connect.CodePermissionDenied: 1}[connect.CodeOf(err)], 3)
+	}
+	if len(errs) == 0 {
+		return nil, rpcerr.OutcomeUnknown("the runners disconnected during the call")
+	}
+	if err := slices.MaxFunc(errs, func(a, b error) int { return weight(a) - weight(b) }); err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.DeleteImageResponse{}), nil
+}
