@@ -57,11 +57,10 @@ func unlessGone(err error) error {
 	return err
 }
 
-// StopInstances stops an agent's live instances. With a workspace, it stops only those
-// that mount it.
-func (l *Link) StopInstances(ctx context.Context, agent, workspace, reason string) error {
+// StopInstances stops an agent's live instances, and leaves its other work running.
+func (l *Link) StopInstances(ctx context.Context, agent, reason string) error {
 	return l.eachInstance(ctx, agent, func(i *skerryv1.Instance) error {
-		if i.GetState() == skerryv1.InstanceStopped || i.GetState() == skerryv1.InstanceFailed || workspace != "" && i.GetWorkspace() != workspace {
+		if i.GetState() == skerryv1.InstanceStopped || i.GetState() == skerryv1.InstanceFailed {
 			return nil
 		}
 		_, err := l.Instances.StopInstance(ctx, onBehalf(agent, &skerryv1.StopInstanceRequest{InstanceId: i.GetId(), Reason: reason}))

@@ -2,8 +2,6 @@ package reclaim
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"time"
 
 	"skerry.internal/coordinator/internal/links"
@@ -13,51 +11,33 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// stopTimeout limits one attempt to stop a runner's orphaned instances.
+// stopTimeout limits one attempt to stop an agent's instances on a runner.
 const stopTimeout = time.Minute
 
-// StopOrphans is a leader's task. It stops the instances of archived agents, and those
-// that mount a workspace that has left their runner.
-func (s *Stopper) StopOrphans(ctx context.Context) {
+// StopArchivedInstances is a leader's task. It follows the runners' reports, so it also
+// reaches a runner that was down during the archive.
+func (s *Stopper) StopArchivedInstances(ctx context.Context) {
 	pool := &task.Pool{Size: links.MaxConcurrent, Retry: eraseRetry}
 	defer pool.Wait()
 	task.Every(ctx, time.Second, func() {
 		view := s.Store.Read()
 		s.Links.KeepCensuses(func(name string) bool { return view.Runner(name) != nil })
 		for _, l := range s.Links.All() {
-			if found := orphans(view, l); len(found) > 0 {
-				pool.Go(l.Name, func() error { return s.stopOrphans(ctx, l, found) })
+			for _, a := range l.Census.Report().GetAgents() {
+				if a.GetLive() > 0 && view.Agent(a.GetAgent()).GetArchived() != nil {
+					pool.Go(l.Name+" "+a.GetAgent(), func() error { return s.stopInstances(ctx, l, a.GetAgent()) })
+				}
 			}
 		}
 	})
 }
 
-// orphan selects the instances of an agent: all, or those that mount a workspace.
-type orphan struct{ agent, workspace, reason string }
-
-func orphans(view state.Reader, l *links.Link) (found []orphan) {
-	for _, a := range l.Census.Report().GetAgents() {
-		if a.GetLive() > 0 && view.Agent(a.GetAgent()).GetArchived() != nil {
-			found = append(found, orphan{agent: a.GetAgent(), reason: archivedReason})
-			continue
-		}
-		for _, id := range a.GetWorkspaces() {
-			if view.Workspace(id).GetRunner() != l.Name {
-				found = append(found, orphan{a.GetAgent(), id, "its workspace was moved or deleted"})
-			}
-		}
-	}
-	return found
-}
-
-func (s *Stopper) stopOrphans(ctx context.Context, l *links.Link, found []orphan) (err error) {
+func (s *Stopper) stopInstances(ctx context.Context, l *links.Link, agent string) error {
 	limited, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	for _, o := range found {
-		err = errors.Join(err, l.StopInstances(limited, o.agent, o.workspace, o.reason))
-	}
+	err := l.StopInstances(limited, agent, archivedReason)
 	if err != nil && ctx.Err() == nil {
-		s.Logger.WarnContext(ctx, "instances not stopped", "runner", l.Name, "error", err)
+		s.Logger.WarnContext(ctx, "instances of an archived agent not stopped", "runner", l.Name, "agent", agent, "error", err)
 	}
 	return err
 }
@@ -79,21 +59,17 @@ func (e *Eraser) instanceRunners(d *raftlogv1.Deletion) (names []string) {
 
 // erase removes one part of a deletion from a runner.
 func erase(ctx context.Context, l *links.Link, d *raftlogv1.Deletion, part *raftlogv1.Erasure) error {
-	agent, workspace, known := part.GetAgent(), part.GetWorkspace(), l.Census.Report() != nil
-	var err error
-	switch {
-	case !known && workspace == "":
+	purge := d.GetKind() == skerryv1.DeletesAgent && l.Census.Report() != nil
+	if purge {
+		if err := l.EraseInstances(ctx, part.GetAgent()); err != nil {
+			return err
+		}
+	} else if part.GetWorkspace() == "" { // a runner that is too old for instances
 		return nil
-	case known && d.GetKind() == skerryv1.DeletesAgent:
-		err = l.EraseInstances(ctx, agent)
-	case known && d.GetKind() == skerryv1.DeletesWorkspace && l.Census.HasGuest(agent):
-		err = l.StopInstances(ctx, agent, workspace, "its workspace was deleted")
 	}
-	if err != nil {
-		return err
-	}
-	if _, err = l.Reclaim.EraseWorkspace(ctx, eraseRequest(d, part, false)); err == nil && slices.Contains(d.GetAgents(), agent) {
-		l.Census.RemoveGuest(agent)
+	_, err := l.Reclaim.EraseWorkspace(ctx, eraseRequest(d, part, false))
+	if purge && err == nil {
+		l.Census.RemoveGuest(part.GetAgent())
 	}
 	return err
 }

@@ -97,9 +97,6 @@ func (m *Migrator) cancelWork(ctx context.Context, l *links.Link, ws *raftlogv1.
 	if _, err := askIdle(ctx, l, ws.GetAgent(), 0); err != nil {
 		return err
 	}
-	if l.Census.HasGuest(ws.GetAgent()) {
-		_ = l.StopInstances(ctx, ws.GetAgent(), ws.GetId(), "its workspace moves to another runner")
-	}
 	_, err := l.Reclaim.StopAgents(ctx, connect.NewRequest(&skerryv1.StopAgentsRequest{Agents: []string{ws.GetAgent()}, Reason: "the runner is drained"}))
 	if err == nil {
 		_ = m.awaitQuiet(ctx, l, ws)

@@ -51,7 +51,7 @@ func (d *Drainer) stopInstances(ctx context.Context, runner string, report *sker
 	defer cancel()
 	for _, a := range report.GetAgents() {
 		if a.GetLive() > 0 {
-			err = errors.Join(err, l.StopInstances(ctx, a.GetAgent(), "", "the runner is drained"))
+			err = errors.Join(err, l.StopInstances(ctx, a.GetAgent(), "the runner is drained"))
 		}
 	}
 	return err

@@ -1,0 +1,234 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// tenant is an agent that uses instances in a cluster.
+type tenant struct {
+	*client
+	rpc.InstanceServiceClient
+	t     *testing.T
+	http  *http.Client
+	inbox rpc.InboxServiceClient
+}
+
+func (a *apart) tenant(name string) *tenant {
+	c, token := a.agent(name)
+	h := &http.Client{Transport: bearer(token)}
+	return &tenant{c, rpc.NewInstanceServiceClient(h, a.ready.Endpoint), a.t, h, rpc.NewInboxServiceClient(h, a.ready.Endpoint)}
+}
+
+func (n *tenant) instance(req *skerryv1.StartInstanceRequest) *skerryv1.Instance {
+	n.t.Helper()
+	res, err := n.StartInstance(n.t.Context(), connect.NewRequest(req))
+	if err != nil || res.Msg.Instance.State != skerryv1.InstanceRunning {
+		n.t.Fatalf("start %v: %v, %v", req, res, err)
+	}
+	return res.Msg.Instance
+}
+
+func (n *tenant) in(instance, command string) *skerryv1.Execution {
+	n.t.Helper()
+	return n.wait(n.t, n.start(n.t, command, &skerryv1.RunOptions{Instance: instance}).Id)
+}
+
+func (n *tenant) inspect(id string) (*skerryv1.Instance, error) {
+	res, err := n.GetInstance(n.t.Context(), connect.NewRequest(&skerryv1.GetInstanceRequest{InstanceId: id}))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg.Instance, nil
+}
+
+func (n *tenant) instances() *skerryv1.ListInstancesResponse {
+	n.t.Helper()
+	res, err := n.ListInstances(n.t.Context(), connect.NewRequest(&skerryv1.ListInstancesRequest{}))
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return res.Msg
+}
+
+func TestInstancesAcrossRunnersAndLeaders(t *testing.T) {
+	t.Parallel()
+	a := newApartWith(t, "", "instances: {max: 2}\n", "one", "two")
+	ada, bob := a.tenant("ada"), a.tenant("bob")
+	keyed := &skerryv1.StartInstanceRequest{IdempotencyKey: "once"}
+	first, second := ada.instance(keyed), ada.instance(&skerryv1.StartInstanceRequest{})
+	if first.Runner == second.Runner {
+		t.Errorf("both are on %s", first.Runner)
+	}
+	ran := ada.in(first.Id, "echo kept > ~/f; echo logged")
+	bobs := bob.instance(&skerryv1.StartInstanceRequest{Runner: first.Runner})
+	if _, err := bob.inspect(first.Id); problem.Of(err).GetReason() != problem.NotFound || bob.refusal(t, &skerryv1.RunOptions{Instance: first.Id}) != problem.NotFound {
+		t.Errorf("another agent: %v", err)
+	}
+	third := ada.instance(&skerryv1.StartInstanceRequest{})
+	if _, err := ada.StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{})); connect.CodeOf(err) != connect.CodeResourceExhausted {
+		t.Errorf("in a full cluster: %v", err)
+	}
+	gone := bob.in(bobs.Id, "echo mine")
+	if _, err := bob.DeleteInstance(t.Context(), connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: bobs.Id})); err != nil {
+		t.Fatal(err)
+	}
+
+	a.head.kill()
+	a.head.start()
+	a.up("one")
+	a.up("two")
+	if again := ada.instance(keyed); again.Id != first.Id || ada.instances().Total != 3 || ada.in(first.Id, "cat ~/f").Stdout.GetText() != "kept\n" {
+		t.Errorf("after the restart: %v", again)
+	}
+	if ada.log(t, ran.Id, "") != "logged\n" || !slices.Equal(bob.listed(t, &skerryv1.ListExecutionsRequest{}), []string{gone.Id}) {
+		t.Error("the commands of instances are not found")
+	}
+	unseen := ada.start(t, "true", &skerryv1.RunOptions{Instance: third.Id})
+	a.eventually("the completion is in the inbox", func() bool {
+		res, err := ada.inbox.ReadInbox(t.Context(), connect.NewRequest(&skerryv1.ReadInboxRequest{}))
+		return err == nil && (skerryv1.Terminal(unseen.State) || strings.Contains(res.Msg.String(), unseen.Id))
+	})
+	if out, _ := a.operate("runner", "list"); !strings.Contains(out, "instances: 2 of 2") {
+		t.Errorf("runner list:\n%s", out)
+	}
+	if list := operateJSON[skerryv1.ListWorkspacesResponse](a, "workspace", "list", "--all"); len(list.Workspaces) > 0 {
+		t.Errorf("workspaces: %v", list)
+	}
+	operateJSON[skerryv1.SetQuotaResponse](a, "quota", "set", "--agent", "ada", "--instances", "3")
+	if _, err := ada.StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{})); problem.Of(err).GetReason() != problem.QuotaExceeded {
+		t.Errorf("over the quota: %v", err)
+	}
+}
+
+func TestPurgeErasesInstancesOnARunnerThatWasDown(t *testing.T) {
+	t.Parallel()
+	a := newApartWith(t, "", "", "one")
+	ada, bob := a.tenant("ada"), a.tenant("bob")
+	old, other := ada.instance(&skerryv1.StartInstanceRequest{}), bob.instance(&skerryv1.StartInstanceRequest{})
+	ran := ada.in(old.Id, "echo secret | tee ~/f")
+	if _, err := ada.SnapshotInstance(t.Context(), connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: old.Id, Name: "mine"})); err != nil {
+		t.Fatal(err)
+	}
+	a.nodes["one"].kill()
+	operateJSON[skerryv1.PurgeAgentResponse](a, "agent", "purge", "ada", "--undo-period", "0", "--yes")
+	a.eventually("the purge waits for the runner", func() bool {
+		d := a.deletions()
+		return len(d) == 1 && slices.Equal(d[0].WaitingFor, []string{"one"})
+	})
+	a.nodes["one"].start()
+	a.awaitDeletions()
+	heir := a.tenant("ada")
+	fresh := heir.instance(&skerryv1.StartInstanceRequest{})
+	if list := heir.instances(); list.Total != 1 || list.Instances[0].Id != fresh.Id || slices.Contains(heir.listed(t, &skerryv1.ListExecutionsRequest{}), ran.Id) {
+		t.Errorf("a new agent of that name has %v", list)
+	}
+	if res, err := heir.StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Image: "mine"}})); err == nil && res.Msg.Instance.State == skerryv1.InstanceRunning {
+		t.Error("it starts the old agent's image")
+	}
+	if slices.Contains(a.entries("one/instances"), old.Id) || !slices.Contains(a.entries("one/instances"), other.Id) || bob.in(other.Id, "true").State != skerryv1.StateCompleted {
+		t.Errorf("the runner has %v", a.entries("one/instances"))
+	}
+}
+
+func TestAnInstanceKeepsItsWorkspaceFromMoving(t *testing.T) {
+	t.Parallel()
+	a := newApartWith(t, "", "", "one", "two")
+	ada := a.tenant("ada")
+	mounted := ada.instance(&skerryv1.StartInstanceRequest{Runner: "one", Spec: &skerryv1.InstanceSpec{Workspace: true}})
+	a.eventually("the runner reports the instance", func() bool {
+		return operateJSON[skerryv1.ListRunnersResponse](a, "runner", "list").Runners[0].GetInstances().GetLive() == 1
+	})
+	drain := func(deadline uint32) {
+		if _, err := a.ca.run.DrainRunner(t.Context(), connect.NewRequest(&skerryv1.DrainRunnerRequest{Runner: "one", Migrate: true, DeadlineS: &deadline})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	drained := func(want string) {
+		t.Helper()
+		a.eventually("the drain reports "+want, func() bool {
+			return strings.Contains(operateJSON[skerryv1.ListRunnersResponse](a, "runner", "list").Runners[0].GetDrain().String(), want)
+		})
+	}
+	drain(3600)
+	drained("instances mount it")
+	wantState(t, ada.in(mounted.Id, "echo late > /workspace/f"), skerryv1.StateCompleted, skerryv1.VerdictExited)
+	drain(0)
+	drained("all workspaces and artifacts are on other runners")
+	if got, err := ada.inspect(mounted.Id); got.GetState() != skerryv1.InstanceStopped || ada.read(t, "f") != "late\n" {
+		t.Errorf("after the deadline: %v, %v", got, err)
+	}
+	operateJSON[skerryv1.UncordonRunnerResponse](a, "runner", "uncordon", "one")
+	if _, err := ada.ResumeInstance(t.Context(), connect.NewRequest(&skerryv1.ResumeInstanceRequest{InstanceId: mounted.Id})); !strings.Contains(fmt.Sprint(err), `moved to runner "two"`) {
+		t.Errorf("resume: %v", err)
+	}
+}
+
+func TestPoolStartsAPilotForInstances(t *testing.T) {
+	t.Parallel()
+	s := newPoolSite(t, cpuPool())
+	ada := s.tenant("ada")
+	refused := func(req *skerryv1.StartInstanceRequest, reason, text string) {
+		t.Helper()
+		req.WaitMs = ms(300 * time.Millisecond)
+		if _, err := ada.StartInstance(t.Context(), connect.NewRequest(req)); problem.Of(err).GetReason() != reason || !strings.Contains(err.Error(), text) {
+			t.Errorf("%v: %v", req, err)
+		}
+	}
+	refused(&skerryv1.StartInstanceRequest{Npu: 1}, problem.NoRunner, "too few NPUs")
+	refused(&skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{TimeoutS: 3601}}, problem.LimitExceeded, "spec.timeoutS")
+	refused(&skerryv1.StartInstanceRequest{Runner: "cpu"}, problem.WaitingForPilot, "a pilot")
+	s.awaitDemand("cpu", 0, 1)
+	one := s.pilot("cpu", "instances: {max: 2}\n")
+	s.awaitDemand("cpu", 0, 0)
+	first := ada.instance(&skerryv1.StartInstanceRequest{Runner: "cpu"})
+	if second := ada.instance(&skerryv1.StartInstanceRequest{}); first.Runner != one || second.Runner != one || ada.in(first.Id, "echo here").Stdout.GetText() != "here\n" {
+		t.Errorf("started %v and %v", first, second)
+	}
+	refused(&skerryv1.StartInstanceRequest{}, problem.WaitingForPilot, "a pilot")
+	s.awaitDemand("cpu", 0, 1)
+	two := s.pilot("cpu", "")
+	s.eventually("only the pilot without instances is idle", func() bool {
+		p := s.pool("cpu").GetPilots()
+		return len(p) == 2 && p[0].IdleSince == nil && p[1].IdleSince != nil
+	})
+	if got := ada.instance(&skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Workspace: true}, Runner: two}); got.Workspace == "" {
+		t.Errorf("started %v", got)
+	}
+	s.retire(one)
+	if _, err := ada.inspect(first.Id); problem.Of(err).GetReason() != problem.NotFound || !strings.Contains(err.Error(), "ends with its runner or pilot") {
+		t.Errorf("after the pilot's end: %v", err)
+	}
+}
+
+func TestUsageCountsAnInstancesBackgroundProcessesOnce(t *testing.T) {
+	t.Parallel()
+	a := newApartWith(t, "", "", "one")
+	ada := a.tenant("ada")
+	id := ada.instance(&skerryv1.StartInstanceRequest{}).Id
+	// The loop ends by its limit of one CPU second, and its parent then has that time.
+	ada.in(id, `setsid bash -c '(ulimit -t 1; while :; do :; done); touch ~/done; sleep 600' >/dev/null 2>&1 &`)
+	ada.in(id, "until test -e ~/done; do sleep 0.2; done")
+	ada.start(t, "sleep 600", &skerryv1.RunOptions{Instance: id})
+	seconds := 0.0
+	for range 2 {
+		a.eventually("the background process is counted", func() bool {
+			ada.in(id, "sleep 1.1") // a completion makes the leader collect
+			seconds = operateJSON[skerryv1.GetUsageResponse](a, "usage").GetTotal().GetCpuHours() * 3600
+			return seconds >= 0.9
+		})
+	}
+	if seconds >= 1.9 {
+		t.Errorf("one second of CPU time counts as %.2f", seconds)
+	}
+}
