@@ -216,19 +216,18 @@ func TestUsageCountsAnInstancesBackgroundProcessesOnce(t *testing.T) {
 	a := newApartWith(t, "", "", "one")
 	ada := a.tenant("ada")
 	id := ada.instance(&skerryv1.StartInstanceRequest{}).Id
-	// The loop ends by its limit of one CPU second, and its parent then has that time.
-	ada.in(id, `setsid bash -c '(ulimit -t 1; while :; do :; done); touch ~/done; sleep 600' >/dev/null 2>&1 &`)
-	ada.in(id, "until test -e ~/done; do sleep 0.2; done")
-	ada.start(t, "sleep 600", &skerryv1.RunOptions{Instance: id})
-	seconds := 0.0
-	for range 2 {
-		a.eventually("the background process is counted", func() bool {
-			ada.in(id, "sleep 1.1") // a completion makes the leader collect
-			seconds = operateJSON[skerryv1.GetUsageResponse](a, "usage").GetTotal().GetCpuHours() * 3600
-			return seconds >= 0.9
-		})
+	const burn = "(ulimit -t 1; while :; do :; done)" // one CPU second
+	ada.in(id, "setsid bash -c '"+burn+"; touch ~/done; sleep 600' >/dev/null 2>&1 &")
+	ada.in(id, burn+"; until test -e ~/done; do sleep 0.2; done")
+	if _, err := ada.DeleteInstance(t.Context(), connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id})); err != nil {
+		t.Fatal(err)
 	}
-	if seconds >= 1.9 {
-		t.Errorf("one second of CPU time counts as %.2f", seconds)
+	var used *skerryv1.UsageAmounts
+	a.eventually("both are counted", func() bool {
+		used = operateJSON[skerryv1.GetUsageResponse](a, "usage").GetTotal()
+		return used.GetCpuHours()*3600 > 1.9 && used.GetExecutions() == 2
+	})
+	if seconds := used.GetCpuHours() * 3600; seconds > 2.9 {
+		t.Errorf("two CPU seconds count as %.2f", seconds)
 	}
 }

@@ -68,7 +68,7 @@ func (q *Queries) readings(ctx context.Context, all map[string]*live) map[string
 	out, processes := map[string]meter.Reading{}, sync.OnceValue(meter.ScanProcesses)
 	for _, x := range all {
 		h, record, now := x.supervisor(), x.snapshot(), q.now()
-		if h == nil || record.State != skerryv1.StateRunning || now.Sub(record.GetTimes().GetStarted().AsTime()) < youngest {
+		if h == nil || x.launch.served() || record.State != skerryv1.StateRunning || now.Sub(record.GetTimes().GetStarted().AsTime()) < youngest {
 			continue
 		}
 		status, err := h.Status(ctx)

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -25,6 +26,7 @@ type control struct {
 	coordinators     func([]string)
 	inventory        inventory
 	engine           *execution.Engine
+	journal          *journal.Journal // may be nil
 	workspaces       *workspace.Manager
 	status           func(*workspace.Workspace) *skerryv1.Workspace
 	log              *slog.Logger
@@ -40,7 +42,12 @@ func (s control) Attach(ctx context.Context, req *connect.Request[skerryv1.Attac
 	running, queued := s.inventory.load()
 	runner := proto.CloneOf(s.runner)
 	runner.Number, runner.Running, runner.Queued = req.Msg.RunnerNumber, uint32(running), uint32(queued)
-	return connect.NewResponse(&skerryv1.AttachResponse{Instance: s.instance, ApiLevel: options.Level(), Runner: runner}), nil
+	res := &skerryv1.AttachResponse{Instance: s.instance, ApiLevel: options.Level(), Runner: runner, Instances: s.inventory.instances()}
+	var err error
+	if s.journal != nil {
+		res.Agents, err = s.journal.Agents(ctx)
+	}
+	return answer(res, err)
 }
 
 // WatchWorkspaces implements RunnerControlService.
@@ -122,6 +129,11 @@ func (s control) WatchEnds(ctx context.Context, req *connect.Request[skerryv1.Wa
 
 // FindExecution implements RunnerControlService.
 func (s control) FindExecution(ctx context.Context, req *connect.Request[skerryv1.FindExecutionRequest]) (*connect.Response[skerryv1.FindExecutionResponse], error) {
+	if m := s.inventory.submitter.instances; m != nil {
+		if agent := m.Owner(req.Msg.ExecutionId); agent != "" {
+			return connect.NewResponse(&skerryv1.FindExecutionResponse{Agent: agent}), nil
+		}
+	}
 	agent, workspace, err := s.engine.Owner(ctx, req.Msg.ExecutionId)
 	return answer(&skerryv1.FindExecutionResponse{Agent: agent, Workspace: workspace}, err)
 }
@@ -133,7 +145,7 @@ func (s control) CountLive(_ context.Context, req *connect.Request[skerryv1.Coun
 		cancelled = s.engine.CancelAll(req.Msg.Reason)
 	}
 	running, queued := s.engine.Load()
-	return connect.NewResponse(&skerryv1.CountLiveResponse{Live: uint32(running + queued), Cancelled: uint32(cancelled)}), nil
+	return connect.NewResponse(&skerryv1.CountLiveResponse{Live: uint32(running + queued), Cancelled: uint32(cancelled), Instances: s.inventory.instances()}), nil
 }
 
 // RefreshCertificate implements RunnerControlService.

@@ -23,6 +23,7 @@ type inventory struct {
 	launchProblem func() string
 	current       func() settings
 	polled        *atomic.Bool // see pilot
+	submitter     *submitter
 }
 
 func (s inventory) get() *skerryv1.WatchWorkspacesResponse {
@@ -45,7 +46,25 @@ func (s inventory) get() *skerryv1.WatchWorkspacesResponse {
 	if s.damage != nil {
 		now.DamageRevision = s.damage.Revision()
 	}
+	now.Instances = s.instances()
 	return now
+}
+
+// instances returns nil for a runner without a manager of instances.
+func (s inventory) instances() *skerryv1.InstanceReport {
+	if s.submitter.instances == nil {
+		return nil
+	}
+	report := s.submitter.instances.Report()
+	if s.submitter.checkInstances() != nil {
+		report.Summary.Problem = "its sandboxes are not made by bubblewrap"
+	} else if report.Summary.Max == 0 {
+		report.Summary.Problem = "its instances.max is 0"
+	}
+	if n := s.current().Networks; n.Missing == nil {
+		report.Networks, report.PublicNetworks = n.All, n.Public
+	}
+	return report
 }
 
 // load is what the runner reports as its work. A pilot adds its busy tool workers,

@@ -153,7 +153,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(forAgents(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine.Queries, s.engine.Logs, s.engine.NewID}, options...)))
 	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{workspaces: s.workspaces, store: s.store, status: s.status}, options...))
 	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(s.control(), options...))
-	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine.Queries, c.StorageOnly}, options...))
+	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine.Queries, c.Instances, c.StorageOnly}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{c.Name, c.Transfers, s.mover, envCalls, s.workspaces, s.status, &s.polled}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Instances: c.Instances, Workers: c.Workers, Collect: c.Collect}, options...))
@@ -206,9 +206,9 @@ func (s *Services) submitter() *submitter {
 func (s *Services) control() control {
 	c := &s.cfg
 	return control{instance: c.Instance, attached: c.Attached, watched: c.Watched, refresh: c.Refresh, coordinators: c.Coordinators,
-		engine: s.engine, workspaces: s.workspaces, status: s.status, log: s.log,
+		engine: s.engine, journal: c.Journal, workspaces: s.workspaces, status: s.status, log: s.log,
 		runner:    &skerryv1.Runner{Name: c.Name, State: skerryv1.RunnerUp, Tier: c.Tier, Labels: c.Labels, StorageOnly: c.StorageOnly, Version: c.Version, Slots: uint32(c.Slots)},
-		inventory: inventory{c.Data, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, s.current, &s.polled}}
+		inventory: inventory{c.Data, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, s.current, &s.polled, s.submitter()}}
 }
 
 func (s *Services) status(w *workspace.Workspace) *skerryv1.Workspace {

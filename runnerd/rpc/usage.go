@@ -7,17 +7,22 @@ import (
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/instances"
 )
 
 // usageCalls is UsageControlService.
 type usageCalls struct {
 	queries     *execution.Queries
+	instances   *instances.Manager // may be nil
 	storageOnly bool
 }
 
 // ReportUsage implements UsageControlService.
 func (s usageCalls) ReportUsage(ctx context.Context, req *connect.Request[skerryv1.ReportUsageRequest]) (*connect.Response[skerryv1.ReportUsageResponse], error) {
 	res, err := s.queries.ReportUsage(ctx, req.Msg.GetCursor())
+	if err == nil && s.instances != nil {
+		s.instances.ReportUsage(ctx, req.Msg.GetCursor(), res)
+	}
 	if err == nil && s.storageOnly {
 		res.Rows = nil // the pilots have reported them
 	}

@@ -103,6 +103,9 @@ func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) 
 		if unserved == nil {
 			return s.runOnNewPilot(ctx, q, try)
 		}
+		if e := rpcerr.From(unserved); e.Field == "options.timeoutS" {
+			e.Field = "spec.timeoutS"
+		}
 		if err == nil && !slices.ContainsFunc(hosts, func(h host) bool { return !h.Storage && !h.Pilot }) {
 			return unserved
 		}

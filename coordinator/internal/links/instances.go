@@ -27,6 +27,8 @@ type Census struct {
 	// guests have, or had, instances there, and so may have executions without a workspace.
 	guests map[string]bool
 	starts []*start
+	// ended is when an instance may last have ended.
+	ended time.Time
 }
 
 // start is an instance that the report may lack. until is zero while its call is in flight.
@@ -47,6 +49,9 @@ func (c *Census) Take(report *skerryv1.InstanceReport) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if report.GetSummary().GetLive() < c.report.GetSummary().GetLive() {
+		c.ended = time.Now()
+	}
 	c.report = report
 }
 
@@ -107,7 +112,11 @@ func (c *Census) BeginStart(agent string) (end func(refused bool)) {
 // recent needs mu.
 func (c *Census) recent() []*start {
 	now := time.Now()
+	before := len(c.starts)
 	c.starts = slices.DeleteFunc(c.starts, func(s *start) bool { return !s.until.IsZero() && s.until.Before(now) })
+	if len(c.starts) < before { // a short life can lie between two reports
+		c.ended = now
+	}
 	return c.starts
 }
 
@@ -116,6 +125,14 @@ func (c *Census) Live() uint32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.report.GetSummary().GetLive() + uint32(len(c.recent()))
+}
+
+// EndedSince reports whether an instance may have ended after a time.
+func (c *Census) EndedSince(t time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.recent()
+	return c.ended.After(t)
 }
 
 // LiveOf is Live for some agents.

@@ -59,16 +59,11 @@ func (e *Eraser) instanceRunners(d *raftlogv1.Deletion) (names []string) {
 
 // erase removes one part of a deletion from a runner.
 func erase(ctx context.Context, l *links.Link, d *raftlogv1.Deletion, part *raftlogv1.Erasure) error {
-	purge := d.GetKind() == skerryv1.DeletesAgent && l.Census.Report() != nil
-	if purge {
-		if err := l.EraseInstances(ctx, part.GetAgent()); err != nil {
-			return err
-		}
-	} else if part.GetWorkspace() == "" { // a runner that is too old for instances
+	if part.GetWorkspace() == "" && l.Census.Report() == nil { // a runner that is too old for instances
 		return nil
 	}
 	_, err := l.Reclaim.EraseWorkspace(ctx, eraseRequest(d, part, false))
-	if purge && err == nil {
+	if err == nil && d.GetKind() == skerryv1.DeletesAgent {
 		l.Census.RemoveGuest(part.GetAgent())
 	}
 	return err

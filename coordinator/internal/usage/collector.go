@@ -68,7 +68,7 @@ func due(view state.Reader, l *links.Link, asked time.Time) bool {
 	runner := view.Runner(l.Name)
 	cursor := cursorOf(runner)
 	ended := runner.GetEndSeq() > cursor.GetAfter() || runner.GetEndSeq() > 0 && runner.GetEndLog() != cursor.GetLog()
-	return ended || l.Running.Load()+l.Census.Live() > 0 && time.Since(asked) >= runningEvery
+	return ended || l.Census.EndedSince(asked) || l.Running.Load()+l.Census.Live() > 0 && time.Since(asked) >= runningEvery
 }
 
 func cursorOf(runner *raftlogv1.Runner) *skerryv1.UsageCursor {

@@ -44,6 +44,9 @@ type scope struct {
 
 func (e Eraser) scopeOf(req *skerryv1.EraseWorkspaceRequest) scope {
 	s, all := scope{EraseWorkspaceRequest: req, ids: []string{req.GetWorkspace()}}, e.Mover.Workspaces.OfAgent(req.GetAgent())
+	if req.GetWorkspace() == "" {
+		s.ids = nil
+	}
 	others := slices.DeleteFunc(all, func(id string) bool { return id == req.GetWorkspace() })
 	if req.GetPurge() && !req.GetDryRun() { // a dry run measures each workspace separately
 		s.ids, others = append(s.ids, others...), nil
@@ -59,7 +62,8 @@ func (e Eraser) scopeOf(req *skerryv1.EraseWorkspaceRequest) scope {
 
 // EraseWorkspace implements ReclaimControlService.
 func (e Eraser) EraseWorkspace(ctx context.Context, req *connect.Request[skerryv1.EraseWorkspaceRequest]) (*connect.Response[skerryv1.EraseWorkspaceResponse], error) {
-	if _, err := ids.Parse(ids.Workspace, req.Msg.GetWorkspace()); err != nil || req.Msg.GetAgent() == "" {
+	guest := req.Msg.GetWorkspace() == "" && req.Msg.GetPurge() // it may have only instances and images here
+	if _, err := ids.Parse(ids.Workspace, req.Msg.GetWorkspace()); err != nil && !guest || req.Msg.GetAgent() == "" {
 		return nil, problem.Invalid("workspace", "call through a coordinator", "a workspace id and an agent are required")
 	}
 	s := e.scopeOf(req.Msg)

@@ -62,6 +62,7 @@ type Config struct {
 type Manager struct {
 	cfg     Config
 	metrics metrics
+	usage   usage
 	ctx     context.Context //nolint:containedctx // lifetime of the goroutines below
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
@@ -70,6 +71,8 @@ type Manager struct {
 	mu    sync.Mutex
 	byID  map[string]*Instance
 	byKey map[agentKey]*Instance
+	// rootMode and layer are those of the last Report.
+	rootMode, layer string
 }
 
 type agentKey struct{ agent, key string }

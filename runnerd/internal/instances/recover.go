@@ -65,6 +65,7 @@ func (x *Instance) recover(ctx context.Context) func() {
 	}
 	h, found, err := supervisor.AttachInstance(ctx, x.dir("run"))
 	r := newRun(func() {})
+	r.counted.inherited = true
 	if x.run = r; state == skerryv1.InstanceStarting && (!x.Created || found == supervisor.StateNeverStarted) && !x.Deleting {
 		return func() {
 			x.update(func() {

@@ -26,6 +26,7 @@ type run struct {
 	markStarted   func()
 	cancelStart   context.CancelFunc
 	ticket        *workspace.Ticket // only the run's goroutine uses it
+	counted       measured
 
 	// The Manager's lock guards these.
 	handle supervisor.Instance // without a Handle until there is a supervisor
@@ -167,6 +168,7 @@ func (x *Instance) end(r *run, exit supervisor.Exit, lost bool) {
 		return
 	}
 	m.cfg.Launcher.Release(x.id)
+	m.usage.countEnd(x.agent, r, exit)
 	x.leaveWorkspace(r)
 	_ = os.Truncate(x.dir("run/spec.json"), 0) // it has the variables
 	ephemeral := false

@@ -2,6 +2,7 @@ package launch
 
 import (
 	"slices"
+	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox"
@@ -66,6 +67,10 @@ func (r *request) network() (n Network, removed bool, err error) {
 	default:
 		n = r.settings.Networks[r.Network]
 		removed = n.Policy == nil
+	}
+	if r.Instance != nil && n.Policy != nil { // it can live for weeks
+		daily := *n.Policy
+		daily.BytePeriod, n.Policy = 24*time.Hour, &daily
 	}
 	return n, removed, err
 }

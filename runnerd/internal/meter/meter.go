@@ -79,6 +79,9 @@ func (s Sheet) Add(e *skerryv1.Execution, mark *skerryv1.UsageMark, r Reading) *
 func (s Sheet) AddEnded(e *skerryv1.Execution, mark *skerryv1.UsageMark) {
 	last := Final(e)
 	s.at(last.At, e.GetAgent()).Executions++
+	if e.GetCommand().GetInstance() != "" && len(e.GetDevices()) == 0 {
+		return // its instance is measured as a whole
+	}
 	if e.GetTimes().GetStarted() != nil { // otherwise it never ran, or nobody knows until when
 		s.Add(e, mark, last)
 	}

@@ -36,11 +36,16 @@ func (p Processes) Sandbox(leader int) (cpu time.Duration, memory uint64) {
 	if !ok || main.PPID <= 1 { // the host's init adopted it
 		return 0, 0
 	}
-	// The parent is the sandbox's init. It adopts orphans, and has the time of those that ended.
-	parent := p.byPID[main.PPID]
+	return p.Below(main.PPID)
+}
+
+// Below returns the CPU time and resident bytes of all that a sandbox's init has started.
+// Init adopts orphans, and has the time of those that ended.
+func (p Processes) Below(init int) (cpu time.Duration, memory uint64) {
+	parent := p.byPID[init]
 	cpu = time.Duration(parent.CUTime+parent.CSTime) * tick
-	seen := map[int]bool{main.PPID: true}
-	for todo := []int{main.PPID}; len(todo) > 0; todo = todo[1:] {
+	seen := map[int]bool{init: true}
+	for todo := []int{init}; len(todo) > 0; todo = todo[1:] {
 		for _, pid := range p.children[todo[0]] {
 			if stat := p.byPID[pid]; !seen[pid] {
 				seen[pid], todo = true, append(todo, pid)

@@ -1,0 +1,38 @@
+package instances
+
+import (
+	"cmp"
+	"maps"
+	"runtime"
+	"slices"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Report counts the instances for the coordinator. It names the root mode and the layer
+// once an instance with an image has started, because probing for them takes time.
+func (m *Manager) Report() *skerryv1.InstanceReport {
+	summary := &skerryv1.RunnerInstances{Architecture: runtime.GOARCH, Max: uint32(m.cfg.Limits().Max)}
+	agents := map[string]*skerryv1.AgentInstances{}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, x := range m.byID {
+		a := cmp.Or(agents[x.agent], &skerryv1.AgentInstances{Agent: x.agent})
+		agents[x.agent], a.DiskBytes = a, a.DiskBytes+x.status.DiskBytes
+		if x.run == nil {
+			summary.Stopped++
+			continue
+		}
+		summary.Live++
+		if a.Live++; x.workspace != nil && !slices.Contains(a.Workspaces, x.workspace.ID) {
+			a.Workspaces = append(a.Workspaces, x.workspace.ID)
+			slices.Sort(a.Workspaces)
+		}
+		if x.status.Layer != "" {
+			m.rootMode, m.layer = x.status.RootMode, x.status.Layer
+		}
+	}
+	summary.RootMode, summary.Layer = m.rootMode, m.layer
+	return &skerryv1.InstanceReport{Summary: summary,
+		Agents: slices.SortedFunc(maps.Values(agents), func(a, b *skerryv1.AgentInstances) int { return cmp.Compare(a.Agent, b.Agent) })}
+}

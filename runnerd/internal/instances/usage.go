@@ -1,0 +1,94 @@
+package instances
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/meter"
+	"skerry.internal/sandbox/supervisor"
+)
+
+const (
+	// sampleEvery limits how often /proc is read for running instances.
+	sampleEvery = 10 * time.Second
+	// statusWait limits the time for asking the supervisors of new instances.
+	statusWait = 3 * time.Second
+)
+
+// usage measures whole instances, because their background processes belong to no command.
+type usage struct {
+	mu       sync.Mutex
+	accounts meter.Accounts
+	sampled  time.Time
+}
+
+// measured is what has been counted of a run. The usage's lock guards it.
+type measured struct {
+	// init is 0 until the first sample.
+	init int
+	cpu  time.Duration
+	// inherited says that an earlier daemon has counted an unknown part, and final that the run has ended.
+	inherited, final bool
+}
+
+// ReportUsage adds what the instances have used since a cursor to a report.
+func (m *Manager) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor, report *skerryv1.ReportUsageResponse) {
+	u := &m.usage
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if time.Since(u.sampled) >= sampleEvery {
+		u.sampled = time.Now()
+		m.sample(ctx)
+	}
+	u.accounts.Report(from, report, time.Now())
+}
+
+// sample needs the usage's lock, and so precedes or follows the final count of each run.
+func (m *Manager) sample(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	type running struct {
+		agent  string
+		handle supervisor.Instance
+	}
+	all := map[*run]running{}
+	m.where(func(x *Instance) bool {
+		if x.run != nil && x.run.handle.Handle != nil && x.status.State != skerryv1.InstanceStarting {
+			all[x.run] = running{x.agent, x.run.handle}
+		}
+		return false
+	})
+	processes, memory := sync.OnceValue(meter.ScanProcesses), map[string]uint64{}
+	for r, x := range all {
+		if r.counted.init == 0 && !r.counted.final {
+			status, _ := x.handle.Status(ctx) // a later sample asks again
+			r.counted.init = status.LeaderPID
+		}
+		if r.counted.init != 0 && !r.counted.final {
+			cpu, bytes := processes().Below(r.counted.init)
+			m.usage.accounts.AddCPU(x.agent, r.counted.advance(cpu))
+			memory[x.agent] += bytes
+		}
+	}
+	m.usage.accounts.SetMemory(memory)
+}
+
+// countEnd counts the rest of a run.
+func (u *usage) countEnd(agent string, r *run, exit supervisor.Exit) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	r.counted.final = true
+	u.accounts.AddCPU(agent, r.counted.advance(time.Duration(exit.Usage.UserMicros+exit.Usage.SystemMicros)*time.Microsecond))
+}
+
+// advance returns the part of a run's CPU time that has not been counted.
+func (c *measured) advance(total time.Duration) time.Duration {
+	if c.inherited {
+		c.inherited, c.cpu = false, total
+	}
+	more := max(total-c.cpu, 0)
+	c.cpu += more
+	return more
+}
