@@ -202,12 +202,18 @@ func TestPoolStartsAPilotForInstances(t *testing.T) {
 		p := s.pool("cpu").GetPilots()
 		return len(p) == 2 && p[0].IdleSince == nil && p[1].IdleSince != nil
 	})
-	if got := ada.instance(&skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Workspace: true}, Runner: two}); got.Workspace == "" {
-		t.Errorf("started %v", got)
-	}
 	s.retire(one)
 	if _, err := ada.inspect(first.Id); problem.Of(err).GetReason() != problem.NotFound || !strings.Contains(err.Error(), "ends with its runner or pilot") {
 		t.Errorf("after the pilot's end: %v", err)
+	}
+	mounted := ada.instance(&skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Workspace: true}})
+	ran := ada.in(mounted.Id, "echo kept | tee /workspace/f")
+	if _, err := ada.StopInstance(t.Context(), connect.NewRequest(&skerryv1.StopInstanceRequest{InstanceId: mounted.Id})); err != nil || mounted.Runner != two {
+		t.Fatalf("%v: %v", mounted, err)
+	}
+	s.retire(two)
+	if ada.read(t, "f") != "kept\n" || ada.log(t, ran.Id, "") != "kept\n" {
+		t.Error("the storage runner lacks the workspace or the command")
 	}
 }
 
