@@ -1,0 +1,136 @@
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"skerry.internal/internal/imagetest"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func (x machine) dir() string { return filepath.Join(x.d.dir, "data", "runner", "instances", x.id) }
+
+// powerOff kills the instance's supervisor, and makes its files those of an earlier boot.
+func (x machine) powerOff() {
+	x.t.Helper()
+	file := filepath.Join(x.dir(), "run", "shim.json")
+	var identity struct {
+		BootID     string
+		Shim, Init struct{ PID int }
+	}
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = json.Unmarshal(text, &identity)
+	}
+	if err != nil || identity.Shim.PID == 0 || syscall.Kill(identity.Shim.PID, syscall.SIGKILL) != nil {
+		x.t.Fatalf("%s: %v", text, err)
+	}
+	x.d.eventually("init has ended", func() bool { return !alive(identity.Init.PID) })
+	writeFile(x.t, file, strings.Replace(string(text), identity.BootID, "earlier", 1))
+}
+
+func TestI2InstanceSurvivesTheDaemon(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t, "{}")
+	spec := &skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t))}
+	running, paused, expiring, rebooted, lost := m.start(spec), m.start(nil), m.start(spec), m.start(spec), m.start(spec)
+	running.prints("sleep 1000 &", "")
+	rebooted.prints("echo kept >/file; sleep 1000 &", "")
+	command := m.client().start(t, "echo before; until [ -e /go ]; do sleep 0.02; done; echo after; exit 3", running.options()).Id
+	interrupted := m.client().start(t, "echo before; sleep 1000", rebooted.options()).Id
+	m.d.eventually("the commands run", func() bool { return m.client().log(t, command, "")+m.client().log(t, interrupted, "") == "before\nbefore\n" })
+	succeed(t, m.api().PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: paused.id})
+	succeed(t, m.api().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: expiring.id, TimeoutS: 1})
+
+	m.d.kill()
+	m.d.eventually("the timeout holds without the daemon", func() bool {
+		_, err := os.Stat(filepath.Join(expiring.dir(), "run", "exit.json"))
+		return err == nil
+	})
+	rebooted.powerOff()
+	lost.powerOff()
+	orphan := filepath.Join(filepath.Dir(lost.dir()), "in_unrecorded")
+	if err := os.Rename(lost.dir(), orphan); err != nil {
+		t.Fatal(err)
+	}
+	m.d.start()
+
+	running.prints("ps | grep -c 'slee[p] 1000'; : >/go", "1\n")
+	if e := m.client().wait(t, command); e.Stdout.GetText() != "before\nafter\n" || e.Verdict.GetExitCode() != 3 {
+		t.Errorf("%v", e)
+	}
+	if e := m.client().wait(t, interrupted); e.State != skerryv1.StateUnknown {
+		t.Errorf("%v", e)
+	}
+	paused.awaitState(skerryv1.InstancePaused, "")
+	paused.resume()
+	paused.prints("echo $HOME", "/home/agent\n")
+	expiring.awaitState(skerryv1.InstanceStopped, "its timeout passed")
+	rebooted.awaitState(skerryv1.InstanceStopped, "the host was restarted")
+	rebooted.resume()
+	rebooted.prints("cat /file; pidof sleep | wc -w", "kept\n0\n")
+	lost.awaitState(skerryv1.InstanceFailed, "its files are missing")
+	refuse(t, m.api().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: lost.id}, problem.InstanceNotRunning, "start another instance")
+
+	for _, x := range []machine{running, paused, expiring, rebooted, lost} {
+		succeed(t, m.api().DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: x.id})
+	}
+	m.d.eventually("no directory is left", func() bool {
+		entries, err := os.ReadDir(filepath.Dir(orphan))
+		return err == nil && len(entries) == 0
+	})
+}
+
+func TestI10InstanceLimits(t *testing.T) {
+	t.Parallel()
+	// On a file system of its own, no other test changes the free space.
+	d := newDevOnTmpfs(t, "400m", "SKERRY_RUNNERD_INSTANCES_MAX=2", "SKERRY_RUNNERD_INSTANCES_DISK=1G", "SKERRY_RUNNERD_STORE_MIN_FREE=100M")
+	m := d.machines(t, d.ready.Token)
+	image := m.load("box", imagetest.Busybox(t))
+	refuse(t, m.api().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Disk: "2G"}}, problem.LimitExceeded, "instances.disk")
+	small, other := m.start(&skerryv1.InstanceSpec{Image: image, Disk: "8M"}), m.start(&skerryv1.InstanceSpec{Image: image})
+	refuse(t, m.api().StartInstance, &skerryv1.StartInstanceRequest{Runner: "local"}, problem.LimitExceeded, "instances.max")
+
+	small.prints("(sleep 0.2; head -c 20000000 /dev/zero >/big) &", "")
+	small.awaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
+	small.resume()
+	small.prints("rm /big", "")
+
+	other.prints("(while :; do head -c 4000000 /dev/zero >>/big; sleep 0.1; done) &", "")
+	other.awaitState(skerryv1.InstanceStopped, "about to fill the runner's disk")
+	succeed(t, m.api().DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: other.id})
+	small.prints("echo unaffected", "unaffected\n")
+}
+
+func TestI10InstanceMemoryLimit(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t, "{}")
+	m.d.requireCgroups()
+	x := m.start(&skerryv1.InstanceSpec{Memory: "64M"})
+	x.prints("sleep 1000 &", "")
+	wantState(t, m.client().wait(t, m.client().start(t, "head -c 200M /dev/zero | tail", x.options()).Id), "failed", "oom_killed")
+	x.prints("pgrep -c sleep", "1\n")
+	wantState(t, m.client().wait(t, m.client().start(t, "false", x.options()).Id), "failed", "exited")
+	groups := func() []string {
+		var found []string
+		_ = filepath.WalkDir("/sys/fs/cgroup", func(path string, e os.DirEntry, _ error) error {
+			if e != nil && e.Name() == x.id {
+				found = append(found, path)
+			}
+			return nil
+		})
+		return found
+	}
+	if len(groups()) == 0 {
+		t.Error("the running instance has no cgroup")
+	}
+	succeed(t, m.api().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.id})
+	if left := groups(); len(left) > 0 {
+		t.Errorf("left after the stop: %v", left)
+	}
+}
