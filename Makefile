@@ -89,7 +89,7 @@ RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN=
 # make test leaves these to make test-tools. They need Slurm, Chromium, Node, other
 # projects' SDKs or R, or they spend their time in pip, uv and conda.
 CLIENT_TESTS := NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|ScaleFromZero|ScriptByHand|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore
-INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvironment|Renv|InstallScripts)\w*|LockWithSomeDigests|SameLockIsBuiltOnce|BuildTreeIsReused|ReadOnlyPrefixCanBeChanged|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision
+INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvironment|Renv|InstallScripts)\w*|LockWithSomeDigests|SameLockIsBuiltOnce|BuildTreeIsReused|ReadOnlyPrefixCanBeChanged|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision|AptInAnInstance
 TOOL_TESTS := Test($(CLIENT_TESTS)|$(INSTALLER_TESTS))
 TOOL_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' '^func $(TOOL_TESTS)\b' .)))
 
@@ -179,7 +179,8 @@ soak: build ## For SOAK (default 5m) each: collect garbage beside four writers, 
 	@SKERRY_BIN=$(CURDIR)/bin go test -tags long -count=1 -timeout 0 -v -run 'TestI8AThousandOnEightChips$$' ./e2e
 
 .PHONY: bench
-bench: setup build ## Measure the budgets, side by side with bare bubblewrap
+bench: build ## Measure the budgets, side by side with their peers
+	@deploy/scripts/setup.sh bench
 	@SKERRY_BIN=$(CURDIR)/bin e2e/bench/run.sh
 
 .PHONY: sim

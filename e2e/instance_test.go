@@ -103,7 +103,7 @@ func TestInstanceMountsTheWorkspaceAndAVolume(t *testing.T) {
 	if err := os.Chmod(filepath.Join(volume, "reference"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	m := newMachines(t, fmt.Sprintf("volumes: {ref: {path: %q}}\n", volume))
+	m := newMachines(t, fmt.Sprintf("volumes: {ref: {path: %q, projects: ['*']}}\n", volume))
 	c := m.client()
 	c.write(t, "input", "from the API\n")
 	x := m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), Workspace: true, Volumes: []string{"ref"}})
@@ -197,7 +197,7 @@ func TestCommandInAStoredImage(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 	c.wantOptionError(t, &skerryv1.RunOptions{Image: "registry.example/other"}, "options.image", "")
-	if e := c.wait(t, c.start(t, "true", &skerryv1.RunOptions{Image: registry.Host + "/none:1"}).Id); e.Verdict.Kind != skerryv1.VerdictStartFailed || !strings.Contains(e.Verdict.Detail, "none:1") {
+	if e := c.wait(t, c.start(t, "true", &skerryv1.RunOptions{Image: registry.Host + "/none:1"}).Id); e.Verdict.Kind != skerryv1.VerdictStartFailed || !strings.Contains(e.Verdict.Detail, "does not have the image") {
 		t.Errorf("%v", e.Verdict)
 	}
 }

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -30,7 +31,10 @@ func (x machine) powerOff() {
 	if err != nil || identity.Shim.PID == 0 || syscall.Kill(identity.Shim.PID, syscall.SIGKILL) != nil {
 		x.t.Fatalf("%s: %v", text, err)
 	}
-	x.d.eventually("init has ended", func() bool { return !alive(identity.Init.PID) })
+	x.d.eventually("init has ended", func() bool {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", identity.Init.PID))
+		return err != nil || strings.Contains(string(stat), ") Z ")
+	})
 	writeFile(x.t, file, strings.Replace(string(text), identity.BootID, "earlier", 1))
 }
 
@@ -43,7 +47,9 @@ func TestI2InstanceSurvivesTheDaemon(t *testing.T) {
 	rebooted.prints("echo kept >/file; sleep 1000 &", "")
 	command := m.client().start(t, "echo before; until [ -e /go ]; do sleep 0.02; done; echo after; exit 3", running.options()).Id
 	interrupted := m.client().start(t, "echo before; sleep 1000", rebooted.options()).Id
-	m.d.eventually("the commands run", func() bool { return m.client().log(t, command, "")+m.client().log(t, interrupted, "") == "before\nbefore\n" })
+	m.d.eventually("the commands run", func() bool {
+		return m.client().log(t, command, "")+m.client().log(t, interrupted, "") == "before\nbefore\n"
+	})
 	succeed(t, m.api().PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: paused.id})
 	succeed(t, m.api().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: expiring.id, TimeoutS: 1})
 

@@ -34,9 +34,11 @@ func newMachines(t *testing.T, runnerConfig string, args ...string) machines {
 func (m machines) http() (connect.HTTPClient, string) {
 	return &http.Client{Transport: bearer(m.token)}, m.d.ready.Endpoint
 }
-func (m machines) api() rpc.InstanceServiceClient       { return rpc.NewInstanceServiceClient(m.http()) }
-func (m machines) files() rpc.InstanceFileServiceClient { return rpc.NewInstanceFileServiceClient(m.http()) }
-func (m machines) client() *client                      { return m.d.client(m.token) }
+func (m machines) api() rpc.InstanceServiceClient { return rpc.NewInstanceServiceClient(m.http()) }
+func (m machines) files() rpc.InstanceFileServiceClient {
+	return rpc.NewInstanceFileServiceClient(m.http())
+}
+func (m machines) client() *client { return m.d.client(m.token) }
 
 // succeed makes a call that must not fail.
 func succeed[Q, R any](t *testing.T, call func(context.Context, *connect.Request[Q]) (*connect.Response[R], error), req *Q) *R {

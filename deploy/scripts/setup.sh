@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | lint | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | bench | lint | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -60,6 +60,11 @@ for_tools() {
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 }
 
+for_bench() {
+	for_tools
+	command -v podman >/dev/null || need+=(podman crun)
+}
+
 for_lint() {
 	command -v git >/dev/null || need+=(git)
 	command -v shellcheck >/dev/null || need+=(shellcheck)
@@ -83,10 +88,11 @@ case $goal in
 demo) for_demo ;;
 test) for_test ;;
 tools | race | long) for_tools ;;
+bench) for_bench ;;
 lint) for_lint ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | bench | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -212,6 +218,7 @@ if ! debian; then
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 fi
 [ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
+[ "$goal" != bench ] || conda_tool apptainer bin/apptainer apptainer
 
 # What the tests of clients run: wheels and packages of Node, at locked versions.
 clients() {
