@@ -160,7 +160,7 @@ func TestI7InstanceNetworkAndTenancy(t *testing.T) {
 	ann, narrow, ben := token("ann", "web"), token("ann"), token("ben", "web")
 	x := ann.start(&skerryv1.InstanceSpec{Image: ann.load("box", imagetest.Busybox(t)), Network: "web"})
 	get := "wget -qO- http://" + address + " 2>&1 | grep -o 'the page\\|403'"
-	x.prints(get+"; env -i /bin/sh -lc 'echo $https_proxy'", "the page\nhttp://127.0.0.1:3128\n")
+	x.prints(get+"; env -i /bin/sh -c '. /etc/profile.d/skerry.sh; echo $https_proxy'", "the page\nhttp://127.0.0.1:3128\n")
 	succeed(t, ann.api().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: x.id, NetworkFilter: &skerryv1.NetworkFilter{}})
 	x.prints(get, "403\n")
 	d.kill()
