@@ -37,7 +37,9 @@ var instanceTools = []tool{{
 	name: "image_list", title: "List images", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: readOnly,
 	description: "List the stored images that an instance can start from.",
 	handler: typed(func(ctx context.Context, c Clients, _ struct{}) (*result, error) {
-		return forward(ctx, skerryv1connect.NewImageServiceClient(c.API.Connection()).ListImages, &skerryv1.ListImagesRequest{Limit: listedInstances}, func(r *skerryv1.ListImagesResponse) string {
+		return forward(ctx, skerryv1connect.NewImageServiceClient(c.API.Connection()).ListImages, &skerryv1.ListImagesRequest{Limit: 1000}, func(r *skerryv1.ListImagesResponse) string {
+			r.Images = instanceio.WithoutCache(r.Images)
+			r.Images, r.Truncated = r.Images[:min(len(r.Images), listedInstances)], r.Truncated || len(r.Images) > listedInstances
 			return listHead(len(r.Images), "images", r.Truncated, r.UnreachableRunners) + rows(r.Images, imageText)
 		})
 	}),

@@ -51,7 +51,7 @@ func newSearch(dir, field, pattern, cursor string, skipIgnored bool) (s search, 
 // enters neither .git nor the kernel's directories.
 func (s search) walk(ctx context.Context, in instanceio.Files, dir string, at pathglob.Reach, recursive bool, visit func(*skerryv1.FileInfo) error) error {
 	res, err := in.List(ctx, dir)
-	if code := connect.CodeOf(err); dir != s.dir && (code == connect.CodeNotFound || code == connect.CodePermissionDenied) {
+	if p := problem.Of(err); dir != s.dir && p.GetField() == "path" {
 		return nil // it vanished, or the user cannot read it
 	} else if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -218,7 +219,7 @@ func instanceIDs(ctx context.Context, c *client.Client, _ completing) ([]cobra.C
 
 func imageNames(ctx context.Context, c *client.Client, _ completing) ([]cobra.Completion, error) {
 	return offered(ctx, c.Images.ListImages, &skerryv1.ListImagesRequest{}, func(res *skerryv1.ListImagesResponse, add func(string, ...string)) {
-		for _, m := range res.Images {
+		for _, m := range instanceio.WithoutCache(res.Images) {
 			for _, name := range m.Names {
 				add(name, short(m.Id))
 			}

@@ -16,7 +16,7 @@ import (
 
 func imageCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "image", Short: "Pull, load, build and manage images", Example: "  skerry image pull registry.example/debian:12\n  skerry image list"}
-	return group(c, imagePull(a), imageLoad(a), imageList(a), imageTag(a), imageDelete(a))
+	return group(c, imagePull(a), imageLoad(a), imageBuild(a), imageList(a), imageTag(a), imageDelete(a))
 }
 
 func imagePull(a *app) *cobra.Command {
@@ -35,16 +35,15 @@ func imagePull(a *app) *cobra.Command {
 func imageLoad(a *app) *cobra.Command {
 	req := &skerryv1.UploadImageRequest{}
 	c := &cobra.Command{
-		Use: "load ARCHIVE [NAME]", Short: "Upload an OCI or Docker archive and print the image's ID", Args: cobra.RangeArgs(1, 2),
-		Long:    "Upload an OCI or Docker archive, or standard input (-), and print the image's ID. It may be compressed with gzip or zstd.\nNAME defaults to the name in the archive.",
-		Example: "  skerry image load task.tar task:1\n  docker save task:1 | skerry image load -",
+		Use: "load ARCHIVE", Short: "Upload an OCI or Docker archive and print the image's ID", Args: cobra.ExactArgs(1),
+		Long:    "Upload an OCI or Docker archive, or standard input (-), and print the image's ID. It may be compressed with gzip or zstd.",
+		Example: "  skerry image load task.tar --name task:1\n  docker save task:1 | skerry image load -",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			in, info, err := a.openInput(args[0])
 			if err != nil {
 				return err
 			}
 			defer func() { _ = in.Close() }()
-			req.Name = optional(args, 1)
 			shown := a.progress(args[0], info.size)
 			res, err := instanceio.Send(cmd.Context(), c.Images.UploadImage, req, io.TeeReader(in, shown),
 				func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
@@ -55,17 +54,21 @@ func imageLoad(a *app) *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&req.Runner, "runner", "", "runner that stores it (default: one is chosen)")
+	c.Flags().StringVar(&req.Name, "name", "", "name of the image, as NAME or NAME:TAG (default: the name in the archive)")
 	return c
 }
 
 func imageList(a *app) *cobra.Command {
-	req := &skerryv1.ListImagesRequest{}
+	req, all := &skerryv1.ListImagesRequest{}, false
 	c := &cobra.Command{
 		Use: "list [IMAGE]", Short: "List images, newest first", Example: "  skerry image list\n  skerry image list task:1 --json", Args: cobra.MaximumNArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Image = optional(args, 0)
 			return call(cmd, a, c.Images.ListImages, req, func(res *skerryv1.ListImagesResponse) error {
 				defer a.warnUnreachable(res.UnreachableRunners)
+				if !all && req.Image == "" {
+					res.Images = instanceio.WithoutCache(res.Images)
+				}
 				rows := [][]string{{"ID", "NAMES", "AGENT", "ARCH", "SIZE", "CREATED", "RUNNERS"}}
 				for _, m := range res.Images {
 					rows = append(rows, []string{m.Id, display.OrDash(strings.Join(m.Names, ",")), display.OrDash(m.Agent), m.Architecture,
@@ -74,14 +77,15 @@ func imageList(a *app) *cobra.Command {
 				if err := a.table(rows); err != nil || !res.Truncated {
 					return err
 				}
-				_, err := fmt.Fprintln(a.stderr, "more: raise --limit, or name an image")
+				_, err := fmt.Fprintln(a.stderr, "older images were left out; name an image or a runner to see them")
 				return err
 			})
 		}),
 	}
 	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
 	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the images of all agents (admin only)")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 200, at most 1000)")
+	c.Flags().Uint32Var(&req.Limit, "limit", 1000, "maximum number of results, including cached build steps")
+	c.Flags().BoolVar(&all, "all", false, "also show the cached steps of builds")
 	return c
 }
 

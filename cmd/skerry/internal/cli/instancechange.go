@@ -91,13 +91,16 @@ func instancePause(a *app) *cobra.Command {
 }
 
 func instanceSnapshot(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "snapshot ID [NAME]", Short: "Store an instance's files as an image and print its ID", Args: cobra.RangeArgs(1, 2),
+	req := &skerryv1.SnapshotInstanceRequest{}
+	c := &cobra.Command{
+		Use: "snapshot ID", Short: "Store an instance's files as an image and print its ID", Args: cobra.ExactArgs(1),
 		Long:    "Store an instance's files as an image and print its ID. An image without a name can be evicted once nothing uses it.",
-		Example: "  skerry instance snapshot in_01... redis-base:1",
+		Example: "  skerry instance snapshot in_01... --name redis-base:1",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req := &skerryv1.SnapshotInstanceRequest{InstanceId: args[0], Name: optional(args, 1)}
+			req.InstanceId = args[0]
 			return call(cmd, a, c.Instances.SnapshotInstance, req, func(res *skerryv1.SnapshotInstanceResponse) error { return a.println(res.Image.GetId()) })
 		}),
 	}
+	c.Flags().StringVar(&req.Name, "name", "", "name of the image, as NAME or NAME:TAG; it replaces the agent's image of that name")
+	return c
 }

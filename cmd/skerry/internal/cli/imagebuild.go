@@ -1,0 +1,128 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/adapter/imagebuild/dockerfile"
+	"skerry.internal/internal/textfile"
+)
+
+// imageBuilder is one run of image build.
+type imageBuilder struct {
+	app          *app
+	builder      imagebuild.Builder
+	file, target string
+	names, args  []string
+	// midLine is set while a command's output lacks its last newline.
+	midLine bool
+}
+
+func imageBuild(a *app) *cobra.Command {
+	b := &imageBuilder{app: a}
+	c := &cobra.Command{
+		Use: "build CONTEXT", Short: "Build an image from a Dockerfile and print its ID", Args: cobra.ExactArgs(1),
+		Long:    "Build an image from a Dockerfile and the local directory CONTEXT, and print its ID. The steps run in instances, and their output goes to standard error.",
+		Example: "  skerry image build -t task:1 --network mirror .\n  skerry image build -f docker/Dockerfile --build-arg VERSION=3 --target test .",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			b.builder.API, b.builder.Output, b.builder.Report = c, b, b.report
+			return b.run(cmd.Context(), args[0])
+		}),
+	}
+	flags := c.Flags()
+	flags.StringVarP(&b.file, "file", "f", "", "the Dockerfile (default: Dockerfile or Containerfile in CONTEXT)")
+	flags.StringArrayVarP(&b.names, "tag", "t", nil, "name of the image, as NAME or NAME:TAG (repeatable)")
+	flags.StringArrayVar(&b.args, "build-arg", nil, "value of an ARG, as NAME=VALUE, or NAME to take it from the environment (repeatable)")
+	flags.StringVar(&b.target, "target", "", "stage to build (default: the last)")
+	flags.StringVar(&b.builder.Network, "network", "", "network policy of RUN instructions (default: the runner's network.default)")
+	flags.StringVar(&b.builder.Runner, "runner", "", "runner or pool to build on (default: one is chosen)")
+	flags.BoolVar(&b.builder.NoCache, "no-cache", false, "run every step again")
+	flags.BoolVar(&b.builder.Pull, "pull", false, "ask the registry for newer base images")
+	secondsFlag(c, &b.builder.TimeoutS, "limit of each step (default: the runner's)")
+	return c
+}
+
+// Write passes on a command's output.
+func (b *imageBuilder) Write(p []byte) (int, error) {
+	if len(p) > 0 {
+		b.midLine = p[len(p)-1] != '\n'
+	}
+	return b.app.stderr.Write(p)
+}
+
+func (b *imageBuilder) endLine() {
+	if b.midLine {
+		_, _ = b.Write([]byte("\n"))
+	}
+}
+
+func (b *imageBuilder) report(line string) {
+	b.endLine()
+	_, _ = fmt.Fprintf(b.app.stderr, "=> %s\n", display.OneLine(line))
+}
+
+func (b *imageBuilder) parse(dir string) (*dockerfile.File, error) {
+	if !isLocalDir(dir) {
+		return nil, fmt.Errorf("CONTEXT: %s is not a directory", dir)
+	}
+	if b.file == "" {
+		b.file = filepath.Join(dir, "Dockerfile")
+		_, err := os.Stat(b.file)
+		if _, other := os.Stat(filepath.Join(dir, "Containerfile")); err != nil && other == nil {
+			b.file = filepath.Join(dir, "Containerfile")
+		}
+	}
+	text, err := textfile.Read(b.file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s does not exist; name the Dockerfile with --file", b.file)
+	} else if err != nil {
+		return nil, err
+	}
+	return dockerfile.Parse(filepath.Base(b.file), text)
+}
+
+func (b *imageBuilder) run(ctx context.Context, dir string) error {
+	file, err := b.parse(dir)
+	if err != nil {
+		return err
+	}
+	o := dockerfile.Options{Target: b.target, Args: map[string]string{}}
+	for _, arg := range b.args {
+		if name, value, ok := strings.Cut(arg, "="); ok {
+			o.Args[name] = value
+		} else if value, ok := os.LookupEnv(name); ok {
+			o.Args[name] = value
+		}
+	}
+	if o.Context, err = dockerfile.OpenContext(dir, b.file); err != nil {
+		return err
+	}
+	defer func() { _ = o.Context.Close() }()
+	stage, err := file.Build(ctx, &b.builder, o)
+	if b.endLine(); err != nil {
+		return cmp.Or(interrupted(ctx), err)
+	}
+	image, err := stage.Commit(ctx, b.names)
+	if err != nil {
+		return err
+	}
+	return b.app.report(image, "%s\n", image.Id)
+}
+
+func interrupted(ctx context.Context) error {
+	if ctx.Err() == nil {
+		return nil
+	}
+	return errors.New("interrupted; the finished steps are cached")
+}

@@ -1,0 +1,171 @@
+// Package imagebuild builds images by running steps in instances. Each step that changes
+// files ends in a snapshot, which is cached under a name derived from its inputs.
+package imagebuild
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// Scratch is the image without files.
+const Scratch = "scratch"
+
+const defaultPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+// API is the part of *client.Client that a build uses.
+type API interface {
+	Connection() (connect.HTTPClient, string, connect.ClientOption)
+	FollowLogs(context.Context, *skerryv1.FollowExecutionLogsRequest, func(*skerryv1.FollowExecutionLogsResponse) error) (*skerryv1.Execution, error)
+}
+
+// Builder runs the steps of one build, one at a time.
+type Builder struct {
+	API API
+	// Output gets the commands' untrusted output.
+	Output io.Writer
+	// Report gets a line about what a step waits for, or that it was cached.
+	Report func(string)
+	// Network is the policy of commands, and Runner their runner or pool. Empty uses the default.
+	Network, Runner string
+	// TimeoutS limits each step. 0 uses the runner's default.
+	TimeoutS uint32
+	// NoCache runs every step, and replaces its cached result.
+	NoCache bool
+	// Pull resolves a registry's tags again.
+	Pull bool
+
+	architecture string
+}
+
+func (b *Builder) images() skerryv1connect.ImageServiceClient {
+	return skerryv1connect.NewImageServiceClient(b.API.Connection())
+}
+
+// From begins a stage with a stored image, one from a registry, or Scratch.
+func (b *Builder) From(ctx context.Context, name string) (*Stage, error) {
+	image, err := b.base(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if image.HostSystem {
+		return nil, fmt.Errorf("%s is a snapshot of an instance without an image; start from an image that has a system", name)
+	}
+	b.architecture = cmp.Or(b.architecture, image.Architecture)
+	s := &Stage{builder: b, image: image, Config: proto.CloneOf(cmp.Or(image.Config, &skerryv1.ImageConfig{}))}
+	if !slices.ContainsFunc(s.Config.Env, func(pair string) bool { return strings.HasPrefix(pair, "PATH=") }) {
+		s.Config.Env = append(s.Config.Env, defaultPath)
+	}
+	return s, nil
+}
+
+func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error) {
+	if name == Scratch {
+		return b.scratch(ctx)
+	}
+	image, err := b.find(ctx, name)
+	if err != nil || image != nil && (!b.Pull || image.Agent != "" || name == image.Id) {
+		return image, err
+	}
+	b.Report("pulling " + name)
+	res, err := b.images().PullImage(ctx, connect.NewRequest(&skerryv1.PullImageRequest{Reference: name, Runner: b.Runner}))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg.Image, nil
+}
+
+// find returns a stored image, or nil.
+func (b *Builder) find(ctx context.Context, name string) (*skerryv1.Image, error) {
+	res, err := b.images().ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{Image: name}))
+	if connect.CodeOf(err) == connect.CodeNotFound || err == nil && len(res.Msg.Images) == 0 {
+		return nil, nil //nolint:nilnil // a miss is no error
+	} else if err != nil {
+		return nil, err
+	}
+	// A reference names one image per architecture.
+	near := slices.IndexFunc(res.Msg.Images, func(m *skerryv1.Image) bool {
+		return slices.Contains(m.Runners, b.Runner) || b.Runner == "" && m.Architecture == b.architecture
+	})
+	return res.Msg.Images[max(near, 0)], nil
+}
+
+// Architecture returns that of the build's first image, or else that of a runner.
+func (b *Builder) Architecture(ctx context.Context) (string, error) {
+	if b.architecture != "" {
+		return b.architecture, nil
+	}
+	res, err := skerryv1connect.NewRunnerServiceClient(b.API.Connection()).ListRunners(ctx, connect.NewRequest(&skerryv1.ListRunnersRequest{}))
+	if err != nil {
+		return "", err
+	}
+	for _, r := range res.Msg.Runners {
+		if r.State == skerryv1.RunnerUp && (b.Runner == "" || b.Runner == r.Name || b.Runner == r.Labels["pool"]) {
+			b.architecture = cmp.Or(b.architecture, r.Labels["arch"])
+		}
+	}
+	if b.architecture == "" {
+		return "", errors.New("the architecture is unknown, because no matching runner is up")
+	}
+	return b.architecture, nil
+}
+
+// scratch stores an image with one empty layer.
+func (b *Builder) scratch(ctx context.Context) (*skerryv1.Image, error) {
+	arch, err := b.Architecture(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name := instanceio.CachePrefix + "scratch-" + arch
+	if image, err := b.find(ctx, name); image != nil || err != nil {
+		return image, err
+	}
+	layer := string(make([]byte, 1024))
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	for _, file := range [][2]string{
+		{"manifest.json", `[{"Config":"config.json","Layers":["layer.tar"]}]`}, {"layer.tar", layer},
+		{"config.json", fmt.Sprintf(`{"os":"linux","architecture":%q,"rootfs":{"type":"layers","diff_ids":["sha256:%x"]}}`, arch, sha256.Sum256([]byte(layer)))},
+	} {
+		err = cmp.Or(err, writeEntry(w, &tar.Header{Name: file[0], Mode: 0o644, Size: int64(len(file[1]))}, strings.NewReader(file[1])))
+	}
+	if err := cmp.Or(err, w.Close()); err != nil {
+		return nil, err
+	}
+	res, err := instanceio.Send(ctx, b.images().UploadImage, &skerryv1.UploadImageRequest{Runner: b.Runner}, &archive,
+		func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
+	if err != nil {
+		return nil, err
+	}
+	return b.tag(ctx, &skerryv1.TagImageRequest{Image: res.Image.GetId(), Name: name, Cache: true})
+}
+
+func (b *Builder) tag(ctx context.Context, req *skerryv1.TagImageRequest) (*skerryv1.Image, error) {
+	res, err := b.images().TagImage(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg.Image, nil
+}
+
+func writeEntry(w *tar.Writer, h *tar.Header, content io.Reader) error {
+	err := w.WriteHeader(h)
+	if err == nil && h.Size > 0 {
+		_, err = io.CopyN(w, content, h.Size)
+	}
+	return err
+}

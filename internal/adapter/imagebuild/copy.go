@@ -1,0 +1,170 @@
+package imagebuild
+
+import (
+	"archive/tar"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/adapter/instanceio"
+)
+
+// Visitor gets an entry and its content.
+type Visitor func(*tar.Header, io.Reader) error
+
+// Source is a file, or the contents of a directory.
+type Source struct {
+	// Name is the name of a file, and empty for a directory.
+	Name string
+	// Walk visits the file, or the directory's entries with relative names, parents first.
+	// It may be called several times.
+	Walk func(Visitor) error
+}
+
+// Target is where and how sources are copied.
+type Target struct {
+	// Path may be relative to the working directory. Files go into it if it is a directory
+	// or ends with a slash.
+	Path string
+	// Owner is USER or USER:GROUP. Empty keeps the owners of the sources.
+	Owner string
+	// Mode replaces the mode of files and directories, unless it is nil.
+	Mode *uint32
+}
+
+// Copy copies sources into the stage. Their modification times do not affect the cache.
+func (s *Stage) Copy(ctx context.Context, sources []Source, to Target) error {
+	before, after := sha256.New(), sha256.New()
+	for _, source := range hashed(sources, before) {
+		if err := source.Walk(func(*tar.Header, io.Reader) error { return ctx.Err() }); err != nil {
+			return err
+		}
+	}
+	to = s.resolve(to)
+	return s.apply(ctx, step{inputs: []any{"copy", before.Sum(nil), to}, change: func(ctx context.Context, m machine) error {
+		err := m.copy(ctx, hashed(sources, after), to)
+		if err == nil && !slices.Equal(before.Sum(nil), after.Sum(nil)) {
+			err = errors.New("the files changed while they were copied; build again")
+		}
+		return err
+	}})
+}
+
+// hashed returns sources that describe themselves to sum as they are walked.
+func hashed(sources []Source, sum io.Writer) (out []Source) {
+	for _, source := range sources {
+		out = append(out, Source{source.Name, func(visit Visitor) error {
+			_, _ = fmt.Fprintf(sum, "source %q\n", source.Name)
+			return source.Walk(func(h *tar.Header, content io.Reader) error {
+				_, _ = fmt.Fprintf(sum, "%q %d %o %d %d %q %d\n", h.Name, h.Typeflag, h.Mode, h.Uid, h.Gid, h.Linkname, h.Size)
+				content = io.TeeReader(io.LimitReader(content, h.Size), sum)
+				if err := visit(h, content); err != nil {
+					return err
+				}
+				_, err := io.Copy(io.Discard, content)
+				return err
+			})
+		}})
+	}
+	return out
+}
+
+// resolve makes the path absolute. It ends with a slash if it must be a directory.
+func (s *Stage) resolve(to Target) Target {
+	base := to.Path[strings.LastIndexByte(to.Path, '/')+1:]
+	if to.Path = s.absolute(to.Path); base == "" || base == "." || base == ".." {
+		to.Path += "/"
+	}
+	return to
+}
+
+// CopyFrom copies the files of another stage that match the patterns.
+func (s *Stage) CopyFrom(ctx context.Context, from *Stage, patterns []string, to Target) error {
+	if err := from.flush(ctx); err != nil {
+		return err
+	}
+	to = s.resolve(to)
+	return s.apply(ctx, step{inputs: []any{"copy from", from.image.Id, patterns, to}, change: func(ctx context.Context, m machine) error {
+		return s.builder.inMachine(ctx, from.image.Id, "none", func(other machine) error {
+			sources, err := other.sources(ctx, patterns)
+			if err != nil {
+				return err
+			}
+			return m.copy(ctx, sources, to)
+		})
+	}})
+}
+
+func (m machine) copy(ctx context.Context, sources []Source, to Target) error {
+	o, err := m.owner(ctx, to.Owner)
+	if err != nil || len(sources) == 0 {
+		return err
+	}
+	there, err := m.Stat(ctx, path.Clean(to.Path))
+	if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+		return err
+	}
+	dir, name := path.Clean(to.Path), ""
+	if !strings.HasSuffix(to.Path, "/") && there.GetType() != instanceio.Directory && sources[0].Name != "" {
+		if dir, name = path.Dir(dir), path.Base(dir); len(sources) > 1 {
+			return fmt.Errorf("%s is not a directory; end it with / to copy several files", to.Path)
+		}
+	}
+	return m.unpack(ctx, func(w *tar.Writer) error {
+		err := o.addDirectory(w, dir)
+		for i := 0; err == nil && i < len(sources); i++ {
+			err = sources[i].Walk(func(h *tar.Header, content io.Reader) error { return writeEntry(w, to.entry(h, dir, name, o), content) })
+		}
+		return err
+	})
+}
+
+// entry places a source's entry in dir, under name if that is set.
+func (to Target) entry(h *tar.Header, dir, name string, o owner) *tar.Header {
+	if name == "" {
+		name = h.Name
+	}
+	out := &tar.Header{Typeflag: h.Typeflag, Name: path.Join(dir, path.Clean("/"+name)), Linkname: h.Linkname, Size: h.Size, Mode: h.Mode & 0o7777, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}
+	if h.Typeflag == tar.TypeLink {
+		out.Linkname = path.Join(dir, path.Clean("/"+h.Linkname))
+	}
+	if to.Owner != "" {
+		out.Uid, out.Gid = o.uid, o.gid
+	}
+	if to.Mode != nil {
+		out.Mode = int64(*to.Mode)
+	}
+	return out
+}
+
+// WalkArchive visits the files, directories and links of an uncompressed tar archive.
+func WalkArchive(r io.Reader, visit Visitor) error {
+	for archive := tar.NewReader(r); ; {
+		h, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			_, err = io.Copy(io.Discard, r) // a checksum or an error may follow
+			return err
+		}
+		if err != nil {
+			return err
+		}
+		switch h.Typeflag {
+		case tar.TypeReg, tar.TypeGNUSparse:
+			h.Typeflag = tar.TypeReg
+		case tar.TypeDir, tar.TypeSymlink, tar.TypeLink:
+			h.Size = 0
+		default:
+			continue
+		}
+		if err := visit(h, archive); err != nil {
+			return err
+		}
+	}
+}

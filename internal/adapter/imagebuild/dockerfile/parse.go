@@ -1,0 +1,122 @@
+// Package dockerfile parses a Dockerfile, reads its context, and passes its steps to an
+// imagebuild.Builder.
+package dockerfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/moby/buildkit/frontend/dockerfile/parser"
+)
+
+// File is a parsed Dockerfile. It can be built once.
+type File struct {
+	name   string
+	escape rune
+	// globals are the ARG instructions before the first FROM.
+	globals []*instructions.ArgCommand
+	stages  []instructions.Stage
+}
+
+// Parse refuses what cannot be built, with its line. name is for messages.
+func Parse(name string, text []byte) (*File, error) {
+	if !utf8.Valid(text) {
+		valid := 0
+		for line := range bytes.Lines(text) {
+			if valid++; !utf8.Valid(line) && !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) {
+				return nil, fmt.Errorf("%s:%d: the line is not UTF-8; save the file as UTF-8", name, valid)
+			}
+		}
+	}
+	tree, err := parser.Parse(bytes.NewReader(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))))
+	if at, ok := errors.AsType[*parser.LocationError](err); ok && len(at.Locations) > 0 {
+		return nil, lineError(name, at.Locations[0], err)
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	f := &File{name: name, escape: tree.EscapeToken}
+	for _, node := range tree.AST.Children {
+		if err := f.add(node); err != nil {
+			return nil, lineError(name, node.Location(), err)
+		}
+	}
+	if len(f.stages) == 0 {
+		return nil, fmt.Errorf("%s has no FROM instruction", name)
+	}
+	return f, nil
+}
+
+func lineError(file string, at []parser.Range, err error) error {
+	if len(at) == 0 || at[0].Start.Line == 0 {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	return fmt.Errorf("%s:%d: %w", file, at[0].Start.Line, err)
+}
+
+func (f *File) add(node *parser.Node) error {
+	parsed, err := instructions.ParseInstruction(node)
+	if err != nil {
+		return err
+	}
+	if stage, ok := parsed.(*instructions.Stage); ok {
+		if _, taken := instructions.HasStage(f.stages, stage.Name); taken && stage.Name != "" {
+			return fmt.Errorf("another stage is named %s; rename one", stage.Name)
+		}
+		f.stages = append(f.stages, *stage)
+		return nil
+	}
+	if arg, ok := parsed.(*instructions.ArgCommand); ok && len(f.stages) == 0 {
+		f.globals = append(f.globals, arg)
+		return nil
+	}
+	command, ok := parsed.(instructions.Command)
+	if !ok || len(f.stages) == 0 {
+		return errors.New("only ARG may come before the first FROM")
+	}
+	f.stages[len(f.stages)-1].AddCommand(command)
+	return unsupported(node, command)
+}
+
+// supportedFlags has the flags of the instructions that accept others in BuildKit.
+// --link only changes how layers are cached.
+var supportedFlags = map[string][]string{
+	"RUN":  {"--network"},
+	"COPY": {"--from", "--chown", "--chmod", "--link"},
+	"ADD":  {"--chown", "--chmod", "--link"},
+}
+
+func unsupported(node *parser.Node, command instructions.Command) error {
+	name := strings.ToUpper(node.Value)
+	for _, flag := range node.Flags {
+		flag, _, _ = strings.Cut(flag, "=")
+		if known, ok := supportedFlags[name]; ok && !slices.Contains(known, flag) {
+			return fmt.Errorf("%s %s is not supported; remove it, or build the image elsewhere and load it", name, flag)
+		}
+	}
+	switch c := command.(type) {
+	case *instructions.OnbuildCommand:
+		return errors.New("ONBUILD is not supported; put the instruction in the Dockerfiles that use this image")
+	case *instructions.RunCommand:
+		if instructions.GetNetwork(c) == instructions.NetworkHost {
+			return errors.New("RUN --network=host is not supported; remove it, and give the build a network policy")
+		}
+	case *instructions.AddCommand:
+		return checkLocal(c.SourcePaths)
+	}
+	return nil
+}
+
+func checkLocal(sources []string) error {
+	for _, source := range sources {
+		if remote, _ := regexp.MatchString(`^([a-z]+://|git@)`, source); remote {
+			return errors.New("ADD of a URL is not supported; download it in a RUN instruction")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package dockerfile
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/moby/buildkit/frontend/dockerfile/parser"
+
+	"skerry.internal/internal/adapter/imagebuild"
+)
+
+// stage applies the instructions of one stage.
+type stage struct {
+	*imagebuild.Stage
+	build *build
+	index int
+	shell []string
+	args  []string // NAME=VALUE
+	// hasCmd is set by a CMD of this stage, which ENTRYPOINT does not remove.
+	hasCmd bool
+}
+
+// apply ignores EXPOSE, VOLUME, HEALTHCHECK, STOPSIGNAL and MAINTAINER.
+func (s *stage) apply(ctx context.Context, command instructions.Command) (err error) {
+	if err := s.expand(command); err != nil {
+		return err
+	}
+	switch c := command.(type) {
+	case *instructions.RunCommand:
+		return s.Run(ctx, s.command(c))
+	case *instructions.CopyCommand:
+		return s.copy(ctx, c, false)
+	case *instructions.AddCommand:
+		if err := checkLocal(c.SourcePaths); err != nil {
+			return err
+		}
+		return s.copy(ctx, &instructions.CopyCommand{SourcesAndDest: c.SourcesAndDest, Chown: c.Chown, Chmod: c.Chmod}, true)
+	case *instructions.ArgCommand:
+		s.args, err = s.build.declare(c, s.args, s.Env)
+	default:
+		s.configure(command)
+	}
+	return err
+}
+
+func (s *stage) expand(command instructions.Command) error {
+	switch command.(type) {
+	case *instructions.ArgCommand, *instructions.RunCommand: // declare and the shell do it
+		return nil
+	}
+	if c, ok := command.(instructions.SupportsSingleWordExpansion); ok {
+		if err := c.Expand(s.build.expander(s.Env(s.args), false)); err != nil {
+			return err
+		}
+	}
+	if c, ok := command.(instructions.SupportsSingleWordExpansionRaw); ok {
+		return c.ExpandRaw(s.build.expander(s.Env(s.args), true))
+	}
+	return nil
+}
+
+func (s *stage) configure(command instructions.Command) {
+	switch c := command.(type) {
+	case *instructions.EnvCommand:
+		for _, pair := range c.Env {
+			s.SetEnv(pair.Key, pair.Value)
+		}
+	case *instructions.LabelCommand:
+		if s.Config.Labels == nil {
+			s.Config.Labels = map[string]string{}
+		}
+		for _, pair := range c.Labels {
+			s.Config.Labels[pair.Key] = pair.Value
+		}
+	case *instructions.WorkdirCommand:
+		s.Workdir(c.Path)
+	case *instructions.UserCommand:
+		s.Config.User = c.User
+	case *instructions.ShellCommand:
+		s.shell = c.Shell
+	case *instructions.CmdCommand:
+		s.Config.Cmd, s.hasCmd = s.argv(c.ShellDependantCmdLine), true
+	case *instructions.EntrypointCommand:
+		if s.Config.Entrypoint = s.argv(c.ShellDependantCmdLine); !s.hasCmd {
+			s.Config.Cmd = nil
+		}
+	}
+}
+
+func (s *stage) argv(line instructions.ShellDependantCmdLine) []string {
+	if !line.PrependShell {
+		return line.CmdLine
+	}
+	return append(slices.Clone(s.shell), strings.Join(line.CmdLine, " "))
+}
+
+// command translates RUN. A heredoc without a command is the script, and other heredocs
+// are left to the shell.
+func (s *stage) command(c *instructions.RunCommand) (out imagebuild.Command) {
+	text := strings.Join(c.CmdLine, " ")
+	alone := len(c.Files) > 0 && parser.MustParseHeredoc(text) != nil
+	for _, file := range c.Files {
+		text += "\n" + file.Data + file.Name
+	}
+	if alone {
+		if text = c.Files[0].Data; c.Files[0].Chomp {
+			text = parser.ChompHeredocContent(text)
+		}
+	}
+	switch first, _, _ := strings.Cut(text, "\n"); {
+	case !c.PrependShell:
+		out.Argv = c.CmdLine
+	case alone && strings.HasPrefix(first, "#!"):
+		program, argument, _ := strings.Cut(strings.TrimSpace(first[2:]), " ")
+		out.Argv = slices.DeleteFunc([]string{program, strings.TrimSpace(argument), imagebuild.ScriptPath}, func(arg string) bool { return arg == "" })
+		out.Script = text
+	default:
+		out = imagebuild.ShellCommand(s.shell, text)
+	}
+	out.Env, out.Offline = s.args, instructions.GetNetwork(c) == instructions.NetworkNone
+	return out
+}
+
+// copy unpacks the context's archives if add is set.
+func (s *stage) copy(ctx context.Context, c *instructions.CopyCommand, add bool) error {
+	to := imagebuild.Target{Path: c.DestPath, Owner: c.Chown}
+	if c.Chmod != "" {
+		mode, err := strconv.ParseUint(c.Chmod, 8, 12)
+		if to.Mode = new(uint32(mode)); err != nil {
+			return fmt.Errorf("--chmod: %q is not an octal mode, such as 755", c.Chmod)
+		}
+	}
+	if c.From != "" && len(c.SourcePaths) > 0 {
+		if err := s.copyFrom(ctx, c, to); err != nil || len(c.SourceContents) == 0 {
+			return err
+		}
+		c.SourcePaths = nil
+	}
+	sources, err := s.build.Context.sources(c.SourcePaths, add)
+	if err != nil {
+		return err
+	}
+	for _, file := range c.SourceContents {
+		sources = append(sources, imagebuild.Source{Name: cmp.Or(file.Path, "heredoc"), Walk: func(visit imagebuild.Visitor) error {
+			return visit(&tar.Header{Typeflag: tar.TypeReg, Name: file.Path, Mode: 0o644, Size: int64(len(file.Data)), ModTime: time.Now()}, strings.NewReader(file.Data))
+		}})
+	}
+	return s.Copy(ctx, sources, to)
+}
+
+func (s *stage) copyFrom(ctx context.Context, c *instructions.CopyCommand, to imagebuild.Target) error {
+	if strings.Contains(c.From, "$") {
+		return fmt.Errorf("--from cannot have variables; add a stage with FROM %s and name that", c.From)
+	}
+	from, err := s.build.earlier(ctx, s.index, c.From)
+	if from == nil && err == nil {
+		from = &stage{}
+		from.Stage, err = s.build.builder.From(ctx, c.From)
+	}
+	if err != nil {
+		return err
+	}
+	return s.CopyFrom(ctx, from.Stage, c.SourcePaths, to)
+}

@@ -1,0 +1,90 @@
+package imagebuild
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// ScriptPath is where a command finds its Script. Snapshots do not include it.
+const ScriptPath = "/dev/shm/.skerry-step"
+
+// maxArgument is the API's limit.
+const maxArgument = 16 << 10
+
+// Command is a step that runs a program in the working directory.
+type Command struct {
+	Argv []string
+	// Script is written to ScriptPath, unless it is empty.
+	Script string
+	// Env has NAME=VALUE pairs for this step only. The stage's variables take precedence.
+	Env []string
+	// User replaces the stage's, unless it is empty.
+	User string
+	// Offline withholds the network.
+	Offline bool
+}
+
+// ShellCommand returns the command that passes text to a shell, such as sh -c.
+func ShellCommand(shell []string, text string) Command {
+	if len(text) > maxArgument {
+		return Command{Argv: append(slices.Clone(shell), ". "+ScriptPath), Script: text}
+	}
+	return Command{Argv: append(slices.Clone(shell), text)}
+}
+
+// Run runs a command, and fails unless it exits with 0.
+func (s *Stage) Run(ctx context.Context, c Command) error {
+	if len(c.Argv) == 0 {
+		return errors.New("the command is empty")
+	}
+	options := &skerryv1.RunOptions{User: cmp.Or(c.User, s.Config.User), Cwd: s.absolute("."), TimeoutS: s.builder.TimeoutS, WaitMs: new(uint32(0))}
+	t := step{inputs: []any{"run", c.Argv, c.Script, c.Offline, options.User, options.Cwd}, env: s.Env(c.Env)}
+	if c.Offline {
+		t.network = skerryv1.NetworkNone
+	}
+	t.change = func(ctx context.Context, m machine) error {
+		if c.Script != "" {
+			if _, err := m.Write(ctx, &skerryv1.WriteInstanceFileRequest{Path: ScriptPath}, strings.NewReader(c.Script)); err != nil {
+				return err
+			}
+		}
+		options.Instance = m.Instance
+		return s.builder.run(ctx, &skerryv1.RunCommandRequest{Program: c.Argv[0], Args: c.Argv[1:], Options: options})
+	}
+	return s.apply(ctx, t)
+}
+
+func (b *Builder) run(ctx context.Context, req *skerryv1.RunCommandRequest) error {
+	res, err := skerryv1connect.NewExecutionServiceClient(b.API.Connection()).RunCommand(ctx, connect.NewRequest(req))
+	if err != nil {
+		return err
+	}
+	e, err := b.API.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: res.Msg.Execution.GetId()}, func(page *skerryv1.FollowExecutionLogsResponse) error {
+		if page.DroppedBytes > 0 {
+			b.Report(fmt.Sprintf("%d bytes of output are no longer kept", page.DroppedBytes))
+		}
+		for _, r := range page.Records {
+			if _, err := b.Output.Write(r.Data); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil || e.GetState() == skerryv1.StateCompleted {
+		return err
+	}
+	v := e.GetVerdict()
+	if v.GetKind() == skerryv1.VerdictExited {
+		return fmt.Errorf("the command exited with code %d (execution %s)", v.GetExitCode(), e.Id)
+	}
+	return fmt.Errorf("the command ended as %s (execution %s)", strings.TrimSuffix(v.GetKind()+": "+cmp.Or(v.GetDetail(), v.GetSignal()), ": "), e.GetId())
+}

@@ -1,0 +1,161 @@
+package imagebuild
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Stage is an image under construction.
+type Stage struct {
+	// Config applies to later steps and to the result. Callers set its fields.
+	Config *skerryv1.ImageConfig
+
+	builder *Builder
+	image   *skerryv1.Image // has the files so far
+	// missing are working directories that the next snapshot must have.
+	missing []directory
+}
+
+type directory struct{ Path, User string }
+
+// Clone returns a stage that continues independently.
+func (s *Stage) Clone() *Stage {
+	return &Stage{Config: proto.CloneOf(s.Config), builder: s.builder, image: s.image, missing: slices.Clone(s.missing)}
+}
+
+// Architecture returns that of the stage's base image.
+func (s *Stage) Architecture() string { return s.image.Architecture }
+
+// SetEnv sets a variable of later steps and of the image.
+func (s *Stage) SetEnv(name, value string) { s.Config.Env = WithVariable(s.Config.Env, name, value) }
+
+// WithVariable returns a copy of a list of NAME=VALUE pairs with one of them set.
+func WithVariable(env []string, name, value string) []string {
+	env = slices.Clone(env)
+	if i := slices.IndexFunc(env, func(pair string) bool { return strings.HasPrefix(pair, name+"=") }); i >= 0 {
+		env[i] = name + "=" + value
+		return env
+	}
+	return append(env, name+"="+value)
+}
+
+// Env returns the variables of a command: the image's, and those of defaults that it lacks.
+func (s *Stage) Env(defaults []string) []string {
+	for _, pair := range s.Config.Env {
+		name, value, _ := strings.Cut(pair, "=")
+		defaults = WithVariable(defaults, name, value)
+	}
+	return defaults
+}
+
+// Workdir changes the working directory. If it is missing, it is created for the current user.
+func (s *Stage) Workdir(dir string) {
+	s.Config.Workdir = s.absolute(dir)
+	s.missing = append(s.missing, directory{s.Config.Workdir, s.Config.User})
+}
+
+func (s *Stage) absolute(name string) string {
+	if path.IsAbs(name) {
+		return path.Clean(name)
+	}
+	return path.Join("/", s.Config.Workdir, name)
+}
+
+// Commit stores the stage with its configuration, under each of the names.
+func (s *Stage) Commit(ctx context.Context, names []string) (*skerryv1.Image, error) {
+	if err := s.flush(ctx); err != nil {
+		return nil, err
+	}
+	var first string
+	if len(names) > 0 {
+		first, names = names[0], names[1:]
+	}
+	image, err := s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: s.image.Id, Name: first, Config: s.Config})
+	for i := 0; err == nil && i < len(names); i++ {
+		image, err = s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: names[i]})
+	}
+	return image, err
+}
+
+// flush creates the missing directories.
+func (s *Stage) flush(ctx context.Context) error {
+	if len(s.missing) == 0 {
+		return nil
+	}
+	return s.apply(ctx, step{change: func(context.Context, machine) error { return nil }})
+}
+
+// step changes files.
+type step struct {
+	// inputs has all that the result depends on, besides the files so far.
+	inputs any
+	// env is set for a command, which also gets the network.
+	env     []string
+	network string
+	change  func(context.Context, machine) error
+}
+
+func cacheName(inputs ...any) string {
+	text, _ := json.Marshal(inputs) // they are strings, numbers and lists
+	return fmt.Sprintf("%s%.20x", instanceio.CachePrefix, sha256.Sum256(text))
+}
+
+// apply advances the stage by a step's cached or new result.
+func (s *Stage) apply(ctx context.Context, t step) (err error) {
+	b, name := s.builder, cacheName(s.image.Id, s.missing, t.env, t.inputs)
+	var image *skerryv1.Image
+	if !b.NoCache {
+		image, err = b.find(ctx, name)
+	}
+	if image != nil && t.inputs != nil {
+		b.Report("cached")
+	} else if image == nil && err == nil {
+		if image, err = s.execute(ctx, t); err == nil {
+			image, err = b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: name, Cache: true})
+		}
+	}
+	if err == nil {
+		s.image, s.missing = image, nil
+	}
+	return err
+}
+
+// execute runs a step and returns its snapshot.
+func (s *Stage) execute(ctx context.Context, t step) (snapshot *skerryv1.Image, err error) {
+	b, from := s.builder, s.image
+	if t.env != nil && !slices.Equal(t.env, from.GetConfig().GetEnv()) { // a command's own variables have limits that an image's lack
+		req := &skerryv1.TagImageRequest{Image: from.Id, Name: cacheName(from.Id, t.env), Config: &skerryv1.ImageConfig{Env: t.env}, Cache: true}
+		if from, err = b.tag(ctx, req); err != nil {
+			return nil, err
+		}
+	}
+	if t.env == nil {
+		t.network = skerryv1.NetworkNone
+	}
+	err = b.inMachine(ctx, from.Id, cmp.Or(t.network, b.Network), func(m machine) error {
+		if err := m.makeDirectories(ctx, s.missing); err != nil {
+			return err
+		}
+		if err := t.change(ctx, m); err != nil {
+			return err
+		}
+		res, err := b.instances().SnapshotInstance(ctx, connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: m.Instance, Config: s.Config}))
+		if err == nil {
+			snapshot = res.Msg.Image
+		}
+		return err
+	})
+	return snapshot, err
+}
