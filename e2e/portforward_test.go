@@ -22,9 +22,9 @@ import (
 )
 
 // forwardTo runs skerry port-forward and gives the local address.
-func (d *dev) forwardTo(id, ports string) (address string, cmd *exec.Cmd, said *lines) {
+func (d *dev) forwardTo(id, ports string, flags ...string) (address string, cmd *exec.Cmd, said *lines) {
 	d.t.Helper()
-	cmd = exec.Command(filepath.Join(binDir, "skerry"), "port-forward", id, ports)
+	cmd = exec.Command(filepath.Join(binDir, "skerry"), append([]string{"port-forward", id, ports}, flags...)...)
 	cmd.Env = d.env()
 	stderr, err := cmd.StderrPipe()
 	if err != nil {

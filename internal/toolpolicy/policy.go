@@ -64,6 +64,12 @@ func (c Chain) LimitsCommands() bool {
 	return slices.ContainsFunc(c, func(p *skerryv1.ToolPolicy) bool { return len(p.AllowedCommands) > 0 })
 }
 
+// RunsAnyCommand reports whether nothing restricts run_shell.
+func (c Chain) RunsAnyCommand() bool {
+	const shell = "run_shell"
+	return !c.LimitsCommands() && c.Allows(shell, "") && !c.NeedsApproval(shell, "") && len(c.Parameters(shell)) == 0
+}
+
 // CheckCommand refuses an argument vector that a policy does not list.
 func (c Chain) CheckCommand(argv []string) error {
 	for _, p := range c {

@@ -105,9 +105,7 @@ func shapesInstance(rule rules.Rule) bool {
 
 // RunsAnyCommand reports whether nothing limits the commands of the token.
 func (id Identity) RunsAnyCommand() bool {
-	const shell = "run_shell"
-	p := id.Policy
-	return id.May(skerryv1.PermissionShell) && !p.LimitsCommands() && p.Allows(shell, "") && !p.NeedsApproval(shell, "") && len(p.Parameters(shell)) == 0
+	return id.May(skerryv1.PermissionShell) && id.Policy.RunsAnyCommand()
 }
 
 // CheckCommand applies the caller's allowed commands.

@@ -114,8 +114,8 @@ func (b *Builder) Architecture(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, r := range res.Msg.Runners {
-		if r.State == skerryv1.RunnerUp && (b.Runner == "" || b.Runner == r.Name || b.Runner == r.Labels["pool"]) {
-			b.architecture = cmp.Or(b.architecture, r.Labels["arch"])
+		if r.State == skerryv1.RunnerUp && (b.Runner == "" || b.Runner == r.Name || b.Runner == r.Pool) {
+			b.architecture = cmp.Or(b.architecture, r.GetInstances().GetArchitecture())
 		}
 	}
 	if b.architecture == "" {

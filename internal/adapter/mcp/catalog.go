@@ -103,8 +103,10 @@ func (c catalog) handle(ctx context.Context, method string, req sdk.Request, nex
 
 // withDefault looks up the agent's default instance. If that fails, so do its calls.
 func (c catalog) withDefault(ctx context.Context) catalog {
-	id, _ := c.clients.defaultInstance(ctx)
-	c.inInstance = id != ""
+	if c.usesInstances() && (c.serves != nil || !c.policy().ToolsOnly()) {
+		id, _ := c.clients.defaultInstance(ctx)
+		c.inInstance = id != ""
+	}
 	return c
 }
 

@@ -21,8 +21,10 @@ import (
 
 // allows also hides the code tools of a token with allowed commands. The API refuses their calls.
 func (c catalog) allows(t tool) bool {
-	return c.policy().Allows(t.name, t.like) && (!c.policy().LimitsCommands() || !slices.Contains(toolpolicy.CodeTools, t.name) && t.toolset != instanceToolset) &&
-		(t.toolset != instanceToolset || t.effect == readOnly || c.allowsInstances(tool{name: "run_shell"}))
+	if t.toolset == instanceToolset && !c.usesInstances() {
+		return false
+	}
+	return c.policy().Allows(t.name, t.like) && (!c.policy().LimitsCommands() || !slices.Contains(toolpolicy.CodeTools, t.name))
 }
 
 // fixed returns the parameters that the token's policy sets. Of the two names of
@@ -163,7 +165,7 @@ func CheckPolicy(p *skerryv1.ToolPolicy) error {
 		takes := func(p param) bool {
 			return foldName(p.name) == foldName(parameter) && p.set(reflect.New(p.Type).Elem(), p.canonical([]byte(strings.TrimSpace(value)))) == nil
 		}
-		if !json.Valid([]byte(value)) || !slices.ContainsFunc(all, func(t tool) bool { return t.name == name && slices.ContainsFunc(paramsWithPlace(t), takes) }) {
+		if !json.Valid([]byte(value)) || !slices.ContainsFunc(all, func(t tool) bool { return t.name == name && slices.ContainsFunc(t.handler.params(), takes) }) {
 			return problem.Invalid("policy.parameters", remedy, "%.64q is not a TOOL.PARAMETER that takes the JSON value %.64s", key, value)
 		}
 	}

@@ -20,7 +20,7 @@ const (
 )
 
 var instanceTools = []tool{{
-	name: "instance_start", title: "Start an instance", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: destructive, like: "run_shell",
+	name: "instance_start", title: "Start an instance", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: destructive,
 	description: "Start an instance: a long-lived machine, made from a container image, with its own writable files, users, processes and localhost. " +
 		"Pass its ID as instance to run_shell and the file tools, or once to agent_defaults.",
 	handler: typed(startInstance),
@@ -29,7 +29,7 @@ var instanceTools = []tool{{
 	description: "List your instances, newest first, or show one after waiting up to 30 seconds for its start.",
 	handler:     typed(listInstances),
 }, {
-	name: "instance_change", title: "Change an instance", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: destructive, like: "run_shell",
+	name: "instance_change", title: "Change an instance", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: destructive,
 	description: "renew sets an instance's timeout. pause suspends its processes, and stop ends them; resume continues after either, with its files. " +
 		"snapshot stores its files as an image. fork starts copies with its files but not its processes. delete removes it.",
 	handler: typed(changeInstance),

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
 	"reflect"
-	"slices"
 	"strings"
 	"sync"
 
@@ -32,14 +30,6 @@ const noInstance = "none"
 var placeParams = sync.OnceValue(func() []param { return paramsOf(reflect.TypeFor[place]()) })
 
 func placeable(name string) bool { return inInstance[name] != "" }
-
-// paramsWithPlace returns all parameters that a call of t may have.
-func paramsWithPlace(t tool) []param {
-	if !placeable(t.name) {
-		return t.handler.params()
-	}
-	return slices.Concat(t.handler.params(), placeParams())
-}
 
 type placeKey struct{}
 
@@ -69,8 +59,8 @@ type placedCall struct {
 	rest, all json.RawMessage
 }
 
-// locate takes the place out of a call's arguments, and applies the agent's default.
-func locate(ctx context.Context, c Clients, raw json.RawMessage) (call placedCall, err error) {
+// locate takes the place out of a call's arguments, and may apply the agent's default.
+func locate(ctx context.Context, c Clients, raw json.RawMessage, useDefault bool) (call placedCall, err error) {
 	call.rest, call.all = raw, raw
 	given, own := map[string]json.RawMessage{}, map[string]json.RawMessage{}
 	if len(raw) > 0 && json.Unmarshal(raw, &given) != nil || given == nil {
@@ -88,7 +78,10 @@ func locate(ctx context.Context, c Clients, raw json.RawMessage) (call placedCal
 			return call, err
 		}
 	}
-	if call.byDefault = call.Instance == "" || call.Instance == defaultChoice; call.byDefault {
+	if call.Instance == defaultChoice {
+		call.Instance = ""
+	}
+	if call.byDefault = call.Instance == "" && useDefault; call.byDefault {
 		if call.Instance, err = c.defaultInstance(ctx); err != nil {
 			return call, err
 		}
@@ -113,17 +106,16 @@ func encodeArguments(given map[string]json.RawMessage) json.RawMessage {
 	return raw
 }
 
-// runPlaced runs a placeable tool. In an instance, each has the power of run_shell: it can
-// replace any program, and no path is protected.
+// runPlaced runs a placeable tool.
 func (c catalog) runPlaced(ctx context.Context, clients Clients, t tool, raw json.RawMessage) (*result, error) {
-	call, err := locate(ctx, clients, raw)
+	call, err := locate(ctx, clients, raw, c.usesInstances())
 	if err != nil {
 		return nil, err
 	}
-	if call.Instance != "" && !c.allowsInstances(t) {
+	if call.Instance != "" && !c.allowsInInstance(t.name) {
 		return nil, origin.Refused(ctx, toolpolicy.Denied("work in the workspace: pass \"none\" as the instance", t.name+" in an instance"))
 	}
-	if p := c.policy(); p.NeedsApproval(t.name, t.like) || call.Instance != "" && p.NeedsApproval("run_shell", "") {
+	if c.policy().NeedsApproval(t.name, t.like) {
 		if err := approved(ctx, clients, t, call.rest, call.all); err != nil {
 			return nil, err
 		}
@@ -140,23 +132,15 @@ func (c catalog) runPlaced(ctx context.Context, clients Clients, t tool, raw jso
 	return r, err
 }
 
-// allowsInstances refuses a token whose fixed parameters were meant for the workspace.
-func (c catalog) allowsInstances(t tool) bool {
-	p := c.policy()
-	for _, name := range []string{t.name, "run_shell"} {
-		fixed := slices.Collect(maps.Keys(p.Parameters(name)))
-		if slices.ContainsFunc(fixed, func(key string) bool {
-			return !isPlaceParam(key) && !strings.HasPrefix(key, "timeout") && key != "wait_ms"
-		}) {
-			return false
-		}
-		if name != t.name && slices.ContainsFunc(fixed, func(key string) bool {
-			return isPlaceParam(key) && string(p.Parameters(name)[key]) != string(p.Parameters(t.name)[key])
-		}) {
-			return false
-		}
-	}
-	return p.Allows("run_shell", "") && !p.LimitsCommands()
+// usesInstances reports whether the token may work in instances. That has the power of
+// run_shell: any program can be replaced, and no path is protected.
+func (c catalog) usesInstances() bool {
+	return c.policy().RunsAnyCommand() && c.offers(tool{permission: skerryv1.PermissionShell})
+}
+
+// allowsInInstance also refuses a tool with fixed parameters, which were meant for the workspace.
+func (c catalog) allowsInInstance(name string) bool {
+	return c.usesInstances() && len(c.policy().Parameters(name)) == 0
 }
 
 // unusableDefault returns an error if the agent's default instance does not run.

@@ -48,7 +48,7 @@ func (c catalog) describePlace(d *sdk.Tool, choice bool) *sdk.Tool {
 	if d.Name == "agent_defaults" && !choice && !c.inInstance {
 		d.InputSchema = without(schema, "instance")
 	}
-	if !placeable(d.Name) || !choice && !c.inInstance || !c.allowsInstances(tool{name: d.Name}) {
+	if !placeable(d.Name) || !choice && !c.inInstance || !c.allowsInInstance(d.Name) {
 		return d
 	}
 	schema = schema.CloneSchemas()

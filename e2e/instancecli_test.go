@@ -1,0 +1,123 @@
+package e2e
+
+import (
+	"io"
+	"net/http"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"skerry.internal/internal/imagetest"
+)
+
+// imageUser is an agent at a shell, in a directory of its own. It has the image busybox:1.
+type imageUser struct {
+	*dev
+	t          *testing.T
+	token, dir string
+}
+
+func newImageUser(t *testing.T) imageUser {
+	t.Helper()
+	u := imageUser{dev: sharedDev(t), t: t, dir: t.TempDir()}
+	_, u.token = u.agent("ann")
+	u.shell("skerry image load --name busybox:1 " + imagetest.Busybox(t).ArchiveFile(t, ""))
+	t.Cleanup(func() { u.shell(`skerry instance list | awk 'NR > 1 { print $1 }' | xargs -r skerry instance delete`) })
+	return u
+}
+
+// shell runs a script that must succeed, and returns its standard output. In it, "fails COMMAND"
+// prints the exit code and the last line of a command that must fail.
+func (u imageUser) shell(script string) string {
+	u.t.Helper()
+	const fails = `fails() { local out; if out=$("$@" 2>&1); then return 1; else echo "$? ${out##*$'\n'}"; fi; }` + "\n"
+	cmd := exec.Command("bash", "-euo", "pipefail", "-c", "PATH="+binDir+":$PATH; umask 022\n"+fails+script)
+	var stderr strings.Builder
+	cmd.Dir, cmd.Stderr, cmd.Env = u.dir, &stderr, append(u.env(), "SKERRY_ENDPOINT="+u.ready.Endpoint, "SKERRY_TOKEN="+u.token)
+	out, err := cmd.Output()
+	if err != nil {
+		u.t.Fatalf("%s\n%v\n%s%s", script, err, out, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// expect runs a script whose output must have the parts, in order.
+func (u imageUser) expect(script string, parts ...string) {
+	u.t.Helper()
+	out := u.shell(script)
+	wantParts(u.t, script, out+"\n", parts...)
+}
+
+func wantParts(t *testing.T, what, text string, parts ...string) {
+	t.Helper()
+	for rest, found := text, true; len(parts) > 0; parts = parts[1:] {
+		if _, rest, found = strings.Cut(rest, parts[0]); !found {
+			t.Errorf("%s\nhas no %q in its place:\n%s", what, parts[0], text)
+			return
+		}
+	}
+}
+
+func TestInstanceCommands(t *testing.T) {
+	t.Parallel()
+	u := newImageUser(t)
+	u.expect(`id=$(skerry instance start --image busybox:1 --label run=a,b --env A=1 --timeout 10m)
+		skerry sh --instance $id --user app --cwd /etc 'echo $A $IMAGE $PWD $HOME; echo kept > /tmp/f'
+		skerry exec status $(skerry run --background --instance $id --user app true) | tr -s ' '
+		for change in 'renew --timeout 20m' pause resume; do skerry instance $change $id; done
+		skerry instance stop $id --reason lunch
+		skerry instance show $id | tr -s ' '
+		skerry instance resume $id
+		for fork in $(skerry instance fork $id --count 2 --label copy=1); do skerry run --instance $fork cat /tmp/f; done
+		skerry instance snapshot $id --name saved:1
+		skerry image tag saved:1 saved:2; skerry image delete saved:1; skerry image list saved:2
+		skerry instance delete --label copy=1 | wc -l
+		fails skerry instance delete in_wrong $id
+		skerry instance list --label run=a,b | wc -l`,
+		"1 busybox /etc /home/app\n", "\ninstance in_", "\nuser app\n", "is running", "is paused", "is running", "stopped in_", "state stopped", "lunch", "labels run=a,b\n",
+		"is running", "kept\nkept\nsha256:", "deleted saved:1", " saved:2 ", "\n2\n125 skerry: in_wrong", "\n1\n")
+	u.expect(`fails skerry instance start --image absent:1; fails skerry instance delete`, "125 skerry: ", "absent", "125 skerry: give either IDs or --label")
+}
+
+func TestInstanceCopy(t *testing.T) {
+	t.Parallel()
+	newImageUser(t).expect(`id=$(skerry instance start --image busybox:1)
+		mkdir -p src/empty; head -c 1200000 /dev/urandom > src/big; chmod 755 src/big; ln -s /etc/passwd src/link; : > src/zero
+		skerry instance cp src $id:/srv/app; skerry instance cp src $id:/srv/app; skerry instance cp src/big src/zero $id:/two/
+		echo piped | skerry instance cp --user app - $id:/home/app/f
+		skerry instance ls $id:/srv/app | awk '{ print $1, $2, $7 }'
+		skerry instance cp $id:/srv/app/src copy; diff -r --no-dereference src copy
+		skerry instance cp $id:/two/. copy; skerry instance cp $id:/two/big $id:/two/zero more/; cmp src/big more/big; stat -c %a more/big
+		skerry instance cp $id:/home/app/f -
+		fails skerry instance cp $id:/absent more/big; cmp src/big more/big
+		fails skerry instance cp src copy`,
+		"file 0755 big\ndirectory 0755 empty\nsymlink 0777 link\ndirectory 0755 src\nfile 0644 zero\n755\npiped\n125 ", "NOT_FOUND", "125 skerry: either")
+}
+
+func TestInstanceTerminalAndPort(t *testing.T) {
+	t.Parallel()
+	u := newImageUser(t)
+	id := u.shell("skerry instance start --image busybox:1")
+	as := []string{"--endpoint", u.ready.Endpoint, "--token", u.token}
+	c := u.newConsole(append(as, "sh", "-it", "--instance", id)...)
+	c.await("#")
+	c.write("stty size; httpd -p 8080 -h /etc; exit 3\n")
+	c.await("30 100")
+	if code := c.end(); code != 3 {
+		t.Errorf("exit code %d: %s", code, c.text())
+	}
+	address, forward, said := u.forwardTo(id, "0:8080", as...)
+	res, err := http.Get("http://" + address + "/os-release")
+	if err != nil {
+		t.Fatal(err, said.text())
+	}
+	defer res.Body.Close()
+	if body, _ := io.ReadAll(res.Body); string(body) != "ID=imagetest\n" {
+		t.Errorf("got %q", body)
+	}
+	u.shell("skerry instance stop " + id)
+	u.eventually("forwarding ends", func() bool { return strings.Contains(said.text(), "instance "+id+" has ended") })
+	if err := forward.Wait(); err != nil {
+		t.Error(err)
+	}
+}
