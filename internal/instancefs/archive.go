@@ -122,16 +122,34 @@ func below(dir, name string) (string, error) {
 func unpackEntry(dir string, h *tar.Header, content io.Reader) error {
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeGNUSparse:
-		if err := replace(h.Name, content, uint32(h.Mode&0o7777), nil); err != nil {
+		if err := replace(h.Name, content, uint32(h.Mode&0o7777), ownerOf(h)); err != nil {
 			return err
 		}
 		return os.Chtimes(h.Name, time.Time{}, h.ModTime)
 	case tar.TypeDir:
-		return os.MkdirAll(h.Name, 0o755)
-	case tar.TypeSymlink, tar.TypeLink:
+		return chown(h, os.MkdirAll(h.Name, 0o755))
+	case tar.TypeSymlink:
+		return chown(h, unpackLink(dir, h))
+	case tar.TypeLink:
 		return unpackLink(dir, h)
 	}
 	return nil // devices, FIFOs and the comments of git archive
+}
+
+// ownerOf returns the owner that an entry keeps, or nil. As with tar, only root keeps owners.
+func ownerOf(h *tar.Header) *syscall.Stat_t {
+	if os.Geteuid() != 0 || h.Uid == 0 && h.Gid == 0 {
+		return nil
+	}
+	return &syscall.Stat_t{Uid: uint32(h.Uid), Gid: uint32(h.Gid)}
+}
+
+// chown gives an entry its owner, unless making it failed. An id outside the instance's range stays root.
+func chown(h *tar.Header, made error) error {
+	if made == nil && ownerOf(h) != nil {
+		_ = os.Lchown(h.Name, h.Uid, h.Gid)
+	}
+	return made
 }
 
 func unpackLink(dir string, h *tar.Header) (err error) {

@@ -152,7 +152,7 @@ func unusableDefault(ctx context.Context, c Clients, id string) error {
 		return problem.New(connect.CodeNotFound, problem.NotFound, "start another with instance_start and pass its ID to agent_defaults, or "+leave,
 			"your default instance %s and its files no longer exist", id)
 	case in.GetState() == skerryv1.InstanceStopped, in.GetState() == skerryv1.InstancePaused:
-		return problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "continue with its files: call instance_change with operation resume, or "+leave,
+		return problem.New(connect.CodeFailedPrecondition, problem.InstanceNotRunning, "continue with its files: call instance_change with operation resume, or "+leave,
 			"your default instance %s is %s", id, strings.TrimSuffix(in.State+": "+clipText(in.Detail, 200), ": "))
 	}
 	return nil

@@ -166,7 +166,7 @@ class AsyncInstance:
         """Waits while the instance is starting, and raises if it has stopped or failed."""
         self.record = await self._client.wait(self.record)
         if self.record.state in ("stopped", "failed"):
-            raise SkerryError(f"instance {self.id} {self.record.state}: {self.record.detail}", reason="EXECUTION_NOT_RUNNING", code="failed_precondition")
+            raise SkerryError(f"instance {self.id} {self.record.state}: {self.record.detail}", reason="INSTANCE_NOT_RUNNING", code="failed_precondition")
 
     async def renew(self, timeout: float) -> None:
         """Makes the instance stop this long from now."""
