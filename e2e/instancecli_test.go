@@ -45,10 +45,10 @@ func (u imageUser) shell(script string) string {
 func (u imageUser) expect(script string, parts ...string) {
 	u.t.Helper()
 	out := u.shell(script)
-	wantParts(u.t, script, out+"\n", parts...)
+	wantInOrder(u.t, script, out+"\n", parts...)
 }
 
-func wantParts(t *testing.T, what, text string, parts ...string) {
+func wantInOrder(t *testing.T, what, text string, parts ...string) {
 	t.Helper()
 	for rest, found := text, true; len(parts) > 0; parts = parts[1:] {
 		if _, rest, found = strings.Cut(rest, parts[0]); !found {

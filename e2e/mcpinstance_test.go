@@ -8,15 +8,15 @@ import (
 	"skerry.internal/proto/problem"
 )
 
-// says calls a tool with JSON arguments. Its text, also that of an error, must have the parts.
-func (s mcpSession) says(name, arguments string, parts ...string) {
+// answers calls a tool with JSON arguments. Its text, also that of an error, must have the parts.
+func (s mcpSession) answers(name, arguments string, parts ...string) {
 	s.t.Helper()
 	var args map[string]any
 	if err := json.Unmarshal([]byte(arguments), &args); err != nil {
 		s.t.Fatal(err)
 	}
 	text, _, _ := s.tool(name, args)
-	wantParts(s.t, name+" "+arguments, text, parts...)
+	wantInOrder(s.t, name+" "+arguments, text, parts...)
 }
 
 func (s mcpSession) declared(name string) string {
@@ -67,18 +67,18 @@ func TestMCPDefaultInstance(t *testing.T) {
 			{"run_shell", `{"command":"pwd","instance":"none"}`, "\n/workspace\n"},
 		} {
 			step = strings.Split(strings.ReplaceAll(strings.Join(step, "\x00"), "DIR", dir), "\x00")
-			s.says(step[0], step[1], step[2:]...)
+			s.answers(step[0], step[1], step[2:]...)
 		}
 	}
 	s := u.mcpHTTP(t, u.token)
 	_, child := s.good("fork_agent", map[string]any{"name": "child" + u.suffix})
-	u.mcpHTTP(t, child["secret"].(string)).says("run_shell", `{"command":"pwd"}`, "\n/workspace\n")
+	u.mcpHTTP(t, child["secret"].(string)).answers("run_shell", `{"command":"pwd"}`, "\n/workspace\n")
 	u.expect("skerry sh pwd; skerry instance stop "+id, "/workspace\n")
-	s.says("read_file", `{"path":"/etc/passwd"}`, "default instance "+id+" is stopped", "instance_change with operation resume", "agent_defaults")
+	s.answers("read_file", `{"path":"/etc/passwd"}`, "default instance "+id+" is stopped", "instance_change with operation resume", "agent_defaults")
 	u.shell("skerry instance delete " + id)
-	s.says("run_shell", `{"command":"pwd"}`, "no longer exist", "instance_start", "unset")
+	s.answers("run_shell", `{"command":"pwd"}`, "no longer exist", "instance_start", "unset")
 	s.good("agent_defaults", map[string]any{"unset": []string{"instance"}})
-	s.says("run_shell", `{"command":"pwd"}`, "\n/workspace\n")
+	s.answers("run_shell", `{"command":"pwd"}`, "\n/workspace\n")
 }
 
 func TestMCPInstanceToolset(t *testing.T) {
@@ -88,17 +88,17 @@ func TestMCPInstanceToolset(t *testing.T) {
 	if text := plain.declared("instance_start") + plain.declared("run_shell") + plain.declared("agent_defaults"); strings.Contains(text, "instance") {
 		t.Errorf("without the toolset: %s", text)
 	}
-	wantParts(t, "read_file", s.declared("read_file"), `"instance":`, `"user":`)
-	s.says("image_list", `{}`, "busybox:1")
+	wantInOrder(t, "read_file", s.declared("read_file"), `"instance":`, `"user":`)
+	s.answers("image_list", `{}`, "busybox:1")
 	_, out := s.good("instance_start", map[string]any{"image": "busybox:1", "labels": []string{"a=b"}})
 	in := `{"instance":"` + out["instance"].(map[string]any)["id"].(string) + `",`
-	s.says("run_shell", in+`"user":"app","command":"echo $HOME"}`, "user app", "\n/home/app\n")
+	s.answers("run_shell", in+`"user":"app","command":"echo $HOME"}`, "user app", "\n/home/app\n")
 	for _, step := range [][2]string{{"pause", "is paused"}, {"resume", "is running"}, {"renew", "expires"}, {"snapshot", "image sha256:"}, {"fork", "labels a=b"}, {"stop", "is stopped"}} {
-		s.says("instance_change", in+`"timeout_s":600,"operation":"`+step[0]+`"}`, step[1])
+		s.answers("instance_change", in+`"timeout_s":600,"operation":"`+step[0]+`"}`, step[1])
 	}
-	s.says("read_file", in+`"path":"/etc/passwd"}`, "is stopped", "instance_change with operation resume")
-	s.says("instance_change", in+`"operation":"delete"}`, "deleted")
-	s.says("instance_list", `{"labels":["a=b"]}`, "1 instances")
+	s.answers("read_file", in+`"path":"/etc/passwd"}`, "is stopped", "instance_change with operation resume")
+	s.answers("instance_change", in+`"operation":"delete"}`, "deleted")
+	s.answers("instance_list", `{"labels":["a=b"]}`, "1 instances")
 }
 
 func TestMCPPolicyHoldsInAnInstance(t *testing.T) {
@@ -113,8 +113,8 @@ func TestMCPPolicyHoldsInAnInstance(t *testing.T) {
 	for _, flags := range []string{"--deny-tool run_shell", "--require-approval run_shell", "--allow-command true", `--set-parameter write_file.path='"a"'`, "--deny-tool write_file"} {
 		with(flags).wantReason(problem.PermissionDenied, "", "write_file", map[string]any{"instance": id, "path": "/bin/true", "content": "x", "if_exists": "overwrite"})
 	}
-	with("--deny-tool run_shell").says("list_files", `{}`, "in the workspace")
-	with("--deny-tool write_file").says("read_file", `{"path":"/etc/os-release"}`, "ID=imagetest")
-	with("--require-approval write_file").says("write_file", `{"path":"/f","content":"x"}`, problem.ApprovalPending)
+	with("--deny-tool run_shell").answers("list_files", `{}`, "in the workspace")
+	with("--deny-tool write_file").answers("read_file", `{"path":"/etc/os-release"}`, "ID=imagetest")
+	with("--require-approval write_file").answers("write_file", `{"path":"/f","content":"x"}`, problem.ApprovalPending)
 	admin.expect("skerry approval list --json", id)
 }
