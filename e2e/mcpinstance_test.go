@@ -96,7 +96,7 @@ func TestMCPInstanceToolset(t *testing.T) {
 	for _, step := range [][2]string{{"pause", "is paused"}, {"resume", "is running"}, {"renew", "expires"}, {"snapshot", "image sha256:"}, {"fork", "labels a=b"}, {"stop", "is stopped"}} {
 		s.answers("instance_change", in+`"timeout_s":600,"operation":"`+step[0]+`"}`, step[1])
 	}
-	s.answers("read_file", in+`"path":"/etc/passwd"}`, "is stopped", "instance_change with operation resume")
+	s.answers("read_file", in+`"path":"/etc/passwd"}`, problem.InstanceNotRunning, "is stopped")
 	s.answers("instance_change", in+`"operation":"delete"}`, "deleted")
 	s.answers("instance_list", `{"labels":["a=b"]}`, "1 instances")
 }

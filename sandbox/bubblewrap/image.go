@@ -60,12 +60,15 @@ func (t *translation) entryMounts(m specs.Mount) bool {
 }
 
 func (t *translation) root() []string {
+	initDir := []string{"--dir", path.Dir(t.config.Init)} // every user executes init to access files, and an implied parent has mode 0700
 	switch source := t.spec.Root.Path; {
 	case t.image == nil:
 		return t.bind(true, source, "/")
-	case t.ownsUsers() && !t.asRoot: // it is mounted after the supervisor has opened its descriptors
-		return []string{"--bind", source, imageDir}
-	default:
-		return t.bind(!t.ownsUsers(), source, imageDir)
+	case !t.ownsUsers():
+		return t.bind(true, source, imageDir)
+	case t.asRoot:
+		return append(initDir, t.bind(false, source, imageDir)...)
+	default: // it is mounted after the supervisor has opened its descriptors
+		return append(initDir, "--bind", source, imageDir)
 	}
 }
