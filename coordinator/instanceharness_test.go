@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"fmt"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -62,4 +63,27 @@ func (a instanceAPI) resume(id string) error {
 
 func shellIn(instance string) *connect.Request[skerryv1.RunShellRequest] {
 	return connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: &skerryv1.RunOptions{Instance: instance}})
+}
+
+// BenchmarkStartInstance is the coordinator's part of a start among 500 runners.
+func BenchmarkStartInstance(b *testing.B) {
+	k := start(b)
+	for n := range 500 {
+		k.run(instanceRunner(fmt.Sprint("r", n), 1024))
+	}
+	ann := k.instancesAs(k.token("agent", "ann"))
+	for b.Loop() {
+		ann.start(&skerryv1.StartInstanceRequest{})
+	}
+}
+
+// BenchmarkShellInInstance is the coordinator's part of a command.
+func BenchmarkShellInInstance(b *testing.B) {
+	k := start(b)
+	k.run(instanceRunner("r1", 1))
+	secret := k.token("agent", "ann")
+	id, client := k.instancesAs(secret).start(&skerryv1.StartInstanceRequest{}).GetId(), k.as(secret).executions
+	for b.Loop() {
+		must[skerryv1.RunShellResponse](b)(client.RunShell(b.Context(), shellIn(id)))
+	}
 }

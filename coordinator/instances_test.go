@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -118,6 +119,68 @@ func TestStartsRememberWhoHasAnImage(t *testing.T) {
 	must[skerryv1.SnapshotInstanceResponse](t)(ann.SnapshotInstance(t.Context(), connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: source.GetId(), Name: "mine"})))
 	if got := from("mine").GetRunner(); got != "b" {
 		t.Errorf("a new snapshot started on %s", got)
+	}
+}
+
+func TestAnUnknownImageFindsItsArchitecture(t *testing.T) {
+	k := start(t)
+	arm := instanceRunner("a", 50)
+	arm.Instances.Summary.Architecture = "arm64"
+	k.run(arm)
+	k.run(instanceRunner("b", 50))
+	ann := k.instancesAs(k.token("agent", "ann"))
+	for _, want := range []string{"b amd64", "b amd64", "b amd64", "a arm64"} {
+		runner, architecture, _ := strings.Cut(want, " ")
+		if got := ann.start(&startRequest{Spec: &skerryv1.InstanceSpec{Image: "registry.example/task:" + architecture}}).GetRunner(); got != runner {
+			t.Errorf("an image for %s started on %s", architecture, got)
+		}
+	}
+}
+
+func TestUsedUpHoursStopRenewalsAndCleanupInInstances(t *testing.T) {
+	k := start(t)
+	k.run(instanceRunner("a", 5))
+	secret, admin := k.token("agent", "ann"), k.token("admin", "root")
+	id := k.instancesAs(secret).start(&startRequest{}).GetId()
+	calls := map[string]string{
+		rpc.ExecutionServiceRunShellProcedure:             `{"command":"rm big","options":{"instance":"` + id + `"}}`,
+		rpc.InstanceServiceUpdateInstanceProcedure:        `{"instanceId":"` + id + `","timeoutS":60}`,
+		rpc.InstanceFileServiceWriteInstanceFileProcedure: `{"instanceId":"` + id + `"}`,
+		rpc.InstanceServiceStartInstanceProcedure:         `{}`,
+	}
+	for limit, refused := range map[string]string{`"storageBytes":0`: "WriteInstanceFile StartInstance", `"cpuHours":0`: "RunShell UpdateInstance StartInstance"} {
+		k.post(rpc.UsageServiceSetQuotaProcedure, admin, `{"unset":["all"],"quota":{"agent":"ann",`+limit+`}}`)
+		for procedure, request := range calls {
+			if status, body := k.post(procedure, secret, request); (status != 200) != strings.Contains(refused, path.Base(procedure)) {
+				t.Errorf("%s at %s: %s", procedure, limit, body)
+			}
+		}
+	}
+}
+
+func TestInstanceCallsAreForwardedAndAudited(t *testing.T) {
+	k := start(t)
+	k.run(instanceRunner("a", 5))
+	secret := k.token("agent", "ann")
+	id := k.instancesAs(secret).start(&startRequest{Spec: &skerryv1.InstanceSpec{Env: map[string]string{"KEY": "hidden"}}}).GetId()
+	must[skerryv1.RunShellResponse](t)(k.as(secret).executions.RunShell(t.Context(), shellIn(id)))
+	upload := rpc.NewInstanceFileServiceClient(bearer{k.h2, secret}, k.url).UploadInstanceFile(t.Context())
+	_ = upload.Send(&skerryv1.UploadInstanceFileRequest{Header: &skerryv1.WriteInstanceFileRequest{InstanceId: id, Path: "/etc/motd"}})
+	_ = upload.Send(&skerryv1.UploadInstanceFileRequest{Data: []byte("hidden")})
+	if size := must[skerryv1.UploadInstanceFileResponse](t)(upload.CloseAndReceive()).GetSize(); size != 6 {
+		t.Errorf("uploaded %d bytes", size)
+	}
+	e := &estate{cluster: k}
+	for body, want := range map[string]string{`{"executionId":"` + id + `","port":80}`: "", `{"executionId":"in_x","port":80}`: problem.NotFound} {
+		if reason, answer := e.call(rpc.ExecutionServicePortForwardProcedure, secret, body, callLimit); reason != want {
+			t.Errorf("%s: %s", body, answer)
+		}
+	}
+	admin := k.token("admin", "root")
+	for action, key := range map[string]string{"StartInstance": "instance.id", "RunShell": "options.instance", "UploadInstanceFile": "header.instanceId"} {
+		if _, body := k.post(rpc.AuditServiceListAuditRecordsProcedure, admin, `{"action":"`+action+`"}`); !strings.Contains(body, key) || !strings.Contains(body, id) || strings.Contains(body, "hidden") {
+			t.Errorf("%s: %s", action, body)
+		}
 	}
 }
 

@@ -158,7 +158,7 @@ func (c *Coordinator) wireInstances() {
 	finder := images.Finder{Links: c.links, Router: router}
 	locator := &instances.Locator{Finder: finder, Copier: &images.Copier{Store: c.node, Finder: finder, Grants: c.grants}}
 	c.router.Images = locator.Ensure
-	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Pools: c.pools.Submitter, Images: locator}
+	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: locator}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: locator,
 		Starter: &instances.Starter{Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
 }

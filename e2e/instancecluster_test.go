@@ -197,7 +197,7 @@ func TestPoolStartsAPilotForInstances(t *testing.T) {
 	}
 	refused(&skerryv1.StartInstanceRequest{}, problem.WaitingForPilot, "a pilot")
 	s.awaitDemand("cpu", 0, 1)
-	two := s.pilot("cpu", "")
+	two := s.pilot("cpu", fmt.Sprintf("pilot: {expires: %q}\n", time.Now().Add(time.Hour).Format(time.RFC3339)))
 	s.eventually("only the pilot without instances is idle", func() bool {
 		p := s.pool("cpu").GetPilots()
 		return len(p) == 2 && p[0].IdleSince == nil && p[1].IdleSince != nil
@@ -207,11 +207,14 @@ func TestPoolStartsAPilotForInstances(t *testing.T) {
 		t.Errorf("after the pilot's end: %v", err)
 	}
 	mounted := ada.instance(&skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Workspace: true}})
+	s.endPilot(two, "IDLE", false)
+	s.eventually("the pilot leaves", func() bool { return s.pool("cpu").GetPilots()[0].State == skerryv1.PilotLeaving })
+	ada.in(mounted.Id, "sleep 1") // its runner learns of it meanwhile
 	ran := ada.in(mounted.Id, "echo kept | tee /workspace/f")
 	if _, err := ada.StopInstance(t.Context(), connect.NewRequest(&skerryv1.StopInstanceRequest{InstanceId: mounted.Id})); err != nil || mounted.Runner != two {
 		t.Fatalf("%v: %v", mounted, err)
 	}
-	s.retire(two)
+	s.awaitEnd(two, "IDLE")
 	if ada.read(t, "f") != "kept\n" || ada.log(t, ran.Id, "") != "kept\n" {
 		t.Error("the storage runner lacks the workspace or the command")
 	}

@@ -221,8 +221,15 @@ func (s instances) DeleteImage(_ context.Context, req *connect.Request[skerryv1.
 	return connect.NewResponse(&skerryv1.DeleteImageResponse{}), nil
 }
 
-// PullImage implements ImageServiceHandler. It allows no registry.
-func (instances) PullImage(context.Context, *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
+// PullImage implements ImageServiceHandler. It pulls only a reference whose tag is its architecture.
+func (s instances) PullImage(_ context.Context, req *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
+	if architecture := s.Instances.GetSummary().GetArchitecture(); strings.HasSuffix(req.Msg.GetReference(), ":"+architecture) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		image := &skerryv1.Image{Id: "sha256:" + architecture, Names: []string{req.Msg.GetReference()}, Architecture: architecture}
+		s.Images = append(s.Images, image)
+		return connect.NewResponse(&skerryv1.PullImageResponse{Image: image}), nil
+	}
 	return nil, problem.Connect(problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "", "not allowed"))
 }
 

@@ -105,6 +105,9 @@ func (s *submitter) admit(req connect.AnyRequest, record *skerryv1.Execution) er
 	}
 	var timeout time.Duration
 	if run, ok := req.Any().(interface{ GetOptions() *skerryv1.RunOptions }); ok {
+		if run.GetOptions().GetInstance() != "" { // no other pilot could run it
+			return nil
+		}
 		timeout = time.Duration(run.GetOptions().GetTimeoutS()) * time.Second
 	}
 	return s.allocation.Admit(timeout)

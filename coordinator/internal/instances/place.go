@@ -91,7 +91,7 @@ func (h host) lacksImage(n need) string {
 	if h.report == nil || n.image.Image == nil || n.image.Pullable || n.matches(h) {
 		return ""
 	}
-	return fmt.Sprintf("it is %s, and the image is for %s", h.report.GetSummary().GetArchitecture(), n.image.Image.GetArchitecture())
+	return fmt.Sprintf("it is %s, and the image is for %s", h.architecture(), n.image.Image.GetArchitecture())
 }
 
 func (h host) refusal(n need) string {
@@ -126,7 +126,7 @@ func (n need) holds(h host) bool {
 // matches reports whether a known copy of the image has h's architecture.
 func (n need) matches(h host) bool {
 	for _, architecture := range n.image.Holders {
-		if architecture == "" || architecture == h.report.GetSummary().GetArchitecture() {
+		if architecture == "" || architecture == h.architecture() {
 			return true
 		}
 	}

@@ -37,6 +37,7 @@ type Scheduler struct {
 	Store  statestore.Store
 	Links  links.Directory
 	Placer *routing.Placer
+	Router routing.InstanceRouter
 	Pools  pools
 	Images *Locator
 }
@@ -94,6 +95,9 @@ func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) 
 		}
 	}
 	d := place(hosts, q.need)
+	if q.image != "" && q.need.image.Image == nil {
+		d.able = s.withArchitecture(ctx, q.image, d.able)
+	}
 	next, err := tryEach(d.able, try)
 	if !next {
 		return err

@@ -3,6 +3,7 @@ package links
 import (
 	"context"
 	"errors"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -10,8 +11,12 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// instancePage is the most instances that a runner lists in one response.
-const instancePage = 1000
+const (
+	// instancePage is the most instances that a runner lists in one response.
+	instancePage = 1000
+	// stopTimeout limits one attempt to stop an agent's instances.
+	stopTimeout = time.Minute
+)
 
 // onBehalf makes a request that the coordinator itself sends for an agent.
 func onBehalf[T any](agent string, msg *T) *connect.Request[T] {
@@ -37,6 +42,8 @@ func (l *Link) CountInstances(ctx context.Context) (*skerryv1.InstanceReport, er
 
 // StopInstances stops an agent's live instances, and leaves its other work running.
 func (l *Link) StopInstances(ctx context.Context, agent, reason string) error {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
 	for token := ""; ; {
 		res, err := l.Instances.ListInstances(ctx, onBehalf(agent, &skerryv1.ListInstancesRequest{Limit: instancePage, PageToken: token}))
 		if err != nil {
@@ -56,4 +63,15 @@ func (l *Link) StopInstances(ctx context.Context, agent, reason string) error {
 			return errors.Join(errs...)
 		}
 	}
+}
+
+// StopAllInstances is StopInstances for all agents in a report.
+func (l *Link) StopAllInstances(ctx context.Context, report *skerryv1.InstanceReport, reason string) error {
+	errs := make([]error, len(report.GetAgents()))
+	task.Each(report.GetAgents(), MaxConcurrent, func(i int, a *skerryv1.AgentInstances) {
+		if a.GetLive() > 0 {
+			errs[i] = l.StopInstances(ctx, a.GetAgent(), reason)
+		}
+	})
+	return errors.Join(errs...)
 }

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -94,3 +95,17 @@ func (s *scheduler) instanceClaims() (claims []claim, wishes []*wish) {
 
 // hasInstances reports whether a pilot has live instances. l may be nil.
 func hasInstances(l *links.Link) bool { return l != nil && l.Census.Live() > 0 }
+
+// awaitsInstances reports whether a leaving pilot still has live instances. They continue
+// until its cutoff, and are stopped if it has none. It needs mu.
+func (c *lifecycle) awaitsInstances(ctx context.Context, pilot string, hasCutoff bool) bool {
+	l := c.links.Get(pilot)
+	if hasInstances(l) && !hasCutoff {
+		c.jobs.start(ctx, "instances "+pilot, func() error {
+			err := l.StopAllInstances(ctx, l.Census.Report(), "its pilot ends")
+			pause.For(ctx, time.Second) // until the pilot's next report
+			return err
+		})
+	}
+	return hasInstances(l)
+}

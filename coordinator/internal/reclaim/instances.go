@@ -11,9 +11,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// stopTimeout limits one attempt to stop an agent's instances on a runner.
-const stopTimeout = time.Minute
-
 // StopArchivedInstances is a leader's task. It follows the runners' reports, so it also
 // reaches a runner that was down during the archive.
 func (s *Stopper) StopArchivedInstances(ctx context.Context) {
@@ -33,9 +30,7 @@ func (s *Stopper) StopArchivedInstances(ctx context.Context) {
 }
 
 func (s *Stopper) stopInstances(ctx context.Context, l *links.Link, agent string) error {
-	limited, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
-	err := l.StopInstances(limited, agent, archivedReason)
+	err := l.StopInstances(ctx, agent, archivedReason)
 	if err != nil && ctx.Err() == nil {
 		s.Logger.WarnContext(ctx, "instances of an archived agent not stopped", "runner", l.Name, "agent", agent, "error", err)
 	}

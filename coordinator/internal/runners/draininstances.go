@@ -2,11 +2,9 @@ package runners
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"skerry.internal/coordinator/internal/rpcerr"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -32,7 +30,7 @@ func (d *Drainer) awaitInstances(ctx context.Context, r *raftlogv1.Runner, drain
 	case err == nil && drain.GetLeaveRunning():
 		return fmt.Sprintf("%d instances continue; ", live), true
 	case err == nil:
-		if err = d.stopInstances(ctx, r.GetName(), report); err == nil {
+		if err = l.StopAllInstances(ctx, report, "the runner is drained"); err == nil {
 			drain.Detail = fmt.Sprintf("the deadline stopped %d instances; ", live)
 			d.commitDrain(ctx, r, skerryv1.RunnerDraining, drain)
 			return drain.GetDetail(), true
@@ -40,19 +38,4 @@ func (d *Drainer) awaitInstances(ctx context.Context, r *raftlogv1.Runner, drain
 	}
 	d.Logger.WarnContext(ctx, "drain instances", "runner", r.GetName(), "error", err)
 	return "instances may still be running; ", late > cancelledFor
-}
-
-func (d *Drainer) stopInstances(ctx context.Context, runner string, report *skerryv1.InstanceReport) (err error) {
-	l := d.Links.Get(runner)
-	if l == nil {
-		return rpcerr.Unreachable(runner)
-	}
-	ctx, cancel := context.WithTimeout(ctx, cancelledFor)
-	defer cancel()
-	for _, a := range report.GetAgents() {
-		if a.GetLive() > 0 {
-			err = errors.Join(err, l.StopInstances(ctx, a.GetAgent(), "the runner is drained"))
-		}
-	}
-	return err
 }

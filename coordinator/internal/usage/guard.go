@@ -83,7 +83,12 @@ func (g *Guard) WrapStreamingClient(next connect.StreamingClientFunc) connect.St
 // Check returns an error if a quota of the caller forbids a call.
 func (g *Guard) Check(ctx context.Context, procedure string, req any) *problem.Error {
 	agent, needs := auth.Caller(ctx).Agent, limitsOf(procedure, req)
-	if agent == nil || len(needs) == 0 || cleanup.Request(req) {
+	if run, ok := req.(runRequest); ok && run.GetOptions().GetInstance() != "" && cleanup.Request(req) {
+		needs = []string{cpuHours, memoryHours} // the instance decides what rm is
+	} else if cleanup.Request(req) {
+		return nil
+	}
+	if agent == nil || len(needs) == 0 {
 		return nil
 	}
 	view := g.Store.Read()
@@ -160,7 +165,10 @@ func limitsOf(procedure string, req any) []string {
 	rule := rules.For(procedure)
 	starts := rule.GetEffect() == skerryv1.Effect_EFFECT_START
 	run, _ := req.(runRequest)
+	update, _ := req.(*skerryv1.UpdateInstanceRequest)
 	switch {
+	case update.GetTimeoutS() > 0:
+		return []string{cpuHours, memoryHours}
 	case starts && (rule.GetPermission() == skerryv1.PermissionNPU || run != nil && run.GetOptions().GetNpu() > 0):
 		return []string{cpuHours, memoryHours, deviceHours, storageBytes}
 	case starts && rule.GetPermission() != skerryv1.PermissionTransfer:

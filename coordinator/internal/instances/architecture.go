@@ -1,0 +1,50 @@
+package instances
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// probeWait is how long a runner gets to refuse an image, for which it needs only the manifest.
+const probeWait = 3 * time.Second
+
+func (h host) architecture() string { return h.report.GetSummary().GetArchitecture() }
+
+// withArchitecture finds an architecture for an image that no runner has. It starts the pull
+// on the preferred runner, and drops that runner's architecture if the image lacks it.
+func (s *Scheduler) withArchitecture(ctx context.Context, image string, able []host) []host {
+	for len(able) > 0 {
+		first := able[0]
+		same := func(h host) bool { return h.architecture() == first.architecture() }
+		others := slices.DeleteFunc(slices.Clone(able), same)
+		if len(others) == 0 {
+			break
+		}
+		if !s.refusesImage(ctx, first.Name, image) {
+			return slices.DeleteFunc(able, func(h host) bool { return !same(h) })
+		}
+		able = others
+	}
+	return able
+}
+
+// refusesImage leaves the pull running, and the start joins it.
+func (s *Scheduler) refusesImage(ctx context.Context, runner, image string) bool {
+	agent := auth.Caller(ctx).Subject
+	to, err := s.Router.Reach(agent, runner, "runner")
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeWait)
+	defer cancel()
+	if _, err = routing.Forward(ctx, to, &skerryv1.PullImageRequest{Reference: image}, to.Link.Images.PullImage, routing.Repeatable); err == nil {
+		s.Images.Forget(agent)
+	}
+	return problem.Of(err).GetReason() == problem.Unsupported
+}
