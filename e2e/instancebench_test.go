@@ -42,7 +42,8 @@ func TestMeasureInstances(t *testing.T) {
 	t.Cleanup(func() { _ = os.RemoveAll(b.peers) })
 	b.machines = newMachines(t, b.registry.Config()+"\nlimits: {memory: 2GiB}\n", "--log-level", "warn")
 	b.start(&skerryv1.InstanceSpec{Image: b.image})
-	b.shell(nil, `chmod 755 .; mkdir home debian; tar -xf /opt/skerry-tools/debian/rootfs.tar.gz -C debian --exclude './dev/*'; chown -R 65534 home debian`)
+	b.shell(nil, "mkdir home && cp "+imagetest.Debian(t).ArchiveFile(t, "")+" debian.tar && chown -R 65534 .")
+	b.peer(apptainerProgram + " build --sandbox debian oci-archive:debian.tar")()
 	b.shell(nil, b.podman("pull --tls-verify=false "+b.image))
 	t.Cleanup(func() {
 		b.shell(nil, b.podman("rm --all --force --time 0")+"; "+b.podman("rmi --all")+"; umount storage/overlay; true")
@@ -75,7 +76,7 @@ func (b instanceBench) shell(user *syscall.Credential, script string) {
 }
 
 func (b instanceBench) podman(args string) string {
-	return "podman --root " + b.peers + "/storage --runroot " + b.peers + "/run --cgroup-manager cgroupfs --events-backend none " + args
+	return "podman --root " + b.peers + "/storage --runroot " + b.peers + "/run --runtime runc --cgroup-manager cgroupfs --events-backend none " + args
 }
 
 const (

@@ -73,6 +73,9 @@ func diagnose(ctx context.Context, cfg Config, backends []string) (Diagnosis, er
 			d.Selected = backend
 		}
 	}
+	if !cfg.StorageOnly {
+		d.Instances = diagnoseInstances(ctx, cfg, shim, d.Selected)
+	}
 	return d, nil
 }
 
@@ -99,6 +102,8 @@ type Diagnosis struct {
 	Others []sandbox.Report `json:"others,omitempty"`
 	// Selected is the first configured backend that works and meets sandbox.require_tier, if any.
 	Selected string `json:"selected,omitempty"`
+	// Instances is nil for a storage runner.
+	Instances *InstanceDiagnosis `json:"instances,omitempty"`
 	// Warnings describe doubtful settings.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -106,7 +111,7 @@ type Diagnosis struct {
 // String is all reports as the doctor prints them.
 func (d Diagnosis) String() string {
 	var b strings.Builder
-	b.WriteString(d.Report.String())
+	b.WriteString(d.Report.String() + d.Instances.String())
 	for _, r := range d.Others {
 		b.WriteString("\n" + r.String())
 	}

@@ -62,7 +62,7 @@ for_tools() {
 
 for_bench() {
 	for_tools
-	command -v podman >/dev/null || need+=(podman crun)
+	command -v podman >/dev/null || need+=(podman)
 }
 
 for_lint() {

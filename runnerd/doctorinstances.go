@@ -1,0 +1,63 @@
+package runnerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"skerry.internal/internal/layer"
+	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/sandbox"
+)
+
+// InstanceDiagnosis says what instances with an image get on this host.
+type InstanceDiagnosis struct {
+	// RootMode and Layer are as in an instance's record. They are empty if there is a Problem.
+	RootMode string `json:"rootMode,omitempty"`
+	Layer    string `json:"layer,omitempty"`
+	Problem  string `json:"problem,omitempty"`
+	// Remedy says how to get the best mode and layer, unless the host has them.
+	Remedy string `json:"remedy,omitempty"`
+}
+
+// diagnoseInstances probes the file system of data_dir, where writable layers will be.
+func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *InstanceDiagnosis {
+	if backend != sandbox.Bubblewrap {
+		return &InstanceDiagnosis{Problem: "they need the bubblewrap backend", Remedy: "install bubblewrap, and put it first in sandbox.backends"}
+	}
+	dir, err := os.MkdirTemp(nearest(cfg.DataDir), ".doctor-")
+	if errors.Is(err, os.ErrPermission) { // the daemon may run as another user
+		dir, err = os.MkdirTemp("", "skerry-doctor-")
+	}
+	var host layer.Host
+	if err == nil {
+		defer func() { _ = os.RemoveAll(dir) }()
+		host, err = layer.Probe(ctx, cfg.layerOptions(shim, dir))
+	}
+	if err != nil {
+		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer to auto, and let runnerd-shim create user namespaces (see docs/hosts.md)"}
+	}
+	d := &InstanceDiagnosis{RootMode: instances.RootMode(host), Layer: string(host.Method)}
+	switch {
+	case !host.IDs.Ranged() && cfg.Images.IDs != imagesSingle:
+		d.Remedy = "for real users and owners, give this user 65536 ids in /etc/subuid and /etc/subgid, and install newuidmap"
+	case host.Method == layer.Copy && cfg.Images.Layer == imagesAuto:
+		d.Remedy = "to avoid a copy of the image per instance, install fuse-overlayfs, or put data_dir on a local file system"
+	}
+	return d
+}
+
+func (d *InstanceDiagnosis) String() string {
+	if d == nil {
+		return ""
+	}
+	text := fmt.Sprintf("instances: root mode %s, layer %s\n", d.RootMode, d.Layer)
+	if d.Problem != "" {
+		text = "instances: unavailable: " + d.Problem + "\n"
+	}
+	if d.Remedy != "" {
+		text += "        " + d.Remedy + "\n"
+	}
+	return text
+}
