@@ -38,7 +38,7 @@ func (j job) diff() error {
 	if err != nil {
 		return err
 	}
-	out := bufio.NewWriterSize(os.Stdout, bufferSize)
+	out := bufio.NewWriterSize(os.Stdout, 32<<10) // small, so that the reader can unpack meanwhile
 	d := differ{owners: j.Owners, out: tar.NewWriter(out), buf: make([]byte, bufferSize), lower: lower, links: links{}}
 	if r.Method == Copy {
 		d.origins = r.readOrigins()

@@ -12,7 +12,9 @@ import (
 
 func debianFixture(b *testing.B, registry imagetest.Registry) *fixture {
 	f := newFixture(b)
-	f.probe.Method = ""
+	if f.probe.Method = ""; os.Getenv("SKERRY_BIN") != "" {
+		f.probe.Shim = os.Getenv("SKERRY_BIN") + "/runnerd-shim" // it starts faster than the test binary
+	}
 	f.restart()
 	f.allow(registry.Host)
 	_, err := f.Host(b.Context())

@@ -29,10 +29,11 @@ type catalog struct {
 	mu     sync.Mutex
 	images map[string]map[string]*image // by ID and owner
 	names  map[nameKey]*image
+	ledger ledger
 }
 
 func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.Logger) (*catalog, error) {
-	c := &catalog{store: store, holds: holds, images: map[string]map[string]*image{}, names: map[nameKey]*image{}}
+	c := &catalog{store: store, holds: holds, images: map[string]map[string]*image{}, names: map[nameKey]*image{}, ledger: newLedger()}
 	pins, err := store.Pinned(ctx)
 	for _, p := range pins {
 		if p.Lease || !strings.HasPrefix(p.Name, pinPrefix) {
@@ -63,6 +64,7 @@ func (c *catalog) index(img *image) (losers []*image) {
 		c.images[img.id] = map[string]*image{}
 	}
 	c.images[img.id][img.Agent] = img
+	c.ledger.count(img, 1)
 	for text, n := range img.Names {
 		key := nameKey{img.Agent, text}
 		other := c.names[key]
@@ -82,6 +84,7 @@ func (c *catalog) unindex(img *image) {
 	if old == nil {
 		return
 	}
+	c.ledger.count(old, -1)
 	for text := range old.Names {
 		if key := (nameKey{old.Agent, text}); c.names[key] == old {
 			delete(c.names, key)
@@ -99,6 +102,12 @@ func (c *catalog) all() (images []*image) {
 		images = slices.AppendSeq(images, maps.Values(owners))
 	}
 	return images
+}
+
+func (c *catalog) sizes() map[string]uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.ledger.sums)
 }
 
 // owned returns an owner's image, even a deleted one, or nil.

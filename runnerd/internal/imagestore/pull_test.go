@@ -2,6 +2,7 @@ package imagestore
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/pem"
 	"fmt"
 	"net/http"
@@ -172,6 +173,64 @@ func TestRegistryCannotForgeOrStealALayer(t *testing.T) {
 	_, err = f.Pull(t.Context(), "bob", signed+"/app")
 	if f.wantProblem(err, problem.UpstreamFailed, "refused"); strings.Contains(err.Error(), "secret") {
 		t.Errorf("the error has the signature: %v", err)
+	}
+}
+
+func TestDamagedRegistryImageIsPulledAgain(t *testing.T) {
+	t.Parallel()
+	f, content := newFixture(t), rand.Text()
+	image := small(t, content)
+	image.Layers[0] = imagetest.Gzip(t, image.Layers[0]) // the store then keeps its bytes as they are
+	top, blobs := image.Blobs(t)
+	ref := f.serve(fakeRegistry(top, blobs, nil)) + "/app"
+	layer := f.catalog.byID(f.use("ann", ref, "a").Image.Id, "").layers[0]
+	f.close()
+	must(t, os.RemoveAll(f.probe.Dir))
+	if n := suitetest.DamageStore(t, f.dir+"/cas", func(stored []byte) bool { return bytes.Contains(stored, image.Layers[0][20:60]) }); n != 1 {
+		t.Fatalf("damaged %d records of %s", n, layer)
+	}
+	if f.open(); f.read("ann", ref, "file") != content {
+		t.Error("the image has the wrong file")
+	}
+}
+
+func TestBadCredentialsFileStaysSecret(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	host := f.serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	f.settings.CredentialsFile = filepath.Join(f.dir, "config.json")
+	for _, content := range []string{"absent", "secret", fmt.Sprintf(`{"auths": {%q: {"auth": "c2VjcmV0"}}}`, host)} {
+		if content != "absent" {
+			must(t, os.WriteFile(f.settings.CredentialsFile, []byte(content), 0o600))
+		}
+		_, err := f.Pull(t.Context(), "ann", host+"/app")
+		if f.wantProblem(err, problem.Unsupported, "images.credentials_file"); strings.Contains(err.Error(), "secret") {
+			t.Errorf("the error has the secret: %v", err)
+		}
+	}
+}
+
+func TestPullWithABearerToken(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	top, blobs := small(t, "x").Blobs(t)
+	host := f.serve(fakeRegistry(top, blobs, func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.URL.Path == "/token" && r.FormValue("scope") == "repository:app:pull":
+			_, _ = w.Write([]byte(`{"token": "granted"}`))
+		case r.Header.Get("Authorization") == "Bearer granted":
+			return false
+		default:
+			w.Header().Set("WWW-Authenticate", `Bearer realm="http://`+r.Host+`/token",service="test"`)
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+		return true
+	}))
+	if f.read("ann", host+"/app", "file") != "x" {
+		t.Error("the image has the wrong file")
 	}
 }
 

@@ -196,22 +196,4 @@ func (s *Store) EraseAgent(ctx context.Context, agent string) error {
 }
 
 // StoredBytes returns the size of each agent's images, without the layers of registry images.
-func (s *Store) StoredBytes() map[string]uint64 {
-	type owned struct {
-		agent string
-		blob  cas.Digest
-	}
-	sizes := map[owned]int64{}
-	for _, img := range s.catalog.all() {
-		for _, blob := range img.blobs {
-			sizes[owned{img.Agent, blob.Digest}] = blob.Size
-		}
-	}
-	sums := map[string]uint64{}
-	for key, size := range sizes {
-		if _, public := sizes[owned{"", key.blob}]; !public {
-			sums[key.agent] += uint64(size)
-		}
-	}
-	return sums
-}
+func (s *Store) StoredBytes() map[string]uint64 { return s.catalog.sizes() }

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/cas"
 	"skerry.internal/internal/imagetest"
 	"skerry.internal/internal/layer"
 	"skerry.internal/internal/suitetest"
@@ -110,6 +111,43 @@ func TestAnotherAgentsImageIsInvisible(t *testing.T) {
 	must(t, f.EraseAgent(t.Context(), "bob"))
 	if f.restart(); f.read("ann", "secret", "file") != "ann's" || len(f.names("bob")) > 0 || len(f.onDisk()) != 2 {
 		t.Errorf("after erasing bob, he has %q, and the trees are %q", f.names("bob"), f.onDisk())
+	}
+}
+
+func TestRegistryLayersAreNotChargedToAgents(t *testing.T) {
+	t.Parallel()
+	f, image := newFixture(t), small(t, strings.Repeat("x", 100<<10))
+	f.upload("ann", "one", image)
+	f.upload("ann", "two", image.With(t))
+	f.upload("bob", "one", image)
+	hundreds := func() string { return fmt.Sprint(f.StoredBytes()["ann"]/100e3, f.StoredBytes()["bob"]/100e3) }
+	top, blobs := image.Blobs(t)
+	before := hundreds()
+	_, err := f.Pull(t.Context(), "ann", f.serve(fakeRegistry(top, blobs, nil))+"/app")
+	must(t, err)
+	shared := hundreds()
+	f.low = true
+	must(t, f.evict(t.Context(), time.Now().Add(time.Hour)))
+	must(t, f.EraseAgent(t.Context(), "bob"))
+	if before != "1 1" || shared != "0 0" || hundreds() != "1 0" || len(f.StoredBytes()) != 1 {
+		t.Errorf("the sums were %s and %s, and are %v", before, shared, f.StoredBytes())
+	}
+}
+
+func TestAPeerCannotForgeALayer(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.cfg.StoreOnly = true
+	stored := func(letter string) *image {
+		return f.catalog.byID(f.upload("ann", letter, small(t, strings.Repeat(letter, 2*cas.ChunkedFrom))).Id, "")
+	}
+	honest, other := stored("a"), stored("b")
+	_, err := f.Adopt(t.Context(), "bob", honest.id, honest.tree)
+	f.wantProblem(err, problem.InvalidArgument, "another image")
+	forged := honest.blobs[honest.layers[0]]
+	forged.Chunks = other.blobs[other.layers[0]].Chunks
+	if _, err = f.newJob("bob", "bob").unpackStored(t.Context(), forged); err == nil || len(f.onDisk()) > 0 {
+		t.Errorf("got %v, and the trees %q", err, f.onDisk())
 	}
 }
 

@@ -14,6 +14,9 @@ import (
 func (m *Manager) Report() *skerryv1.InstanceReport {
 	summary := &skerryv1.RunnerInstances{Architecture: runtime.GOARCH, Max: uint32(m.cfg.Limits().Max)}
 	agents := map[string]*skerryv1.AgentInstances{}
+	for agent, size := range m.cfg.Images.StoredBytes() {
+		agents[agent] = &skerryv1.AgentInstances{Agent: agent, DiskBytes: size}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, x := range m.byID {

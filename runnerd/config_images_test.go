@@ -1,0 +1,35 @@
+package runnerd
+
+import (
+	"errors"
+	"testing"
+
+	"skerry.internal/config"
+)
+
+func TestImagesConfigurationNamesTheBadKey(t *testing.T) {
+	for field, change := range map[string]func(*Images){
+		"":                                       func(i *Images) { *i = Images{} },
+		"images.allow[1]":                        func(i *Images) { i.Allow = []string{"registry.example/*", "*"} },
+		"images.layer":                           func(i *Images) { i.Layer = "zfs" },
+		"images.ids":                             func(i *Images) { i.IDs = "range" },
+		"images.first_id":                        func(i *Images) { i.FirstID = DefaultConfig().AgentUIDs.First - 1 },
+		"images.credentials_file":                func(i *Images) { i.CredentialsFile = "auth.json" },
+		"images.registries.https://a.example":    func(i *Images) { i.Registries["https://a.example"] = Registry{} },
+		"images.registries.a.example.mirrors[0]": func(i *Images) { i.Registries["a.example"] = Registry{Mirrors: []string{"https://b.example"}} },
+	} {
+		c, bad := DefaultConfig(), &config.FieldError{}
+		change(&c.Images)
+		if err := c.validateImages(); errors.As(err, &bad) != (field != "") || bad.Field != field {
+			t.Errorf("%s: %v", field, err)
+		}
+	}
+}
+
+func TestDefaultIDsOfInstancesAvoidTheAgents(t *testing.T) {
+	for _, agents := range []UIDs{DefaultConfig().AgentUIDs, {First: defaultFirstID, Count: 1}, {First: 100_000, Count: 3_000_000_000}} {
+		if first := (Config{AgentUIDs: agents}).firstImageID(); agents.overlaps(uint64(first)) || first < 1e9 {
+			t.Errorf("with %+v, the range starts at %d", agents, first)
+		}
+	}
+}
