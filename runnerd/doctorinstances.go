@@ -36,7 +36,7 @@ func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *I
 		host, err = layer.Probe(ctx, cfg.layerOptions(shim, dir))
 	}
 	if err != nil {
-		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer to auto, and let runnerd-shim create user namespaces (see docs/hosts.md)"}
+		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer to auto, and let runnerd create user namespaces; on Ubuntu, install the AppArmor profile (docs/install.md)"}
 	}
 	d := &InstanceDiagnosis{RootMode: instances.RootMode(host), Layer: string(host.Method)}
 	switch {
