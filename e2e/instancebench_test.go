@@ -42,8 +42,8 @@ func TestMeasureInstances(t *testing.T) {
 	t.Cleanup(func() { _ = os.RemoveAll(b.peers) })
 	b.machines = newMachines(t, b.registry.Config()+"\nlimits: {memory: 2GiB}\n", "--log-level", "warn")
 	b.start(&skerryv1.InstanceSpec{Image: b.image})
-	b.shell(nil, "mkdir home && cp "+imagetest.Debian(t).ArchiveFile(t, "")+" debian.tar && chown -R 65534 .")
-	b.peer(apptainerProgram + " build --sandbox debian oci-archive:debian.tar")()
+	b.shell(nil, "mkdir home && chown -R 65534 .")
+	b.peer(apptainerProgram + " build --no-https --sandbox debian docker://" + b.image)()
 	b.shell(nil, b.podman("pull --tls-verify=false "+b.image))
 	t.Cleanup(func() {
 		b.shell(nil, b.podman("rm --all --force --time 0")+"; "+b.podman("rmi --all")+"; umount storage/overlay; true")

@@ -30,12 +30,13 @@ func TestInstanceRoot(t *testing.T) {
 		m.expect(t, "", "sleep 1000 & readlink /proc/self/ns/net >/net", "")
 		second := w.policy
 		second.Workspace, second.Cwd, second.Root, second.Join = "", "/", &Root{Layer: &root}, m.Dir()
-		second.Devices = []Bind{{Source: "/dev/zero", Target: "/dev/chip0"}}
-		second.Args = []string{"bash", "-c", `cat /usr/new; [ $(cat /net) = $(readlink /proc/self/ns/net) ] && head -c1 /dev/chip0 >/second; ` + sleepers}
+		second.Devices = []Bind{{Source: "/dev/zero", Target: "/dev/chips/0"}}
+		second.User, second.ReadOnly = "app", []Bind{{Source: shimBinary, Target: "/.skerry/lib/driver"}}
+		second.Args = []string{"bash", "-c", `cat /usr/new; [ $(cat /net) = $(readlink /proc/self/ns/net) ] && head -qc1 /dev/chips/0 /.skerry/lib/driver >~/second; ` + sleepers}
 		if r := w.begin(t, second, nil).end(t); r.stdout != "new\n" {
 			t.Errorf("the second sandbox: %+v", r)
 		}
-		m.expect(t, "", "stat -c %s /second; ls /dev | grep chip; "+sleepers, "1\n1000\n")
+		m.expect(t, "", "stat -c %s /home/app/second; ls /dev | grep chip; "+sleepers, "2\n1000\n")
 
 		if exit := m.stop(t); exit.Kind != supervisor.KindCancelled {
 			t.Errorf("%+v", exit)

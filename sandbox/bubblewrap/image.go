@@ -60,15 +60,20 @@ func (t *translation) entryMounts(m specs.Mount) bool {
 }
 
 func (t *translation) root() []string {
-	initDir := []string{"--dir", path.Dir(t.config.Init)} // every user executes init to access files, and an implied parent has mode 0700
 	switch source := t.spec.Root.Path; {
 	case t.image == nil:
 		return t.bind(true, source, "/")
-	case !t.ownsUsers():
-		return t.bind(true, source, imageDir)
-	case t.asRoot:
-		return append(initDir, t.bind(false, source, imageDir)...)
+	case !t.ownsUsers() || t.asRoot:
+		return t.bind(!t.ownsUsers(), source, imageDir)
 	default: // it is mounted after the supervisor has opened its descriptors
-		return append(initDir, "--bind", source, imageDir)
+		return []string{"--bind", source, imageDir}
 	}
+}
+
+// parent creates a bind's directory for all users of the sandbox. One that bubblewrap implies has mode 0700.
+func (t *translation) parent(m specs.Mount) []string {
+	if !t.ownsUsers() || m.Type != "bind" {
+		return nil
+	}
+	return []string{"--dir", path.Dir(m.Destination)}
 }

@@ -26,7 +26,7 @@ func (t *translation) mounts() ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, args...)
+		out = slices.Concat(out, t.parent(m), args)
 	}
 	if t.hasMount("/dev") {
 		// --dev makes a tmpfs without a size, which would be a hole in every

@@ -27,7 +27,9 @@ type measurement struct {
 
 const (
 	watchEvery = time.Second
-	// fillHorizon is how soon the disk must be about to fill before all instances are measured.
+	// recountAfter limits how long space that others free can hide a layer's growth.
+	recountAfter = 10 * time.Minute
+	// fillHorizon is in looks. All instances are measured if the disk would be full by then.
 	fillHorizon = 5
 	// overrun is how much an instance that is over its limit may add, so that it can start and delete files.
 	overrunBytes, overrunEntries = 1 << 20, 1000
@@ -98,9 +100,12 @@ func (x *Instance) limit(limits Limits) size {
 	return size{cmp.Or(x.DiskLimit, limits.Bytes, unlimited), cmp.Or(limits.Entries, unlimited)}
 }
 
-// due needs the Manager's lock. An instance that was never measured may have had files at its start.
+// due needs the Manager's lock.
 func (w *watcher) due(x *Instance, limits Limits) bool {
 	limit, last := x.limit(limits), x.disk
+	if time.Since(cmp.Or(last.at, x.status.Created.AsTime())) > recountAfter {
+		limit = size{}
+	}
 	return w.written.Bytes-last.written.Bytes > max(limit.Bytes-last.Bytes, overrunBytes) ||
 		w.written.Entries-last.written.Entries > max(limit.Entries-last.Entries, overrunEntries)
 }
