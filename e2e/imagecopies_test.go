@@ -135,7 +135,8 @@ func TestPilotGetsAnImageThroughTheStorageRunner(t *testing.T) {
 		return problem.Of(err).GetReason() == problem.NotFound
 	})
 	pilot := s.pilot("cpu", "")
-	ann.want(&skerryv1.RunOptions{Instance: ann.instance("cpu", ref)}, "cat /version", "1")
+	instance := ann.instance("cpu", ref)
+	ann.want(&skerryv1.RunOptions{Instance: instance}, "cat /version", "1")
 	if got, want := ann.where(ref), []string{ref + " on " + pilot + ",store"}; !slices.Equal(got, want) {
 		t.Errorf("the images are %q, want %q", got, want)
 	}
@@ -143,4 +144,9 @@ func TestPilotGetsAnImageThroughTheStorageRunner(t *testing.T) {
 	_, err = ann.images.PullImage(t.Context(), connect.NewRequest(&skerryv1.PullImageRequest{Reference: ref}))
 	ann.check(err)
 	ann.want(&skerryv1.RunOptions{Image: ref}, "cat /version", "2")
+
+	_, err = ann.instances.SnapshotInstance(t.Context(), connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: instance, Name: "kept"}))
+	if ann.check(err); !slices.Equal(ann.where("kept"), []string{"kept on " + pilot + ",store"}) {
+		t.Errorf("the named snapshot is %q", ann.where("kept"))
+	}
 }

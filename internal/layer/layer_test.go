@@ -166,6 +166,18 @@ func TestDiffReproducesTheRoot(t *testing.T) {
 	})
 }
 
+func removeFilesOfTheRange(t *testing.T) {
+	h, err := Probe(t.Context(), Options{Shim: os.Args[0], Dir: t.TempDir()})
+	must(t, err)
+	dir, home := filepath.Join(t.TempDir(), "layer"), typed(tar.TypeDir, "home", "")
+	home.Uid = 1000
+	_, err = h.Unpack(t.Context(), dir, archive(t, home, regular("home/file", "x")), roomy)
+	if must(t, err); os.RemoveAll(dir) == nil {
+		t.Fatal("the user needs no help")
+	}
+	must(t, RemoveSubordinate(t.Context(), h.Shim, dir))
+}
+
 func TestManyLayersMount(t *testing.T) {
 	everywhere(t, func(t *testing.T, s site) {
 		lower := []string{s.unpack(t, archive(t, regular("bottom", "x")))}

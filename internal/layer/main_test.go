@@ -120,6 +120,10 @@ func everywhere(t *testing.T, test func(*testing.T, site)) {
 
 func TestAsAnOrdinaryUser(t *testing.T) {
 	t.Parallel()
+	if os.Getenv(asUser) != "" {
+		removeFilesOfTheRange(t)
+		return
+	}
 	if os.Geteuid() != 0 {
 		t.Skip("the other tests already run as an ordinary user")
 	}

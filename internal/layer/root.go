@@ -112,6 +112,16 @@ func (r Root) Remove(ctx context.Context) error {
 	return os.Remove(r.Dir)
 }
 
+// RemoveSubordinate deletes a directory of an ordinary user that contains files of the user's
+// subuid range, as images and roots do.
+func RemoveSubordinate(ctx context.Context, shim, dir string) error {
+	ids, ok := subordinateIDs()
+	if !ok {
+		return errors.New("the user has no subuid range")
+	}
+	return Root{Host: Host{IDs: ids, Shim: shim}, Dir: dir}.Remove(ctx)
+}
+
 // Size is an amount of files.
 type Size struct {
 	Bytes  int64 `json:"bytes"`

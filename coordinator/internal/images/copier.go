@@ -3,11 +3,13 @@ package images
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"connectrpc.com/connect"
 	"golang.org/x/sync/singleflight"
 
 	"skerry.internal/coordinator/internal/auth"
@@ -74,6 +76,30 @@ func (c *Copier) Ensure(ctx context.Context, to routing.Target, ref string, at L
 	case <-ctx.Done():
 		return true, ctx.Err()
 	}
+}
+
+// Keep copies an image that an agent has named on a pilot to a storage runner, so that it
+// outlasts the pilot. It does nothing for another runner, or without a name.
+func (c *Copier) Keep(ctx context.Context, from routing.Target, image *skerryv1.Image) error {
+	view, agent := c.Store.Read(), from.Workspace.GetAgent()
+	if view.Pilot(from.Link.Name) == nil || len(image.GetNames()) == 0 {
+		return nil
+	}
+	var err error
+	for _, storage := range view.StorageRunners() {
+		var to routing.Target
+		if to, err = c.Finder.Router.Reach(agent, storage.GetName(), ""); err == nil {
+			err = c.copy(ctx, from.Link.Name, to, image.GetId(), false)
+		}
+		if err == nil {
+			return nil
+		}
+	}
+	if err == nil {
+		return nil
+	}
+	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "check the storage runner, then give the name again with skerry image tag",
+		"the image %s is stored only on the pilot %q, because no storage runner took a copy", image.GetId(), from.Link.Name).Because(errors.New(err.Error()))
 }
 
 // sourcesFor returns the runners that have the image for to's architecture, or else those that can pull it.

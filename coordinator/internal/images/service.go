@@ -21,6 +21,7 @@ import (
 type Service struct {
 	Store  statestore.Store
 	Finder Finder
+	Copier *Copier
 }
 
 // connected returns the caller's runners that can store images now, the preferred one first.
@@ -91,7 +92,11 @@ func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[s
 	if err != nil {
 		return nil, err
 	}
-	return routing.Upload(ctx, to, stream, to.Link.Images.UploadImage, routing.Repeatable)
+	res, err := routing.Upload(ctx, to, stream, to.Link.Images.UploadImage, routing.Repeatable)
+	if err != nil {
+		return nil, err
+	}
+	return res, s.Copier.Keep(ctx, to, res.Msg.GetImage())
 }
 
 // TagImage implements ImageServiceHandler.
@@ -100,7 +105,11 @@ func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.Tag
 	if err != nil {
 		return nil, err
 	}
-	return routing.Forward(ctx, to, req.Msg, to.Link.Images.TagImage, routing.Repeatable)
+	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Images.TagImage, routing.Repeatable)
+	if err != nil || req.Msg.GetCache() || req.Msg.GetName() == "" {
+		return res, err
+	}
+	return res, s.Copier.Keep(ctx, to, res.Msg.GetImage())
 }
 
 // DeleteImage implements ImageServiceHandler. It deletes the copies on all connected runners.

@@ -91,6 +91,9 @@ func (s *Service) SnapshotInstance(ctx context.Context, req *connect.Request[ske
 	}
 	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Instances.SnapshotInstance, routing.Unrepeatable)
 	if req.Msg.GetName() != "" {
+		if err == nil {
+			err = s.Images.Copier.Keep(ctx, to, res.Msg.GetImage())
+		}
 		s.Images.Forget(auth.Caller(ctx).Subject)
 	}
 	if err == nil {

@@ -108,7 +108,7 @@ func (s *Store) Adopt(ctx context.Context, agent, id string, tree cas.Digest) (*
 			return nil, err
 		case img.id != id || img.Agent != agent:
 			return nil, invalid("the other runner sent another image")
-		case img.fixed.GetArchitecture() != runtime.GOARCH:
+		case img.fixed.GetArchitecture() != runtime.GOARCH && !s.cfg.StoreOnly:
 			return nil, wrongPlatform("linux/" + img.fixed.GetArchitecture())
 		}
 		return img, nil

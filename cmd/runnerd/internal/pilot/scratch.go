@@ -3,6 +3,7 @@ package pilot
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/layer"
 )
 
 const (
@@ -159,9 +161,18 @@ func removeTree(path string) error {
 			}
 			return nil
 		})
-		if err := os.RemoveAll(data); err != nil {
+		if err := os.RemoveAll(data); err != nil && removeImages(data) != nil {
 			return err
 		}
 	}
 	return os.RemoveAll(path)
+}
+
+// removeImages removes a data directory in which images have left files of the user's subuid range.
+func removeImages(data string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	return layer.RemoveSubordinate(context.Background(), filepath.Join(filepath.Dir(self), "runnerd-shim"), data)
 }
