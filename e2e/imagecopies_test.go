@@ -17,28 +17,28 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// imageUser is an agent with the clients for images and instances.
-type imageUser struct {
+// imageOwner is an agent with the clients for images and instances.
+type imageOwner struct {
 	*client
 	t         *testing.T
 	images    rpc.ImageServiceClient
 	instances rpc.InstanceServiceClient
 }
 
-func (a *apart) imageUser(name string) imageUser {
+func (a *apart) imageOwner(name string) imageOwner {
 	c, secret := a.agent(name)
 	h := &http.Client{Transport: bearer(secret)}
-	return imageUser{c, a.t, rpc.NewImageServiceClient(h, a.ready.Endpoint), rpc.NewInstanceServiceClient(h, a.ready.Endpoint)}
+	return imageOwner{c, a.t, rpc.NewImageServiceClient(h, a.ready.Endpoint), rpc.NewInstanceServiceClient(h, a.ready.Endpoint)}
 }
 
-func (u imageUser) check(err error) {
+func (u imageOwner) check(err error) {
 	u.t.Helper()
 	if err != nil {
 		u.t.Fatal(err)
 	}
 }
 
-func (u imageUser) upload(runner, name string, image imagetest.Image) *skerryv1.Image {
+func (u imageOwner) upload(runner, name string, image imagetest.Image) *skerryv1.Image {
 	u.t.Helper()
 	stream := u.images.UploadImage(u.t.Context())
 	for part := range slices.Chunk(image.Archive(u.t, ""), 1<<20) {
@@ -52,14 +52,14 @@ func (u imageUser) upload(runner, name string, image imagetest.Image) *skerryv1.
 }
 
 // instance starts one, which is deleted with the test.
-func (u imageUser) instance(runner, image string) string {
+func (u imageOwner) instance(runner, image string) string {
 	u.t.Helper()
 	res, err := u.instances.StartInstance(u.t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{Runner: runner, Spec: &skerryv1.InstanceSpec{Image: image}}))
 	u.check(err)
 	return u.running(res.Msg.Instance)
 }
 
-func (u imageUser) running(i *skerryv1.Instance) string {
+func (u imageOwner) running(i *skerryv1.Instance) string {
 	u.t.Helper()
 	u.t.Cleanup(func() {
 		_, err := u.instances.DeleteInstance(context.Background(), connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: i.Id}))
@@ -71,7 +71,7 @@ func (u imageUser) running(i *skerryv1.Instance) string {
 	return i.Id
 }
 
-func (u imageUser) want(o *skerryv1.RunOptions, command, output string) {
+func (u imageOwner) want(o *skerryv1.RunOptions, command, output string) {
 	u.t.Helper()
 	e := u.wait(u.t, u.start(u.t, command, o).Id)
 	if got := u.log(u.t, e.Id, "stdout"); got != output || e.State != skerryv1.StateCompleted {
@@ -80,7 +80,7 @@ func (u imageUser) want(o *skerryv1.RunOptions, command, output string) {
 }
 
 // where lists each image as its names and its runners.
-func (u imageUser) where(image string) (list []string) {
+func (u imageOwner) where(image string) (list []string) {
 	u.t.Helper()
 	res, err := u.images.ListImages(u.t.Context(), connect.NewRequest(&skerryv1.ListImagesRequest{Image: image}))
 	u.check(err)
@@ -93,7 +93,7 @@ func (u imageUser) where(image string) (list []string) {
 func TestImagesAndForksTravelBetweenRunners(t *testing.T) {
 	t.Parallel()
 	a := newApart(t, "", "a", "b")
-	ann, bob, base := a.imageUser("ann"), a.imageUser("bob"), imagetest.Bash(t)
+	ann, bob, base := a.imageOwner("ann"), a.imageOwner("bob"), imagetest.Bash(t)
 	first := ann.upload("a", "app", base.With(t, imagetest.Text("version", 0o644, "1")))
 	source := ann.instance("b", "app")
 	ann.want(&skerryv1.RunOptions{Instance: source}, "echo new >/new; chmod 4750 /new; rm /etc/os-release; cat /version", "1")
@@ -126,7 +126,7 @@ func TestPilotGetsAnImageThroughTheStorageRunner(t *testing.T) {
 	registry, s := imagetest.StartRegistry(t, true), newPoolSite(t, cpuPool())
 	ref := registry.Push(t, "app:1", imagetest.Bash(t).With(t, imagetest.Text("version", 0o644, "1")))
 	config, err := os.ReadFile(s.dir + "/store.yaml")
-	ann := s.imageUser("ann")
+	ann := s.imageOwner("ann")
 	ann.check(err)
 	writeFile(t, s.dir+"/store.yaml", string(config)+registry.Config())
 	ann.check(s.nodes["store"].cmd.Process.Signal(syscall.SIGHUP))

@@ -159,7 +159,7 @@ func (c Config) layerOptions(shim, dir string) layer.Options {
 	return o
 }
 
-func (d *Daemon) openImages(ctx context.Context) (err error) {
+func openImages(ctx context.Context, d *Daemon) (err error) {
 	d.imageStore, err = imagestore.Open(ctx, d.store, imagestore.Config{
 		Probe: d.cfg.layerOptions(d.shim, filepath.Join(d.cfg.DataDir, "images")), StoreOnly: d.cfg.StorageOnly, Admit: d.diskGuard.Admit,
 		Settings: func() imagestore.Settings { return d.settings.Load().images },

@@ -177,7 +177,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if err := d.openState(ctx); err != nil {
 		return err
 	}
-	if err := d.openImages(ctx); err != nil {
+	if err := openImages(ctx, d); err != nil {
 		return err
 	}
 	if err := d.openDevices(ctx); err != nil {
