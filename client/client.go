@@ -78,7 +78,7 @@ func New(cfg Config) (*Client, error) {
 		Forks:         skerryv1connect.NewForkServiceClient(doer, endpoints[0], retry),
 		Inbox:         skerryv1connect.NewInboxServiceClient(doer, endpoints[0], retry),
 		Images:        skerryv1connect.NewImageServiceClient(doer, endpoints[0], retry),
-		InstanceFiles: skerryv1connect.NewInstanceFileServiceClient(doer, endpoints[0], retry),
+		InstanceFiles: skerryv1connect.NewInstanceFileServiceClient(doer, endpoints[0], retry, connect.WithAcceptCompression("gzip", nil, nil)),
 		Instances:     skerryv1connect.NewInstanceServiceClient(doer, endpoints[0], retry),
 		Joins:         skerryv1connect.NewJoinServiceClient(doer, endpoints[0], retry),
 		NPU:           skerryv1connect.NewNPUServiceClient(doer, endpoints[0], retry),

@@ -76,7 +76,8 @@ func TestInstanceCommands(t *testing.T) {
 		skerry instance list --label run=a,b | wc -l`,
 		"1 busybox /etc /home/app\n", "\ninstance in_", "\nuser app\n", "is running", "is paused", "is running", "stopped in_", "state stopped", "lunch", "labels run=a,b\n",
 		"is running", "kept\nkept\nsha256:", "deleted saved:1", " saved:2 ", "\n2\n125 skerry: in_wrong", "\n1\n")
-	u.expect(`fails skerry instance start --image absent:1; fails skerry instance delete`, "125 skerry: ", "absent", "125 skerry: give either IDs or --label")
+	u.expect(`fails skerry instance start --image absent:1; fails skerry instance delete; fails skerry sh --instance '' true`,
+		"125 skerry: ", "absent", "125 skerry: give either IDs or --label", "125 skerry: --instance: is empty")
 }
 
 func TestInstanceCopy(t *testing.T) {

@@ -60,6 +60,7 @@ func TestMCPDefaultInstance(t *testing.T) {
 			{"glob_files", `{"pattern":"DIR/**/*.{py,txt}"}`, "2 files", "DIR/sub/b.py\n"},
 			{"grep_files", `{"pattern":"OLD","path":"DIR","limit":1}`, "DIR/a.txt:3:old\n", `cursor "1"`},
 			{"grep_files", `{"pattern":"OLD","path":"DIR","cursor":"1"}`, "1 lines", "DIR/sub/b.py:1:old = 1\n"},
+			{"grep_files", `{"pattern":"x","path":"/"}`, "name a directory"},
 			{"read_media", `{"path":"DIR/a.txt"}`, "not a valid PNG"},
 			{"delete_file", `{"path":"DIR/sub"}`, "INVALID_ARGUMENT", "recursive"},
 			{"delete_file", `{"path":"DIR","recursive":true}`, "deleted"},

@@ -55,7 +55,7 @@ func (b *Builder) inMachine(ctx context.Context, image, network string, use func
 	if _, err := instanceio.Await(ctx, b.instances(), in, report); err != nil {
 		return err
 	}
-	return use(machine{instanceio.Files{API: skerryv1connect.NewInstanceFileServiceClient(b.API.Connection()), Instance: in.Id}})
+	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}})
 }
 
 // unpack writes the entries that fill adds. Their names are absolute paths.

@@ -32,6 +32,11 @@ type Files struct {
 	User string
 }
 
+// FilesAPI returns a client that asks for no compression, which makes downloads ten times slower.
+func FilesAPI(doer connect.HTTPClient, base string, o connect.ClientOption) skerryv1connect.InstanceFileServiceClient {
+	return skerryv1connect.NewInstanceFileServiceClient(doer, base, o, connect.WithAcceptCompression("gzip", nil, nil))
+}
+
 // Stat describes what a path leads to. The result's name is the absolute path.
 func (f Files) Stat(ctx context.Context, path string) (*skerryv1.InstanceFile, error) {
 	res, err := f.API.ListInstanceFiles(ctx, connect.NewRequest(&skerryv1.ListInstanceFilesRequest{InstanceId: f.Instance, User: f.User, Path: path, Limit: 1}))

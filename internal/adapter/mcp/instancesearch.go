@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/bmatcuk/doublestar/v4"
+	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/linesearch"
@@ -47,31 +48,65 @@ func newSearch(dir, field, pattern, cursor string, skipIgnored bool) (s search, 
 	return s, err
 }
 
-// walk visits the matching entries in order of their paths. It follows no symlink, and
+// readAhead is how many directories a walk lists concurrently. Each takes a process in the instance.
+const readAhead = 8
+
+// walker visits the matching entries in order of their paths. It follows no symlink, and
 // enters neither .git nor the kernel's directories.
-func (s search) walk(ctx context.Context, in instanceio.Files, dir string, at pathglob.Reach, recursive bool, visit func(*skerryv1.FileInfo) error) error {
-	res, err := in.List(ctx, dir)
-	if p := problem.Of(err); dir != s.dir && p.GetField() == "path" {
-		return nil // it vanished, or the user cannot read it
-	} else if err != nil {
+type walker struct {
+	search
+	in        instanceio.Files
+	recursive bool
+	visit     func(*skerryv1.FileInfo) error
+}
+
+func (s search) walk(ctx context.Context, in instanceio.Files, recursive bool, visit func(*skerryv1.FileInfo) error) error {
+	top, err := in.List(ctx, s.dir)
+	if err != nil {
 		return err
 	}
-	if dir == s.dir && res.File.GetType() != instanceio.Directory {
-		return problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "read it with read_file", "%s is not a directory", pathText(dir))
+	if top.File.GetType() != instanceio.Directory {
+		return problem.New(connect.CodeFailedPrecondition, problem.NotAFile, "read it with read_file", "%s is not a directory", pathText(s.dir))
 	}
-	for _, e := range res.Entries {
-		name, next := path.Join(res.File.GetName(), e.Name), s.glob.Step(at, e.Name)
-		if s.glob.Done(next) {
-			err = visit(fileInfo(name, e))
-		}
-		if err == nil && recursive && e.Type == instanceio.Directory && s.glob.Open(next) && e.Name != ".git" && name != "/proc" && name != "/sys" {
-			err = s.walk(ctx, in, name, next, true, visit)
+	w := &walker{search: s, in: in, recursive: recursive, visit: visit}
+	return w.entries(ctx, top, s.glob.Start(""))
+}
+
+func (w *walker) entries(ctx context.Context, dir *skerryv1.ListInstanceFilesResponse, at pathglob.Reach) error {
+	for batch := range slices.Chunk(dir.Entries, readAhead) {
+		below, err := w.listAll(ctx, dir.File.GetName(), batch, at)
+		for i := 0; err == nil && i < len(batch); i++ {
+			next := w.glob.Step(at, batch[i].Name)
+			if w.glob.Done(next) {
+				err = w.visit(fileInfo(path.Join(dir.File.GetName(), batch[i].Name), batch[i]))
+			}
+			if err == nil && below[i] != nil {
+				err = w.entries(ctx, below[i], next)
+			}
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// listAll lists those of the entries that the walk enters. It skips one that vanished or that the user cannot read.
+func (w *walker) listAll(ctx context.Context, dir string, entries []*skerryv1.InstanceFile, at pathglob.Reach) (below [readAhead]*skerryv1.ListInstanceFilesResponse, _ error) {
+	var all errgroup.Group
+	for i, e := range entries {
+		name := path.Join(dir, e.Name)
+		if w.recursive && e.Type == instanceio.Directory && e.Name != ".git" && name != "/proc" && name != "/sys" && w.glob.Open(w.glob.Step(at, e.Name)) {
+			all.Go(func() (err error) {
+				if below[i], err = w.in.List(ctx, name); problem.Of(err).GetField() == "path" {
+					return nil
+				}
+				return err
+			})
+		}
+	}
+	err := all.Wait()
+	return below, err
 }
 
 // ListFiles implements Files.
@@ -83,7 +118,7 @@ func (f instanceFiles) ListFiles(ctx context.Context, req *connect.Request[skerr
 	}
 	return inTime(ctx, "narrow the path", func(ctx context.Context) (*skerryv1.ListFilesResponse, error) {
 		out, seen := &skerryv1.ListFilesResponse{}, 0
-		err := s.walk(ctx, f.in, s.dir, s.glob.Start(""), m.Recursive || strings.Contains(m.Glob, "/"), func(info *skerryv1.FileInfo) error {
+		err := s.walk(ctx, f.in, m.Recursive || strings.Contains(m.Glob, "/"), func(info *skerryv1.FileInfo) error {
 			if len(out.Files) == int(cmp.Or(m.Limit, 500)) {
 				out.NextPageToken = strconv.Itoa(seen)
 				return fs.SkipAll
@@ -108,7 +143,7 @@ func (f instanceFiles) GlobFiles(ctx context.Context, req *connect.Request[skerr
 	}
 	return inTime(ctx, "narrow the path, or use find in run_shell", func(ctx context.Context) (*skerryv1.GlobFilesResponse, error) {
 		out := &skerryv1.GlobFilesResponse{}
-		return out, s.walk(ctx, f.in, s.dir, s.glob.Start(""), true, func(info *skerryv1.FileInfo) error {
+		return out, s.walk(ctx, f.in, true, func(info *skerryv1.FileInfo) error {
 			if info.Type != "dir" {
 				older, _ := slices.BinarySearchFunc(out.Files, info, func(a, b *skerryv1.FileInfo) int { return cmp.Or(b.Mtime.AsTime().Compare(a.Mtime.AsTime()), -1) })
 				out.Files, out.Total = slices.Insert(out.Files, older, info), out.Total+1
@@ -133,6 +168,9 @@ func (f instanceFiles) GrepFiles(ctx context.Context, req *connect.Request[skerr
 		top, err := f.in.Stat(ctx, g.dir)
 		if err != nil {
 			return nil, err
+		}
+		if top.GetName() == "/" {
+			return nil, problem.Invalid("path", "name a directory, such as /etc or that of your project", "the whole file system cannot be searched")
 		}
 		content, err := f.in.Open(ctx, g.dir, top.GetType() == instanceio.Directory)
 		if err != nil {

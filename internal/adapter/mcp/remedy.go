@@ -43,6 +43,7 @@ var toolTerms = [][2]string{
 	{"list_files", `ListInstanceFiles|skerry instance ls`},
 	{"a command in run_shell", `(Upload|Write|Download)InstanceFile|skerry instance cp`},
 	{"image_list", `ListImages|skerry image list`},
+	{askAdmin + "upload it", `upload it with skerry image load`},
 	{askAdmin + "provide the image", `(Pull|Upload|Tag)Image|skerry image (pull|load|tag|build)`},
 	{askAdmin + "delete images", `DeleteImage|skerry image delete`},
 	{"timer_cancel", `skerry timer cancel`},

@@ -49,6 +49,9 @@ func (f *runFlags) register(c *cobra.Command) {
 
 func (f *runFlags) options(stdin io.Reader) (*skerryv1.RunOptions, error) {
 	o := proto.CloneOf(&f.request)
+	if o.Instance == "" && f.set.Changed("instance") { // as after a failed start in a script
+		return nil, errors.New("--instance: is empty; give an ID, or omit the flag to run in the workspace")
+	}
 	if f.wait < 0 {
 		return nil, errors.New("wait: must not be negative")
 	}
