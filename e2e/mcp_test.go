@@ -283,7 +283,8 @@ func TestMCPErrors(t *testing.T) {
 	}
 
 	d.kill()
-	s.wantReason("OUTCOME_UNKNOWN", "", "run_shell", map[string]any{"command": "true"})
+	s.wantReason("OUTCOME_UNKNOWN", "", "run_shell", map[string]any{"command": "true", "instance": "none"})
+	s.wantReason("UNAVAILABLE", "", "run_shell", map[string]any{"command": "true"}) // looking up the default instance fails, so nothing was sent
 	s.wantReason("UNAVAILABLE", "", "list_files", nil)
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"reflect"
 	"strings"
 	"sync"
@@ -63,7 +64,7 @@ type placedCall struct {
 func locate(ctx context.Context, c Clients, raw json.RawMessage, useDefault bool) (call placedCall, err error) {
 	call.rest, call.all = raw, raw
 	given, own := map[string]json.RawMessage{}, map[string]json.RawMessage{}
-	if len(raw) > 0 && json.Unmarshal(raw, &given) != nil || given == nil {
+	if len(raw) > 0 && json.Unmarshal(raw, &given) != nil {
 		return call, problem.Invalid("", "send an object with the tool's parameters", "the arguments are not a JSON object")
 	}
 	for name, value := range given {
@@ -92,9 +93,11 @@ func locate(ctx context.Context, c Clients, raw json.RawMessage, useDefault bool
 	if call.Instance == "" && call.User != "" {
 		return call, problem.Invalid("user", "remove it", "applies only in an instance")
 	} else if call.Instance != "" {
-		given["instance"], _ = json.Marshal(call.Instance)
-		given["user"], _ = json.Marshal(call.User)
-		call.all = encodeArguments(given)
+		all := map[string]json.RawMessage{}
+		all["instance"], _ = json.Marshal(call.Instance)
+		all["user"], _ = json.Marshal(call.User)
+		maps.Copy(all, given)
+		call.all = encodeArguments(all)
 	}
 	return call, nil
 }

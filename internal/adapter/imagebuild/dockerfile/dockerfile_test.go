@@ -21,7 +21,8 @@ func TestParseRefusesByLine(t *testing.T) {
 		"FROM a\nRUN --network=host ls":         "D:2: RUN --network=host",
 		"FROM a\nCOPY --parents a b":            "D:2: COPY --parents",
 		"FROM a\nADD https://a.example/b /":     "D:2: ADD of a URL",
-		"FROM a\nRUN <<END\nls":                 "D:2: unterminated heredoc",
+		"FROM a\nRUN <<END\nls":                 "D:2: unterminated heredoc; end it",
+		"# a\rFROM a\rRUNN true":                "D:3: unknown instruction",
 		"FROM a AS b\nFROM a AS B":              "D:2: another stage",
 		"# caf\xe9\nFROM a\nENV A=caf\xe9":      "D:3: the line is not UTF-8",
 	} {

@@ -26,15 +26,19 @@ type File struct {
 
 // Parse refuses what cannot be built, with its line. name is for messages.
 func Parse(name string, text []byte) (*File, error) {
-	if !utf8.Valid(text) {
-		valid := 0
-		for line := range bytes.Lines(text) {
-			if valid++; !utf8.Valid(line) && !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) {
-				return nil, fmt.Errorf("%s:%d: the line is not UTF-8; save the file as UTF-8", name, valid)
-			}
+	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
+	if !bytes.Contains(text, []byte("\n")) {
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		if !utf8.Valid(line) && !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) {
+			return nil, fmt.Errorf("%s:%d: the line is not UTF-8; save the file as UTF-8", name, i+1)
 		}
 	}
-	tree, err := parser.Parse(bytes.NewReader(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))))
+	tree, err := parser.Parse(bytes.NewReader(text))
+	if err != nil && err.Error() == "unterminated heredoc" {
+		err = fmt.Errorf("%w; end it with a line that has only its delimiter, without spaces", err)
+	}
 	if at, ok := errors.AsType[*parser.LocationError](err); ok && len(at.Locations) > 0 {
 		return nil, lineError(name, at.Locations[0], err)
 	} else if err != nil {
