@@ -32,9 +32,9 @@ func (b *Builder) instances() skerryv1connect.InstanceServiceClient {
 // inMachine calls use with a new instance, and deletes that. If this process dies, the
 // instance is deleted at its timeout.
 func (b *Builder) inMachine(ctx context.Context, image, network string, use func(machine) error) (err error) {
-	shown := skerryv1.InstanceStarting
+	shown, began := "", time.Now()
 	report := func(detail string) {
-		if detail != shown {
+		if detail != shown && time.Since(began) > time.Second {
 			shown = detail
 			b.Report(detail)
 		}

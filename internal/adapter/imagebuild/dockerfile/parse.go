@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -118,7 +117,7 @@ func unsupported(node *parser.Node, command instructions.Command) error {
 
 func checkLocal(sources []string) error {
 	for _, source := range sources {
-		if remote, _ := regexp.MatchString(`^([a-z]+://|git@)`, source); remote {
+		if strings.Contains(source, "://") || strings.HasPrefix(source, "git@") {
 			return errors.New("ADD of a URL is not supported; download it in a RUN instruction")
 		}
 	}
