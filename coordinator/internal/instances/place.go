@@ -43,6 +43,7 @@ type decision struct {
 
 // place is a pure function, and the order of hosts does not matter.
 func place(hosts []host, n need) (d decision) {
+	d.able = make([]host, 0, len(hosts))
 	for _, h := range hosts {
 		why, refuses := h.rejection(n)
 		switch {

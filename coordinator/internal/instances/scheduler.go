@@ -188,7 +188,9 @@ func (s *Scheduler) hosts(ctx context.Context, q *search) (hosts []host) {
 	if q.pooled != nil {
 		pilots = s.Pools.Pilots(ctx, q.pooled)
 	}
-	for _, r := range s.Placer.RunnersFor(view, auth.Caller(ctx).Subject) {
+	runners := s.Placer.RunnersFor(view, auth.Caller(ctx).Subject)
+	hosts = make([]host, 0, len(runners))
+	for _, r := range runners {
 		if q.named != "" && r.Name != q.named || q.poolOnly && !r.Pilot {
 			continue
 		}
