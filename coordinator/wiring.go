@@ -148,11 +148,11 @@ func (c *Coordinator) wireRunners() {
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D()}
 	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
-	c.wireInstances()
+	wireInstances(c)
 }
 
 // wireInstances builds the parts that place instances.
-func (c *Coordinator) wireInstances() {
+func wireInstances(c *Coordinator) {
 	router := routing.InstanceRouter{Router: c.router}
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
 	finder := images.Finder{Links: c.links, Router: router}

@@ -105,7 +105,10 @@ func TestInstancesAcrossRunnersAndLeaders(t *testing.T) {
 	if list := operateJSON[skerryv1.ListWorkspacesResponse](a, "workspace", "list", "--all"); len(list.Workspaces) > 0 {
 		t.Errorf("workspaces: %v", list)
 	}
-	operateJSON[skerryv1.SetQuotaResponse](a, "quota", "set", "--agent", "ada", "--instances", "3")
+	a.eventually("the quota shows its use", func() bool {
+		out, _ := a.operate("quota", "set", "--agent", "ada", "--instances", "3")
+		return strings.Contains(out, " 3 / 3 ")
+	})
 	if _, err := ada.StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{})); problem.Of(err).GetReason() != problem.QuotaExceeded {
 		t.Errorf("over the quota: %v", err)
 	}
@@ -225,7 +228,7 @@ func TestUsageCountsAnInstancesBackgroundProcessesOnce(t *testing.T) {
 	a := newApartWith(t, "", "", "one")
 	ada := a.tenant("ada")
 	id := ada.instance(&skerryv1.StartInstanceRequest{}).Id
-	const burn = "(ulimit -t 1; while :; do :; done)" // one CPU second
+	const burn = "(while read -ra f </proc/self/stat && ((f[13] + f[14] < 100)); do :; done)" // one CPU second
 	ada.in(id, "setsid bash -c '"+burn+"; touch ~/done; sleep 600' >/dev/null 2>&1 &")
 	ada.in(id, burn+"; until test -e ~/done; do sleep 0.2; done")
 	if _, err := ada.DeleteInstance(t.Context(), connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id})); err != nil {

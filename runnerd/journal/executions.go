@@ -114,17 +114,6 @@ func (j *Journal) List(ctx context.Context, agent, state, before string, limit i
 		WHERE agent = ?1 AND (?2 = '' OR state = ?2) AND (?3 = '' OR id < ?3) ORDER BY id DESC LIMIT ?4`, agent, state, before, limit)
 }
 
-// Agents lists those that have an execution. It seeks once per agent in the index.
-func (j *Journal) Agents(ctx context.Context) ([]string, error) {
-	return query(ctx, j, func(row scanner) (agent string, err error) {
-		err = row.Scan(&agent)
-		return agent, err
-	}, `WITH RECURSIVE next(agent) AS (
-		SELECT min(agent) FROM executions
-		UNION ALL SELECT (SELECT min(agent) FROM executions WHERE agent > next.agent) FROM next WHERE agent IS NOT NULL)
-		SELECT agent FROM next WHERE agent IS NOT NULL`)
-}
-
 // Unfinished is an execution that had not ended when the runner stopped.
 type Unfinished struct {
 	Record *skerryv1.Execution

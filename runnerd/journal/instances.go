@@ -38,3 +38,15 @@ func (s Instances) exec(ctx context.Context, statement string, args ...any) erro
 func (s Instances) All(ctx context.Context) ([][]byte, error) {
 	return query(ctx, s.Journal, func(r scanner) (body []byte, err error) { return body, r.Scan(&body) }, "SELECT body FROM instances ORDER BY id")
 }
+
+// Agents lists those that have an execution, which may have run in an instance that is gone.
+// It seeks once per agent in the index.
+func (s Instances) Agents(ctx context.Context) ([]string, error) {
+	return query(ctx, s.Journal, func(row scanner) (agent string, err error) {
+		err = row.Scan(&agent)
+		return agent, err
+	}, `WITH RECURSIVE next(agent) AS (
+		SELECT min(agent) FROM executions
+		UNION ALL SELECT (SELECT min(agent) FROM executions WHERE agent > next.agent) FROM next WHERE agent IS NOT NULL)
+		SELECT agent FROM next WHERE agent IS NOT NULL`)
+}

@@ -45,7 +45,7 @@ func (s control) Attach(ctx context.Context, req *connect.Request[skerryv1.Attac
 	res := &skerryv1.AttachResponse{Instance: s.instance, ApiLevel: options.Level(), Runner: runner, Instances: s.inventory.instances()}
 	var err error
 	if s.journal != nil {
-		res.Agents, err = s.journal.Agents(ctx)
+		res.Agents, err = journal.Instances{Journal: s.journal}.Agents(ctx)
 	}
 	return answer(res, err)
 }

@@ -53,12 +53,15 @@ func (c *Collector) CollectUsage(ctx context.Context) {
 			if current[l] = asked[l]; !due(view, l, asked[l]) {
 				continue
 			}
-			current[l] = time.Now()
-			failures.Go(l.Name, func() error {
+			now := time.Now()
+			started, _ := failures.Go(l.Name, func() error {
 				slots <- struct{}{}
 				defer func() { <-slots }()
 				return c.Collect(ctx, l.Name)
 			})
+			if started {
+				current[l] = now
+			}
 		}
 		asked = current
 	})

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -75,18 +76,32 @@ func quotaUnset(a *app) *cobra.Command {
 
 func quotaRows(all ...*skerryv1.QuotaStatus) [][]string {
 	of := func(used float64, most *float64) string { return hours(used) + " / " + display.Measured(most, "%g") }
-	rows := [][]string{{"PROJECT", "AGENT", "PERIOD", "CPU HOURS", "MEMORY GiB HOURS", "DEVICE HOURS", "STORAGE", "RESETS", "EXCEEDED", "INSTANCES"}}
+	rows := [][]string{{"PROJECT", "AGENT", "PERIOD", "CPU HOURS", "MEMORY GiB HOURS", "DEVICE HOURS", "STORAGE", "RESETS", "EXCEEDED"}}
 	for _, s := range all {
-		q, u, storage, instances := s.GetQuota(), s.GetUsed(), "-", "-"
-		if q.Instances != nil {
-			instances = fmt.Sprint(q.GetInstances())
-		}
+		q, u, storage := s.GetQuota(), s.GetUsed(), "-"
 		if q.StorageBytes != nil {
 			storage = display.Size(q.GetStorageBytes())
 		}
 		rows = append(rows, []string{display.OrDash(q.Project), display.OrDash(q.Agent), q.Period, of(u.GetCpuHours(), q.CpuHours),
 			of(u.GetMemoryGibHours(), q.MemoryGibHours), of(u.GetDeviceHours(), q.DeviceHours), fmt.Sprint(display.Size(u.GetStorageBytes()), " / ", storage),
-			display.Stamp(s.Resets), display.OrDash(strings.Join(s.Exceeded, ",")), fmt.Sprint(u.GetInstances(), " / ", instances)})
+			display.Stamp(s.Resets), display.OrDash(strings.Join(s.Exceeded, ","))})
+	}
+	return withInstances(rows, all)
+}
+
+// withInstances adds a column before RESETS if any quota limits instances.
+func withInstances(rows [][]string, all []*skerryv1.QuotaStatus) [][]string {
+	if !slices.ContainsFunc(all, func(s *skerryv1.QuotaStatus) bool { return s.GetQuota().Instances != nil }) {
+		return rows
+	}
+	at := slices.Index(rows[0], "RESETS")
+	rows[0] = slices.Insert(rows[0], at, "INSTANCES")
+	for i, s := range all {
+		most := "-"
+		if s.GetQuota().Instances != nil {
+			most = fmt.Sprint(s.GetQuota().GetInstances())
+		}
+		rows[i+1] = slices.Insert(rows[i+1], at, fmt.Sprint(s.GetUsed().GetInstances(), " / ", most))
 	}
 	return rows
 }
