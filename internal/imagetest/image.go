@@ -142,10 +142,14 @@ func (i Image) ArchiveFile(t testing.TB, name string) string {
 // Layout returns an OCI archive with any blobs and index.
 func Layout(t testing.TB, blobs map[digest.Digest][]byte, manifests ...ocispec.Descriptor) []byte {
 	t.Helper()
-	files := []File{Text(ocispec.ImageLayoutFile, 0o644, `{"imageLayoutVersion":"1.0.0"}`)}
+	files := []File{Dir("blobs", 0o755, 0), Dir("blobs/sha256", 0o755, 0), Text(ocispec.ImageLayoutFile, 0o644, `{"imageLayoutVersion":"1.0.0"}`)}
 	for _, d := range slices.Sorted(maps.Keys(blobs)) {
 		files = append(files, File{tar.Header{Name: "blobs/sha256/" + d.Encoded(), Mode: 0o644}, blobs[d]})
 	}
 	index := JSON(t, ocispec.Index{Versioned: specs.Versioned{SchemaVersion: 2}, Manifests: manifests})
-	return Tar(t, append(files, Text(ocispec.ImageIndexFile, 0o644, string(index)))...)
+	files = append(files, Text(ocispec.ImageIndexFile, 0o644, string(index)))
+	for i := range files {
+		files[i].Uid, files[i].Gid = os.Getuid(), os.Getgid() // skopeo restores the owners
+	}
+	return Tar(t, files...)
 }

@@ -75,7 +75,7 @@ func TestBadUploadsAreRefusedWithTheirCause(t *testing.T) {
 		{problem.InvalidArgument, "neither index.json nor manifest.json", good.Layers[0]},
 		{problem.InvalidArgument, "neither index.json nor manifest.json", nil},
 		{problem.InvalidArgument, "not a tar archive", bytes.Repeat([]byte("junk"), 500)},
-		{problem.InvalidArgument, "incomplete", good.Archive(t, "")[:1600]},
+		{problem.InvalidArgument, "incomplete", good.Archive(t, "")[:2700]},
 		{problem.InvalidArgument, "cannot be decompressed", imagetest.Gzip(t, good.Archive(t, ""))[:200]},
 		{problem.InvalidArgument, "cannot be decompressed", layers(imagetest.Gzip(t, zeros.Layers[0])[:300])},
 		{problem.InvalidArgument, "several images", imagetest.Layout(t, blobs, top, ocispec.Descriptor{Digest: digest.FromString("other")})},
