@@ -222,6 +222,13 @@ async function admin() {
   await navigate(page, () => page.getByRole("row", { name: new RegExp("^" + given.running) }).getByRole("button", { name: "Cancel" }).click());
   await page.goto(ui + "runners/npu-1");
   await see(page, "runner-devices", "Load", "joined");
+  const instance = skerry(given.agent, "instance", "start", "--label", "task=<script>alert(1)</script>").trim();
+  await open(page, "Instances");
+  await see(page, "instances", instance, "ada", "running", "task=<script>");
+  await press(page, "button", "Stop");
+  await see(page, "instances-stopped", "stopped in the console");
+  await press(page, "button", "Delete");
+  await see(page, "instances-empty", "There are no instances");
   await page.goto(ui + "audit?action=CordonRunner");
   await see(page, "audit", "CordonRunner", "console", "npu-2");
   await page.goto(ui + "audit?action=SignIn");

@@ -129,6 +129,7 @@ func (w *work) round() {
 			w.t.Errorf("an execution that is not there was found")
 		}
 	}
+	w.as(w.agent, "InstanceService/StartInstance", map[string]any{"spec": map[string]any{"timeoutS": 1, "ephemeral": true}}, nil)
 	w.transfers++
 	w.as(w.agent, "TransferService/StartTransfer", map[string]any{"source": w.source, "target": w.target, "conflict": "overwrite",
 		"mappings": []map[string]any{{"source": "file", "target": "copy"}}}, nil)
