@@ -1,7 +1,11 @@
 package e2e
 
 import (
+	"bytes"
+	"encoding/base64"
 	"encoding/json"
+	"image"
+	"image/png"
 	"strings"
 	"testing"
 
@@ -38,6 +42,10 @@ func TestMCPDefaultInstance(t *testing.T) {
 	t.Parallel()
 	u := newImageUser(t)
 	id := u.shell(`id=$(skerry instance start --image busybox:1 --workdir /etc); skerry agent defaults --instance $id --memory 1G >/dev/null; echo $id`)
+	var picture bytes.Buffer
+	if err := png.Encode(&picture, image.NewGray(image.Rect(0, 0, 3, 2))); err != nil {
+		t.Fatal(err)
+	}
 	for dir, s := range map[string]mcpSession{"/http": u.mcpHTTP(t, u.token), "/stdio": u.mcp(t, "SKERRY_ENDPOINT="+u.ready.Endpoint, "SKERRY_TOKEN="+u.token)} {
 		text := s.InitializeResult().Instructions + s.declared("run_shell") + s.declared("read_file")
 		for _, wrong := range []string{"pipefail", "wiped", "killed", "snapshot", "relative to the workspace"} {
@@ -61,6 +69,9 @@ func TestMCPDefaultInstance(t *testing.T) {
 			{"grep_files", `{"pattern":"OLD","path":"DIR","limit":1}`, "DIR/a.txt:3:old\n", `cursor "1"`},
 			{"grep_files", `{"pattern":"OLD","path":"DIR","cursor":"1"}`, "1 lines", "DIR/sub/b.py:1:old = 1\n"},
 			{"grep_files", `{"pattern":"x","path":"/"}`, "name a directory"},
+			{"list_directory", `{"path":"DIR/sub"}`, `"name":"b.py"`},
+			{"execute", `{"command":"echo ` + base64.StdEncoding.EncodeToString(picture.Bytes()) + ` | base64 -d > p.png","working_directory":"DIR"}`, "Exit code: 0"},
+			{"read_media", `{"path":"DIR/p.png"}`, "image/png, 3x2"},
 			{"read_media", `{"path":"DIR/a.txt"}`, "not a valid PNG"},
 			{"delete_file", `{"path":"DIR/sub"}`, "INVALID_ARGUMENT", "recursive"},
 			{"delete_file", `{"path":"DIR","recursive":true}`, "deleted"},
