@@ -208,11 +208,12 @@ const supervisor = module + "sandbox/supervisor"
 // supervisorParts lists what each package in sandbox/supervisor/internal may import of
 // ours. The shim and init are separate processes, and init is inside the sandbox.
 var supervisorParts = map[string][]string{
+	"wire":        {"layer", "userns"},
 	"proc":        {"wire"},
 	"execdir":     {"wire", "proc"},
 	"execlog":     {"wire", "execdir"},
-	"shim":        {"wire", "proc", "execdir", "execlog", "diskquota"},
-	"sandboxinit": {"wire", "proc"},
+	"shim":        {"wire", "proc", "execdir", "execlog", "diskquota", "layer", "userns"},
+	"sandboxinit": {"wire", "proc", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {
@@ -248,7 +249,7 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 			first, _, _ := strings.Cut(dep, "/")
 			standard := !strings.Contains(first, ".")
 			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" ||
-				slices.Contains([]string{"sandbox/diskquota", "internal/layer", "internal/userns"}, strings.TrimPrefix(dep, module))
+				slices.Contains([]string{"sandbox/diskquota", "internal/layer", "internal/userns", "internal/instancefs"}, strings.TrimPrefix(dep, module))
 			// archive/tar brings in os/user, which is small without cgo.
 			if !standard && !small || slices.Contains([]string{"net", "crypto/tls"}, dep) {
 				t.Errorf("runnerd-shim depends on %s", dep)

@@ -156,7 +156,7 @@ func acceptancePolicy(ctx context.Context, cfg Config, host *sandbox.Host, image
 	}
 	allowed := cfg.Sandbox.allowedImages(host)
 	if policy.Image, err = allowed.Resolve(image); err != nil {
-		return policy, fmt.Errorf("image: %q is not allowed; add it to sandbox.images and use the containerd backend", image)
+		return policy, fmt.Errorf("image: %q is not allowed; add it to sandbox.images and use the containerd backend; with bubblewrap, try it with skerry sh --image NAME --npu 1", image)
 	}
 	return policy, allowed.Pull(ctx, "doctor", policy.Image)
 }

@@ -124,7 +124,7 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	}
 	e := &Engine{cfg: cfg, journal: j, workspaces: workspaces, launcher: launcher, log: log,
 		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warm),
-		live: &liveSet{byID: map[string]*live{}}, ids: &idSource{now: cfg.Now}}
+		live: &liveSet{byID: map[string]*live{}, storageOnly: cfg.StorageOnly}, ids: &idSource{now: cfg.Now}}
 	if cfg.SharedCgroup {
 		own, _ := os.ReadFile("/proc/self/cgroup") // without it, there is no counter
 		e.oom = findOOMCounter(own, "/sys/fs/cgroup")
@@ -137,7 +137,7 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	e.Interaction = &Interaction{live: e.live, queries: e.Queries, open: e.ctx}
 	e.Held = &HeldRecords{journal: j, live: e.live, logs: e.Logs, ids: e.ids, now: cfg.Now}
 	e.Retention = &Retention{root: cfg.Dir, keepFor: cfg.KeepLogs, keepMost: cfg.KeepExecutions, journal: j, queries: e.Queries, log: log, now: cfg.Now, open: e.ctx}
-	e.Instances = &InstanceWork{e, noInstances{}}
+	e.Instances = &InstanceWork{Instances: noInstances{}, live: e.live, shims: e.shims, interaction: e.Interaction, workspaces: workspaces, cancel: e.cancelEach}
 	e.Queries.instances = e.Instances
 	e.metrics = newMetrics(reg, e)
 	return e, nil
@@ -172,7 +172,7 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if first, err := e.Queries.known(ctx, record, hash); err != nil || first != "" {
 		return first, err
 	}
-	if err := e.admit(ctx, w, record.Agent); err != nil && (!l.Cleanup || w != nil && w.Writable() != nil) {
+	if err := admit(ctx, e.workspaces, w, record.Agent); err != nil && (!l.Cleanup || w != nil && w.Writable() != nil) {
 		return "", err
 	}
 	l.Trace = traceparent.Of(ctx)
@@ -195,9 +195,9 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	return x.record.Id, nil
 }
 
-func (e *Engine) admit(ctx context.Context, w *workspace.Workspace, agent string) error {
+func admit(ctx context.Context, workspaces *workspace.Manager, w *workspace.Workspace, agent string) error {
 	if w == nil {
-		return e.workspaces.Admit(ctx, agent)
+		return workspaces.Admit(ctx, agent)
 	}
 	return w.Admit(ctx)
 }
@@ -221,14 +221,14 @@ func requestHash(req proto.Message) ([]byte, error) {
 	return sum[:], nil
 }
 
-// refusal says why nothing new is accepted. The caller holds live.mu.
-func (e *Engine) refusal() error {
+// refusal says why nothing new is accepted. The caller holds mu.
+func (s *liveSet) refusal() error {
 	switch {
-	case e.live.closed:
+	case s.closed:
 		return shuttingDown()
-	case e.live.cutOff != nil:
+	case s.cutOff != nil:
 		return allocation.Refusal()
-	case e.cfg.StorageOnly:
+	case s.storageOnly:
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "a storage runner executes nothing")
 	}
 	return nil
@@ -240,7 +240,7 @@ func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l L
 	e.live.mu.Lock()
 	defer e.live.mu.Unlock()
 	accepted := e.cfg.Now()
-	if err := e.refusal(); err != nil {
+	if err := e.live.refusal(); err != nil {
 		return nil, err
 	}
 	switch id, err := ids.Parse(ids.Execution, record.Id); {

@@ -57,15 +57,19 @@ func (noInstances) BeforeCommit(context.Context, string) error     { return nil 
 
 // InstanceWork connects the engine and the instances.
 type InstanceWork struct {
-	engine *Engine
 	Instances
+	live        *liveSet
+	shims       *supervisor.Launcher
+	interaction *Interaction
+	workspaces  *workspace.Manager
+	cancel      func(all []*live, reason string) int
 }
 
 // Open returns an error if the runner accepts no new work.
 func (w *InstanceWork) Open() error {
-	w.engine.live.mu.Lock()
-	defer w.engine.live.mu.Unlock()
-	return w.engine.refusal()
+	w.live.mu.Lock()
+	defer w.live.mu.Unlock()
+	return w.live.refusal()
 }
 
 // Admit is Open, and also checks the disk and the workspace, which may be nil.
@@ -73,17 +77,17 @@ func (w *InstanceWork) Admit(ctx context.Context, ws *workspace.Workspace, agent
 	if err := w.Open(); err != nil {
 		return err
 	}
-	return w.engine.admit(ctx, ws, agent)
+	return admit(ctx, w.workspaces, ws, agent)
 }
 
 // StartSupervisor starts an instance's supervisor.
 func (w *InstanceWork) StartSupervisor(ctx context.Context, dir string, spec supervisor.Spec) (supervisor.Instance, error) {
-	h, err := w.engine.shims.Start(ctx, dir, spec)
+	h, err := w.shims.Start(ctx, dir, spec)
 	return supervisor.Instance{Handle: h}, err
 }
 
 func (w *InstanceWork) commands(id string, devicesOnly bool) []*live {
-	return slices.DeleteFunc(w.engine.live.all(), func(x *live) bool {
+	return slices.DeleteFunc(w.live.all(), func(x *live) bool {
 		return x.launch.Instance == nil || x.launch.Instance.ID != id || devicesOnly && (x.launch.Devices == nil || x.supervisor() == nil)
 	})
 }
@@ -98,7 +102,7 @@ func (w *InstanceWork) DeviceCommand(id string) string {
 
 // EndCommands cancels the commands of an instance that has stopped, and waits until no sandbox has its root.
 func (w *InstanceWork) EndCommands(ctx context.Context, id, reason string) error {
-	w.engine.cancelEach(w.commands(id, false), "the instance stopped: "+reason)
+	w.cancel(w.commands(id, false), "the instance stopped: "+reason)
 	for _, x := range w.commands(id, true) {
 		if _, err := x.supervisor().Wait(ctx); err != nil && ctx.Err() != nil {
 			return err
@@ -109,12 +113,11 @@ func (w *InstanceWork) EndCommands(ctx context.Context, id, reason string) error
 
 // Connect is like Interaction.Connect for an instance. open counts its connections.
 func (w *InstanceWork) Connect(ctx context.Context, in supervisor.Instance, port uint16, open *atomic.Int32, ended <-chan struct{}) (*Forward, error) {
-	return w.engine.Interaction.forward(ctx, in.Handle, port, open, ended)
+	return w.interaction.forward(ctx, in.Handle, port, open, ended)
 }
 
 // startInInstance hands a command to the instance's supervisor.
-func (e *Engine) startInInstance(x *live, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
-	l := x.launch
+func (l Launch) startInInstance(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
 	spec.Command = &supervisor.Command{Args: l.Argv, Shell: l.Instance.Shell, Cwd: l.Cwd, User: l.Instance.User, KillRest: l.KillOnExit}
 	for _, name := range slices.Sorted(maps.Keys(l.Env)) {
 		spec.Command.Env = append(spec.Command.Env, name+"="+l.Env[name])
@@ -122,7 +125,7 @@ func (e *Engine) startInInstance(x *live, dir string, spec supervisor.Spec) (*su
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	h, err := supervisor.OpenInstance(l.Instance.Dir).Start(e.ctx, dir, spec)
+	h, err := supervisor.OpenInstance(l.Instance.Dir).Start(ctx, dir, spec)
 	if errors.Is(err, supervisor.ErrNotRunning) {
 		return nil, &RefusedError{Detail: instanceStopped}
 	}
@@ -155,7 +158,7 @@ func (x *live) unchanged() workspace.Committed {
 	return workspace.Committed{Snapshot: x.w.HeadSnapshot(), Changes: &skerryv1.Changes{}}
 }
 
-// writes counts x among its workspace's running executions.
+// writes counts an execution among its workspace's running executions.
 func writes(w *workspace.Workspace, id string) {
 	if w != nil {
 		w.Running.Add(id)

@@ -139,6 +139,8 @@ func (x *live) supervisor() *supervisor.Handle {
 
 // liveSet holds the executions that have not ended, and why no more are accepted.
 type liveSet struct {
+	storageOnly bool
+
 	mu     sync.Mutex
 	byID   map[string]*live
 	closed bool

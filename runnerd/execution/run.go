@@ -217,7 +217,7 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 	e.cfg.step("input written")
 	spec.Input = x.launch.Input
 	if x.launch.served() {
-		return e.startInInstance(x, dir, spec)
+		return x.launch.startInInstance(e.ctx, dir, spec)
 	}
 	if l := x.launch; l.Build != nil || l.Job != nil || l.Devices != nil {
 		spec.Parts = nil // the next command needs other mounts

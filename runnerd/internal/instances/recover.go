@@ -64,7 +64,7 @@ func (x *Instance) recover(ctx context.Context) func() {
 		return func() {} // the watcher removes it if that was begun
 	}
 	h, found, err := supervisor.AttachInstance(ctx, x.dir("run"))
-	r := newRun(func() {})
+	r := newRun(x, func() {})
 	r.counted.inherited = true
 	if x.run = r; state == skerryv1.InstanceStarting && (!x.Created || found == supervisor.StateNeverStarted) && !x.Deleting {
 		return func() {
@@ -73,12 +73,12 @@ func (x *Instance) recover(ctx context.Context) func() {
 					x.begin(x.Launch.Timeout)
 				}
 			})
-			x.handOver(r)
+			r.handOver()
 		}
 	}
-	x.rejoinWorkspace(r)
+	r.rejoinWorkspace()
 	if found != supervisor.StateRunning {
-		return x.endedMeanwhile(r, err)
+		return r.endedMeanwhile(err)
 	}
 	r.handle = h
 	if err := m.cfg.Launcher.Resume(x.id, x.workspace, x.Launch); err != nil {
@@ -94,22 +94,24 @@ func (x *Instance) recover(ctx context.Context) func() {
 			})
 			r.markStarted()
 		}
-		x.watch(r)
+		r.watch()
 	}
 }
 
 // handOver ends the run that stood in for an instance until it was started again.
-func (x *Instance) handOver(r *run) {
+func (r *run) handOver() {
+	x := r.instance
 	var next *run
 	if x.update(func() { next = x.run }); next == r {
-		x.end(r, supervisor.Exit{}, false)
+		r.end(supervisor.Exit{}, false)
 		return
 	}
 	r.markStarted()
 	close(r.done)
 }
 
-func (x *Instance) rejoinWorkspace(r *run) {
+func (r *run) rejoinWorkspace() {
+	x := r.instance
 	if w := x.workspace; w != nil {
 		if r.ticket, _ = w.Enqueue(x.claim()); r.ticket != nil { // a fenced workspace has no queue
 			w.Running.Add(x.id)
@@ -118,7 +120,8 @@ func (x *Instance) rejoinWorkspace(r *run) {
 }
 
 // endedMeanwhile takes a supervisor's files that are torn or missing for a sign of a reboot.
-func (x *Instance) endedMeanwhile(r *run, attach error) func() {
+func (r *run) endedMeanwhile(attach error) func() {
+	x := r.instance
 	exit, found, _ := supervisor.ReadExit(x.dir("run"))
 	if !found {
 		exit = supervisor.Exit{Kind: supervisor.KindLost, Detail: "the host was restarted"}
@@ -130,7 +133,7 @@ func (x *Instance) endedMeanwhile(r *run, attach error) func() {
 	if lost {
 		exit, r.stop = supervisor.Exit{}, &stopRequest{cause: "lost", reason: errFilesLost.Error()}
 	}
-	return func() { x.end(r, exit, lost) }
+	return func() { r.end(exit, lost) }
 }
 
 // orphans are the directories of instances that a crash kept from being recorded.

@@ -21,6 +21,7 @@ import (
 
 // run is an instance's life from one start to the next stop.
 type run struct {
+	instance *Instance
 	// started is closed when the instance runs or has ended, and done when it has ended.
 	started, done chan struct{}
 	markStarted   func()
@@ -40,8 +41,8 @@ type stopRequest struct {
 	kill          bool
 }
 
-func newRun(cancel context.CancelFunc) *run {
-	r := &run{started: make(chan struct{}), done: make(chan struct{}), cancelStart: cancel}
+func newRun(x *Instance, cancel context.CancelFunc) *run {
+	r := &run{instance: x, started: make(chan struct{}), done: make(chan struct{}), cancelStart: cancel}
 	r.markStarted = sync.OnceFunc(func() { close(r.started) })
 	return r
 }
@@ -49,15 +50,15 @@ func newRun(cancel context.CancelFunc) *run {
 // begin starts the instance in the background. The caller holds the Manager's lock.
 func (x *Instance) begin(timeout time.Duration) {
 	ctx, cancel := context.WithCancel(x.m.ctx)
-	r := newRun(cancel)
+	r := newRun(x, cancel)
 	x.run, x.Launch.Timeout = r, timeout
 	s := x.status
 	s.State, s.Detail, s.Started, s.Stopped, s.Expires = skerryv1.InstanceStarting, "", nil, nil, nil
 	x.m.spawn(func() {
 		defer cancel()
 		began := time.Now()
-		if err := x.boot(ctx, r); err != nil {
-			x.end(r, supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: x.startProblem(ctx, err)}, errors.Is(err, errFilesLost))
+		if err := r.boot(ctx); err != nil {
+			r.end(supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: x.startProblem(ctx, err)}, errors.Is(err, errFilesLost))
 			return
 		}
 		if r.handle.AwaitStart(x.m.ctx) == nil {
@@ -65,12 +66,13 @@ func (x *Instance) begin(timeout time.Duration) {
 			x.m.metrics.starts.Observe(time.Since(began).Seconds())
 			r.markStarted()
 		}
-		x.watch(r)
+		r.watch()
 	})
 }
 
 // boot records the instance before its supervisor can exist, so that a later daemon finds it.
-func (x *Instance) boot(ctx context.Context, r *run) (err error) {
+func (r *run) boot(ctx context.Context) (err error) {
+	x := r.instance
 	prepare := x.create
 	x.update(func() {
 		if x.Created {
@@ -80,7 +82,7 @@ func (x *Instance) boot(ctx context.Context, r *run) (err error) {
 	if err := cmp.Or(prepare(ctx), ctx.Err()); err != nil {
 		return err
 	}
-	if err := x.enterWorkspace(ctx, r); err != nil {
+	if err := r.enterWorkspace(ctx); err != nil {
 		return err
 	}
 	var l execution.Launch
@@ -104,7 +106,8 @@ func (x *Instance) boot(ctx context.Context, r *run) (err error) {
 }
 
 // enterWorkspace makes the instance a concurrent writer until it stops.
-func (x *Instance) enterWorkspace(ctx context.Context, r *run) (err error) {
+func (r *run) enterWorkspace(ctx context.Context) (err error) {
+	x := r.instance
 	w := x.workspace
 	if w == nil && x.Status().Workspace == "" {
 		return nil
@@ -149,18 +152,19 @@ func (x *Instance) startProblem(ctx context.Context, err error) string {
 	return "the runner could not start it; its log has the cause"
 }
 
-func (x *Instance) watch(r *run) {
+func (r *run) watch() {
+	x := r.instance
 	exit, err := r.handle.Wait(x.m.ctx)
 	if err != nil && x.m.ctx.Err() == nil {
 		x.m.cfg.Log.Error("instance lost", "instance", x.id, "err", err)
 		exit = supervisor.Exit{Kind: supervisor.KindLost}
 	}
-	x.end(r, exit, false)
+	r.end(exit, false)
 }
 
 // end releases what a run held. A closing Manager leaves that to the next one.
-func (x *Instance) end(r *run, exit supervisor.Exit, lost bool) {
-	m := x.m
+func (r *run) end(exit supervisor.Exit, lost bool) {
+	x, m := r.instance, r.instance.m
 	var stop *stopRequest
 	x.update(func() { stop = r.stop })
 	cause, detail := causeOf(exit, stop)
@@ -169,7 +173,7 @@ func (x *Instance) end(r *run, exit supervisor.Exit, lost bool) {
 	}
 	m.cfg.Launcher.Release(x.id)
 	m.usage.countEnd(x.agent, r, exit)
-	x.leaveWorkspace(r)
+	r.leaveWorkspace()
 	_ = os.Truncate(x.dir("run/spec.json"), 0) // it has the variables
 	ephemeral := false
 	x.update(func() {
@@ -218,7 +222,8 @@ func causeOf(exit supervisor.Exit, stop *stopRequest) (cause, detail string) {
 }
 
 // leaveWorkspace commits what background processes wrote after the last command.
-func (x *Instance) leaveWorkspace(r *run) {
+func (r *run) leaveWorkspace() {
+	x := r.instance
 	if r.ticket == nil {
 		return
 	}
