@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -20,14 +21,34 @@ type tenant struct {
 	*client
 	rpc.InstanceServiceClient
 	t     *testing.T
-	http  *http.Client
 	inbox rpc.InboxServiceClient
 }
 
 func (a *apart) tenant(name string) *tenant {
-	c, token := a.agent(name)
+	_, token := a.agent(name)
+	n := a.tenantWith(token)
+	a.t.Cleanup(n.deleteAll)
+	return n
+}
+
+// deleteAll ends the instances, which would outlive their runners.
+func (n *tenant) deleteAll() {
+	ctx := context.WithoutCancel(n.t.Context())
+	list, err := n.ListInstances(ctx, connect.NewRequest(&skerryv1.ListInstancesRequest{}))
+	if err != nil {
+		return // the agent was purged
+	}
+	for _, i := range list.Msg.Instances {
+		if _, err := n.DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: i.Id})); err != nil {
+			n.t.Error(err)
+		}
+	}
+}
+
+func (a *apart) tenantWith(token string) *tenant {
+	c := a.client(token)
 	h := &http.Client{Transport: bearer(token)}
-	return &tenant{c, rpc.NewInstanceServiceClient(h, a.ready.Endpoint), a.t, h, rpc.NewInboxServiceClient(h, a.ready.Endpoint)}
+	return &tenant{c, rpc.NewInstanceServiceClient(h, a.ready.Endpoint), a.t, rpc.NewInboxServiceClient(h, a.ready.Endpoint)}
 }
 
 func (n *tenant) instance(req *skerryv1.StartInstanceRequest) *skerryv1.Instance {
@@ -112,6 +133,43 @@ func TestInstancesAcrossRunnersAndLeaders(t *testing.T) {
 	if _, err := ada.StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{})); problem.Of(err).GetReason() != problem.QuotaExceeded {
 		t.Errorf("over the quota: %v", err)
 	}
+}
+
+func TestForksOverflowAndARestrictedTokenStaysOnItsRunner(t *testing.T) {
+	t.Parallel()
+	a := newApartWith(t, "", "instances: {max: 2}\n", "one", "two")
+	ada := a.tenant("ada")
+	source := ada.instance(&skerryv1.StartInstanceRequest{Runner: "one"})
+	ada.in(source.Id, "echo forked > ~/f")
+	fork := &skerryv1.ForkInstanceRequest{InstanceId: source.Id, Count: 3, IdempotencyKey: "once"}
+	on := map[string]string{}
+	for range 2 {
+		res, err := ada.ForkInstance(t.Context(), connect.NewRequest(fork))
+		if err != nil || ada.instances().Total != 4 {
+			t.Fatalf("fork: %v, %v", res, err)
+		}
+		for _, i := range res.Msg.Instances {
+			if on[i.Runner] = i.Id; ada.in(i.Id, "cat ~/f").Stdout.GetText() != "forked\n" {
+				t.Errorf("%v lacks the file", i)
+			}
+		}
+	}
+	created, err := a.ca.tok.CreateToken(t.Context(), connect.NewRequest(&skerryv1.CreateTokenRequest{Subject: "ada", Runners: []string{"two"}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	token := created.Msg
+	scoped := a.tenantWith(token.Secret)
+	if _, err := scoped.inspect(on["one"]); problem.Of(err).GetReason() != problem.NotFound || scoped.instances().Total != 2 {
+		t.Errorf("outside the token's scope: %v", err)
+	}
+	running := scoped.start(t, "until test -e ~/go; do sleep 0.1; done", &skerryv1.RunOptions{Instance: on["two"]})
+	operateJSON[skerryv1.RevokeTokenResponse](a, "token", "revoke", token.Token.Id)
+	if got := scoped.refusal(t, &skerryv1.RunOptions{Instance: on["two"]}); got != problem.Unauthenticated {
+		t.Errorf("a revoked token gets %q", got)
+	}
+	ada.in(on["two"], "touch ~/go")
+	wantState(t, ada.wait(t, running.Id), skerryv1.StateCompleted, skerryv1.VerdictExited)
 }
 
 func TestPurgeErasesInstancesOnARunnerThatWasDown(t *testing.T) {
