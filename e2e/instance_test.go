@@ -91,6 +91,10 @@ func TestInstanceRequestsAreChecked(t *testing.T) {
 	if e.Verdict.Kind != skerryv1.VerdictStartFailed || !strings.Contains(e.Verdict.Detail, "start one from an image") {
 		t.Errorf("%v", e.Verdict)
 	}
+	e = m.client().wait(t, m.client().start(t, "true", &skerryv1.RunOptions{Instance: x.id, Cwd: "/srv/none"}).Id)
+	if !strings.Contains(e.Verdict.Detail, `"/srv/none": no such file`) {
+		t.Errorf("%v", e.Verdict)
+	}
 	if e := m.client().wait(t, m.client().start(t, "touch /usr/x", x.options()).Id); !strings.Contains(e.Verdict.Hint, "start an instance from an image") {
 		t.Errorf("%v", e.Verdict)
 	}

@@ -50,6 +50,9 @@ func TestI7InstanceFilesResolveInside(t *testing.T) {
 	if got := strings.Join(names, ", "); got != "dr-x------ closed/, -rwxr-xr-x closed/run, Lrwxrwxrwx up/etc" {
 		t.Errorf("%s: %v", got, err)
 	}
+	if all, err := x.download(&skerryv1.DownloadInstanceFileRequest{Path: "/", Archive: true}); err != nil || !strings.Contains(all, "new/dir/closed/run") {
+		t.Errorf("the whole root: %v", err)
+	}
 	list := succeed(t, m.files().ListInstanceFiles, &skerryv1.ListInstanceFilesRequest{InstanceId: x.id, Path: ".", Limit: 1})
 	if list.File.Name != "/app" || len(list.Entries) != 1 || list.Entries[0].Type != "other" || !list.Truncated {
 		t.Errorf("%v", list)

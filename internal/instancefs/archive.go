@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pack leaves out sockets, devices and FIFOs.
+// pack leaves out sockets, devices, FIFOs and the sandbox's own mounts.
 func pack(dir string, out io.Writer) error {
 	top, err := filepath.EvalSymlinks(dir + "/")
 	if err != nil {
@@ -24,6 +24,9 @@ func pack(dir string, out io.Writer) error {
 	}
 	w := tar.NewWriter(out)
 	err = filepath.WalkDir(top, func(name string, e fs.DirEntry, err error) error {
+		if top == "/" && slices.Contains([]string{"/proc", "/sys", "/dev", "/.skerry"}, name) {
+			return filepath.SkipDir
+		}
 		if err == nil && name != top {
 			rel, _ := filepath.Rel(top, name) // it is below top
 			err = packEntry(w, name, rel, e)

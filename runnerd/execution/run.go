@@ -243,6 +243,9 @@ func (e *Engine) tell(x *live, h *supervisor.Handle, reason string) {
 func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Committed) {
 	stdout, stderr := e.Logs.output(x.record.Id)
 	state, verdict := outcome(e.oom.explain(exit, x.oomKills))
+	if x.launch.served() { // its paths are the instance's
+		verdict.Detail = exit.Detail
+	}
 	if e.markCutOff(x, verdict) {
 		state = skerryv1.StateCancelled
 	}
