@@ -67,7 +67,7 @@ type RunOptions struct {
 	// others are refused with OUTCOME_UNKNOWN, as that runner may know their key.
 	// Never set it in a repetition.
 	FirstUse bool `protobuf:"varint,21,opt,name=first_use,json=firstUse,proto3" json:"first_use,omitempty"`
-	// Container image to run in, one of those that the runner's operator allows. The
+	// Container image to run in: one that the runner's operator allows or, with bubblewrap, the agent's own. The
 	// execution stays queued while the runner pulls it. Empty: the runner's default.
 	Image string `protobuf:"bytes,22,opt,name=image,proto3" json:"image,omitempty"`
 	// Start immediately on the live files, beside whatever runs, and block no later
@@ -2849,7 +2849,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x8e\x13\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xf7\x12\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2870,8 +2870,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x03npu\x18\r \x01(\rR\x03npu\x12\x19\n" +
 	"\bnpu_kind\x18\x0e \x01(\tR\anpuKind\x12'\n" +
 	"\x0frunner_selector\x18\x14 \x03(\tR\x0erunnerSelector\x12\x1b\n" +
-	"\tfirst_use\x18\x15 \x01(\bR\bfirstUse\x12\xbc\x01\n" +
-	"\x05image\x18\x16 \x01(\tB\xa5\x01\xea\x84\x1c\xa0\x01\b\x01\x1adcontainer image to run in, from the runner's sandbox.images (default: the runner's root file system)*6Container image to run in. The operator must allow it.R\x05image\x12\xb0\x01\n" +
+	"\tfirst_use\x18\x15 \x01(\bR\bfirstUse\x12\xa5\x01\n" +
+	"\x05image\x18\x16 \x01(\tB\x8e\x01\xea\x84\x1c\x89\x01\b\x01\x1aMcontainer image to run in, read-only (default: the runner's root file system)*6Container image to run in. The operator must allow it.R\x05image\x12\xb0\x01\n" +
 	"\n" +
 	"concurrent\x18\x17 \x01(\bB\x8a\x01\xea\x84\x1c\x85\x01\b\x01\x1a@do not wait for running executions, and do not block later calls*?Do not wait for running commands, and do not block later calls.H\x01R\n" +
 	"concurrent\x88\x01\x01\x12\xc7\x01\n" +

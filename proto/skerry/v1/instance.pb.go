@@ -1936,7 +1936,7 @@ type WriteInstanceFileRequest struct {
 	Path       string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	// User who writes and owns what is created. Empty: the instance's default user.
 	User string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
-	// The data is a tar archive to unpack into the directory at path.
+	// The data is a tar archive to unpack into the directory at path. Root keeps its owners.
 	Archive bool `protobuf:"varint,4,opt,name=archive,proto3" json:"archive,omitempty"`
 	// Permission bits of a file. 0: those that it has, or 0644.
 	Mode uint32 `protobuf:"varint,5,opt,name=mode,proto3" json:"mode,omitempty"`

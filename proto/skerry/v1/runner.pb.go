@@ -1181,7 +1181,7 @@ func (x *RunnerInstances) GetStopped() uint32 {
 type InstanceReport struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Summary *RunnerInstances       `protobuf:"bytes,1,opt,name=summary,proto3" json:"summary,omitempty"`
-	// The agents that have an instance, by name.
+	// The agents that have an instance or an image, by name.
 	Agents []*AgentInstances `protobuf:"bytes,2,rep,name=agents,proto3" json:"agents,omitempty"`
 	// The network policies that it can serve, and those of them that every token may name.
 	Networks       []string `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"`
@@ -1254,7 +1254,7 @@ type AgentInstances struct {
 	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
 	// As in RunnerInstances.
 	Live uint32 `protobuf:"varint,2,opt,name=live,proto3" json:"live,omitempty"`
-	// Size of all their writable layers.
+	// Size of all their writable layers, and of the agent's images.
 	DiskBytes uint64 `protobuf:"varint,3,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
 	// The workspaces that live ones mount.
 	Workspaces    []string `protobuf:"bytes,4,rep,name=workspaces,proto3" json:"workspaces,omitempty"`

@@ -1106,7 +1106,7 @@ class RunOptions(Message):
     Never set it in a repetition."""
 
     image: str = ""
-    """Container image to run in, one of those that the runner's operator allows. The
+    """Container image to run in: one that the runner's operator allows or, with bubblewrap, the agent's own. The
     execution stays queued while the runner pulls it. Empty: the runner's default."""
 
     concurrent: bool | None = None

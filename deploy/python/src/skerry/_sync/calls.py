@@ -1478,7 +1478,7 @@ class InstanceFileService:
         """WriteInstanceFile is UploadInstanceFile for content that fits in one message.
 
         user: User who writes and owns what is created. Empty: the instance's default user.
-        archive: The data is a tar archive to unpack into the directory at path.
+        archive: The data is a tar archive to unpack into the directory at path. Root keeps its owners.
         mode: Permission bits of a file. 0: those that it has, or 0644.
         data: At most 8 MiB.
         """
