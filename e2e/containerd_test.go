@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/suitetest"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/sandboxtest"
 )
@@ -41,6 +42,7 @@ func TestContainerdExecutions(t *testing.T) {
 	address := page(t)
 	d, ctrd := newContainerdDev(t, fmt.Sprintf("network: {policies: {docs: {allow: [%q], public: true}}}\nlimits: {memory: 128MiB}\n", address))
 	c := d.admin()
+	refuse(t, d.machines(t, d.ready.Token).api().StartInstance, &skerryv1.StartInstanceRequest{Runner: "local"}, problem.Unsupported, "bubblewrap")
 	e := c.sh(t, "id -un; hostname; echo made > made; exit 3")
 	wantState(t, e, "failed", "exited")
 	if e.Backend != "containerd" || e.Tier != containerdTier || e.Verdict.GetExitCode() != 3 || e.Stdout.Text != "agent\nskerry\n" || strings.Join(e.Changes.Created, "") != "made" {

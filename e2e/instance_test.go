@@ -12,6 +12,7 @@ import (
 	"skerry.internal/internal/imagetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 func TestInstanceLifecycle(t *testing.T) {
@@ -124,6 +125,48 @@ func TestInstanceMountsTheWorkspaceAndAVolume(t *testing.T) {
 	c.restoreSnapshot(t, e.Snapshot.Digest)
 	x.resume()
 	x.prints("ls; cat out/result", "input\nout\n1\n")
+}
+
+func TestInstanceMountsAnEnvironment(t *testing.T) {
+	t.Parallel()
+	d := sharedDev(t)
+	m := d.machines(t, d.ready.Token)
+	k := &keeper{m.client(), t, rpc.NewEnvironmentServiceClient(m.http())}
+	k.ended(succeed(t, k.env.CreateEnvironment, &skerryv1.CreateEnvironmentRequest{Name: "science", Language: "python"}).Revision)
+	m.start(&skerryv1.InstanceSpec{EnvironmentId: "science"}).prints("python -c 'import sys; print(sys.prefix)'", "/opt/env\n")
+	m.start(&skerryv1.InstanceSpec{EnvironmentId: "science", Image: m.load("box", imagetest.Busybox(t))}).
+		prints("ls /opt/env/pyvenv.cfg; echo ${PATH%%:*}; touch /opt/env/x 2>/dev/null || echo read-only", "/opt/env/pyvenv.cfg\n/opt/env/bin\nread-only\n")
+}
+
+// The daemon has no subuid range and a strict umask, and its programs are replaced while the instance runs.
+func TestInstanceOfAnOrdinaryUser(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("not root: all tests run as an ordinary user already")
+	}
+	dir, err := os.MkdirTemp("", "ordinary")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const install = `cp --remove-destination "${1%/*}"/skerry "${1%/*}"/runnerd-shim "$0" && chown 54377 "$0" && shift && umask 077 &&
+		exec setpriv --reuid 54377 --regid 54377 --clear-groups "$0/skerry" "$@"`
+	d := &dev{t: t, dir: dir, wrapper: []string{"sh", "-c", install, dir}, args: []string{"--fake-npus", "1"}}
+	t.Cleanup(func() { d.kill(); d.removeData(dir) })
+	d.start()
+	m := d.machines(t, d.ready.Token)
+	x := m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), Workspace: true})
+	if in := x.get(); in.RootMode != "single" {
+		t.Errorf("%v", in)
+	}
+	x.prints("id -u; umask; echo made >/etc/made; chown app /etc/made && cp /etc/made out; sleep 1000 &", "0\n0022\n")
+	d.stop()
+	d.start()
+	m.client().prints(t, &skerryv1.RunOptions{Instance: x.id, Npu: 1}, "cat /etc/made out; ls /dev | grep npu", "made\nmade\nfakenpu0\n")
+	x.prints("pidof sleep | wc -w", "1\n")
+	m.adopt(succeed(t, m.api().ForkInstance, &skerryv1.ForkInstanceRequest{InstanceId: x.id}).Instances[0].Id).prints("cat /etc/made", "made\n")
+	if got, err := x.download(&skerryv1.DownloadInstanceFileRequest{Path: "/etc/made"}); got != m.client().read(t, "out") {
+		t.Errorf("%q, %v", got, err)
+	}
 }
 
 func TestI8InstanceHoldsADeviceForOneCommand(t *testing.T) {

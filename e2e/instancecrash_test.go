@@ -3,13 +3,19 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
+
+	"connectrpc.com/connect"
 
 	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -89,6 +95,48 @@ func TestI2InstanceSurvivesTheDaemon(t *testing.T) {
 	m.d.eventually("no directory is left", func() bool {
 		entries, err := os.ReadDir(filepath.Dir(orphan))
 		return err == nil && len(entries) == 0
+	})
+}
+
+// Each round kills the daemon while calls are in flight, and then repeats them with their keys.
+func TestI3InstanceCallsRunOnceThroughCrashes(t *testing.T) {
+	t.Parallel()
+	m, random := newMachines(t, "{}"), rand.New(rand.NewPCG(33, 1))
+	image := m.load("box", imagetest.Busybox(t))
+	counter, rounds := m.start(&skerryv1.InstanceSpec{Image: image}), suitetest.Size(5, 60)
+	const perRound = 8
+	for round := range rounds {
+		start := &skerryv1.StartInstanceRequest{IdempotencyKey: fmt.Sprint(round), Spec: &skerryv1.InstanceSpec{Image: image}}
+		command := func(i int) *skerryv1.RunShellRequest {
+			key := fmt.Sprint(round, "-", i)
+			return &skerryv1.RunShellRequest{Command: "echo " + key + " >>/ran", Options: &skerryv1.RunOptions{Instance: counter.id, IdempotencyKey: key}}
+		}
+		var calls sync.WaitGroup
+		api, commands := m.api(), m.client().ex
+		calls.Go(func() { _, _ = api.StartInstance(t.Context(), connect.NewRequest(start)) })
+		calls.Go(func() {
+			_, _ = api.SnapshotInstance(t.Context(), connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: counter.id}))
+		})
+		for i := range perRound {
+			calls.Go(func() { _, _ = commands.RunShell(t.Context(), connect.NewRequest(command(i))) })
+		}
+		time.Sleep(time.Duration(random.IntN(40_000)) * time.Microsecond) // only moves the crash
+		m.d.kill()
+		calls.Wait()
+		m.d.start()
+		started := m.adopt(succeed(t, m.api().StartInstance, start).Instance.Id)
+		started.prints("echo runs", "runs\n")
+		for i := range perRound {
+			wantState(t, m.client().wait(t, succeed(t, m.client().ex.RunShell, command(i)).Execution.Id), "completed", "exited")
+		}
+	}
+	counter.prints("sort /ran | uniq -d; wc -l </ran", fmt.Sprintln(rounds*perRound))
+	if list := succeed(t, m.api().ListInstances, &skerryv1.ListInstancesRequest{}); len(list.Instances) != rounds+1 {
+		t.Errorf("%v", list)
+	}
+	m.d.eventually("no directory of an unrecorded instance is left", func() bool {
+		entries, _ := os.ReadDir(filepath.Dir(counter.dir()))
+		return len(entries) == rounds+1
 	})
 }
 

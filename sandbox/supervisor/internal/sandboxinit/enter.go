@@ -61,6 +61,9 @@ func changeRoot(e *wire.Entry, own string) error {
 	if err := errors.Join(unix.Chdir("/"), unix.Mount(e.Image, e.Image, "", unix.MS_BIND, ""), unix.Chroot(e.Image)); err != nil {
 		return fmt.Errorf("enter the image: %w", err)
 	}
+	if e.Capabilities != 0 {
+		unix.Umask(0o022) // not the daemon's: the sandbox has several users
+	}
 	adjustFiles(e)
 	for _, m := range e.Mounts {
 		if err := mountInto(m); err != nil {
