@@ -82,6 +82,8 @@ func TestInstanceRequestsAreChecked(t *testing.T) {
 			t.Errorf("%v: %v", spec, err)
 		}
 	}
+	unknown := succeed(t, m.api().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), User: "ann"}})
+	m.adopt(unknown.Instance.Id).awaitState(skerryv1.InstanceFailed, `there is no user "ann"`)
 	x := m.start(nil)
 	for field, o := range map[string]*skerryv1.RunOptions{"options.network": {Network: "none"}, "options.memory": {Memory: "1G"}, "options.user": {User: "a b"}} {
 		o.Instance = x.id
@@ -111,7 +113,9 @@ func TestInstanceMountsTheWorkspaceAndAVolume(t *testing.T) {
 	m := newMachines(t, fmt.Sprintf("volumes: {ref: {path: %q, projects: ['*']}}\n", volume))
 	c := m.client()
 	c.write(t, "input", "from the API\n")
-	x := m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), Workspace: true, Volumes: []string{"ref"}})
+	image := imagetest.Busybox(t)
+	image.Config.User = "app" // who could not enter the workspace
+	x := m.start(&skerryv1.InstanceSpec{Image: m.load("box", image), Workspace: true, Volumes: []string{"ref"}})
 	e := x.prints("cat input /data/ref/reference; mkdir -m 700 out; echo 1 >out/result; chown -R app out", "from the API\ndata\n")
 	if c.read(t, "out/result") != "1\n" || e.Workspace == "" || e.Snapshot == nil {
 		t.Errorf("%v", e)
@@ -206,13 +210,13 @@ func TestI7InstanceNetworkAndTenancy(t *testing.T) {
 	}
 	ann, narrow, ben := token("ann", "web"), token("ann"), token("ben", "web")
 	x := ann.start(&skerryv1.InstanceSpec{Image: ann.load("box", imagetest.Busybox(t)), Network: "web"})
-	get := "wget -qO- http://" + address + " 2>&1 | grep -o 'the page\\|403'"
+	get := "wget -qO- http://" + address + " 2>&1 | grep -o 'the page\\|403\\|(.*)'"
 	x.prints(get+"; env -i /bin/sh -c '. /etc/profile.d/skerry.sh; echo $https_proxy'", "the page\nhttp://127.0.0.1:3128\n")
 	succeed(t, ann.api().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: x.id, NetworkFilter: &skerryv1.NetworkFilter{}})
-	x.prints(get, "403\n")
+	x.prints(get, "403\n(not_allowed)\n")
 	d.kill()
 	d.start()
-	x.prints(get, "403\n")
+	x.prints(get, "403\n(not_allowed)\n")
 	refuse(t, narrow.api().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: x.id, ClearNetworkFilter: true}, problem.PermissionDenied, `"web"`)
 	refuse(t, narrow.client().ex.RunShell, &skerryv1.RunShellRequest{Command: get, Options: x.options()}, problem.PermissionDenied, `"web"`)
 	refuse(t, narrow.files().WriteInstanceFile, &skerryv1.WriteInstanceFileRequest{InstanceId: x.id, Path: "/x"}, problem.PermissionDenied, `"web"`)

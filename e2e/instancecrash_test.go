@@ -154,6 +154,10 @@ func TestI10InstanceLimits(t *testing.T) {
 	small.awaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
 	small.resume()
 	small.prints("rm /big", "")
+	d.eventually("the runner has seen that", func() bool { return small.get().DiskBytes < 8<<20 })
+	small.prints("(sleep 0.2; head -c 20000000 /dev/zero >/big) &", "")
+	small.awaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
+	small.resume()
 
 	other.prints("(while :; do head -c 4000000 /dev/zero >>/big; sleep 0.1; done) &", "")
 	other.awaitState(skerryv1.InstanceStopped, "about to fill the runner's disk")

@@ -58,3 +58,12 @@ func usage(exit supervisor.Exit) *skerryv1.Usage {
 		MaxRssBytes: uint64(exit.Usage.MaxRSSBytes), PeakMemoryBytes: uint64(exit.Usage.PeakMemoryBytes),
 		ReadBytes: uint64(exit.Usage.ReadBytes), WrittenBytes: uint64(exit.Usage.WrittenBytes)}
 }
+
+// InstanceDetail is the detail of an instance's exit or of its command's, as an agent may see it.
+// What init says about a user or a directory names only the instance's paths.
+func InstanceDetail(exit supervisor.Exit) string {
+	if strings.HasPrefix(exit.Detail, "there is no ") || strings.HasPrefix(exit.Detail, "cannot change to ") {
+		return exit.Detail
+	}
+	return withoutHostPaths(exit)
+}

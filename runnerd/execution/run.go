@@ -243,8 +243,8 @@ func (e *Engine) tell(x *live, h *supervisor.Handle, reason string) {
 func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Committed) {
 	stdout, stderr := e.Logs.output(x.record.Id)
 	state, verdict := outcome(e.oom.explain(exit, x.oomKills))
-	if x.launch.served() { // its paths are the instance's
-		verdict.Detail = exit.Detail
+	if x.launch.Instance != nil {
+		verdict.Detail = InstanceDetail(exit)
 	}
 	if e.markCutOff(x, verdict) {
 		state = skerryv1.StateCancelled

@@ -29,7 +29,9 @@ func judge(p *Policy, t target) *refusal {
 	switch {
 	case p.allows(t), p.allowsAsPublic(t):
 		return nil
-	case len(p.Allow) == 0 && !p.AnyName:
+	case p.Narrows != nil && judge(p.Narrows, t) == nil:
+		return deny(reasonNotAllowed, filteredOut)
+	case len(p.Allow) == 0 && !p.AnyName && p.Narrows == nil:
 		return deny(reasonRemoved, "the policy is no longer in the runner's configuration, or allows nothing")
 	case t.host == "":
 		return deny(reasonAddress, "addresses are reached only where the policy lists the very address and port")

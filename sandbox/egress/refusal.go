@@ -41,6 +41,8 @@ const (
 	reasonBroken     = "broken_off"
 )
 
+const filteredOut = "the policy allows this host, but the network filter of the instance or command does not"
+
 // refusal is an answer of the gateway's own.
 type refusal struct {
 	status   int
@@ -83,6 +85,9 @@ func refusalOf(err error) *refusal {
 func (r *refusal) advice(p *Policy, runner string) string {
 	switch r.decision {
 	case denied:
+		if r.why == filteredOut {
+			return "Retrying will not help. If the work needs this host, add it to the filter."
+		}
 		return fmt.Sprintf("Retrying will not help, nor will another way out: there is none.\nPolicy %q allows: %s.\nIf the work needs this host, ask the operator of runner %q to extend network.policies.%s.allow.",
 			p.Name, p.describe(), runner, p.Name)
 	case limited:

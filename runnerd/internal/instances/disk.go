@@ -77,13 +77,14 @@ func (m *Manager) removeExpired() {
 
 func (w *watcher) look() {
 	limits, free := w.m.cfg.Limits(), freeSpace(w.m.cfg.Dir)
+	freed := free.Bytes > w.free.Bytes || free.Entries > w.free.Entries
 	fall := size{max(w.free.Bytes-free.Bytes, 0), max(w.free.Entries-free.Entries, 0)}
 	w.free, w.written = free, size{w.written.Bytes + fall.Bytes, w.written.Entries + fall.Entries}
 	filling := fall.Bytes > 0 && free.Bytes-fillHorizon*fall.Bytes < limits.KeepFree
 	var fastest *Instance
 	var most int64
 	for _, x := range w.m.where(func(x *Instance) bool {
-		return x.Created && x.run != nil && x.run.stop == nil && (filling || w.due(x, limits))
+		return x.Created && x.run != nil && x.run.stop == nil && (filling || freed && x.Allowed != size{} || w.due(x, limits))
 	}) {
 		grown, recent := w.check(x, limits)
 		if recent && grown > most {
@@ -91,7 +92,7 @@ func (w *watcher) look() {
 		}
 	}
 	if fastest != nil && filling && 2*most >= fall.Bytes && freeSpace(w.m.cfg.Dir).Bytes-2*fall.Bytes < limits.KeepFree {
-		fastest.requestStop(stopRequest{causeDisk, "it was about to fill the runner's disk; delete it, or resume it and delete files", true})
+		fastest.requestStop(stopRequest{causeDisk, "it was about to fill the runner's disk", true})
 	}
 }
 
@@ -121,7 +122,6 @@ func (w *watcher) check(x *Instance, limits Limits) (grown int64, recent bool) {
 		w.m.cfg.Log.Warn("instance not measured", "instance", x.id, "err", err)
 		return 0, false
 	}
-	const remedy = "; resume it and delete files, or start one with a larger disk from a snapshot"
 	reason := ""
 	if now.Bytes > max(limit.Bytes, allowed.Bytes) {
 		reason = fmt.Sprintf("its files took %s, over its disk limit of %s", resources.Size(now.Bytes), resources.Size(limit.Bytes))
@@ -129,7 +129,7 @@ func (w *watcher) check(x *Instance, limits Limits) (grown int64, recent bool) {
 		reason = fmt.Sprintf("it had %d files, over the limit of %d", now.Entries, limit.Entries)
 	}
 	if reason != "" {
-		r := x.requestStop(stopRequest{causeDisk, reason + remedy, true})
+		r := x.requestStop(stopRequest{causeDisk, reason, true})
 		if x.awaitEnd(w.m.ctx, r) == nil {
 			now, _ = x.measure(w.m.ctx)
 			x.update(func() { x.Allowed = size{now.Bytes + overrunBytes, now.Entries + overrunEntries} })
@@ -146,6 +146,10 @@ func (x *Instance) measure(ctx context.Context) (now size, err error) {
 	x.update(func() {
 		now = size{max(now.Bytes-x.Base.Bytes, 0), max(now.Entries-x.Base.Entries, 0)}
 		x.disk.size, x.disk.at, x.status.DiskBytes = now, time.Now(), uint64(now.Bytes)
+		x.Allowed = size{min(x.Allowed.Bytes, now.Bytes+overrunBytes), min(x.Allowed.Entries, now.Entries+overrunEntries)}
+		if limit := x.limit(x.m.cfg.Limits()); now.Bytes <= limit.Bytes && now.Entries <= limit.Entries {
+			x.Allowed = size{}
+		}
 	})
 	return now, nil
 }

@@ -266,6 +266,9 @@ func (x *Instance) notRunning() *problem.Error {
 	case s.State == skerryv1.InstanceFailed:
 		remedy = "start another instance"
 	}
+	if s.State == skerryv1.InstanceStopped && x.Allowed != (size{}) {
+		remedy = "resume it and delete files, or start one with a larger disk from a snapshot"
+	}
 	text := strings.TrimSuffix(fmt.Sprintf("instance %s is %s: %s", x.id, s.State, s.Detail), ": ")
 	if s.State == skerryv1.InstanceRunning {
 		text = "instance " + x.id + " is stopping"

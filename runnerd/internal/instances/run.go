@@ -26,8 +26,10 @@ type run struct {
 	started, done chan struct{}
 	markStarted   func()
 	cancelStart   context.CancelFunc
-	ticket        *workspace.Ticket // only the run's goroutine uses it
-	counted       measured
+	// Only the run's goroutine uses these. first says that the instance has never run.
+	ticket  *workspace.Ticket
+	first   bool
+	counted measured
 
 	// The Manager's lock guards these.
 	handle supervisor.Instance // without a Handle until there is a supervisor
@@ -73,10 +75,10 @@ func (x *Instance) begin(timeout time.Duration) {
 // boot records the instance before its supervisor can exist, so that a later daemon finds it.
 func (r *run) boot(ctx context.Context) (err error) {
 	x := r.instance
-	prepare := x.create
+	prepare, first := x.create, true
 	x.update(func() {
 		if x.Created {
-			prepare = x.reopen
+			prepare, first = x.reopen, false
 		}
 	})
 	if err := cmp.Or(prepare(ctx), ctx.Err()); err != nil {
@@ -92,6 +94,8 @@ func (r *run) boot(ctx context.Context) (err error) {
 	})
 	spec, err := x.m.cfg.Launcher.Spec(ctx, x.id, x.workspace, l)
 	if err == nil {
+		// Later, root must be able to repair /etc/passwd.
+		spec.Command.CheckUser, r.first = first && x.Status().Spec.User != "", first
 		err = cmp.Or(os.RemoveAll(l.Instance.Dir), os.Mkdir(l.Instance.Dir, 0o700), x.save(ctx))
 	}
 	if err != nil {
@@ -159,6 +163,10 @@ func (r *run) watch() {
 		x.m.cfg.Log.Error("instance lost", "instance", x.id, "err", err)
 		exit = supervisor.Exit{Kind: supervisor.KindLost}
 	}
+	if exit.Kind == supervisor.KindStartFailed {
+		x.m.cfg.Log.Warn("instance not started", "instance", x.id, "detail", exit.Detail)
+		exit.Detail = execution.InstanceDetail(exit)
+	}
 	r.end(exit, false)
 }
 
@@ -179,7 +187,7 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 	x.update(func() {
 		s, now := x.status, time.Now()
 		s.State, s.Detail, s.Stopped, s.Expires = skerryv1.InstanceStopped, detail, timestamppb.New(now), nil
-		if lost || !x.Created {
+		if lost || !x.Created || r.first && exit.Kind == supervisor.KindStartFailed {
 			s.State = skerryv1.InstanceFailed
 		}
 		if keep := m.cfg.Limits().KeepStopped; keep > 0 {

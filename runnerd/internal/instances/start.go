@@ -142,6 +142,9 @@ func (x *Instance) create(ctx context.Context) error {
 	config := image.Image.GetConfig()
 	box.Root, box.ImageEnv = layer.Root{Host: host, Dir: x.dir("layer"), Lower: image.Lower}, config.GetEnv()
 	in.Sandbox, in.User, l.Instance = &box, cmp.Or(status.Spec.User, config.GetUser()), &in
+	if status.Spec.Workspace && host.IDs.Ranged() { // no other user can enter it
+		in.User = status.Spec.User
+	}
 	l.Cwd = filepath.Join("/", cmp.Or(status.Spec.Workdir, defaultWorkdir(status.Spec, config, in.HostSystem)))
 	x.update(func() { x.Launch = l }) // from here on, removal needs the layer's owners
 	base, err := makeLayer(ctx, box.Root, in.HostSystem)

@@ -26,9 +26,9 @@ func inherit(c, instance wire.Command) wire.Command {
 
 // planCommand looks up the user and the program. Init's own variables are the secrets.
 func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
-	user, err := lookUpUser(c.User, readText("/etc/passwd"), readText("/etc/group"))
+	user, err := findUser(c.User)
 	if err != nil {
-		return nil, refusal(err)
+		return nil, err
 	}
 	root := os.Getuid() == 0
 	if !root && int(user.uid) != os.Getuid() {
@@ -57,6 +57,14 @@ func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
 		}
 	}
 	return plan, nil
+}
+
+func findUser(spec string) (account, error) {
+	user, err := lookUpUser(spec, readText("/etc/passwd"), readText("/etc/group"))
+	if err != nil {
+		return user, refusal(err)
+	}
+	return user, nil
 }
 
 // mergeEnv lets later pairs replace earlier ones, and also returns PATH.

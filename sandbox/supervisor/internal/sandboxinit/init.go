@@ -69,6 +69,11 @@ func (m *meeting) prepare() error {
 		if err := wire.ReadJSON(m.config.Command, &m.command); err != nil {
 			return err
 		}
+		if m.command.CheckUser {
+			if _, err := findUser(m.command.User); err != nil {
+				return err
+			}
+		}
 	}
 	if err := receiveSecrets(m.control, m.config.Secrets); err != nil {
 		return err

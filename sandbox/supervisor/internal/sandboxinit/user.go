@@ -29,7 +29,7 @@ func lookUpUser(spec, passwd, groups string) (account, error) {
 	}
 	entry, id, found := findEntry(passwd, user)
 	if !found {
-		return a, fmt.Errorf("there is no user %.64q in /etc/passwd; create it with useradd, or use a number up to %d", user, userns.Size-1)
+		return a, fmt.Errorf("there is no user %.64q in /etc/passwd; create it with useradd as root, or use a number up to %d", user, userns.Size-1)
 	}
 	if a.uid = id; len(entry) >= 6 {
 		a.name, a.home = entry[0], cmp.Or(entry[5], "/")
@@ -37,7 +37,7 @@ func lookUpUser(spec, passwd, groups string) (account, error) {
 	}
 	if group != "" {
 		if _, a.gid, found = findEntry(groups, group); !found {
-			return a, fmt.Errorf("there is no group %.64q in /etc/group; create it with groupadd, or use a number up to %d", group, userns.Size-1)
+			return a, fmt.Errorf("there is no group %.64q in /etc/group; create it with groupadd as root, or use a number up to %d", group, userns.Size-1)
 		}
 	}
 	a.groups = []uint32{a.gid}

@@ -52,6 +52,8 @@ type Command struct {
 	Cwd string `json:"cwd,omitempty"`
 	// User is USER or USER:GROUP, by name or number.
 	User string `json:"user,omitempty"`
+	// CheckUser keeps an instance from starting if it has no such user.
+	CheckUser bool `json:"checkUser,omitempty"`
 	// KeepGroups keeps the host's groups, which devices and mounts may need, instead of the user's.
 	KeepGroups bool `json:"keepGroups,omitempty"`
 	// KillRest ends the command's background processes with it.

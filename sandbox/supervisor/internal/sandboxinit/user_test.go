@@ -1,0 +1,41 @@
+package sandboxinit
+
+import (
+	"fmt"
+	"testing"
+
+	"skerry.internal/internal/userns"
+)
+
+const (
+	testPasswd = "# comment\r\nroot:x:0:0::/root:/bin/sh\r\nap:x:5:5\napp:x:1000:100:App:/home/app:/bin/sh\r\nfar:x:70000:1::/:"
+	testGroups = "users:x:100:app\r\nstaff:x:50:other,app\r\napps:x:51:apple\nfar:x:70000:app"
+)
+
+func TestLookUpUser(t *testing.T) {
+	for spec, want := range map[string]string{
+		"app": "{app /home/app 1000 100 [100 50]}", "1000": "{app /home/app 1000 100 [100 50]}", "app:staff": "{app /home/app 1000 50 [50]}",
+		"root": "{root /root 0 0 [0]}", "100": "{100 / 100 0 [0]}", "7:8": "{7 / 7 8 [8]}",
+		"a": "error", "far": "error", "70000": "error", "-1": "error", "app:none": "error",
+	} {
+		a, err := lookUpUser(spec, testPasswd, testGroups)
+		got := fmt.Sprint(a)
+		if err != nil {
+			got = "error"
+		}
+		if got != want {
+			t.Errorf("%s: got %s, want %s", spec, got, want)
+		}
+	}
+}
+
+func FuzzLookUpUser(f *testing.F) {
+	f.Add("app:staff", testPasswd, testGroups)
+	f.Add("root", "", "")
+	f.Fuzz(func(t *testing.T, spec, passwd, groups string) {
+		a, err := lookUpUser(spec, passwd, groups)
+		if err == nil && (a.uid > userns.Size || a.home == "" || len(a.groups) == 0 || a.groups[0] != a.gid || a.gid > userns.Size) {
+			t.Errorf("%+v", a)
+		}
+	})
+}
