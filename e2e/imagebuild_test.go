@@ -54,6 +54,14 @@ COPY --from=2 /app/said /
 		". 1000:1000 755\nbin 1000:50 755\nbin/hello.sh 1000:50 750\nlib 0:0 755\nword 1000:0 644\n/data/sub/kept 7:8 644\n", `"cmd":["/bin/sh",`, `"labels":{"a":`, "\n3\n", "/said")
 }
 
+func TestImageBuildWithoutNetwork(t *testing.T) {
+	t.Parallel()
+	u := newImageUser(t)
+	u.dockerfile("FROM busybox:1\nARG SAID\nRUN echo $SAID >&2; exit 100\n")
+	u.expect(`fails skerry image build --build-arg SAID=typo .; fails skerry image build --build-arg 'SAID=connect (111: Connection refused)' .`,
+		"code 100", ")\n125 ", "code 100", "the step had no network; name a network policy with --network\n")
+}
+
 func TestImageBuildCache(t *testing.T) {
 	t.Parallel()
 	u := newImageUser(t)

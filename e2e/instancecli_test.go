@@ -50,9 +50,11 @@ func (u imageUser) expect(script string, parts ...string) {
 
 func wantInOrder(t *testing.T, what, text string, parts ...string) {
 	t.Helper()
-	for rest, found := text, true; len(parts) > 0; parts = parts[1:] {
-		if _, rest, found = strings.Cut(rest, parts[0]); !found {
-			t.Errorf("%s\nhas no %q in its place:\n%s", what, parts[0], text)
+	rest := text
+	for _, part := range parts {
+		var found bool
+		if _, rest, found = strings.Cut(rest, part); !found {
+			t.Errorf("%s\nhas no %q in its place:\n%s", what, part, text)
 			return
 		}
 	}
@@ -66,18 +68,21 @@ func TestInstanceCommands(t *testing.T) {
 		skerry exec status $(skerry run --background --instance $id --user app true) | tr -s ' '
 		for change in 'renew --timeout 20m' pause resume; do skerry instance $change $id; done
 		skerry instance stop $id --reason lunch
-		skerry instance show $id | tr -s ' '
+		skerry instance show $id | tr -s ' '; skerry instance list
 		skerry instance resume $id
 		for fork in $(skerry instance fork $id --count 2 --label copy=1); do skerry run --instance $fork cat /tmp/f; done
+		skerry instance list --label copy=1 | grep -cE ' sha256:[0-9a-f]{12} '
 		skerry instance snapshot $id --name saved:1
 		skerry image tag saved:1 saved:2; skerry image delete saved:1; skerry image list saved:2
 		skerry instance delete --label copy=1 | wc -l
 		fails skerry instance delete in_wrong $id
 		skerry instance list --label run=a,b | wc -l`,
-		"1 busybox /etc /home/app\n", "\ninstance in_", "\nuser app\n", "is running", "is paused", "is running", "stopped in_", "state stopped", "lunch", "labels run=a,b\n",
-		"is running", "kept\nkept\nsha256:", "deleted saved:1", " saved:2 ", "\n2\n125 skerry: in_wrong", "\n1\n")
-	u.expect(`fails skerry instance start --image absent:1; fails skerry instance delete; fails skerry sh --instance '' true`,
-		"125 skerry: ", "absent", "125 skerry: give either IDs or --label", "125 skerry: --instance: is empty")
+		"1 busybox /etc /home/app\n", "\ninstance in_", "\nuser app\n", "is running", "is paused", "is running", "stopped in_", "state stopped", "lunch", "labels run=a,b\n", "\nwill be deleted ", " (deletion) ",
+		"is running", "kept\nkept\n2\nsha256:", "deleted saved:1", " saved:2 ", "\n2\n125 skerry: in_wrong", "\n1\n")
+	u.expect(`fails skerry instance start --image absent:1; fails skerry instance delete; fails skerry sh --instance '' true
+		fails skerry instance exec in_1 ls; skerry instance delete --label run=zzz 2>&1`,
+		"125 skerry: ", "absent", "skerry image list", "125 skerry: give either IDs or --label", "125 skerry: --instance: is empty",
+		"skerry sh --instance ID", "no instance matches --label run=zzz")
 }
 
 func TestInstanceCopy(t *testing.T) {
@@ -91,8 +96,11 @@ func TestInstanceCopy(t *testing.T) {
 		skerry instance cp $id:/two/. copy; skerry instance cp $id:/two/big $id:/two/zero more/; cmp src/big more/big; stat -c %a more/big
 		skerry instance cp $id:/home/app/f -
 		fails skerry instance cp $id:/absent more/big; cmp src/big more/big
-		fails skerry instance cp src copy`,
-		"file 0755 big\ndirectory 0755 empty\nsymlink 0777 link\ndirectory 0755 src\nfile 0644 zero\n755\npiped\n125 ", "NOT_FOUND", "125 skerry: either")
+		fails skerry instance cp src copy
+		fails skerry instance cp --user app src $id:/tests
+		skerry instance pause $id; fails skerry instance cp src $id:/tests`,
+		"file 0755 big\ndirectory 0755 empty\nsymlink 0777 link\ndirectory 0755 src\nfile 0644 zero\n755\npiped\n125 ", "NOT_FOUND", "125 skerry: either",
+		"--user root", "125 skerry: instance in_")
 }
 
 func TestInstanceTerminalAndPort(t *testing.T) {

@@ -102,10 +102,12 @@ func TestMCPInstanceToolset(t *testing.T) {
 	}
 	wantInOrder(t, "read_file", s.declared("read_file"), `"instance":`, `"user":`)
 	s.answers("image_list", `{}`, "busybox:1")
-	_, out := s.good("instance_start", map[string]any{"image": "busybox:1", "labels": []string{"a=b"}})
+	_, out := s.good("instance_start", map[string]any{"image": "busybox:1", "labels": map[string]string{"a": "b"}, "user": "app"})
 	in := `{"instance":"` + out["instance"].(map[string]any)["id"].(string) + `",`
+	s.answers("instance_list", `{"labels":{"a":"b"}}`, "1 instances", "user app")
+	s.answers("instance_start", `{"image":"busybox:2"}`, "check the name with image_list, ask an admin to upload it")
 	s.answers("run_shell", in+`"user":"app","command":"echo $HOME"}`, "user app", "\n/home/app\n")
-	for _, step := range [][2]string{{"pause", "is paused"}, {"resume", "is running"}, {"renew", "expires"}, {"snapshot", "image sha256:"}, {"fork", "labels a=b"}, {"stop", "is stopped"}} {
+	for _, step := range [][2]string{{"pause", "is paused"}, {"resume", "is running"}, {"renew", "expires"}, {"snapshot", "image sha256:"}, {"fork", "labels a=b"}, {"stop", "is stopped"}, {"stop", "will be deleted"}} {
 		s.answers("instance_change", in+`"timeout_s":600,"operation":"`+step[0]+`"}`, step[1])
 	}
 	s.answers("read_file", in+`"path":"/etc/passwd"}`, problem.InstanceNotRunning, "is stopped")

@@ -22,7 +22,7 @@ var functions = template.FuncMap{
 	"link": link, "text": visible, "clip": clip, "message": message, "tone": tone, "base": path.Base, "segment": url.PathEscape,
 	"size": humanize.IBytes, "join": strings.Join, "ended": skerryv1.Terminal, "hasPrefix": strings.HasPrefix,
 	"stamp": stamp, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
-	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "blocker": executionID.FindString,
+	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "imageName": imageName, "blocker": executionID.FindString,
 	"list":    func(items ...any) []any { return items },
 	"command": func(c *skerryv1.Command) string { return mask.Command(c) },
 	"words":   func(s string) string { return strings.ReplaceAll(s, "_", " ") },

@@ -23,6 +23,14 @@ func labels(all map[string]string) string {
 	return strings.Join(pairs, " ")
 }
 
+// imageName shortens an image's ID, but not its name.
+func imageName(image string) string {
+	if strings.HasPrefix(image, "sha256:") {
+		return image[:min(len(image), len("sha256:")+12)]
+	}
+	return image
+}
+
 // newestInstances returns a few of an agent's instances, or nil. A page is useful without them.
 func newestInstances(v *visit, agent string) *skerryv1.ListInstancesResponse {
 	req := &skerryv1.ListInstancesRequest{Limit: 10}

@@ -30,6 +30,11 @@ class Instances(unittest.TestCase):
         self.assertEqual(self.box.exec("seq 100000").stdout, "".join(f"{n}\n" for n in range(1, 100001)))
         self.assertEqual(self.box.exec("wc -c <<'END'\n" + "x" * 30000 + "\nEND").stdout, "30001\n")
         self.assertEqual(self.box.exec("kill -TERM $$").exit_code, 143)
+        self.assertEqual(self.box.exec(["printf", "%s|", "a b", "$A"]).stdout, "a b|$A|")
+        with self.assertRaisesRegex(TypeError, "non-empty list"):
+            self.box.exec([])
+        with self.assertRaisesRegex(skerry.SkerryError, "npu"):
+            self.box.run("true", npu=100_000)
         late = self.box.exec("echo begun; sleep 300", timeout=0.5)
         self.assertEqual((late.timed_out, late.exit_code, late.stdout), (True, 137, "begun\n"))
 

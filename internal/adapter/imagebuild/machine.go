@@ -23,7 +23,11 @@ import (
 const cleanupTime = 30 * time.Second
 
 // machine is the instance of one step, whose files root reads and writes.
-type machine struct{ instanceio.Files }
+type machine struct {
+	instanceio.Files
+	// network is the policy that applies.
+	network string
+}
 
 func (b *Builder) instances() skerryv1connect.InstanceServiceClient {
 	return skerryv1connect.NewInstanceServiceClient(b.API.Connection())
@@ -55,7 +59,7 @@ func (b *Builder) inMachine(ctx context.Context, image, network string, use func
 	if _, err := instanceio.Await(ctx, b.instances(), in, report); err != nil {
 		return err
 	}
-	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}})
+	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, in.GetSpec().GetNetwork()})
 }
 
 // unpack writes the entries that fill adds. Their names are absolute paths.

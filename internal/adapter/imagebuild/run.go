@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -58,12 +59,33 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 			}
 		}
 		options.Instance = m.Instance
-		return s.builder.run(ctx, &skerryv1.RunCommandRequest{Program: c.Argv[0], Args: c.Argv[1:], Options: options})
+		var said tail
+		err := s.builder.run(ctx, &skerryv1.RunCommandRequest{Program: c.Argv[0], Args: c.Argv[1:], Options: options}, &said)
+		if err == nil || ctx.Err() != nil || m.network != skerryv1.NetworkNone || !networkFailure.Match(said) {
+			return err
+		}
+		if c.Offline {
+			return fmt.Errorf("%w; the step had no network, because it has --network=none", err)
+		}
+		return fmt.Errorf("%w; the step had no network; name a network policy with --network", err)
 	}
 	return s.apply(ctx, t)
 }
 
-func (b *Builder) run(ctx context.Context, req *skerryv1.RunCommandRequest) error {
+// networkFailure matches what common programs print when they cannot reach a host.
+var networkFailure = regexp.MustCompile(`(?i)connection refused|network is unreachable|(could not|couldn't|unable to|failed to) (resolve|connect|fetch)|failure resolving|` +
+	`name resolution|name or service not known|no such host|bad address|dns error|EAI_AGAIN|ENOTFOUND|ECONNREFUSED|CondaHTTPError|from versions: none`)
+
+// tail is the end of a command's output.
+type tail []byte
+
+func (t *tail) add(data []byte) {
+	const kept = 16 << 10
+	*t = append(*t, data...)
+	*t = (*t)[max(0, len(*t)-kept):]
+}
+
+func (b *Builder) run(ctx context.Context, req *skerryv1.RunCommandRequest, said *tail) error {
 	res, err := skerryv1connect.NewExecutionServiceClient(b.API.Connection()).RunCommand(ctx, connect.NewRequest(req))
 	if err != nil {
 		return err
@@ -73,6 +95,7 @@ func (b *Builder) run(ctx context.Context, req *skerryv1.RunCommandRequest) erro
 			b.Report(fmt.Sprintf("%d bytes of output are no longer kept", page.DroppedBytes))
 		}
 		for _, r := range page.Records {
+			said.add(r.Data)
 			if _, err := b.Output.Write(r.Data); err != nil {
 				return err
 			}

@@ -74,3 +74,16 @@ type NotStartedError struct{ Instance *skerryv1.Instance }
 func (e *NotStartedError) Error() string {
 	return "instance " + e.Instance.Id + " " + e.Instance.State + ": " + cmp.Or(e.Instance.Detail, "the runner gave no reason")
 }
+
+// AwaitsDeletion reports whether an instance is deleted, not stopped, when it expires.
+func AwaitsDeletion(in *skerryv1.Instance) bool {
+	return in.GetExpires() != nil && (in.State == skerryv1.InstanceStopped || in.State == skerryv1.InstanceFailed)
+}
+
+// ExpiryLabel says what happens to an instance at its time of expiry.
+func ExpiryLabel(in *skerryv1.Instance) string {
+	if AwaitsDeletion(in) {
+		return "will be deleted"
+	}
+	return "expires"
+}

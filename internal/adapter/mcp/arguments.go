@@ -96,6 +96,9 @@ func (p param) canonical(raw json.RawMessage) json.RawMessage {
 			return bytes.ToLower(raw)
 		}
 	case reflect.Slice:
+		if p.Tag.Get("pairs") != "" {
+			raw = pairList(raw)
+		}
 		return canonicalList(raw)
 	case reflect.Map, reflect.Struct:
 		if text := ""; json.Unmarshal(raw, &text) == nil && strings.HasPrefix(text, "{") && json.Valid([]byte(text)) {
@@ -103,6 +106,23 @@ func (p param) canonical(raw json.RawMessage) json.RawMessage {
 		}
 	}
 	return raw
+}
+
+// pairList turns an object of strings into a list of key=value. It returns other values unchanged.
+func pairList(raw json.RawMessage) json.RawMessage {
+	var members map[string]string
+	if raw[0] != '{' || json.Unmarshal(raw, &members) != nil {
+		return raw
+	}
+	pairs := []string{}
+	for _, key := range slices.Sorted(maps.Keys(members)) {
+		if strings.Contains(key, "=") {
+			return raw
+		}
+		pairs = append(pairs, key+"="+members[key])
+	}
+	list, _ := json.Marshal(pairs) // strings cannot fail
+	return list
 }
 
 // canonicalList accepts a list encoded in a string, a single object or word, and

@@ -50,7 +50,7 @@ func (c Clients) instances() skerryv1connect.InstanceServiceClient {
 }
 
 type labelArgs struct {
-	Labels []string `json:"labels,omitempty" max:"64" jsonschema:"Labels, each as key=value."`
+	Labels []string `json:"labels,omitempty" max:"64" pairs:"true" jsonschema:"Labels, each as key=value."`
 }
 
 func (a labelArgs) parse() (map[string]string, error) {
@@ -68,6 +68,7 @@ func startInstance(ctx context.Context, c Clients, a struct {
 	Image     string `json:"image,omitempty" jsonschema:"Registry reference, or a name or ID from image_list. Default: the host's read-only system without root, with a persistent HOME and /tmp."`
 	Timeout   uint32 `json:"timeout_s,omitempty" jsonschema:"Stop after this many seconds unless it is renewed. Default: the runner's."`
 	Network   string `json:"network,omitempty" jsonschema:"Name of a network policy. Default: the runner's, usually no network access."`
+	User      string `json:"user,omitempty" jsonschema:"Default user of commands, by name or number. Default: the image's."`
 	Workspace bool   `json:"workspace,omitempty" jsonschema:"Mount your workspace at /workspace."`
 	Memory    string `json:"memory,omitempty" jsonschema:"Memory limit, such as 32G."`
 	NPU       uint32 `json:"npu,omitempty" max:"1024" jsonschema:"Choose a runner with this many devices. Commands lease them."`
@@ -81,7 +82,7 @@ func startInstance(ctx context.Context, c Clients, a struct {
 	}
 	key := keyOrNew(ctx, a.Key)
 	res, err := invoke(ctx, c.instances().StartInstance, &skerryv1.StartInstanceRequest{Runner: a.Runner, Npu: a.NPU, IdempotencyKey: key, FirstUse: a.Key == "",
-		Spec: &skerryv1.InstanceSpec{Image: a.Image, TimeoutS: a.Timeout, Network: a.Network, Workspace: a.Workspace, Memory: a.Memory, Labels: labels}})
+		Spec: &skerryv1.InstanceSpec{Image: a.Image, TimeoutS: a.Timeout, Network: a.Network, User: a.User, Workspace: a.Workspace, Memory: a.Memory, Labels: labels}})
 	if err != nil {
 		return nil, instanceStartError(err, key)
 	}
@@ -174,7 +175,7 @@ func instanceText(in *skerryv1.Instance) string {
 		labels = append(labels, key+"="+spec.Labels[key])
 	}
 	for _, part := range [][2]string{{"image", spec.Image}, {"user", in.GetUser()}, {"directory", in.GetWorkdir()}, {"network", spec.Network},
-		{"runner", in.GetRunner()}, {"expires", stamp(in.GetExpires())}, {"labels", strings.Join(labels, " ")}} {
+		{"runner", in.GetRunner()}, {instanceio.ExpiryLabel(in), stamp(in.GetExpires())}, {"labels", strings.Join(labels, " ")}} {
 		if part[1] != "" && part[1] != "-" {
 			text += ", " + part[0] + " " + pathText(clipText(part[1], 300))
 		}

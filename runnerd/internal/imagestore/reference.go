@@ -90,7 +90,7 @@ func (a Allowlist) check(r ref, field string) error {
 	if slices.ContainsFunc(a.patterns, func(p *regexp.Regexp) bool { return p.MatchString(r.named.String()) }) {
 		return nil
 	}
-	remedy := "upload it with skerry image load, or ask the operator to add it to images.allow"
+	remedy := "check the name with skerry image list, upload it with skerry image load, or ask the operator to add it to images.allow"
 	if len(a.texts) > 0 {
 		remedy += ", which has " + strings.Join(a.texts[:min(len(a.texts), 20)], ", ")
 	}

@@ -14,14 +14,23 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func instanceCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "instance", Short: "Manage long-lived sandboxes with their own root file system",
 		Example: "  id=$(skerry instance start --image registry.example/debian:12 --timeout 2h)\n  skerry sh --instance $id 'cat /etc/os-release'\n  skerry instance delete $id"}
-	return group(c, instanceStart(a), instanceList(a), instanceShow(a), instanceRenew(a), instanceNetwork(a), instancePause(a), instanceResume(a),
+	group(c, instanceStart(a), instanceList(a), instanceShow(a), instanceRenew(a), instanceNetwork(a), instancePause(a), instanceResume(a),
 		instanceSnapshot(a), instanceFork(a), instanceStop(a), instanceDelete(a), instanceCopy(a), instanceLs(a))
+	unknown := c.RunE
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if slices.Contains([]string{"exec", "run", "sh", "shell"}, optional(args, 0)) {
+			return fmt.Errorf("unknown command %q; to run a command in an instance, use: skerry sh --instance ID COMMAND", args[0])
+		}
+		return unknown(cmd, args)
+	}
+	return c
 }
 
 // pairsFlag adds a repeatable flag of KEY=VALUE pairs. Values may contain commas.
@@ -67,7 +76,11 @@ func instanceList(a *app) *cobra.Command {
 				defer a.warnUnreachable(res.UnreachableRunners)
 				rows := [][]string{{"ID", "STATE", "AGENT", "RUNNER", "IMAGE", "EXPIRES", "LABELS"}}
 				for _, in := range res.Instances {
-					rows = append(rows, []string{in.Id, in.State, in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), display.Stamp(in.Expires), display.OrDash(clip(pairsText(in.GetSpec().GetLabels())))})
+					expires := display.Stamp(in.Expires)
+					if instanceio.AwaitsDeletion(in) {
+						expires += " (deletion)"
+					}
+					rows = append(rows, []string{in.Id, in.State, in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), expires, display.OrDash(clip(pairsText(in.GetSpec().GetLabels())))})
 				}
 				return a.page(rows, res.NextPageToken)
 			})
@@ -114,7 +127,7 @@ func instanceRows(in *skerryv1.Instance) [][]string {
 		{"labels", pairsText(s.GetLabels())}, {"variables", strings.Join(slices.Sorted(maps.Keys(s.GetEnv())), ",")}, {"network", networkText(s)},
 		{"workspace", in.Workspace}, {"environment", s.GetEnvironmentId()}, {"volumes", strings.Join(s.GetVolumes(), ",")},
 		{"cpus", cpus}, {"memory", s.GetMemory()}, {"shm", s.GetShm()}, {"disk limit", s.GetDisk()}, {"disk used", display.Size(in.DiskBytes)},
-		{"created", display.Stamp(in.Created)}, {"started", display.Stamp(in.Started)}, {"stopped", display.Stamp(in.Stopped)}, {"expires", display.Stamp(in.Expires)},
+		{"created", display.Stamp(in.Created)}, {"started", display.Stamp(in.Started)}, {"stopped", display.Stamp(in.Stopped)}, {instanceio.ExpiryLabel(in), display.Stamp(in.Expires)},
 	}, func(row []string) bool { return row[1] == "" || row[1] == "-" })
 }
 
@@ -153,6 +166,8 @@ func forInstances(a *app, c *cobra.Command, verb string, act func(context.Contex
 			var err error
 			if ids, err = labelled(cmd.Context(), c, labels); err != nil {
 				failures = append(failures, err)
+			} else if len(ids) == 0 {
+				_, _ = fmt.Fprintf(a.stderr, "skerry: no instance matches --label %s\n", display.OneLine(pairsText(labels)))
 			}
 		}
 		done, text := []string{}, ""

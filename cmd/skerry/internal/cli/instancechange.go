@@ -9,11 +9,12 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func (a *app) printExpiry(in *skerryv1.Instance) error {
-	return a.printf("%s is %s and expires at %s\n", in.Id, in.State, display.Stamp(in.Expires))
+	return a.printf("%s is %s and %s at %s\n", in.Id, in.State, instanceio.ExpiryLabel(in), display.Stamp(in.Expires))
 }
 
 func instanceRenew(a *app) *cobra.Command {

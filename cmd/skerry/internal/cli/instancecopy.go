@@ -76,7 +76,7 @@ func instanceCopy(a *app) *cobra.Command {
 		Use: "cp SOURCE... DEST", Short: "Copy files or directories to or from an instance", Args: cobra.MinimumNArgs(2),
 		Long: "Copy files or directories to or from an instance, as cp -r does. Write a path in the instance as ID:PATH; a relative one starts at its working directory.\n" +
 			"DIR/. copies a directory's contents, and - is standard input or output. Existing files are replaced.",
-		Example: "  skerry instance cp tests in_01...:/\n  skerry instance cp in_01...:/logs/. results\n  skerry instance cp in_01...:/etc/os-release -",
+		Example: "  skerry instance cp --user root tests in_01...:/\n  skerry instance cp in_01...:/logs/. results\n  skerry instance cp in_01...:/etc/os-release -",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			p.files.API = c.InstanceFiles
 			return p.run(cmd.Context(), args)

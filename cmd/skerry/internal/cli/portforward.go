@@ -19,6 +19,7 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/pause"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -143,7 +144,11 @@ func (f *forwarder) accept(ctx context.Context, listener net.Listener) {
 		}
 		f.open.Go(func() {
 			if err := f.serve(ctx, conn.(*net.TCPConn)); err != nil && ctx.Err() == nil {
-				_, _ = fmt.Fprintf(f.app.stderr, "skerry: port %d: %s\n", f.port, display.OneLine(display.Message(err)))
+				text := display.Message(err)
+				if field := problem.Of(err).GetField(); field != "" {
+					text = strings.TrimPrefix(text, field+": ")
+				}
+				_, _ = fmt.Fprintf(f.app.stderr, "skerry: port %d: %s\n", f.port, display.OneLine(text))
 			}
 		})
 	}

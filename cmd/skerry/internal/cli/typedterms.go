@@ -17,7 +17,7 @@ import (
 var spellings = map[string]string{
 	"agent": "agent NAME", "allowedCommands": "allow-command allow-command-glob", "allowedDomains": "allow-domain",
 	"approvalTools": "require-approval", "artifact": "NAME", "baseVersionId": "base", "before": "REVISION", "after": "after REVISION", "clusterId": "FILE", "conflict": "overwrite",
-	"configPath": "config", "content": "LOCAL TEXT", "data": "LOCAL", "deniedTools": "deny-tool", "environmentId": "env ENV", "executionId": "execution ID EXECUTION",
+	"configPath": "config", "content": "LOCAL TEXT", "data": "LOCAL ARCHIVE", "deniedTools": "deny-tool", "environmentId": "env ENV", "executionId": "execution ID EXECUTION",
 	"fileLimit": "limit", "fileState": "files", "firstDay": "from", "idempotencyKey": "idempotency-key key", "intervalS": "every", "keepSnapshots": "keep",
 	"hosts": "allow-host", "instanceId": "instance ID",
 	"lastDay": "through", "mappings": "SOURCE_WS", "migrateTo": "to", "name": "name NAME SKILL", "networkPolicies": "network", "newString": "new", "npu": "npu chips",
@@ -103,7 +103,11 @@ var mention = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(?:\b(?:set|omit|only with|o
 
 var phrases = strings.NewReplacer("use nextPageToken from", "use the page token from", "use nextPageToken", "use the printed page token",
 	"pass nextPageToken", "pass the printed page token", "that History shows", "that skerry workspace history shows", "run_npu_job with list_workloads, or ", "",
-	"if at is empty", "without --at", "afterMs and at", "--after and --at")
+	"if at is empty", "without --at", "afterMs and at", "--after and --at",
+	"name another user, or change", "name another user, such as with --user root, or change")
+
+// unspelled replaces the prefix of a field that the command has no flag or argument for.
+var unspelled = map[string]string{"instanceId": "", "header.instanceId": "", "spec.image": "image: "}
 
 // inTypedTerms rewrites an error about field so that it names the flags and arguments of cmd.
 func inTypedTerms(cmd *cobra.Command, text, field string) string {
@@ -112,6 +116,8 @@ func inTypedTerms(cmd *cobra.Command, text, field string) string {
 			typed += fmt.Sprintf(" %.64q", value)
 		}
 		text = strings.Replace(text, field+": ", typed+": ", 1)
+	} else if plain, ok := unspelled[field]; ok {
+		text = strings.Replace(text, field+": ", plain, 1)
 	}
 	return display.WithUnits(mention.ReplaceAllStringFunc(phrases.Replace(text), func(m string) string {
 		named, _, _ := strings.Cut(m, " (--") // a message can give the flag too

@@ -65,7 +65,7 @@ func (o *overview) parts(now time.Time) []part {
 }
 
 func runnerPart(runners []*skerryv1.Runner) part {
-	p := part{name: partRunners, columns: []column{{"NAME", 0}, {"STATE", 0}, {"RUNNING", 0}, {"SLOTS", 1}, {"QUEUED", 1}, {"FREE CHIPS", 2}, {"FREE MEMORY", 2}, {"FREE DISK", 2}, {"TIER", 4}, {"VERSION", 5}, {"NOTE", 3}}}
+	p := part{name: partRunners, columns: []column{{"NAME", 0}, {"STATE", 0}, {"RUNNING", 0}, {"SLOTS", 1}, {"QUEUED", 1}, {"INSTANCES", 2}, {"FREE CHIPS", 2}, {"FREE MEMORY", 2}, {"FREE DISK", 2}, {"TIER", 4}, {"VERSION", 5}, {"NOTE", 3}}}
 	for _, r := range runners {
 		state, look := r.State, calm
 		switch {
@@ -82,8 +82,12 @@ func runnerPart(runners []*skerryv1.Runner) part {
 		if chips > 0 {
 			devices = figure(fmt.Sprintf("%d/%d", idle, chips), float64(idle))
 		}
+		instances := cell{text: "-", n: -1}
+		if in := r.Instances; in != nil && in.Problem == "" {
+			instances = figure(fmt.Sprintf("%d/%d", in.Live, in.Max), float64(in.Live))
+		}
 		p.rows = append(p.rows, row{key: r.Name, tone: look, cells: []cell{words(r.Name), words(state), number(r.Running), number(r.Slots), number(r.Queued),
-			devices, free(r.Room.GetMemoryFree(), r.Room.GetMemory()), free(r.Room.GetDiskFree(), r.Room.GetDisk()), words(r.Tier), words(r.Version), words(display.RunnerWarning(r))}})
+			instances, devices, free(r.Room.GetMemoryFree(), r.Room.GetMemory()), free(r.Room.GetDiskFree(), r.Room.GetDisk()), words(r.Tier), words(r.Version), words(display.RunnerWarning(r))}})
 	}
 	return p
 }

@@ -152,3 +152,13 @@ func TestOutputReader(t *testing.T) {
 		t.Errorf("after it was left behind: %q", got)
 	}
 }
+
+func TestRunnersShowInstances(t *testing.T) {
+	p := runnerPart([]*skerryv1.Runner{{Instances: &skerryv1.RunnerInstances{Live: 3, Max: 64, Stopped: 1}}, {}})
+	for i, c := range p.columns {
+		if c == (column{"INSTANCES", 2}) && p.rows[0].cells[i].text == "3/64" && p.rows[1].cells[i].text == "-" {
+			return
+		}
+	}
+	t.Errorf("no count of instances: %+v", p)
+}

@@ -8,6 +8,7 @@ import io
 import math
 import os
 import secrets
+import shlex
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from types import TracebackType
@@ -49,7 +50,7 @@ class Instance:
 
     def exec(
         self,
-        command: str,
+        command: str | Sequence[str],
         cwd: str | None = None,
         env: Mapping[str, str] | None = None,
         timeout: float | None = None,
@@ -58,11 +59,15 @@ class Instance:
         stdin: bytes = b"",
         npu: int = 0,
     ) -> ExecResult:
-        """Runs a shell command and returns its exit code and all of its output.
+        """Runs a shell command, or a list of a program and its arguments, and returns its exit code and all of its output.
 
         Its background processes stay. Interrupting or cancelling this call cancels the command.
         timeout: None uses the runner's default. npu: devices to lease for this command.
         """
+        if not isinstance(command, str):
+            if not command or not all(isinstance(word, str) for word in command):
+                raise TypeError("command must be a string, or a non-empty list of strings")
+            command = "exec " + shlex.join(command)
         name = "" if user is None else str(user)
         if len(command) > _MAX_COMMAND:
             script = "/tmp/.skerry-" + secrets.token_hex(8)
@@ -89,9 +94,10 @@ class Instance:
                 (err if record.stream == "stderr" else out).extend(record.data)
         return ExecResult(code, bytes(out), bytes(err), done, dropped)
 
-    def run(self, command: str, *arguments: str, options: m.RunOptions | None = None) -> m.Execution:
-        """The client's run, in this instance."""
-        return self._client.run(command, *arguments, options=(options or m.RunOptions()).__replace__(instance=self.id))
+    def run(self, command: str, *arguments: str, options: m.RunOptions | None = None, npu: int = 0) -> m.Execution:
+        """The client's run, in this instance. npu, unless it is 0, replaces that of options."""
+        options = options or m.RunOptions()
+        return self._client.run(command, *arguments, options=options.__replace__(instance=self.id, npu=npu or options.npu))
 
     def list_files(self, path: str = ".", *, user: str = "") -> list[m.InstanceFile]:
         """Lists a directory, sorted by name."""
@@ -117,7 +123,10 @@ class Instance:
         self._send(io.BytesIO(content.encode() if isinstance(content, str) else content), path, user, mode=mode)
 
     def upload(self, source: str | os.PathLike[str], path: str, *, user: str = "") -> None:
-        """Copies a local file to path, or the contents of a local directory into the directory path."""
+        """Copies a local file to path, or the contents of a local directory into the directory path.
+
+        user writes and owns the files. The default is the instance's, who may not be root.
+        """
         if not os.path.isdir(source):
             with open(source, "rb") as f:
                 self._send(f, path, user, mode=os.fstat(f.fileno()).st_mode & 0o777)
