@@ -99,3 +99,12 @@ func TestLogTextMarksDroppedOutput(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestImageNameShortensOnlyIDs(t *testing.T) {
+	const name = "registry.example/library/debian:12"
+	for image, want := range map[string]string{"sha256:0123456789abcdef0123": "sha256:0123456789ab", "sha256:1": "sha256:1", name: name} {
+		if got := imageName(image); got != want {
+			t.Errorf("%s: got %s", image, got)
+		}
+	}
+}

@@ -59,7 +59,7 @@ func (b *Builder) inMachine(ctx context.Context, image, network string, use func
 	if _, err := instanceio.Await(ctx, b.instances(), in, report); err != nil {
 		return err
 	}
-	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, in.GetSpec().GetNetwork()})
+	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone)})
 }
 
 // unpack writes the entries that fill adds. Their names are absolute paths.
