@@ -44,8 +44,8 @@ func TestRemediesNameNoCommandOrRPC(t *testing.T) {
 		return true
 	})
 	mention, found := regexp.MustCompile(`\b(`+strings.Join(names, "|")+`)\b`), 0
-	// Signature prefixes, configuration help and the local admin socket never reach a tool.
-	exempt := regexp.MustCompile(`skerry peer grant|skerry dev|yaml:"`)
+	// Signature prefixes, configuration help, the local admin socket and runnerd doctor never reach a tool.
+	exempt := regexp.MustCompile(`skerry peer grant|skerry dev|try it with skerry sh --image|yaml:"`)
 	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/toolpolicy", "internal/textform"} {
 		for text, file := range stringLiterals(t, dir) {
 			if !strings.Contains(text, " ") || !mention.MatchString(text) || exempt.MatchString(text) {
