@@ -40,13 +40,23 @@ func (f *fleet) remove(name string) error {
 func (f *fleet) status() *skerryv1.GetClusterStatusResponse {
 	f.t.Helper()
 	n := f.running()[len(f.running())-1]
-	return must[skerryv1.GetClusterStatusResponse](f.t)(n.clusterAPI().GetClusterStatus(f.t.Context(), connect.NewRequest(&skerryv1.GetClusterStatusRequest{})))
+	var res *connect.Response[skerryv1.GetClusterStatusResponse]
+	var err error
+	f.until("an answer of the leader", func() bool {
+		res, err = n.clusterAPI().GetClusterStatus(f.t.Context(), connect.NewRequest(&skerryv1.GetClusterStatusRequest{}))
+		return problem.Of(err).GetReason() != problem.NotLeader
+	})
+	return must[skerryv1.GetClusterStatusResponse](f.t)(res, err)
 }
 
 func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 	f := startFleet(t, 3)
-	status := f.status()
-	if status.GetFailureTolerance() != 1 || !status.GetHealthy() || len(status.GetMembers()) != 3 || status.GetLeader() != f.leader().name {
+	var status *skerryv1.GetClusterStatusResponse
+	f.until("a healthy cluster", func() bool { // a busy machine may elect another leader
+		status = f.status()
+		return status.GetHealthy() && status.GetLeader() == f.leader().name
+	})
+	if status.GetFailureTolerance() != 1 || len(status.GetMembers()) != 3 {
 		t.Errorf("status %v", status)
 	}
 	for _, m := range status.GetMembers() {
