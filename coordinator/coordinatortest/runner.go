@@ -200,6 +200,9 @@ func (c control) WatchWorkspaces(ctx context.Context, _ *connect.Request[skerryv
 	ch := make(chan *skerryv1.WatchWorkspacesResponse, 64)
 	c.mu.Lock()
 	c.watchers[ch] = true
+	if len(c.instances) > 0 { // they may have started since Attach
+		ch <- &skerryv1.WatchWorkspacesResponse{Inventory: true, Instances: c.instanceReport()}
+	}
 	if c.last != nil {
 		ch <- c.last
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestCutOffDetailNamesTheCause(t *testing.T) {
-	e := &Engine{live: &liveSet{cutOff: &skerryv1.PoolProblem{Reason: "PREEMPTED"}}}
+	e := &Engine{Instances: &InstanceWork{Instances: noInstances{}}, live: &liveSet{cutOff: &skerryv1.PoolProblem{Reason: "PREEMPTED"}}}
 	const cause = "the pilot's allocation ended (PREEMPTED)"
 	for _, c := range []struct{ kind, detail, want string }{
 		{skerryv1.VerdictCancelled, cutOffReason + "; the command was ended by SIGTERM", cause + "; the command was ended by SIGTERM"},
@@ -32,7 +32,7 @@ func TestCommandIsSignalledBeforeThePilot(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newLive(nil, nil, nil, Launch{})
-			e := &Engine{cfg: Config{Pilot: true}, live: &liveSet{byID: map[string]*live{"x": x}}}
+			e := &Engine{Instances: &InstanceWork{Instances: noInstances{}}, cfg: Config{Pilot: true}, live: &liveSet{byID: map[string]*live{"x": x}}}
 			if e.markCutOff(x, v) {
 				t.Errorf("while the allocation lasts: %v", v)
 			}
