@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/sandboxtest"
 )
@@ -133,4 +134,23 @@ func TestPulledImageWithDevices(t *testing.T) {
 	if list := ctrd.Ctr("skerry", "snapshots", "list"); strings.Contains(list, "View") {
 		t.Errorf("views remain:\n%s", list)
 	}
+}
+
+func TestStoredImageWithDevices(t *testing.T) {
+	t.Parallel()
+	root, config := ascendSite(t)
+	m := newMachines(t, config)
+	m.d.awaitChips(t, "fff")
+	image := m.load("cann:1", imagetest.Bash(t))
+	const command = `npu-smi info >/dev/null; echo /.docker* /dev/davinci? $ASCEND_RT_VISIBLE_DEVICES ${LD_LIBRARY_PATH%%:*} $UID`
+	want := "/.dockerenv /dev/davinci1 /dev/davinci3 0,1 " + root + "/driver/lib64 "
+	c := m.client()
+	if e := c.wait(t, c.start(t, command, &skerryv1.RunOptions{Image: image, Npu: 2}).Id); !strings.HasPrefix(e.Stdout.GetText(), want) || e.Stderr.GetText() != "" {
+		t.Errorf("a plain command: %v", e)
+	}
+	x := m.start(&skerryv1.InstanceSpec{Image: image})
+	for _, uid := range []string{"0", "1000"} {
+		c.prints(t, &skerryv1.RunOptions{Instance: x.id, Npu: 2, User: uid}, command, want+uid+"\n")
+	}
+	x.prints("echo /dev/davinci*", "/dev/davinci*\n")
 }

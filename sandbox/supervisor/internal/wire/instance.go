@@ -13,7 +13,7 @@ import (
 	"skerry.internal/internal/userns"
 )
 
-// An instance is a sandbox whose init has no command, and starts any number of them instead.
+// MsgSession opens a session in an instance, a sandbox whose init starts any number of commands.
 // Each has a session: a control socket of its own, whose far end the shim passes to init.
 //
 //	shim -> init     'N' with the session's socket
