@@ -30,10 +30,14 @@ type Queries struct {
 // Get gives the agent's execution as it is now. Another agent's is not found.
 func (q *Queries) Get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
 	r, err := q.get(ctx, agent, id)
-	if parsed, invalid := ids.Parse(ids.Execution, id); invalid == nil && outputBytes(r) > 0 {
+	return withOutputRef(r), err
+}
+
+func withOutputRef(r *skerryv1.Execution) *skerryv1.Execution {
+	if parsed, invalid := ids.Parse(ids.Execution, r.GetId()); invalid == nil && outputBytes(r) > 0 {
 		r.OutputRef = parsed.As(ids.Output).String()
 	}
-	return r, err
+	return r
 }
 
 func (q *Queries) get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
@@ -93,6 +97,9 @@ func (q *Queries) Await(ctx context.Context, agent, id string, d time.Duration) 
 	defer timer.Stop()
 	select {
 	case <-x.done:
+		if r := x.snapshot(); r.Agent == agent { // as the journal has it
+			return withOutputRef(r), nil
+		}
 	case <-timer.C:
 	case <-q.open.Done():
 	case <-ctx.Done():

@@ -34,7 +34,9 @@ func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
 	if !root && int(user.uid) != os.Getuid() {
 		return nil, refusal(errors.New("an instance without an image has only the user agent; start one from an image to be root or another user"))
 	}
-	env, search := mergeEnv([]string{"HOME=" + user.home, "USER=" + user.name, "LOGNAME=" + user.name}, c.Env, os.Environ(), []string{"PWD=" + c.Cwd})
+	// Without SHELL, bash looks the user up again.
+	own := []string{"HOME=" + user.home, "USER=" + user.name, "LOGNAME=" + user.name, "SHELL=" + cmp.Or(user.shell, "/bin/sh")}
+	env, search := mergeEnv(own, c.Env, os.Environ(), []string{"PWD=" + c.Cwd})
 	paths := wire.LookPath(c.Args[0], search)
 	if c.Shell {
 		paths = append(paths, "/bin/"+c.Args[0])

@@ -14,6 +14,7 @@ import (
 // account is a user of the sandbox.
 type account struct {
 	name, home string
+	shell      string
 	uid, gid   uint32
 	groups     []uint32
 }
@@ -34,6 +35,9 @@ func lookUpUser(spec, passwd, groups string) (account, error) {
 	if a.uid = id; len(entry) >= 6 {
 		a.name, a.home = entry[0], cmp.Or(entry[5], "/")
 		a.gid, _ = parseID(entry[3])
+	}
+	if len(entry) >= 7 {
+		a.shell = entry[6]
 	}
 	if group != "" {
 		if _, a.gid, found = findEntry(groups, group); !found {

@@ -14,8 +14,8 @@ const (
 
 func TestLookUpUser(t *testing.T) {
 	for spec, want := range map[string]string{
-		"app": "{app /home/app 1000 100 [100 50]}", "1000": "{app /home/app 1000 100 [100 50]}", "app:staff": "{app /home/app 1000 50 [50]}",
-		"root": "{root /root 0 0 [0]}", "100": "{100 / 100 0 [0]}", "7:8": "{7 / 7 8 [8]}",
+		"app": "{app /home/app /bin/sh 1000 100 [100 50]}", "1000": "{app /home/app /bin/sh 1000 100 [100 50]}", "app:staff": "{app /home/app /bin/sh 1000 50 [50]}",
+		"root": "{root /root /bin/sh 0 0 [0]}", "100": "{100 /  100 0 [0]}", "7:8": "{7 /  7 8 [8]}",
 		"a": "error", "far": "error", "70000": "error", "-1": "error", "app:none": "error",
 	} {
 		a, err := lookUpUser(spec, testPasswd, testGroups)
