@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"skerry.internal/client/internal/failover"
+	"skerry.internal/internal/bearer"
 	"skerry.internal/internal/endpoint"
 	"skerry.internal/internal/origin"
 	"skerry.internal/internal/textfile"
@@ -31,6 +33,7 @@ func newTransport(cfg Config) (*transport, error) {
 	if standard, ok := http.DefaultTransport.(*http.Transport); ok {
 		calls = standard.Clone()
 	}
+	calls.MaxIdleConnsPerHost = 64 // a listener makes many calls at a time
 	if cfg.CAFile != "" {
 		pem, err := textfile.Read(cfg.CAFile)
 		if err != nil {
@@ -53,7 +56,7 @@ func newTransport(cfg Config) (*transport, error) {
 // RoundTrip implements http.RoundTripper.
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	r.Header.Set("Authorization", "Bearer "+t.token)
+	r.Header.Set("Authorization", "Bearer "+cmp.Or(bearer.Of(r.Context()), t.token))
 	origin.Of(r.Context()).Write(r.Header)
 	traceparent.Write(r.Context(), r.Header)
 	next := t.calls

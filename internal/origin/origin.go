@@ -17,6 +17,7 @@ const (
 	CLI     = "cli"
 	MCP     = "mcp"
 	Console = "console"
+	E2B     = "e2b"
 )
 
 // Steps of a console session. Each is the action of the audit record of its GetOwnToken call.
@@ -54,7 +55,7 @@ func (o Origin) Write(h http.Header) {
 // Read returns the origin in a header. It ignores unknown values.
 func Read(h http.Header) Origin {
 	switch via, tool, _ := strings.Cut(h.Get(Header), " "); via {
-	case CLI, Console:
+	case CLI, Console, E2B:
 		if via == Console && (tool == SignIn || tool == SignOut) {
 			return Origin{Via: via, Step: tool}
 		}

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/internal/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 	"skerry.internal/runnerd/internal/instances"
 )
 
@@ -28,7 +29,10 @@ const (
 	maxListingEntry = 2 << 10
 )
 
-type instanceFiles struct{ submitter *submitter }
+type instanceFiles struct {
+	skerryv1connect.UnimplementedInstanceFileServiceHandler
+	submitter *submitter
+}
 
 // instancePath is a request that names a file.
 type instancePath interface {

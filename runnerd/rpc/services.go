@@ -160,7 +160,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceServiceHandler(instanceCalls{submitter: submit, workspaces: s.workspaces}, options...)))
-	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submit}, options...)))
+	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))
 	if c.Images != nil {
 		calls := imageCalls{c.Name, c.Images, s.store, c.Transfers}
 		mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))

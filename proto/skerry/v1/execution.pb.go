@@ -34,7 +34,8 @@ type RunOptions struct {
 	WaitMs *uint32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
 	// Answer at once, as wait_ms = 0.
 	Background bool `protobuf:"varint,4,opt,name=background,proto3" json:"background,omitempty"`
-	// Wall-clock limit in seconds; 0: the runner's default.
+	// Wall-clock limit in seconds; 0: the runner's default. In an instance, a longer one than
+	// the runner allows means its longest.
 	TimeoutS uint32 `protobuf:"varint,5,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
 	// Same key, same agent: at most one execution; a repeat gets the first one.
 	// 1..128 characters of A-Z a-z 0-9 . _ : -
@@ -863,7 +864,9 @@ type ListExecutionsRequest struct {
 	Everybody bool `protobuf:"varint,5,opt,name=everybody,proto3" json:"everybody,omitempty"`
 	// Leave out runners that are down or do not respond within 3 s, instead of
 	// failing with RUNNER_UNREACHABLE. Implied by everybody; ignored with runner.
-	AllowPartial  bool `protobuf:"varint,6,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
+	AllowPartial bool `protobuf:"varint,6,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
+	// Only the queued and running commands of this instance.
+	Instance      string `protobuf:"bytes,7,opt,name=instance,proto3" json:"instance,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -938,6 +941,13 @@ func (x *ListExecutionsRequest) GetAllowPartial() bool {
 		return x.AllowPartial
 	}
 	return false
+}
+
+func (x *ListExecutionsRequest) GetInstance() string {
+	if x != nil {
+		return x.Instance
+	}
+	return ""
 }
 
 type ListExecutionsResponse struct {
@@ -1310,7 +1320,9 @@ type CancelExecutionRequest struct {
 	ExecutionId string                 `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	Reason      string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// 0..30000. Unset: 10000.
-	WaitMs        *uint32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
+	WaitMs *uint32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
+	// Send SIGKILL without the grace time that follows SIGTERM. For a command in an instance.
+	Kill          bool `protobuf:"varint,4,opt,name=kill,proto3" json:"kill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1364,6 +1376,13 @@ func (x *CancelExecutionRequest) GetWaitMs() uint32 {
 		return *x.WaitMs
 	}
 	return 0
+}
+
+func (x *CancelExecutionRequest) GetKill() bool {
+	if x != nil {
+		return x.Kill
+	}
+	return false
 }
 
 type CancelExecutionResponse struct {
@@ -1904,7 +1923,9 @@ type Execution struct {
 	// The latest snapshot that checkpoint_every committed.
 	Checkpoint *Snapshot `protobuf:"bytes,30,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// Pass it to ReadOutput to search or page through all retained output.
-	OutputRef     string `protobuf:"bytes,31,opt,name=output_ref,json=outputRef,proto3" json:"output_ref,omitempty"`
+	OutputRef string `protobuf:"bytes,31,opt,name=output_ref,json=outputRef,proto3" json:"output_ref,omitempty"`
+	// Its process ID in an instance. 0 before it starts, and for a command with devices.
+	Pid           uint32 `protobuf:"varint,40,opt,name=pid,proto3" json:"pid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2140,6 +2161,13 @@ func (x *Execution) GetOutputRef() string {
 		return x.OutputRef
 	}
 	return ""
+}
+
+func (x *Execution) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
 }
 
 // DeviceUse is a chip that an execution was given, in the order in which the
@@ -2928,7 +2956,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
 	"\b_wait_ms\"J\n" +
 	"\x14GetExecutionResponse\x122\n" +
-	"\texecution\x18\x01 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\"\xbd\x01\n" +
+	"\texecution\x18\x01 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\"\xe1\x01\n" +
 	"\x15ListExecutionsRequest\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x14\n" +
@@ -2936,7 +2964,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x1c\n" +
 	"\teverybody\x18\x05 \x01(\bR\teverybody\x12#\n" +
-	"\rallow_partial\x18\x06 \x01(\bR\fallowPartial\"\xa7\x01\n" +
+	"\rallow_partial\x18\x06 \x01(\bR\fallowPartial\x12\"\n" +
+	"\binstance\x18\a \x01(\tB\x06\xea\x84\x1c\x02\b\x04R\binstance\"\xa7\x01\n" +
 	"\x16ListExecutionsResponse\x124\n" +
 	"\n" +
 	"executions\x18\x01 \x03(\v2\x14.skerry.v1.ExecutionR\n" +
@@ -2969,11 +2998,12 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\rdropped_bytes\x18\x03 \x01(\x04R\fdroppedBytes\x12\x10\n" +
 	"\x03end\x18\x04 \x01(\bR\x03end\x122\n" +
 	"\texecution\x18\x05 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\x12\x18\n" +
-	"\aproblem\x18\x06 \x01(\tR\aproblem\"}\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem\"\x99\x01\n" +
 	"\x16CancelExecutionRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1c\n" +
-	"\await_ms\x18\x03 \x01(\rH\x00R\x06waitMs\x88\x01\x01B\n" +
+	"\await_ms\x18\x03 \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x1a\n" +
+	"\x04kill\x18\x04 \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x04killB\n" +
 	"\n" +
 	"\b_wait_ms\"M\n" +
 	"\x17CancelExecutionResponse\x122\n" +
@@ -3005,7 +3035,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\xa9\b\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\xbb\b\n" +
 	"\tExecution\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3040,7 +3070,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"checkpoint\x18\x1e \x01(\v2\x13.skerry.v1.SnapshotR\n" +
 	"checkpoint\x12\x1d\n" +
 	"\n" +
-	"output_ref\x18\x1f \x01(\tR\toutputRef\"E\n" +
+	"output_ref\x18\x1f \x01(\tR\toutputRef\x12\x10\n" +
+	"\x03pid\x18( \x01(\rR\x03pid\"E\n" +
 	"\tDeviceUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +

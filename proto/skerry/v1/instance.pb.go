@@ -54,7 +54,13 @@ type InstanceSpec struct {
 	// Volumes to mount at /data/NAME.
 	Volumes []string `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// Delete the instance when it stops.
-	Ephemeral     bool `protobuf:"varint,16,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	Ephemeral bool `protobuf:"varint,16,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
+	// What the timeout does to a running instance: "stop" (the default), "delete", or "pause",
+	// which also renews it for the runner's max_timeout. A paused instance always stops.
+	OnTimeout string `protobuf:"bytes,17,opt,name=on_timeout,json=onTimeout,proto3" json:"on_timeout,omitempty"`
+	// A user who may become root with sudo, without a password. If the image has no such
+	// user, it is created with the home directory /home/NAME.
+	SudoUser      string `protobuf:"bytes,18,opt,name=sudo_user,json=sudoUser,proto3" json:"sudo_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,6 +205,20 @@ func (x *InstanceSpec) GetEphemeral() bool {
 		return x.Ephemeral
 	}
 	return false
+}
+
+func (x *InstanceSpec) GetOnTimeout() string {
+	if x != nil {
+		return x.OnTimeout
+	}
+	return ""
+}
+
+func (x *InstanceSpec) GetSudoUser() string {
+	if x != nil {
+		return x.SudoUser
+	}
+	return ""
 }
 
 // Instance is the record of one instance.
@@ -716,7 +736,9 @@ type GetInstanceRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	// 0..30000. Unset: do not wait.
-	WaitMs        *uint32 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
+	WaitMs *uint32 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
+	// Also measure what it uses, which takes a moment.
+	Usage         bool `protobuf:"varint,3,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -765,9 +787,18 @@ func (x *GetInstanceRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+func (x *GetInstanceRequest) GetUsage() bool {
+	if x != nil {
+		return x.Usage
+	}
+	return false
+}
+
 type GetInstanceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Instance      *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Instance *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
+	// Set on request, if the instance is running or paused.
+	Usage         *InstanceUsage `protobuf:"bytes,2,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -809,6 +840,90 @@ func (x *GetInstanceResponse) GetInstance() *Instance {
 	return nil
 }
 
+func (x *GetInstanceResponse) GetUsage() *InstanceUsage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+// InstanceUsage is what an instance's processes use now. Where it has no limit, the host's size stands in.
+type InstanceUsage struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Cpus             float64                `protobuf:"fixed64,1,opt,name=cpus,proto3" json:"cpus,omitempty"`
+	CpuLimit         float64                `protobuf:"fixed64,2,opt,name=cpu_limit,json=cpuLimit,proto3" json:"cpu_limit,omitempty"`
+	MemoryBytes      uint64                 `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryLimitBytes uint64                 `protobuf:"varint,4,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"`
+	DiskLimitBytes   uint64                 `protobuf:"varint,5,opt,name=disk_limit_bytes,json=diskLimitBytes,proto3" json:"disk_limit_bytes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *InstanceUsage) Reset() {
+	*x = InstanceUsage{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceUsage) ProtoMessage() {}
+
+func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceUsage.ProtoReflect.Descriptor instead.
+func (*InstanceUsage) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *InstanceUsage) GetCpus() float64 {
+	if x != nil {
+		return x.Cpus
+	}
+	return 0
+}
+
+func (x *InstanceUsage) GetCpuLimit() float64 {
+	if x != nil {
+		return x.CpuLimit
+	}
+	return 0
+}
+
+func (x *InstanceUsage) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *InstanceUsage) GetMemoryLimitBytes() uint64 {
+	if x != nil {
+		return x.MemoryLimitBytes
+	}
+	return 0
+}
+
+func (x *InstanceUsage) GetDiskLimitBytes() uint64 {
+	if x != nil {
+		return x.DiskLimitBytes
+	}
+	return 0
+}
+
 type UpdateInstanceRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
@@ -818,13 +933,15 @@ type UpdateInstanceRequest struct {
 	NetworkFilter *NetworkFilter `protobuf:"bytes,3,opt,name=network_filter,json=networkFilter,proto3" json:"network_filter,omitempty"`
 	// Removes the filter, so that the whole policy applies.
 	ClearNetworkFilter bool `protobuf:"varint,4,opt,name=clear_network_filter,json=clearNetworkFilter,proto3" json:"clear_network_filter,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Apply timeout_s only if that is later than the current end.
+	OnlyExtend    bool `protobuf:"varint,5,opt,name=only_extend,json=onlyExtend,proto3" json:"only_extend,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateInstanceRequest) Reset() {
 	*x = UpdateInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -836,7 +953,7 @@ func (x *UpdateInstanceRequest) String() string {
 func (*UpdateInstanceRequest) ProtoMessage() {}
 
 func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -849,7 +966,7 @@ func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UpdateInstanceRequest) GetInstanceId() string {
@@ -880,6 +997,13 @@ func (x *UpdateInstanceRequest) GetClearNetworkFilter() bool {
 	return false
 }
 
+func (x *UpdateInstanceRequest) GetOnlyExtend() bool {
+	if x != nil {
+		return x.OnlyExtend
+	}
+	return false
+}
+
 type UpdateInstanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Instance      *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -889,7 +1013,7 @@ type UpdateInstanceResponse struct {
 
 func (x *UpdateInstanceResponse) Reset() {
 	*x = UpdateInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +1025,7 @@ func (x *UpdateInstanceResponse) String() string {
 func (*UpdateInstanceResponse) ProtoMessage() {}
 
 func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +1038,7 @@ func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UpdateInstanceResponse) GetInstance() *Instance {
@@ -925,15 +1049,17 @@ func (x *UpdateInstanceResponse) GetInstance() *Instance {
 }
 
 type PauseInstanceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	InstanceId    string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// Also renew it for the runner's max_timeout.
+	Hold          bool `protobuf:"varint,2,opt,name=hold,proto3" json:"hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PauseInstanceRequest) Reset() {
 	*x = PauseInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1071,7 @@ func (x *PauseInstanceRequest) String() string {
 func (*PauseInstanceRequest) ProtoMessage() {}
 
 func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1084,7 @@ func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceRequest.ProtoReflect.Descriptor instead.
 func (*PauseInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PauseInstanceRequest) GetInstanceId() string {
@@ -966,6 +1092,13 @@ func (x *PauseInstanceRequest) GetInstanceId() string {
 		return x.InstanceId
 	}
 	return ""
+}
+
+func (x *PauseInstanceRequest) GetHold() bool {
+	if x != nil {
+		return x.Hold
+	}
+	return false
 }
 
 type PauseInstanceResponse struct {
@@ -977,7 +1110,7 @@ type PauseInstanceResponse struct {
 
 func (x *PauseInstanceResponse) Reset() {
 	*x = PauseInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +1122,7 @@ func (x *PauseInstanceResponse) String() string {
 func (*PauseInstanceResponse) ProtoMessage() {}
 
 func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1002,7 +1135,7 @@ func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceResponse.ProtoReflect.Descriptor instead.
 func (*PauseInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PauseInstanceResponse) GetInstance() *Instance {
@@ -1024,7 +1157,7 @@ type ResumeInstanceRequest struct {
 
 func (x *ResumeInstanceRequest) Reset() {
 	*x = ResumeInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1036,7 +1169,7 @@ func (x *ResumeInstanceRequest) String() string {
 func (*ResumeInstanceRequest) ProtoMessage() {}
 
 func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1049,7 +1182,7 @@ func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResumeInstanceRequest) GetInstanceId() string {
@@ -1075,7 +1208,7 @@ type ResumeInstanceResponse struct {
 
 func (x *ResumeInstanceResponse) Reset() {
 	*x = ResumeInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1220,7 @@ func (x *ResumeInstanceResponse) String() string {
 func (*ResumeInstanceResponse) ProtoMessage() {}
 
 func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1233,7 @@ func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ResumeInstanceResponse) GetInstance() *Instance {
@@ -1121,7 +1254,7 @@ type StopInstanceRequest struct {
 
 func (x *StopInstanceRequest) Reset() {
 	*x = StopInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1133,7 +1266,7 @@ func (x *StopInstanceRequest) String() string {
 func (*StopInstanceRequest) ProtoMessage() {}
 
 func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1146,7 +1279,7 @@ func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StopInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StopInstanceRequest) GetInstanceId() string {
@@ -1172,7 +1305,7 @@ type StopInstanceResponse struct {
 
 func (x *StopInstanceResponse) Reset() {
 	*x = StopInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1317,7 @@ func (x *StopInstanceResponse) String() string {
 func (*StopInstanceResponse) ProtoMessage() {}
 
 func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1330,7 @@ func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StopInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StopInstanceResponse) GetInstance() *Instance {
@@ -1216,7 +1349,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1361,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1374,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteInstanceRequest) GetInstanceId() string {
@@ -1259,7 +1392,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1404,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1417,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
 }
 
 type SnapshotInstanceRequest struct {
@@ -1301,7 +1434,7 @@ type SnapshotInstanceRequest struct {
 
 func (x *SnapshotInstanceRequest) Reset() {
 	*x = SnapshotInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1446,7 @@ func (x *SnapshotInstanceRequest) String() string {
 func (*SnapshotInstanceRequest) ProtoMessage() {}
 
 func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1459,7 @@ func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SnapshotInstanceRequest) GetInstanceId() string {
@@ -1359,7 +1492,7 @@ type SnapshotInstanceResponse struct {
 
 func (x *SnapshotInstanceResponse) Reset() {
 	*x = SnapshotInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1371,7 +1504,7 @@ func (x *SnapshotInstanceResponse) String() string {
 func (*SnapshotInstanceResponse) ProtoMessage() {}
 
 func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1384,7 +1517,7 @@ func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceResponse.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SnapshotInstanceResponse) GetImage() *Image {
@@ -1416,7 +1549,7 @@ type ForkInstanceRequest struct {
 
 func (x *ForkInstanceRequest) Reset() {
 	*x = ForkInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1561,7 @@ func (x *ForkInstanceRequest) String() string {
 func (*ForkInstanceRequest) ProtoMessage() {}
 
 func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1574,7 @@ func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ForkInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ForkInstanceRequest) GetInstanceId() string {
@@ -1511,7 +1644,7 @@ type ForkInstanceResponse struct {
 
 func (x *ForkInstanceResponse) Reset() {
 	*x = ForkInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1656,7 @@ func (x *ForkInstanceResponse) String() string {
 func (*ForkInstanceResponse) ProtoMessage() {}
 
 func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +1669,7 @@ func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ForkInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ForkInstanceResponse) GetInstances() []*Instance {
@@ -1566,14 +1699,19 @@ type InstanceFile struct {
 	Gid      uint32                 `protobuf:"varint,6,opt,name=gid,proto3" json:"gid,omitempty"`
 	Modified *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=modified,proto3" json:"modified,omitempty"`
 	// Target of a symbolic link.
-	Target        string `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
+	Target string `protobuf:"bytes,8,opt,name=target,proto3" json:"target,omitempty"`
+	// Names of uid and gid in the instance, or else the numbers.
+	Owner string `protobuf:"bytes,9,opt,name=owner,proto3" json:"owner,omitempty"`
+	Group string `protobuf:"bytes,10,opt,name=group,proto3" json:"group,omitempty"`
+	// Extended attributes of the namespace "user.", without that prefix.
+	Attributes    map[string]string `protobuf:"bytes,11,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceFile) Reset() {
 	*x = InstanceFile{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1585,7 +1723,7 @@ func (x *InstanceFile) String() string {
 func (*InstanceFile) ProtoMessage() {}
 
 func (x *InstanceFile) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1598,7 +1736,7 @@ func (x *InstanceFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFile.ProtoReflect.Descriptor instead.
 func (*InstanceFile) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *InstanceFile) GetName() string {
@@ -1657,6 +1795,27 @@ func (x *InstanceFile) GetTarget() string {
 	return ""
 }
 
+func (x *InstanceFile) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *InstanceFile) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *InstanceFile) GetAttributes() map[string]string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
 type ListInstanceFilesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
@@ -1666,14 +1825,18 @@ type ListInstanceFilesRequest struct {
 	// Entries to return, 1..10000; 0: 1000.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Only entries whose name sorts after this one.
-	After         string `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	After string `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	// Describe the path itself, without following a link or listing entries.
+	OnlyPath bool `protobuf:"varint,6,opt,name=only_path,json=onlyPath,proto3" json:"only_path,omitempty"`
+	// Access the files as root. user still gives "~".
+	AsRoot        bool `protobuf:"varint,7,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListInstanceFilesRequest) Reset() {
 	*x = ListInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1848,7 @@ func (x *ListInstanceFilesRequest) String() string {
 func (*ListInstanceFilesRequest) ProtoMessage() {}
 
 func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1861,7 @@ func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListInstanceFilesRequest) GetInstanceId() string {
@@ -1736,6 +1899,20 @@ func (x *ListInstanceFilesRequest) GetAfter() string {
 	return ""
 }
 
+func (x *ListInstanceFilesRequest) GetOnlyPath() bool {
+	if x != nil {
+		return x.OnlyPath
+	}
+	return false
+}
+
+func (x *ListInstanceFilesRequest) GetAsRoot() bool {
+	if x != nil {
+		return x.AsRoot
+	}
+	return false
+}
+
 type ListInstanceFilesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What path leads to. Its name is the absolute path.
@@ -1750,7 +1927,7 @@ type ListInstanceFilesResponse struct {
 
 func (x *ListInstanceFilesResponse) Reset() {
 	*x = ListInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1939,7 @@ func (x *ListInstanceFilesResponse) String() string {
 func (*ListInstanceFilesResponse) ProtoMessage() {}
 
 func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1952,7 @@ func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListInstanceFilesResponse) GetFile() *InstanceFile {
@@ -1808,15 +1985,17 @@ type DownloadInstanceFileRequest struct {
 	// Send a directory's content as a tar archive with relative names.
 	Archive bool `protobuf:"varint,4,opt,name=archive,proto3" json:"archive,omitempty"`
 	// Part of a file to send. A length of 0 means the rest.
-	Offset        uint64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
-	Length        uint64 `protobuf:"varint,6,opt,name=length,proto3" json:"length,omitempty"`
+	Offset uint64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
+	Length uint64 `protobuf:"varint,6,opt,name=length,proto3" json:"length,omitempty"`
+	// See ListInstanceFilesRequest.
+	AsRoot        bool `protobuf:"varint,7,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DownloadInstanceFileRequest) Reset() {
 	*x = DownloadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1828,7 +2007,7 @@ func (x *DownloadInstanceFileRequest) String() string {
 func (*DownloadInstanceFileRequest) ProtoMessage() {}
 
 func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1841,7 +2020,7 @@ func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DownloadInstanceFileRequest) GetInstanceId() string {
@@ -1886,6 +2065,13 @@ func (x *DownloadInstanceFileRequest) GetLength() uint64 {
 	return 0
 }
 
+func (x *DownloadInstanceFileRequest) GetAsRoot() bool {
+	if x != nil {
+		return x.AsRoot
+	}
+	return false
+}
+
 type DownloadInstanceFileResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -1895,7 +2081,7 @@ type DownloadInstanceFileResponse struct {
 
 func (x *DownloadInstanceFileResponse) Reset() {
 	*x = DownloadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +2093,7 @@ func (x *DownloadInstanceFileResponse) String() string {
 func (*DownloadInstanceFileResponse) ProtoMessage() {}
 
 func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +2106,7 @@ func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DownloadInstanceFileResponse) GetData() []byte {
@@ -1941,14 +2127,18 @@ type WriteInstanceFileRequest struct {
 	// Permission bits of a file. 0: those that it has, or 0644.
 	Mode uint32 `protobuf:"varint,5,opt,name=mode,proto3" json:"mode,omitempty"`
 	// At most 8 MiB.
-	Data          []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
+	Data []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
+	// Access the files as root. user still gives "~", and owns what is written or created.
+	AsRoot bool `protobuf:"varint,7,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
+	// Extended attributes of a file, as in InstanceFile.
+	Attributes    map[string]string `protobuf:"bytes,8,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WriteInstanceFileRequest) Reset() {
 	*x = WriteInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2150,7 @@ func (x *WriteInstanceFileRequest) String() string {
 func (*WriteInstanceFileRequest) ProtoMessage() {}
 
 func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2163,7 @@ func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WriteInstanceFileRequest) GetInstanceId() string {
@@ -2018,17 +2208,33 @@ func (x *WriteInstanceFileRequest) GetData() []byte {
 	return nil
 }
 
+func (x *WriteInstanceFileRequest) GetAsRoot() bool {
+	if x != nil {
+		return x.AsRoot
+	}
+	return false
+}
+
+func (x *WriteInstanceFileRequest) GetAttributes() map[string]string {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
+}
+
 type WriteInstanceFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Bytes received.
-	Size          uint64 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
+	Size uint64 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
+	// The absolute path.
+	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WriteInstanceFileResponse) Reset() {
 	*x = WriteInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2040,7 +2246,7 @@ func (x *WriteInstanceFileResponse) String() string {
 func (*WriteInstanceFileResponse) ProtoMessage() {}
 
 func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2053,7 +2259,7 @@ func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WriteInstanceFileResponse) GetSize() uint64 {
@@ -2061,6 +2267,13 @@ func (x *WriteInstanceFileResponse) GetSize() uint64 {
 		return x.Size
 	}
 	return 0
+}
+
+func (x *WriteInstanceFileResponse) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
 }
 
 type UploadInstanceFileRequest struct {
@@ -2075,7 +2288,7 @@ type UploadInstanceFileRequest struct {
 
 func (x *UploadInstanceFileRequest) Reset() {
 	*x = UploadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2300,7 @@ func (x *UploadInstanceFileRequest) String() string {
 func (*UploadInstanceFileRequest) ProtoMessage() {}
 
 func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2313,7 @@ func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *UploadInstanceFileRequest) GetHeader() *WriteInstanceFileRequest {
@@ -2120,14 +2333,16 @@ func (x *UploadInstanceFileRequest) GetData() []byte {
 type UploadInstanceFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Bytes received.
-	Size          uint64 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
+	Size uint64 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
+	// The absolute path.
+	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UploadInstanceFileResponse) Reset() {
 	*x = UploadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2354,7 @@ func (x *UploadInstanceFileResponse) String() string {
 func (*UploadInstanceFileResponse) ProtoMessage() {}
 
 func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2367,7 @@ func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *UploadInstanceFileResponse) GetSize() uint64 {
@@ -2162,11 +2377,380 @@ func (x *UploadInstanceFileResponse) GetSize() uint64 {
 	return 0
 }
 
+func (x *UploadInstanceFileResponse) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+type ChangeInstanceFileRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	Path       string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// See WriteInstanceFileRequest.
+	User   string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	AsRoot bool   `protobuf:"varint,4,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
+	// "mkdir" and "move" create missing parents. "remove" takes a whole directory, and accepts a missing path.
+	Action string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
+	// Where to move the path.
+	Destination   string `protobuf:"bytes,6,opt,name=destination,proto3" json:"destination,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeInstanceFileRequest) Reset() {
+	*x = ChangeInstanceFileRequest{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeInstanceFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeInstanceFileRequest) ProtoMessage() {}
+
+func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeInstanceFileRequest.ProtoReflect.Descriptor instead.
+func (*ChangeInstanceFileRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ChangeInstanceFileRequest) GetInstanceId() string {
+	if x != nil {
+		return x.InstanceId
+	}
+	return ""
+}
+
+func (x *ChangeInstanceFileRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ChangeInstanceFileRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *ChangeInstanceFileRequest) GetAsRoot() bool {
+	if x != nil {
+		return x.AsRoot
+	}
+	return false
+}
+
+func (x *ChangeInstanceFileRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *ChangeInstanceFileRequest) GetDestination() string {
+	if x != nil {
+		return x.Destination
+	}
+	return ""
+}
+
+type ChangeInstanceFileResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new directory or the moved file. Its name is the absolute path.
+	File          *InstanceFile `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeInstanceFileResponse) Reset() {
+	*x = ChangeInstanceFileResponse{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeInstanceFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeInstanceFileResponse) ProtoMessage() {}
+
+func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeInstanceFileResponse.ProtoReflect.Descriptor instead.
+func (*ChangeInstanceFileResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *ChangeInstanceFileResponse) GetFile() *InstanceFile {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
+type WatchInstanceFilesRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// The directory of a new watch. Set either path or watch_id.
+	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	// See ListInstanceFilesRequest.
+	User   string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
+	AsRoot bool   `protobuf:"varint,4,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
+	// A new watch includes subdirectories.
+	Recursive bool `protobuf:"varint,5,opt,name=recursive,proto3" json:"recursive,omitempty"`
+	// A new watch describes the file of each event.
+	Describe bool `protobuf:"varint,6,opt,name=describe,proto3" json:"describe,omitempty"`
+	// The watch to read or end.
+	WatchId string `protobuf:"bytes,7,opt,name=watch_id,json=watchId,proto3" json:"watch_id,omitempty"`
+	// How long to wait for a first event, 0..30000.
+	WaitMs        uint32 `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	End           bool   `protobuf:"varint,9,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchInstanceFilesRequest) Reset() {
+	*x = WatchInstanceFilesRequest{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchInstanceFilesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchInstanceFilesRequest) ProtoMessage() {}
+
+func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchInstanceFilesRequest.ProtoReflect.Descriptor instead.
+func (*WatchInstanceFilesRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *WatchInstanceFilesRequest) GetInstanceId() string {
+	if x != nil {
+		return x.InstanceId
+	}
+	return ""
+}
+
+func (x *WatchInstanceFilesRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *WatchInstanceFilesRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *WatchInstanceFilesRequest) GetAsRoot() bool {
+	if x != nil {
+		return x.AsRoot
+	}
+	return false
+}
+
+func (x *WatchInstanceFilesRequest) GetRecursive() bool {
+	if x != nil {
+		return x.Recursive
+	}
+	return false
+}
+
+func (x *WatchInstanceFilesRequest) GetDescribe() bool {
+	if x != nil {
+		return x.Describe
+	}
+	return false
+}
+
+func (x *WatchInstanceFilesRequest) GetWatchId() string {
+	if x != nil {
+		return x.WatchId
+	}
+	return ""
+}
+
+func (x *WatchInstanceFilesRequest) GetWaitMs() uint32 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+func (x *WatchInstanceFilesRequest) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
+type WatchInstanceFilesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	WatchId       string                 `protobuf:"bytes,1,opt,name=watch_id,json=watchId,proto3" json:"watch_id,omitempty"`
+	Events        []*InstanceFileEvent   `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchInstanceFilesResponse) Reset() {
+	*x = WatchInstanceFilesResponse{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchInstanceFilesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchInstanceFilesResponse) ProtoMessage() {}
+
+func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchInstanceFilesResponse.ProtoReflect.Descriptor instead.
+func (*WatchInstanceFilesResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *WatchInstanceFilesResponse) GetWatchId() string {
+	if x != nil {
+		return x.WatchId
+	}
+	return ""
+}
+
+func (x *WatchInstanceFilesResponse) GetEvents() []*InstanceFileEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+// InstanceFileEvent is one change below a watched directory.
+type InstanceFileEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Relative to the directory.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// "create", "write", "remove", "rename" or "chmod".
+	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
+	// Set on request, if the file existed. Its name is the absolute path.
+	File          *InstanceFile `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceFileEvent) Reset() {
+	*x = InstanceFileEvent{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceFileEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceFileEvent) ProtoMessage() {}
+
+func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceFileEvent.ProtoReflect.Descriptor instead.
+func (*InstanceFileEvent) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *InstanceFileEvent) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *InstanceFileEvent) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *InstanceFileEvent) GetFile() *InstanceFile {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
 var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xfd\x04\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xb9\x05\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -2184,7 +2768,10 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tworkspace\x18\r \x01(\bR\tworkspace\x12%\n" +
 	"\x0eenvironment_id\x18\x0e \x01(\tR\renvironmentId\x12\x18\n" +
 	"\avolumes\x18\x0f \x03(\tR\avolumes\x12\x1c\n" +
-	"\tephemeral\x18\x10 \x01(\bR\tephemeral\x1a9\n" +
+	"\tephemeral\x18\x10 \x01(\bR\tephemeral\x12\x1d\n" +
+	"\n" +
+	"on_timeout\x18\x11 \x01(\tR\tonTimeout\x12\x1b\n" +
+	"\tsudo_user\x18\x12 \x01(\tR\bsudoUser\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
@@ -2241,26 +2828,37 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tinstances\x18\x01 \x03(\v2\x13.skerry.v1.InstanceR\tinstances\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12/\n" +
 	"\x13unreachable_runners\x18\x03 \x03(\tR\x12unreachableRunners\x12\x14\n" +
-	"\x05total\x18\x04 \x01(\rR\x05total\"_\n" +
+	"\x05total\x18\x04 \x01(\rR\x05total\"u\n" +
 	"\x12GetInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1c\n" +
-	"\await_ms\x18\x02 \x01(\rH\x00R\x06waitMs\x88\x01\x01B\n" +
+	"\await_ms\x18\x02 \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x14\n" +
+	"\x05usage\x18\x03 \x01(\bR\x05usageB\n" +
 	"\n" +
-	"\b_wait_ms\"F\n" +
+	"\b_wait_ms\"v\n" +
 	"\x13GetInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xc8\x01\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\x12.\n" +
+	"\x05usage\x18\x02 \x01(\v2\x18.skerry.v1.InstanceUsageR\x05usage\"\xbb\x01\n" +
+	"\rInstanceUsage\x12\x12\n" +
+	"\x04cpus\x18\x01 \x01(\x01R\x04cpus\x12\x1b\n" +
+	"\tcpu_limit\x18\x02 \x01(\x01R\bcpuLimit\x12!\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\x12,\n" +
+	"\x12memory_limit_bytes\x18\x04 \x01(\x04R\x10memoryLimitBytes\x12(\n" +
+	"\x10disk_limit_bytes\x18\x05 \x01(\x04R\x0ediskLimitBytes\"\xe9\x01\n" +
 	"\x15UpdateInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12?\n" +
 	"\x0enetwork_filter\x18\x03 \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\x120\n" +
-	"\x14clear_network_filter\x18\x04 \x01(\bR\x12clearNetworkFilter\"I\n" +
+	"\x14clear_network_filter\x18\x04 \x01(\bR\x12clearNetworkFilter\x12\x1f\n" +
+	"\vonly_extend\x18\x05 \x01(\bR\n" +
+	"onlyExtend\"I\n" +
 	"\x16UpdateInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"7\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"K\n" +
 	"\x14PauseInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
-	"instanceId\"H\n" +
+	"instanceId\x12\x12\n" +
+	"\x04hold\x18\x02 \x01(\bR\x04hold\"H\n" +
 	"\x15PauseInstanceResponse\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"U\n" +
 	"\x15ResumeInstanceRequest\x12\x1f\n" +
@@ -2303,7 +2901,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\b_wait_ms\"q\n" +
 	"\x14ForkInstanceResponse\x121\n" +
 	"\tinstances\x18\x01 \x03(\v2\x13.skerry.v1.InstanceR\tinstances\x12&\n" +
-	"\x05image\x18\x02 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\xd2\x01\n" +
+	"\x05image\x18\x02 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\x86\x03\n" +
 	"\fInstanceFile\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x12\n" +
@@ -2312,18 +2910,29 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x03uid\x18\x05 \x01(\rR\x03uid\x12\x10\n" +
 	"\x03gid\x18\x06 \x01(\rR\x03gid\x126\n" +
 	"\bmodified\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\bmodified\x12\x16\n" +
-	"\x06target\x18\b \x01(\tR\x06target\"\x8f\x01\n" +
+	"\x06target\x18\b \x01(\tR\x06target\x12\x14\n" +
+	"\x05owner\x18\t \x01(\tR\x05owner\x12\x14\n" +
+	"\x05group\x18\n" +
+	" \x01(\tR\x05group\x12G\n" +
+	"\n" +
+	"attributes\x18\v \x03(\v2'.skerry.v1.InstanceFile.AttributesEntryR\n" +
+	"attributes\x1a=\n" +
+	"\x0fAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc5\x01\n" +
 	"\x18ListInstanceFilesRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x14\n" +
-	"\x05after\x18\x05 \x01(\tR\x05after\"\x99\x01\n" +
+	"\x05after\x18\x05 \x01(\tR\x05after\x12\x1b\n" +
+	"\tonly_path\x18\x06 \x01(\bR\bonlyPath\x12\x17\n" +
+	"\aas_root\x18\a \x01(\bR\x06asRoot\"\x99\x01\n" +
 	"\x19ListInstanceFilesResponse\x12+\n" +
 	"\x04file\x18\x01 \x01(\v2\x17.skerry.v1.InstanceFileR\x04file\x121\n" +
 	"\aentries\x18\x02 \x03(\v2\x17.skerry.v1.InstanceFileR\aentries\x12\x1c\n" +
-	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\xb0\x01\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\xc9\x01\n" +
 	"\x1bDownloadInstanceFileRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x12\n" +
@@ -2331,9 +2940,10 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x18\n" +
 	"\aarchive\x18\x04 \x01(\bR\aarchive\x12\x16\n" +
 	"\x06offset\x18\x05 \x01(\x04R\x06offset\x12\x16\n" +
-	"\x06length\x18\x06 \x01(\x04R\x06length\"2\n" +
+	"\x06length\x18\x06 \x01(\x04R\x06length\x12\x17\n" +
+	"\aas_root\x18\a \x01(\bR\x06asRoot\"2\n" +
 	"\x1cDownloadInstanceFileResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xa5\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xd2\x02\n" +
 	"\x18WriteInstanceFileRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x12\n" +
@@ -2341,14 +2951,51 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x04user\x18\x03 \x01(\tR\x04user\x12\x18\n" +
 	"\aarchive\x18\x04 \x01(\bR\aarchive\x12\x12\n" +
 	"\x04mode\x18\x05 \x01(\rR\x04mode\x12\x12\n" +
-	"\x04data\x18\x06 \x01(\fR\x04data\"/\n" +
+	"\x04data\x18\x06 \x01(\fR\x04data\x12\x17\n" +
+	"\aas_root\x18\a \x01(\bR\x06asRoot\x12S\n" +
+	"\n" +
+	"attributes\x18\b \x03(\v23.skerry.v1.WriteInstanceFileRequest.AttributesEntryR\n" +
+	"attributes\x1a=\n" +
+	"\x0fAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"C\n" +
 	"\x19WriteInstanceFileResponse\x12\x12\n" +
-	"\x04size\x18\x01 \x01(\x04R\x04size\"l\n" +
+	"\x04size\x18\x01 \x01(\x04R\x04size\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\"l\n" +
 	"\x19UploadInstanceFileRequest\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2#.skerry.v1.WriteInstanceFileRequestR\x06header\x12\x12\n" +
-	"\x04data\x18\x02 \x01(\fR\x04data\"0\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\"D\n" +
 	"\x1aUploadInstanceFileResponse\x12\x12\n" +
-	"\x04size\x18\x01 \x01(\x04R\x04size2\x91\b\n" +
+	"\x04size\x18\x01 \x01(\x04R\x04size\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\"\xb7\x01\n" +
+	"\x19ChangeInstanceFileRequest\x12\x1f\n" +
+	"\vinstance_id\x18\x01 \x01(\tR\n" +
+	"instanceId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x17\n" +
+	"\aas_root\x18\x04 \x01(\bR\x06asRoot\x12\x16\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action\x12 \n" +
+	"\vdestination\x18\x06 \x01(\tR\vdestination\"I\n" +
+	"\x1aChangeInstanceFileResponse\x12+\n" +
+	"\x04file\x18\x01 \x01(\v2\x17.skerry.v1.InstanceFileR\x04file\"\xfd\x01\n" +
+	"\x19WatchInstanceFilesRequest\x12\x1f\n" +
+	"\vinstance_id\x18\x01 \x01(\tR\n" +
+	"instanceId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
+	"\x04user\x18\x03 \x01(\tR\x04user\x12\x17\n" +
+	"\aas_root\x18\x04 \x01(\bR\x06asRoot\x12\x1c\n" +
+	"\trecursive\x18\x05 \x01(\bR\trecursive\x12\x1a\n" +
+	"\bdescribe\x18\x06 \x01(\bR\bdescribe\x12\x19\n" +
+	"\bwatch_id\x18\a \x01(\tR\awatchId\x12\x17\n" +
+	"\await_ms\x18\b \x01(\rR\x06waitMs\x12\x10\n" +
+	"\x03end\x18\t \x01(\bR\x03end\"m\n" +
+	"\x1aWatchInstanceFilesResponse\x12\x19\n" +
+	"\bwatch_id\x18\x01 \x01(\tR\awatchId\x124\n" +
+	"\x06events\x18\x02 \x03(\v2\x1c.skerry.v1.InstanceFileEventR\x06events\"h\n" +
+	"\x11InstanceFileEvent\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\x12+\n" +
+	"\x04file\x18\x03 \x01(\v2\x17.skerry.v1.InstanceFileR\x04file2\x91\b\n" +
 	"\x0fInstanceService\x12e\n" +
 	"\rStartInstance\x12\x1f.skerry.v1.StartInstanceRequest\x1a .skerry.v1.StartInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x03\x12^\n" +
 	"\rListInstances\x12\x1f.skerry.v1.ListInstancesRequest\x1a .skerry.v1.ListInstancesResponse\"\n" +
@@ -2361,12 +3008,14 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\fStopInstance\x12\x1e.skerry.v1.StopInstanceRequest\x1a\x1f.skerry.v1.StopInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12h\n" +
 	"\x0eDeleteInstance\x12 .skerry.v1.DeleteInstanceRequest\x1a!.skerry.v1.DeleteInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12p\n" +
 	"\x10SnapshotInstance\x12\".skerry.v1.SnapshotInstanceRequest\x1a#.skerry.v1.SnapshotInstanceResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \x038\x01\x12b\n" +
-	"\fForkInstance\x12\x1e.skerry.v1.ForkInstanceRequest\x1a\x1f.skerry.v1.ForkInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x032\xf5\x03\n" +
+	"\fForkInstance\x12\x1e.skerry.v1.ForkInstanceRequest\x1a\x1f.skerry.v1.ForkInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x032\xe1\x05\n" +
 	"\x13InstanceFileService\x12q\n" +
 	"\x11ListInstanceFiles\x12#.skerry.v1.ListInstanceFilesRequest\x1a$.skerry.v1.ListInstanceFilesResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x01 \v\x12|\n" +
 	"\x14DownloadInstanceFile\x12&.skerry.v1.DownloadInstanceFileRequest\x1a'.skerry.v1.DownloadInstanceFileResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x01 \v0\x01\x12s\n" +
 	"\x11WriteInstanceFile\x12#.skerry.v1.WriteInstanceFileRequest\x1a$.skerry.v1.WriteInstanceFileResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \v8\x01\x12x\n" +
-	"\x12UploadInstanceFile\x12$.skerry.v1.UploadInstanceFileRequest\x1a%.skerry.v1.UploadInstanceFileResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \x038\x01(\x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\x12UploadInstanceFile\x12$.skerry.v1.UploadInstanceFileRequest\x1a%.skerry.v1.UploadInstanceFileResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \x038\x01(\x01\x12t\n" +
+	"\x12ChangeInstanceFile\x12$.skerry.v1.ChangeInstanceFileRequest\x1a%.skerry.v1.ChangeInstanceFileResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x03 \v\x12t\n" +
+	"\x12WatchInstanceFiles\x12$.skerry.v1.WatchInstanceFilesRequest\x1a%.skerry.v1.WatchInstanceFilesResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x01 \vB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_instance_proto_rawDescOnce sync.Once
@@ -2380,7 +3029,7 @@ func file_skerry_v1_instance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instance_proto_rawDescData
 }
 
-var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_skerry_v1_instance_proto_goTypes = []any{
 	(*InstanceSpec)(nil),                 // 0: skerry.v1.InstanceSpec
 	(*Instance)(nil),                     // 1: skerry.v1.Instance
@@ -2390,99 +3039,117 @@ var file_skerry_v1_instance_proto_goTypes = []any{
 	(*ListInstancesResponse)(nil),        // 5: skerry.v1.ListInstancesResponse
 	(*GetInstanceRequest)(nil),           // 6: skerry.v1.GetInstanceRequest
 	(*GetInstanceResponse)(nil),          // 7: skerry.v1.GetInstanceResponse
-	(*UpdateInstanceRequest)(nil),        // 8: skerry.v1.UpdateInstanceRequest
-	(*UpdateInstanceResponse)(nil),       // 9: skerry.v1.UpdateInstanceResponse
-	(*PauseInstanceRequest)(nil),         // 10: skerry.v1.PauseInstanceRequest
-	(*PauseInstanceResponse)(nil),        // 11: skerry.v1.PauseInstanceResponse
-	(*ResumeInstanceRequest)(nil),        // 12: skerry.v1.ResumeInstanceRequest
-	(*ResumeInstanceResponse)(nil),       // 13: skerry.v1.ResumeInstanceResponse
-	(*StopInstanceRequest)(nil),          // 14: skerry.v1.StopInstanceRequest
-	(*StopInstanceResponse)(nil),         // 15: skerry.v1.StopInstanceResponse
-	(*DeleteInstanceRequest)(nil),        // 16: skerry.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 17: skerry.v1.DeleteInstanceResponse
-	(*SnapshotInstanceRequest)(nil),      // 18: skerry.v1.SnapshotInstanceRequest
-	(*SnapshotInstanceResponse)(nil),     // 19: skerry.v1.SnapshotInstanceResponse
-	(*ForkInstanceRequest)(nil),          // 20: skerry.v1.ForkInstanceRequest
-	(*ForkInstanceResponse)(nil),         // 21: skerry.v1.ForkInstanceResponse
-	(*InstanceFile)(nil),                 // 22: skerry.v1.InstanceFile
-	(*ListInstanceFilesRequest)(nil),     // 23: skerry.v1.ListInstanceFilesRequest
-	(*ListInstanceFilesResponse)(nil),    // 24: skerry.v1.ListInstanceFilesResponse
-	(*DownloadInstanceFileRequest)(nil),  // 25: skerry.v1.DownloadInstanceFileRequest
-	(*DownloadInstanceFileResponse)(nil), // 26: skerry.v1.DownloadInstanceFileResponse
-	(*WriteInstanceFileRequest)(nil),     // 27: skerry.v1.WriteInstanceFileRequest
-	(*WriteInstanceFileResponse)(nil),    // 28: skerry.v1.WriteInstanceFileResponse
-	(*UploadInstanceFileRequest)(nil),    // 29: skerry.v1.UploadInstanceFileRequest
-	(*UploadInstanceFileResponse)(nil),   // 30: skerry.v1.UploadInstanceFileResponse
-	nil,                                  // 31: skerry.v1.InstanceSpec.LabelsEntry
-	nil,                                  // 32: skerry.v1.InstanceSpec.EnvEntry
-	nil,                                  // 33: skerry.v1.ListInstancesRequest.LabelsEntry
-	nil,                                  // 34: skerry.v1.ForkInstanceRequest.LabelsEntry
-	(*NetworkFilter)(nil),                // 35: skerry.v1.NetworkFilter
-	(*timestamppb.Timestamp)(nil),        // 36: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 37: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 38: skerry.v1.Image
+	(*InstanceUsage)(nil),                // 8: skerry.v1.InstanceUsage
+	(*UpdateInstanceRequest)(nil),        // 9: skerry.v1.UpdateInstanceRequest
+	(*UpdateInstanceResponse)(nil),       // 10: skerry.v1.UpdateInstanceResponse
+	(*PauseInstanceRequest)(nil),         // 11: skerry.v1.PauseInstanceRequest
+	(*PauseInstanceResponse)(nil),        // 12: skerry.v1.PauseInstanceResponse
+	(*ResumeInstanceRequest)(nil),        // 13: skerry.v1.ResumeInstanceRequest
+	(*ResumeInstanceResponse)(nil),       // 14: skerry.v1.ResumeInstanceResponse
+	(*StopInstanceRequest)(nil),          // 15: skerry.v1.StopInstanceRequest
+	(*StopInstanceResponse)(nil),         // 16: skerry.v1.StopInstanceResponse
+	(*DeleteInstanceRequest)(nil),        // 17: skerry.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 18: skerry.v1.DeleteInstanceResponse
+	(*SnapshotInstanceRequest)(nil),      // 19: skerry.v1.SnapshotInstanceRequest
+	(*SnapshotInstanceResponse)(nil),     // 20: skerry.v1.SnapshotInstanceResponse
+	(*ForkInstanceRequest)(nil),          // 21: skerry.v1.ForkInstanceRequest
+	(*ForkInstanceResponse)(nil),         // 22: skerry.v1.ForkInstanceResponse
+	(*InstanceFile)(nil),                 // 23: skerry.v1.InstanceFile
+	(*ListInstanceFilesRequest)(nil),     // 24: skerry.v1.ListInstanceFilesRequest
+	(*ListInstanceFilesResponse)(nil),    // 25: skerry.v1.ListInstanceFilesResponse
+	(*DownloadInstanceFileRequest)(nil),  // 26: skerry.v1.DownloadInstanceFileRequest
+	(*DownloadInstanceFileResponse)(nil), // 27: skerry.v1.DownloadInstanceFileResponse
+	(*WriteInstanceFileRequest)(nil),     // 28: skerry.v1.WriteInstanceFileRequest
+	(*WriteInstanceFileResponse)(nil),    // 29: skerry.v1.WriteInstanceFileResponse
+	(*UploadInstanceFileRequest)(nil),    // 30: skerry.v1.UploadInstanceFileRequest
+	(*UploadInstanceFileResponse)(nil),   // 31: skerry.v1.UploadInstanceFileResponse
+	(*ChangeInstanceFileRequest)(nil),    // 32: skerry.v1.ChangeInstanceFileRequest
+	(*ChangeInstanceFileResponse)(nil),   // 33: skerry.v1.ChangeInstanceFileResponse
+	(*WatchInstanceFilesRequest)(nil),    // 34: skerry.v1.WatchInstanceFilesRequest
+	(*WatchInstanceFilesResponse)(nil),   // 35: skerry.v1.WatchInstanceFilesResponse
+	(*InstanceFileEvent)(nil),            // 36: skerry.v1.InstanceFileEvent
+	nil,                                  // 37: skerry.v1.InstanceSpec.LabelsEntry
+	nil,                                  // 38: skerry.v1.InstanceSpec.EnvEntry
+	nil,                                  // 39: skerry.v1.ListInstancesRequest.LabelsEntry
+	nil,                                  // 40: skerry.v1.ForkInstanceRequest.LabelsEntry
+	nil,                                  // 41: skerry.v1.InstanceFile.AttributesEntry
+	nil,                                  // 42: skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	(*NetworkFilter)(nil),                // 43: skerry.v1.NetworkFilter
+	(*timestamppb.Timestamp)(nil),        // 44: google.protobuf.Timestamp
+	(*ImageConfig)(nil),                  // 45: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 46: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
-	31, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
-	35, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
-	32, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
+	37, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
+	43, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
+	38, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
 	0,  // 3: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
-	36, // 4: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
-	36, // 5: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
-	36, // 6: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
-	36, // 7: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
+	44, // 4: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	44, // 5: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
+	44, // 6: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
+	44, // 7: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
 	0,  // 8: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
 	1,  // 9: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	33, // 10: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	39, // 10: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
 	1,  // 11: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
 	1,  // 12: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	35, // 13: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	1,  // 14: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	1,  // 15: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	1,  // 16: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	1,  // 17: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	37, // 18: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	38, // 19: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	34, // 20: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	1,  // 21: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	38, // 22: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	36, // 23: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	22, // 24: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	22, // 25: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	27, // 26: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	2,  // 27: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	4,  // 28: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	6,  // 29: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	8,  // 30: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	10, // 31: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	12, // 32: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	14, // 33: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	16, // 34: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	18, // 35: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	20, // 36: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	23, // 37: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	25, // 38: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	27, // 39: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	29, // 40: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	3,  // 41: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	5,  // 42: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	7,  // 43: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	9,  // 44: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	11, // 45: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	13, // 46: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	15, // 47: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	17, // 48: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	19, // 49: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	21, // 50: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	24, // 51: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	26, // 52: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	28, // 53: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	30, // 54: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	41, // [41:55] is the sub-list for method output_type
-	27, // [27:41] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	8,  // 13: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	43, // 14: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	1,  // 15: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	1,  // 16: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	1,  // 17: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	1,  // 18: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	45, // 19: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	46, // 20: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	40, // 21: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	1,  // 22: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	46, // 23: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	44, // 24: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	41, // 25: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	23, // 26: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	23, // 27: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	42, // 28: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	28, // 29: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	23, // 30: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	36, // 31: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	23, // 32: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	2,  // 33: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	4,  // 34: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	6,  // 35: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	9,  // 36: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	11, // 37: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	13, // 38: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	15, // 39: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	17, // 40: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	19, // 41: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	21, // 42: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	24, // 43: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	26, // 44: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	28, // 45: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	30, // 46: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	32, // 47: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	34, // 48: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	3,  // 49: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	5,  // 50: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	7,  // 51: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	10, // 52: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	12, // 53: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	14, // 54: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	16, // 55: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	18, // 56: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	20, // 57: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	22, // 58: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	25, // 59: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	27, // 60: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	29, // 61: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	31, // 62: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	33, // 63: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	35, // 64: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	49, // [49:65] is the sub-list for method output_type
+	33, // [33:49] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }
@@ -2495,14 +3162,14 @@ func file_skerry_v1_instance_proto_init() {
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_instance_proto_msgTypes[2].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[6].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[20].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instance_proto_rawDesc), len(file_skerry_v1_instance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

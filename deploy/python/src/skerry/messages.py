@@ -1013,6 +1013,9 @@ class Execution(Message):
     output_ref: str = ""
     """Pass it to ReadOutput to search or page through all retained output."""
 
+    pid: int = 0
+    """Its process ID in an instance. 0 before it starts, and for a command with devices."""
+
 
 class RunShellResponse(Message):
     """RunShellResponse."""
@@ -1061,7 +1064,8 @@ class RunOptions(Message):
     """Answer at once, as wait_ms = 0."""
 
     timeout_s: int = 0
-    """Wall-clock limit in seconds; 0: the runner's default."""
+    """Wall-clock limit in seconds; 0: the runner's default. In an instance, a longer one than
+    the runner allows means its longest."""
 
     idempotency_key: str = ""
     """Same key, same agent: at most one execution; a repeat gets the first one.
@@ -1882,6 +1886,14 @@ class InstanceFile(Message):
     target: str = ""
     """Target of a symbolic link."""
 
+    owner: str = ""
+    """Names of uid and gid in the instance, or else the numbers."""
+
+    group: str = ""
+
+    attributes: Mapping[str, str] = MappingProxyType({})
+    """Extended attributes of the namespace "user.", without that prefix."""
+
 
 class ListInstanceFilesResponse(Message):
     """ListInstanceFilesResponse."""
@@ -1908,12 +1920,46 @@ class WriteInstanceFileResponse(Message):
     size: int = 0
     """Bytes received."""
 
+    path: str = ""
+    """The absolute path."""
+
 
 class UploadInstanceFileResponse(Message):
     """UploadInstanceFileResponse."""
 
     size: int = 0
     """Bytes received."""
+
+    path: str = ""
+    """The absolute path."""
+
+
+class ChangeInstanceFileResponse(Message):
+    """ChangeInstanceFileResponse."""
+
+    file: InstanceFile = unset(InstanceFile)
+    """The new directory or the moved file. Its name is the absolute path."""
+
+
+class InstanceFileEvent(Message):
+    """InstanceFileEvent is one change below a watched directory."""
+
+    name: str = ""
+    """Relative to the directory."""
+
+    type: str = ""
+    """"create", "write", "remove", "rename" or "chmod"."""
+
+    file: InstanceFile = unset(InstanceFile)
+    """Set on request, if the file existed. Its name is the absolute path."""
+
+
+class WatchInstanceFilesResponse(Message):
+    """WatchInstanceFilesResponse."""
+
+    watch_id: str = ""
+
+    events: Sequence[InstanceFileEvent] = ()
 
 
 class InstanceSpec(Message):
@@ -1964,6 +2010,14 @@ class InstanceSpec(Message):
 
     ephemeral: bool = False
     """Delete the instance when it stops."""
+
+    on_timeout: str = ""
+    """What the timeout does to a running instance: "stop" (the default), "delete", or "pause",
+    which also renews it for the runner's max_timeout. A paused instance always stops."""
+
+    sudo_user: str = ""
+    """A user who may become root with sudo, without a password. If the image has no such
+    user, it is created with the home directory /home/NAME."""
 
 
 class Instance(Message):
@@ -2037,10 +2091,27 @@ class ListInstancesResponse(Message):
     """How many instances match, on all pages."""
 
 
+class InstanceUsage(Message):
+    """InstanceUsage is what an instance's processes use now. Where it has no limit, the host's size stands in."""
+
+    cpus: float = 0.0
+
+    cpu_limit: float = 0.0
+
+    memory_bytes: int = 0
+
+    memory_limit_bytes: int = 0
+
+    disk_limit_bytes: int = 0
+
+
 class GetInstanceResponse(Message):
     """GetInstanceResponse."""
 
     instance: Instance = unset(Instance)
+
+    usage: InstanceUsage = unset(InstanceUsage)
+    """Set on request, if the instance is running or paused."""
 
 
 class UpdateInstanceResponse(Message):

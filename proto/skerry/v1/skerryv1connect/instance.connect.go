@@ -77,6 +77,12 @@ const (
 	// InstanceFileServiceUploadInstanceFileProcedure is the fully-qualified name of the
 	// InstanceFileService's UploadInstanceFile RPC.
 	InstanceFileServiceUploadInstanceFileProcedure = "/skerry.v1.InstanceFileService/UploadInstanceFile"
+	// InstanceFileServiceChangeInstanceFileProcedure is the fully-qualified name of the
+	// InstanceFileService's ChangeInstanceFile RPC.
+	InstanceFileServiceChangeInstanceFileProcedure = "/skerry.v1.InstanceFileService/ChangeInstanceFile"
+	// InstanceFileServiceWatchInstanceFilesProcedure is the fully-qualified name of the
+	// InstanceFileService's WatchInstanceFiles RPC.
+	InstanceFileServiceWatchInstanceFilesProcedure = "/skerry.v1.InstanceFileService/WatchInstanceFiles"
 )
 
 // InstanceServiceClient is a client for the skerry.v1.InstanceService service.
@@ -416,6 +422,11 @@ type InstanceFileServiceClient interface {
 	// UploadInstanceFile writes a file, or unpacks a tar archive into a directory. It creates
 	// missing parents. The messages after the first carry only data.
 	UploadInstanceFile(context.Context) *connect.ClientStreamForClient[v1.UploadInstanceFileRequest, v1.UploadInstanceFileResponse]
+	// ChangeInstanceFile makes a directory, or moves or removes a path.
+	ChangeInstanceFile(context.Context, *connect.Request[v1.ChangeInstanceFileRequest]) (*connect.Response[v1.ChangeInstanceFileResponse], error)
+	// WatchInstanceFiles starts, reads or ends a watch on a directory. The watch is a process
+	// in the instance, which keeps events until they are read.
+	WatchInstanceFiles(context.Context, *connect.Request[v1.WatchInstanceFilesRequest]) (*connect.Response[v1.WatchInstanceFilesResponse], error)
 }
 
 // NewInstanceFileServiceClient constructs a client for the skerry.v1.InstanceFileService service.
@@ -453,6 +464,18 @@ func NewInstanceFileServiceClient(httpClient connect.HTTPClient, baseURL string,
 			connect.WithSchema(instanceFileServiceMethods.ByName("UploadInstanceFile")),
 			connect.WithClientOptions(opts...),
 		),
+		changeInstanceFile: connect.NewClient[v1.ChangeInstanceFileRequest, v1.ChangeInstanceFileResponse](
+			httpClient,
+			baseURL+InstanceFileServiceChangeInstanceFileProcedure,
+			connect.WithSchema(instanceFileServiceMethods.ByName("ChangeInstanceFile")),
+			connect.WithClientOptions(opts...),
+		),
+		watchInstanceFiles: connect.NewClient[v1.WatchInstanceFilesRequest, v1.WatchInstanceFilesResponse](
+			httpClient,
+			baseURL+InstanceFileServiceWatchInstanceFilesProcedure,
+			connect.WithSchema(instanceFileServiceMethods.ByName("WatchInstanceFiles")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -462,6 +485,8 @@ type instanceFileServiceClient struct {
 	downloadInstanceFile *connect.Client[v1.DownloadInstanceFileRequest, v1.DownloadInstanceFileResponse]
 	writeInstanceFile    *connect.Client[v1.WriteInstanceFileRequest, v1.WriteInstanceFileResponse]
 	uploadInstanceFile   *connect.Client[v1.UploadInstanceFileRequest, v1.UploadInstanceFileResponse]
+	changeInstanceFile   *connect.Client[v1.ChangeInstanceFileRequest, v1.ChangeInstanceFileResponse]
+	watchInstanceFiles   *connect.Client[v1.WatchInstanceFilesRequest, v1.WatchInstanceFilesResponse]
 }
 
 // ListInstanceFiles calls skerry.v1.InstanceFileService.ListInstanceFiles.
@@ -484,6 +509,16 @@ func (c *instanceFileServiceClient) UploadInstanceFile(ctx context.Context) *con
 	return c.uploadInstanceFile.CallClientStream(ctx)
 }
 
+// ChangeInstanceFile calls skerry.v1.InstanceFileService.ChangeInstanceFile.
+func (c *instanceFileServiceClient) ChangeInstanceFile(ctx context.Context, req *connect.Request[v1.ChangeInstanceFileRequest]) (*connect.Response[v1.ChangeInstanceFileResponse], error) {
+	return c.changeInstanceFile.CallUnary(ctx, req)
+}
+
+// WatchInstanceFiles calls skerry.v1.InstanceFileService.WatchInstanceFiles.
+func (c *instanceFileServiceClient) WatchInstanceFiles(ctx context.Context, req *connect.Request[v1.WatchInstanceFilesRequest]) (*connect.Response[v1.WatchInstanceFilesResponse], error) {
+	return c.watchInstanceFiles.CallUnary(ctx, req)
+}
+
 // InstanceFileServiceHandler is an implementation of the skerry.v1.InstanceFileService service.
 type InstanceFileServiceHandler interface {
 	// ListInstanceFiles describes a path, and the entries of a directory.
@@ -495,6 +530,11 @@ type InstanceFileServiceHandler interface {
 	// UploadInstanceFile writes a file, or unpacks a tar archive into a directory. It creates
 	// missing parents. The messages after the first carry only data.
 	UploadInstanceFile(context.Context, *connect.ClientStream[v1.UploadInstanceFileRequest]) (*connect.Response[v1.UploadInstanceFileResponse], error)
+	// ChangeInstanceFile makes a directory, or moves or removes a path.
+	ChangeInstanceFile(context.Context, *connect.Request[v1.ChangeInstanceFileRequest]) (*connect.Response[v1.ChangeInstanceFileResponse], error)
+	// WatchInstanceFiles starts, reads or ends a watch on a directory. The watch is a process
+	// in the instance, which keeps events until they are read.
+	WatchInstanceFiles(context.Context, *connect.Request[v1.WatchInstanceFilesRequest]) (*connect.Response[v1.WatchInstanceFilesResponse], error)
 }
 
 // NewInstanceFileServiceHandler builds an HTTP handler from the service implementation. It returns
@@ -528,6 +568,18 @@ func NewInstanceFileServiceHandler(svc InstanceFileServiceHandler, opts ...conne
 		connect.WithSchema(instanceFileServiceMethods.ByName("UploadInstanceFile")),
 		connect.WithHandlerOptions(opts...),
 	)
+	instanceFileServiceChangeInstanceFileHandler := connect.NewUnaryHandler(
+		InstanceFileServiceChangeInstanceFileProcedure,
+		svc.ChangeInstanceFile,
+		connect.WithSchema(instanceFileServiceMethods.ByName("ChangeInstanceFile")),
+		connect.WithHandlerOptions(opts...),
+	)
+	instanceFileServiceWatchInstanceFilesHandler := connect.NewUnaryHandler(
+		InstanceFileServiceWatchInstanceFilesProcedure,
+		svc.WatchInstanceFiles,
+		connect.WithSchema(instanceFileServiceMethods.ByName("WatchInstanceFiles")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/skerry.v1.InstanceFileService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case InstanceFileServiceListInstanceFilesProcedure:
@@ -538,6 +590,10 @@ func NewInstanceFileServiceHandler(svc InstanceFileServiceHandler, opts ...conne
 			instanceFileServiceWriteInstanceFileHandler.ServeHTTP(w, r)
 		case InstanceFileServiceUploadInstanceFileProcedure:
 			instanceFileServiceUploadInstanceFileHandler.ServeHTTP(w, r)
+		case InstanceFileServiceChangeInstanceFileProcedure:
+			instanceFileServiceChangeInstanceFileHandler.ServeHTTP(w, r)
+		case InstanceFileServiceWatchInstanceFilesProcedure:
+			instanceFileServiceWatchInstanceFilesHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -561,4 +617,12 @@ func (UnimplementedInstanceFileServiceHandler) WriteInstanceFile(context.Context
 
 func (UnimplementedInstanceFileServiceHandler) UploadInstanceFile(context.Context, *connect.ClientStream[v1.UploadInstanceFileRequest]) (*connect.Response[v1.UploadInstanceFileResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.InstanceFileService.UploadInstanceFile is not implemented"))
+}
+
+func (UnimplementedInstanceFileServiceHandler) ChangeInstanceFile(context.Context, *connect.Request[v1.ChangeInstanceFileRequest]) (*connect.Response[v1.ChangeInstanceFileResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.InstanceFileService.ChangeInstanceFile is not implemented"))
+}
+
+func (UnimplementedInstanceFileServiceHandler) WatchInstanceFiles(context.Context, *connect.Request[v1.WatchInstanceFilesRequest]) (*connect.Response[v1.WatchInstanceFilesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.InstanceFileService.WatchInstanceFiles is not implemented"))
 }

@@ -729,6 +729,7 @@ class ExecutionService:
         page_token: str = "",
         everybody: bool = False,
         allow_partial: bool = False,
+        instance: str = "",
     ) -> m.ListExecutionsResponse:
         """ListExecutions lists the agent's executions, newest first.
 
@@ -739,6 +740,7 @@ class ExecutionService:
             where, since when and with which chips, without command, output and files.
         allow_partial: Leave out runners that are down or do not respond within 3 s, instead of
             failing with RUNNER_UNREACHABLE. Implied by everybody; ignored with runner.
+        instance: Only the queued and running commands of this instance.
         """
         return self._link.call(
             "skerry.v1.ExecutionService/ListExecutions",
@@ -749,6 +751,7 @@ class ExecutionService:
                 "pageToken": page_token or None,
                 "everybody": everybody or None,
                 "allowPartial": allow_partial or None,
+                "instance": instance or None,
             },
             m.ListExecutionsResponse,
         )
@@ -806,11 +809,13 @@ class ExecutionService:
         execution_id: str = "",
         reason: str = "",
         wait_ms: int | None = None,
+        kill: bool = False,
     ) -> m.CancelExecutionResponse:
         """CancelExecution stops the whole process tree. It returns when the execution has
         finished or wait_ms has passed.
 
         wait_ms: 0..30000. Unset: 10000.
+        kill: Send SIGKILL without the grace time that follows SIGTERM. For a command in an instance.
         """
         return self._link.call(
             "skerry.v1.ExecutionService/CancelExecution",
@@ -818,6 +823,7 @@ class ExecutionService:
                 "executionId": execution_id or None,
                 "reason": reason or None,
                 "waitMs": wait_ms,
+                "kill": kill or None,
             },
             m.CancelExecutionResponse,
         )
@@ -1404,7 +1410,7 @@ class InboxService:
 
 class InstanceFileService:
     """InstanceFileService reads and writes a running instance's files. Paths resolve inside
-    the instance, and a relative one starts at its working directory."""
+    the instance. A relative one starts at its working directory, and "~" is the user's home."""
 
     def __init__(self, link: Link) -> None:
         self._link = link
@@ -1417,12 +1423,16 @@ class InstanceFileService:
         user: str = "",
         limit: int = 0,
         after: str = "",
+        only_path: bool = False,
+        as_root: bool = False,
     ) -> m.ListInstanceFilesResponse:
         """ListInstanceFiles describes a path, and the entries of a directory.
 
         user: User who reads. Empty: root, or the only user of an instance without an image.
         limit: Entries to return, 1..10000; 0: 1000.
         after: Only entries whose name sorts after this one.
+        only_path: Describe the path itself, without following a link or listing entries.
+        as_root: Access the files as root. user still gives "~".
         """
         return self._link.call(
             "skerry.v1.InstanceFileService/ListInstanceFiles",
@@ -1432,6 +1442,8 @@ class InstanceFileService:
                 "user": user or None,
                 "limit": limit or None,
                 "after": after or None,
+                "onlyPath": only_path or None,
+                "asRoot": as_root or None,
             },
             m.ListInstanceFilesResponse,
         )
@@ -1445,12 +1457,14 @@ class InstanceFileService:
         archive: bool = False,
         offset: int = 0,
         length: int = 0,
+        as_root: bool = False,
     ) -> Iterator[m.DownloadInstanceFileResponse]:
         """DownloadInstanceFile streams a file, or a directory as a tar archive.
 
         user: See ListInstanceFilesRequest.
         archive: Send a directory's content as a tar archive with relative names.
         offset: Part of a file to send. A length of 0 means the rest.
+        as_root: See ListInstanceFilesRequest.
         """
         return self._link.stream(
             "skerry.v1.InstanceFileService/DownloadInstanceFile",
@@ -1461,6 +1475,7 @@ class InstanceFileService:
                 "archive": archive or None,
                 "offset": offset or None,
                 "length": length or None,
+                "asRoot": as_root or None,
             },
             m.DownloadInstanceFileResponse,
         )
@@ -1474,6 +1489,8 @@ class InstanceFileService:
         archive: bool = False,
         mode: int = 0,
         data: bytes = b"",
+        as_root: bool = False,
+        attributes: Mapping[str, str] | None = None,
     ) -> m.WriteInstanceFileResponse:
         """WriteInstanceFile is UploadInstanceFile for content that fits in one message.
 
@@ -1481,6 +1498,8 @@ class InstanceFileService:
         archive: The data is a tar archive to unpack into the directory at path. Root keeps its owners.
         mode: Permission bits of a file. 0: those that it has, or 0644.
         data: At most 8 MiB.
+        as_root: Access the files as root. user still gives "~", and owns what is written or created.
+        attributes: Extended attributes of a file, as in InstanceFile.
         """
         return self._link.call(
             "skerry.v1.InstanceFileService/WriteInstanceFile",
@@ -1491,8 +1510,78 @@ class InstanceFileService:
                 "archive": archive or None,
                 "mode": mode or None,
                 "data": data or None,
+                "asRoot": as_root or None,
+                "attributes": attributes or None,
             },
             m.WriteInstanceFileResponse,
+        )
+
+    def change_instance_file(
+        self,
+        *,
+        instance_id: str = "",
+        path: str = "",
+        user: str = "",
+        as_root: bool = False,
+        action: str = "",
+        destination: str = "",
+    ) -> m.ChangeInstanceFileResponse:
+        """ChangeInstanceFile makes a directory, or moves or removes a path.
+
+        user: See WriteInstanceFileRequest.
+        action: "mkdir" and "move" create missing parents. "remove" takes a whole directory, and accepts a missing path.
+        destination: Where to move the path.
+        """
+        return self._link.call(
+            "skerry.v1.InstanceFileService/ChangeInstanceFile",
+            {
+                "instanceId": instance_id or None,
+                "path": path or None,
+                "user": user or None,
+                "asRoot": as_root or None,
+                "action": action or None,
+                "destination": destination or None,
+            },
+            m.ChangeInstanceFileResponse,
+        )
+
+    def watch_instance_files(
+        self,
+        *,
+        instance_id: str = "",
+        path: str = "",
+        user: str = "",
+        as_root: bool = False,
+        recursive: bool = False,
+        describe: bool = False,
+        watch_id: str = "",
+        wait_ms: int = 0,
+        end: bool = False,
+    ) -> m.WatchInstanceFilesResponse:
+        """WatchInstanceFiles starts, reads or ends a watch on a directory. The watch is a process
+        in the instance, which keeps events until they are read.
+
+        path: The directory of a new watch. Set either path or watch_id.
+        user: See ListInstanceFilesRequest.
+        recursive: A new watch includes subdirectories.
+        describe: A new watch describes the file of each event.
+        watch_id: The watch to read or end.
+        wait_ms: How long to wait for a first event, 0..30000.
+        """
+        return self._link.call(
+            "skerry.v1.InstanceFileService/WatchInstanceFiles",
+            {
+                "instanceId": instance_id or None,
+                "path": path or None,
+                "user": user or None,
+                "asRoot": as_root or None,
+                "recursive": recursive or None,
+                "describe": describe or None,
+                "watchId": watch_id or None,
+                "waitMs": wait_ms or None,
+                "end": end or None,
+            },
+            m.WatchInstanceFilesResponse,
         )
 
 
@@ -1579,16 +1668,19 @@ class InstanceService:
         *,
         instance_id: str = "",
         wait_ms: int | None = None,
+        usage: bool = False,
     ) -> m.GetInstanceResponse:
         """GetInstance reads one instance, waiting up to wait_ms while it is starting.
 
         wait_ms: 0..30000. Unset: do not wait.
+        usage: Also measure what it uses, which takes a moment.
         """
         return self._link.call(
             "skerry.v1.InstanceService/GetInstance",
             {
                 "instanceId": instance_id or None,
                 "waitMs": wait_ms,
+                "usage": usage or None,
             },
             m.GetInstanceResponse,
         )
@@ -1600,12 +1692,14 @@ class InstanceService:
         timeout_s: int = 0,
         network_filter: m.NetworkFilter | None = None,
         clear_network_filter: bool = False,
+        only_extend: bool = False,
     ) -> m.UpdateInstanceResponse:
         """UpdateInstance renews the timeout or changes the network filter.
 
         timeout_s: Stop this many seconds from now. 0 leaves the timeout as it is.
         network_filter: Replaces the filter. Open connections that it does not allow are closed.
         clear_network_filter: Removes the filter, so that the whole policy applies.
+        only_extend: Apply timeout_s only if that is later than the current end.
         """
         return self._link.call(
             "skerry.v1.InstanceService/UpdateInstance",
@@ -1614,6 +1708,7 @@ class InstanceService:
                 "timeoutS": timeout_s or None,
                 "networkFilter": network_filter,
                 "clearNetworkFilter": clear_network_filter or None,
+                "onlyExtend": only_extend or None,
             },
             m.UpdateInstanceResponse,
         )
@@ -1622,12 +1717,17 @@ class InstanceService:
         self,
         *,
         instance_id: str = "",
+        hold: bool = False,
     ) -> m.PauseInstanceResponse:
-        """PauseInstance suspends all processes. They keep their memory, and the timeout still runs."""
+        """PauseInstance suspends all processes. They keep their memory, and the timeout still runs.
+
+        hold: Also renew it for the runner's max_timeout.
+        """
         return self._link.call(
             "skerry.v1.InstanceService/PauseInstance",
             {
                 "instanceId": instance_id or None,
+                "hold": hold or None,
             },
             m.PauseInstanceResponse,
         )
