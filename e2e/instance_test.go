@@ -75,7 +75,7 @@ func TestInstanceRequestsAreChecked(t *testing.T) {
 	for field, spec := range map[string]*skerryv1.InstanceSpec{
 		"spec.workdir": {Workdir: "app"}, "spec.user": {User: "root"}, "spec.disk": {Disk: "lots"}, "spec.memory": {Memory: "1"},
 		"spec.labels": {Labels: map[string]string{"": "x"}}, "spec.timeoutS": {TimeoutS: 1 << 30}, "spec.env": {Env: map[string]string{"A=B": ""}},
-		"spec.image": {Image: "registry.example/not/allowed"},
+		"spec.image": {Image: "registry.example/not/allowed"}, "spec.sudoUser": {SudoUser: "../x"},
 	} {
 		_, err := m.api().StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{Spec: spec}))
 		if p := problem.Of(err); !strings.HasPrefix(p.GetField(), field) || p.GetRemedy() == "" {

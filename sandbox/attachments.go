@@ -60,6 +60,9 @@ func (p Policy) scratchMounts() []specs.Mount {
 		return []specs.Mount{tmpfs(SecretDir, runBytes, "700")}
 	case p.writableRoot():
 		return nil
+	case p.Tmp != "" && p.SudoUser != "" && p.SudoUser != UserName: // the shared root has no such mount point
+		homes := path.Dir(HomeDir)
+		return []specs.Mount{writable(p.Tmp, "/tmp"), tmpfs("/run", runBytes, "755"), tmpfs(homes, 64<<10, "555"), p.homeMount(), writable(p.Home, path.Join(homes, p.SudoUser))}
 	case p.Tmp != "":
 		return []specs.Mount{writable(p.Tmp, "/tmp"), tmpfs("/run", runBytes, "755"), p.homeMount()}
 	}

@@ -125,7 +125,10 @@ type Policy struct {
 	Shell bool
 	// User is USER or USER:GROUP of a writable Root; empty is root.
 	User string
-	// Cwd inside the sandbox; empty is WorkspaceDir.
+	// SudoUser may become root in a writable Root, which gets that user if it lacks it.
+	// Without a Root, Home is also mounted at /home/SudoUser.
+	SudoUser string
+	// Cwd inside the sandbox; empty is WorkspaceDir. In an instance, "~" is the user's home.
 	Cwd string
 	// Env adds to, and overrides, the environment every sandbox has.
 	Env map[string]string
@@ -283,7 +286,7 @@ func (p Policy) validatePaths() error {
 			return &PolicyError{n.field, fmt.Sprintf("%q is not a clean absolute path", n.path), nil}
 		}
 	}
-	if !path.IsAbs(p.Cwd) {
+	if inInstance := p.writableRoot() || p.Tmp != ""; !path.IsAbs(p.Cwd) && (!inInstance || !strings.HasPrefix(p.Cwd+"/", "~/")) {
 		return &PolicyError{"Cwd", fmt.Sprintf("%q is not an absolute path", p.Cwd), nil}
 	}
 	return nil

@@ -97,7 +97,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs()}, rootCapabilities
 	}
 	if p.writableRoot() && p.Serve {
-		image.Entry.Dirs, image.Entry.Files = []string{p.Cwd}, p.rootFiles()
+		image.Entry.Dirs, image.Entry.Files, image.Entry.User = []string{p.Cwd}, p.rootFiles(), p.SudoUser
 		image.Entry.Lines = map[string][]string{"/etc/hosts": {"127.0.0.1\tlocalhost", "127.0.1.1\t" + doc.Hostname}}
 	}
 	return b.ImageCommand(doc, os.Getuid(), image)

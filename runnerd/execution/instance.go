@@ -33,6 +33,7 @@ type Instance struct {
 type InstanceSandbox struct {
 	Root     layer.Root `json:"root"`
 	ImageEnv []string   `json:"image_env,omitempty"`
+	SudoUser string     `json:"sudo_user,omitempty"`
 	// UID is the agent's host user, or negative if the daemon is not root.
 	UID int `json:"uid"`
 	// Limits apply where Launch.Resources has none. They reserve nothing.

@@ -117,7 +117,7 @@ func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *ske
 
 // checkSpec checks the fields that only instances have.
 func (s instanceCalls) checkSpec(agent string, spec *skerryv1.InstanceSpec) (disk int64, err error) {
-	if err := cmp.Or(checkLabels(spec.Labels), checkUser("spec.user", spec.User), checkInstancePath("spec.workdir", spec.Workdir)); err != nil {
+	if err := cmp.Or(checkLabels(spec.Labels), checkUser("spec.user", spec.User), checkSudoUser(spec.SudoUser), checkInstancePath("spec.workdir", spec.Workdir)); err != nil {
 		return 0, err
 	}
 	if spec.Workdir != "" && !path.IsAbs(spec.Workdir) {
@@ -125,7 +125,7 @@ func (s instanceCalls) checkSpec(agent string, spec *skerryv1.InstanceSpec) (dis
 	}
 	if spec.Image != "" {
 		err = s.submitter.images.Check(agent, spec.Image, "spec.image")
-	} else if spec.User != "" && spec.User != sandbox.UserName {
+	} else if spec.User != "" && spec.User != sandbox.UserName && spec.User != spec.SudoUser {
 		err = problem.Invalid("spec.user", "set an image", "an instance without an image has only the user %s", sandbox.UserName)
 	}
 	if err != nil || spec.Disk == "" {
@@ -158,6 +158,15 @@ var userPattern = regexp.MustCompile(`^([^:\s\x00]{1,64}(:[^:\s\x00]{1,64})?)?$`
 func checkUser(field, user string) error {
 	if !userPattern.MatchString(user) {
 		return problem.Invalid(field, "use USER or USER:GROUP, by name or number", "%.64q is not a user", user)
+	}
+	return nil
+}
+
+var newUserPattern = regexp.MustCompile(`^([a-zA-Z_][a-zA-Z0-9_.-]{0,31})?$`)
+
+func checkSudoUser(name string) error {
+	if !newUserPattern.MatchString(name) || name == "root" {
+		return problem.Invalid("spec.sudoUser", "use up to 32 letters, digits, dots, hyphens and underscores, starting with a letter", "%.64q is not the name of an ordinary user", name)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"
+	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -48,7 +50,7 @@ func (x *Instance) Command(ctx context.Context, l *execution.Launch, user string
 	var own execution.Launch
 	x.update(func() { own = x.Launch })
 	in := *own.Instance
-	in.User, in.Shell = cmp.Or(user, in.User), shell
+	in.User, in.Shell = realUser(&in, cmp.Or(user, in.User)), shell
 	l.Instance, l.Concurrent, l.Network = &in, true, own.Network
 	if l.Devices == nil {
 		in.Sandbox = nil
@@ -58,10 +60,18 @@ func (x *Instance) Command(ctx context.Context, l *execution.Launch, user string
 	maps.Copy(env, own.Env)
 	maps.Copy(env, l.Env)
 	l.Env, l.Environment, l.Attachments, l.NetworkFilter = env, own.Environment, own.Attachments, own.NetworkFilter
-	if !path.IsAbs(l.Cwd) {
+	if !path.IsAbs(l.Cwd) && !strings.HasPrefix(l.Cwd+"/", "~/") {
 		l.Cwd = path.Join(own.Cwd, l.Cwd)
 	}
 	return x.workspace, nil
+}
+
+// realUser lets the sudo user's name stand for the only user of an instance without an image.
+func realUser(in *execution.Instance, user string) string {
+	if in.HostSystem && user != "" && user == in.Sandbox.SudoUser {
+		return sandbox.UserName
+	}
+	return user
 }
 
 // Connect connects to a port of the instance's loopback interface.

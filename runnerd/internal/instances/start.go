@@ -64,7 +64,7 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 		return nil, err
 	}
 	status.Id, status.Created = m.cfg.Engine.NewID(ids.Instance), timestamppb.Now()
-	l.Instance = &execution.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &execution.InstanceSandbox{UID: uid, Limits: l.Resources}}
+	l.Instance = &execution.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &execution.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
 	l.Resources = execution.Resources{Family: l.Resources.Family}
 	r := record{Launch: l, Request: req.Hash, DiskLimit: req.DiskLimit}
 	if w := req.Workspace; w != nil {
@@ -145,6 +145,7 @@ func (x *Instance) create(ctx context.Context) error {
 	if status.Spec.Workspace && host.IDs.Ranged() { // no other user can enter it
 		in.User = status.Spec.User
 	}
+	in.User = realUser(&in, in.User)
 	l.Cwd = filepath.Join("/", cmp.Or(status.Spec.Workdir, defaultWorkdir(status.Spec, config, in.HostSystem)))
 	x.update(func() { x.Launch = l }) // from here on, removal needs the layer's owners
 	base, err := makeLayer(ctx, box.Root, in.HostSystem)

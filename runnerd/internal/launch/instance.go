@@ -17,7 +17,7 @@ func instanceHook() hook {
 			return nil
 		}
 		in, box := r.Instance, r.Instance.Sandbox
-		p.Cwd, p.User, p.Shell = r.Cwd, in.User, in.Shell
+		p.Cwd, p.User, p.Shell, p.SudoUser = r.Cwd, in.User, in.Shell, box.SudoUser
 		if p.Serve = r.serves(); !p.Serve {
 			p.Join = in.Dir
 		}

@@ -57,6 +57,8 @@ func specFlags(c *cobra.Command, s *skerryv1.InstanceSpec) {
 	secondsFlag(c, &s.TimeoutS, "stop after this time unless it is renewed (default: the runner's)")
 	flags.StringVar(&s.Network, "network", "", "name of a network policy, or none (default: the runner's network.default)")
 	flags.StringVar(&s.User, "user", "", "default user of commands, as USER or USER:GROUP (default: the image's)")
+	flags.StringVar(&s.SudoUser, "sudo-user", "", "user who may run sudo without a password; created if the image lacks it")
+	flags.StringVar(&s.OnTimeout, "on-timeout", "", "what the timeout does: stop, pause or delete (default: stop)")
 	flags.StringVar(&s.Workdir, "workdir", "", "default working directory of commands (default: the image's)")
 	flags.Float64Var(&s.Cpus, "cpus", 0, "CPU limit of all its processes")
 	flags.StringVar(&s.Memory, "memory", "", "memory limit of all its processes, such as 32G")

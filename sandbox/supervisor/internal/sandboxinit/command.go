@@ -17,7 +17,7 @@ import (
 
 // inherit fills in what a session's command leaves to its instance's.
 func inherit(c, instance wire.Command) wire.Command {
-	if !path.IsAbs(c.Cwd) {
+	if !path.IsAbs(c.Cwd) && !wire.InHome(c.Cwd) {
 		c.Cwd = path.Join(instance.Cwd, c.Cwd)
 	}
 	c.User, c.Env, c.KeepGroups = cmp.Or(c.User, instance.User), slices.Concat(instance.Env, c.Env), instance.KeepGroups
@@ -33,6 +33,9 @@ func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
 	root := os.Getuid() == 0
 	if !root && int(user.uid) != os.Getuid() {
 		return nil, refusal(errors.New("an instance without an image has only the user agent; start one from an image to be root or another user"))
+	}
+	if wire.InHome(c.Cwd) {
+		c.Cwd = path.Join(user.home, c.Cwd[1:])
 	}
 	// Without SHELL, bash looks the user up again.
 	own := []string{"HOME=" + user.home, "USER=" + user.name, "LOGNAME=" + user.name, "SHELL=" + cmp.Or(user.shell, "/bin/sh")}

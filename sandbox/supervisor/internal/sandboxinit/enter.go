@@ -112,6 +112,9 @@ func makeMountPoint(name string, dir bool) error {
 
 // adjustFiles ignores failures: an instance must start with a full disk or an odd /etc.
 func adjustFiles(e *wire.Entry) {
+	if e.User != "" {
+		addUser(e.User)
+	}
 	for _, dir := range e.Dirs {
 		_ = os.MkdirAll(dir, 0o755)
 	}
@@ -129,7 +132,7 @@ func adjustFiles(e *wire.Entry) {
 		text := readText(name)
 		missing := slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(text, line) })
 		if len(missing) > 0 {
-			replaceFile(name, strings.TrimPrefix(strings.TrimSuffix(text, "\n")+"\n", "\n")+strings.Join(missing, "\n")+"\n")
+			replaceFile(name, withLines(text, missing...))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -48,7 +49,7 @@ type Command struct {
 	// Shell makes sh stand in for Args[0] if that is not installed.
 	Shell bool     `json:"shell,omitempty"`
 	Env   []string `json:"env,omitempty"`
-	// Cwd, if relative, starts at the instance's.
+	// Cwd, if relative, starts at the instance's, or at the user's home if it is InHome.
 	Cwd string `json:"cwd,omitempty"`
 	// User is USER or USER:GROUP, by name or number.
 	User string `json:"user,omitempty"`
@@ -61,6 +62,9 @@ type Command struct {
 	// Action, if set, is done instead of a program.
 	Action string `json:"action,omitempty"`
 }
+
+// InHome reports whether a path is "~" or starts with "~/".
+func InHome(name string) bool { return name == "~" || strings.HasPrefix(name, "~/") }
 
 // Actions of a session.
 const (
@@ -83,6 +87,8 @@ type Entry struct {
 	// Dirs and Files are created in the image. A file without content is removed.
 	Dirs  []string          `json:"dirs,omitempty"`
 	Files map[string]string `json:"files,omitempty"`
+	// User is created if the image lacks it.
+	User string `json:"user,omitempty"`
 	// Lines are added to files that lack them.
 	Lines map[string][]string `json:"lines,omitempty"`
 	// Capabilities is the mask of those that the sandbox keeps.
