@@ -1703,8 +1703,10 @@ type InstanceFile struct {
 	// Names of uid and gid in the instance, or else the numbers.
 	Owner string `protobuf:"bytes,9,opt,name=owner,proto3" json:"owner,omitempty"`
 	Group string `protobuf:"bytes,10,opt,name=group,proto3" json:"group,omitempty"`
-	// Extended attributes of the namespace "user.", without that prefix.
-	Attributes    map[string]string `protobuf:"bytes,11,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Extended attributes of the namespace "user.", without that prefix: text, up to 4 KiB in all.
+	Attributes map[string]string `protobuf:"bytes,11,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// What a symbolic link leads to, if that exists. Its name is the absolute path without links.
+	Resolved      *InstanceFile `protobuf:"bytes,12,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1816,6 +1818,13 @@ func (x *InstanceFile) GetAttributes() map[string]string {
 	return nil
 }
 
+func (x *InstanceFile) GetResolved() *InstanceFile {
+	if x != nil {
+		return x.Resolved
+	}
+	return nil
+}
+
 type ListInstanceFilesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
@@ -1829,7 +1838,9 @@ type ListInstanceFilesRequest struct {
 	// Describe the path itself, without following a link or listing entries.
 	OnlyPath bool `protobuf:"varint,6,opt,name=only_path,json=onlyPath,proto3" json:"only_path,omitempty"`
 	// Access the files as root. user still gives "~".
-	AsRoot        bool `protobuf:"varint,7,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
+	AsRoot bool `protobuf:"varint,7,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
+	// Levels to list; 0: 1. Deeper entries follow their directory, and have relative paths as names.
+	Depth         uint32 `protobuf:"varint,8,opt,name=depth,proto3" json:"depth,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1911,6 +1922,13 @@ func (x *ListInstanceFilesRequest) GetAsRoot() bool {
 		return x.AsRoot
 	}
 	return false
+}
+
+func (x *ListInstanceFilesRequest) GetDepth() uint32 {
+	if x != nil {
+		return x.Depth
+	}
+	return 0
 }
 
 type ListInstanceFilesResponse struct {
@@ -2528,7 +2546,7 @@ type WatchInstanceFilesRequest struct {
 	Recursive bool `protobuf:"varint,5,opt,name=recursive,proto3" json:"recursive,omitempty"`
 	// A new watch describes the file of each event.
 	Describe bool `protobuf:"varint,6,opt,name=describe,proto3" json:"describe,omitempty"`
-	// The watch to read or end.
+	// The watch to read or end. It ends by itself if it is not read for an hour.
 	WatchId string `protobuf:"bytes,7,opt,name=watch_id,json=watchId,proto3" json:"watch_id,omitempty"`
 	// How long to wait for a first event, 0..30000.
 	WaitMs        uint32 `protobuf:"varint,8,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
@@ -2901,7 +2919,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\b_wait_ms\"q\n" +
 	"\x14ForkInstanceResponse\x121\n" +
 	"\tinstances\x18\x01 \x03(\v2\x13.skerry.v1.InstanceR\tinstances\x12&\n" +
-	"\x05image\x18\x02 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\x86\x03\n" +
+	"\x05image\x18\x02 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\xbb\x03\n" +
 	"\fInstanceFile\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x12\n" +
@@ -2916,10 +2934,11 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	" \x01(\tR\x05group\x12G\n" +
 	"\n" +
 	"attributes\x18\v \x03(\v2'.skerry.v1.InstanceFile.AttributesEntryR\n" +
-	"attributes\x1a=\n" +
+	"attributes\x123\n" +
+	"\bresolved\x18\f \x01(\v2\x17.skerry.v1.InstanceFileR\bresolved\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdb\x01\n" +
 	"\x18ListInstanceFilesRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x12\n" +
@@ -2928,7 +2947,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x14\n" +
 	"\x05after\x18\x05 \x01(\tR\x05after\x12\x1b\n" +
 	"\tonly_path\x18\x06 \x01(\bR\bonlyPath\x12\x17\n" +
-	"\aas_root\x18\a \x01(\bR\x06asRoot\"\x99\x01\n" +
+	"\aas_root\x18\a \x01(\bR\x06asRoot\x12\x14\n" +
+	"\x05depth\x18\b \x01(\rR\x05depth\"\x99\x01\n" +
 	"\x19ListInstanceFilesResponse\x12+\n" +
 	"\x04file\x18\x01 \x01(\v2\x17.skerry.v1.InstanceFileR\x04file\x121\n" +
 	"\aentries\x18\x02 \x03(\v2\x17.skerry.v1.InstanceFileR\aentries\x12\x1c\n" +
@@ -3106,50 +3126,51 @@ var file_skerry_v1_instance_proto_depIdxs = []int32{
 	46, // 23: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
 	44, // 24: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
 	41, // 25: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	23, // 26: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	23, // 27: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	42, // 28: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	28, // 29: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	23, // 30: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	36, // 31: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	23, // 32: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	2,  // 33: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	4,  // 34: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	6,  // 35: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	9,  // 36: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	11, // 37: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	13, // 38: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	15, // 39: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	17, // 40: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	19, // 41: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	21, // 42: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	24, // 43: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	26, // 44: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	28, // 45: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	30, // 46: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	32, // 47: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	34, // 48: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	3,  // 49: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	5,  // 50: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	7,  // 51: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	10, // 52: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	12, // 53: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	14, // 54: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	16, // 55: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	18, // 56: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	20, // 57: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	22, // 58: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	25, // 59: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	27, // 60: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	29, // 61: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	31, // 62: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	33, // 63: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	35, // 64: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	49, // [49:65] is the sub-list for method output_type
-	33, // [33:49] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	23, // 26: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	23, // 27: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	23, // 28: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	42, // 29: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	28, // 30: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	23, // 31: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	36, // 32: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	23, // 33: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	2,  // 34: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	4,  // 35: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	6,  // 36: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	9,  // 37: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	11, // 38: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	13, // 39: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	15, // 40: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	17, // 41: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	19, // 42: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	21, // 43: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	24, // 44: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	26, // 45: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	28, // 46: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	30, // 47: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	32, // 48: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	34, // 49: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	3,  // 50: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	5,  // 51: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	7,  // 52: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	10, // 53: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	12, // 54: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	14, // 55: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	16, // 56: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	18, // 57: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	20, // 58: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	22, // 59: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	25, // 60: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	27, // 61: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	29, // 62: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	31, // 63: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	33, // 64: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	35, // 65: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	50, // [50:66] is the sub-list for method output_type
+	34, // [34:50] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }

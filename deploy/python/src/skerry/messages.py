@@ -1892,7 +1892,10 @@ class InstanceFile(Message):
     group: str = ""
 
     attributes: Mapping[str, str] = MappingProxyType({})
-    """Extended attributes of the namespace "user.", without that prefix."""
+    """Extended attributes of the namespace "user.", without that prefix: text, up to 4 KiB in all."""
+
+    resolved: InstanceFile = unset(InstanceFile)
+    """What a symbolic link leads to, if that exists. Its name is the absolute path without links."""
 
 
 class ListInstanceFilesResponse(Message):

@@ -1425,6 +1425,7 @@ class InstanceFileService:
         after: str = "",
         only_path: bool = False,
         as_root: bool = False,
+        depth: int = 0,
     ) -> m.ListInstanceFilesResponse:
         """ListInstanceFiles describes a path, and the entries of a directory.
 
@@ -1433,6 +1434,7 @@ class InstanceFileService:
         after: Only entries whose name sorts after this one.
         only_path: Describe the path itself, without following a link or listing entries.
         as_root: Access the files as root. user still gives "~".
+        depth: Levels to list; 0: 1. Deeper entries follow their directory, and have relative paths as names.
         """
         return self._link.call(
             "skerry.v1.InstanceFileService/ListInstanceFiles",
@@ -1444,6 +1446,7 @@ class InstanceFileService:
                 "after": after or None,
                 "onlyPath": only_path or None,
                 "asRoot": as_root or None,
+                "depth": depth or None,
             },
             m.ListInstanceFilesResponse,
         )
@@ -1565,7 +1568,7 @@ class InstanceFileService:
         user: See ListInstanceFilesRequest.
         recursive: A new watch includes subdirectories.
         describe: A new watch describes the file of each event.
-        watch_id: The watch to read or end.
+        watch_id: The watch to read or end. It ends by itself if it is not read for an hour.
         wait_ms: How long to wait for a first event, 0..30000.
         """
         return self._link.call(
