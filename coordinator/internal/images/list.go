@@ -28,7 +28,8 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 	if err != nil {
 		return nil, err
 	}
-	ask := &skerryv1.ListStoredImagesRequest{Agent: caller.Subject, Everybody: m.GetEverybody(), Image: m.GetImage(), Limit: cmp.Or(m.GetLimit(), defaultPage)}
+	ask := &skerryv1.ListStoredImagesRequest{Agent: caller.Subject, Everybody: m.GetEverybody(), Image: m.GetImage(), Limit: cmp.Or(m.GetLimit(), defaultPage),
+		NamePrefix: m.GetNamePrefix()}
 	listings, missing, err := routing.FanOut(ctx, asked, m.GetRunner() == "", func(ctx context.Context, at *raftlogv1.Workspace) (listing, error) {
 		return s.Finder.list(ctx, at.GetRunner(), ask)
 	})

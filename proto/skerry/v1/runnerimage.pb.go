@@ -91,8 +91,10 @@ type ListStoredImagesRequest struct {
 	Agent     string `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
 	Everybody bool   `protobuf:"varint,2,opt,name=everybody,proto3" json:"everybody,omitempty"`
 	// Only the images with this name, reference or ID.
-	Image         string `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
-	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	Image string `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
+	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// See ListImagesRequest.
+	NamePrefix    string `protobuf:"bytes,5,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -153,6 +155,13 @@ func (x *ListStoredImagesRequest) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ListStoredImagesRequest) GetNamePrefix() string {
+	if x != nil {
+		return x.NamePrefix
+	}
+	return ""
 }
 
 type ListStoredImagesResponse struct {
@@ -353,12 +362,14 @@ const file_skerry_v1_runnerimage_proto_rawDesc = "" +
 	"\vStoredImage\x12&\n" +
 	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x120\n" +
-	"\x05named\x18\x03 \x03(\v2\x1a.google.protobuf.TimestampR\x05named\"y\n" +
+	"\x05named\x18\x03 \x03(\v2\x1a.google.protobuf.TimestampR\x05named\"\x9a\x01\n" +
 	"\x17ListStoredImagesRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\teverybody\x18\x02 \x01(\bR\teverybody\x12\x14\n" +
 	"\x05image\x18\x03 \x01(\tR\x05image\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit\"\xd2\x01\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1f\n" +
+	"\vname_prefix\x18\x05 \x01(\tR\n" +
+	"namePrefix\"\xd2\x01\n" +
 	"\x18ListStoredImagesResponse\x12.\n" +
 	"\x06images\x18\x01 \x03(\v2\x16.skerry.v1.StoredImageR\x06images\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12\x18\n" +

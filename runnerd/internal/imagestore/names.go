@@ -6,6 +6,7 @@ import (
 	"errors"
 	"runtime"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -30,7 +31,7 @@ func (s *Store) List(req *skerryv1.ListStoredImagesRequest) (images []*skerryv1.
 		found = s.catalog.all()
 	}
 	found = slices.DeleteFunc(found, func(img *image) bool {
-		return img == nil || img.Deleted || !req.GetEverybody() && img.Agent != "" && img.Agent != req.GetAgent() || !img.matches(only)
+		return img == nil || img.Deleted || !req.GetEverybody() && img.Agent != "" && img.Agent != req.GetAgent() || !img.matches(only) || !img.hasPrefix(req.GetNamePrefix())
 	})
 	slices.SortFunc(found, func(a, b *image) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.id, b.id)) })
 	const maxConfigs = 8 << 20 // the response must fit in a message
@@ -50,6 +51,15 @@ func (img *image) matches(r ref) bool {
 		return ok
 	}
 	return r.id == "" || r.id == img.id
+}
+
+func (img *image) hasPrefix(prefix string) bool {
+	for _, n := range img.Names {
+		if strings.HasPrefix(n.Text, prefix) {
+			return true
+		}
+	}
+	return prefix == ""
 }
 
 // Tag names an image for an agent. With a configuration it derives a new image.

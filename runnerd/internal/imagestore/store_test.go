@@ -168,6 +168,9 @@ func TestNamesMoveAndSurviveARestart(t *testing.T) {
 	if got, want := f.names("ann"), []string{"configured", "app:latest+app:v2", ""}; !slices.Equal(got, want) || f.read("ann", "app", "file") != "2" {
 		t.Errorf("got %q, want %q", got, want)
 	}
+	if found, _, err := f.List(&skerryv1.ListStoredImagesRequest{Agent: "ann", NamePrefix: "conf"}); err != nil || len(found) != 1 || found[0].Image.Id != configured.Id {
+		t.Errorf("a prefix found %v, %v", found, err)
+	}
 	must(t, f.Delete(t.Context(), "ann", "app"))
 	must(t, f.Delete(t.Context(), "ann", configured.Id))
 	f.restart()

@@ -1299,6 +1299,7 @@ class ImageService:
         runner: str = "",
         everybody: bool = False,
         limit: int = 0,
+        name_prefix: str = "",
     ) -> m.ListImagesResponse:
         """ListImages lists the images on all runners, newest first.
 
@@ -1306,6 +1307,7 @@ class ImageService:
         runner: Only images on this runner.
         everybody: Those of all agents. For admins.
         limit: 1..1000; 0: 200.
+        name_prefix: Only images with a name that starts with this text, as the name was written.
         """
         return self._link.call(
             "skerry.v1.ImageService/ListImages",
@@ -1314,6 +1316,7 @@ class ImageService:
                 "runner": runner or None,
                 "everybody": everybody or None,
                 "limit": limit or None,
+                "namePrefix": name_prefix or None,
             },
             m.ListImagesResponse,
         )
