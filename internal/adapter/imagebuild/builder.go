@@ -13,6 +13,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -48,6 +49,10 @@ type Builder struct {
 	NoCache bool
 	// Pull resolves a registry's tags again.
 	Pull bool
+	// Lease is how long a step's instance outlives this process. 0 leaves it until the step's timeout.
+	Lease time.Duration
+	// Shared lets concurrent builds of one agent run an equal step once. It may be nil.
+	Shared *Steps
 
 	architecture string
 }
@@ -77,7 +82,7 @@ func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error
 	if name == Scratch {
 		return b.scratch(ctx)
 	}
-	image, err := b.find(ctx, name)
+	image, err := b.Find(ctx, name)
 	if err != nil || image != nil && (!b.Pull || image.Agent != "" || name == image.Id) {
 		return image, err
 	}
@@ -89,8 +94,8 @@ func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error
 	return res.Msg.Image, nil
 }
 
-// find returns a stored image, or nil.
-func (b *Builder) find(ctx context.Context, name string) (*skerryv1.Image, error) {
+// Find returns a stored image, or nil.
+func (b *Builder) Find(ctx context.Context, name string) (*skerryv1.Image, error) {
 	res, err := b.images().ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{Image: name}))
 	if connect.CodeOf(err) == connect.CodeNotFound || err == nil && len(res.Msg.Images) == 0 {
 		return nil, nil //nolint:nilnil // a miss is no error
@@ -131,7 +136,7 @@ func (b *Builder) scratch(ctx context.Context) (*skerryv1.Image, error) {
 		return nil, err
 	}
 	name := instanceio.CachePrefix + "scratch-" + arch
-	if image, err := b.find(ctx, name); image != nil || err != nil {
+	if image, err := b.Find(ctx, name); image != nil || err != nil {
 		return image, err
 	}
 	layer := string(make([]byte, 1024))

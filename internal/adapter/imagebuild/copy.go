@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Visitor gets an entry and its content.
@@ -57,6 +58,22 @@ func (s *Stage) Copy(ctx context.Context, sources []Source, to Target) error {
 	}})
 }
 
+// Unpack unpacks an uncompressed tar archive into a directory, for root. It reads the archive
+// once, and caches nothing under its content.
+func (s *Stage) Unpack(ctx context.Context, archive io.Reader, dir string) error {
+	source := Source{Walk: func(visit Visitor) error { return WalkArchive(archive, visit) }}
+	image, err := s.execute(ctx, step{change: func(ctx context.Context, m machine) error {
+		return m.copy(ctx, []Source{source}, s.resolve(Target{Path: dir, Owner: "0"}))
+	}})
+	if err == nil { // the name keeps it out of the list of images
+		image, err = s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: cacheName(image.Id), Cache: true})
+	}
+	if err == nil {
+		s.image, s.missing = image, nil
+	}
+	return err
+}
+
 // hashed returns sources that describe themselves to sum as they are walked.
 func hashed(sources []Source, sum io.Writer) (out []Source) {
 	for _, source := range sources {
@@ -92,7 +109,7 @@ func (s *Stage) CopyFrom(ctx context.Context, from *Stage, patterns []string, to
 	}
 	to = s.resolve(to)
 	return s.apply(ctx, step{inputs: []any{"copy from", from.image.Id, patterns, to}, change: func(ctx context.Context, m machine) error {
-		return s.builder.inMachine(ctx, from.image.Id, "none", func(other machine) error {
+		return s.builder.inMachine(ctx, &skerryv1.InstanceSpec{Image: from.image.Id, Network: skerryv1.NetworkNone}, func(other machine) error {
 			sources, err := other.sources(ctx, patterns)
 			if err != nil {
 				return err

@@ -4,17 +4,18 @@ import (
 	"archive/tar"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"path"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -33,9 +34,9 @@ func (b *Builder) instances() skerryv1connect.InstanceServiceClient {
 	return skerryv1connect.NewInstanceServiceClient(b.API.Connection())
 }
 
-// inMachine calls use with a new instance, and deletes that. If this process dies, the
-// instance is deleted at its timeout.
-func (b *Builder) inMachine(ctx context.Context, image, network string, use func(machine) error) (err error) {
+// inMachine completes spec, calls use with a new instance, and deletes that. If this process
+// dies, the instance is deleted at its timeout.
+func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, use func(machine) error) (err error) {
 	shown, began := "", time.Now()
 	report := func(detail string) {
 		if detail != shown && time.Since(began) > time.Second {
@@ -43,11 +44,13 @@ func (b *Builder) inMachine(ctx context.Context, image, network string, use func
 			b.Report(detail)
 		}
 	}
-	in, err := instanceio.Create(ctx, b.instances(), &skerryv1.StartInstanceRequest{Runner: b.Runner, WaitMs: new(uint32(0)),
-		Spec: &skerryv1.InstanceSpec{Image: image, Network: network, TimeoutS: b.TimeoutS, User: "0", Workdir: "/", Ephemeral: true, Labels: map[string]string{"build": "step"}}}, report)
+	spec.TimeoutS, spec.User, spec.Workdir = cmp.Or(uint32(b.Lease.Seconds()), b.TimeoutS), "0", "/"
+	spec.Ephemeral, spec.Labels = true, map[string]string{"build": "step"}
+	in, err := instanceio.Create(ctx, b.instances(), &skerryv1.StartInstanceRequest{Runner: b.Runner, WaitMs: new(uint32(0)), Spec: spec}, report)
 	if err != nil {
 		return err
 	}
+	defer b.renew(ctx, in.Id)()
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 		defer cancel()
@@ -60,6 +63,22 @@ func (b *Builder) inMachine(ctx context.Context, image, network string, use func
 		return err
 	}
 	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone)})
+}
+
+// renew extends an instance's lease until stop is called. If that keeps failing, the instance
+// ends, and the step reports it.
+func (b *Builder) renew(ctx context.Context, instance string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		for b.Lease > 0 && pause.For(ctx, b.Lease/6) {
+			_, _ = b.instances().UpdateInstance(ctx, connect.NewRequest(&skerryv1.UpdateInstanceRequest{InstanceId: instance, TimeoutS: uint32(b.Lease.Seconds())}))
+		}
+	})
+	return func() {
+		cancel()
+		renewing.Wait()
+	}
 }
 
 // unpack writes the entries that fill adds. Their names are absolute paths.
@@ -117,21 +136,29 @@ func (m machine) lookUp(ctx context.Context, file, name string) (id, group int, 
 	if n, err := strconv.ParseUint(name, 10, 16); err == nil || name == "root" {
 		return int(n), int(n), nil
 	}
-	missing := fmt.Errorf("%q is neither in the image's %s nor a number up to 65535", name, file)
+	fields, err := m.entry(ctx, file, name)
+	if fields == nil {
+		return 0, 0, cmp.Or(err, fmt.Errorf("%q is neither in the image's %s nor a number up to 65535", name, file))
+	}
+	group, _ = strconv.Atoi(fields[3]) // in /etc/group, these are members
+	id, err = strconv.Atoi(fields[2])
+	return id, group, err
+}
+
+// entry returns the fields of a name's or an id's line in /etc/passwd or /etc/group, or nil.
+func (m machine) entry(ctx context.Context, file, name string) ([]string, error) {
 	content, err := m.Open(ctx, file, false)
 	if connect.CodeOf(err) == connect.CodeNotFound {
-		return 0, 0, missing
+		return nil, nil
 	} else if err != nil {
-		return 0, 0, err
+		return nil, err
 	}
 	defer func() { _ = content.Close() }()
 	table, err := io.ReadAll(io.LimitReader(content, 16<<20))
 	for line := range strings.Lines(string(table)) {
-		if fields := strings.Split(line, ":"); len(fields) > 3 && fields[0] == name {
-			group, _ = strconv.Atoi(fields[3]) // in /etc/group, these are members
-			id, bad := strconv.Atoi(fields[2])
-			return id, group, errors.Join(err, bad)
+		if fields := strings.Split(line, ":"); err == nil && len(fields) > 3 && (fields[0] == name || fields[2] == name) {
+			return fields, nil
 		}
 	}
-	return 0, 0, cmp.Or(err, missing)
+	return nil, err
 }

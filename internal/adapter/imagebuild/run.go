@@ -28,8 +28,8 @@ type Command struct {
 	Script string
 	// Env has NAME=VALUE pairs for this step only. The stage's variables take precedence.
 	Env []string
-	// User replaces the stage's, unless it is empty.
-	User string
+	// User and Dir replace the stage's, unless they are empty.
+	User, Dir string
 	// Offline withholds the network.
 	Offline bool
 }
@@ -47,7 +47,7 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 	if len(c.Argv) == 0 {
 		return errors.New("the command is empty")
 	}
-	options := &skerryv1.RunOptions{User: cmp.Or(c.User, s.Config.User), Cwd: s.absolute("."), TimeoutS: s.builder.TimeoutS, WaitMs: new(uint32(0))}
+	options := &skerryv1.RunOptions{User: cmp.Or(c.User, s.Config.User), Cwd: cmp.Or(c.Dir, s.absolute(".")), TimeoutS: s.builder.TimeoutS, WaitMs: new(uint32(0))}
 	t := step{inputs: []any{"run", c.Argv, c.Script, c.Offline, options.User, options.Cwd}, env: s.Env(c.Env)}
 	if c.Offline {
 		t.network = skerryv1.NetworkNone

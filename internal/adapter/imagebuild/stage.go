@@ -21,6 +21,8 @@ import (
 type Stage struct {
 	// Config applies to later steps and to the result. Callers set its fields.
 	Config *skerryv1.ImageConfig
+	// SudoUser is an account with sudo that later steps have, as in an instance's spec.
+	SudoUser string
 
 	builder *Builder
 	image   *skerryv1.Image // has the files so far
@@ -32,7 +34,7 @@ type directory struct{ Path, User string }
 
 // Clone returns a stage that continues independently.
 func (s *Stage) Clone() *Stage {
-	return &Stage{Config: proto.CloneOf(s.Config), builder: s.builder, image: s.image, missing: slices.Clone(s.missing)}
+	return &Stage{Config: proto.CloneOf(s.Config), SudoUser: s.SudoUser, builder: s.builder, image: s.image, missing: slices.Clone(s.missing)}
 }
 
 // Architecture returns that of the stage's base image.
@@ -89,6 +91,27 @@ func (s *Stage) Commit(ctx context.Context, names []string) (*skerryv1.Image, er
 	return image, err
 }
 
+// Cache is Commit with one name, which does not keep the image from being evicted.
+func (s *Stage) Cache(ctx context.Context, name string) (*skerryv1.Image, error) {
+	if err := s.flush(ctx); err != nil {
+		return nil, err
+	}
+	return s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: s.image.Id, Name: name, Config: s.Config, Cache: true})
+}
+
+// Home returns the home directory of the stage's user, or / if that has none.
+func (s *Stage) Home(ctx context.Context) (home string, err error) {
+	user, _, _ := strings.Cut(cmp.Or(s.Config.User, "root"), ":")
+	err = s.builder.inMachine(ctx, &skerryv1.InstanceSpec{Image: s.image.Id, Network: skerryv1.NetworkNone, SudoUser: s.SudoUser}, func(m machine) error {
+		fields, err := m.entry(ctx, "/etc/passwd", user)
+		if len(fields) > 5 {
+			home = fields[5]
+		}
+		return err
+	})
+	return path.Join("/", home), err
+}
+
 // flush creates the missing directories.
 func (s *Stage) flush(ctx context.Context) error {
 	if len(s.missing) == 0 {
@@ -114,10 +137,11 @@ func cacheName(inputs ...any) string {
 
 // apply advances the stage by a step's cached or new result.
 func (s *Stage) apply(ctx context.Context, t step) (err error) {
-	b, name := s.builder, cacheName(s.image.Id, s.missing, t.env, t.inputs)
+	b, name := s.builder, cacheName(s.image.Id, s.missing, s.SudoUser, t.env, t.inputs)
 	var image *skerryv1.Image
 	if !b.NoCache {
-		image, err = b.find(ctx, name)
+		defer b.Shared.enter(ctx, name)()
+		image, err = b.Find(ctx, name)
 	}
 	if image != nil && t.inputs != nil {
 		b.Report("cached")
@@ -144,7 +168,7 @@ func (s *Stage) execute(ctx context.Context, t step) (snapshot *skerryv1.Image, 
 	if t.env == nil {
 		t.network = skerryv1.NetworkNone
 	}
-	err = b.inMachine(ctx, from.Id, cmp.Or(t.network, b.Network), func(m machine) error {
+	err = b.inMachine(ctx, &skerryv1.InstanceSpec{Image: from.Id, Network: cmp.Or(t.network, b.Network), SudoUser: s.SudoUser}, func(m machine) error {
 		if err := m.makeDirectories(ctx, s.missing); err != nil {
 			return err
 		}
