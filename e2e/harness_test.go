@@ -74,8 +74,8 @@ type dev struct {
 	cmd    *exec.Cmd
 	log    output
 	ready  struct {
-		Endpoint, Token, MetricsURL string
-		PID                         int
+		Endpoint, Token, MetricsURL, E2BURL string
+		PID                                 int
 	}
 }
 

@@ -45,7 +45,7 @@ func instanceConfig(d *Daemon) instances.Config {
 		Limits: func() instances.Limits {
 			s := d.settings.Load()
 			return instances.Limits{Max: s.Instances.Max, Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
-				KeepFree: int64(s.Store.MinFree), KeepStopped: s.Instances.KeepStopped.D()}
+				KeepFree: int64(s.Store.MinFree), KeepStopped: s.Instances.KeepStopped.D(), Hold: s.MaxTimeout.D()}
 		},
 		AgentUID: func(ctx context.Context, agent string) (int, error) {
 			if workspaces.UIDs == 0 {

@@ -255,7 +255,7 @@ func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l L
 	if err != nil {
 		return nil, err
 	}
-	record.State = skerryv1.StateQueued
+	record.State, record.Pid = skerryv1.StateQueued, l.standInPID(record.Id)
 	record.Tier, record.Backend = e.launcher.Tier(), e.launcher.Backend()
 	if w != nil {
 		record.Workspace, record.Epoch = w.ID, w.Epoch()

@@ -119,7 +119,7 @@ func (w *InstanceWork) Connect(ctx context.Context, in supervisor.Instance, port
 
 // startInInstance hands a command to the instance's supervisor.
 func (l Launch) startInInstance(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
-	spec.Command = &supervisor.Command{Args: l.Argv, Shell: l.Instance.Shell, Cwd: l.Cwd, User: l.Instance.User, KillRest: l.KillOnExit}
+	spec.Command = &supervisor.Command{Args: l.Argv, Shell: l.Instance.Shell, Cwd: l.Cwd, User: l.Instance.User, KillRest: l.KillOnExit, ReportPID: true}
 	for _, name := range slices.Sorted(maps.Keys(l.Env)) {
 		spec.Command.Env = append(spec.Command.Env, name+"="+l.Env[name])
 	}

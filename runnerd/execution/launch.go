@@ -56,8 +56,9 @@ type Launch struct {
 
 // NetworkFilter is skerryv1.NetworkFilter with its rules in normal form.
 type NetworkFilter struct {
-	Hosts     []string `json:"hosts,omitempty"`
-	Addresses bool     `json:"addresses,omitempty"`
+	Hosts      []string `json:"hosts,omitempty"`
+	Addresses  bool     `json:"addresses,omitempty"`
+	WholeHosts bool     `json:"whole_hosts,omitempty"`
 }
 
 // Build is what a step of a change may.

@@ -48,7 +48,7 @@ func (q *Queries) get(ctx context.Context, agent, id string) (*skerryv1.Executio
 		}
 		if r.State == skerryv1.StateRunning {
 			r.Stdout, r.Stderr = q.logs.output(id)
-			r.InputAccepted = inputBytes(ctx, x)
+			x.askSupervisor(ctx, r)
 		}
 		return r, nil
 	}
@@ -66,20 +66,6 @@ func (q *Queries) current(x *live) *skerryv1.Execution {
 		r.WaitingFor = q.waitingFor(x)
 	}
 	return r
-}
-
-// inputBytes asks the supervisor of an interactive execution how much input it
-// had; without an answer a writer begins at 0 and is told better.
-func inputBytes(ctx context.Context, x *live) uint64 {
-	h := x.supervisor()
-	if x.launch.Input == nil || h == nil {
-		return 0
-	}
-	status, err := h.Status(ctx)
-	if err != nil {
-		return 0
-	}
-	return status.InputBytes
 }
 
 func missing(id string) error {

@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -255,7 +256,7 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 		r.Stdout, r.Stderr = stdout, stderr
 		r.Snapshot, r.Changes = committed.Snapshot, committed.Changes
 		r.Usage = usage(exit)
-		r.InputAccepted = exit.InputBytes
+		r.InputAccepted, r.Pid = exit.InputBytes, cmp.Or(r.Pid, exit.PID)
 		r.Problem = ""
 		setTimes(r.Times, exit, e.cfg.Now())
 	})

@@ -1,7 +1,9 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -141,6 +143,13 @@ func (s executions) ListExecutions(ctx context.Context, req *connect.Request[ske
 	}
 	var list []*skerryv1.Execution
 	switch {
+	case req.Msg.Instance != "":
+		if _, err = s.submitter.instance(req.Header(), req.Msg.Instance); err == nil {
+			list, err = s.engine.Queries.Commands(ctx, agent, req.Msg.Instance, req.Msg.Pid)
+		}
+		list = slices.DeleteFunc(list, func(e *skerryv1.Execution) bool {
+			return req.Msg.State != "" && e.State != req.Msg.State || req.Msg.PageToken != "" && e.Id >= req.Msg.PageToken
+		})
 	case !req.Msg.Everybody:
 		list, err = s.engine.List(ctx, agent, req.Msg.State, req.Msg.PageToken, limit+1)
 	case req.Header().Get(skerryv1.HeaderRole) != skerryv1.RoleAdmin:
@@ -170,6 +179,9 @@ func checkState(state string) error {
 // CancelExecution implements ExecutionService.
 func (s executions) CancelExecution(ctx context.Context, req *connect.Request[skerryv1.CancelExecutionRequest]) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
 	agent := req.Header().Get(skerryv1.HeaderAgent)
+	if req.Msg.Kill && len(req.Msg.Reason) <= maxReason {
+		s.engine.Instances.Kill(ctx, agent, req.Msg.ExecutionId, cmp.Or(req.Msg.Reason, "killed"))
+	}
 	e, err := cancelExecution(ctx, s.engine, agent, req.Msg.ExecutionId, req.Msg.Reason, req.Msg.WaitMs)
 	return answer(&skerryv1.CancelExecutionResponse{Execution: e}, err)
 }

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -48,14 +49,21 @@ func (s instanceCalls) GetInstance(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
+	var usage *skerryv1.InstanceUsage
 	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
 		if d == 0 {
 			x.Measure(ctx)
 		}
+		if req.Msg.Usage {
+			usage = x.Usage(ctx)
+		}
 		_, err := x.Await(ctx, d)
 		return err
 	})
-	return answer(&skerryv1.GetInstanceResponse{Instance: in}, err)
+	if host := capacity(s.submitter.engine, s.submitter.current().MaxResources); usage != nil {
+		usage.CpuLimit, usage.MemoryLimitBytes = cmp.Or(usage.CpuLimit, host.GetCpus()), cmp.Or(usage.MemoryLimitBytes, host.GetMemory())
+	}
+	return answer(&skerryv1.GetInstanceResponse{Instance: in, Usage: usage}, err)
 }
 
 var instanceStates = []string{"", skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed}
@@ -126,7 +134,7 @@ func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[
 				err = x.Filter(ctx, filter, q.NetworkFilter)
 			}
 		}
-		if err != nil || timeout == 0 {
+		if end := x.Status().Expires; err != nil || timeout == 0 || q.OnlyExtend && end != nil && time.Until(end.AsTime()) > timeout {
 			return err
 		}
 		return x.Renew(ctx, timeout)
@@ -136,7 +144,12 @@ func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[
 
 // PauseInstance implements InstanceService.
 func (s instanceCalls) PauseInstance(ctx context.Context, req *connect.Request[skerryv1.PauseInstanceRequest]) (*connect.Response[skerryv1.PauseInstanceResponse], error) {
-	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error { return x.Pause(ctx) })
+	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
+		if req.Msg.Hold {
+			return x.Hold(ctx)
+		}
+		return x.Pause(ctx)
+	})
 	return answer(&skerryv1.PauseInstanceResponse{Instance: in}, err)
 }
 

@@ -120,6 +120,9 @@ func (s instanceCalls) checkSpec(agent string, spec *skerryv1.InstanceSpec) (dis
 	if err := cmp.Or(checkLabels(spec.Labels), checkUser("spec.user", spec.User), checkSudoUser(spec.SudoUser), checkInstancePath("spec.workdir", spec.Workdir)); err != nil {
 		return 0, err
 	}
+	if !slices.Contains([]string{"", skerryv1.OnTimeoutStop, skerryv1.OnTimeoutPause, skerryv1.OnTimeoutDelete}, spec.OnTimeout) {
+		return 0, problem.Invalid("spec.onTimeout", "use stop, pause or delete", "%.64q is not an action", spec.OnTimeout)
+	}
 	if spec.Workdir != "" && !path.IsAbs(spec.Workdir) {
 		return 0, problem.Invalid("spec.workdir", "use an absolute path, such as /app", "%.200q is relative", spec.Workdir)
 	}

@@ -70,7 +70,7 @@ func networkFilter(f *skerryv1.NetworkFilter) (*execution.NetworkFilter, error) 
 	if len(f.Hosts) > 256 {
 		return nil, problem.Limit(field, "256 rules", "use patterns such as *.example.org")
 	}
-	out := &execution.NetworkFilter{Addresses: f.Addresses}
+	out := &execution.NetworkFilter{Addresses: f.Addresses, WholeHosts: f.WholeHosts}
 	for _, host := range f.Hosts {
 		rule, err := egress.ParseAllowRule(host)
 		if err != nil {

@@ -33,6 +33,8 @@ const (
 	maxEnvVars      = 100
 	maxEnvBytes     = 64 << 10
 	maxReason       = 1000
+	// maxInstanceArg is Linux's limit, because harnesses pass whole scripts.
+	maxInstanceArg = 128<<10 - 1
 	// MaxWait bounds how long an answer is held back.
 	MaxWait     = 30 * time.Second
 	defaultWait = 10 * time.Second
@@ -111,7 +113,11 @@ func (s *submitter) commandLaunch(h http.Header, req *skerryv1.RunCommandRequest
 	if err := noNUL("program", req.Program); err != nil {
 		return execution.Launch{}, nil, err
 	}
-	if err := checkArgs("args", req.Args, maxArgs, maxArg, maxArgsTotal); err != nil {
+	each, total := maxArg, maxArgsTotal
+	if req.Options.GetInstance() != "" {
+		each, total = maxInstanceArg, 2*maxInstanceArg
+	}
+	if err := checkArgs("args", req.Args, maxArgs, each, total); err != nil {
 		return execution.Launch{}, nil, err
 	}
 	if err := checkInstanceOptions(req.Options, ""); err != nil {
@@ -186,7 +192,11 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if l.Image, err = s.image(h.Get(skerryv1.HeaderAgent), o.GetImage()); err != nil {
 		return l, err
 	}
-	l.Timeout, err = s.timeout(o.GetTimeoutS())
+	seconds := o.GetTimeoutS()
+	if o.GetInstance() != "" {
+		seconds = uint32(min(time.Duration(seconds), s.current().MaxTimeout/time.Second))
+	}
+	l.Timeout, err = s.timeout(seconds)
 	command.TimeoutS, command.Network, command.Image = uint32(l.Timeout/time.Second), l.Network, l.Image
 	return l, err
 }

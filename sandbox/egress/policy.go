@@ -18,6 +18,8 @@ type Policy struct {
 	// Narrows is the policy that an agent's filter has reduced to this one, or nil. Only the
 	// names in that one go to an upstream proxy unchecked.
 	Narrows *Policy
+	// KeepsAddresses lets allowed names resolve to the addresses that Narrows lists.
+	KeepsAddresses bool
 	// Site names those hosts of Allow that may have non-public addresses. Link-local
 	// and metadata addresses, and those in Site.Deny, are still refused.
 	Site []Rule
@@ -63,7 +65,7 @@ func (p *Policy) allows(t target) bool {
 
 // lists says whether the operator listed this very address and port.
 func (p *Policy) lists(addr netip.Addr, port uint16) bool {
-	return p.allows(target{addr: addr, port: port})
+	return p.allows(target{addr: addr, port: port}) || p.KeepsAddresses && p.Narrows.lists(addr, port)
 }
 
 // maxShown bounds the rules that a denial tells.

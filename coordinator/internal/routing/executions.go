@@ -117,6 +117,13 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 	if err != nil {
 		return nil, err
 	}
+	if ask.GetInstance() != "" {
+		to, err := InstanceRouter{s.Router}.Route(ctx, "instance", ask.GetInstance())
+		if err != nil {
+			return nil, err
+		}
+		return Forward(ctx, to, ask, to.Link.Executions.ListExecutions, Reads)
+	}
 	find := s.Router.runnersToAsk
 	if ask.GetEverybody() {
 		find = s.allRunners
@@ -149,7 +156,11 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 
 // pageRequest checks req and fills in the limit.
 func pageRequest(req *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsRequest, error) {
-	out := &skerryv1.ListExecutionsRequest{State: req.GetState(), Runner: req.GetRunner(), Limit: cmp.Or(req.GetLimit(), defaultExecutions), PageToken: req.GetPageToken(), Everybody: req.GetEverybody()}
+	out := &skerryv1.ListExecutionsRequest{State: req.GetState(), Runner: req.GetRunner(), Limit: cmp.Or(req.GetLimit(), defaultExecutions), PageToken: req.GetPageToken(), Everybody: req.GetEverybody(),
+		Instance: req.GetInstance(), Pid: req.GetPid()}
+	if req.GetInstance() == "" && req.GetPid() != 0 || req.GetInstance() != "" && (req.GetEverybody() || req.GetRunner() != "") {
+		return nil, problem.Invalid("instance", "set it for pid, and leave out everybody and runner", "does not fit the other fields")
+	}
 	if out.GetLimit() > maxExecutions {
 		return nil, problem.Limit("limit", "200 executions", "request fewer and use nextPageToken")
 	}

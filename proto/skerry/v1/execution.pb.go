@@ -364,7 +364,10 @@ type NetworkFilter struct {
 	// At most 256 rules, written like a policy's.
 	Hosts []string `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	// Also keep the policy's rules for IP addresses, which private hosts need.
-	Addresses     bool `protobuf:"varint,2,opt,name=addresses,proto3" json:"addresses,omitempty"`
+	Addresses bool `protobuf:"varint,2,opt,name=addresses,proto3" json:"addresses,omitempty"`
+	// A rule without a port keeps all ports that the policy allows for its host, and a name
+	// may have the private addresses that the policy lists.
+	WholeHosts    bool `protobuf:"varint,3,opt,name=whole_hosts,json=wholeHosts,proto3" json:"whole_hosts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -409,6 +412,13 @@ func (x *NetworkFilter) GetHosts() []string {
 func (x *NetworkFilter) GetAddresses() bool {
 	if x != nil {
 		return x.Addresses
+	}
+	return false
+}
+
+func (x *NetworkFilter) GetWholeHosts() bool {
+	if x != nil {
+		return x.WholeHosts
 	}
 	return false
 }
@@ -651,7 +661,7 @@ func (x *RunShellResponse) GetExecution() *Execution {
 type RunCommandRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Program string                 `protobuf:"bytes,1,opt,name=program,proto3" json:"program,omitempty"`
-	// At most 256, each at most 16 KiB, together at most 64 KiB.
+	// At most 256, each at most 16 KiB, together at most 64 KiB. In an instance: 128 and 256 KiB.
 	Args          []string    `protobuf:"bytes,2,rep,name=args,proto3" json:"args,omitempty"`
 	Options       *RunOptions `protobuf:"bytes,3,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -866,7 +876,9 @@ type ListExecutionsRequest struct {
 	// failing with RUNNER_UNREACHABLE. Implied by everybody; ignored with runner.
 	AllowPartial bool `protobuf:"varint,6,opt,name=allow_partial,json=allowPartial,proto3" json:"allow_partial,omitempty"`
 	// Only the queued and running commands of this instance.
-	Instance      string `protobuf:"bytes,7,opt,name=instance,proto3" json:"instance,omitempty"`
+	Instance string `protobuf:"bytes,7,opt,name=instance,proto3" json:"instance,omitempty"`
+	// With instance: only the latest command with this pid. It may have ended.
+	Pid           uint32 `protobuf:"varint,8,opt,name=pid,proto3" json:"pid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -948,6 +960,13 @@ func (x *ListExecutionsRequest) GetInstance() string {
 		return x.Instance
 	}
 	return ""
+}
+
+func (x *ListExecutionsRequest) GetPid() uint32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
 }
 
 type ListExecutionsResponse struct {
@@ -1321,7 +1340,7 @@ type CancelExecutionRequest struct {
 	Reason      string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// 0..30000. Unset: 10000.
 	WaitMs *uint32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
-	// Send SIGKILL without the grace time that follows SIGTERM. For a command in an instance.
+	// Send SIGKILL without the grace time that follows SIGTERM.
 	Kill          bool `protobuf:"varint,4,opt,name=kill,proto3" json:"kill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1924,7 +1943,8 @@ type Execution struct {
 	Checkpoint *Snapshot `protobuf:"bytes,30,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// Pass it to ReadOutput to search or page through all retained output.
 	OutputRef string `protobuf:"bytes,31,opt,name=output_ref,json=outputRef,proto3" json:"output_ref,omitempty"`
-	// Its process ID in an instance. 0 before it starts, and for a command with devices.
+	// Its process ID in an instance, or 0 before it starts. A command with devices has processes
+	// of its own, and gets a number that no process has.
 	Pid           uint32 `protobuf:"varint,40,opt,name=pid,proto3" json:"pid,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2925,10 +2945,12 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
 	"\b_wait_msB\r\n" +
 	"\v_concurrentB\x12\n" +
-	"\x10_persistent_home\"C\n" +
+	"\x10_persistent_home\"l\n" +
 	"\rNetworkFilter\x12\x14\n" +
 	"\x05hosts\x18\x01 \x03(\tR\x05hosts\x12\x1c\n" +
-	"\taddresses\x18\x02 \x01(\bR\taddresses\"[\n" +
+	"\taddresses\x18\x02 \x01(\bR\taddresses\x12'\n" +
+	"\vwhole_hosts\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\n" +
+	"wholeHosts\"[\n" +
 	"\vInteractive\x12\x14\n" +
 	"\x05stdin\x18\x01 \x01(\bR\x05stdin\x126\n" +
 	"\bterminal\x18\x02 \x01(\v2\x1a.skerry.v1.TerminalOptionsR\bterminal\"M\n" +
@@ -2956,7 +2978,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
 	"\b_wait_ms\"J\n" +
 	"\x14GetExecutionResponse\x122\n" +
-	"\texecution\x18\x01 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\"\xe1\x01\n" +
+	"\texecution\x18\x01 \x01(\v2\x14.skerry.v1.ExecutionR\texecution\"\xfb\x01\n" +
 	"\x15ListExecutionsRequest\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x14\n" +
@@ -2965,7 +2987,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x1c\n" +
 	"\teverybody\x18\x05 \x01(\bR\teverybody\x12#\n" +
 	"\rallow_partial\x18\x06 \x01(\bR\fallowPartial\x12\"\n" +
-	"\binstance\x18\a \x01(\tB\x06\xea\x84\x1c\x02\b\x04R\binstance\"\xa7\x01\n" +
+	"\binstance\x18\a \x01(\tB\x06\xea\x84\x1c\x02\b\x04R\binstance\x12\x18\n" +
+	"\x03pid\x18\b \x01(\rB\x06\xea\x84\x1c\x02\b\x04R\x03pid\"\xa7\x01\n" +
 	"\x16ListExecutionsResponse\x124\n" +
 	"\n" +
 	"executions\x18\x01 \x03(\v2\x14.skerry.v1.ExecutionR\n" +

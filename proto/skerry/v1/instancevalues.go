@@ -8,3 +8,10 @@ const (
 	InstanceStopped  = "stopped"
 	InstanceFailed   = "failed"
 )
+
+// Values of InstanceSpec.OnTimeout.
+const (
+	OnTimeoutStop   = "stop"
+	OnTimeoutPause  = "pause"
+	OnTimeoutDelete = "delete"
+)

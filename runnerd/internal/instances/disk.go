@@ -54,6 +54,7 @@ func (m *Manager) Watch() {
 			case <-tick:
 				w.look()
 				m.removeExpired()
+				m.pauseExpired()
 			}
 		}
 	})

@@ -62,7 +62,7 @@ func (x *Instance) Stop(ctx context.Context, reason string) error {
 func (x *Instance) Renew(ctx context.Context, d time.Duration) error {
 	h, _, err := x.active()
 	if err == nil {
-		err = x.explain(h.Renew(ctx, d))
+		err = x.explain(h.Renew(ctx, d+x.margin()))
 	}
 	if err != nil {
 		return err

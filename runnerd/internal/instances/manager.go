@@ -41,6 +41,8 @@ type Limits struct {
 	// KeepFree is the disk space that instances must leave.
 	KeepFree    int64
 	KeepStopped time.Duration
+	// Hold is the timeout of an instance that is held paused.
+	Hold time.Duration
 }
 
 // Config has what a Manager uses. The caller closes these after it.
@@ -112,7 +114,7 @@ type Instance struct {
 	workspace *workspace.Workspace // nil unless it mounts one
 	run       *run                 // nil while it is stopped
 	disk      measurement
-	retryAt   time.Time // of a removal
+	retryAt   time.Time // of a removal, or of a pause at the timeout
 }
 
 // New returns a Manager, on which the caller calls Recover, Watch and Close.

@@ -92,6 +92,7 @@ func (r *run) boot(ctx context.Context) (err error) {
 		now := time.Now()
 		l, x.status.Detail, x.status.Started, x.status.Expires = x.Launch, "", timestamppb.New(now), timestamppb.New(now.Add(x.Launch.Timeout))
 	})
+	l.Timeout += x.margin()
 	spec, err := x.m.cfg.Launcher.Spec(ctx, x.id, x.workspace, l)
 	if err == nil {
 		// Later, root must be able to repair /etc/passwd.
@@ -186,6 +187,7 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 	ephemeral := false
 	x.update(func() {
 		s, now := x.status, time.Now()
+		expired := cause == causeTimeout && s.State != skerryv1.InstancePaused && s.Spec.OnTimeout == skerryv1.OnTimeoutDelete
 		s.State, s.Detail, s.Stopped, s.Expires = skerryv1.InstanceStopped, detail, timestamppb.New(now), nil
 		if lost || !x.Created || r.first && exit.Kind == supervisor.KindStartFailed {
 			s.State = skerryv1.InstanceFailed
@@ -194,7 +196,8 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 			s.Expires = timestamppb.New(now.Add(keep))
 		}
 		// The caller must be able to read why a start failed.
-		x.run, ephemeral = nil, s.Spec.Ephemeral && exit.Kind != supervisor.KindStartFailed && !x.Deleting
+		x.run, ephemeral = nil, (expired || s.Spec.Ephemeral && exit.Kind != supervisor.KindStartFailed) && !x.Deleting
+		x.Deleting = x.Deleting || expired
 	})
 	if err := x.save(m.ctx); err != nil { // the next daemon finds the supervisor's verdict
 		m.cfg.Log.Error("end of instance not recorded", "instance", x.id, "err", err)
@@ -211,7 +214,7 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 func causeOf(exit supervisor.Exit, stop *stopRequest) (cause, detail string) {
 	switch {
 	case exit.Kind == supervisor.KindTimedOut:
-		return "timeout", "its timeout passed"
+		return causeTimeout, timeoutPassed
 	case stop != nil:
 		return stop.cause, stop.reason
 	case exit.Kind == supervisor.KindCancelled: // by an earlier daemon
@@ -257,6 +260,7 @@ func (r *run) leaveWorkspace() {
 const (
 	causeRequested = "requested"
 	causeDisk      = "disk"
+	causeTimeout   = "timeout"
 )
 
 // requestStop returns the run that is to end, or nil if the instance is stopped.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/meter"
 	"skerry.internal/sandbox/supervisor"
@@ -91,4 +92,27 @@ func (c *measured) advance(total time.Duration) time.Duration {
 	more := max(total-c.cpu, 0)
 	c.cpu += more
 	return more
+}
+
+// Usage measures the instance's processes for a moment. It returns nil if there are none.
+func (x *Instance) Usage(ctx context.Context) *skerryv1.InstanceUsage {
+	h, _, err := x.active()
+	if err != nil {
+		return nil
+	}
+	status, err := h.Status(ctx)
+	if err != nil {
+		return nil
+	}
+	began := time.Now()
+	before, _ := meter.ScanProcesses().Below(status.LeaderPID)
+	pause.For(ctx, 200*time.Millisecond)
+	after, memory := meter.ScanProcesses().Below(status.LeaderPID)
+	u := &skerryv1.InstanceUsage{Cpus: max(after-before, 0).Seconds() / time.Since(began).Seconds(), MemoryBytes: memory}
+	limits, free := x.m.cfg.Limits(), freeSpace(x.m.cfg.Dir).Bytes
+	x.update(func() {
+		own := x.Launch.Instance.Sandbox.Limits
+		u.CpuLimit, u.MemoryLimitBytes, u.DiskLimitBytes = own.CPUs, uint64(own.Memory), uint64(min(x.limit(limits).Bytes, x.disk.Bytes+free))
+	})
+	return u
 }

@@ -18,7 +18,7 @@ func filtered(name string, p *egress.Policy, filter *execution.NetworkFilter) *e
 	}
 	narrowed := *p
 	narrowed.Allow, narrowed.AnyName = filterRules(p.Allow, filter), false
-	narrowed.Narrows = p
+	narrowed.Narrows, narrowed.KeepsAddresses = p, filter.WholeHosts
 	return &narrowed
 }
 
@@ -30,16 +30,19 @@ func filterRules(policy []egress.Rule, filter *execution.NetworkFilter) (rules [
 			continue
 		}
 		for _, wanted := range filter.Hosts {
-			rules = append(rules, intersectRules(allowed.String(), wanted)...)
+			rules = append(rules, intersectRules(allowed.String(), wanted, filter.WholeHosts)...)
 		}
 	}
 	return rules
 }
 
-// intersectRules takes two rules in normal form.
-func intersectRules(a, b string) (rules []egress.Rule) {
+// intersectRules takes two rules in normal form. With anyPort, b has all ports unless it names one.
+func intersectRules(a, b string, anyPort bool) (rules []egress.Rule) {
 	wide, widePorts := splitRule(a)
 	narrow, narrowPorts := splitRule(b)
+	if anyPort && narrow == b {
+		narrowPorts = widePorts
+	}
 	if !coversHost(wide, narrow) {
 		wide, narrow = narrow, wide
 	}

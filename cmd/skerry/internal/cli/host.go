@@ -26,7 +26,9 @@ type DevOptions struct {
 	RunnerConfig, ContextFile, Version     string
 	FakeNPUs                               int
 	Log                                    config.Log
-	Stderr                                 io.Writer
+	E2B                                    bool
+	E2BConfig                              string
+	Stdout, Stderr                         io.Writer
 }
 
 func (a *app) needHost(cmd *cobra.Command, _ []string) error {
@@ -47,7 +49,7 @@ func devCommand(a *app) *cobra.Command {
 		Example: "  skerry dev --data ./data --listen 127.0.0.1:7420", Args: cobra.NoArgs,
 		PreRunE: a.needHost,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			f.ContextFile, f.Version, f.Stderr = a.config.ContextFile, a.Version, a.stderr
+			f.ContextFile, f.Version, f.Stdout, f.Stderr = a.config.ContextFile, a.Version, a.stdout, a.stderr
 			return a.Host.Dev(cmd.Context(), f)
 		},
 	}
@@ -57,7 +59,9 @@ func devCommand(a *app) *cobra.Command {
 	c.Flags().StringVar(&f.MetricsListen, "metrics-listen", "127.0.0.1:0", "address of /metrics, /healthz and /readyz")
 	c.Flags().StringVar(&f.RunnerConfig, "runner-config", "", "runner configuration file, in the format of runnerd.yaml")
 	c.Flags().IntVar(&f.FakeNPUs, "fake-npus", 0, "number of accelerator devices to simulate")
-	c.Flags().StringVar(&f.ReadyFile, "ready-file", "", "write {endpoint, token, metricsUrl, pid} to this file once ready")
+	c.Flags().BoolVar(&f.E2B, "e2b", false, "also serve E2B's API, and print the variables that its SDKs need")
+	c.Flags().StringVar(&f.E2BConfig, "e2b-config", "", "configuration file of that listener, in the format of e2b.yaml; implies --e2b")
+	c.Flags().StringVar(&f.ReadyFile, "ready-file", "", "write {endpoint, token, metricsUrl, pid, e2bUrl} to this file once ready")
 	c.Flags().StringVar(&f.Log.Level, "log-level", f.Log.Level, "log level: debug, info, warn or error")
 	c.Flags().StringVar(&f.Log.Format, "log-format", f.Log.Format, "log format: text or json")
 	return c

@@ -4,6 +4,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,6 +25,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator"
 	"skerry.internal/daemon"
+	"skerry.internal/internal/adapter/e2b"
 	"skerry.internal/internal/clientfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd"
@@ -41,6 +43,7 @@ type ready struct {
 	Token      string `json:"token"`
 	MetricsURL string `json:"metricsUrl"`
 	PID        int    `json:"pid"`
+	E2BURL     string `json:"e2bUrl,omitempty"`
 }
 
 // devServer is the coordinator and the runner of one data directory.
@@ -189,17 +192,34 @@ func (s *devServer) serve(ctx context.Context, f cli.DevOptions, api, metrics ne
 	if err != nil {
 		return err
 	}
+	r := ready{Endpoint: endpoint, Token: token, MetricsURL: "http://" + metrics.Addr().String() + "/metrics", PID: os.Getpid()}
 	group, ctx := errgroup.WithContext(ctx)
+	if f.E2B || f.E2BConfig != "" {
+		l, err := s.listenE2B(f.E2BConfig, data, r)
+		if err != nil {
+			return fmt.Errorf("e2b: %w", err)
+		}
+		r.E2BURL = l.URL
+		group.Go(func() error { return l.Serve(ctx) })
+	}
 	group.Go(func() error { return s.process.Run(ctx) })
 	group.Go(func() error { return s.coord.Serve(ctx, api) })
 	group.Go(func() error { return daemon.ServeMetrics(ctx, metrics, s.process.Registry, s.coord.HealthHandler()) })
 	group.Go(func() error {
 		return s.runner.Run(ctx, func() (string, error) { return runnerToken, nil })
 	})
-	group.Go(func() error {
-		return s.announce(ctx, f, ready{Endpoint: endpoint, Token: token, MetricsURL: "http://" + metrics.Addr().String() + "/metrics", PID: os.Getpid()})
-	})
+	group.Go(func() error { return s.announce(ctx, f, r) })
 	return group.Wait()
+}
+
+// listenE2B gives previews a name below localhost, which browsers and curl resolve by themselves.
+func (s *devServer) listenE2B(file, data string, r ready) (*e2b.Listener, error) {
+	cfg, err := e2b.Load(file)
+	if err != nil {
+		return nil, err
+	}
+	cfg.SecretFile, cfg.Domain = cmp.Or(cfg.SecretFile, filepath.Join(data, "e2b.secret")), cmp.Or(cfg.Domain, "sandbox.localhost:0")
+	return e2b.Listen(cfg, client.Config{Endpoint: r.Endpoint, Token: r.Token}, s.log)
 }
 
 // announce waits until a call would succeed and then says so.
@@ -216,6 +236,9 @@ func (s *devServer) announce(ctx context.Context, f cli.DevOptions, r ready) err
 			return fmt.Errorf("ready-file: %w", err)
 		}
 		context.AfterFunc(ctx, func() { _ = os.Remove(f.ReadyFile) }) // from now on it would be a lie
+	}
+	if r.E2BURL != "" {
+		_, _ = fmt.Fprintf(f.Stdout, "export E2B_API_URL=%s\nexport E2B_SANDBOX_URL=%[1]s\nexport E2B_API_KEY=%s\n", r.E2BURL, e2b.Key(r.Token))
 	}
 	s.log.Info("ready", "endpoint", r.Endpoint, "metrics", r.MetricsURL, "context", path)
 	s.log.Info("open the web console and sign in with the token in token_file", "url", r.Endpoint+"/ui", "token_file", filepath.Join(f.Data, "dev.token"))

@@ -845,6 +845,10 @@ class NetworkFilter(Message):
     addresses: bool = False
     """Also keep the policy's rules for IP addresses, which private hosts need."""
 
+    whole_hosts: bool = False
+    """A rule without a port keeps all ports that the policy allows for its host, and a name
+    may have the private addresses that the policy lists."""
+
 
 class Command(Message):
     """Command is what was asked for."""
@@ -1014,7 +1018,8 @@ class Execution(Message):
     """Pass it to ReadOutput to search or page through all retained output."""
 
     pid: int = 0
-    """Its process ID in an instance. 0 before it starts, and for a command with devices."""
+    """Its process ID in an instance, or 0 before it starts. A command with devices has processes
+    of its own, and gets a number that no process has."""
 
 
 class RunShellResponse(Message):

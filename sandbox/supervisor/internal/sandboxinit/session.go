@@ -1,6 +1,7 @@
 package sandboxinit
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -88,7 +89,9 @@ func (s *session) run(in *instance, c wire.Command, m meeting) error {
 	if err != nil {
 		return err
 	}
-	s.mark = plan.mark
+	if s.mark = plan.mark; c.ReportPID {
+		_ = wire.Send(s.control, binary.LittleEndian.AppendUint32([]byte{wire.MsgPID}, uint32(s.leader))) // the caller may have left
+	}
 	end, stopped := s.await(ended, c.KillRest)
 	if err := plan.awaitExec(c.Args[0]); err != nil {
 		return err

@@ -44,6 +44,9 @@ func (r *run) finish(broken string) error {
 	exit := r.out.verdict()
 	exit.Started, exit.Ended = r.started, r.ended
 	exit.Usage, exit.LeftoverProcesses = usage, r.out.leftover
+	if r.guest != nil {
+		exit.PID = r.guest.pid
+	}
 	if r.input != nil {
 		r.input.shut()
 		exit.InputBytes = r.input.total

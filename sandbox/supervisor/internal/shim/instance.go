@@ -29,6 +29,7 @@ type instance struct {
 type guest struct {
 	*instance
 	cgroups  proc.Cgroups
+	pid      uint32
 	oomKills int64 // of the instance, when the command started
 }
 
@@ -36,11 +37,6 @@ type guest struct {
 func (r *run) serveInstance(conn int, request string, file int) (reply []byte, handled bool) {
 	if nanos, ok := strings.CutPrefix(request, wire.AskRenew); ok {
 		return r.renew(nanos), true
-	}
-	if reason, ok := strings.CutPrefix(request, wire.AskKill); ok {
-		r.stop(wire.KindCancelled, reason)
-		r.kill()
-		return []byte(wire.SaidOK), true
 	}
 	switch request {
 	case wire.AskWait:

@@ -56,6 +56,10 @@ func (r *run) handle(msg []byte, pid, file int) {
 		if u, ok := wire.ParseUsage(msg); ok && pid == r.identity.Init.PID {
 			r.out.usage = &u
 		}
+	case wire.MsgPID:
+		if len(msg) == 5 && pid == r.identity.Init.PID && r.guest != nil {
+			r.guest.pid = binary.LittleEndian.Uint32(msg[1:])
+		}
 	case wire.MsgLeftovers:
 		if len(msg) == 5 && pid == r.identity.Init.PID {
 			r.out.leftover = binary.LittleEndian.Uint32(msg[1:])

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -127,6 +128,11 @@ func (r *run) takeInput(conn int, request []byte) []byte {
 }
 
 func (r *run) answer(request string) []byte {
+	if reason, ok := strings.CutPrefix(request, wire.AskKill); ok {
+		r.stop(wire.KindCancelled, reason)
+		r.kill()
+		return []byte(wire.SaidOK)
+	}
 	switch request {
 	case wire.AskStatus:
 		return encode(r.status())
@@ -148,7 +154,7 @@ func (r *run) status() wire.Status {
 		s.Started = r.started
 	}
 	if r.guest != nil {
-		s.LeaderPID = 0 // only init knows it
+		s.LeaderPID, s.PID = 0, r.guest.pid // only init knows the host's
 	}
 	s.Stopping = r.out.cause
 	if r.input != nil {

@@ -38,6 +38,8 @@ type Exit struct {
 	Log     LogStats  `json:"log"`
 	// InputBytes is how much input an interactive execution was given.
 	InputBytes uint64 `json:"inputBytes,omitempty"`
+	// PID is as in Status.
+	PID uint32 `json:"pid,omitempty"`
 	// LeftoverProcesses outlived the command and its drain time, and were killed.
 	LeftoverProcesses uint32 `json:"leftoverProcesses,omitempty"`
 }
@@ -109,6 +111,8 @@ type Status struct {
 	ShimPID   int       `json:"shimPid,omitempty"`
 	LeaderPID int       `json:"leaderPid,omitempty"` // on the host; 0 before the start
 	Started   time.Time `json:"started,omitzero"`
+	// PID is the id that a command in an instance has there.
+	PID uint32 `json:"pid,omitempty"`
 	// Awaiting: the sandbox's init has not connected yet (LaunchConnect).
 	Awaiting bool `json:"awaiting,omitempty"`
 	// Stopping is timed_out or cancelled while the command is being ended.

@@ -25,6 +25,9 @@ import (
 // No path leads to either socket, so the instance's root cannot reach them.
 const MsgSession = 'N'
 
+// MsgPID, with a u32, tells a caller that set Command.ReportPID the leader's id in the instance.
+const MsgPID = 'p'
+
 // LaunchInstance as Spec.Launch: the shim of an instance supervises Spec.Command.
 const LaunchInstance = "instance"
 
@@ -38,7 +41,7 @@ const (
 	AskWait = "wait"
 	// AskRenew is followed by the nanoseconds until the new deadline.
 	AskRenew = "renew "
-	// AskKill ends the instance without a grace time. The reason follows it.
+	// AskKill, which every shim obeys, ends the execution without a grace time. The reason follows it.
 	AskKill = "kill "
 )
 
@@ -59,6 +62,8 @@ type Command struct {
 	KeepGroups bool `json:"keepGroups,omitempty"`
 	// KillRest ends the command's background processes with it.
 	KillRest bool `json:"killRest,omitempty"`
+	// ReportPID asks for MsgPID.
+	ReportPID bool `json:"reportPid,omitempty"`
 	// Action, if set, is done instead of a program.
 	Action string `json:"action,omitempty"`
 }

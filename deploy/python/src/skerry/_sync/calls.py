@@ -688,7 +688,7 @@ class ExecutionService:
     ) -> m.RunCommandResponse:
         """RunCommand runs a program without a shell.
 
-        args: At most 256, each at most 16 KiB, together at most 64 KiB.
+        args: At most 256, each at most 16 KiB, together at most 64 KiB. In an instance: 128 and 256 KiB.
         """
         return self._link.start(
             "skerry.v1.ExecutionService/RunCommand",
@@ -730,6 +730,7 @@ class ExecutionService:
         everybody: bool = False,
         allow_partial: bool = False,
         instance: str = "",
+        pid: int = 0,
     ) -> m.ListExecutionsResponse:
         """ListExecutions lists the agent's executions, newest first.
 
@@ -741,6 +742,7 @@ class ExecutionService:
         allow_partial: Leave out runners that are down or do not respond within 3 s, instead of
             failing with RUNNER_UNREACHABLE. Implied by everybody; ignored with runner.
         instance: Only the queued and running commands of this instance.
+        pid: With instance: only the latest command with this pid. It may have ended.
         """
         return self._link.call(
             "skerry.v1.ExecutionService/ListExecutions",
@@ -752,6 +754,7 @@ class ExecutionService:
                 "everybody": everybody or None,
                 "allowPartial": allow_partial or None,
                 "instance": instance or None,
+                "pid": pid or None,
             },
             m.ListExecutionsResponse,
         )
@@ -815,7 +818,7 @@ class ExecutionService:
         finished or wait_ms has passed.
 
         wait_ms: 0..30000. Unset: 10000.
-        kill: Send SIGKILL without the grace time that follows SIGTERM. For a command in an instance.
+        kill: Send SIGKILL without the grace time that follows SIGTERM.
         """
         return self._link.call(
             "skerry.v1.ExecutionService/CancelExecution",

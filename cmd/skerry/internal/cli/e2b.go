@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"cmp"
+	"log/slog"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/internal/adapter/e2b"
+	"skerry.internal/internal/clientfile"
+)
+
+func e2bCommand(a *app) *cobra.Command {
+	var file, listen string
+	c := &cobra.Command{
+		Use: "e2b", Short: "Serve the cluster to programs that use E2B's SDKs", Args: cobra.NoArgs,
+		Long: "Serve the cluster to programs that use E2B's SDKs. Their API key is a Skerry token.\n" +
+			"The listener needs no token. If it has one, it uses it only to find the sandbox of a signed or public URL.\n" +
+			"Variables such as SKERRY_E2B_NETWORK override the file.",
+		Example: "  skerry e2b --config e2b.yaml",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			l, err := a.listenE2B(file, listen)
+			if err != nil {
+				return err
+			}
+			_ = a.report(map[string]string{"url": l.URL}, "export E2B_API_URL=%s E2B_SANDBOX_URL=%[1]s\n", l.URL)
+			return l.Serve(cmd.Context())
+		},
+	}
+	c.Flags().StringVar(&file, "config", "", "configuration file, in the format of e2b.yaml")
+	c.Flags().StringVar(&listen, "listen", "", "HOST:PORT to listen on (default: that of the file, or 127.0.0.1:7430)")
+	return c
+}
+
+func (a *app) listenE2B(file, listen string) (*e2b.Listener, error) {
+	cfg, err := e2b.Load(file)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Listen = cmp.Or(listen, cfg.Listen); cfg.SecretFile == "" {
+		context, err := clientfile.ContextPath(a.config.ContextFile)
+		if err != nil {
+			return nil, err
+		}
+		cfg.SecretFile = filepath.Join(filepath.Dir(context), "e2b.secret")
+	}
+	cluster, err := a.loadConfig()
+	if err != nil && (cluster.Endpoint == "" || cluster.Token != "") {
+		return nil, err
+	}
+	return e2b.Listen(cfg, cluster, slog.New(slog.NewTextHandler(a.stderr, nil)))
+}

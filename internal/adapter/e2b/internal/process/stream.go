@@ -1,0 +1,144 @@
+package process
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/pause"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// keepAliveEvery is below the idle limits of common proxies.
+const keepAliveEvery = 20 * time.Second
+
+// output sends the events of one process.
+type output struct {
+	terminal bool
+
+	mu   sync.Mutex
+	send func(*streamResponse) error
+}
+
+func (o *output) event(e event) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.send(&streamResponse{e})
+}
+
+func (o *output) data(stream string, data []byte) error {
+	if len(data) == 0 {
+		return nil
+	}
+	if o.terminal {
+		stream = "pty"
+	}
+	return o.event(event{Data: map[string][]byte{stream: data}})
+}
+
+func (o *output) page(p *skerryv1.FollowExecutionLogsResponse) error {
+	if p.DroppedBytes > 0 {
+		notice := fmt.Sprintf("\nskerry: %d bytes of output are missing, because the runner's log was full; write large output to a file\n", p.DroppedBytes)
+		if err := o.data("stderr", []byte(notice)); err != nil {
+			return err
+		}
+	}
+	for _, r := range p.Records {
+		if err := o.data(r.Stream, r.Data); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// verbatim reports whether a record's text is all of a stream's bytes.
+func verbatim(o *skerryv1.Output) bool {
+	return !o.GetBinary() && o.GetOmittedBytes()+o.GetCollapsedBytes() == 0 && uint64(len(o.GetText())) == o.GetTotalBytes()
+}
+
+// stream sends a process's start, its output from cursor on, and its end.
+func (s service) stream(ctx context.Context, e *skerryv1.Execution, cursor uint64, send func(*streamResponse) error) (err error) {
+	if e.GetVerdict().GetKind() == skerryv1.VerdictStartFailed || e.Pid == 0 {
+		if _, err := end(e); err != nil {
+			return err
+		}
+	}
+	out := &output{terminal: e.Terminal, send: send}
+	if err := out.event(event{Start: &started{e.Pid}}); err != nil {
+		return err
+	}
+	if !skerryv1.Terminal(e.State) || cursor > 0 || !verbatim(e.Stdout) || !verbatim(e.Stderr) {
+		e, err = s.follow(ctx, e.Id, cursor, out)
+	} else if err = out.data("stdout", []byte(e.Stdout.GetText())); err == nil {
+		err = out.data("stderr", []byte(e.Stderr.GetText()))
+	}
+	if err != nil {
+		return err
+	}
+	last, err := end(e)
+	if err != nil {
+		return err
+	}
+	return out.event(event{End: last})
+}
+
+func (s service) follow(ctx context.Context, id string, cursor uint64, out *output) (*skerryv1.Execution, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var pings sync.WaitGroup
+	defer pings.Wait()
+	defer cancel()
+	pings.Go(func() {
+		for pause.For(ctx, keepAliveEvery) && out.event(event{KeepAlive: &empty{}}) == nil {
+			continue
+		}
+	})
+	return s.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: id, Cursor: cursor}, out.page)
+}
+
+// end returns the last event of a process, or the error that replaces it.
+func end(e *skerryv1.Execution) (*ended, error) {
+	v := e.GetVerdict()
+	switch kind := v.GetKind(); {
+	case strings.Contains(v.GetDetail(), "the instance stopped"):
+		return nil, protocol.NotRunning(v.Detail)
+	case kind == skerryv1.VerdictStartFailed:
+		return nil, invalid("the command did not start: %s", v.Detail)
+	case kind == skerryv1.VerdictTimedOut:
+		return nil, protocol.Errorf(http.StatusGatewayTimeout, "the command was killed at its timeout of %d s", e.Command.GetTimeoutS())
+	case kind == skerryv1.VerdictLost:
+		return nil, protocol.Errorf(http.StatusServiceUnavailable, "the command's result was lost: %s", v.Detail)
+	case v.ExitCode != nil:
+		last := &ended{ExitCode: *v.ExitCode, Exited: true, Status: fmt.Sprintf("exit status %d", *v.ExitCode)}
+		if last.ExitCode != 0 {
+			last.Error = last.Status
+		}
+		return last, nil
+	}
+	status := "signal: " + map[string]string{"": "killed", "SIGKILL": "killed", "SIGTERM": "terminated"}[v.GetSignal()]
+	if status == "signal: " {
+		status += v.Signal
+	}
+	if v.GetKind() == skerryv1.VerdictOOMKilled || v.GetKind() == skerryv1.VerdictQuotaExceeded {
+		return &ended{ExitCode: -1, Status: status, Error: status + ": " + v.Detail}, nil
+	}
+	return &ended{ExitCode: -1, Status: status, Error: status}, nil
+}
+
+// connect sends only new output, as E2B does. Unlike E2B, it also has the end of a process that has ended.
+func (s service) connect(ctx context.Context, _ string, req *request, send func(*streamResponse) error) error {
+	e, err := s.find(ctx, req.Process, true)
+	if err != nil {
+		return err
+	}
+	tail, err := s.api.Executions.ReadExecutionLogs(ctx, connect.NewRequest(&skerryv1.ReadExecutionLogsRequest{ExecutionId: e.Id, TailBytes: new(uint32(1))}))
+	if err != nil {
+		return err
+	}
+	return s.stream(ctx, e, tail.Msg.NextCursor, send)
+}

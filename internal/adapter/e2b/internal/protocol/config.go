@@ -1,0 +1,38 @@
+package protocol
+
+import "net/http"
+
+// Config is what the operator decides about sandboxes.
+type Config struct {
+	Network          string              `yaml:"network"`
+	Runner           string              `yaml:"runner"`
+	Domain           string              `yaml:"domain"`
+	PublicPreviews   bool                `yaml:"public_previews"`
+	ImageMetadataKey string              `yaml:"image_metadata_key"`
+	Templates        map[string]Template `yaml:"templates"`
+}
+
+// Template says how a sandbox starts. The operator configures it, or an agent builds it.
+type Template struct {
+	// ID is the name that the SDKs are told. Empty means the requested one.
+	ID string `yaml:"-"`
+	// Image is empty for the host's system.
+	Image       string  `yaml:"image"`
+	Environment string  `yaml:"environment"`
+	CPUs        float64 `yaml:"cpus"`
+	Memory      string  `yaml:"memory"`
+	// User defaults to DefaultUser, and Workdir to that user's home.
+	User    string `yaml:"user"`
+	Workdir string `yaml:"workdir"`
+	// Start runs in the background at each start, and Ready is repeated until it succeeds.
+	Start string `yaml:"start"`
+	Ready string `yaml:"ready"`
+}
+
+// BaseURL returns the listener's URL as the caller sees it.
+func BaseURL(r *http.Request) string {
+	if r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}

@@ -1,0 +1,25 @@
+package protocol
+
+import (
+	"context"
+	"time"
+
+	"skerry.internal/client"
+	"skerry.internal/internal/pause"
+	"skerry.internal/proto/problem"
+)
+
+// retryFor covers an election or the restart of a daemon, within the SDKs' request timeout.
+const retryFor = 45 * time.Second
+
+// Retry repeats an idempotent call while a daemon is away. first is true for the first attempt.
+func Retry[R any](ctx context.Context, call func(first bool) (R, error)) (R, error) {
+	for began, first := time.Now(), true; ; first = false {
+		res, err := call(first)
+		reason := problem.Of(err).GetReason()
+		away := (client.Temporary(err) || reason == problem.OutcomeUnknown) && reason != problem.QuotaExceeded && reason != problem.LimitExceeded && reason != problem.WorkspaceBusy
+		if err == nil || !away || time.Since(began) > retryFor || !pause.For(ctx, 200*time.Millisecond) {
+			return res, err
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package sandboxes
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"sync"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/adapter/e2b/internal/access"
+	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func done(w http.ResponseWriter, err error) error {
+	if err != nil {
+		return explain(err)
+	}
+	protocol.Respond(w, http.StatusNoContent, nil)
+	return nil
+}
+
+func (s *Service) kill(w http.ResponseWriter, r *http.Request) error {
+	id := protocol.InstanceID(r.PathValue("id"))
+	if err := checkID(id); err != nil {
+		return err
+	}
+	_, err := protocol.Retry(r.Context(), func(first bool) (any, error) {
+		_, err := s.api.Instances.DeleteInstance(r.Context(), connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
+		if !first && protocol.Gone(err) { // the earlier attempt did it
+			err = nil
+		}
+		return nil, err
+	})
+	return done(w, err)
+}
+
+func (s *Service) setTimeout(w http.ResponseWriter, r *http.Request, in *skerryv1.Instance) error {
+	var req struct {
+		Timeout *uint32 `json:"timeout"`
+	}
+	switch err := protocol.Decode(r, &req); {
+	case err != nil:
+		return err
+	case req.Timeout == nil:
+		return badParameter("timeout", "send the seconds from now")
+	case state(in) == paused:
+		return protocol.Errorf(http.StatusConflict, "the sandbox is paused; connect to it with the new timeout")
+	}
+	_, err := call(r.Context(), s.api.Instances.UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: in.Id, TimeoutS: seconds(req.Timeout)})
+	return done(w, err)
+}
+
+func (s *Service) pause(w http.ResponseWriter, r *http.Request, in *skerryv1.Instance) (err error) {
+	var req struct {
+		Memory *bool `json:"memory"`
+		// A sandbox has no guest agent that could be unhealthy.
+		RequireHealthyGuest bool `json:"requireHealthyGuest"`
+	}
+	switch err = protocol.Decode(r, &req); {
+	case err != nil:
+	case state(in) == paused:
+		err = protocol.Errorf(http.StatusConflict, "the sandbox is already paused")
+	case isFalse(req.Memory):
+		err = s.stop(r.Context(), in)
+	default:
+		_, err = call(r.Context(), s.api.Instances.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: in.Id, Hold: true})
+	}
+	return done(w, err)
+}
+
+func (s *Service) stop(ctx context.Context, in *skerryv1.Instance) error {
+	_, err := call(ctx, s.api.Instances.StopInstance, &skerryv1.StopInstanceRequest{InstanceId: in.Id, Reason: "it was paused without its memory"})
+	in.State = skerryv1.InstanceStopped
+	return err
+}
+
+func (s *Service) connect(w http.ResponseWriter, r *http.Request, in *skerryv1.Instance) (err error) {
+	var req struct {
+		Timeout  *uint32 `json:"timeout"`
+		Memory   *bool   `json:"memory"`
+		CPUCount uint32  `json:"cpuCount"`
+		MemoryMB uint32  `json:"memoryMB"`
+	}
+	ctx, status := r.Context(), http.StatusCreated
+	switch err = protocol.Decode(r, &req); {
+	case err != nil:
+	case req.CPUCount != 0 || req.MemoryMB != 0:
+		err = protocol.Unsupported("a new cpuCount or memoryMB for a sandbox", "take a snapshot, and create a sandbox from it")
+	case state(in) == running:
+		if in, err = instanceio.Await(ctx, s.api.Instances, in, func(string) {}); err == nil {
+			_, err = call(ctx, s.api.Instances.UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: in.Id, TimeoutS: seconds(req.Timeout), OnlyExtend: true})
+		}
+		status = http.StatusOK
+	case isFalse(req.Memory):
+		err = s.stop(ctx, in)
+	}
+	if err == nil && status == http.StatusCreated {
+		err = s.resume(ctx, in, seconds(req.Timeout))
+	}
+	if err != nil {
+		return explain(err)
+	}
+	protocol.Respond(w, status, s.session(ctx, in))
+	return nil
+}
+
+// resume also runs the template's start command, if the processes were lost.
+func (s *Service) resume(ctx context.Context, in *skerryv1.Instance, timeout uint32) error {
+	res, err := call(ctx, s.api.Instances.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: in.Id, TimeoutS: timeout})
+	if err != nil || in.State != skerryv1.InstanceStopped {
+		return err
+	}
+	started, err := instanceio.Await(ctx, s.api.Instances, res.Instance, func(string) {})
+	if err != nil {
+		return err
+	}
+	t, err := s.template(ctx, cmp.Or(in.Spec.Labels[access.LabelTemplate], baseTemplate))
+	if err != nil {
+		return err
+	}
+	return s.runStart(ctx, started, t)
+}
+
+// Wake resumes a sandbox that was paused with its memory.
+func (s *Service) Wake(ctx context.Context, instance string) error {
+	res, err := call(ctx, s.api.Instances.GetInstance, &skerryv1.GetInstanceRequest{InstanceId: instance})
+	if err != nil || res.Instance.State != skerryv1.InstancePaused {
+		return err
+	}
+	return s.resume(ctx, res.Instance, max(res.Instance.Spec.TimeoutS, defaultTimeout))
+}
+
+func (s *Service) fork(w http.ResponseWriter, r *http.Request, in *skerryv1.Instance) error {
+	var req struct {
+		Timeout *uint32 `json:"timeout"`
+		Count   uint32  `json:"count"`
+	}
+	if err := protocol.Decode(r, &req); err != nil {
+		return err
+	}
+	ctx := r.Context()
+	t, err := s.template(ctx, cmp.Or(in.Spec.Labels[access.LabelTemplate], baseTemplate))
+	if err != nil {
+		return err
+	}
+	key, fresh := key(r)
+	res, err := protocol.Retry(ctx, func(first bool) (*connect.Response[skerryv1.ForkInstanceResponse], error) {
+		return s.api.Instances.ForkInstance(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.ForkInstanceRequest{InstanceId: in.Id, Count: req.Count, TimeoutS: seconds(req.Timeout),
+			Labels: map[string]string{access.LabelOwner: s.tokens.Owner(ctx)}, IdempotencyKey: key, FirstUse: fresh && first}))
+	})
+	if err != nil {
+		return explain(err)
+	}
+	out := make([]object, len(res.Msg.Instances))
+	var boots sync.WaitGroup
+	for i, fork := range res.Msg.Instances {
+		boots.Go(func() {
+			if fork, err := s.boot(ctx, fork, t); err != nil {
+				out[i] = object{"error": protocol.Describe(err)}
+			} else {
+				out[i] = object{"sandbox": s.session(ctx, fork)}
+			}
+		})
+	}
+	boots.Wait()
+	protocol.Respond(w, http.StatusCreated, out)
+	return nil
+}

@@ -1,0 +1,99 @@
+// Package e2b serves E2B's API over instances, so that programs that use its SDKs run on a
+// cluster. It is only a client of the API, makes each call with its caller's token, and stores nothing.
+package e2b
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"time"
+
+	"skerry.internal/client"
+	"skerry.internal/internal/adapter/e2b/internal/access"
+	"skerry.internal/internal/adapter/e2b/internal/process"
+	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
+	"skerry.internal/internal/panics"
+)
+
+// Listener is an address that is ready to serve.
+type Listener struct {
+	// URL is the value of E2B_API_URL and E2B_SANDBOX_URL.
+	URL    string
+	socket net.Listener
+	server *http.Server
+	api    *client.Client
+}
+
+// Listen opens the address. The cluster's token may be empty; see access.Tokens. A domain that
+// ends in ":0" gets the port that was opened.
+func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, error) {
+	secret, err := readSecret(cfg.SecretFile)
+	if err := errors.Join(err, cfg.checkDomain(cluster.Endpoint)); err != nil {
+		return nil, err
+	}
+	l, scheme := &Listener{server: &http.Server{ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 15 * time.Minute, MaxHeaderBytes: 64 << 10, Protocols: new(http.Protocols),
+		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096}}}, "http://"
+	l.server.Protocols.SetHTTP1(true)
+	l.server.Protocols.SetHTTP2(true)
+	l.server.Protocols.SetUnencryptedHTTP2(true)
+	if cfg.CertFile != "" {
+		cert, err := tls.LoadX509KeyPair(cfg.CertFile, cfg.KeyFile)
+		if err != nil {
+			return nil, fmt.Errorf("cert_file and key_file: %w", err)
+		}
+		l.server.TLSConfig, scheme = &tls.Config{Certificates: []tls.Certificate{cert}}, "https://"
+	}
+	own := cluster.Token
+	cluster.Token = "none" // so that a call without its caller's token is refused
+	if l.api, err = client.New(cluster); err != nil {
+		return nil, err
+	}
+	if l.socket, err = net.Listen("tcp", cfg.Listen); err != nil {
+		return nil, fmt.Errorf("listen: %w; choose another address", err)
+	}
+	if host, port, _ := net.SplitHostPort(cfg.Domain); port == "0" {
+		cfg.Domain = fmt.Sprintf("%s:%d", host, l.socket.Addr().(*net.TCPAddr).Port)
+	}
+	l.URL, l.server.Handler = scheme+l.socket.Addr().String(), panics.Handler(log, newRouter(cfg.Config, l.api, protocol.NewSealer(secret), own))
+	return l, nil
+}
+
+func newRouter(cfg protocol.Config, api *client.Client, sealer protocol.Sealer, own string) *router {
+	r := &router{cfg: cfg, api: api, tokens: access.New(sealer, api, own), keyed: newMux(), open: http.NewServeMux(), envd: newMux(), interpreter: newMux()}
+	r.sandboxes = sandboxes.Mount(r.keyed, r.envd, api, cfg, r.tokens)
+	process.Mount(r.envd, api)
+	return r
+}
+
+// newMux names the routes that it does not have.
+func newMux() *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.Handle("/", protocol.Handler(func(_ http.ResponseWriter, r *http.Request) error {
+		return protocol.Errorf(http.StatusNotImplemented, "%.10s %.200s is not supported by Skerry; docs/e2b.md lists what is", r.Method, r.URL.Path)
+	}))
+	return mux
+}
+
+// Serve runs until ctx ends. Commands continue, and their clients can reconnect.
+func (l *Listener) Serve(ctx context.Context) (err error) {
+	defer l.api.Close()
+	defer context.AfterFunc(ctx, func() { _ = l.server.Close() })()
+	if l.server.TLSConfig != nil {
+		err = l.server.ServeTLS(l.socket, "", "")
+	} else {
+		err = l.server.Serve(l.socket)
+	}
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return err
+}
+
+// Key returns a token in the form that all versions of the SDKs accept.
+func Key(token string) string { return keyPrefix + hex.EncodeToString([]byte(token)) }
