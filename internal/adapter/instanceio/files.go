@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -30,6 +31,8 @@ type Files struct {
 	Instance string
 	// User is empty for the API's defaults.
 	User string
+	// AsRoot accesses the files as root. User still owns what is written.
+	AsRoot bool
 }
 
 // FilesAPI returns a client that asks for no compression, which makes downloads ten times slower.
@@ -39,7 +42,7 @@ func FilesAPI(doer connect.HTTPClient, base string, o connect.ClientOption) sker
 
 // Stat describes what a path leads to. The result's name is the absolute path.
 func (f Files) Stat(ctx context.Context, path string) (*skerryv1.InstanceFile, error) {
-	res, err := f.API.ListInstanceFiles(ctx, connect.NewRequest(&skerryv1.ListInstanceFilesRequest{InstanceId: f.Instance, User: f.User, Path: path, Limit: 1}))
+	res, err := f.API.ListInstanceFiles(ctx, connect.NewRequest(&skerryv1.ListInstanceFilesRequest{InstanceId: f.Instance, User: f.User, AsRoot: f.AsRoot, Path: path, Limit: 1}))
 	if err != nil {
 		return nil, err
 	}
@@ -48,14 +51,23 @@ func (f Files) Stat(ctx context.Context, path string) (*skerryv1.InstanceFile, e
 
 // List describes a path with all of its entries.
 func (f Files) List(ctx context.Context, path string) (*skerryv1.ListInstanceFilesResponse, error) {
+	return f.Walk(ctx, path, 1, math.MaxInt)
+}
+
+// Walk is List for depth levels. The result is truncated once it exceeds most bytes.
+func (f Files) Walk(ctx context.Context, path string, depth uint32, most int) (*skerryv1.ListInstanceFilesResponse, error) {
 	all := &skerryv1.ListInstanceFilesResponse{}
-	for req := (&skerryv1.ListInstanceFilesRequest{InstanceId: f.Instance, User: f.User, Path: path, Limit: 10000}); ; {
+	for req := (&skerryv1.ListInstanceFilesRequest{InstanceId: f.Instance, User: f.User, AsRoot: f.AsRoot, Path: path, Limit: 10000, Depth: depth}); ; {
 		res, err := f.API.ListInstanceFiles(ctx, connect.NewRequest(req))
 		if err != nil {
 			return nil, err
 		}
 		all.File, all.Entries = res.Msg.File, append(all.Entries, res.Msg.Entries...)
 		if !res.Msg.Truncated || len(res.Msg.Entries) == 0 {
+			return all, nil
+		}
+		if most -= proto.Size(res.Msg); most < 0 {
+			all.Truncated = true
 			return all, nil
 		}
 		req.After = all.Entries[len(all.Entries)-1].Name
@@ -66,7 +78,7 @@ func (f Files) List(ctx context.Context, path string) (*skerryv1.ListInstanceFil
 // The caller closes the result.
 func (f Files) Open(ctx context.Context, path string, archive bool) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	stream, err := f.API.DownloadInstanceFile(ctx, connect.NewRequest(&skerryv1.DownloadInstanceFileRequest{InstanceId: f.Instance, User: f.User, Path: path, Archive: archive}))
+	stream, err := f.API.DownloadInstanceFile(ctx, connect.NewRequest(&skerryv1.DownloadInstanceFileRequest{InstanceId: f.Instance, User: f.User, AsRoot: f.AsRoot, Path: path, Archive: archive}))
 	if err != nil {
 		cancel()
 		return nil, err
@@ -109,24 +121,29 @@ func (d *download) Close() error {
 // Write writes content as header describes, and returns its size. It fills in the instance
 // and the user.
 func (f Files) Write(ctx context.Context, header *skerryv1.WriteInstanceFileRequest, content io.Reader) (uint64, error) {
+	res, err := f.Upload(ctx, header, content)
+	return res.GetSize(), err
+}
+
+// Upload is Write with the whole response.
+func (f Files) Upload(ctx context.Context, header *skerryv1.WriteInstanceFileRequest, content io.Reader) (*skerryv1.UploadInstanceFileResponse, error) {
 	header = proto.CloneOf(header)
-	header.InstanceId, header.User = f.Instance, f.User
+	header.InstanceId, header.User, header.AsRoot = f.Instance, f.User, f.AsRoot
 	var err error
 	if header.Data, err = io.ReadAll(io.LimitReader(content, chunk)); err != nil {
-		return 0, fmt.Errorf("read input: %w", err)
+		return nil, fmt.Errorf("read input: %w", err)
 	}
 	if len(header.Data) < chunk {
 		res, err := f.API.WriteInstanceFile(ctx, connect.NewRequest(header))
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		return res.Msg.Size, nil
+		return &skerryv1.UploadInstanceFileResponse{Size: res.Msg.Size, Path: res.Msg.Path}, nil
 	}
-	res, err := Send(ctx, f.API.UploadInstanceFile, &skerryv1.UploadInstanceFileRequest{Header: header}, content,
+	return Send(ctx, f.API.UploadInstanceFile, &skerryv1.UploadInstanceFileRequest{Header: header}, content,
 		func(data []byte) *skerryv1.UploadInstanceFileRequest {
 			return &skerryv1.UploadInstanceFileRequest{Data: data}
 		})
-	return res.GetSize(), err
 }
 
 // Send streams first and then content. If reading fails, it breaks the stream, so that the
