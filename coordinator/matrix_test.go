@@ -146,6 +146,8 @@ var matrix = map[string]cell{
 	"ImageService/UploadImage":                 {body: `{}`, want: problem.InvalidArgument, named: `{"runner":"$RUNNER"}`},
 	"InboxService/ReadInbox":                   {body: `{}`},
 	"InboxService/WatchInbox":                  {body: `{}`, endless: true},
+	"InstanceFileService/ChangeInstanceFile":   {body: byInstance, want: problem.NotFound},
+	"InstanceFileService/WatchInstanceFiles":   {body: byInstance, want: problem.NotFound},
 	"InstanceFileService/DownloadInstanceFile": {body: byInstance, want: problem.NotFound},
 	"InstanceFileService/ListInstanceFiles":    {body: byInstance, want: problem.NotFound},
 	"InstanceFileService/WriteInstanceFile":    {body: byInstance, want: problem.NotFound},

@@ -82,3 +82,111 @@ func TestI7InstanceFilesResolveInside(t *testing.T) {
 	_, _ = upload.CloseAndReceive()
 	x.prints("until [ $(ls -A /up | wc -l) = 1 ]; do sleep 0.01; done; cat /up/file", "whole\n")
 }
+
+func (x machine) change(action, path, destination string) *skerryv1.ChangeInstanceFileRequest {
+	return &skerryv1.ChangeInstanceFileRequest{InstanceId: x.id, Action: action, Path: path, Destination: destination, AsRoot: true}
+}
+
+func TestInstanceFilesHaveOwnersAndChange(t *testing.T) {
+	t.Parallel()
+	d := sharedDev(t)
+	m := d.machines(t, d.ready.Token)
+	x := m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), SudoUser: "ann", User: "ann"})
+	owner := map[string]string{"range": "ann", "single": "root"}[x.get().RootMode]
+	write := &skerryv1.WriteInstanceFileRequest{InstanceId: x.id, Path: "/etc/a/b/f", Data: []byte("x"), AsRoot: true, Attributes: map[string]string{"k": "v"}}
+	succeed(t, m.files().WriteInstanceFile, write)
+	if f := succeed(t, m.files().ChangeInstanceFile, x.change("move", "/etc/a", "~/top/a")).File; f.Name != "/home/ann/top/a" || f.Owner != owner || f.Group != owner {
+		t.Errorf("%v", f)
+	}
+	x.prints("cd ~/top; ln -s a/b/f link; touch a-z; stat -c %U . a/b a/b/f | uniq", owner+"\n")
+	link := succeed(t, m.files().ListInstanceFiles, &skerryv1.ListInstanceFilesRequest{InstanceId: x.id, Path: "~/top/link", OnlyPath: true}).File
+	if link.Target != "a/b/f" || link.Resolved.GetName() != "/home/ann/top/a/b/f" || link.Resolved.Attributes["k"] != "v" {
+		t.Errorf("%v", link)
+	}
+	for depth, want := range []string{"a a-z link", "a a-z link", "a a/b a-z link", "a a/b a/b/f a-z link"} {
+		var names []string
+		for req, more := (&skerryv1.ListInstanceFilesRequest{InstanceId: x.id, Path: "~/top", Depth: uint32(depth), Limit: 1}), true; more; {
+			page := succeed(t, m.files().ListInstanceFiles, req)
+			req.After, more = page.Entries[0].Name, page.Truncated
+			names = append(names, req.After)
+		}
+		if got := strings.Join(names, " "); got != want {
+			t.Errorf("depth %d: %s", depth, got)
+		}
+	}
+	write.Path, write.Archive, write.Data = "~/tree", true, imagetest.Tar(t, imagetest.Text("d/f", 0o600, "x"))
+	refuse(t, m.files().WriteInstanceFile, write, problem.InvalidArgument, "attributes")
+	write.Attributes = nil
+	if got := succeed(t, m.files().WriteInstanceFile, write).Path; got != "/home/ann/tree" {
+		t.Error(got)
+	}
+	succeed(t, m.files().ChangeInstanceFile, x.change("move", "~/tree", "/dev/shm/tree")) // another mount
+	x.prints("ls ~; cd /dev/shm/tree; stat -c %U . d d/f | uniq", "top\n"+owner+"\n")
+
+	refuse(t, m.files().ChangeInstanceFile, x.change("mkdir", "~/top", ""), problem.AlreadyExists, "/home/ann/top")
+	refuse(t, m.files().ChangeInstanceFile, x.change("mkdir", "~/top/a-z", ""), problem.NotAFile, "not a directory")
+	refuse(t, m.files().ChangeInstanceFile, x.change("move", "~/none", "~/new/name"), problem.NotFound, "/home/ann/none")
+	refuse(t, m.files().ChangeInstanceFile, x.change("move", "~/top", ""), problem.InvalidArgument, "destination")
+	refuse(t, m.files().ChangeInstanceFile, x.change("reown", "/", ""), problem.InvalidArgument, "action")
+	write.User = "ben"
+	refuse(t, m.files().WriteInstanceFile, write, problem.InvalidArgument, `user: there is no user "ben"`)
+	for range 2 {
+		succeed(t, m.files().ChangeInstanceFile, x.change("remove", "~/top", ""))
+	}
+	x.prints("ls -A ~", "")
+	refuse(t, m.files().ChangeInstanceFile, m.start(nil).change("mkdir", "~/d", ""), problem.InvalidArgument, "asRoot")
+}
+
+func TestInstanceWatchOutlivesTheDaemon(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t, "{}")
+	x := m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), Workdir: "/w"})
+	start := &skerryv1.WatchInstanceFilesRequest{InstanceId: x.id, Path: ".", Recursive: true, Describe: true}
+	read := &skerryv1.WatchInstanceFilesRequest{InstanceId: x.id, WatchId: succeed(t, m.files().WatchInstanceFiles, start).WatchId}
+	expect := func(want string) {
+		t.Helper()
+		var got []string
+		for _, e := range succeed(t, m.files().WatchInstanceFiles, read).Events {
+			got = append(got, strings.TrimSpace(e.Type+" "+e.Name+" "+e.File.GetName()))
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+	x.prints("mkdir d", "")
+	m.d.stop()
+	m.d.start()
+	expect("create d /w/d")
+	expect("")
+	for _, first := range []string{"create d/f /w/d/f, ", ""} {
+		succeed(t, m.files().WriteInstanceFile, &skerryv1.WriteInstanceFileRequest{InstanceId: x.id, Path: "d/f", Data: []byte("x")})
+		expect(first + "chmod d/f /w/d/f, write d/f /w/d/f")
+	}
+	x.prints("mv d e", "")
+	expect("rename d, create e /w/e")
+	x.prints("rm e/f; mv e /tmp; touch /tmp/e/g", "")
+	expect("remove e/f, rename e")
+	const watcher = `$(grep -ls 'op":"watc[h]' /proc/[0-9]*/cmdline | cut -d/ -f3)`
+	x.prints("kill -STOP "+watcher+"; mkdir -p a/b; echo 1 >a/b/c; kill -CONT "+watcher, "")
+	expect("create a /w/a, create a/b /w/a/b, create a/b/c /w/a/b/c, write a/b/c /w/a/b/c")
+	read.WaitMs = 30_000
+	x.prints("(until grep -s 'read-watc[h]' /proc/[0-9]*/cmdline; do sleep 0.01; done; rm a/b/c) >/dev/null &", "")
+	expect("remove a/b/c")
+	if x.get().RootMode == "range" {
+		refuse(t, m.files().WatchInstanceFiles, &skerryv1.WatchInstanceFilesRequest{InstanceId: x.id, WatchId: read.WatchId, User: "app"}, problem.NotFound, "no such watch")
+	}
+
+	x.prints("n=$(printf %0250d 0); for i in $(seq 8000); do echo >>1$n; echo >>2$n; done", "")
+	if n := len(succeed(t, m.files().WatchInstanceFiles, read).Events); n < 1000 {
+		t.Errorf("%d events before the overflow", n)
+	}
+	refuse(t, m.files().WatchInstanceFiles, read, problem.LimitExceeded, "lost events")
+	refuse(t, m.files().WatchInstanceFiles, read, problem.NotFound, "no such watch")
+	read.WatchId, read.End = succeed(t, m.files().WatchInstanceFiles, start).WatchId, true
+	expect("")
+	for path, reason := range map[string]string{"/none": problem.NotFound, "/etc/passwd": problem.NotAFile} {
+		start.Path = path
+		refuse(t, m.files().WatchInstanceFiles, start, reason, path)
+	}
+	x.prints(`while [ -n "`+watcher+`" ]; do sleep 0.01; done`, "")
+}

@@ -251,6 +251,18 @@ func (s instances) ListInstanceFiles(_ context.Context, req *connect.Request[ske
 	return connect.NewResponse(&skerryv1.ListInstanceFilesResponse{}), err
 }
 
+// ChangeInstanceFile implements InstanceFileServiceHandler.
+func (s instances) ChangeInstanceFile(_ context.Context, req *connect.Request[skerryv1.ChangeInstanceFileRequest]) (*connect.Response[skerryv1.ChangeInstanceFileResponse], error) {
+	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
+	return connect.NewResponse(&skerryv1.ChangeInstanceFileResponse{}), err
+}
+
+// WatchInstanceFiles implements InstanceFileServiceHandler.
+func (s instances) WatchInstanceFiles(_ context.Context, req *connect.Request[skerryv1.WatchInstanceFilesRequest]) (*connect.Response[skerryv1.WatchInstanceFilesResponse], error) {
+	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
+	return connect.NewResponse(&skerryv1.WatchInstanceFilesResponse{}), err
+}
+
 // DownloadInstanceFile implements InstanceFileServiceHandler.
 func (s instances) DownloadInstanceFile(_ context.Context, req *connect.Request[skerryv1.DownloadInstanceFileRequest], _ *connect.ServerStream[skerryv1.DownloadInstanceFileResponse]) error {
 	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)

@@ -2,6 +2,7 @@ package instancefs
 
 import (
 	"archive/tar"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -47,8 +48,8 @@ func packEntry(w *tar.Writer, name, rel string, e fs.DirEntry) error {
 	if err != nil {
 		return err
 	}
-	f := describe(rel, info)
-	h := &tar.Header{Name: rel, Mode: int64(f.Mode & 0o7777), Uid: int(f.UID), Gid: int(f.GID), ModTime: f.Modified}
+	st := info.Sys().(*syscall.Stat_t)
+	h := &tar.Header{Name: rel, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: info.ModTime()}
 	switch info.Mode().Type() {
 	case fs.ModeDir:
 		h.Typeflag, h.Name = tar.TypeDir, rel+"/"
@@ -58,7 +59,7 @@ func packEntry(w *tar.Writer, name, rel string, e fs.DirEntry) error {
 		}
 		h.Typeflag = tar.TypeSymlink
 	case 0:
-		h.Typeflag, h.Size = tar.TypeReg, f.Size
+		h.Typeflag, h.Size = tar.TypeReg, st.Size
 		return packFile(w, h, name)
 	default:
 		return nil
@@ -82,26 +83,26 @@ func packFile(w *tar.Writer, h *tar.Header, name string) error {
 }
 
 // unpack keeps the mode of a directory that exists, and follows a link to one.
-func unpack(dir string, in io.Reader) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+func (r Request) unpack(in io.Reader) error {
+	if err := r.owner.mkdirAll(r.Path); err != nil {
 		return err
 	}
 	var made []*tar.Header
-	for r := tar.NewReader(in); ; {
-		h, err := r.Next()
+	for archive := tar.NewReader(in); ; {
+		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
 			return fmt.Errorf("the data is not a complete, uncompressed tar archive: %w", err)
 		}
-		if h.Name, err = below(dir, h.Name); err != nil {
+		if h.Name, err = below(r.Path, h.Name); err != nil {
 			return err
 		}
 		if info, err := os.Stat(h.Name); h.Typeflag == tar.TypeDir && err == nil && info.IsDir() {
 			continue
 		}
-		if err := unpackEntry(dir, h, r); err != nil {
+		if err := r.unpackEntry(h, archive); err != nil {
 			return err
 		}
 		if h.Typeflag == tar.TypeDir {
@@ -122,48 +123,46 @@ func below(dir, name string) (string, error) {
 	return "", fmt.Errorf("the archive's entry %.200q is outside the directory", name)
 }
 
-func unpackEntry(dir string, h *tar.Header, content io.Reader) error {
+func (r Request) unpackEntry(h *tar.Header, content io.Reader) (err error) {
+	o := cmp.Or(r.owner, ownerOf(h))
 	switch h.Typeflag {
 	case tar.TypeReg, tar.TypeGNUSparse:
-		if err := replace(h.Name, content, uint32(h.Mode&0o7777), ownerOf(h)); err != nil {
+		if err := r.replace(h.Name, content, uint32(h.Mode&0o7777), o); err != nil {
 			return err
 		}
 		return os.Chtimes(h.Name, time.Time{}, h.ModTime)
 	case tar.TypeDir:
-		return chown(h, os.MkdirAll(h.Name, 0o755))
+		err = r.owner.mkdirAll(h.Name)
 	case tar.TypeSymlink:
-		return chown(h, unpackLink(dir, h))
+		err = r.unpackLink(h)
 	case tar.TypeLink:
-		return unpackLink(dir, h)
+		return r.unpackLink(h)
+	default: // devices, FIFOs and the comments of git archive
+		return nil
 	}
-	return nil // devices, FIFOs and the comments of git archive
+	if err == nil {
+		o.give(h.Name)
+	}
+	return err
 }
 
 // ownerOf returns the owner that an entry keeps, or nil. As with tar, only root keeps owners.
-func ownerOf(h *tar.Header) *syscall.Stat_t {
+func ownerOf(h *tar.Header) *owner {
 	if os.Geteuid() != 0 || h.Uid == 0 && h.Gid == 0 {
 		return nil
 	}
-	return &syscall.Stat_t{Uid: uint32(h.Uid), Gid: uint32(h.Gid)}
+	return &owner{h.Uid, h.Gid}
 }
 
-// chown gives an entry its owner, unless making it failed. An id outside the instance's range stays root.
-func chown(h *tar.Header, made error) error {
-	if made == nil && ownerOf(h) != nil {
-		_ = os.Lchown(h.Name, h.Uid, h.Gid)
-	}
-	return made
-}
-
-func unpackLink(dir string, h *tar.Header) (err error) {
+func (r Request) unpackLink(h *tar.Header) (err error) {
 	link, target := os.Symlink, h.Linkname
 	if h.Typeflag == tar.TypeLink {
-		if target, err = below(dir, target); err != nil || target == h.Name {
+		if target, err = below(r.Path, target); err != nil || target == h.Name {
 			return err
 		}
 		link = os.Link
 	}
-	if err := os.MkdirAll(filepath.Dir(h.Name), 0o755); err != nil {
+	if err := r.owner.mkdirAll(filepath.Dir(h.Name)); err != nil {
 		return err
 	}
 	if err := unix.Unlink(h.Name); err != nil && !errors.Is(err, syscall.ENOENT) {

@@ -1,43 +1,67 @@
 // Package instancefs reads and writes an instance's files. It runs inside the instance, as
-// "runnerd-shim files REQUEST", so that no path resolves in the daemon. It imports only the
+// "runnerd-shim files REQUEST", so that no path resolves in the daemon. It needs only the
 // standard library and x/sys. Requests must stay compatible, because an instance keeps the
 // program that it started with.
 package instancefs
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/passwd"
 )
 
 // Operations of a Request.
 const (
-	List   = "list"   // writes a File for the path, and one for each entry
-	Read   = "read"   // writes a file's content
-	Pack   = "pack"   // writes a directory as a tar archive
-	Write  = "write"  // reads a file's content in frames
-	Unpack = "unpack" // reads a tar archive in frames
-	Reown  = "reown"  // gives a tree to root
+	List       = "list"   // writes a File for the path, and one for each entry
+	Stat       = "stat"   // writes a File for the path, without following a link
+	Read       = "read"   // writes a file's content
+	Pack       = "pack"   // writes a directory as a tar archive
+	Write      = "write"  // reads a file's content in frames
+	Unpack     = "unpack" // reads a tar archive in frames
+	Mkdir      = "mkdir"  // writes a File
+	Move       = "move"   // writes a File
+	Remove     = "remove"
+	Reown      = "reown"       // gives a tree to root
+	StartWatch = "start-watch" // these three write each Event that has not been read
+	ReadWatch  = "read-watch"
+	EndWatch   = "end-watch"
+	serveWatch = "watch"
 )
 
 // Request is one operation on a path.
 type Request struct {
-	Op     string `json:"op"`
-	Path   string `json:"path"`
-	Mode   uint32 `json:"mode,omitempty"`
-	Offset int64  `json:"offset,omitempty"`
-	// Length limits the bytes to read, unless it is 0, or the entries to list. One more entry shows that there are more.
+	Op          string `json:"op"`
+	Path        string `json:"path"`
+	Destination string `json:"destination,omitempty"`
+	// Account is the user whose home "~" is. With Give, it gets what is written or created.
+	Account    string            `json:"account,omitempty"`
+	Give       bool              `json:"give,omitempty"`
+	Mode       uint32            `json:"mode,omitempty"`
+	Attributes map[string]string `json:"attributes,omitempty"`
+	Offset     int64             `json:"offset,omitempty"`
+	// Length limits the bytes to read, unless it is 0, or the entries to list.
 	Length int64  `json:"length,omitempty"`
 	After  string `json:"after,omitempty"`
+	Depth  int    `json:"depth,omitempty"`
+	// Watch is the ID of a watch. Wait is how long to wait for its first event.
+	Watch     string        `json:"watch,omitempty"`
+	Wait      time.Duration `json:"wait,omitempty"`
+	Recursive bool          `json:"recursive,omitempty"`
+	Describe  bool          `json:"describe,omitempty"`
+
+	owner *owner
 }
 
 // Args returns the arguments of runnerd-shim.
@@ -46,18 +70,30 @@ func (r Request) Args() []string {
 	return []string{"files", string(b)}
 }
 
-// Failure is what a failed operation writes to standard error.
-type Failure struct {
-	Errno   syscall.Errno `json:"errno"`
-	Message string        `json:"message"`
+// Report is what an operation writes to standard error.
+type Report struct {
+	Failure
+	// Path is the absolute path, after a success.
+	Path string `json:"path,omitempty"`
 }
 
-// File describes a file. Mode is that of stat(2).
-type File struct {
-	Name, Target   string
-	Mode, UID, GID uint32
-	Size           int64
-	Modified       time.Time
+// Failure is why an operation failed. Field and Remedy are set where Errno does not imply them.
+type Failure struct {
+	Errno   syscall.Errno `json:"errno,omitempty"`
+	Message string        `json:"message,omitempty"`
+	Field   string        `json:"field,omitempty"`
+	Remedy  string        `json:"remedy,omitempty"`
+}
+
+// Error implements error.
+func (f *Failure) Error() string { return f.Message }
+
+func failureOf(err error) *Failure {
+	if f, ok := errors.AsType[*Failure](err); ok {
+		return f
+	}
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return &Failure{Errno: errno, Message: err.Error()}
 }
 
 // Main performs an encoded Request on the standard streams, and returns the exit status.
@@ -65,22 +101,55 @@ func Main(request string) int {
 	var r Request
 	err := json.Unmarshal([]byte(request), &r)
 	if err == nil {
-		out := bufio.NewWriterSize(os.Stdout, 64<<10)
-		err = errors.Join(r.Do(os.Stdin, out), out.Flush())
+		err = r.lookUpAccount()
 	}
 	if err == nil {
-		return 0
+		out := bufio.NewWriterSize(os.Stdout, 64<<10)
+		err = errors.Join(r.do(os.Stdin, out), out.Flush())
 	}
-	errno, _ := errors.AsType[syscall.Errno](err)
-	_ = json.NewEncoder(os.Stderr).Encode(Failure{errno, err.Error()})
-	return 1
+	if err != nil {
+		_ = json.NewEncoder(os.Stderr).Encode(Report{Failure: *failureOf(err)})
+		return 1
+	}
+	_ = json.NewEncoder(os.Stderr).Encode(Report{Path: absolute(r.Path)})
+	return 0
 }
 
-// Do performs the request.
-func (r Request) Do(in io.Reader, out io.Writer) error {
+// InHome reports whether a path is "~" or starts with "~/".
+func InHome(name string) bool { return name == "~" || strings.HasPrefix(name, "~/") }
+
+// lookUpAccount does so only if it must, so that root can repair /etc/passwd.
+func (r *Request) lookUpAccount() error {
+	if !r.Give && !InHome(r.Path) && !InHome(r.Destination) {
+		return nil
+	}
+	user, err := passwd.LookUp(r.Account)
+	if err != nil {
+		message, remedy, _ := strings.Cut(err.Error(), "; ")
+		return &Failure{Message: message, Field: "user", Remedy: remedy}
+	}
+	for _, name := range []*string{&r.Path, &r.Destination} {
+		if InHome(*name) {
+			*name = cmp.Or(strings.TrimSuffix(user.Home, "/")+(*name)[1:], "/")
+		}
+	}
+	if r.Give {
+		r.owner = &owner{int(user.UID), int(user.GID)}
+	}
+	return nil
+}
+
+func absolute(name string) string {
+	abs, _ := filepath.Abs(name) // it fails if the working directory is gone
+	return cmp.Or(abs, name)
+}
+
+func (r Request) do(in io.Reader, out io.Writer) error {
 	switch r.Op {
 	case List:
 		return r.list(out)
+	case Stat:
+		return stat(r.Path, out)
 	case Read:
 		return r.read(out)
 	case Pack:
@@ -88,45 +157,23 @@ func (r Request) Do(in io.Reader, out io.Writer) error {
 	case Write:
 		return r.write(&frameReader{from: bufio.NewReader(in)})
 	case Unpack:
-		return unpack(r.Path, &frameReader{from: bufio.NewReader(in)})
+		return r.unpack(&frameReader{from: bufio.NewReader(in)})
+	case Mkdir:
+		return r.mkdir(out)
+	case Move:
+		return r.move(out)
+	case Remove:
+		return os.RemoveAll(r.Path)
 	case Reown:
 		return ChownTree(r.Path, 0, 0)
+	case StartWatch:
+		return r.startWatch(out)
+	case ReadWatch, EndWatch:
+		return r.readWatch(out)
+	case serveWatch:
+		return r.serveWatch()
 	}
 	return fmt.Errorf("unknown operation %q", r.Op)
-}
-
-func describe(name string, info os.FileInfo) File {
-	st := info.Sys().(*syscall.Stat_t)
-	return File{Name: name, Mode: st.Mode, UID: st.Uid, GID: st.Gid, Size: st.Size, Modified: info.ModTime()}
-}
-
-func (r Request) list(out io.Writer) error {
-	info, err := os.Stat(r.Path)
-	if err != nil {
-		return err
-	}
-	abs, err := filepath.Abs(r.Path)
-	if err != nil {
-		return err
-	}
-	var entries []os.DirEntry
-	if info.IsDir() {
-		if entries, err = os.ReadDir(r.Path); err != nil {
-			return err
-		}
-	}
-	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.Name() <= r.After })
-	files := json.NewEncoder(out)
-	err = files.Encode(describe(abs, info))
-	for i, listed := 0, int64(0); err == nil && i < len(entries) && listed <= r.Length; i++ {
-		if info, gone := entries[i].Info(); gone == nil {
-			f := describe(info.Name(), info)
-			f.Target, _ = os.Readlink(r.Path + "/" + f.Name)
-			err = files.Encode(f)
-			listed++
-		}
-	}
-	return err
 }
 
 // openRegular does not block on a FIFO.

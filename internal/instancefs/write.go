@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -46,46 +47,60 @@ func (r *frameReader) Read(b []byte) (n int, err error) {
 	return n, err
 }
 
+// The names of files that are being written. A watch hides them, and knows from the
+// prefix whether the file is new.
+const (
+	uploadPrefix    = ".skerry-upload-"
+	newUploadPrefix = uploadPrefix + "new-"
+)
+
 // write follows a link at the path, and replaces the file only when all content has come.
 func (r Request) write(content io.Reader) error {
 	name := r.Path
 	if resolved, err := filepath.EvalSymlinks(name); err == nil {
 		name = resolved
 	}
-	mode, owner := cmp.Or(r.Mode, 0o644), (*syscall.Stat_t)(nil)
+	mode, o := cmp.Or(r.Mode, 0o644), r.owner
 	if info, err := os.Stat(name); err == nil {
 		if err := unix.Access(name, unix.W_OK); err != nil || info.IsDir() {
 			return &os.PathError{Op: "write", Path: r.Path, Err: cmp.Or(err, error(syscall.EISDIR))}
 		}
 		if !info.Mode().IsRegular() || unix.Access(filepath.Dir(name), unix.W_OK) != nil {
-			return overwrite(name, content)
+			return r.overwrite(name, content)
 		}
-		owner = info.Sys().(*syscall.Stat_t)
-		mode = cmp.Or(r.Mode, owner.Mode&0o7777)
+		old := info.Sys().(*syscall.Stat_t)
+		mode, o = cmp.Or(r.Mode, old.Mode&0o7777), cmp.Or(o, &owner{int(old.Uid), int(old.Gid)})
 	}
-	return replace(name, content, mode, owner)
+	return r.replace(name, content, mode, o)
 }
 
-func overwrite(name string, content io.Reader) error {
+func (r Request) overwrite(name string, content io.Reader) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_TRUNC|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
 	if err != nil {
 		return err
 	}
+	for _, attribute := range attributeNames(name) {
+		_ = unix.Removexattr(name, attributePrefix+attribute)
+	}
 	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close())
+	return errors.Join(err, r.setAttributes(f), f.Close())
 }
 
-// replace gives the file to owner, if that is set and allowed.
-func replace(name string, content io.Reader, mode uint32, owner *syscall.Stat_t) error {
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+// replace gives the file to o, if that is allowed.
+func (r Request) replace(name string, content io.Reader, mode uint32, o *owner) error {
+	if err := r.owner.mkdirAll(filepath.Dir(name)); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(name), ".upload-*")
+	prefix := uploadPrefix
+	if _, err := os.Lstat(name); err != nil {
+		prefix = newUploadPrefix
+	}
+	f, err := os.CreateTemp(filepath.Dir(name), prefix)
 	if err == nil {
-		if _, err = io.Copy(f, content); owner != nil {
-			_ = f.Chown(int(owner.Uid), int(owner.Gid))
+		if _, err = io.Copy(f, content); o != nil {
+			_ = f.Chown(o.uid, o.gid)
 		}
-		if err = cmp.Or(err, unix.Fchmod(int(f.Fd()), mode), f.Close()); err == nil {
+		if err = cmp.Or(err, r.setAttributes(f), unix.Fchmod(int(f.Fd()), mode), f.Close()); err == nil {
 			err = unix.Rename(f.Name(), name)
 		}
 		if err != nil {
@@ -96,4 +111,14 @@ func replace(name string, content io.Reader, mode uint32, owner *syscall.Stat_t)
 		return &os.PathError{Op: "write", Path: name, Err: errno}
 	}
 	return err
+}
+
+func (r Request) setAttributes(f *os.File) error {
+	for name, value := range r.Attributes {
+		if err := unix.Fsetxattr(int(f.Fd()), attributePrefix+name, []byte(value), 0); err != nil {
+			return &Failure{Errno: failureOf(err).Errno, Field: "attributes", Message: fmt.Sprintf("the file system refuses the attribute %q: %v", name, err),
+				Remedy: "use fewer or no attributes, or write the file elsewhere"}
+		}
+	}
+	return nil
 }

@@ -3,21 +3,21 @@ package rpc
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"net/http"
+	"regexp"
 	"strings"
-	"syscall"
+	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/proto/skerry/v1/skerryv1connect"
 	"skerry.internal/runnerd/internal/instances"
 )
 
@@ -25,41 +25,40 @@ import (
 const (
 	maxInstanceWrite = 8 << 20
 	instanceChunk    = 256 << 10
-	// maxListingEntry is more than a listed name and target take.
-	maxListingEntry = 2 << 10
+	maxAttributeName = 250
 )
 
-type instanceFiles struct {
-	skerryv1connect.UnimplementedInstanceFileServiceHandler
-	submitter *submitter
-}
+type instanceFiles struct{ submitter *submitter }
 
 // instancePath is a request that names a file.
 type instancePath interface {
 	GetInstanceId() string
 	GetPath() string
 	GetUser() string
+	GetAsRoot() bool
 }
 
-func (s instanceFiles) call(ctx context.Context, h http.Header, q instancePath, call instances.FileCall) error {
-	if q.GetPath() == "" {
-		return problem.Invalid("path", "name a file or directory, such as /tmp", "is empty")
+// call returns the absolute path.
+func (s instanceFiles) call(ctx context.Context, h http.Header, q instancePath, writes bool, call instances.FileCall) (string, error) {
+	if q.GetPath() == "" && call.Op != instancefs.ReadWatch && call.Op != instancefs.EndWatch {
+		return "", problem.Invalid("path", "name a file or directory, such as /tmp", "is empty")
 	}
 	if err := cmp.Or(checkInstancePath("path", q.GetPath()), checkUser("user", q.GetUser())); err != nil {
-		return err
+		return "", err
 	}
 	x, err := s.submitter.instance(h, q.GetInstanceId())
-	if err != nil {
-		return err
-	}
-	if call.Path, call.User = q.GetPath(), q.GetUser(); call.Send != nil { // a written file can be a program's input
+	if err == nil && writes { // a written file can be a program's input
 		err = s.submitter.checkInstanceNetwork(h, x)
-	} else if call.User == "" && x.Status().RootMode != "none" {
-		call.User = "0"
 	}
 	if err != nil {
-		return err
+		return "", err
 	}
+	hasRoot := x.Status().RootMode != "none"
+	if q.GetAsRoot() && !hasRoot {
+		return "", problem.Invalid("asRoot", "leave it out, or start an instance from an image", "an instance without an image has no root")
+	}
+	call.Path, call.User, call.Give = q.GetPath(), q.GetUser(), writes && q.GetAsRoot()
+	call.AsRoot = q.GetAsRoot() || !writes && call.User == "" && hasRoot
 	return x.Files(ctx, call)
 }
 
@@ -69,36 +68,58 @@ func (s instanceFiles) ListInstanceFiles(ctx context.Context, req *connect.Reque
 	if err := cmp.Or(err, checkInstancePath("after", req.Msg.After)); err != nil {
 		return nil, err
 	}
+	op := instancefs.Request{Op: instancefs.List, Length: int64(limit), After: req.Msg.After, Depth: int(req.Msg.Depth)}
+	if req.Msg.OnlyPath {
+		op.Op = instancefs.Stat
+	}
 	out := &skerryv1.ListInstanceFilesResponse{}
-	err = s.call(ctx, req.Header(), req.Msg, instances.FileCall{Request: instancefs.Request{Op: instancefs.List, Length: int64(limit), After: req.Msg.After},
-		Receive: func(r io.Reader) error { return readListing(r, limit, out) }})
+	_, err = s.call(ctx, req.Header(), req.Msg, false, instances.FileCall{Request: op, Receive: func(r io.Reader) error { return readListing(r, limit, out) }})
 	return answer(out, err)
 }
 
-// readListing decodes one file at a time, because the instance may send anything.
-func readListing(r io.Reader, limit int, out *skerryv1.ListInstanceFilesResponse) error {
-	for d := json.NewDecoder(io.LimitReader(r, int64(limit+32)*maxListingEntry)); ; {
-		var f instancefs.File
-		switch err := d.Decode(&f); {
-		case errors.Is(err, io.EOF) && out.File != nil:
-			return nil
-		case err != nil:
-			return err
-		case out.File == nil:
-			out.File = instanceFile(f)
-		case len(out.Entries) == limit:
-			out.Truncated = true
-			return nil
-		default:
-			out.Entries = append(out.Entries, instanceFile(f))
-		}
+// ChangeInstanceFile implements InstanceFileService.
+func (s instanceFiles) ChangeInstanceFile(ctx context.Context, req *connect.Request[skerryv1.ChangeInstanceFileRequest]) (*connect.Response[skerryv1.ChangeInstanceFileResponse], error) {
+	q := req.Msg
+	switch {
+	case q.Action != instancefs.Mkdir && q.Action != instancefs.Move && q.Action != instancefs.Remove:
+		return nil, problem.Invalid("action", "use mkdir, move or remove", "%.64q is not an action", q.Action)
+	case (q.Action == instancefs.Move) != (q.Destination != ""):
+		return nil, problem.Invalid("destination", "set it for a move, and for no other action", "does not match the action %s", q.Action)
 	}
+	if err := checkInstancePath("destination", q.Destination); err != nil {
+		return nil, err
+	}
+	out := &skerryv1.ChangeInstanceFileResponse{}
+	_, err := s.call(ctx, req.Header(), q, true, instances.FileCall{Request: instancefs.Request{Op: q.Action, Destination: q.Destination}, Receive: func(r io.Reader) error {
+		return readLines(r, func(f *instancefs.File) { out.File = instanceFile(f) })
+	}})
+	return answer(out, err)
 }
 
-func instanceFile(f instancefs.File) *skerryv1.InstanceFile {
-	kind := cmp.Or(map[uint32]string{syscall.S_IFREG: "file", syscall.S_IFDIR: "directory", syscall.S_IFLNK: "symlink"}[f.Mode&syscall.S_IFMT], "other")
-	return &skerryv1.InstanceFile{Name: f.Name, Type: kind, Size: uint64(max(f.Size, 0)), Mode: f.Mode & 0o7777, Uid: f.UID, Gid: f.GID,
-		Modified: timestamppb.New(f.Modified), Target: strings.ToValidUTF8(f.Target, "\uFFFD")}
+var watchPattern = regexp.MustCompile(`^[A-Z2-7]{26}$`)
+
+// WatchInstanceFiles implements InstanceFileService.
+func (s instanceFiles) WatchInstanceFiles(ctx context.Context, req *connect.Request[skerryv1.WatchInstanceFilesRequest]) (*connect.Response[skerryv1.WatchInstanceFilesResponse], error) {
+	q := req.Msg
+	ms, err := limited("waitMs", q.WaitMs, 0, int(MaxWait.Milliseconds()))
+	op := instancefs.Request{Op: instancefs.ReadWatch, Watch: q.WatchId, Wait: time.Duration(ms) * time.Millisecond, Recursive: q.Recursive, Describe: q.Describe}
+	switch {
+	case err != nil:
+		return nil, err
+	case (q.Path == "") == (q.WatchId == "") || q.End && q.WatchId == "":
+		return nil, problem.Invalid("watchId", "set path to start a watch, or watchId to read or end one", "does not match path and end")
+	case q.WatchId == "":
+		op.Op, op.Watch = instancefs.StartWatch, rand.Text()
+	case !watchPattern.MatchString(q.WatchId):
+		e := problem.New(connect.CodeNotFound, problem.NotFound, "use the ID that starting the watch returned", "there is no such watch")
+		e.Field = "watchId"
+		return nil, e
+	case q.End:
+		op.Op = instancefs.EndWatch
+	}
+	out := &skerryv1.WatchInstanceFilesResponse{WatchId: op.Watch}
+	_, err = s.call(ctx, req.Header(), q, false, instances.FileCall{Request: op, Receive: func(r io.Reader) error { return readEvents(r, out) }})
+	return answer(out, err)
 }
 
 // DownloadInstanceFile implements InstanceFileService.
@@ -110,7 +131,7 @@ func (s instanceFiles) DownloadInstanceFile(ctx context.Context, req *connect.Re
 			return problem.Invalid("archive", "leave out offset and length", "is set together with a range")
 		}
 	}
-	return s.call(ctx, req.Header(), q, instances.FileCall{Request: op, Receive: func(r io.Reader) error {
+	_, err := s.call(ctx, req.Header(), q, false, instances.FileCall{Request: op, Receive: func(r io.Reader) error {
 		for buf := make([]byte, instanceChunk); ; {
 			n, err := io.ReadFull(r, buf)
 			if n > 0 {
@@ -125,23 +146,43 @@ func (s instanceFiles) DownloadInstanceFile(ctx context.Context, req *connect.Re
 			}
 		}
 	}})
+	return err
 }
 
-// write sends the header's data, and then that of next until it returns io.EOF.
-func (s instanceFiles) write(ctx context.Context, h http.Header, q *skerryv1.WriteInstanceFileRequest, next func() ([]byte, error)) (size uint64, err error) {
-	op := instancefs.Request{Op: instancefs.Write, Mode: q.Mode}
+// checkWrite returns the operation.
+func checkWrite(q *skerryv1.WriteInstanceFileRequest) (op instancefs.Request, err error) {
+	op = instancefs.Request{Op: instancefs.Write, Mode: q.Mode, Attributes: q.Attributes}
+	size := 0
+	for name, value := range q.Attributes {
+		if size += len(name) + len(value); name == "" || len(name) > maxAttributeName || strings.ContainsRune(name, 0) {
+			return op, problem.Invalid("attributes", fmt.Sprintf("use names of 1 to %d bytes without NUL", maxAttributeName), "%.64q is not a name", name)
+		}
+	}
 	switch {
 	case q.Mode > 0o7777:
-		return 0, problem.Invalid("mode", "use permission bits, such as 420 for 0644", "%#o is not a mode", q.Mode)
+		err = problem.Invalid("mode", "use permission bits, such as 420 for 0644", "%#o is not a mode", q.Mode)
 	case len(q.Data) > maxInstanceWrite:
-		return 0, problem.Limit("data", "8 MiB", "upload the file as a stream")
+		err = problem.Limit("data", "8 MiB", "upload the file as a stream")
+	case size > instancefs.MaxAttributes:
+		err = problem.Limit("attributes", "4 KiB", "store large values in a file")
+	case q.Archive && size > 0:
+		err = problem.Invalid("attributes", "leave them out", "are set for an archive")
 	case q.Archive:
 		op.Op = instancefs.Unpack
 	}
-	if err := s.submitter.engine.Instances.Admit(ctx, nil, h.Get(skerryv1.HeaderAgent)); err != nil {
-		return 0, err
+	return op, err
+}
+
+// write sends the header's data, and then that of next until it returns io.EOF.
+func (s instanceFiles) write(ctx context.Context, h http.Header, q *skerryv1.WriteInstanceFileRequest, next func() ([]byte, error)) (size uint64, path string, err error) {
+	op, err := checkWrite(q)
+	if err == nil {
+		err = s.submitter.engine.Instances.Admit(ctx, nil, h.Get(skerryv1.HeaderAgent))
 	}
-	err = s.call(ctx, h, q, instances.FileCall{Request: op, Send: func(w io.Writer) (err error) {
+	if err != nil {
+		return 0, "", err
+	}
+	path, err = s.call(ctx, h, q, true, instances.FileCall{Request: op, Send: func(w io.Writer) (err error) {
 		for data := q.Data; err == nil; data, err = next() {
 			if size += uint64(len(data)); len(data) == 0 {
 				continue
@@ -155,13 +196,13 @@ func (s instanceFiles) write(ctx context.Context, h http.Header, q *skerryv1.Wri
 		}
 		return instancefs.WriteFrame(w, nil)
 	}})
-	return size, err
+	return size, path, err
 }
 
 // WriteInstanceFile implements InstanceFileService.
 func (s instanceFiles) WriteInstanceFile(ctx context.Context, req *connect.Request[skerryv1.WriteInstanceFileRequest]) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
-	size, err := s.write(ctx, req.Header(), req.Msg, func() ([]byte, error) { return nil, io.EOF })
-	return answer(&skerryv1.WriteInstanceFileResponse{Size: size}, err)
+	size, path, err := s.write(ctx, req.Header(), req.Msg, func() ([]byte, error) { return nil, io.EOF })
+	return answer(&skerryv1.WriteInstanceFileResponse{Size: size, Path: path}, err)
 }
 
 // UploadInstanceFile implements InstanceFileService.
@@ -171,7 +212,7 @@ func (s instanceFiles) UploadInstanceFile(ctx context.Context, in *connect.Clien
 	}
 	header := in.Msg().Header
 	header.Data = append(header.Data, in.Msg().Data...)
-	size, err := s.write(ctx, in.RequestHeader(), header, func() ([]byte, error) {
+	size, path, err := s.write(ctx, in.RequestHeader(), header, func() ([]byte, error) {
 		if in.Receive() {
 			return in.Msg().Data, nil
 		}
@@ -180,5 +221,5 @@ func (s instanceFiles) UploadInstanceFile(ctx context.Context, in *connect.Clien
 		}
 		return nil, io.EOF
 	})
-	return answer(&skerryv1.UploadInstanceFileResponse{Size: size}, err)
+	return answer(&skerryv1.UploadInstanceFileResponse{Size: size, Path: path}, err)
 }

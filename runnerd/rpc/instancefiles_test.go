@@ -11,7 +11,7 @@ import (
 
 // An instance's root controls the listing.
 func FuzzReadListing(f *testing.F) {
-	f.Add(`{"Name":"/etc","Mode":16877}` + strings.Repeat(`{"Name":"a\ud800","Size":-1,"Modified":"9999-01-01T00:00:00Z"}`, 5))
+	f.Add(`{"Name":"/etc","Mode":16877}` + "\n" + strings.Repeat(`{"Name":"a\ud800","Size":-1,"Modified":"9999-01-01T00:00:00Z","Resolved":{"Attributes":{"a":"\udc00"}}}`+"\n", 5))
 	f.Fuzz(func(t *testing.T, text string) {
 		out := &skerryv1.ListInstanceFilesResponse{}
 		if readListing(strings.NewReader(text), 3, out) != nil {

@@ -40,8 +40,8 @@ var expected = map[access]string{
 	{"agent admin", "npu", true}:          `GetDeviceUsage GetJob GetJobResult ListDevices ListJobs ListWorkloads`,
 	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput
 		StartInstance UpdateInstance PauseInstance ResumeInstance StopInstance DeleteInstance SnapshotInstance ForkInstance
-		WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage`,
-	{"agent admin", "shell", true}:     `ListInstanceFiles DownloadInstanceFile`,
+		ChangeInstanceFile WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage`,
+	{"agent admin", "shell", true}:     `ListInstanceFiles DownloadInstanceFile WatchInstanceFiles`,
 	{"agent admin", "transfer", false}: `CancelTransfer StartTransfer`,
 	{"agent admin", "transfer", true}:  `GetTransfer ListTransferWorkspaces ListTransfers`,
 	{"coordinator", "", true}:          `ReadMemberAudit VerifyMemberAudit GetMemberStats`,

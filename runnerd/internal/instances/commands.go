@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path"
-	"strings"
 	"sync"
 	"time"
 
@@ -60,7 +59,7 @@ func (x *Instance) Command(ctx context.Context, l *execution.Launch, user string
 	maps.Copy(env, own.Env)
 	maps.Copy(env, l.Env)
 	l.Env, l.Environment, l.Attachments, l.NetworkFilter = env, own.Environment, own.Attachments, own.NetworkFilter
-	if !path.IsAbs(l.Cwd) && !strings.HasPrefix(l.Cwd+"/", "~/") {
+	if !path.IsAbs(l.Cwd) && !instancefs.InHome(l.Cwd) {
 		l.Cwd = path.Join(own.Cwd, l.Cwd)
 	}
 	return x.workspace, nil

@@ -5,8 +5,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -23,8 +25,9 @@ import (
 // the instance's root can tamper with.
 type FileCall struct {
 	instancefs.Request
-	// User is the instance's default if it is empty.
-	User string
+	// User is the instance's default if it is empty. With AsRoot, it only gives "~" and owners.
+	User   string
+	AsRoot bool
 	// Send writes the operation's input, and Receive reads its output. One of them is set.
 	Send    func(io.Writer) error
 	Receive func(io.Reader) error
@@ -33,17 +36,18 @@ type FileCall struct {
 // abortGrace lets an interrupted write remove its temporary file.
 const abortGrace = time.Second
 
-// Files runs a call inside the instance.
-func (x *Instance) Files(ctx context.Context, call FileCall) error {
+// Files runs a call inside the instance, and returns its absolute path.
+func (x *Instance) Files(ctx context.Context, call FileCall) (path string, err error) {
 	_, h, err := x.running(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
+	command := x.fileCommand(call)
 	readEnd, writeEnd, err1 := os.Pipe()
 	failures, report, err2 := os.Pipe()
 	defer closeFiles(readEnd, writeEnd, failures, report)
 	if err := errors.Join(err1, err2); err != nil {
-		return err
+		return "", err
 	}
 	ours, theirs := readEnd, writeEnd
 	if call.Send != nil {
@@ -54,11 +58,13 @@ func (x *Instance) Files(ctx context.Context, call FileCall) error {
 	defer context.AfterFunc(ctx, func() { closeFiles(ours); time.AfterFunc(abortGrace, abort) })()
 	ended := make(chan error, 1)
 	go func() {
-		status, err := h.Run(session, supervisor.Command{Args: append([]string{sandbox.InitPath}, call.Args()...), User: call.User, Cwd: call.cwd()},
-			int(theirs.Fd()), int(theirs.Fd()), int(report.Fd()))
+		status, err := h.Run(session, command, int(theirs.Fd()), int(theirs.Fd()), int(report.Fd()))
 		closeFiles(theirs, report)
 		_ = failures.SetReadDeadline(time.Now().Add(abortGrace)) // a pipe supports it
-		ended <- cmp.Or(x.runProblem(err), fileProblem(status, failures))
+		r := instancefs.Report{Failure: instancefs.Failure{Message: "the process that accessed the file was killed in the instance"}}
+		_ = json.NewDecoder(io.LimitReader(failures, 64<<10)).Decode(&r) // a killed one reports nothing
+		path = r.Path
+		ended <- cmp.Or(x.runProblem(err), fileProblem(status, r.Failure))
 	}()
 	if call.Send != nil {
 		err = call.Send(ours)
@@ -70,17 +76,24 @@ func (x *Instance) Files(ctx context.Context, call FileCall) error {
 	}
 	// The operation's own failure explains a broken pipe or a short response.
 	if failed := <-ended; err == nil || failed != nil && !errors.As(err, new(*problem.Error)) {
-		return cmp.Or(ctx.Err(), failed)
+		err = cmp.Or(ctx.Err(), failed)
 	}
-	return err
+	return path, err
 }
 
-// cwd does not depend on the working directory unless the path does.
-func (c FileCall) cwd() string {
-	if strings.HasPrefix(c.Path, "/") {
-		return "/"
+// fileCommand does not depend on the working directory unless a path does.
+func (x *Instance) fileCommand(call FileCall) supervisor.Command {
+	x.update(func() { call.Account = realUser(x.Launch.Instance, cmp.Or(call.User, x.Launch.Instance.User)) })
+	c := supervisor.Command{Args: append([]string{sandbox.InitPath}, call.Args()...), User: call.Account, Cwd: "/"}
+	if call.AsRoot {
+		c.User = "0"
 	}
-	return ""
+	for _, name := range []string{call.Path, call.Destination} {
+		if name != "" && name[0] != '/' && !instancefs.InHome(name) {
+			c.Cwd = ""
+		}
+	}
+	return c
 }
 
 func (x *Instance) runProblem(err error) error {
@@ -95,16 +108,16 @@ func (x *Instance) runProblem(err error) error {
 	return problem.Invalid(field, cmp.Or(remedy, "use an absolute path"), "%s", text)
 }
 
-func fileProblem(status syscall.WaitStatus, report io.Reader) error {
+func fileProblem(status syscall.WaitStatus, f instancefs.Failure) error {
 	if status == 0 {
 		return nil
 	}
-	f := instancefs.Failure{Message: "the process that accessed the file was killed in the instance"}
-	_ = json.NewDecoder(io.LimitReader(report, 16<<10)).Decode(&f) // a killed one reports nothing
 	code, reason, remedy := connect.CodeInvalidArgument, problem.InvalidArgument, "check the path and the data"
 	switch f.Errno { //nolint:exhaustive // the others are invalid arguments
 	case syscall.ENOENT:
 		code, reason, remedy = connect.CodeNotFound, problem.NotFound, "check the path"
+	case syscall.EEXIST, syscall.ENOTEMPTY:
+		code, reason, remedy = connect.CodeAlreadyExists, problem.AlreadyExists, "choose another name, or remove that first"
 	case syscall.EISDIR, syscall.ENOTDIR:
 		code, reason, remedy = connect.CodeFailedPrecondition, problem.NotAFile, "name a file, or copy a directory as an archive"
 	case syscall.EACCES, syscall.EPERM:
@@ -114,7 +127,9 @@ func fileProblem(status syscall.WaitStatus, report io.Reader) error {
 	case syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG:
 		code, reason, remedy = connect.CodeResourceExhausted, problem.LimitExceeded, "delete files in the instance, or write less"
 	}
-	e := problem.New(code, reason, remedy, "%.1000s", strings.ToValidUTF8(f.Message, "?"))
-	e.Field = "path"
+	e := problem.New(code, reason, fmt.Sprintf("%.200s", cmp.Or(f.Remedy, remedy)), "%.1000s", f.Message)
+	if e.Field = "path"; slices.Contains([]string{"user", "attributes", "watchId"}, f.Field) {
+		e.Field = f.Field
+	}
 	return e
 }

@@ -3,10 +3,11 @@ package sandboxinit
 import (
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/passwd"
 )
 
 // firstUserID is where useradd starts too.
@@ -15,12 +16,12 @@ const firstUserID = 1000
 // addUser creates a user, its group and its home, unless the image has that user.
 // The password is locked in /etc/passwd itself, so /etc/shadow needs no entry.
 func addUser(name string) {
-	passwd, groups := readText("/etc/passwd"), readText("/etc/group")
-	if _, _, found := findEntry(passwd, name); found || max(len(passwd), len(groups)) == maxText {
+	users, groups := passwd.ReadText("/etc/passwd"), passwd.ReadText("/etc/group")
+	if _, _, found := passwd.FindEntry(users, name); found || max(len(users), len(groups)) == passwd.MaxText {
 		return
 	}
-	uid := freeID(passwd, firstUserID)
-	_, gid, found := findEntry(groups, name)
+	uid := freeID(users, firstUserID)
+	_, gid, found := passwd.FindEntry(groups, name)
 	if !found {
 		gid = freeID(groups, uid)
 		replaceFile("/etc/group", withLines(groups, fmt.Sprintf("%s:x:%d:", name, gid)))
@@ -32,18 +33,12 @@ func addUser(name string) {
 	if os.MkdirAll(home, 0o755) == nil {
 		_ = os.Lchown(home, int(uid), int(gid)) // it fails where there is one id
 	}
-	replaceFile("/etc/passwd", withLines(passwd, fmt.Sprintf("%s:*:%d:%d::%s:%s", name, uid, gid, home, shell)))
+	replaceFile("/etc/passwd", withLines(users, fmt.Sprintf("%s:*:%d:%d::%s:%s", name, uid, gid, home, shell)))
 }
 
 // freeID returns the first id from id on that has no entry.
 func freeID(table string, id uint32) uint32 {
-	used := map[string]bool{}
-	for line := range strings.Lines(table) {
-		if fields := strings.Split(line, ":"); len(fields) > 2 {
-			used[fields[2]] = true
-		}
-	}
-	for used[strconv.Itoa(int(id))] {
+	for used := passwd.Names(table); used[id] != ""; {
 		id++
 	}
 	return id

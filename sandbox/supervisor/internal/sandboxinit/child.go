@@ -171,11 +171,11 @@ func becomeUser(p *leaderPlan) (errno syscall.Errno) {
 	if p.user == nil {
 		return 0
 	}
-	uid, gid := uintptr(p.user.uid), uintptr(p.user.gid)
+	uid, gid := uintptr(p.user.UID), uintptr(p.user.GID)
 	if p.streams > 0 {
 		_, _, _ = syscall.RawSyscall(unix.SYS_FCHOWN, p.input, uid, gid)
 	}
-	if groups := p.user.groups; len(groups) > 0 {
+	if groups := p.user.Groups; len(groups) > 0 {
 		_, _, errno = syscall.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
 	}
 	if errno == 0 {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/passwd"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -31,14 +32,14 @@ func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
 		return nil, err
 	}
 	root := os.Getuid() == 0
-	if !root && int(user.uid) != os.Getuid() {
+	if !root && int(user.UID) != os.Getuid() {
 		return nil, refusal(errors.New("an instance without an image has only the user agent; start one from an image to be root or another user"))
 	}
 	if wire.InHome(c.Cwd) {
-		c.Cwd = path.Join(user.home, c.Cwd[1:])
+		c.Cwd = path.Join(user.Home, c.Cwd[1:])
 	}
 	// Without SHELL, bash looks the user up again.
-	own := []string{"HOME=" + user.home, "USER=" + user.name, "LOGNAME=" + user.name, "SHELL=" + cmp.Or(user.shell, "/bin/sh")}
+	own := []string{"HOME=" + user.Home, "USER=" + user.Name, "LOGNAME=" + user.Name, "SHELL=" + cmp.Or(user.Shell, "/bin/sh")}
 	env, search := mergeEnv(own, c.Env, os.Environ(), []string{"PWD=" + c.Cwd})
 	paths := wire.LookPath(c.Args[0], search)
 	if c.Shell {
@@ -58,14 +59,14 @@ func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
 	if root { // the kernel drops the capabilities with the change to another user
 		plan.caps.needed, plan.user = false, &user
 		if c.KeepGroups {
-			user.groups = nil
+			user.Groups = nil
 		}
 	}
 	return plan, nil
 }
 
-func findUser(spec string) (account, error) {
-	user, err := lookUpUser(spec, readText("/etc/passwd"), readText("/etc/group"))
+func findUser(spec string) (passwd.Account, error) {
+	user, err := passwd.LookUp(spec)
 	if err != nil {
 		return user, refusal(err)
 	}
@@ -98,7 +99,7 @@ func (p *leaderPlan) explain(stage uint32, errno syscall.Errno) error {
 	case stage == stageChdir && p.dir != nil:
 		return refusal(fmt.Errorf("cannot change to the directory %.1000q: %w", p.dirName, errno))
 	case stage == stageUser:
-		return refusal(fmt.Errorf("cannot change to user %d and group %d: %w", p.user.uid, p.user.gid, errno))
+		return refusal(fmt.Errorf("cannot change to user %d and group %d: %w", p.user.UID, p.user.GID, errno))
 	}
 	return nil
 }

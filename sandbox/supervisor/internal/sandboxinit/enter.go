@@ -3,7 +3,6 @@ package sandboxinit
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path"
 	"runtime"
@@ -13,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/passwd"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -124,12 +124,12 @@ func adjustFiles(e *wire.Entry) {
 	for name, text := range e.Files {
 		if text == "" {
 			_ = unix.Unlink(name)
-		} else if readText(name) != text {
+		} else if passwd.ReadText(name) != text {
 			replaceFile(name, text)
 		}
 	}
 	for name, lines := range e.Lines {
-		text := readText(name)
+		text := passwd.ReadText(name)
 		missing := slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(text, line) })
 		if len(missing) > 0 {
 			replaceFile(name, withLines(text, missing...))
@@ -143,36 +143,6 @@ func replaceFile(name, text string) {
 	if os.WriteFile(name+".new", []byte(text), 0o644) != nil || os.Rename(name+".new", name) != nil {
 		_ = unix.Unlink(name + ".new")
 	}
-}
-
-// maxText limits a file of the sandbox that init reads.
-const maxText = 4 << 20
-
-// readText returns "" for anything but a readable regular file.
-func readText(name string) string {
-	fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return ""
-	}
-	defer unix.Close(fd)
-	var st unix.Stat_t
-	if unix.Fstat(fd, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
-		return ""
-	}
-	b := make([]byte, min(st.Size, maxText))
-	n, _ := io.ReadFull(descriptor(fd), b)
-	return string(b[:n])
-}
-
-// descriptor reads without the runtime's poller.
-type descriptor int
-
-func (d descriptor) Read(b []byte) (int, error) {
-	n, err := read(int(d), b)
-	if n == 0 {
-		err = io.EOF
-	}
-	return max(n, 0), err
 }
 
 // keepCapabilities removes all others from every set of the calling thread.

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/passwd"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -21,7 +22,7 @@ type leaderPlan struct {
 	failures uintptr // write end of the pipe that tells why exec failed
 	reports  int     // its read end
 	stdio    []int   // replace the standard streams
-	user     *account
+	user     *passwd.Account
 	dir      *byte
 	dirName  string
 	mark     uint64

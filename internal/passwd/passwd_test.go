@@ -1,4 +1,4 @@
-package sandboxinit
+package passwd
 
 import (
 	"fmt"
@@ -34,7 +34,7 @@ func FuzzLookUpUser(f *testing.F) {
 	f.Add("root", "", "")
 	f.Fuzz(func(t *testing.T, spec, passwd, groups string) {
 		a, err := lookUpUser(spec, passwd, groups)
-		if err == nil && (a.uid > userns.Size || a.home == "" || len(a.groups) == 0 || a.groups[0] != a.gid || a.gid > userns.Size) {
+		if err == nil && (a.UID > userns.Size || a.Home == "" || len(a.Groups) == 0 || a.Groups[0] != a.GID || a.GID > userns.Size) {
 			t.Errorf("%+v", a)
 		}
 	})

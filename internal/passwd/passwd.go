@@ -1,0 +1,129 @@
+// Package passwd reads the users and groups of a sandbox, from inside it.
+package passwd
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/userns"
+)
+
+// Account is a user of the sandbox.
+type Account struct {
+	Name, Home string
+	Shell      string
+	UID, GID   uint32
+	Groups     []uint32
+}
+
+// LookUp resolves USER or USER:GROUP as Docker does: a number needs no entry.
+// An empty spec is the process's own user.
+func LookUp(spec string) (Account, error) {
+	return lookUpUser(spec, ReadText("/etc/passwd"), ReadText("/etc/group"))
+}
+
+func lookUpUser(spec, passwd, groups string) (Account, error) {
+	user, group, _ := strings.Cut(spec, ":")
+	user = cmp.Or(user, strconv.Itoa(os.Getuid()))
+	a := Account{Name: user, Home: "/"}
+	if user == "root" || user == "0" {
+		a = Account{Name: "root", Home: "/root"}
+	}
+	entry, id, found := FindEntry(passwd, user)
+	if !found {
+		return a, fmt.Errorf("there is no user %.64q in /etc/passwd; create it with useradd as root, or use a number up to %d", user, userns.Size-1)
+	}
+	if a.UID = id; len(entry) >= 6 {
+		a.Name, a.Home = entry[0], cmp.Or(entry[5], "/")
+		a.GID, _ = parseID(entry[3])
+	}
+	if len(entry) >= 7 {
+		a.Shell = entry[6]
+	}
+	if group != "" {
+		if _, a.GID, found = FindEntry(groups, group); !found {
+			return a, fmt.Errorf("there is no group %.64q in /etc/group; create it with groupadd as root, or use a number up to %d", group, userns.Size-1)
+		}
+	}
+	a.Groups = []uint32{a.GID}
+	for line := range strings.Lines(groups) {
+		fields := strings.Split(strings.TrimSpace(line), ":")
+		if group != "" || len(fields) < 4 || !slices.Contains(strings.Split(fields[3], ","), a.Name) {
+			continue
+		}
+		if gid, ok := parseID(fields[2]); ok && gid != a.GID && gid < userns.Size {
+			a.Groups = append(a.Groups, gid)
+		}
+	}
+	return a, nil
+}
+
+// FindEntry returns the fields and the id of a name or number in /etc/passwd or /etc/group.
+func FindEntry(table, key string) (fields []string, id uint32, found bool) {
+	for line := range strings.Lines(table) {
+		if !strings.Contains(line, key) {
+			continue
+		}
+		fields = strings.Split(strings.TrimSpace(line), ":")
+		if len(fields) >= 3 && (fields[0] == key || fields[2] == key) {
+			id, found = parseID(fields[2])
+			return fields, id, found
+		}
+	}
+	id, found = parseID(key)
+	return nil, id, found || key == "root"
+}
+
+// parseID accepts the ids of a range, and the one after it, which is the agent's.
+func parseID(text string) (uint32, bool) {
+	id, err := strconv.ParseUint(text, 10, 32)
+	if err != nil || id > userns.Size {
+		return 0, false
+	}
+	return uint32(id), true
+}
+
+// Names returns the name of each id in the text of /etc/passwd or /etc/group.
+func Names(table string) map[uint32]string {
+	names := map[uint32]string{}
+	for line := range strings.Lines(table) {
+		if fields := strings.Split(strings.TrimSpace(line), ":"); len(fields) > 2 {
+			if id, ok := parseID(fields[2]); ok && names[id] == "" {
+				names[id] = fields[0][:min(len(fields[0]), 256)]
+			}
+		}
+	}
+	return names
+}
+
+// MaxText limits a file of the sandbox that is read whole.
+const MaxText = 4 << 20
+
+// ReadText returns "" for anything but a readable regular file.
+func ReadText(name string) string {
+	fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return ""
+	}
+	b := make([]byte, min(st.Size, MaxText))
+	done := 0
+	for done < len(b) { // without the runtime's poller
+		n, err := unix.Read(fd, b[done:])
+		if n <= 0 && err != unix.EINTR {
+			break
+		}
+		done += max(n, 0)
+	}
+	return string(b[:done])
+}
