@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/access"
+	"skerry.internal/internal/adapter/e2b/internal/files"
 	"skerry.internal/internal/adapter/e2b/internal/process"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
@@ -68,6 +69,7 @@ func newRouter(cfg protocol.Config, api *client.Client, sealer protocol.Sealer, 
 	r := &router{cfg: cfg, api: api, tokens: access.New(sealer, api, own), keyed: newMux(), open: http.NewServeMux(), envd: newMux(), interpreter: newMux()}
 	r.sandboxes = sandboxes.Mount(r.keyed, r.envd, api, cfg, r.tokens)
 	process.Mount(r.envd, api)
+	files.Mount(r.envd, api)
 	return r
 }
 
