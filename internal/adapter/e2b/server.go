@@ -19,6 +19,7 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/process"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
+	"skerry.internal/internal/adapter/e2b/internal/templates"
 	"skerry.internal/internal/panics"
 )
 
@@ -61,15 +62,16 @@ func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, err
 	if host, port, _ := net.SplitHostPort(cfg.Domain); port == "0" {
 		cfg.Domain = fmt.Sprintf("%s:%d", host, l.socket.Addr().(*net.TCPAddr).Port)
 	}
-	l.URL, l.server.Handler = scheme+l.socket.Addr().String(), panics.Handler(log, newRouter(cfg.Config, l.api, protocol.NewSealer(secret), own))
+	l.URL, l.server.Handler = scheme+l.socket.Addr().String(), panics.Handler(log, newRouter(cfg.Config, l.api, protocol.NewSealer(secret), own, log))
 	return l, nil
 }
 
-func newRouter(cfg protocol.Config, api *client.Client, sealer protocol.Sealer, own string) *router {
+func newRouter(cfg protocol.Config, api *client.Client, sealer protocol.Sealer, own string, log *slog.Logger) *router {
 	r := &router{cfg: cfg, api: api, tokens: access.New(sealer, api, own), keyed: newMux(), open: http.NewServeMux(), envd: newMux(), interpreter: newMux()}
 	r.sandboxes = sandboxes.Mount(r.keyed, r.envd, api, cfg, r.tokens)
 	process.Mount(r.envd, api)
 	files.Mount(r.envd, api)
+	templates.Mount(r.keyed, r.open, api, cfg, sealer, log)
 	return r
 }
 

@@ -24,6 +24,8 @@ type Template struct {
 	// User defaults to DefaultUser, and Workdir to that user's home.
 	User    string `yaml:"user"`
 	Workdir string `yaml:"workdir"`
+	// Env has the variables of a snapshot of the host's system, which its instances do not apply.
+	Env map[string]string `yaml:"-"`
 	// Start runs in the background at each start, and Ready is repeated until it succeeds.
 	Start string `yaml:"start"`
 	Ready string `yaml:"ready"`

@@ -111,6 +111,10 @@ func (s *Service) startRequest(ctx context.Context, req createRequest, t protoco
 	if t.Image != "" && t.User == "" {
 		spec.User, spec.Workdir = protocol.DefaultUser, cmp.Or(t.Workdir, "/home/"+protocol.DefaultUser)
 	}
+	if t.Env != nil {
+		maps.Copy(t.Env, req.EnvVars)
+		spec.Env = t.Env
+	}
 	if req.MemoryMB > 0 {
 		spec.Memory = fmt.Sprintf("%dM", req.MemoryMB)
 	}
