@@ -1,15 +1,14 @@
 package e2e
 
 import (
-	"bytes"
-	"encoding/binary"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"skerry.internal/e2e/internal/e2btest"
 )
 
 // e2bAPI calls the E2B listener of a skerry dev as the SDKs do. It follows a restart.
@@ -101,57 +100,17 @@ func (s e2bSandbox) envd(status int, route, body string, header ...string) strin
 	return s.want(status, route, body, s.headers(header...)...)
 }
 
-// e2bEvent is a message of a process's stream.
-type e2bEvent struct {
-	Event struct {
-		Start *struct{ PID int }
-		Data  map[string][]byte
-		End   *struct {
-			ExitCode int
-			Status   string
-		}
-	}
-	Error *struct{ Code, Message string }
-}
+type e2bEvent = e2btest.Event
+
+var e2bCommand = e2btest.Command
 
 // events calls a streaming procedure until handle returns false.
 func (s e2bSandbox) events(procedure, body string, handle func(e2bEvent) bool, header ...string) error {
-	frame := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(body))), body...)
-	res, err := s.request("POST "+procedure, bytes.NewReader(frame), s.headers(append(header, "Content-Type", "application/connect+json", "Accept-Encoding", "identity")...)...)
+	res, err := s.request("POST "+procedure, strings.NewReader(e2btest.Frame(body)), s.headers(append(header, e2btest.StreamHeaders...)...)...) //nolint:bodyclose // ReadEvents does
 	if err != nil {
 		return err
 	}
-	defer res.Body.Close()
-	if res.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(res.Body)
-		return fmt.Errorf("status %d: %s", res.StatusCode, text)
-	}
-	for head := make([]byte, 5); ; {
-		var e e2bEvent
-		if _, err := io.ReadFull(res.Body, head); err != nil {
-			return err
-		}
-		data, err := io.ReadAll(io.LimitReader(res.Body, int64(binary.BigEndian.Uint32(head[1:]))))
-		if err == nil {
-			err = json.Unmarshal(data, &e)
-		}
-		switch {
-		case err != nil:
-			return err
-		case e.Error != nil:
-			return fmt.Errorf("%s: %s", e.Error.Code, e.Error.Message)
-		case head[0]&2 != 0:
-			_, err = io.Copy(io.Discard, res.Body)
-			return err
-		case !handle(e):
-			return nil
-		}
-	}
-}
-
-func e2bCommand(script string, envs map[string]string) string {
-	body, _ := json.Marshal(map[string]any{"process": map[string]any{"cmd": "/bin/bash", "args": []string{"-l", "-c", script}, "envs": envs}, "stdin": false})
-	return string(body)
+	return e2btest.ReadEvents(res, handle)
 }
 
 // output returns all that a stream has: both outputs, the status unless it is 0, and the error.

@@ -22,6 +22,7 @@ service() {
 }
 service coordinator system/coordinator
 service runnerd system/runnerd
+service skerry system/skerry-e2b
 service skerry user/skerry-slurm
 write lib/sysusers.d/skerry-coordinator.conf <deploy/systemd/skerry-coordinator.sysusers.conf
 

@@ -233,17 +233,17 @@ clients() {
 		"${sudo[@]}" cp $from/requirements.txt "$to"
 }
 
-# Version 1 of Python's MCP SDK, which cannot share an environment with version 2.
-mcp1() {
-	local lock=e2e/clients/mcp1/requirements.txt to=$tools/mcp1
-	! cmp -s $lock $to/requirements.txt || return 0
-	need_root the MCP SDK 1.x
-	echo "setup: installing the MCP SDK 1.x in $to"
-	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip $to &&
-		"${sudo[@]}" /usr/bin/python3 -m pip --python $to/bin/python install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes -r $lock &&
-		"${sudo[@]}" cp $lock $to
+# venv NAME installs the lock e2e/clients/NAME into an environment of its own.
+venv() {
+	local lock=e2e/clients/$1/requirements.txt to=$tools/$1
+	! cmp -s "$lock" "$to/requirements.txt" || return 0
+	need_root the client "$1"
+	echo "setup: installing the client $1 in $to"
+	"${sudo[@]}" /usr/bin/python3 -m venv --clear --without-pip "$to" &&
+		"${sudo[@]}" /usr/bin/python3 -m pip --python "$to/bin/python" install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes -r "$lock" &&
+		"${sudo[@]}" cp "$lock" "$to"
 }
-if ! clients || ! mcp1; then
+if ! clients || ! venv mcp1 || ! venv e2b; then
 	echo "setup: the clients could not be installed; their tests are left out" >&2
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 fi

@@ -79,7 +79,8 @@ func (c *Config) Validate() error {
 func (c *Config) checkDomain(endpoints string) error {
 	domain, _, _ := strings.Cut(c.Domain, ":")
 	for endpoint := range strings.SplitSeq(endpoints, ",") {
-		if u, err := url.Parse(strings.TrimSpace(endpoint)); err == nil && domain != "" && strings.HasSuffix("."+strings.ToLower(u.Hostname()), "."+domain) {
+		endpoint = strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(endpoint), "http://"), "https://")
+		if u, err := url.Parse("//" + endpoint); err == nil && domain != "" && strings.HasSuffix("."+strings.ToLower(u.Hostname()), "."+domain) {
 			return &config.FieldError{Field: "domain", Problem: "contains the console's host " + u.Hostname(), Remedy: "give previews a domain of their own"}
 		}
 	}

@@ -21,7 +21,7 @@ func TestFilterNeverWidensAPolicy(t *testing.T) {
 		{"a.example", "a.example:8443", "[]"},
 	} {
 		for i := range 2 {
-			if got := fmt.Sprint(intersectRules(c[i], c[1-i])); got != c[2] {
+			if got := fmt.Sprint(intersectRules(c[i], c[1-i], false)); got != c[2] {
 				t.Errorf("%s and %s: got %s, want %s", c[i], c[1-i], got, c[2])
 			}
 		}

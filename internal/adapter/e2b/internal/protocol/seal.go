@@ -52,7 +52,7 @@ func (s Sealer) Seal(ctx context.Context, purpose string, value any) string {
 func (s Sealer) Open(ctx context.Context, purpose, text string, value any) (context.Context, error) {
 	var content sealed
 	data, err := base64.RawURLEncoding.DecodeString(text)
-	if n := s.aead.NonceSize(); err == nil && len(data) > n {
+	if n := s.aead.NonceSize(); len(data) > n && base64.RawURLEncoding.EncodeToString(data) == text { // one spelling
 		if data, err = s.aead.Open(nil, data[:n], data[n:], []byte(purpose)); err == nil {
 			err = json.Unmarshal(data, &content)
 		}
