@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/internal/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 const e2bProcess = "/process.Process/"
@@ -155,7 +156,7 @@ func TestE2BRefusals(t *testing.T) {
 		a.want(401, "POST /v2/sandboxes", "{}", "X-API-Key", key)
 	}
 
-	token := succeed(t, a.client().tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: "ada"})
+	token := succeed(t, rpc.NewTokenServiceClient(a.http()).CreateToken, &skerryv1.CreateTokenRequest{Subject: "ada"})
 	ada := e2bAPI{machines: a.d.machines(t, token.Secret)}
 	var hers e2bSandbox
 	if err := json.Unmarshal([]byte(ada.control(201, "POST /sandboxes", `{"timeout":60}`)), &hers); err != nil {
@@ -174,10 +175,10 @@ func TestE2BRefusals(t *testing.T) {
 	}
 	hers.prints("echo works", "works\n")
 	ada.control(204, "DELETE /sandboxes/"+hers.SandboxID, "")
-	succeed(t, a.client().tokens.RevokeToken, &skerryv1.RevokeTokenRequest{TokenId: token.Token.Id})
+	succeed(t, rpc.NewTokenServiceClient(a.http()).RevokeToken, &skerryv1.RevokeTokenRequest{TokenId: token.Token.Id})
 	hers.envd(401, "GET /health", "")
 	a.d.eventually("the audit log has her command", func() bool {
-		out, _, _ := a.d.cli("audit", "list", "--json", "--agent", "ada")
+		out := a.d.commandAs(a.token, "audit", "--json", "--agent", "ada")
 		return regexp.MustCompile(`"via": *"e2b"`).MatchString(out) && strings.Contains(out, "RunCommand")
 	})
 }

@@ -52,7 +52,7 @@ func TestMeasureInstances(t *testing.T) {
 		name    string
 		measure func(instanceBench)
 	}{{"start", instanceBench.starts}, {"command", instanceBench.commands}, {"throughput", instanceBench.throughput},
-		{"fork", instanceBench.forks}, {"pull", instanceBench.pulls}, {"idle", instanceBench.idle}} {
+		{"fork", instanceBench.forks}, {"adapter", instanceBench.adapter}, {"episodes", instanceBench.episodes}, {"pull", instanceBench.pulls}, {"idle", instanceBench.idle}} {
 		syscall.Sync()
 		t.Run(row.name, func(t *testing.T) {
 			b := b
@@ -62,13 +62,15 @@ func TestMeasureInstances(t *testing.T) {
 	}
 }
 
-func (b instanceBench) run(user *syscall.Credential, argv ...string) {
+func (b instanceBench) run(user *syscall.Credential, argv ...string) string {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir, cmd.SysProcAttr = b.peers, &syscall.SysProcAttr{Credential: user}
 	cmd.Env = []string{"HOME=" + b.peers + "/home", "APPTAINER_CONFIGDIR=" + b.peers + "/home", "PATH=/usr/sbin:/usr/bin:" + filepath.Dir(apptainerProgram)}
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		b.t.Fatalf("%v: %v: %s", argv, err, out)
 	}
+	return string(out)
 }
 
 func (b instanceBench) shell(user *syscall.Credential, script string) {
@@ -84,12 +86,15 @@ const (
 	apptainerIsolation = " --userns --containall --net --network none --writable-tmpfs debian "
 )
 
-func (b instanceBench) peer(line string) func() {
-	var user *syscall.Credential
+func peerUser(line string) *syscall.Credential {
 	if strings.HasPrefix(line, apptainerProgram) {
-		user = &syscall.Credential{Uid: 65534, Gid: 65534}
+		return &syscall.Credential{Uid: 65534, Gid: 65534}
 	}
-	return func() { b.run(user, strings.Fields(line)...) }
+	return nil
+}
+
+func (b instanceBench) peer(line string) func() {
+	return func() { b.run(peerUser(line), strings.Fields(line)...) }
 }
 
 const bareSandbox = "bwrap --ro-bind /usr /usr --symlink usr/lib /lib --symlink usr/lib64 /lib64 --symlink usr/bin /bin --unshare-all --proc /proc --dev /dev --tmpfs /tmp --die-with-parent /bin/true"

@@ -3,6 +3,7 @@ package rpc
 import (
 	"cmp"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -72,6 +73,10 @@ func networkFilter(f *skerryv1.NetworkFilter) (*execution.NetworkFilter, error) 
 	}
 	out := &execution.NetworkFilter{Addresses: f.Addresses, WholeHosts: f.WholeHosts}
 	for _, host := range f.Hosts {
+		if addr, err := netip.ParseAddr(host); err == nil && f.WholeHosts {
+			out.Hosts = append(out.Hosts, addr.String())
+			continue
+		}
 		rule, err := egress.ParseAllowRule(host)
 		if err != nil {
 			return nil, problem.Invalid(field, "use host, *.host or *, with an optional :port", "%.400s", err.Error())

@@ -41,7 +41,7 @@ def files(box):
 async def streamed_input(sandbox_id):
     box = await AsyncSandbox.connect(sandbox_id)
     reader = await box.commands.run("head -n 1", background=True, stdin=True)
-    async with await box.commands.stream_input(reader.pid) as stream:
+    async with box.commands.stream_input(reader.pid) as stream:
         await stream.send("one ")
         await stream.send("line\n")
     assert (await reader.wait()).stdout == "one line\n"
