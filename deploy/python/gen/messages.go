@@ -123,9 +123,10 @@ func pyType(f *protogen.Field) string {
 	return element(f)
 }
 
-// mayBeNone is true for times and for scalars whose zero is not the same as unset.
+// mayBeNone is true for times and for scalars whose zero is not the same as unset. A field of
+// its own message's type cannot default to an empty one, because the class does not exist yet.
 func mayBeNone(f *protogen.Field) bool {
-	return f.Desc.HasPresence() && (f.Message == nil || isTime(f.Message))
+	return f.Desc.HasPresence() && (f.Message == nil || isTime(f.Message) || f.Message == f.Parent)
 }
 
 func pyDefault(f *protogen.Field) string {

@@ -1899,7 +1899,7 @@ class InstanceFile(Message):
     attributes: Mapping[str, str] = MappingProxyType({})
     """Extended attributes of the namespace "user.", without that prefix: text, up to 4 KiB in all."""
 
-    resolved: InstanceFile = unset(InstanceFile)
+    resolved: InstanceFile | None = None
     """What a symbolic link leads to, if that exists. Its name is the absolute path without links."""
 
 
