@@ -97,7 +97,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs()}, rootCapabilities
 	}
 	if p.writableRoot() && p.Serve {
-		image.Entry.Dirs, image.Entry.Files, image.Entry.User = []string{p.Cwd}, p.rootFiles(), p.SudoUser
+		image.Entry.Dirs, image.Entry.Files, image.Entry.SudoUser = []string{p.Cwd}, p.rootFiles(), &p.SudoUser
 		image.Entry.Lines = map[string][]string{"/etc/hosts": {"127.0.0.1\tlocalhost", "127.0.1.1\t" + doc.Hostname}}
 	}
 	return b.ImageCommand(doc, os.Getuid(), image)
@@ -136,6 +136,9 @@ func (p Policy) takeCommand(doc *specs.Spec) *supervisor.Command {
 		return nil
 	}
 	c := &supervisor.Command{Args: p.Args, Shell: p.Shell, Env: doc.Process.Env, Cwd: doc.Process.Cwd, User: p.User, KeepGroups: p.sharesHostFiles()}
+	if p.Serve && p.writableRoot() && p.Root.Layer.IDs.Ranged() { // with one id, every process is root
+		c.SudoUser = p.SudoUser
+	}
 	if p.writableRoot() { // init sets them for the user
 		c.Env = slices.DeleteFunc(c.Env, func(pair string) bool {
 			name, _, _ := strings.Cut(pair, "=")

@@ -1,19 +1,24 @@
 // Command runnerd-shim supervises one execution ("supervise DIR", started by
 // runnerd) and is pid 1 inside the sandbox ("init FD -- PROGRAM ARGS..."). Its other
-// subcommands mount an image, enter it, and access its files.
+// subcommands mount an image, enter it, and access its files. Under the name sudo, it is an instance's sudo.
 package main
 
 import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 
 	"skerry.internal/internal/instancefs"
 	"skerry.internal/internal/layer"
+	"skerry.internal/internal/sudo"
 	"skerry.internal/sandbox/supervisor"
 )
 
 func main() {
+	if path.Base(os.Args[0]) == "sudo" {
+		os.Exit(sudo.Main(os.Args[1:]))
+	}
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "runnerd-shim:", err)
 		os.Exit(1)
@@ -32,6 +37,8 @@ func run(args []string) error {
 		return supervisor.Mount(args[1:])
 	case len(args) == 2 && args[0] == "files":
 		os.Exit(instancefs.Main(args[1]))
+	case len(args) == 3 && args[0] == "sudo-serve":
+		return sudo.Serve(args[1], args[2] == "true")
 	case len(args) > 1 && args[0] == "layer":
 		return layer.Main(args[1:])
 	}

@@ -16,6 +16,9 @@ const firstUserID = 1000
 // addUser creates a user, its group and its home, unless the image has that user.
 // The password is locked in /etc/passwd itself, so /etc/shadow needs no entry.
 func addUser(name string) {
+	if name == "" {
+		return
+	}
 	users, groups := passwd.ReadText("/etc/passwd"), passwd.ReadText("/etc/group")
 	if _, _, found := passwd.FindEntry(users, name); found || max(len(users), len(groups)) == passwd.MaxText {
 		return

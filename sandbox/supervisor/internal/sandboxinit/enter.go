@@ -112,8 +112,9 @@ func makeMountPoint(name string, dir bool) error {
 
 // adjustFiles ignores failures: an instance must start with a full disk or an odd /etc.
 func adjustFiles(e *wire.Entry) {
-	if e.User != "" {
-		addUser(e.User)
+	if e.SudoUser != nil {
+		addUser(*e.SudoUser)
+		linkSudo(*e.SudoUser != "")
 	}
 	for _, dir := range e.Dirs {
 		_ = os.MkdirAll(dir, 0o755)

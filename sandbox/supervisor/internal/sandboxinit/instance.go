@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/sudo"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -50,6 +51,13 @@ func (m *meeting) serve() error {
 	answer := make([]byte, 1)
 	if n, err := read(m.control, answer); n != 1 || answer[0] != wire.MsgGo {
 		return errors.Join(errors.New("the supervisor did not start the instance"), err)
+	}
+	if in.defaults.SudoUser != "" { // before any command could take the address
+		listener, err := sudo.Listen()
+		if err != nil {
+			return err
+		}
+		go in.acceptSudo(listener)
 	}
 	go in.obey()
 	usage := in.reap()
@@ -144,8 +152,10 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	if in.stopping {
 		return 0, nil, refusal(errors.New("the instance is stopping"))
 	}
-	plan.mark = in.marks.next()
-	plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
+	if !plan.unmarked {
+		plan.mark = in.marks.next()
+		plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
+	}
 	if pid, err = plan.start(); err != nil {
 		return 0, nil, err
 	}

@@ -26,6 +26,7 @@ type leaderPlan struct {
 	dir      *byte
 	dirName  string
 	mark     uint64
+	unmarked bool // it takes another command's mark, and could not raise its limit to that
 	// The interactive input: the descriptor, how many of the standard streams it
 	// becomes, and whether it is a terminal.
 	input    uintptr

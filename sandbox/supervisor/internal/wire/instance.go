@@ -60,6 +60,8 @@ type Command struct {
 	CheckUser bool `json:"checkUser,omitempty"`
 	// KeepGroups keeps the host's groups, which devices and mounts may need, instead of the user's.
 	KeepGroups bool `json:"keepGroups,omitempty"`
+	// SudoUser may ask an instance's init for a root process.
+	SudoUser string `json:"sudoUser,omitempty"`
 	// KillRest ends the command's background processes with it.
 	KillRest bool `json:"killRest,omitempty"`
 	// ReportPID asks for MsgPID.
@@ -92,8 +94,9 @@ type Entry struct {
 	// Dirs and Files are created in the image. A file without content is removed.
 	Dirs  []string          `json:"dirs,omitempty"`
 	Files map[string]string `json:"files,omitempty"`
-	// User is created if the image lacks it.
-	User string `json:"user,omitempty"`
+	// SudoUser is created if the image lacks it, and gets sudo. It is empty for an instance
+	// without one, and nil for other sandboxes.
+	SudoUser *string `json:"sudoUser,omitempty"`
 	// Lines are added to files that lack them.
 	Lines map[string][]string `json:"lines,omitempty"`
 	// Capabilities is the mask of those that the sandbox keeps.
