@@ -7,7 +7,9 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -65,7 +67,7 @@ type Tokens struct {
 	listed  time.Time
 
 	mu sync.Mutex
-	// known maps access tokens to whether their sandbox's ports are public.
+	// known has the access tokens that may have signed a URL.
 	known map[string]bool
 	// public maps instances to their access tokens.
 	public map[string]string
@@ -120,7 +122,11 @@ func (t *Tokens) Open(ctx context.Context, purpose, token string) (context.Conte
 
 // Public is Open for a sandbox whose ports need no token.
 func (t *Tokens) Public(ctx context.Context, instance string) (context.Context, error) {
-	token := t.find(ctx, func() string { return t.public[instance] })
+	token := t.find(ctx, func() string {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		return t.public[instance]
+	})
 	if token == "" {
 		return ctx, protocol.Errorf(http.StatusForbidden, "the sandbox is not public; send its traffic access token in the header E2B-Traffic-Access-Token")
 	}
@@ -152,7 +158,10 @@ func (t *Tokens) Signed(r *http.Request) (context.Context, error) {
 }
 
 func (t *Tokens) signer(prefix, suffix string, want []byte) string {
-	for token := range t.known {
+	t.mu.Lock()
+	known := slices.Collect(maps.Keys(t.known))
+	t.mu.Unlock()
+	for _, token := range known {
 		sum := sha256.Sum256([]byte(prefix + token + suffix))
 		if subtle.ConstantTimeCompare([]byte("v1_"+base64.RawStdEncoding.EncodeToString(sum[:])), want) == 1 {
 			return token
@@ -161,14 +170,9 @@ func (t *Tokens) signer(prefix, suffix string, want []byte) string {
 	return ""
 }
 
-// find runs look under the lock, and again after asking the cluster.
+// find runs look, and again after asking the cluster.
 func (t *Tokens) find(ctx context.Context, look func() string) string {
-	locked := func() string {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		return look()
-	}
-	if token := locked(); token != "" || t.own == "" {
+	if token := look(); token != "" || t.own == "" {
 		return token
 	}
 	asked := time.Now()
@@ -178,7 +182,7 @@ func (t *Tokens) find(ctx context.Context, look func() string) string {
 		t.list(ctx)
 	}
 	t.listing.Unlock()
-	return locked()
+	return look()
 }
 
 // list issues the creators' tokens for the sandboxes that the listener's own token sees.

@@ -10,7 +10,6 @@ import (
 	"math"
 	"net/http"
 	"strings"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -33,21 +32,18 @@ func key(r *http.Request) (text string, fresh bool) {
 
 // start outlives its caller, so that boot can delete the instance of one who has left.
 func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
-	ctx, fresh := context.WithoutCancel(r.Context()), false
-	req.IdempotencyKey, fresh = key(r)
+	ctx := context.WithoutCancel(r.Context())
+	req.IdempotencyKey, req.FirstUse = key(r)
 	req.WaitMs = new(uint32(1000))
-	for {
-		res, err := protocol.Retry(r.Context(), func(first bool) (*connect.Response[skerryv1.StartInstanceResponse], error) {
-			req.FirstUse = fresh && first
-			return s.api.Instances.StartInstance(ctx, connect.NewRequest(req))
-		})
-		if err == nil {
-			return res.Msg.Instance, s.discardIf(ctx, res.Msg.Instance, checkReach(res.Msg.Instance, req.Spec.NetworkFilter))
-		}
-		if fresh = false; problem.Of(err).GetReason() != problem.WaitingForPilot || r.Context().Err() != nil {
-			return nil, err
-		}
+	res, err := protocol.Retry(r.Context(), func(bool) (*connect.Response[skerryv1.StartInstanceResponse], error) {
+		res, err := s.api.Instances.StartInstance(ctx, connect.NewRequest(req))
+		req.FirstUse = req.FirstUse && problem.Of(err).GetReason() == problem.WaitingForPilot // no runner has seen it
+		return res, err
+	})
+	if err != nil {
+		return nil, err
 	}
+	return res.Msg.Instance, s.discardIf(ctx, res.Msg.Instance, checkReach(res.Msg.Instance, req.Spec.NetworkFilter))
 }
 
 // discardIf deletes an instance if err is set, and returns err.
@@ -79,7 +75,7 @@ func (s *Service) runStart(ctx context.Context, in *skerryv1.Instance, t protoco
 		e := res.GetExecution()
 		for err == nil && !skerryv1.Terminal(e.State) {
 			var later *skerryv1.GetExecutionResponse
-			later, err = call(ctx, s.api.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: new(uint32(10 * time.Second / time.Millisecond))})
+			later, err = call(ctx, s.api.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: new(uint32(10_000))})
 			e = later.GetExecution()
 		}
 		if err == nil && e.State != skerryv1.StateCompleted {
@@ -110,7 +106,7 @@ func explain(err error) error {
 	switch {
 	case p.GetField() == "spec.image" && p.GetReason() != problem.InvalidArgument:
 		e.Status, e.Message = http.StatusNotFound, "the template was not found, and is not a usable image: "+e.Message
-	case e.Status == http.StatusTooManyRequests && p.GetRetryable() || strings.Contains(p.GetLimit(), "instances"):
+	case e.Status == http.StatusTooManyRequests && p.GetRetryable() || strings.Contains(p.GetLimit(), "instances") || p.GetReason() == problem.WaitingForPilot:
 		// Harbor waits for a free place when it reads this.
 		e.Status, e.Message = http.StatusTooManyRequests, "you have reached the maximum number of concurrent sandboxes: "+e.Message
 	case protocol.Gone(err):
