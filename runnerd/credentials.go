@@ -11,7 +11,7 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-// AddedHeader is a credential that the gateway puts into plain http requests; no
+// AddedHeader is a credential that the gateway puts into requests; no
 // sandbox sees it.
 type AddedHeader struct {
 	// Targets that get the header, in the syntax of an allow rule.
@@ -22,6 +22,10 @@ type AddedHeader struct {
 	Prefix string `yaml:"prefix"`
 	// File with the value on one line. It is read for each request.
 	ValueFile string `yaml:"value_file"`
+	// Add it to HTTPS requests instead of plain ones. The gateway terminates TLS for these targets.
+	TLS bool `yaml:"tls"`
+	// With tls: PEM file with the CAs that verify the server. Empty means the host's roots.
+	CAFile string `yaml:"ca_file"`
 }
 
 // GivenSecret is a value that a command gets in a variable or a file.
@@ -71,6 +75,12 @@ func (h AddedHeader) validate(field string) error {
 	}
 	if strings.IndexFunc(h.Prefix, func(r rune) bool { return r < ' ' || r > '~' }) >= 0 {
 		return &config.FieldError{Field: field + ".prefix", Problem: "has a character that no header has", Remedy: `use a word such as "Bearer "`}
+	}
+	switch {
+	case h.CAFile != "" && !h.TLS:
+		return &config.FieldError{Field: field + ".ca_file", Problem: "applies only to HTTPS", Remedy: "set tls: true, or remove it"}
+	case h.CAFile != "" && !filepath.IsAbs(h.CAFile):
+		return &config.FieldError{Field: field + ".ca_file", Problem: "is not an absolute path", Remedy: "name a PEM file, such as /etc/skerry/site-ca.pem"}
 	}
 	return checkValueFile(field, h.ValueFile)
 }

@@ -46,7 +46,7 @@ type NetworkPolicy struct {
 	IdleTimeout config.Duration `yaml:"idle_timeout"`
 	// Maximum lifetime of a connection. 0 means 12h.
 	MaxDuration config.Duration `yaml:"max_duration"`
-	// Headers that the gateway adds to plain HTTP requests. Sandboxes never see them.
+	// Headers that the gateway adds to HTTP or HTTPS requests. Sandboxes never see them.
 	Headers []AddedHeader `yaml:"headers"`
 	// Secrets given to commands under this policy, at most 16.
 	Secrets []GivenSecret `yaml:"secrets"`
@@ -144,7 +144,7 @@ func (n Network) policies() (map[string]*egress.Policy, error) {
 			if err != nil {
 				return nil, fmt.Errorf("network.policies.%s: %w", name, err)
 			}
-			policy.Headers = append(policy.Headers, egress.Header{Rule: r, Name: h.Name, Prefix: h.Prefix, File: h.ValueFile})
+			policy.Headers = append(policy.Headers, egress.Header{Rule: r, Name: h.Name, Prefix: h.Prefix, File: h.ValueFile, TLS: h.TLS, CAFile: h.CAFile})
 		}
 		policies[name] = policy
 	}

@@ -77,6 +77,7 @@ func TestNetworkConfigIsChecked(t *testing.T) {
 		"network.policies.p.headers[0].name":                "{policies: {p: {allow: [a.example], headers: [{host: a.example, name: Host, value_file: /f}]}}}",
 		"network.policies.p.headers[0].prefix":              `{policies: {p: {allow: [a.example], headers: [{host: a.example, name: A, prefix: "a\nb", value_file: /f}]}}}`,
 		"network.policies.p.headers[0].value_file":          "{policies: {p: {allow: [a.example], headers: [{host: a.example, name: A, value_file: f}]}}}",
+		"network.policies.p.headers[0].ca_file":             "{policies: {p: {allow: [a.example], headers: [{host: a.example, name: A, value_file: /f, ca_file: /c}]}}}",
 		"network.policies.p.secrets[0]":                     "{policies: {p: {allow: [a.example], secrets: [{env: A, file: a, value_file: /f}]}}}",
 		"network.policies.p.secrets[1]":                     "{policies: {p: {allow: [a.example], secrets: [{env: A, value_file: /f}, {env: A, value_file: /g}]}}}",
 		"network.policies.p.secrets[0].env":                 "{policies: {p: {allow: [a.example], secrets: [{env: 'A=B', value_file: /f}]}}}",

@@ -79,7 +79,7 @@ func (c *ContainerdConfig) applyDefaults() {
 func newContainerd(h *Host) (*containerd.Backend, error) {
 	c := h.config.Containerd
 	c.applyDefaults()
-	points := []string{"/proc", "/dev", "/tmp", "/run", HomeDir, WorkspaceDir, EnvDir, EgressDir, ControlDir, sysDir}
+	points := []string{"/proc", "/dev", "/tmp", "/run", HomeDir, WorkspaceDir, EnvDir, EgressDir, trustDir, ControlDir, sysDir}
 	for _, point := range h.config.MountPoints {
 		points = append(points, mountTarget(point))
 	}

@@ -143,7 +143,9 @@ type Policy struct {
 
 	Network Network
 	// Egress is the host's directory with EgressSocket, for NetworkAllowlist.
-	Egress   string
+	Egress string
+	// Trust, if set, is the host's directory with the CA of the gateway, from its method Trust.
+	Trust    string
 	Hostname string
 	// HostUID and HostGID are who the code is on the host. Zero means the
 	// daemon's own, which root may not choose.
@@ -280,6 +282,9 @@ func (p Policy) validatePaths() error {
 	}
 	if p.Egress != "" {
 		needed = append(needed, struct{ field, path string }{"Egress", p.Egress})
+	}
+	if p.Trust != "" {
+		needed = append(needed, struct{ field, path string }{"Trust", p.Trust})
 	}
 	for _, n := range needed {
 		if !filepath.IsAbs(n.path) || filepath.Clean(n.path) != n.path {

@@ -113,15 +113,14 @@ func (p Policy) rootIDs() userns.IDs {
 	return ids
 }
 
-// rootFiles keep the proxy in effect where su or sudo clears the variables. The files that do
+// rootFiles keep the proxy and its CA in effect where su or sudo clears the variables. The files that do
 // not apply are removed, because a snapshot may have brought them.
 func (p Policy) rootFiles() map[string]string {
 	var profile, apt, sudo string
 	if proxy := p.proxyEnvironment(); proxy != nil {
+		profile = exports(proxy) + p.trustProfile()
+		maps.Copy(proxy, p.trustEnvironment())
 		names := slices.Sorted(maps.Keys(proxy))
-		for _, name := range names {
-			profile += fmt.Sprintf("export %s=\"${%[1]s-%s}\"\n", name, proxy[name])
-		}
 		sudo = fmt.Sprintf("Defaults env_keep += %q\n", strings.Join(names, " "))
 	}
 	if !p.Root.Layer.IDs.Ranged() { // apt checks that it has changed its user

@@ -92,7 +92,7 @@ type rootfsBuilder struct {
 }
 
 func (b *rootfsBuilder) build(system System, mountPoints, fileMountPoints []string) error {
-	dirs := []string{"/proc", "/dev", "/tmp", "/run", HomeDir, WorkspaceDir, EnvDir, EgressDir, ControlDir, "/etc", "/var"}
+	dirs := []string{"/proc", "/dev", "/tmp", "/run", HomeDir, WorkspaceDir, EnvDir, EgressDir, trustDir, ControlDir, "/etc", "/var"}
 	dirs = append(append(dirs, system.Dirs...), mountPoints...)
 	for _, dir := range dirs {
 		if !filepath.IsAbs(dir) {

@@ -93,6 +93,7 @@ func (p Policy) environment() []string {
 		env["JAVA_TOOL_OPTIONS"] = fmt.Sprintf("-XX:MaxRAM=%d", n)
 	}
 	maps.Copy(env, p.proxyEnvironment())
+	maps.Copy(env, p.trustEnvironment())
 	maps.Copy(env, p.Env)
 	for name, dirs := range p.Paths {
 		list := strings.Join(dirs, ":")
@@ -186,6 +187,9 @@ func (p Policy) mounts() []specs.Mount {
 	mounts = append(mounts, readOnly(p.Init, InitPath))
 	if p.Egress != "" {
 		mounts = append(mounts, readOnly(p.Egress, EgressDir))
+	}
+	if p.Trust != "" {
+		mounts = append(mounts, readOnly(p.Trust, trustDir))
 	}
 	for _, b := range p.ReadOnly {
 		mounts = append(mounts, readOnly(b.Source, mountTarget(b.Target)))

@@ -27,6 +27,7 @@ const boxUID = 54321
 type box struct {
 	host      *sandbox.Host
 	workspace string
+	trust     string
 	n         int
 }
 
@@ -65,7 +66,7 @@ func boxGroup() int {
 // run runs a command in a sandbox that leads to the gateway's directory.
 func (b *box) run(t testing.TB, egressDir string, env map[string]string, args ...string) (stdout, stderr string) {
 	t.Helper()
-	p := sandbox.Policy{Workspace: b.workspace, Args: args, Env: env, Network: sandbox.NetworkAllowlist, Egress: egressDir}
+	p := sandbox.Policy{Workspace: b.workspace, Args: args, Env: env, Network: sandbox.NetworkAllowlist, Egress: egressDir, Trust: b.trust}
 	if os.Getuid() == 0 {
 		p.HostUID, p.HostGID = boxUID, boxUID
 	}

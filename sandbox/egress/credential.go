@@ -13,7 +13,7 @@ import (
 	"skerry.internal/internal/textfile"
 )
 
-// Header is a header field that the gateway puts into plain requests for the
+// Header is a header field that the gateway puts into requests for the
 // targets of Rule, in place of any of that name that the client sent. The value,
 // Prefix and what File has, is read anew for each request, so that it can be
 // changed while the daemon runs; sandboxes never see it.
@@ -22,6 +22,10 @@ type Header struct {
 	Name   string
 	Prefix string
 	File   string
+	// TLS selects HTTPS requests instead of plain ones; see Gateway.Trust.
+	TLS bool
+	// CAFile, if set, replaces the host's roots for verifying the server.
+	CAFile string
 }
 
 // maxCredential bounds a header's value.
@@ -42,11 +46,8 @@ func CheckHeaderName(name string) error {
 // addHeaders gives the client's fields that are passed on, with the operator's
 // for the target in place of any of the same name. The client's Connection
 // header has no say over those.
-func (p *Policy) addHeaders(t target, client []field) ([]field, error) {
-	for _, h := range p.Headers {
-		if !h.Rule.allows(t) {
-			continue
-		}
+func (p *Policy) addHeaders(t target, secure bool, client []field) ([]field, error) {
+	for _, h := range p.headersFor(t, secure) {
 		value, err := h.value()
 		if err != nil {
 			return nil, fail(http.StatusBadGateway, reasonCredential, "the runner's value for the header %s of this host %v; tell the operator", h.Name, err)
@@ -55,6 +56,11 @@ func (p *Policy) addHeaders(t target, client []field) ([]field, error) {
 		client = append(client, field{h.Name, value})
 	}
 	return client, nil
+}
+
+// headersFor returns the headers of a target's HTTPS requests, or of its plain ones.
+func (p *Policy) headersFor(t target, secure bool) []Header {
+	return slices.DeleteFunc(slices.Clone(p.Headers), func(h Header) bool { return h.TLS != secure || !h.Rule.allows(t) })
 }
 
 // sameHeader takes _ for -, as servers do that make variables of headers.

@@ -9,7 +9,8 @@
 // URIs, one a connection. It resolves names itself, checks every address of the
 // answer against the special-purpose registries and connects to a checked
 // address without a second look-up. It never follows a redirect: a client that
-// does asks again, and is judged again.
+// does asks again, and is judged again. It terminates TLS only for hosts that get
+// a header over HTTPS.
 //
 // Open makes an execution's socket before its sandbox starts, Release ends it
 // when no process of it is alive. Close leaves the directories: a later gateway

@@ -69,9 +69,12 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 	f := newFlow(p)
 	to := &flowConn{Conn: server, f: f, read: x.countDown, wrote: x.countUp}
 	from := &flowConn{Conn: client, f: f}
-	if q.tunnel {
+	switch {
+	case q.tunnel && len(p.headersFor(q.target, true)) > 0 && x.s.trusts(q.target):
+		x.terminate(to, client, q.target)
+	case q.tunnel:
 		x.tunnel(from, to, client, q)
-	} else {
+	default:
 		x.forward(from, to, client, q)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httputil"
 	"slices"
@@ -62,7 +63,7 @@ func isRefusal(err error) bool {
 }
 
 // answerFailure tells the client why there is no answer of the server.
-func (x *exchange) answerFailure(client bufferedConn, err error) {
+func (x *exchange) answerFailure(client net.Conn, err error) {
 	var r *refusal
 	switch {
 	case errors.As(err, &r):
@@ -78,7 +79,7 @@ func (x *exchange) answerFailure(client bufferedConn, err error) {
 
 // head is the request for the next hop.
 func (x *exchange) head(q *request) (string, error) {
-	fields, err := x.policy.addHeaders(q.target, q.endToEnd())
+	fields, err := x.policy.addHeaders(q.target, false, q.endToEnd())
 	if err != nil {
 		return "", err
 	}

@@ -46,10 +46,11 @@ type Config struct {
 // Gateway serves the sockets of all executions of a runner. Its methods are safe
 // for concurrent use.
 type Gateway struct {
-	cfg     Config
-	log     *slog.Logger
-	metrics *metrics
-	conns   atomic.Int64
+	cfg       Config
+	log       *slog.Logger
+	metrics   *metrics
+	conns     atomic.Int64
+	authority authority
 
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below
 	stop context.CancelFunc
@@ -85,7 +86,7 @@ func New(cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Gateway, err
 		policies[name] = p
 	}
 	cfg.Policies = policies
-	g := &Gateway{cfg: cfg, log: log, sessions: map[string]*session{}}
+	g := &Gateway{cfg: cfg, log: log, authority: authority{path: filepath.Join(cfg.Dir, keyFile)}, sessions: map[string]*session{}}
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.metrics = newMetrics(reg, g)
 	return g, nil
@@ -224,7 +225,7 @@ func (g *Gateway) Sweep() error {
 	}
 	var errs []error
 	for _, e := range entries {
-		if g.sessions[e.Name()] == nil {
+		if g.sessions[e.Name()] == nil && e.Name() != keyFile {
 			errs = append(errs, os.RemoveAll(filepath.Join(g.cfg.Dir, e.Name())))
 		}
 	}

@@ -22,23 +22,25 @@ const (
 
 // Reasons of refusals; they are labels of metrics and part of denials.
 const (
-	reasonNotAllowed = "not_allowed"
-	reasonAddress    = "address_not_listed"
-	reasonSpelling   = "address_spelling"
-	reasonSpecial    = "special_address"
-	reasonRemoved    = "policy_removed"
-	reasonSNI        = "sni_mismatch"
-	reasonNotTLS     = "not_tls"
-	reasonMalformed  = "malformed"
-	reasonConns      = "max_connections"
-	reasonBytes      = "max_bytes"
-	reasonGateway    = "gateway_connections"
-	reasonResolve    = "name_not_resolved"
-	reasonConnect    = "not_connected"
-	reasonProxy      = "upstream_proxy"
-	reasonCredential = "credential"
-	reasonTimeout    = "timeout"
-	reasonBroken     = "broken_off"
+	reasonNotAllowed  = "not_allowed"
+	reasonAddress     = "address_not_listed"
+	reasonSpelling    = "address_spelling"
+	reasonSpecial     = "special_address"
+	reasonRemoved     = "policy_removed"
+	reasonSNI         = "sni_mismatch"
+	reasonHost        = "host_mismatch"
+	reasonCertificate = "server_certificate"
+	reasonNotTLS      = "not_tls"
+	reasonMalformed   = "malformed"
+	reasonConns       = "max_connections"
+	reasonBytes       = "max_bytes"
+	reasonGateway     = "gateway_connections"
+	reasonResolve     = "name_not_resolved"
+	reasonConnect     = "not_connected"
+	reasonProxy       = "upstream_proxy"
+	reasonCredential  = "credential"
+	reasonTimeout     = "timeout"
+	reasonBroken      = "broken_off"
 )
 
 const filteredOut = "the policy allows this host, but the network filter of the instance or command does not"
@@ -85,6 +87,9 @@ func refusalOf(err error) *refusal {
 func (r *refusal) advice(p *Policy, runner string) string {
 	switch r.decision {
 	case denied:
+		if r.reason == reasonHost {
+			return "Retrying will not help. Send the request to the host that it names."
+		}
 		if r.why == filteredOut {
 			return "Retrying will not help. If the work needs this host, add it to the filter."
 		}
@@ -93,6 +98,9 @@ func (r *refusal) advice(p *Policy, runner string) string {
 	case limited:
 		return "Close connections that are not needed, or wait until others are closed, and try again. If it was a byte limit, retrying will not help: ask the operator to raise it."
 	case failed:
+		if r.reason == reasonCertificate {
+			return "The policy allows this host; the operator must set ca_file for it, or its certificate must be fixed. Retrying will not help until then."
+		}
 		if r.reason == reasonCredential {
 			return "The policy allows this host; the operator must fix what the gateway adds to its requests. Retrying will not help until then."
 		}

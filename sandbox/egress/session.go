@@ -3,6 +3,7 @@ package egress
 import (
 	"bufio"
 	"context"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -36,6 +37,7 @@ type session struct {
 	g         *Gateway
 	execution string
 	policy    atomic.Pointer[Policy]
+	ca        atomic.Pointer[x509.Certificate] // nil: the sandbox trusts none
 	dir       string
 	listener  *net.UnixListener
 	ctx       context.Context //nolint:containedctx // the execution's lifetime
@@ -56,6 +58,7 @@ type session struct {
 func newSession(g *Gateway, execution string, p *Policy, dir string, l *net.UnixListener) *session {
 	s := &session{g: g, execution: execution, dir: dir, listener: l, counted: time.Now()}
 	s.policy.Store(p)
+	s.loadCA()
 	for i := range s.audits {
 		s.audits[i] = rate.NewLimiter(auditRate, auditBurst)
 	}

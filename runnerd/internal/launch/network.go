@@ -33,6 +33,9 @@ func networkHook(gateway *egress.Gateway) hook {
 				p.Network, p.Secrets = sandbox.NetworkAllowlist, append(p.Secrets, n.Secrets...)
 				p.Egress, err = gateway.OpenFor(r.id, n.Policy, r.gatewayGroup())
 			}
+			if n.Policy != nil && err == nil {
+				p.Trust, err = gateway.Trust(r.id)
+			}
 			return err
 		},
 		resume: func(r *request) error {
