@@ -127,6 +127,9 @@ func TestMCPPolicyHoldsInAnInstance(t *testing.T) {
 	for _, flags := range []string{"--deny-tool run_shell", "--require-approval run_shell", "--allow-command true", `--set-parameter write_file.path='"a"'`, "--deny-tool write_file"} {
 		with(flags).wantReason(problem.PermissionDenied, "", "write_file", map[string]any{"instance": id, "path": "/bin/true", "content": "x", "if_exists": "overwrite"})
 	}
+	for _, flags := range []string{"--deny-tool run_shell", "--require-approval run_shell", "--allow-command true", "--deny-tool run_code"} {
+		with(flags).wantReason(problem.PermissionDenied, "", "run_code", map[string]any{"instance": id, "code": "1"})
+	}
 	with("--deny-tool run_shell").answers("list_files", `{}`, "in the workspace")
 	with("--deny-tool write_file").answers("read_file", `{"path":"/etc/os-release"}`, "ID=imagetest")
 	with("--require-approval write_file").answers("write_file", `{"path":"/f","content":"x"}`, problem.ApprovalPending)

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/files"
+	"skerry.internal/internal/adapter/e2b/internal/interpreter"
 	"skerry.internal/internal/adapter/e2b/internal/process"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
@@ -69,6 +70,7 @@ func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, err
 func newRouter(cfg protocol.Config, api *client.Client, sealer protocol.Sealer, own string, log *slog.Logger) *router {
 	r := &router{cfg: cfg, api: api, tokens: access.New(sealer, api, own), keyed: newMux(), open: http.NewServeMux(), envd: newMux(), interpreter: newMux()}
 	r.sandboxes = sandboxes.Mount(r.keyed, r.envd, api, cfg, r.tokens)
+	interpreter.Mount(r.interpreter, api)
 	process.Mount(r.envd, api)
 	files.Mount(r.envd, api)
 	templates.Mount(r.keyed, r.open, api, cfg, sealer, log)

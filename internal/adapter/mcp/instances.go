@@ -65,15 +65,16 @@ func (a labelArgs) parse() (map[string]string, error) {
 }
 
 func startInstance(ctx context.Context, c Clients, a struct {
-	Image     string `json:"image,omitempty" jsonschema:"Registry reference, or a name or ID from image_list. Default: the host's read-only system without root, with a persistent HOME and /tmp."`
-	Timeout   uint32 `json:"timeout_s,omitempty" jsonschema:"Stop after this many seconds unless it is renewed. Default: the runner's."`
-	Network   string `json:"network,omitempty" jsonschema:"Name of a network policy. Default: the runner's, usually no network access."`
-	User      string `json:"user,omitempty" jsonschema:"Default user of commands, by name or number. Default: the image's."`
-	Workspace bool   `json:"workspace,omitempty" jsonschema:"Mount your workspace at /workspace."`
-	Memory    string `json:"memory,omitempty" jsonschema:"Memory limit, such as 32G."`
-	NPU       uint32 `json:"npu,omitempty" max:"1024" jsonschema:"Choose a runner with this many devices. Commands lease them."`
-	Runner    string `json:"runner_id,omitempty" jsonschema:"Runner or pool. Default: one is chosen."`
-	Key       string `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first instance."`
+	Image       string `json:"image,omitempty" jsonschema:"Registry reference, or a name or ID from image_list. Default: the host's read-only system without root, with a persistent HOME and /tmp."`
+	Timeout     uint32 `json:"timeout_s,omitempty" jsonschema:"Stop after this many seconds unless it is renewed. Default: the runner's."`
+	Network     string `json:"network,omitempty" jsonschema:"Name of a network policy. Default: the runner's, usually no network access."`
+	User        string `json:"user,omitempty" jsonschema:"Default user of commands, by name or number. Default: the image's."`
+	Workspace   bool   `json:"workspace,omitempty" jsonschema:"Mount your workspace at /workspace."`
+	Environment string `json:"environment_id,omitempty" jsonschema:"Name or ID from environment_list, to mount at /opt/env."`
+	Memory      string `json:"memory,omitempty" jsonschema:"Memory limit, such as 32G."`
+	NPU         uint32 `json:"npu,omitempty" max:"1024" jsonschema:"Choose a runner with this many devices. Commands lease them."`
+	Runner      string `json:"runner_id,omitempty" jsonschema:"Runner or pool. Default: one is chosen."`
+	Key         string `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first instance."`
 	labelArgs
 }) (*result, error) {
 	labels, err := a.parse()
@@ -82,7 +83,7 @@ func startInstance(ctx context.Context, c Clients, a struct {
 	}
 	key := keyOrNew(ctx, a.Key)
 	res, err := invoke(ctx, c.instances().StartInstance, &skerryv1.StartInstanceRequest{Runner: a.Runner, Npu: a.NPU, IdempotencyKey: key, FirstUse: a.Key == "",
-		Spec: &skerryv1.InstanceSpec{Image: a.Image, TimeoutS: a.Timeout, Network: a.Network, User: a.User, Workspace: a.Workspace, Memory: a.Memory, Labels: labels}})
+		Spec: &skerryv1.InstanceSpec{Image: a.Image, TimeoutS: a.Timeout, Network: a.Network, User: a.User, Workspace: a.Workspace, EnvironmentId: a.Environment, Memory: a.Memory, Labels: labels}})
 	if err != nil {
 		return nil, instanceStartError(err, key)
 	}

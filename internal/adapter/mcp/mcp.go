@@ -166,5 +166,5 @@ var tools = slices.Concat(
 	paperTools,
 	subagentTools,
 	evolveTools,
-	discoveryTools, shellTools, gitTools, memoryTools, peopleTools, storageTools, instanceTools,
+	discoveryTools, shellTools, gitTools, memoryTools, peopleTools, storageTools, instanceTools, codeTools,
 )

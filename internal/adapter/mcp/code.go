@@ -1,0 +1,88 @@
+package mcp
+
+import (
+	"cmp"
+	"context"
+	"regexp"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/adapter/kernels"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+var codeTools = []tool{{
+	name: "run_code", title: "Run code and keep its variables", toolset: instanceToolset, permission: skerryv1.PermissionShell, like: "run_shell", effect: destructive,
+	description: "Run code in an instance's Jupyter kernel, which keeps variables between calls until the instance stops. Returns the output, the last expression and plots. " +
+		"After 30 seconds it returns an execution that continues; execution_cancel interrupts it. The instance's environment or image needs the kernel, such as ipykernel or r-irkernel.",
+	handler: typed(runCode),
+}}
+
+func runCode(ctx context.Context, c Clients, a struct {
+	Code     string `json:"code" max:"20000" jsonschema:"Code, at most 20000 characters."`
+	Language string `json:"language,omitempty" jsonschema:"python (the default), r, or the language of another installed kernel."`
+	Instance string `json:"instance,omitempty" jsonschema:"ID of the instance. Default: your default instance."`
+	Restart  bool   `json:"restart,omitempty" jsonschema:"Restart the language's kernel first, which clears its variables."`
+	Timeout  uint32 `json:"timeout_s,omitempty" jsonschema:"Interrupt the code after this many seconds. Default: the runner's."`
+	Key      string `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key does not run the code again."`
+}) (r *result, err error) {
+	if a.Instance == "" || a.Instance == defaultChoice {
+		if a.Instance, err = c.defaultInstance(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if a.Instance == "" || a.Instance == noInstance {
+		return nil, problem.Invalid("instance", "start one with instance_start and pass its ID", "is required, because the kernel lives in an instance")
+	}
+	key := keyOrNew(ctx, a.Key)
+	call := func(key string) (*skerryv1.Execution, error) {
+		e, err := waiting[*skerryv1.Execution]{given: new(uint32(30000)), again: look(ctx, c.Executions), say: runningText, begin: func(ms *uint32) (*skerryv1.Execution, error) {
+			o := &skerryv1.RunOptions{Instance: a.Instance, WaitMs: ms, TimeoutS: a.Timeout, IdempotencyKey: key, FirstUse: a.Key == ""}
+			res, err := invoke(ctx, c.Starter.RunCommand, kernels.Call(o, a.Language, a.Code, a.Restart))
+			return res.GetExecution(), err
+		}}.run(ctx)
+		if err != nil {
+			passOn(ctx, c.Executions, key)
+		}
+		return e, err
+	}
+	e, err := call(key)
+	if err == nil && e.GetVerdict().GetExitCode() == kernels.NoServer {
+		if err := kernels.Start(ctx, skerryv1connect.NewExecutionServiceClient(c.API.Connection()), a.Instance); err != nil {
+			return nil, err
+		}
+		e, err = call(key[:min(len(key), 126)] + ".2")
+	}
+	if err != nil {
+		return nil, startError(err, key)
+	}
+	if e.Command != nil {
+		e.Command.Argv = nil // the caller knows its code
+	}
+	if r, err = executionResult(ctx, e); err == nil {
+		r.attachImages(ctx, instanceio.Files{API: instanceio.FilesAPI(c.API.Connection()), Instance: a.Instance}, e.GetStdout().GetText())
+	}
+	return r, err
+}
+
+var imageLine = regexp.MustCompile(`\[image (/tmp/skerry-image-[0-9a-f]{16}\.(?:png|jpeg))\]`)
+
+// attachImages adds the images that the output of kernels.Call names.
+func (r *result) attachImages(ctx context.Context, files instanceio.Files, output string) {
+	const most = 4
+	for i, line := range imageLine.FindAllStringSubmatch(output, most+1) {
+		if i == most {
+			r.notes = append(r.notes, "only the first 4 images are shown; view the others with read_media")
+			break
+		}
+		res, err := invoke(ctx, instanceFiles{in: files}.ReadFile, &skerryv1.ReadFileRequest{Path: line[1], Media: true})
+		if err != nil {
+			r.notes = append(r.notes, line[1]+" is not shown: "+clipText(cmp.Or(describe(err, nil).Message, "it cannot be read"), 300))
+			continue
+		}
+		r.media = append(r.media, &sdk.ImageContent{Data: res.Media.Data, MIMEType: res.Media.MediaType})
+	}
+}
