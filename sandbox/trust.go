@@ -17,7 +17,8 @@ func (p Policy) trustEnvironment() map[string]string {
 	}
 	const ca, bundle = trustDir + "/ca.pem", trustDir + "/bundle.pem"
 	env := map[string]string{"NODE_EXTRA_CA_CERTS": ca, "DENO_CERT": ca, "NODE_USE_ENV_PROXY": "1"}
-	for _, name := range []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "PIP_CERT", "GIT_SSL_CAINFO", "CONDA_SSL_VERIFY", "AWS_CA_BUNDLE", "CARGO_HTTP_CAINFO"} {
+	for _, name := range []string{"SSL_CERT_FILE", "CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "PIP_CERT", "GIT_SSL_CAINFO", "CONDA_SSL_VERIFY", "MAMBA_SSL_VERIFY",
+		"AWS_CA_BUNDLE", "CARGO_HTTP_CAINFO", "npm_config_cafile"} {
 		env[name] = bundle
 	}
 	return env
