@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // interpreter is want for the routes of stateful code.
@@ -36,6 +39,8 @@ func (s e2bSandbox) running(body string) io.ReadCloser {
 func TestE2BInterpreter(t *testing.T) {
 	t.Parallel()
 	requireIPyKernel(t)
+	_, err := os.Stat("/usr/share/jupyter/kernels/ir")
+	suitetest.Require(t, "IRkernel", err)
 	s := newE2B(t, "", "").create(`{"templateID":"base","envVars":{"A":"sandbox"}}`)
 	const execute, forever = "POST /execute", `"code":"import time; print(1, flush=True); time.sleep(600)"}`
 	s.interpreter(http.StatusOK, execute, `{"code":"import os; x = [float('nan'), os.environ['A']]; print(x[1]); x","env_vars":{"A":"'\"é"},"language":null}`,
@@ -45,6 +50,9 @@ func TestE2BInterpreter(t *testing.T) {
 	s.interpreter(http.StatusBadRequest, execute, `{"code":"1","language":"java"}`, "add jjava")
 	s.interpreter(http.StatusBadRequest, "POST /contexts", `{"cwd":"/missing"}`, "cwd: ")
 	s.interpreter(http.StatusNotFound, execute, `{"code":"1","context_id":"gone"}`, "create it again")
+
+	s.interpreter(http.StatusOK, execute, `{"code":"n <- nchar(Sys.getenv('A'), 'bytes')","language":"R","env_vars":{"A":"'\"é"}}`)
+	s.interpreter(http.StatusOK, execute, `{"code":"plot(n); paste(n, Sys.getenv('A'))","language":"r"}`, `4 sandbox`, `"png": "iVBOR`)
 
 	s.running(`{` + forever).Close() // which interrupts it
 	s.interpreter(http.StatusOK, execute, `{"code":"len(x)"}`, `"text": "2"`)

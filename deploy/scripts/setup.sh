@@ -52,6 +52,8 @@ for_tools() {
 	[ -n "$(compgen -G "/usr/include/python3*/Python.h")" ] || need+=(python3-dev) # an editable project with an extension
 	# Environments of R packages, some of which are compiled.
 	[ -x /usr/bin/R ] || need+=(r-base-core)
+	/usr/bin/python3 -c 'import ipykernel' 2>/dev/null || need+=(python3-ipykernel)
+	[ -e /usr/share/jupyter/kernels/ir ] || need+=(r-cran-irkernel)
 	command -v npm >/dev/null || need+=(nodejs npm)
 	command -v chromium >/dev/null || need+=(chromium)
 	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)

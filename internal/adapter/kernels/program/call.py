@@ -52,8 +52,10 @@ def main(port: str, _: str, language: str, restart: str, *code: str) -> None:
         elif kind == "result":
             show(event)
         elif kind == "error":
-            failed, summary = True, f"{event['name']}: {event['value']}"
-            print(event["traceback"] if event["value"] and event["value"] in event["traceback"] else f"{event['traceback']}\n{summary}".strip(), file=sys.stderr)
+            failed, text = True, event["traceback"]
+            if not event["value"] or event["value"] not in text:
+                text += f"\n{event['name']}: {event['value']}"
+            print(text.strip(), file=sys.stderr)
         elif kind == "end_of_execution":
             sys.exit(int(failed))
     sys.exit("the kernel server ended, so all variables are lost")

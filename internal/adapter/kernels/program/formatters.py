@@ -6,6 +6,7 @@ import contextlib
 import functools
 import json
 import sys
+from collections.abc import Callable
 from typing import Any
 
 from IPython import get_ipython  # type: ignore[import-not-found]
@@ -34,7 +35,7 @@ def columns(frame: Any) -> Any:
 
 
 def chart(figure: Any) -> Any:
-    from e2b_charts import chart_figure_to_dict  # type: ignore[import-not-found]
+    from e2b_charts import chart_figure_to_dict  # type: ignore[import-not-found]  # noqa: PLC0415
 
     return plain(chart_figure_to_dict(figure)) or None
 
@@ -43,24 +44,24 @@ def container(value: Any) -> Any:
     return plain(value) if len(value) <= MAX_CELLS else None
 
 
-def register(mime: str, types: list[tuple[str, str]], convert: Any) -> None:
-    """Formats the types, which are named so that nothing is imported. A failure omits the format."""
-
-    def safely(value: Any) -> Any:
-        with contextlib.suppress(Exception):
-            return convert(value)
-
+def register(mime: str, module: str, names: list[str], convert: Callable[[Any], Any]) -> None:
+    """Adds a format for a module's types, without importing it. A failure omits the format."""
     formatters = get_ipython().display_formatter
-    if mime not in formatters.formatters:
-        formatters.formatters[mime] = BaseFormatter(parent=formatters)
-        formatters.formatters[mime]._return_type = dict
-        formatters.formatters[mime].print_method = "_repr_" + mime.replace("/", "_") + "_"
-    for module, name in types:
-        formatters.formatters[mime].for_type_by_name(module, name, safely)
+    base: Any = type(formatters.formatters.get(mime, BaseFormatter()))
+
+    class Formatter(base):  # type: ignore[misc]
+        # Not for_type, because matplotlib removes what others have registered for its figures.
+        def __call__(self, value: Any) -> Any:
+            with contextlib.suppress(Exception):
+                if isinstance(value, tuple(getattr(sys.modules[module], name) for name in names)):
+                    return convert(value)
+            return None if base is BaseFormatter else super().__call__(value)
+
+    formatters.formatters[mime] = Formatter(parent=formatters)
 
 
 def display_saved_images() -> None:
-    from PIL.Image import Image  # type: ignore[import-not-found]
+    from PIL.Image import Image  # type: ignore[import-not-found]  # noqa: PLC0415
 
     save = Image.save
 
@@ -73,8 +74,8 @@ def display_saved_images() -> None:
     Image.save = save_and_display
 
 
-register("e2b/data", [("pandas", "DataFrame"), ("pandas.core.frame", "DataFrame")], columns)
-register("e2b/chart", [("matplotlib.figure", "Figure")], chart)
-register("application/json", [("builtins", "dict"), ("builtins", "list")], container)
+register("e2b/data", "pandas", ["DataFrame"], columns)
+register("e2b/chart", "matplotlib.figure", ["Figure"], chart)
+register("application/json", "builtins", ["dict", "list"], container)
 with contextlib.suppress(ImportError):
     display_saved_images()

@@ -44,7 +44,10 @@ def installed() -> dict[str, Any]:
     for _, found in sorted(manager.get_all_specs().items(), key=lambda item: (item[0] != "python3", item[0])):
         specs.setdefault(normalize(found["spec"]["language"] or "unknown"), KernelSpec(resource_dir=found["resource_dir"], **found["spec"]))
     if shutil.which("deno"):  # it has a kernel, but its packages install no kernelspec
-        deno = KernelSpec(argv=["deno", "jupyter", "--kernel", "--conn", "{connection_file}"], env={"NO_COLOR": "1", "DENO_NO_UPDATE_CHECK": "1"})
+        deno = KernelSpec(
+            argv=["deno", "jupyter", "--kernel", "--conn", "{connection_file}"],
+            env={"NO_COLOR": "1", "DENO_NO_UPDATE_CHECK": "1", "DENO_UNSTABLE_BARE_NODE_BUILTINS": "1"},
+        )
         specs.setdefault("typescript", deno)
     if "typescript" in specs:
         specs.setdefault("javascript", specs["typescript"])
@@ -55,7 +58,9 @@ def spec(language: str) -> Any:
     specs = installed()
     if language not in specs:
         package = PACKAGES.get(language, "a package with its Jupyter kernel")
-        raise RefusedError(f"language: there is no kernel for {language[:100]!r}; add {package} to the environment or image (installed: {', '.join(specs) or 'none'})")
+        raise RefusedError(
+            f"language: there is no kernel for {language[:100]!r}; add {package} to the environment or image (installed: {', '.join(specs) or 'none'})"
+        )
     return specs[language]
 
 
