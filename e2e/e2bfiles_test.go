@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"mime/multipart"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,6 +40,17 @@ func TestE2BFiles(t *testing.T) {
 	bare.envd(http.StatusOK, "POST /files?username=user&path=/home/user/f", "x", "Content-Type", "application/octet-stream")
 	bare.envd(http.StatusOK, e2bFilesystem+"Move", `{"source":"/home/user/f","destination":"g"}`)
 	bare.prints("cat /home/user/g", "x")
+}
+
+func TestE2BUploadToAFullRunner(t *testing.T) {
+	t.Parallel()
+	a := newE2B(t, "{}", "")
+	s := a.create(`{"templateID":"base"}`)
+	a.d.stop()
+	writeFile(t, a.d.args[slices.Index(a.d.args, "--runner-config")+1], "store: {min_free_inodes: 1000000000000}")
+	a.d.start()
+	s.envd(http.StatusInsufficientStorage, "POST /files?path=f", "x", "Content-Type", "application/octet-stream")
+	s.envd(http.StatusOK, e2bFilesystem+"Remove", `{"path":"f"}`)
 }
 
 func checkE2BContent(t *testing.T, s e2bSandbox) {

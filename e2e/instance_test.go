@@ -168,6 +168,9 @@ func TestInstanceOfAnOrdinaryUser(t *testing.T) {
 	m.client().prints(t, &skerryv1.RunOptions{Instance: x.id, Npu: 1}, "cat /etc/made out; ls /dev | grep npu", "made\nmade\nfakenpu0\n")
 	x.prints("pidof sleep | wc -w", "1\n")
 	m.adopt(succeed(t, m.api().ForkInstance, &skerryv1.ForkInstanceRequest{InstanceId: x.id}).Instances[0].Id).prints("cat /etc/made", "made\n")
+	sudoer := m.start(&skerryv1.InstanceSpec{Image: "box", SudoUser: "ann", User: "ann"})
+	succeed(t, m.files().WriteInstanceFile, &skerryv1.WriteInstanceFileRequest{InstanceId: sudoer.id, Path: "~/d/f", Data: []byte("x"), AsRoot: true, Attributes: map[string]string{"k": "v"}})
+	sudoer.prints("sudo -u app cat /home/ann/d/f", "x")
 	if got, err := x.download(&skerryv1.DownloadInstanceFileRequest{Path: "/etc/made"}); got != m.client().read(t, "out") {
 		t.Errorf("%q, %v", got, err)
 	}

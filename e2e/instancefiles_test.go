@@ -103,6 +103,10 @@ func TestInstanceFilesHaveOwnersAndChange(t *testing.T) {
 	if link.Target != "a/b/f" || link.Resolved.GetName() != "/home/ann/top/a/b/f" || link.Resolved.Attributes["k"] != "v" {
 		t.Errorf("%v", link)
 	}
+	fork := m.adopt(succeed(t, m.api().ForkInstance, &skerryv1.ForkInstanceRequest{InstanceId: x.id}).Instances[0].Id)
+	if f := succeed(t, m.files().ListInstanceFiles, &skerryv1.ListInstanceFilesRequest{InstanceId: fork.id, Path: "~/top/link"}).File; f.Attributes["k"] != "v" {
+		t.Errorf("in a fork: %v", f)
+	}
 	for depth, want := range []string{"a a-z link", "a a-z link", "a a/b a-z link", "a a/b a/b/f a-z link"} {
 		var names []string
 		for req, more := (&skerryv1.ListInstanceFilesRequest{InstanceId: x.id, Path: "~/top", Depth: uint32(depth), Limit: 1}), true; more; {

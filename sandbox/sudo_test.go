@@ -37,6 +37,7 @@ func TestInstanceSudoOptions(t *testing.T) {
 		",,p,/root,root\n1,2,p,/home/ann,root\n1,2,p,/root,root\n,2,p,/root,root\n3,,p,/root,root\n")
 	for script, want := range map[string]string{
 		`sudo -i echo '$HOME' 'a  b'; sudo -i pwd; echo 'echo $USER' | sudo -s`:                                                   "/root a  b\n/root\nroot\n",
+		`PIP_CERT=/.skerry/trust/bundle.pem sudo sh -c 'echo $PIP_CERT'`:                                                          "/.skerry/trust/bundle.pem\n",
 		`umask 077; sudo sh -c umask; umask 0; sudo sh -c umask`:                                                                  "0077\n0022\n",
 		`sudo -k && sudo -v && sudo -l id -u; sudo none 2>&1; echo $?`:                                                            "/usr/bin/id -u\nsudo: none: command not found\n1\n",
 		`sudo sh -c 'echo "echo plain" >/root/s; chmod 700 /root/s'; sudo /root/s`:                                                "plain\n",

@@ -19,9 +19,13 @@ import (
 // securePath replaces the caller's PATH.
 const securePath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// keptVariables, and those of the locale, are not reset. They include the way to the gateway.
+// kept reports whether a variable is not reset. Those that lead to the gateway and its CA are not.
+func kept(name string) bool {
+	return slices.Contains(keptVariables, name) || strings.HasPrefix(name, "LC_") || strings.HasPrefix(os.Getenv(name), "/.skerry/")
+}
+
 var keptVariables = strings.Fields(`TERM COLORTERM LS_COLORS PS1 PS2 LANG LANGUAGE TZ DISPLAY HOSTNAME
-	http_proxy HTTP_PROXY https_proxy HTTPS_PROXY all_proxy ALL_PROXY no_proxy NO_PROXY`)
+	http_proxy HTTP_PROXY https_proxy HTTPS_PROXY all_proxy ALL_PROXY no_proxy NO_PROXY NODE_USE_ENV_PROXY`)
 
 // request is a program to run. It has bytes, because JSON would change text that is not UTF-8.
 type request struct {
@@ -110,7 +114,7 @@ func environment(o options, caller, target passwd.Account, args []string) (pairs
 		}
 	}
 	take(func(name string) bool {
-		return slices.Contains(keptVariables, name) || strings.HasPrefix(name, "LC_") || o.has("E") && !o.has("i") && (name != "HOME" || !o.has("H"))
+		return kept(name) || o.has("E") && !o.has("i") && (name != "HOME" || !o.has("H"))
 	}, os.Environ())
 	command := strings.Join(args, " ")
 	env["PATH"], env["USER"], env["LOGNAME"], env["SUDO_COMMAND"] = securePath, target.Name, target.Name, command[:min(len(command), 4096)]

@@ -51,11 +51,11 @@ func explain(err error) error {
 		return nil
 	}
 	e, p := *protocol.InSandbox(err), problem.Of(err)
+	full := p.GetField() == "path" && p.GetLimit() == "" || strings.Contains(p.GetLimit(), "store.") || strings.HasPrefix(p.GetLimit(), "disk space")
 	switch {
 	case p.GetField() == "user":
 		e.Status = http.StatusUnauthorized
-	case p.GetReason() == problem.LimitExceeded && p.GetField() == "path" && p.GetLimit() == "",
-		p.GetReason() == problem.LimitExceeded && strings.HasPrefix(p.GetLimit(), "store."), p.GetReason() == problem.QuotaExceeded:
+	case p.GetReason() == problem.LimitExceeded && full, p.GetReason() == problem.QuotaExceeded:
 		return protocol.Errorf(http.StatusInsufficientStorage, "%s", e.Message)
 	}
 	return &e
