@@ -42,7 +42,7 @@ func (x *Instance) Files(ctx context.Context, call FileCall) (path string, err e
 	if err != nil {
 		return "", err
 	}
-	command := x.fileCommand(call)
+	x.update(func() { call.Account = realUser(x.Launch.Instance, cmp.Or(call.User, x.Launch.Instance.User)) })
 	readEnd, writeEnd, err1 := os.Pipe()
 	failures, report, err2 := os.Pipe()
 	defer closeFiles(readEnd, writeEnd, failures, report)
@@ -58,13 +58,13 @@ func (x *Instance) Files(ctx context.Context, call FileCall) (path string, err e
 	defer context.AfterFunc(ctx, func() { closeFiles(ours); time.AfterFunc(abortGrace, abort) })()
 	ended := make(chan error, 1)
 	go func() {
-		status, err := h.Run(session, command, int(theirs.Fd()), int(theirs.Fd()), int(report.Fd()))
+		status, err := h.Run(session, call.command(), int(theirs.Fd()), int(theirs.Fd()), int(report.Fd()))
 		closeFiles(theirs, report)
 		_ = failures.SetReadDeadline(time.Now().Add(abortGrace)) // a pipe supports it
 		r := instancefs.Report{Failure: instancefs.Failure{Message: "the process that accessed the file was killed in the instance"}}
 		_ = json.NewDecoder(io.LimitReader(failures, 64<<10)).Decode(&r) // a killed one reports nothing
 		path = r.Path
-		ended <- cmp.Or(x.runProblem(err), fileProblem(status, r.Failure))
+		ended <- cmp.Or(runProblem(x, err), fileProblem(status, r.Failure))
 	}()
 	if call.Send != nil {
 		err = call.Send(ours)
@@ -81,9 +81,8 @@ func (x *Instance) Files(ctx context.Context, call FileCall) (path string, err e
 	return path, err
 }
 
-// fileCommand does not depend on the working directory unless a path does.
-func (x *Instance) fileCommand(call FileCall) supervisor.Command {
-	x.update(func() { call.Account = realUser(x.Launch.Instance, cmp.Or(call.User, x.Launch.Instance.User)) })
+// command does not depend on the working directory unless a path does.
+func (call FileCall) command() supervisor.Command {
 	c := supervisor.Command{Args: append([]string{sandbox.InitPath}, call.Args()...), User: call.Account, Cwd: "/"}
 	if call.AsRoot {
 		c.User = "0"
@@ -96,7 +95,7 @@ func (x *Instance) fileCommand(call FileCall) supervisor.Command {
 	return c
 }
 
-func (x *Instance) runProblem(err error) error {
+func runProblem(x *Instance, err error) error {
 	if !errors.Is(err, supervisor.ErrNeverStarted) {
 		return x.explain(err)
 	}
