@@ -123,6 +123,9 @@ func (p Policy) rootFiles() map[string]string {
 		names := slices.Sorted(maps.Keys(proxy))
 		sudo = fmt.Sprintf("Defaults env_keep += %q\n", strings.Join(names, " "))
 	}
+	if p.EnvPrefix != "" { // /etc/profile may have replaced PATH
+		profile += "case :$PATH: in *:" + EnvDir + "/bin:*) ;; *) PATH=" + EnvDir + "/bin:$PATH ;; esac\n"
+	}
 	if !p.Root.Layer.IDs.Ranged() { // apt checks that it has changed its user
 		apt = "APT::Sandbox::User \"root\";\n"
 	}

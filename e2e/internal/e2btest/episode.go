@@ -18,7 +18,8 @@ import (
 const (
 	Commands = 20
 	// Verifier is the uploaded script. It prints the numbers of the commands that ran.
-	Verifier, VerifierPath = "cat /tmp/log\n", "/tmp/verify.sh"
+	Verifier     = "cat /tmp/log\n"
+	VerifierPath = "/tmp/verify.sh"
 )
 
 // Step returns an episode's nth command.

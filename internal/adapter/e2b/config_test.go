@@ -16,7 +16,7 @@ func TestExampleLoads(t *testing.T) {
 
 func TestBadConfigurationNamesItsKey(t *testing.T) {
 	for text, key := range map[string]string{
-		"listen: 7430": "listen", "cert_file: a": "cert_file", "domain: '*.a.example'": "domain", "domain: https://a.example": "domain", "netwrok: a": "netwrok",
+		"listen: 7430": "listen", "cert_file: a": "cert_file", "domain: '*.a.example'": "domain", "domain: https://a.example": "domain", "networks: a": "networks",
 		"templates: {a: {memory: lots}}": "templates.a.memory", "templates: {a: {user: root}}": "templates.a.user", "templates: {a: {imgae: b}}": "imgae",
 	} {
 		file := filepath.Join(t.TempDir(), "e2b.yaml")

@@ -25,7 +25,7 @@ import (
 // No path leads to either socket, so the instance's root cannot reach them.
 const MsgSession = 'N'
 
-// MsgPID, with a u32, tells a caller that set Command.ReportPID the leader's id in the instance.
+// MsgPID has the leader's id in the instance, as a u32, for a caller that set Command.ReportPID.
 const MsgPID = 'p'
 
 // LaunchInstance as Spec.Launch: the shim of an instance supervises Spec.Command.
