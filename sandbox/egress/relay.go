@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"skerry.internal/internal/panics"
+	bodies "skerry.internal/internal/relay"
 )
 
 // relay passes the requests in a terminated tunnel to its server. The client's connection and
@@ -55,8 +56,7 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		r.fail(w, req, err)
 		return
 	}
-	_ = http.NewResponseController(w).EnableFullDuplex() // HTTP/1 supports it
-	w.Header()["Content-Type"] = nil                     // or else net/http guesses one
+	w.Header()["Content-Type"] = nil // or else net/http guesses one
 	proxy := r.proxy
 	proxy.Rewrite = func(p *httputil.ProxyRequest) { r.rewrite(p, added) }
 	complete := false
@@ -65,7 +65,7 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 			r.x.reason = reasonBroken
 		}
 	}()
-	proxy.ServeHTTP(w, req)
+	bodies.Handler(&proxy).ServeHTTP(w, req)
 	complete = true
 }
 

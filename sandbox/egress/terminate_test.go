@@ -230,6 +230,22 @@ func TestStreamsInATerminatedTunnel(t *testing.T) {
 	c.wantEnd()
 }
 
+// The late end of a body would leave a read pending on a connection that is reused.
+func TestAnEarlyResponseToAChunkedBodyEndsTheTunnel(t *testing.T) {
+	f := newTerminated(t, func(w http.ResponseWriter, _ *http.Request) {
+		_ = http.NewResponseController(w).EnableFullDuplex()
+		fmt.Fprint(w, "early")
+		_ = http.NewResponseController(w).Flush()
+	}, nil)
+	c := f.talk(t, "a.example", f.sandbox)
+	res := c.send("POST / HTTP/1.1\r\nHost: a.example\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n")
+	defer res.Body.Close()
+	fmt.Fprint(c, "0\r\n\r\n")
+	if body, _ := io.ReadAll(res.Body); string(body) != "early" || !res.Close {
+		t.Errorf("got %q; closes: %v", body, res.Close)
+	}
+}
+
 func TestLimitsOfATerminatedTunnel(t *testing.T) {
 	f := newTerminated(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 4<<20)) }, func(_ *Config, p *Policy, _ string) { p.MaxBytesDown = 100 << 10 })
 	if n, err := io.Copy(io.Discard, f.talk(t, "a.example", f.sandbox).send(getA).Body); err == nil || n > 200<<10 {

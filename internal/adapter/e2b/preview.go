@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/relay"
 	"skerry.internal/proto/problem"
 )
 
@@ -43,5 +44,5 @@ func (h *router) preview(w http.ResponseWriter, r *http.Request, port uint32) {
 			protocol.Fail(w, protocol.InSandbox(err))
 		},
 	}
-	proxy.ServeHTTP(w, r)
+	relay.Handler(&proxy).ServeHTTP(w, r)
 }
