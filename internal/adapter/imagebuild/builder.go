@@ -86,8 +86,12 @@ func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error
 	if err != nil || image != nil && (!b.Pull || image.Agent != "" || name == image.Id) {
 		return image, err
 	}
+	_, runner, err := b.target(ctx)
+	if err != nil {
+		return nil, err
+	}
 	b.Report("pulling " + name)
-	res, err := b.images().PullImage(ctx, connect.NewRequest(&skerryv1.PullImageRequest{Reference: name, Runner: b.Runner}))
+	res, err := b.images().PullImage(ctx, connect.NewRequest(&skerryv1.PullImageRequest{Reference: name, Runner: runner}))
 	if err != nil {
 		return nil, err
 	}
@@ -114,19 +118,34 @@ func (b *Builder) Architecture(ctx context.Context) (string, error) {
 	if b.architecture != "" {
 		return b.architecture, nil
 	}
+	architecture, _, err := b.target(ctx)
+	if err == nil && architecture == "" {
+		err = errors.New("the architecture is unknown, because no runner is up")
+	}
+	b.architecture = architecture
+	return architecture, err
+}
+
+// target returns Runner's architecture, and its name unless it is a pool, which stores no images
+// itself. A pool without pilots is taken to have the architecture of the runners that pull for it.
+func (b *Builder) target(ctx context.Context) (architecture, runner string, _ error) {
 	res, err := skerryv1connect.NewRunnerServiceClient(b.API.Connection()).ListRunners(ctx, connect.NewRequest(&skerryv1.ListRunnersRequest{}))
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
+	var other string
 	for _, r := range res.Msg.Runners {
-		if r.State == skerryv1.RunnerUp && (b.Runner == "" || b.Runner == r.Name || b.Runner == r.Pool) {
-			b.architecture = cmp.Or(b.architecture, r.GetInstances().GetArchitecture())
+		if r.Name == b.Runner {
+			runner = r.Name
+		}
+		if r.State != skerryv1.RunnerUp {
+			continue
+		}
+		if other = cmp.Or(other, r.GetInstances().GetArchitecture()); b.Runner == "" || b.Runner == r.Name || b.Runner == r.Pool {
+			architecture = cmp.Or(architecture, r.GetInstances().GetArchitecture())
 		}
 	}
-	if b.architecture == "" {
-		return "", errors.New("the architecture is unknown, because no matching runner is up")
-	}
-	return b.architecture, nil
+	return cmp.Or(architecture, other), runner, nil
 }
 
 // scratch stores an image with one empty layer.
@@ -151,7 +170,11 @@ func (b *Builder) scratch(ctx context.Context) (*skerryv1.Image, error) {
 	if err := cmp.Or(err, w.Close()); err != nil {
 		return nil, err
 	}
-	res, err := instanceio.Send(ctx, b.images().UploadImage, &skerryv1.UploadImageRequest{Runner: b.Runner}, &archive,
+	_, runner, err := b.target(ctx)
+	if err != nil {
+		return nil, err
+	}
+	res, err := instanceio.Send(ctx, b.images().UploadImage, &skerryv1.UploadImageRequest{Runner: runner}, &archive,
 		func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
 	if err != nil {
 		return nil, err
