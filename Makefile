@@ -108,15 +108,21 @@ test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and p
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-load, test-slurm, test-slurm-vm, test-stack, test-model, test-vm and test-packages
-	@$(MAKE) --no-print-directory -j1 test-load test-slurm test-slurm-vm test-stack test-model test-vm test-packages
+.PHONY: test-long test-harness test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-load, test-harness, test-slurm, test-slurm-vm, test-stack, test-model, test-vm and test-packages
+	@$(MAKE) --no-print-directory -j1 test-load test-harness test-slurm test-slurm-vm test-stack test-model test-vm test-packages
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
 test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e for a part)
 	@deploy/scripts/setup.sh long
 	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^TestSlurmFault' $(LONGEST) $(PACKAGES)
+
+test-harness: TEST_JOBS = 1
+test-harness: TEST_PARALLEL = 1
+test-harness: build-tests ## Run the published Harbor and Inspect (as root; installs them)
+	@deploy/scripts/setup.sh harness
+	@$(RUN_TESTS) -tags harness -run '^TestHarness' ./e2e ./e2e/slurm
 
 test-slurm: setup build-tests ## Run pilots through Slurm's faults (as root)
 	@$(RUN_TESTS) -tags long ./e2e/slurm

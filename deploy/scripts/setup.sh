@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | bench | lint | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | harness | bench | lint | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -89,12 +89,12 @@ for_vmtest_arm64() {
 case $goal in
 demo) for_demo ;;
 test) for_test ;;
-tools | race | long) for_tools ;;
+tools | race | long | harness) for_tools ;;
 bench) for_bench ;;
 lint) for_lint ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | bench | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | harness | bench | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -221,6 +221,19 @@ if ! debian; then
 fi
 [ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
 [ "$goal" != bench ] || conda_tool apptainer bin/apptainer apptainer
+
+# Harbor and Inspect, at locked versions. They need a newer Python than Debian 12 has.
+harnesses() {
+	local lock=e2e/internal/harnesstest/requirements.txt to=$tools/harness
+	! cmp -s $lock $to/requirements.txt || return 0
+	conda_tool python3.12 bin/pip python=3.12 pip
+	need_root Harbor and Inspect
+	echo "setup: installing Harbor and Inspect in $to"
+	"${sudo[@]}" $tools/python3.12/bin/python -m venv --clear $to
+	"${sudo[@]}" $to/bin/pip install --quiet --no-input --disable-pip-version-check --require-hashes -r $lock
+	"${sudo[@]}" cp $lock $to
+}
+[ "$goal" != harness ] || harnesses
 
 # What the tests of clients run: wheels and packages of Node, at locked versions.
 clients() {

@@ -1,0 +1,115 @@
+//go:build harness
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"skerry.internal/e2e/internal/harnesstest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const harnessListener = "listen: 127.0.0.1:0\nnetwork: " + harnesstest.Network
+
+// harnessDev starts skerry dev as root or as an ordinary user.
+func harnessDev(t *testing.T, site harnesstest.Site, uid string) e2bAPI {
+	dir, err := os.MkdirTemp("", "harness")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const install = `cp "${2%/*}"/skerry "${2%/*}"/runnerd-shim "${2%/*}"/runnerd-tools "$0" && chown -R "$1" "$0" && id=$1 && shift 2 &&
+		exec setpriv --reuid "$id" --regid "$id" --clear-groups "$0/skerry" "$@"`
+	d := &dev{t: t, dir: dir, wrapper: []string{"sh", "-c", install, dir, uid}, args: []string{"--fake-npus", "2",
+		"--runner-config", writeFile(t, dir+"/runnerd.yaml", site.Registry+site.Policy), "--e2b-config", writeFile(t, dir+"/e2b.yaml", harnessListener)}}
+	t.Cleanup(func() { d.kill(); d.removeData(dir) })
+	d.start()
+	m := d.machines(t, d.ready.Token)
+	t.Cleanup(func() {
+		for _, in := range succeed(t, m.api().ListInstances, &skerryv1.ListInstancesRequest{}).Instances {
+			t.Errorf("an instance is left: %v", in)
+			succeed(t, m.api().DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: in.Id})
+		}
+	})
+	return e2bAPI{machines: m}
+}
+
+// harborEnvironments returns the arguments that select each environment, and the variables of both.
+func (a e2bAPI) harborEnvironments() (map[string][]string, []string) {
+	source, _ := filepath.Abs("../deploy/python/src")
+	return map[string][]string{"e2b": {"--env", "e2b"}, "native": {"--env", "skerry.harbor:SkerryEnvironment", "--environment-kwarg", "network=" + harnesstest.Network}},
+		append(a.variables(), "PYTHONPATH="+source, "PATH="+binDir+":/usr/bin:/bin", "SKERRY_ENDPOINT="+a.d.ready.Endpoint, "SKERRY_TOKEN="+a.token)
+}
+
+func TestHarnessHarbor(t *testing.T) {
+	site := harnesstest.NewSite(t)
+	for _, c := range []struct{ name, uid, environment string }{{"root", "0", "e2b"}, {"user", "54378", "e2b"}, {"native", "0", "native"}} {
+		t.Run(c.name, func(t *testing.T) {
+			args, env := harnessDev(t, site, c.uid).harborEnvironments()
+			tasks, rewards := site.Tasks(t)
+			if c.environment == "native" { // an instance runs no CMD
+				delete(rewards, "start-command")
+				args["native"] = append(args["native"], "--exclude-task-name", "start-command")
+			}
+			harnesstest.Harbor(t, env, tasks, rewards, 1, args[c.environment]...)
+		})
+	}
+}
+
+// Sixteen trials share two chips, and build one image or template concurrently.
+func TestHarnessLeasesChipsOnlyForTheVerifier(t *testing.T) {
+	site := harnesstest.NewSite(t)
+	for _, name := range []string{"native", "e2b"} {
+		t.Run(name, func(t *testing.T) {
+			const trials = 16
+			a := harnessDev(t, site, "0")
+			args, env := a.harborEnvironments()
+			harnesstest.Harbor(t, env, site.Copy(t, "../deploy/examples/kernel-task"), map[string]float64{"kernel-task": 1}, trials, args[name]...)
+			leases := 0
+			for page, more := "", true; more; more = page != "" {
+				res := succeed(t, a.client().ex.ListExecutions, &skerryv1.ListExecutionsRequest{Limit: 200, PageToken: page})
+				for _, e := range res.Executions {
+					if leases += len(e.Devices); len(e.Devices) > 0 && !strings.Contains(e.Command.String(), "test-stdout.txt") {
+						t.Errorf("a chip was leased for %v", e.Command)
+					}
+				}
+				page = res.NextPageToken
+			}
+			if leases != trials {
+				t.Errorf("got %d leases, want %d", leases, trials)
+			}
+		})
+	}
+}
+
+func TestHarnessClassMatchesHarborsTypes(t *testing.T) {
+	harnesstest.Run(t, "../deploy/python", nil, "mypy", "--config-file=", "--strict", "--follow-untyped-imports", "--follow-imports=silent", "--cache-dir", t.TempDir(), "src/skerry/harbor.py")
+}
+
+func TestHarnessInspect(t *testing.T) {
+	site := harnesstest.NewSite(t)
+	a, dir := harnessDev(t, site, "0"), site.Copy(t, "testdata/inspect")
+	harnesstest.Run(t, dir, a.variables(), "inspect", "eval", "product.py", "--display", "plain", "--log-format", "json")
+	logs, _ := filepath.Glob(dir + "/logs/*_product_*.json")
+	if len(logs) != 1 {
+		t.Fatalf("the logs are %q", logs)
+	}
+	text, err := os.ReadFile(logs[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	log := decoded[struct {
+		Status  string
+		Error   struct{ Message string }
+		Results struct {
+			Scores []struct {
+				Metrics map[string]struct{ Value float64 }
+			}
+		}
+	}](t, string(text))
+	if log.Status != "success" || log.Results.Scores[0].Metrics["accuracy"].Value != 0.75 {
+		t.Errorf("%+v", log)
+	}
+}

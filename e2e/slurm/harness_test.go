@@ -1,0 +1,34 @@
+//go:build harness
+
+package slurm
+
+import (
+	"fmt"
+	"testing"
+
+	"skerry.internal/e2e/internal/harnesstest"
+	"skerry.internal/internal/suitetest"
+	"skerry.internal/sandbox/sandboxtest"
+)
+
+// The pool starts empty, and only the storage runner may pull images.
+func TestHarnessHarborOnAPilot(t *testing.T) {
+	sandboxtest.Require(t, errMissing)
+	images, s := harnesstest.NewSite(t), newSite(t, "")
+	s.killStore()
+	s.write(s.home+"/images.yaml", images.Registry)
+	s.run("cat images.yaml >>store.yaml")
+	s.startStore()
+	s.write(s.home+"/pilot.yaml", images.Policy)
+	s.configure(`cpus: 4, memory: 6G, time_limit: 240, idle_timeout: 1h`)
+	s.provision()
+
+	address := suitetest.FreeAddress(t)
+	s.write(s.home+"/e2b.yaml", fmt.Sprintf("listen: %s\nnetwork: %s\nrunner: work\n", address, harnesstest.Network))
+	s.start("e2b", s.command("exec skerry e2b --config e2b.yaml"))
+	s.await("curl --silent http://" + address)
+	tasks, rewards := images.Tasks(t)
+	harnesstest.Harbor(t, harnesstest.E2B("http://"+address, s.run("skerry token create --agent ann --network "+harnesstest.Network)), tasks, rewards, 1, "--env", "e2b")
+	s.want("ann instance list --json | grep -c in_ || true", "0")
+	s.want("ann image list --runner store | grep -c e2b/harbor-", "9") // two tasks have the same Dockerfile
+}
