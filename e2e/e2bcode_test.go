@@ -75,9 +75,23 @@ func TestE2BInterpreter(t *testing.T) {
 	}
 	s.interpreter(http.StatusNotFound, "POST /contexts/"+context.ID+"/restart", "")
 
-	cut := s.running(`{` + forever)
+	// A kill breaks the responses, also that of code whose kernel is still starting.
+	cut, early := s.running(`{`+forever), make(chan error, 1)
 	defer cut.Close()
+	s.instance().prints(`d=~/.local/share/jupyter/kernels/slow; mkdir -p $d; echo '{"argv":["sh","-c","touch /tmp/starting; sleep 600"],"language":"slow","display_name":"s"}' >$d/kernel.json`, "")
+	go func() {
+		res, err := s.request(execute, strings.NewReader(`{"code":"1","language":"slow"}`), s.headers("E2b-Sandbox-Port", "49999")...)
+		if err == nil {
+			defer res.Body.Close()
+			_, err = io.ReadAll(res.Body)
+		}
+		early <- err
+	}()
+	s.instance().prints("until [ -e /tmp/starting ]; do sleep 0.05; done", "")
 	s.control(http.StatusNoContent, "DELETE /sandboxes/"+s.SandboxID, "")
+	if <-early == nil {
+		t.Error("the early response looks complete")
+	}
 	if rest, err := io.ReadAll(cut); err == nil {
 		t.Errorf("the response looks complete: %s", rest)
 	}

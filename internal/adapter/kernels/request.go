@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 
+	"connectrpc.com/connect"
+
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/decodelimit"
 	"skerry.internal/proto/problem"
@@ -45,7 +47,10 @@ type Response struct {
 
 const maxResponse = 64 << 10
 
-var errForeign = problem.Invalid("", "repeat the call, and end any other program on that port", "the kernel server on port %d of the sandbox gave no valid response", port)
+// ErrCut means that the sandbox or the connection ended during a request.
+var ErrCut = problem.New(connect.CodeAborted, problem.OutcomeUnknown, "check that the sandbox runs, and repeat the call", "the connection to the sandbox's kernels broke")
+
+var errForeign = problem.Invalid("", "end any other program on that port", "the kernel server on port %d of the sandbox gave no valid response", port)
 
 // Ask sends a request, and starts the server if necessary. The caller closes Events; so does ctx.
 func Ask(ctx context.Context, api skerryv1connect.ExecutionServiceClient, instance string, req Request) (*Response, error) {
@@ -61,11 +66,16 @@ func Ask(ctx context.Context, api skerryv1connect.ExecutionServiceClient, instan
 	if err == nil {
 		line, err = r.ReadSlice('\n')
 	}
-	if err != nil || decodelimit.Default.JSON(line) != nil || json.Unmarshal(line, res) != nil {
-		_ = res.Events.Close()
-		return nil, cmp.Or(ctx.Err(), error(errForeign))
+	switch {
+	case err != nil && len(line) == 0:
+		err = ErrCut
+	case err != nil || decodelimit.Default.JSON(line) != nil || json.Unmarshal(line, res) != nil:
+		err = errForeign
+	default:
+		return res, nil
 	}
-	return res, nil
+	_ = res.Events.Close()
+	return nil, err
 }
 
 func dial(ctx context.Context, api skerryv1connect.ExecutionServiceClient, instance string) (net.Conn, error) {
@@ -73,10 +83,15 @@ func dial(ctx context.Context, api skerryv1connect.ExecutionServiceClient, insta
 	if problem.Of(err).GetReason() != problem.PortClosed {
 		return conn, err
 	}
-	if err := Start(ctx, api, instance); err != nil {
-		return nil, err
+	failed := Start(ctx, api, instance)
+	conn, err = instanceio.Dial(ctx, api, instance, port)
+	switch reason := problem.Of(err).GetReason(); {
+	case err == nil:
+		return conn, nil
+	case reason == problem.NotFound || reason == problem.InstanceNotRunning:
+		return nil, ErrCut
 	}
-	return instanceio.Dial(ctx, api, instance, port)
+	return nil, cmp.Or(failed, err)
 }
 
 type events struct {

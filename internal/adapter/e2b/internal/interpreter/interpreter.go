@@ -3,6 +3,7 @@ package interpreter
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 
@@ -84,20 +85,28 @@ func (s service) execute(w http.ResponseWriter, r *http.Request) error {
 		return protocol.Errorf(http.StatusBadRequest, "context_id and language exclude each other; send one of them")
 	}
 	res, err := s.ask(r, kernels.Request{Action: "execute", Context: body.Context, Language: body.Language, Code: body.Code, Env: body.Env})
+	if errors.Is(err, kernels.ErrCut) {
+		respond(w, http.NoBody)
+	}
 	if err != nil {
 		return err
 	}
 	defer func() { _ = res.Events.Close() }()
+	respond(w, res.Events)
+	return nil
+}
+
+// respond streams the events, and aborts the connection if they are incomplete.
+func respond(w http.ResponseWriter, events io.Reader) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("X-Accel-Buffering", "no")
 	out := &stream{w: w}
 	_, _ = out.Write(nil) // the headers
-	if _, err := io.Copy(out, res.Events); err != nil || !bytes.Equal(out.tail, lastEvent) {
+	if _, err := io.Copy(out, events); err != nil || !bytes.Equal(out.tail, lastEvent) {
 		// The SDKs take the end of the body for success. After a broken one, they ask whether the sandbox runs.
 		panic(http.ErrAbortHandler)
 	}
-	return nil
 }
 
 var lastEvent = []byte(`{"type": "end_of_execution"}` + "\n")
