@@ -36,7 +36,7 @@ func TestHTTPSCredentialsInSandboxes(t *testing.T) {
 	m.start(&skerryv1.InstanceSpec{Network: "api"}).prints(curl, "true\n")
 	x := m.start(&skerryv1.InstanceSpec{Network: "api", Image: image, SudoUser: "user", User: "user"})
 	login := fmt.Sprintf(`env -i "$BASH" -lc "%s"`, curl) // as su - does
-	x.prints(curl+"; "+login, "true\ntrue\n")
+	x.prints(curl+"; "+login+"; sudo "+curl, "true\ntrue\ntrue\n")
 	m.client().prints(t, &skerryv1.RunOptions{Instance: x.id, Npu: 1}, curl, "true\n")
 	m.d.kill()
 	m.d.start()

@@ -116,7 +116,9 @@ class Kernel:
         request = self.client.execute(code, silent=quiet, store_history=not quiet, allow_stdin=False, stop_on_error=False)
         began, interrupted = False, 0.0
         while True:
-            if began and left() and time.monotonic() > interrupted + INTERRUPT_EVERY_S and not self.stopped:
+            if self.stopped:
+                raise DiedError
+            if began and left() and time.monotonic() > interrupted + INTERRUPT_EVERY_S:
                 interrupted = time.monotonic()
                 await self.manager.interrupt_kernel()
             try:
