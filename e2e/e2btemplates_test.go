@@ -136,10 +136,21 @@ func TestE2BTemplateSteps(t *testing.T) {
 		s.prints("stat -c '%U %a' /home/user/mine /globbed/tool /opt/x/tool .", "user 644\napp 644\nroot 755\nnew 755\n")
 	}
 
+	if s := a.register(`{"name": "missing"}`).begin(recipe(fromBox, "COPY|other|/")).ends("error"); !strings.Contains(s.Reason.Message, "resolve_symlinks") {
+		t.Errorf("%v", s.Reason)
+	}
 	a.register(`{"name": "child"}`).begin(recipe(`"fromTemplate": "app"`, "RUN|cp made copied")).ends("ready")
 	a.create(`{"templateID": "child"}`).prints("cat copied /tmp/started", greeting+greeting)
 	a.register(`{"name": "default"}`).begin(recipe(`"fromImage": "e2bdev/base"`)).ends("ready")
 	a.create(`{"templateID": "default"}`).prints("echo $USER $PWD; cat /tmp/started", "user /home/user\nbase\n")
+
+	// Without a working directory, a command starts in its own user's home, as a relative file's path does.
+	for template, want := range map[string]string{"base": "/root\n", "default": "/root\n", "app": "/srv/busybox\n"} {
+		s := a.create(`{"templateID": "` + template + `"}`)
+		s.prints("pwd", want, "Authorization", "Basic cm9vdDo=")
+		a.control(http.StatusCreated, "POST /sandboxes/"+s.SandboxID+"/snapshots", `{"name": "copy"}`)
+		a.create(`{"templateID": "copy"}`).prints("pwd", want, "Authorization", "Basic cm9vdDo=")
+	}
 }
 
 func TestE2BTemplateFailures(t *testing.T) {
@@ -227,7 +238,7 @@ func TestE2BTemplateTags(t *testing.T) {
 	a.create(`{"templateID": "app:stable"}`).prints("echo $V", "1\n")
 	a.says(http.StatusOK, "GET /templates/aliases/base", "", `"public":true`)
 	a.says(http.StatusOK, "GET /v2/templates/app", "", second.BuildID)
-	a.says(http.StatusOK, "GET /v2/templates?limit=1&nextToken=1", "", `"app2"`)
+	a.says(http.StatusOK, "GET /v2/templates?limit=1&nextToken=1", "", `"aliases":["app2"]`, `"envdVersion"`, `"diskSizeMB"`)
 	if got := decoded[[]tag](t, a.control(http.StatusOK, "GET /templates/app/builds?tags=stable&statuses=ready", "")); len(got) != 1 || got[0].BuildID != first.BuildID {
 		t.Errorf("%v", got)
 	}

@@ -45,6 +45,7 @@ const (
 	LabelAutoResume = "e2b.auto_resume"
 	LabelAutoPause  = "e2b.auto_pause"
 	LabelMaskHost   = "e2b.mask_host"
+	LabelHome       = "e2b.home"
 	LabelNPU        = "skerry.npu"
 	LabelNPUKind    = "skerry.npu_kind"
 )
@@ -86,7 +87,7 @@ func (t *Tokens) Issue(ctx context.Context, in *skerryv1.Instance) (full, traffi
 	labels := in.GetSpec().GetLabels()
 	npu, _ := strconv.ParseUint(labels[LabelNPU], 10, 32) // the creation checked it
 	s := protocol.Sandbox{Instance: in.Id, HostSystem: in.RootMode == "none", AutoResume: labels[LabelAutoResume] != "",
-		NPU: uint32(npu), NPUKind: labels[LabelNPUKind], MaskHost: labels[LabelMaskHost]}
+		NPU: uint32(npu), NPUKind: labels[LabelNPUKind], MaskHost: labels[LabelMaskHost], Home: labels[LabelHome] != ""}
 	full = t.sealer.Seal(ctx, Full, s)
 	t.remember(full)
 	if labels[LabelPublic] != "" {

@@ -65,7 +65,7 @@ func tagOf(e *skerryv1.Execution) string {
 // options gives the command the request's deadline, at which E2B also ends it.
 func options(ctx context.Context, user string, req *startRequest) (*skerryv1.RunOptions, error) {
 	box, env := protocol.SandboxOf(ctx), req.Process.Envs
-	o := &skerryv1.RunOptions{Instance: box.Instance, User: box.User(user), Cwd: protocol.Path(req.Process.Cwd), Env: env, TimeoutS: math.MaxUint32,
+	o := &skerryv1.RunOptions{Instance: box.Instance, User: box.User(user), Cwd: box.Cwd(req.Process.Cwd), Env: env, TimeoutS: math.MaxUint32,
 		Npu: box.NPU, IdempotencyKey: newKey(req.Tag), WaitMs: new(uint32(quickMS))}
 	if deadline, ok := ctx.Deadline(); ok {
 		o.TimeoutS = uint32(min(max(math.Ceil(time.Until(deadline).Seconds()), 1), math.MaxUint32))

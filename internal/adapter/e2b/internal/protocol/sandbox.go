@@ -13,6 +13,9 @@ import (
 // DefaultUser is E2B's account, which has sudo.
 const DefaultUser = "user"
 
+// EnvdVersion tells the SDKs which features they may use.
+const EnvdVersion = "0.6.4"
+
 // Sandbox has the facts about a sandbox that never change. Its access token carries them, so a
 // request needs no lookup.
 type Sandbox struct {
@@ -23,6 +26,8 @@ type Sandbox struct {
 	// NPU and NPUKind are what each command leases, unless its variables say otherwise.
 	NPU     uint32 `json:"n,omitempty"`
 	NPUKind string `json:"k,omitempty"`
+	// Home means that its template has no working directory, so a command starts in its user's home.
+	Home bool `json:"w,omitempty"`
 	// MaskHost replaces the Host header of requests to its ports.
 	MaskHost string `json:"m,omitempty"`
 }
@@ -54,6 +59,14 @@ func (s Sandbox) User(requested string) string {
 		return ""
 	}
 	return requested
+}
+
+// Cwd returns the API's form of a command's directory. Empty means the instance's default.
+func (s Sandbox) Cwd(requested string) string {
+	if s.Home && requested == "" {
+		return "~"
+	}
+	return Path(requested)
 }
 
 // RequestedUser returns the user that a Connect call names, or "".

@@ -71,7 +71,7 @@ func (s *Service) runStart(ctx context.Context, in *skerryv1.Instance, t protoco
 	run := func(what, script, command string, timeout uint32) error {
 		key := fmt.Sprintf("e2b.%s.%s.%d", what, in.Id, in.Started.AsTime().UnixMilli())
 		res, err := call(ctx, s.api.Executions.RunCommand, &skerryv1.RunCommandRequest{Program: "/bin/bash", Args: []string{"-l", "-c", script, "bash", command},
-			Options: &skerryv1.RunOptions{Instance: in.Id, TimeoutS: timeout, IdempotencyKey: key}})
+			Options: &skerryv1.RunOptions{Instance: in.Id, Cwd: protocol.Sandbox{Home: t.Workdir == ""}.Cwd(""), TimeoutS: timeout, IdempotencyKey: key}})
 		e := res.GetExecution()
 		for err == nil && !skerryv1.Terminal(e.State) {
 			var later *skerryv1.GetExecutionResponse

@@ -108,7 +108,10 @@ func (s *Service) startRequest(ctx context.Context, req createRequest, t protoco
 	spec := &skerryv1.InstanceSpec{Image: t.Image, EnvironmentId: t.Environment, Network: s.cfg.Network, Env: req.EnvVars, TimeoutS: seconds(req.Timeout),
 		Cpus: cmp.Or(float64(req.CPUCount), t.CPUs), Memory: t.Memory, SudoUser: protocol.DefaultUser, User: t.User, Workdir: t.Workdir, OnTimeout: skerryv1.OnTimeoutDelete,
 		Labels: map[string]string{access.LabelKind: access.KindSandbox, access.LabelTemplate: t.ID, access.LabelOwner: s.tokens.Owner(ctx)}}
-	if t.Image != "" && t.User == "" {
+	if t.Workdir == "" {
+		spec.Labels[access.LabelHome] = "true"
+	}
+	if t.Image != "" && (t.User == "" || t.User == protocol.DefaultUser) {
 		spec.User, spec.Workdir = protocol.DefaultUser, cmp.Or(t.Workdir, "/home/"+protocol.DefaultUser)
 	}
 	if t.Env != nil {

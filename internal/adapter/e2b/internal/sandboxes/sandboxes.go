@@ -21,8 +21,6 @@ import (
 )
 
 const (
-	// envdVersion tells the SDKs which features they may use.
-	envdVersion = "0.6.4"
 	// noDomain keeps the SDKs from making a preview URL at E2B's own domain.
 	noDomain = "no-preview-domain.invalid"
 
@@ -123,7 +121,7 @@ type object = map[string]any
 // describe returns the fields that all responses about a sandbox have.
 func (s *Service) describe(in *skerryv1.Instance) object {
 	memory, _ := units.ParseSize(in.Spec.Memory) // 0 stands for the runner's limit
-	return object{"sandboxID": protocol.SandboxID(in.Id), "templateID": in.Spec.Labels[access.LabelTemplate], "clientID": in.Runner, "envdVersion": envdVersion,
+	return object{"sandboxID": protocol.SandboxID(in.Id), "templateID": in.Spec.Labels[access.LabelTemplate], "clientID": in.Runner, "envdVersion": protocol.EnvdVersion,
 		"domain": cmp.Or(s.cfg.Domain, noDomain), "cpuCount": int(math.Ceil(in.Spec.Cpus)), "memoryMB": memory >> 20}
 }
 

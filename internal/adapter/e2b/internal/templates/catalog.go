@@ -175,7 +175,10 @@ func (s *server) listTemplates(w http.ResponseWriter, r *http.Request) error {
 	}
 	var all []map[string]any
 	for _, n := range slices.Sorted(maps.Keys(byName)) {
-		all = append(all, describe(n, byName[n]))
+		d, newest := describe(n, byName[n]), infoOf(n, byName[n][0])
+		maps.Copy(d, map[string]any{"aliases": []name{n}, "buildID": newest.Build, "cpuCount": newest.CPUs, "memoryMB": newest.MemoryMB,
+			"diskSizeMB": byName[n][0].SizeBytes >> 20, "envdVersion": protocol.EnvdVersion})
+		all = append(all, d)
 	}
 	return respondPage(w, r, all)
 }

@@ -129,13 +129,6 @@ func (j *job) commit(ctx context.Context, s stage, r record) error {
 	}
 	setLabel(s.Config, settingsLabel, r.settings)
 	return retry(ctx, func() error {
-		if s.Config.Workdir == "" {
-			home, err := s.Home(ctx)
-			if err != nil {
-				return err
-			}
-			s.Config.Workdir = home
-		}
 		image, err := s.Cache(ctx, j.name.image(r.Build))
 		if err != nil {
 			return err

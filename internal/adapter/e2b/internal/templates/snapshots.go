@@ -73,6 +73,9 @@ func (s *server) configOf(ctx context.Context, in *skerryv1.Instance, build stri
 	}
 	config, own := proto.CloneOf(cmp.Or(parent.GetConfig(), &skerryv1.ImageConfig{})), label[settings](parent, settingsLabel)
 	config.User, config.Workdir = in.Spec.GetUser(), in.Spec.GetWorkdir()
+	if in.Spec.GetLabels()[access.LabelHome] != "" {
+		config.Workdir = ""
+	}
 	for _, key := range slices.Sorted(maps.Keys(in.Spec.GetEnv())) {
 		config.Env = imagebuild.WithVariable(config.Env, key, in.Spec.Env[key])
 	}

@@ -12,11 +12,13 @@ import (
 	"strconv"
 	"strings"
 
+	"connectrpc.com/connect"
 	"github.com/bmatcuk/doublestar/v4"
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/proto/problem"
 )
 
 // step is an instruction, which the SDK has parsed.
@@ -183,5 +185,9 @@ func (s stage) copy(ctx context.Context, t step) error {
 		to.Path = home + "/" + to.Path
 	}
 	source, _ := doublestar.SplitPattern(path.Clean("/"+t.Args[0]) + "/")
-	return s.CopyFrom(ctx, from, []string{path.Join(uploadDir, source)}, to)
+	err = s.CopyFrom(ctx, from, []string{path.Join(uploadDir, source)}, to)
+	if connect.CodeOf(err) == connect.CodeNotFound && problem.Of(err).GetField() == "path" {
+		return errors.New("the upload has no such file or directory; if the source is a symlink, set resolve_symlinks or copy its target")
+	}
+	return err
 }
