@@ -239,6 +239,7 @@ func TestAllowlist(t *testing.T) {
 		{"registry.example/*", "registry.example/a/b:1", "registry.example.org/a registry.example:5000/a other.example/registry.example/a"},
 		{"registry.example/team/*", "registry.example/team/a@sha256:" + strings.Repeat("1", 64), "registry.example/teams/a registry.example/team"},
 		{"*.example/a", "one.two.example/a:9", "other.test/x.example/a one.example:8/a one.example/ab"},
+		{defaultRegistry() + "/python", "python:3.12", "team/python registry.example/python"},
 		{"registry.example/a:1*", "registry.example/a:12", "registry.example/a:2 registry.example/a"},
 	} {
 		var list Allowlist

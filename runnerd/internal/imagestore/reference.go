@@ -39,6 +39,12 @@ func parseRef(text, field string) (ref, error) {
 	return ref{text: text, named: named}, nil
 }
 
+// defaultRegistry is the host that Docker's syntax gives a name without one.
+func defaultRegistry() string {
+	named, _ := reference.ParseDockerRef("name") // it is valid
+	return reference.Domain(named)
+}
+
 // parseName parses a name that an agent gives. An empty one stays empty.
 func parseName(text string) (ref, error) {
 	if text == "" {
@@ -72,7 +78,7 @@ func (a *Allowlist) Add(pattern string) error {
 	if !patternSyntax.MatchString(pattern) || !strings.ContainsAny(host, ".:") && host != "localhost" {
 		return errors.New("is not HOST/REPOSITORY or HOST/REPOSITORY:TAG")
 	}
-	if host == "docker.io" && !strings.Contains(rest, "/") && !strings.HasPrefix(rest, "*") {
+	if host == defaultRegistry() && !strings.Contains(rest, "/") && !strings.HasPrefix(rest, "*") {
 		rest = "library/" + rest
 	}
 	expr := strings.Replace(regexp.QuoteMeta(host), `\*`, `[a-zA-Z0-9.-]+`, 1) + "/" + strings.ReplaceAll(regexp.QuoteMeta(rest), `\*`, `[^:@]*`)
@@ -90,7 +96,7 @@ func (a Allowlist) check(r ref, field string) error {
 	if slices.ContainsFunc(a.patterns, func(p *regexp.Regexp) bool { return p.MatchString(r.named.String()) }) {
 		return nil
 	}
-	remedy := "check the name with skerry image list, upload it with skerry image load, or ask the operator to add it to images.allow"
+	remedy := "check the name with skerry image list, upload it with skerry image load, or ask the operator to add " + r.named.Name() + " to images.allow"
 	if len(a.texts) > 0 {
 		remedy += ", which has " + strings.Join(a.texts[:min(len(a.texts), 20)], ", ")
 	}

@@ -68,8 +68,8 @@ func openRepository(s Settings, source string, named reference.Named) (repositor
 			if err != nil { // its text can quote the secret
 				return c, misconfigured("images.credentials_file", "its registry credentials", nil)
 			}
-			if c == auth.EmptyCredential && host == "registry-1.docker.io" {
-				c, _ = file.Get(ctx, "docker.io") // as podman writes it
+			if c == auth.EmptyCredential && host == (registry.Reference{Registry: defaultRegistry()}).Host() {
+				c, _ = file.Get(ctx, defaultRegistry()) // as podman writes it
 			}
 			return c, nil
 		}
