@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 
 	"skerry.internal/internal/imagetest"
 	"skerry.internal/internal/suitetest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // The test waits for a lease of 30 s to end.
@@ -52,5 +55,19 @@ func TestE2BBuildOfAKilledListener(t *testing.T) {
 	a.d.eventually("no instance is left", func() bool { return a.stepInstances() == 0 })
 	if log := a.register(`{"name": "app"}`).begin(recipe(fromBox, "COPY|file|/")).ends("ready").log; !strings.Contains(log, "cached") {
 		t.Errorf("the log is:\n%s", log)
+	}
+}
+
+// One call lists at most 1,000 images.
+func TestE2BListsManyTemplates(t *testing.T) {
+	t.Parallel()
+	a := newTemplateSite(t)
+	const count = 1010
+	for i := range count {
+		succeed(t, rpc.NewImageServiceClient(a.http()).TagImage,
+			&skerryv1.TagImageRequest{Image: "box", Name: fmt.Sprintf("e2b/task-%d:default", i), Config: &skerryv1.ImageConfig{User: fmt.Sprint(i)}})
+	}
+	if got := decoded[[]any](t, a.control(http.StatusOK, "GET /v2/templates", "")); len(got) != count {
+		t.Errorf("got %d templates, want %d", len(got), count)
 	}
 }

@@ -32,6 +32,7 @@ from .errors import SkerryError
 
 _NPU = "SKERRY_NPU"
 _LIFETIME_S = 600  # how long an instance outlives a Harbor that was killed
+_LONGEST_S = 2**32 - 1  # the runner's maximum, for commands that Harbor limits itself
 
 
 class SkerryOptions(EnvironmentOptions):
@@ -152,7 +153,7 @@ class SkerryEnvironment(BaseEnvironment):
         """Runs a command. It waits for as many devices as its variable SKERRY_NPU says, and frees them when it ends."""
         variables = dict(self._merge_env(env) or {})
         npu = _count(variables.pop(_NPU, "0"))
-        done = await self._instance.exec(command, cwd, variables, timeout_sec, self._resolve_user(user), npu=npu)
+        done = await self._instance.exec(command, cwd, variables, timeout_sec or _LONGEST_S, self._resolve_user(user), npu=npu)
         if done.timed_out:
             raise RuntimeError(f"the command timed out (execution {done.execution.id})")
         return ExecResult(stdout=done.stdout, stderr=done.stderr, return_code=done.exit_code)
