@@ -95,7 +95,17 @@ func (s e2bSandbox) awaitE2BState(state string) {
 
 func TestE2BLifecycle(t *testing.T) {
 	t.Parallel()
-	a := newE2B(t, "", "image_metadata_key: image\ntemplates: {served: {start: 'echo up >>~/starts', ready: 'test -s ~/starts'}}")
+	a := newE2B(t, "", `image_metadata_key: image
+templates:
+  served: {start: 'echo up >>~/starts', ready: 'test -s ~/starts'}
+  port: {start: '(sleep 0.3; touch /tmp/late; python3 -m http.server -b 127.0.0.1 8000) &', ready: '[ -n "$(ss -Htuln sport = :8000)" ]'}
+  typo: {start: pyhton3, ready: 'false'}
+  lacking: {ready: 'no-such-program | cat -; false'}
+  foreign: {image: "other:1"}`)
+	a.create(`{"templateID":"port"}`).prints("ls /tmp/late; : </dev/tcp/127.0.0.1/8000", "/tmp/late\n")
+	for name, cause := range map[string]string{"typo": "code 127: bash: line 1: pyhton3", "lacking": "no-such-program: command not found", "foreign": "belongs to one agent"} {
+		contains(t, a.control(400, "POST /sandboxes", `{"templateID":"`+name+`"}`), cause)
+	}
 	a.create(`{"metadata":{"image":"`+a.load("box:1", imagetest.Bash(t))+`"}}`).prints("echo $IMAGE", "busybox\n")
 	s := a.create(`{"templateID":"served","metadata":{"a b":"c&d"}}`)
 	at := "/sandboxes/" + s.SandboxID
@@ -149,12 +159,13 @@ func TestE2BRefusals(t *testing.T) {
 	} {
 		contains(t, a.control(400, "POST /v2/sandboxes", body), want)
 	}
-	contains(t, a.control(404, "POST /v2/sandboxes", `{"templateID":"none"}`), "template was not found")
+	contains(t, a.control(404, "POST /v2/sandboxes", `{"templateID":"none"}`), "was not found; check its name", "images.allow")
 	contains(t, a.control(403, "POST /v2/sandboxes", `{"network":{"allowPublicTraffic":true}}`), "public_previews")
 	contains(t, a.control(501, "GET /volumes", ""), "GET /volumes is not supported")
 	for _, key := range []string{"", "e2b_00", "sk_wrong"} {
-		a.want(401, "POST /v2/sandboxes", "{}", "X-API-Key", key)
+		contains(t, a.want(401, "POST /v2/sandboxes", "{}", "X-API-Key", key), "E2B_API_KEY")
 	}
+	a.want(200, "GET /v2/sandboxes", "", "X-API-Key", strings.TrimSpace(a.d.commandAs(a.token, "e2b", "key")))
 
 	token := succeed(t, rpc.NewTokenServiceClient(a.http()).CreateToken, &skerryv1.CreateTokenRequest{Subject: "ada"})
 	ada := e2bAPI{machines: a.d.machines(t, token.Secret)}

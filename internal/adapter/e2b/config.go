@@ -36,7 +36,7 @@ type Config struct {
 func Load(name string) (Config, error) {
 	c := Config{Listen: "127.0.0.1:7430"}
 	if err := config.Load(&c, config.Source{Path: name, EnvPrefix: EnvPrefix, Environ: os.Environ()}); err != nil {
-		return c, err
+		return c, errors.New(strings.ReplaceAll(err.Error(), "the configuration reference", "share/skerry/examples/e2b.yaml"))
 	}
 	for _, file := range []*string{&c.CertFile, &c.KeyFile, &c.SecretFile} {
 		if *file != "" && !filepath.IsAbs(*file) {

@@ -86,16 +86,38 @@ func newMux() *http.ServeMux {
 	return mux
 }
 
-// Serve runs until ctx ends. Commands continue, and their clients can reconnect.
+// shutdownGrace is the time that requests in flight get to finish.
+const shutdownGrace = 5 * time.Second
+
+// WarnIfUnreachable tries the coordinators once.
+func (l *Listener) WarnIfUnreachable(ctx context.Context, log *slog.Logger) {
+	doer, base, _ := l.api.Connection()
+	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, base+"/healthz", nil) // the client has checked the URL
+	res, err := doer.Do(req)
+	if err == nil {
+		_ = res.Body.Close()
+	} else if ctx.Err() == nil {
+		log.WarnContext(ctx, "no coordinator responds; check SKERRY_ENDPOINT and SKERRY_CA_FILE", "err", err)
+	}
+}
+
+// Serve runs until ctx ends. Commands continue after that, and their clients can reconnect.
 func (l *Listener) Serve(ctx context.Context) (err error) {
 	defer l.api.Close()
-	defer context.AfterFunc(ctx, func() { _ = l.server.Close() })()
+	closed := make(chan struct{})
+	defer context.AfterFunc(ctx, func() {
+		defer close(closed)
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownGrace)
+		defer cancel()
+		_ = errors.Join(l.server.Shutdown(grace), l.server.Close())
+	})()
 	if l.server.TLSConfig != nil {
 		err = l.server.ServeTLS(l.socket, "", "")
 	} else {
 		err = l.server.Serve(l.socket)
 	}
 	if errors.Is(err, http.ErrServerClosed) {
+		<-closed
 		return nil
 	}
 	return err

@@ -20,20 +20,33 @@ func e2bCommand(a *app) *cobra.Command {
 			"Variables such as SKERRY_E2B_NETWORK override the file.",
 		Example: "  skerry e2b --config e2b.yaml",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := a.listenE2B(file, listen)
+			log := slog.New(slog.NewTextHandler(a.stderr, nil))
+			l, err := a.listenE2B(file, listen, log)
 			if err != nil {
 				return err
 			}
+			go l.WarnIfUnreachable(cmd.Context(), log)
 			_ = a.report(map[string]string{"url": l.URL}, "export E2B_API_URL=%s E2B_SANDBOX_URL=%[1]s\n", l.URL)
 			return l.Serve(cmd.Context())
 		},
 	}
 	c.Flags().StringVar(&file, "config", "", "configuration file, in the format of e2b.yaml")
 	c.Flags().StringVar(&listen, "listen", "", "HOST:PORT to listen on (default: that of the file, or 127.0.0.1:7430)")
+	c.AddCommand(&cobra.Command{
+		Use: "key", Short: "Print your token in the form that older E2B SDKs require", Args: cobra.NoArgs,
+		Example: "  skerry e2b key",
+		RunE: func(*cobra.Command, []string) error {
+			cfg, err := a.loadConfig()
+			if err != nil {
+				return err
+			}
+			return a.report(map[string]string{"key": e2b.Key(cfg.Token)}, "%s\n", e2b.Key(cfg.Token))
+		},
+	})
 	return c
 }
 
-func (a *app) listenE2B(file, listen string) (*e2b.Listener, error) {
+func (a *app) listenE2B(file, listen string, log *slog.Logger) (*e2b.Listener, error) {
 	cfg, err := e2b.Load(file)
 	if err != nil {
 		return nil, err
@@ -49,5 +62,5 @@ func (a *app) listenE2B(file, listen string) (*e2b.Listener, error) {
 	if err != nil && (cluster.Endpoint == "" || cluster.Token != "") {
 		return nil, err
 	}
-	return e2b.Listen(cfg, cluster, slog.New(slog.NewTextHandler(a.stderr, nil)))
+	return e2b.Listen(cfg, cluster, log)
 }

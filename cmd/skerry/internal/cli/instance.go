@@ -80,6 +80,7 @@ func instanceList(a *app) *cobra.Command {
 					if instanceio.AwaitsDeletion(in) {
 						expires += " (deletion)"
 					}
+					maps.DeleteFunc(in.GetSpec().GetLabels(), func(key, _ string) bool { return strings.HasPrefix(key, "e2b.") }) // the listener's own
 					rows = append(rows, []string{in.Id, in.State, in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), expires, display.OrDash(clip(pairsText(in.GetSpec().GetLabels())))})
 				}
 				return a.page(rows, res.NextPageToken)

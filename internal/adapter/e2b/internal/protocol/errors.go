@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -16,7 +17,7 @@ import (
 type Error struct {
 	Status  int    `json:"code"`
 	Message string `json:"message"`
-	// retry lets the SDKs repeat the request.
+	// retry says that the same request may succeed later.
 	retry bool
 }
 
@@ -35,7 +36,7 @@ func Unsupported(what, remedy string) *Error {
 
 // NotRunning is the error that the SDKs recognize, by "was not found", as a sandbox that is paused or gone.
 func NotRunning(why string) *Error {
-	return Errorf(http.StatusBadGateway, "the sandbox was not found: the sandbox was killed or reached its end of life, or is paused (%s)", why)
+	return Errorf(http.StatusBadGateway, "%s (a running sandbox was not found: it is paused, or the sandbox was killed or reached its end of life)", why)
 }
 
 // Gone reports whether an API call failed because its instance does not exist or does not run.
@@ -60,7 +61,11 @@ func Describe(err error) *Error {
 	e := &Error{Status: http.StatusInternalServerError, Message: err.Error(), retry: client.Temporary(err)}
 	code := connect.CodeOf(err)
 	if wire, ok := errors.AsType[*connect.Error](err); ok {
-		e.Message = wire.Message()
+		if e.Message = wire.Message(); e.retry && problem.Of(err) == nil {
+			e.Message = "the listener cannot reach its coordinators: " + e.Message
+		} else if code == connect.CodeUnauthenticated {
+			e.Message = strings.Replace(e.Message, "SKERRY_TOKEN, or send it as Authorization: Bearer", "E2B_API_KEY", 1)
+		}
 	} else if p, ok := errors.AsType[*problem.Error](err); ok {
 		code = p.Code
 	}
@@ -86,7 +91,7 @@ func InSandbox(err error) *Error {
 // Fail writes an error as the response.
 func Fail(w http.ResponseWriter, err error) {
 	e := Describe(err)
-	if !e.retry {
+	if !e.retry || e.Status == http.StatusServiceUnavailable { // Retry has already waited
 		w.Header().Set("Should-Retry", "false")
 	}
 	Respond(w, e.Status, e)

@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"strings"
 
@@ -18,9 +17,6 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// readySeconds limits a template's ready command, as E2B does.
-const readySeconds = 600
 
 // key returns the API's idempotency key for a request, and whether it is new.
 func key(r *http.Request) (text string, fresh bool) {
@@ -66,46 +62,19 @@ func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t proto
 	return in, s.discardIf(ctx, starting, cmp.Or(ctx.Err(), err))
 }
 
-// runStart stands in for the processes that E2B restores from a template's memory.
-func (s *Service) runStart(ctx context.Context, in *skerryv1.Instance, t protocol.Template) error {
-	run := func(what, script, command string, timeout uint32) error {
-		key := fmt.Sprintf("e2b.%s.%s.%d", what, in.Id, in.Started.AsTime().UnixMilli())
-		res, err := call(ctx, s.api.Executions.RunCommand, &skerryv1.RunCommandRequest{Program: "/bin/bash", Args: []string{"-l", "-c", script, "bash", command},
-			Options: &skerryv1.RunOptions{Instance: in.Id, Cwd: protocol.Sandbox{Home: t.Workdir == ""}.Cwd(""), TimeoutS: timeout, IdempotencyKey: key}})
-		e := res.GetExecution()
-		for err == nil && !skerryv1.Terminal(e.State) {
-			var later *skerryv1.GetExecutionResponse
-			later, err = call(ctx, s.api.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: new(uint32(10_000))})
-			e = later.GetExecution()
-		}
-		if err == nil && e.State != skerryv1.StateCompleted {
-			return protocol.Errorf(http.StatusBadRequest, "the %s command of template %.200q failed (%s %s); see: skerry exec logs %s", what, t.ID, e.Verdict.GetKind(), e.Verdict.GetDetail(), e.Id)
-		}
-		return err
-	}
-	if t.Start != "" { // detached, so that it holds no slot
-		if err := run("start", `bash -c "$1" >"/tmp/e2b-start.$UID.log" 2>&1 </dev/null &`, t.Start, math.MaxUint32); err != nil {
-			return err
-		}
-	}
-	if t.Ready != "" {
-		return run("ready", `until bash -c "$1"; do sleep 0.2; done`, t.Ready, readySeconds)
-	}
-	return nil
-}
-
 // fields has E2B's names of the API's fields.
-var fields = strings.NewReplacer("spec.labels", "metadata", "spec.env:", "envVars:", "spec.env.", "envVars.", "spec.timeoutS", "timeout", "timeoutS", "timeout", "spec.image", "templateID",
+var fields = strings.NewReplacer("spec.labels", "metadata", "spec.env:", "envVars:", "spec.env.", "envVars.", "spec.timeoutS", "timeout", "timeoutS", "timeout", "spec.image: ", "",
 	"spec.cpus", "cpuCount", "spec.memory", "memoryMB", "spec.volumes", "volumeMounts", "spec.networkFilter.hosts", "network.allowOut", "networkFilter.hosts", "network.allowOut",
-	"spec.network", "metadata.skerry.network", "spec.environmentId", "metadata.skerry.environment", "idempotencyKey", "Idempotency-Key")
+	"spec.network", "the listener's network, or metadata.skerry.network", "spec.environmentId", "the template's environment, or metadata.skerry.environment",
+	"idempotencyKey", "Idempotency-Key")
 
 // explain words an error of the API for E2B's callers.
 func explain(err error) error {
 	e, p := *protocol.Describe(err), problem.Of(err)
 	e.Message = fields.Replace(e.Message)
 	switch {
-	case p.GetField() == "spec.image" && p.GetReason() != problem.InvalidArgument:
-		e.Status, e.Message = http.StatusNotFound, "the template was not found, and is not a usable image: "+e.Message
+	case p.GetField() == "runner" && p.GetReason() == problem.NotFound:
+		e.Status, e.Message = http.StatusBadRequest, "the listener's runner, or metadata.skerry."+e.Message
 	case e.Status == http.StatusTooManyRequests && p.GetRetryable() || strings.Contains(p.GetLimit(), "instances") || p.GetReason() == problem.WaitingForPilot:
 		// Harbor waits for a free place when it reads this.
 		e.Status, e.Message = http.StatusTooManyRequests, "you have reached the maximum number of concurrent sandboxes: "+e.Message
@@ -113,4 +82,15 @@ func explain(err error) error {
 		e.Status = http.StatusNotFound
 	}
 	return &e
+}
+
+// explainStart adds what the caller of a creation must know about an image that cannot be used.
+func explainStart(err error, t protocol.Template, name string) error {
+	switch p := problem.Of(err); {
+	case p.GetField() != "spec.image":
+		return explain(err)
+	case t.Image != name:
+		return protocol.Errorf(http.StatusBadRequest, "the image of template %.200q is not usable, and one that was loaded from an archive belongs to one agent: %v", name, explain(err))
+	}
+	return protocol.Errorf(http.StatusNotFound, "template %.200q was not found; check its name and tag, and that its build succeeded. As the name of an image: %v", name, explain(err))
 }

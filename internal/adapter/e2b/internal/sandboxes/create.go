@@ -78,7 +78,7 @@ func (s *Service) create(w http.ResponseWriter, r *http.Request) error {
 	}
 	in, err := s.start(r, start)
 	if err != nil {
-		return explain(err)
+		return explainStart(err, t, name)
 	}
 	if in, err = s.boot(ctx, in, t); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (s *Service) create(w http.ResponseWriter, r *http.Request) error {
 
 // template prefers the agent's own to the operator's. Any other name is that of an image.
 func (s *Service) template(ctx context.Context, name string) (protocol.Template, error) {
-	built, err := protocol.Retry(ctx, func(bool) (*protocol.Template, error) { return templates.Resolve(ctx, s.api, name) })
+	built, err := templates.Resolve(ctx, s.api, name)
 	t, configured := s.cfg.Templates[strings.TrimSuffix(name, ":default")]
 	switch {
 	case err != nil:

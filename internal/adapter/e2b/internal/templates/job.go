@@ -113,10 +113,14 @@ func (j *job) build(ctx context.Context, r record) error {
 	}
 	for i, t := range j.recipe.Steps {
 		j.step, b.NoCache = strconv.Itoa(i+1), b.NoCache || t.Force
-		title := fmt.Sprintf("[%d/%d] %s %s", i+1, len(j.recipe.Steps), t.Type, strings.TrimSpace(strings.Join(t.Args, " ")))
+		what := strings.Join(t.Args, " ")
+		if strings.EqualFold(t.Type, "RUN") { // without its user
+			what = t.arg(0)
+		}
+		title := fmt.Sprintf("[%d/%d] %s %s", i+1, len(j.recipe.Steps), t.Type, strings.TrimSpace(what))
 		j.output.say("info", title)
 		if err := retry(ctx, func() error { return s.apply(ctx, t) }); err != nil {
-			return fmt.Errorf("%.300s: %s", title, protocol.Describe(err).Message)
+			return fmt.Errorf("%.300s: %s; the log ends with: %s", title, protocol.Describe(err).Message, j.output.lastLine())
 		}
 	}
 	return j.commit(ctx, s, r)

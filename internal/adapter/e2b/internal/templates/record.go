@@ -161,3 +161,8 @@ func encodedSize(e entry) int {
 	text, _ := json.Marshal(e) // it has strings and a time
 	return len(text) + 1
 }
+
+func (l *buildLog) lastLine() string {
+	all := l.entries(true)
+	return all[len(all)-1].Message // each step logs its title
+}
