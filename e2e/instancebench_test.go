@@ -104,7 +104,7 @@ func medians(n int, calls ...func()) (result []float64) {
 	took := make([][]time.Duration, len(calls))
 	for range n + 2 {
 		for i, call := range calls {
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond) // as between an agent's turns
 			began := time.Now()
 			call()
 			took[i] = append(took[i], time.Since(began))
@@ -200,9 +200,9 @@ func (b instanceBench) idle() {
 	for range count {
 		b.quickStart().runTrue()
 	}
-	time.Sleep(5 * time.Second)
+	time.Sleep(5 * time.Second) // lets the starts settle
 	_, before := b.footprint()
-	time.Sleep(period)
+	time.Sleep(period) // the measured time
 	total, after := b.footprint()
 	b.t.Logf("%d idle instances: %.1f MiB PSS each (budget 8), %.1f%% of one CPU (budget 5%%)", count, (total-memory)/count, 100*(after-before)/period.Seconds())
 }

@@ -16,7 +16,7 @@ import (
 func TestInstanceRoot(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, nil)
-		m.expect(t, "", `echo $(id -u) $HOME $USER $PWD $FROM_IMAGE; echo new >/usr/new; rm /srv/old/file; mkdir /home /home/app; chown app:app /home/app`, "0 /root root /work/dir 1\n")
+		m.expect(t, "", `echo $(id -u) $HOME $USER $PWD $FROM_IMAGE; echo new >/usr/new; rm /srv/old/file; mkdir /home /home/app; chown app:app /home/app`, "0 /root root /task/dir 1\n")
 		want := "1234 1235 /home/app 1234\n"
 		if !root.IDs.Ranged() {
 			want = "0 0 /home/app 0\n"
@@ -108,7 +108,7 @@ func TestInstanceCommandsThatCannotStart(t *testing.T) {
 	for want, change := range map[string]func(*supervisor.Command){
 		`no user "ann"`:                       func(c *supervisor.Command) { c.User = "ann" },
 		`no group "wheel"`:                    func(c *supervisor.Command) { c.User = "app:wheel" },
-		`directory "/work/dir/none": no such`: func(c *supervisor.Command) { c.Cwd = "none" },
+		`directory "/task/dir/none": no such`: func(c *supervisor.Command) { c.Cwd = "none" },
 		"program not found":                   func(c *supervisor.Command) { c.Args, c.Shell = []string{"none"}, false },
 	} {
 		if r := m.launch(t, "true", func(s *supervisor.Spec) { change(s.Command) }).end(t); r.Kind != supervisor.KindStartFailed || !strings.Contains(r.Detail, want) {

@@ -82,7 +82,7 @@ func (w *world) newRoot(t *testing.T, image sandboxtest.Image, method layer.Meth
 func (w *world) startInstance(t *testing.T, root layer.Root, change func(*Policy)) machine {
 	t.Helper()
 	policy := w.policy
-	policy.Workspace, policy.Cwd, policy.Serve, policy.Root = "", "/work/dir", true, &Root{Layer: &root, Env: []string{"FROM_IMAGE=1"}}
+	policy.Workspace, policy.Cwd, policy.Serve, policy.Root = "", "/task/dir", true, &Root{Layer: &root, Env: []string{"FROM_IMAGE=1"}}
 	if change != nil {
 		change(&policy)
 	}

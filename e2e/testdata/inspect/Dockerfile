@@ -1,3 +1,3 @@
 FROM debian:12
-WORKDIR /work
+WORKDIR /task
 RUN echo 7 >factor

@@ -13,7 +13,7 @@ def reply(messages: list[ChatMessage], *_: object) -> ModelOutput:
     if messages[-1].role == "tool":
         output = ModelOutput.from_content("mockllm", "done")
     else:
-        output = ModelOutput.for_tool_call("mockllm", "bash", {"command": "echo $(($(cat /work/number) * $(cat factor))) >product"})
+        output = ModelOutput.for_tool_call("mockllm", "bash", {"command": "echo $(($(cat /task/number) * $(cat factor))) >product"})
     output.usage = ModelUsage(input_tokens=1, output_tokens=1, total_tokens=2)  # counting would download a tokenizer
     return output
 
@@ -21,7 +21,7 @@ def reply(messages: list[ChatMessage], *_: object) -> ModelOutput:
 @scorer(metrics=[accuracy()])
 def product_file() -> Scorer:
     async def score(state: TaskState, target: Target) -> Score:
-        return Score(value=int((await sandbox().read_file("/work/product")).strip() == target.text))
+        return Score(value=int((await sandbox().read_file("/task/product")).strip() == target.text))
 
     return score
 
@@ -30,7 +30,7 @@ def product_file() -> Scorer:
 def product() -> Task:
     cases = {"1": "7", "2": "14", "6": "42", "3": "20"}
     return Task(
-        dataset=[Sample("Write number times factor to product.", target=target, files={"/work/number": number}) for number, target in cases.items()],
+        dataset=[Sample("Write number times factor to product.", target=target, files={"/task/number": number}) for number, target in cases.items()],
         solver=[use_tools(bash(timeout=60)), generate()],
         scorer=product_file(),
         sandbox=("e2b", "Dockerfile"),
