@@ -14,7 +14,7 @@ func withSudo(p *Policy) { p.SudoUser = "ann" }
 func TestInstanceSudo(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, withSudo)
-		m.expect(t, "ann", `echo $HOME; echo in | sudo sh -c 'cat >/etc/made; id -u; pwd; exit 7'; echo $?; cat /etc/made`, "/home/ann\n0\n/work/dir\n7\nin\n")
+		m.expect(t, "ann", `echo $HOME; echo in | sudo sh -c 'cat >/etc/made; id -u; pwd; exit 7'; echo $?; cat /etc/made`, "/home/ann\n0\n/task/dir\n7\nin\n")
 		if root.IDs.Ranged() {
 			m.expect(t, "ann", `id -u; stat -c %U ~; sudo sh -c 'echo $SUDO_USER $SUDO_UID'; sudo -u app id -G; sudo sudo -u app -g staff id -g`, "1000\nann\nann 1000\n1235 50\n50\n")
 			m.expect(t, "app", `sudo id 2>&1; sudo -n -v 2>/dev/null; echo $?`, "sudo: only the user ann may use sudo in this instance\n1\n")
