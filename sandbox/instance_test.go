@@ -196,7 +196,7 @@ func TestI7InstanceLinksDoNotLeadToTheHost(t *testing.T) {
 	if err := os.Chmod(outside, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	image.Links = map[string]string{"proc": "/oldroot" + outside, ".skerry": "/oldroot" + outside, "opt": "/oldroot" + outside, "work": outside, "etc/apt": "../../../oldroot" + outside}
+	image.Links = map[string]string{"proc": "/oldroot" + outside, ".skerry": "/oldroot" + outside, "opt": "/oldroot" + outside, "task": outside, "etc/apt": "../../../oldroot" + outside}
 	image.Files = map[string]string{"oldroot" + outside + "/inside": "", outside[1:] + "/inside": ""}
 	m := w.startInstance(t, w.newRoot(t, image, "", true), func(p *Policy) { p.EnvPrefix = w.workspace })
 	m.expect(t, "", "ls /opt; ls -d /proc/1", "apt.conf.d\nenv\ninside\n/proc/1\n")
