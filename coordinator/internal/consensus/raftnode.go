@@ -65,6 +65,7 @@ type Node struct {
 	// stream is below transport; nil: a lone coordinator's is none.
 	stream    *raftStream
 	addresses addressBook
+	gates     replyGates
 	state     *state.State
 	Diverged  *divergence
 	// Replacing is held by a restore by command, and for reading by each change until
@@ -148,7 +149,7 @@ func (n *Node) openTransport(cfg Config, log hclog.Logger, logger *slog.Logger) 
 		// The library's pipeline can deadlock when a follower rejects an append, as on a
 		// full disk. That follower then gets no more entries (hashicorp/raft#612).
 		MaxRPCsInFlight: 1,
-		Stream:          stream, MaxPool: RaftConns, Timeout: RaftIOTimeout, Logger: log, MsgpackUseNewTimeFormat: true}), n.Stall}
+		Stream:          stream, MaxPool: RaftConns, Timeout: RaftIOTimeout, Logger: log, MsgpackUseNewTimeFormat: true}), n.Stall, &n.gates}
 }
 
 func (n *Node) start(cfg Config, logger *slog.Logger) error {

@@ -84,6 +84,7 @@ func (l watchedLog) StoreLogs(entries []*raft.Log) error {
 type givingTransport struct {
 	*raft.NetworkTransport
 	stall *stall
+	gates *replyGates
 }
 
 var (
@@ -97,5 +98,5 @@ func (t givingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddre
 	if t.stall.Stalled.Load() {
 		return errStalled
 	}
-	return t.NetworkTransport.AppendEntries(id, target, args, resp)
+	return t.gates.of(id).pass(args, resp, func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) })
 }

@@ -126,17 +126,10 @@ func (c *Members) ReconcileMembers(ctx context.Context) error {
 // new one gets no vote yet.
 func (c *Members) configure(ctx context.Context, m *raftlogv1.Member) error {
 	id, address := raft.ServerID(m.GetName()), raft.ServerAddress(m.GetAddress())
-	known, found := c.Node.Server(id)
-	var change raft.Future
-	switch {
-	case found && known.Address == address:
+	if known, found := c.Node.Server(id); found && known.Address == address {
 		return nil
-	case found && known.Suffrage == raft.Voter:
-		change = c.Node.Raft.AddVoter(id, address, 0, configTimeout)
-	default:
-		change = c.Node.Raft.AddNonvoter(id, address, 0, configTimeout)
 	}
-	if err := consensus.Wait(ctx, change); err != nil {
+	if err := consensus.Wait(ctx, c.Node.SetAddress(ctx, id, address, configTimeout)); err != nil {
 		return fmt.Errorf("configure coordinator %s: %w", id, err)
 	}
 	c.Logger.InfoContext(ctx, "coordinator configured", "name", id, "address", address)
