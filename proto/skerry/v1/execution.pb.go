@@ -2929,7 +2929,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06memory\x18\x1b \x01(\tBg\xea\x84\x1cc\b\x01\x1a.memory to reserve, such as 32G; also the limit*/Memory to reserve, such as 32G; also the limit.R\x06memory\x12U\n" +
 	"\x03shm\x18\x1c \x01(\tBC\xea\x84\x1c?\b\x01\x1a\x1csize of /dev/shm, such as 8G*\x1dSize of /dev/shm, such as 8G.R\x03shm\x12\x85\x01\n" +
 	"\avolumes\x18\x1d \x03(\tBk\xea\x84\x1cg\b\x01\x1a*volume to mount at /data/NAME (repeatable)\"\x06volume*/Names from list_volumes to mount at /data/NAME.R\avolumes\x12\xdd\x01\n" +
-	"\x0fpersistent_home\x18\x1e \x01(\bB\xae\x01\xea\x84\x1c\xa9\x01\b\x01\x1aNkeep HOME on disk between commands; otherwise it is small and wiped after each*UKeep HOME on disk between commands, for caches and settings. Counts toward the quota.H\x02R\x0epersistentHome\x88\x01\x01\x12-\n" +
+	"\x0fpersistent_home\x18\x1e \x01(\bB\xae\x01\xea\x84\x1c\xa9\x01\b\x01\x1aNkeep HOME on disk between commands; otherwise it is small and wiped after each*UKeep HOME on disk, outside snapshots, for caches or scratch. Counts toward the quota.H\x02R\x0epersistentHome\x88\x01\x01\x12-\n" +
 	"\n" +
 	"shell_mode\x18\x1f \x01(\tB\x0e\xea\x84\x1c\n" +
 	"\b\x02\x12\x06strictR\tshellMode\x12/\n" +

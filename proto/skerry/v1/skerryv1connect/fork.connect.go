@@ -41,7 +41,7 @@ const (
 type ForkServiceClient interface {
 	// ForkAgent creates a child of the caller whose workspace starts from a snapshot.
 	// The child has the caller's permissions, network policies and defaults, and copies
-	// of its environments. If the copy takes over 20 seconds, the call returns the
+	// of its environments. If the copy is still in flight, the call returns the
 	// workspace in state "restoring", and the copy continues.
 	ForkAgent(context.Context, *connect.Request[v1.ForkAgentRequest]) (*connect.Response[v1.ForkAgentResponse], error)
 }
@@ -80,7 +80,7 @@ func (c *forkServiceClient) ForkAgent(ctx context.Context, req *connect.Request[
 type ForkServiceHandler interface {
 	// ForkAgent creates a child of the caller whose workspace starts from a snapshot.
 	// The child has the caller's permissions, network policies and defaults, and copies
-	// of its environments. If the copy takes over 20 seconds, the call returns the
+	// of its environments. If the copy is still in flight, the call returns the
 	// workspace in state "restoring", and the copy continues.
 	ForkAgent(context.Context, *connect.Request[v1.ForkAgentRequest]) (*connect.Response[v1.ForkAgentResponse], error)
 }

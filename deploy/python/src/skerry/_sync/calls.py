@@ -1247,7 +1247,7 @@ class ForkService:
     ) -> m.ForkAgentResponse:
         """ForkAgent creates a child of the caller whose workspace starts from a snapshot.
         The child has the caller's permissions, network policies and defaults, and copies
-        of its environments. If the copy takes over 20 seconds, the call returns the
+        of its environments. If the copy is still in flight, the call returns the
         workspace in state "restoring", and the copy continues.
 
         name: Name of the new agent.
