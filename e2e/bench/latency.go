@@ -85,7 +85,7 @@ func (d *dev) network(n int) error {
 	if err != nil {
 		return err
 	}
-	return compare("RunShell true under a network policy against none", "10 ms more", n, d.command(d.Ready.Token, "bench"), d.command(other, "none"))
+	return compare("RunShell true under a network policy against none", "1.3", n, d.command(d.Ready.Token, "bench"), d.command(other, "none"))
 }
 
 // first includes placing and creating the workspace.

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -139,27 +141,37 @@ func (d *dev) throughput(each time.Duration) error {
 		}
 		commands = append(commands, command)
 	}
-	one, err := rate(1, each, func(int) error { return bareBwrap() })
+	peer, _, err := rate(callers, each, func(int) error { return bareBwrap() })
 	if err != nil {
 		return err
 	}
-	eight, err := rate(callers, each, func(int) error { return bareBwrap() })
+	daemonsBefore, childrenBefore := cpuTime(d.cmd.Process.Pid)
+	ours, calls, err := rate(callers, each, func(i int) error { return commands[i]() })
 	if err != nil {
 		return err
 	}
-	ours, err := rate(callers, each, func(i int) error { return commands[i]() })
-	if err != nil {
-		return err
-	}
-	fmt.Printf("executions/s with %d callers in workspaces of their own, %s each\n", callers, each)
-	fmt.Printf("  skerry %.0f/s   bare loop of bwrap %.0f/s (%.0f %%)   %d bare loops at once %.0f/s (%.0f %%)\n",
-		ours, one, 100*ours/one, callers, eight, 100*ours/eight)
-	fmt.Printf("  budget: at least 55 %% of as many bare loops\n")
+	daemons, children := cpuTime(d.cmd.Process.Pid)
+	fmt.Printf("commands per second with %d callers in their own workspaces against %[1]d loops of bare bwrap, %s each; budget: at least 45%%\n", callers, each)
+	fmt.Printf("  %.0f against %.0f   ratio %.0f%%\n", ours, peer, 100*ours/peer)
+	fmt.Printf("  CPU time per command: %.1f ms in both daemons, %.1f ms in the supervisor and its sandbox\n",
+		(daemons-daemonsBefore)/calls, (children-childrenBefore)/calls)
 	return nil
 }
 
-// rate calls f from n goroutines for a while and gives calls a second.
-func rate(n int, each time.Duration, f func(i int) error) (float64, error) {
+// cpuTime returns the milliseconds that a process has used, and those of its reaped descendants.
+func cpuTime(pid int) (own, children float64) {
+	const tick = 10                                           // ms
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // if it has ended, its calls fail
+	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	var ticks [4]float64
+	for i := 0; i < len(ticks) && 11+i < len(fields); i++ {
+		ticks[i], _ = strconv.ParseFloat(fields[11+i], 64)
+	}
+	return tick * (ticks[0] + ticks[1]), tick * (ticks[2] + ticks[3])
+}
+
+// rate calls f from n goroutines for a while and counts the calls.
+func rate(n int, each time.Duration, f func(i int) error) (perSecond, calls float64, _ error) {
 	var done atomic.Int64
 	errs := make(chan error, n)
 	began := time.Now()
@@ -178,7 +190,8 @@ func rate(n int, each time.Duration, f func(i int) error) (float64, error) {
 	wg.Wait()
 	close(errs)
 	if err := <-errs; err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	return float64(done.Load()) / time.Since(began).Seconds(), nil
+	calls = float64(done.Load())
+	return calls / time.Since(began).Seconds(), calls, nil
 }
