@@ -20,7 +20,7 @@ import (
 
 // traces is what executions could leave on the host, counted.
 type traces struct {
-	processes, cgroups, mounts, sockets, descriptors, egress int
+	processes, cgroups, mounts, sockets, descriptors, egress, standIns int
 }
 
 // count looks at everything that names this test's data directory, at what the
@@ -39,7 +39,8 @@ func (d *dev) count(ids []string) (n traces) {
 	unix, _ := os.ReadFile("/proc/net/unix")
 	n.sockets = bytes.Count(unix, []byte(data))
 	egress, _ := os.ReadDir(filepath.Join(data, "runner", "egress"))
-	n.egress = len(egress)
+	standIns, _ := filepath.Glob(filepath.Join(data, "runner", "egress", "prepared_*"))
+	n.egress, n.standIns = len(egress)-len(standIns), len(standIns)
 	n.cgroups = countCgroups(d.ready.PID, ids)
 	return n
 }
@@ -99,7 +100,7 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 	var after traces
 	d.eventually("all is gone", func() bool {
 		after = d.count(ids)
-		return after.cgroups <= len(agents) && after.egress == 0 && after.processes <= before.processes && after.sockets <= before.sockets &&
+		return after.cgroups <= len(agents) && after.egress == 0 && after.standIns <= len(agents) && after.processes <= before.processes && after.sockets <= before.sockets &&
 			after.mounts <= before.mounts && after.descriptors <= before.descriptors+2
 	})
 	t.Logf("before %+v, after %+v", before, after)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -128,7 +129,7 @@ func TestI2NetworkSurvivesKill9(t *testing.T) {
 	address := page(t)
 	d := newNetworkDev(t, address)
 	c := d.admin()
-	e := c.start(t, fetch(address)+`; echo ready; while [ ! -e /workspace/go ]; do (f) > got 2>&1 || true; [ "$(cat got)" = "the page" ] && echo again || echo without; sleep 0.2; done`,
+	e := d.startPreparedWith(t, c, fetch(address)+`; echo ready; while [ ! -e /workspace/go ]; do (f) > got 2>&1 || true; [ "$(cat got)" = "the page" ] && echo again || echo without; sleep 0.2; done`,
 		&skerryv1.RunOptions{Network: "web"})
 	d.eventually("its first page", func() bool { return strings.Contains(c.log(t, e.Id, ""), "the page\nready\nagain\n") })
 	for range 2 {
@@ -150,10 +151,19 @@ func TestI2NetworkSurvivesKill9(t *testing.T) {
 	}
 }
 
-func (d *dev) egressDirs() []string {
-	matches, err := filepath.Glob(filepath.Join(d.dir, "data", "runner", "egress", "*"))
+func (d *dev) egressEntries(pattern string) []string {
+	matches, err := filepath.Glob(filepath.Join(d.dir, "data", "runner", "egress", pattern))
 	if err != nil {
 		d.t.Fatal(err)
+	}
+	return matches
+}
+
+// egressDirs omits one directory, that of a prepared sandbox.
+func (d *dev) egressDirs() []string {
+	matches := d.egressEntries("*")
+	if i := slices.IndexFunc(matches, func(dir string) bool { return strings.HasPrefix(filepath.Base(dir), "prepared_") }); i >= 0 {
+		return slices.Delete(matches, i, i+1)
 	}
 	return matches
 }

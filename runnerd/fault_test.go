@@ -35,6 +35,7 @@ const (
 	faultShimEnv  = "SKERRY_FAULT_SHIM"
 	faultBuildEnv = "SKERRY_FAULT_BUILD"      // not empty: an environment is changed
 	faultCtrdEnv  = "SKERRY_FAULT_CONTAINERD" // containerd's socket; empty: bubblewrap
+	faultNetEnv   = "SKERRY_FAULT_NETWORK"    // the commands' network policy, if any
 )
 
 var shimBinary string
@@ -91,6 +92,9 @@ func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport
 	if address := os.Getenv(faultCtrdEnv); address != "" {
 		cfg.Sandbox.Backends, cfg.Sandbox.Containerd.Address = []string{"containerd"}, address
 	}
+	if name := os.Getenv(faultNetEnv); name != "" {
+		cfg.Network.Policies = map[string]NetworkPolicy{name: {Allow: []string{"allowed.example"}}}
+	}
 	report := faultReport{metrics: prometheus.NewRegistry()}
 	var mu sync.Mutex
 	deps := Deps{managers: managers, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)), Metrics: report.metrics, Step: func(step string) {
@@ -121,6 +125,9 @@ func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport
 	return os.WriteFile(filepath.Join(dir, "report.json"), b, 0o600)
 }
 
+// askGateway waits until the gateway has refused a malformed request. A crash breaks the connection.
+const askGateway = `until (exec 3<>/dev/tcp/127.0.0.1/3128; printf 'x\r\n\r\n' >&3; grep -q ' 400 ' <&3); do sleep 0.05; done; `
+
 func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 	const agent = "a"
 	known, err := d.workspaces.Recorded(ctx)
@@ -138,6 +145,9 @@ func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 	for n := range faultCommands {
 		record := &skerryv1.Execution{Agent: agent, Command: &skerryv1.Command{}, IdempotencyKey: fmt.Sprint("key ", n)}
 		launch := execution.Launch{Argv: []string{"sh", "-c", fmt.Sprintf("echo %d >> ran; exit %d", n, n)}, Cwd: ".", Timeout: time.Minute}
+		if launch.Network = os.Getenv(faultNetEnv); launch.Network != "" {
+			launch.Argv = []string{"bash", "-c", askGateway + launch.Argv[2]}
+		}
 		// Before the first crash, the second command uses a prepared sandbox.
 		pooled := n > 0 && len(known) == 0 && r.metric("launches_total", "cold") > 0
 		for pooled && r.metric("prepared_sandboxes", "") == 0 && ctx.Err() == nil {
@@ -216,6 +226,15 @@ func TestI3KilledAtEveryStep(t *testing.T) {
 	sandboxtest.RequireBwrap(t)
 	want := []string{"accepted", "turn", "sandbox made", "input written", "started", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
 	faultyDaemon{}.killAtEach(t, want, 1, suitetest.Size(len(want)+slices.Index(want, "ended")+1, faultCommands*len(want)))
+}
+
+// The same under a network policy, from the launch in a prepared sandbox to the release of its socket.
+func TestI3KilledAtEveryStepWithANetwork(t *testing.T) {
+	t.Parallel()
+	sandboxtest.RequireBwrap(t)
+	want := []string{"accepted", "turn", "sandbox made", "input written", "started", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
+	from, to := len(want)+slices.Index(want, "input written")+1, len(want)+slices.Index(want, "ended")+1
+	faultyDaemon{faultNetEnv + "=web"}.killAtEach(t, want, suitetest.Size(from, 1), suitetest.Size(to, faultCommands*len(want)))
 }
 
 // The same with containerd, whose sandboxes are made in a step of their own.

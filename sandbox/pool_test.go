@@ -79,9 +79,10 @@ func (w *world) shellSpec(t *testing.T, script string) supervisor.Spec {
 
 func (w *world) start(t testing.TB, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
 	t.Helper()
-	if !w.pooled || spec.Stdin != "" || spec.Input != nil || spec.Forward != nil || spec.Join != "" || spec.Secrets != nil {
+	if !w.pooled || spec.Stdin != "" || spec.Input != nil || spec.Join != "" {
 		return supervisor.Start(t.Context(), shimBinary, dir, spec)
 	}
+	spec.Parts.Private = w.policy.Egress
 	p := newPool(t, filepath.Dir(dir), time.Hour)
 	p.prepare(t, spec)
 	return p.start(t, dir, spec, supervisor.PathPrepared), nil
@@ -193,5 +194,18 @@ func TestI3PoolNeverStartsAVoidExecution(t *testing.T) {
 	_, err = p.start(t, dir, spec, supervisor.PathUnpooled).Wait(t.Context())
 	if files := w.shell(t, "ls").stdout; err == nil || files != "" {
 		t.Errorf("%v, files %q", err, files)
+	}
+}
+
+func TestPoolLeavesBadSecretsToAnOrdinaryLaunch(t *testing.T) {
+	w, p := newWorld(t, nil), newPool(t, privateDir(t), time.Hour)
+	value := filepath.Join(t.TempDir(), "value")
+	mustWork(t, os.WriteFile(value, []byte("hidden"), 0o600))
+	spec := w.shellSpec(t, "true")
+	spec.Secrets = []supervisor.Secret{{Path: value, File: "/usr/secret"}}
+	p.prepare(t, spec)
+	exit, err := p.start(t, filepath.Join(p.dir, spec.ID), spec, supervisor.PathUnpooled).Wait(t.Context())
+	if err != nil || exit.Kind != supervisor.KindStartFailed || !strings.Contains(exit.Detail, "/usr/secret") {
+		t.Errorf("%+v, %v", exit, err)
 	}
 }

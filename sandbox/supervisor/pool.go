@@ -86,27 +86,36 @@ func (p *Pool) Prepare(ctx context.Context, key string, spec Spec) {
 func (p *Pool) Start(ctx context.Context, key, dir string, spec Spec) (*Handle, LaunchPath, error) {
 	spec.Version = SpecVersion
 	if ctx.Err() == nil && spec.Poolable() && filepath.IsAbs(dir) && filepath.Dir(dir) == p.dir && spec.Validate() == nil {
-		s := p.take(key)
-		if s != nil && s.matches(&spec) {
-			if h := s.assign(dir, &spec); h != nil {
-				return h, PathPrepared, nil
-			}
+		if h, path, err := p.startPooled(ctx, key, dir, &spec); h != nil || err != nil {
+			return h, path, err
 		}
-		p.discard(s)
-		s = newPrepared(p.dir, &spec)
-		// An execution that has begun to start survives a shutdown (I2).
-		ctx = context.WithoutCancel(ctx)
-		s.build(ctx, p.launcher.take)
-		if h := s.assign(dir, &spec); h != nil {
-			return h, PathCold, nil
-		}
-		p.discard(s)
+		ctx = context.WithoutCancel(ctx) // see startPooled
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, PathUnpooled, err
 	}
 	h, err := p.launcher.Start(ctx, dir, spec)
 	return h, PathUnpooled, err
+}
+
+// startPooled returns no handle and no error if the command needs an ordinary launch.
+func (p *Pool) startPooled(ctx context.Context, key, dir string, spec *Spec) (h *Handle, _ LaunchPath, err error) {
+	s := p.take(key)
+	if s != nil && s.matches(spec) {
+		if h, err = s.assign(dir, spec); h != nil {
+			return h, PathPrepared, nil
+		}
+	}
+	if p.discard(s); err != nil {
+		return nil, PathPrepared, err
+	}
+	s = newPrepared(p.dir, spec)
+	// An execution that has begun to start survives a shutdown (I2).
+	s.build(context.WithoutCancel(ctx), p.launcher.take)
+	if h, err = s.assign(dir, spec); h == nil {
+		p.discard(s)
+	}
+	return h, PathCold, err
 }
 
 // Ready counts the sandboxes that wait for a command.

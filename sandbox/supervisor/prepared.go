@@ -43,7 +43,10 @@ func newPrepared(parent string, spec *Spec) *prepared {
 // build returns when the sandbox waits for its command or has failed.
 func (s *prepared) build(ctx context.Context, start func() (*warmShim, error)) {
 	defer close(s.built)
-	var err error
+	err := makeStandIn(&s.template)
+	if err != nil {
+		return
+	}
 	if s.host, err = hostState(&s.template); err != nil {
 		return
 	}
@@ -74,24 +77,31 @@ func (s *prepared) matches(spec *Spec) bool {
 	return err == nil && host == s.host
 }
 
-// assign starts the command. It returns nil if the sandbox will never run it.
-func (s *prepared) assign(dir string, spec *Spec) *Handle {
+// assign starts the command. It returns nil if the sandbox will never run it, and an
+// error if no other can.
+func (s *prepared) assign(dir string, spec *Spec) (*Handle, error) {
 	if !s.ready {
-		return nil
+		return nil, nil
 	}
 	defer s.shim.stdin.Close()
+	if private := spec.Parts.Private; private != "" {
+		if err := handOver(private, s.template.Parts.Private); err != nil {
+			return nil, fmt.Errorf("move %s into the prepared sandbox: %w", private, err)
+		}
+	}
 	err := json.NewEncoder(s.shim.stdin).Encode(wire.Assignment{Dir: dir, Process: spec.Parts.Process, Timeout: spec.Timeout, Quota: spec.Quota})
 	if err != nil || !s.receive() {
 		// The shim has exited, possibly after its rename.
 		if renamed, err := execdir.Exists(dir, execdir.SpecFile); !renamed && err == nil {
-			return nil
+			return nil, nil
 		}
 	}
-	return &Handle{dir: dir, end: s.shim.end}
+	return &Handle{dir: dir, end: s.shim.end}, nil
 }
 
 // discard ends an unused sandbox.
 func (s *prepared) discard() {
+	defer os.RemoveAll(s.template.Parts.Private) // the stand-in, if any
 	if <-s.built; s.shim == nil {
 		return
 	}

@@ -17,7 +17,8 @@ import (
 func template(s *Spec, name string) Spec {
 	t := *s
 	t.Version, t.ID, t.Prepared, t.Timeout, t.Quota = SpecVersion, name, true, 0, nil
-	t.Argv, t.Files, t.Parts = s.Parts.Argv, s.Parts.Files, &Parts{Sources: s.Parts.Sources}
+	t.Argv, t.Parts = s.Parts.Argv, &Parts{Sources: s.Parts.Sources}
+	t.Parts.Private, t.Files = withStandIn(s.Parts.Files, s.Parts.Private, name)
 	t.Cgroups = slices.Clone(s.Cgroups)
 	for i, c := range t.Cgroups {
 		t.Cgroups[i].Path = filepath.Join(filepath.Dir(c.Path), name)

@@ -108,6 +108,9 @@ func (l *Launcher) command(ctx context.Context, r *request) (spec supervisor.Spe
 	if err == nil {
 		spec, err = l.cfg.Host.Command(r.id, p)
 	}
+	if spec.Parts != nil {
+		spec.Parts.Private = p.Egress
+	}
 	return spec, refusal(err)
 }
 

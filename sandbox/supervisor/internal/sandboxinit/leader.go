@@ -90,6 +90,9 @@ func (m *meeting) startLeader(in leaderInput) (pid int, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if m.config.Late > 0 {
+		go receiveLateSecrets(m.config.Late)
+	}
 	if err = plan.awaitExec(m.argv[0]); err != nil {
 		_, _ = syscall.Wait4(pid, nil, 0, nil)
 	}

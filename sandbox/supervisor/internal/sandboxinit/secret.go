@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"golang.org/x/sys/unix"
+
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -27,6 +29,17 @@ func receiveSecrets(control, n int) error {
 	}
 	clear(buf)
 	return nil
+}
+
+// receiveLateSecrets writes a prepared sandbox's secret files while its leader waits.
+// It confirms each one, and shuts the socket down if it fails.
+func receiveLateSecrets(socket int) {
+	for {
+		if receiveSecrets(socket, 1) != nil || wire.Send(socket, []byte{wire.MsgGo}) != nil {
+			_ = unix.Shutdown(socket, unix.SHUT_RDWR) // the leader has it open too
+			return
+		}
+	}
 }
 
 var errSecretMessage = errors.New("secret: not a message of one")

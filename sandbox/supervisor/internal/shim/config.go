@@ -48,6 +48,10 @@ func limitedByCgroup(s *wire.Spec, controller string) bool {
 
 // sendSecrets reads all values and puts them into the control socket.
 func sendSecrets(control int, secrets []wire.Secret) error {
+	return eachSecret(secrets, func(s wire.Secret, value []byte) error { return wire.Send(control, wire.EncodeSecret(s, value)) })
+}
+
+func eachSecret(secrets []wire.Secret, use func(s wire.Secret, value []byte) error) error {
 	total := 0
 	for _, s := range secrets {
 		value, err := readSecret(s)
@@ -57,7 +61,7 @@ func sendSecrets(control int, secrets []wire.Secret) error {
 		if total += len(value); total > wire.MaxSecretsBytes {
 			return fmt.Errorf("secret %s: all secrets together are over %d bytes", wire.SecretName(s), wire.MaxSecretsBytes)
 		}
-		if err := wire.Send(control, wire.EncodeSecret(s, value)); err != nil {
+		if err := use(s, value); err != nil {
 			return err
 		}
 	}

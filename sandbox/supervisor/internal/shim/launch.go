@@ -21,6 +21,7 @@ type launched struct {
 	out     int
 	err     int
 	image   *os.File // receives a prepared sandbox's command
+	late    int      // socket for its secret files, if it has secrets
 }
 
 // launch starts the host command of the execution in dir, an absolute path. It must be called on a locked thread that
@@ -153,7 +154,7 @@ func addControl(t *fdTable, spec *wire.Spec, l *launched) error {
 	t.add(wire.ControlName, os.NewFile(uintptr(theirs), wire.ControlName))
 	config := configFor(spec)
 	if spec.Prepared {
-		if config.Image, err = addImage(t, l); err != nil {
+		if err := expectCommand(t, &config, l); err != nil {
 			return err
 		}
 	}
@@ -170,10 +171,24 @@ func addControl(t *fdTable, spec *wire.Spec, l *launched) error {
 			return err
 		}
 	}
-	if err := wire.Send(ours, config.Encode()); err != nil {
+	if err := wire.Send(ours, config.Encode()); err != nil || spec.Prepared {
 		return err
 	}
 	return sendSecrets(ours, spec.Secrets)
+}
+
+// expectCommand gives init the descriptors by which a prepared sandbox gets its command and secrets.
+func expectCommand(t *fdTable, config *wire.InitConfig, l *launched) (err error) {
+	if config.Secrets > 0 {
+		var theirs int
+		if l.late, theirs, err = controlPair(); err != nil {
+			return err
+		}
+		config.Secrets, config.Late = 0, len(t.files)
+		t.add("", os.NewFile(uintptr(theirs), "secrets"))
+	}
+	config.Image, err = addImage(t, l)
+	return err
 }
 
 // addImage shares an empty file with init and returns its descriptor there.

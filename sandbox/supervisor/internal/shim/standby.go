@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -78,6 +79,9 @@ func (r *run) accept(a *wire.Assignment) (err error) {
 	if r.quota, err = openQuota(a.Quota); err != nil {
 		return err
 	}
+	if err := r.addSecrets(&a.Process); err != nil {
+		return err
+	}
 	if _, err := r.child.image.Write(wire.EncodeImage(a.Process)); err != nil {
 		return err
 	}
@@ -90,6 +94,33 @@ func (r *run) accept(a *wire.Assignment) (err error) {
 	}
 	s.assigned, r.spec.Timeout, r.started = a, a.Timeout, time.Now()
 	_ = wire.Send(unix.Stdin, []byte{wire.MsgGo}) // the execution outlives the daemon
+	return nil
+}
+
+// addSecrets reads the values that are current when the command starts. If that
+// fails, the sandbox is discarded and an ordinary launch reports the cause.
+func (r *run) addSecrets(p *wire.Process) error {
+	if len(r.spec.Secrets) == 0 {
+		return nil
+	}
+	defer unix.Close(r.child.late)
+	err := eachSecret(r.spec.Secrets, func(s wire.Secret, value []byte) error {
+		if s.Env != "" {
+			p.Env = slices.DeleteFunc(p.Env, func(pair string) bool { return strings.HasPrefix(pair, s.Env+"=") })
+			p.Env = append(p.Env, s.Env+"="+string(value))
+			return nil
+		}
+		if err := wire.Send(r.child.late, wire.EncodeSecret(s, value)); err != nil {
+			return err
+		}
+		if n, _, _, err := wire.Receive(r.child.late, make([]byte, 1), 0); n != 1 || err != nil {
+			return errDiscarded
+		}
+		return nil
+	})
+	if err != nil || !p.Fits() {
+		return errDiscarded
+	}
 	return nil
 }
 

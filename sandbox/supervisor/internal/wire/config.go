@@ -16,13 +16,14 @@ type InitConfig struct {
 	Files   []string // names of the descriptors that come with it, after 0, 1 and 2
 	Secrets int      // messages that follow, see Secret
 	Image   int      // descriptor from which the leader reads its command; 0 if init has it
+	Late    int      // descriptor of a socket on which secret files come with that command
 	Tasks   []int    // descriptors of the tasks files by which the leader enters its cgroups
 	Command int      // descriptor of a Command; 0 if init's arguments are the command
 	Serve   bool     // see Spec
 }
 
 // Encode gives "drain=NANOS", "rlimit=RESOURCE:VALUE", "forward=PORT:SOCKET",
-// "file=NAME", "image=FD", "tasks=FD", "command=FD", "serve=1", "secrets=NUMBER" and "input=..." lines.
+// "file=NAME", "image=FD", "late=FD", "tasks=FD", "command=FD", "serve=1", "secrets=NUMBER" and "input=..." lines.
 func (c InitConfig) Encode() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "drain=%d\n", c.Drain.Nanoseconds())
@@ -43,6 +44,9 @@ func (c InitConfig) Encode() []byte {
 	}
 	if c.Image > 0 {
 		fmt.Fprintf(&b, "image=%d\n", c.Image)
+	}
+	if c.Late > 0 {
+		fmt.Fprintf(&b, "late=%d\n", c.Late)
 	}
 	if c.Command > 0 {
 		fmt.Fprintf(&b, "command=%d\n", c.Command)
@@ -99,6 +103,8 @@ func ParseInitConfig(b []byte) (InitConfig, error) {
 			c.Tasks = append(c.Tasks, fd)
 		case "image":
 			c.Image, err = strconv.Atoi(value)
+		case "late":
+			c.Late, err = strconv.Atoi(value)
 		case "command":
 			c.Command, err = strconv.Atoi(value)
 		case "serve":

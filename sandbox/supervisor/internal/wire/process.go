@@ -15,13 +15,23 @@ type Parts struct {
 	Files []FileArg
 	// Sources are the mounted host paths that are not in Files.
 	Sources []string
+	// Private, if set, is a directory in Files that only this execution mounts, such as
+	// that of its gateway socket. A Pool replaces it with another of the same content,
+	// and creates directories named prepared_* beside it.
+	Private string
 	Process Process
 }
 
-// Poolable reports whether a Pool can prepare the sandbox. Input, secrets and the
-// network belong to one execution.
+// Poolable reports whether a Pool can prepare the sandbox. Input and a joined network
+// belong to one execution. So does the gateway's socket, which must be in Parts.Private.
 func (s *Spec) Poolable() bool {
-	return s.Parts != nil && s.Stdin == "" && s.Input == nil && s.Forward == nil && s.Join == "" && len(s.Secrets) == 0 && s.Parts.Process.fits()
+	if s.Parts == nil || s.Stdin != "" || s.Input != nil || s.Join != "" || !s.Parts.Process.Fits() {
+		return false
+	}
+	if s.Parts.Private == "" {
+		return s.Forward == nil
+	}
+	return slices.ContainsFunc(s.Parts.Files, func(f FileArg) bool { return f.Path == s.Parts.Private })
 }
 
 // Process is the command that a prepared sandbox receives.
@@ -63,8 +73,8 @@ func (p Process) paths() []string {
 	return LookPath(p.Args[0], search)
 }
 
-// fits reports whether p can be encoded as an image.
-func (p Process) fits() bool {
+// Fits reports whether p can be encoded as an image.
+func (p Process) Fits() bool {
 	if len(p.Args) == 0 {
 		return false
 	}
