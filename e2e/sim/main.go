@@ -22,6 +22,7 @@ type plan struct {
 	Runners      int           `json:"runners"`
 	Workspaces   int           `json:"workspaces"`
 	Heads        int           `json:"headsPerSecond"`
+	Until        string        `json:"-"`
 	Idle         time.Duration `json:"-"`
 	Short        time.Duration `json:"-"`
 }
@@ -36,6 +37,7 @@ func main() {
 	flag.IntVar(&p.Heads, "heads", 10, "heads that each runner reports a second in the storm")
 	flag.DurationVar(&p.Idle, "idle", time.Minute, "how long heartbeats alone are measured")
 	flag.DurationVar(&p.Short, "short", 10*time.Second, "length of the other measurements")
+	flag.StringVar(&p.Until, "until", "", "stop after this phase, such as assignments")
 	asJSON := flag.Bool("json", false, "print JSON instead of a table")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -97,6 +99,9 @@ func simulate(ctx context.Context, p plan) (*report, error) {
 		fmt.Fprintln(os.Stderr, phase.name)
 		if err := phase.run(ctx); err != nil {
 			return s.report, fmt.Errorf("%s: %w", phase.name, err)
+		}
+		if phase.name == p.Until {
+			break
 		}
 	}
 	return s.report, nil

@@ -293,17 +293,16 @@ func (s *sim) writes(ctx context.Context, leader *daemon) error {
 
 // assignments measures first calls of agents: place, commit, and ask the runner.
 func (s *sim) assignments(ctx context.Context, leader *daemon) error {
-	for _, named := range []bool{true, false} {
-		rate, err := s.assign(ctx, leader, named, 16, s.plan.Short)
-		if err != nil {
-			return err
-		}
-		name := "first calls of agents, 16 at once, placed among all runners"
-		if named {
-			name = "first calls of agents, 16 at once, runner named"
-		}
-		s.report.add(name, rate, "/s", "")
+	named, err := s.assign(ctx, leader, true, 16, s.plan.Short)
+	if err != nil {
+		return err
 	}
+	s.report.add("first calls of agents, 16 at once, runner named", named, "/s", "")
+	placed, err := s.assign(ctx, leader, false, 16, s.plan.Short)
+	if err != nil {
+		return err
+	}
+	s.report.add("first calls of agents, 16 at once, placed among all runners", placed, "/s", fmt.Sprintf("0.8 x named; is %.2f", placed/named))
 	return nil
 }
 

@@ -367,6 +367,7 @@ type Directory interface {
 	Get(name string) *Link
 	Open(name string) *Link
 	All() []*Link
+	Count() int
 	Census(name string) *Census
 	Hosts(agent string) []string
 }

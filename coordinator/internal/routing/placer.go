@@ -25,6 +25,8 @@ type Placer struct {
 	Store  statestore.Store
 	Links  links.Directory
 	Policy string
+
+	rankings rankings
 }
 
 // RunnersFor is what placement has to know for a new workspace of an agent.
@@ -36,28 +38,51 @@ func (s *Placer) RunnersFor(view state.Reader, agent string) []placement.Runner 
 		occupied[ws.GetRunner()] = true
 	}
 	for _, r := range known {
-		p := placement.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: r.GetSchedule(),
-			Occupied: occupied[r.GetName()], Storage: r.GetStorageOnly(), Pilot: view.Pilot(r.GetName()) != nil}
-		if l := s.Links.Get(r.GetName()); l != nil {
-			p.Up, p.Busy = true, busyOf(l)
-			told := l.Inventory()
-			p.Environments, p.LaunchProblem, p.Workspaces = told.Environments, told.LaunchProblem, uint32(max(l.Assigned.Load(), 0))
-			p.Capacity, p.APILevel = told.Capacity, l.APILevel
-			for _, v := range told.Volumes {
-				if resources.MayMount(project, v.GetProjects()) {
-					p.Volumes = append(p.Volumes, v.GetName())
-				}
-			}
-			if len(told.Devices) > 0 {
-				p.Devices = make(map[string]placement.Devices, len(told.Devices))
-			}
-			for _, d := range told.Devices {
-				p.Devices[d.GetKind()] = placement.Devices{Count: d.GetCount(), Free: d.GetFree()}
-			}
-		}
+		p := s.describe(view, r, project)
+		p.Occupied = occupied[p.Name]
 		out = append(out, p)
 	}
 	return out
+}
+
+// describe is what placement has to know of one runner, for an agent of a project.
+func (s *Placer) describe(view state.Reader, r *raftlogv1.Runner, project string) placement.Runner {
+	p := placement.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: r.GetSchedule(),
+		Storage: r.GetStorageOnly(), Pilot: view.Pilot(r.GetName()) != nil}
+	l := s.Links.Get(r.GetName())
+	if l == nil {
+		return p
+	}
+	p.Up, p.Busy = true, busyOf(l)
+	told := l.Inventory()
+	p.Environments, p.LaunchProblem, p.Workspaces = told.Environments, told.LaunchProblem, uint32(max(l.Assigned.Load(), 0))
+	p.Capacity, p.APILevel = told.Capacity, l.APILevel
+	for _, v := range told.Volumes {
+		if resources.MayMount(project, v.GetProjects()) {
+			p.Volumes = append(p.Volumes, v.GetName())
+		}
+	}
+	if len(told.Devices) > 0 {
+		p.Devices = make(map[string]placement.Devices, len(told.Devices))
+	}
+	for _, d := range told.Devices {
+		p.Devices[d.GetKind()] = placement.Devices{Count: d.GetCount(), Free: d.GetFree()}
+	}
+	return p
+}
+
+// ranked places a new agent in a large cluster. After "", all runners must be read.
+func (s *Placer) ranked(view state.Reader, agent string, req placement.Request) string {
+	if s.Links.Count() < rankFrom || len(view.WorkspacesOfAgent(agent)) > 0 {
+		return ""
+	}
+	project := view.Agent(agent).GetProject()
+	r := s.rankings.of(project, req)
+	if r == nil {
+		return ""
+	}
+	return r.best(func() []placement.Runner { return s.RunnersFor(view, agent) },
+		func(name string) placement.Runner { return s.describe(view, view.Runner(name), project) })
 }
 
 // busyOf bounds what a runner tells, so that comparing loads cannot overflow.
@@ -83,7 +108,11 @@ func Conditions(selector []string, field string) ([]placement.Condition, error) 
 
 // placeAgent chooses a runner for an agent that has none.
 func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (string, error) {
-	runners, req := s.RunnersFor(view, id.Subject), placement.Request{Scope: id.Runners, Selector: w.selector, NPU: w.npu, Policy: s.Policy, Needs: w.needs}
+	req := placement.Request{Scope: id.Runners, Selector: w.selector, NPU: w.npu, Policy: s.Policy, Needs: w.needs}
+	if name := s.ranked(view, id.Subject, req); name != "" {
+		return name, nil
+	}
+	runners := s.RunnersFor(view, id.Subject)
 	if name := placement.Best(runners, req); name != "" {
 		return name, nil
 	}
