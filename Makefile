@@ -4,7 +4,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo 0.0.
 LDFLAGS := -s -w -X main.version=$(VERSION)
 export CGO_ENABLED ?= 0
 GOFLAGS_BUILD := -trimpath -buildvcs=false
-BINARIES := skerry runnerd coordinator runnerd-shim runnerd-tools
+BINARIES := skerry skerry/skerry-dev runnerd coordinator runnerd-shim runnerd-tools
 PACKAGES := ./...
 BIN := bin
 

@@ -158,13 +158,13 @@ func TestOnlyTheCommandSeesBothDaemons(t *testing.T) {
 		has := func(part string) bool {
 			return slices.ContainsFunc(p.Deps, func(d string) bool { return area(d) == part })
 		}
-		if has("runnerd") && has("coordinator") && p.ImportPath != module+"cmd/skerry" && p.ImportPath != module+"cmd/skerry/internal/local" {
+		if has("runnerd") && has("coordinator") && p.ImportPath != module+"cmd/skerry/skerry-dev" && p.ImportPath != module+"cmd/skerry/internal/local" {
 			t.Errorf("%s depends on both daemons", p.ImportPath)
 		}
 	}
 }
 
-// Only package local may pull the daemons into skerry, so that the rest is portable.
+// Only package local may pull the daemons into skerry-dev, so that the rest is portable.
 func TestCommandsAreClients(t *testing.T) {
 	const commands = module + "cmd/skerry/internal/"
 	for _, p := range packages(t) {

@@ -50,8 +50,8 @@ func testMain(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	binDir = dir
-	for _, name := range []string{"skerry", "runnerd", "coordinator", "runnerd-shim", "runnerd-tools"} {
-		build := exec.Command("go", "build", "-o", filepath.Join(dir, name), "../cmd/"+name)
+	for _, name := range []string{"skerry", "skerry/skerry-dev", "runnerd", "coordinator", "runnerd-shim", "runnerd-tools"} {
+		build := exec.Command("go", "build", "-o", dir+"/", "../cmd/"+name)
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := build.CombinedOutput(); err != nil {
 			fmt.Printf("build %s: %v\n%s", name, err, out)

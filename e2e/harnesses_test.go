@@ -20,7 +20,7 @@ func harnessDev(t *testing.T, site harnesstest.Site, uid string) e2bAPI {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const install = `cp "${2%/*}"/skerry "${2%/*}"/runnerd-shim "${2%/*}"/runnerd-tools "$0" && chown -R "$1" "$0" && id=$1 && shift 2 &&
+	const install = `cp "${2%/*}"/skerry "${2%/*}"/skerry-dev "${2%/*}"/runnerd-shim "${2%/*}"/runnerd-tools "$0" && chown -R "$1" "$0" && id=$1 && shift 2 &&
 		exec setpriv --reuid "$id" --regid "$id" --clear-groups "$0/skerry" "$@"`
 	d := &dev{t: t, dir: dir, wrapper: []string{"sh", "-c", install, dir, uid}, args: []string{"--fake-npus", "2",
 		"--runner-config", writeFile(t, dir+"/runnerd.yaml", site.Registry+site.Policy), "--e2b-config", writeFile(t, dir+"/e2b.yaml", harnessListener)}}

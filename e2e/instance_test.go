@@ -152,7 +152,7 @@ func TestInstanceOfAnOrdinaryUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const install = `cp --remove-destination "${1%/*}"/skerry "${1%/*}"/runnerd-shim "$0" && chown 54377 "$0" && shift && umask 077 &&
+	const install = `cp --remove-destination "${1%/*}"/skerry "${1%/*}"/skerry-dev "${1%/*}"/runnerd-shim "$0" && chown 54377 "$0" && shift && umask 077 &&
 		exec setpriv --reuid 54377 --regid 54377 --clear-groups "$0/skerry" "$@"`
 	d := &dev{t: t, dir: dir, wrapper: []string{"sh", "-c", install, dir}, args: []string{"--fake-npus", "1"}}
 	t.Cleanup(func() { d.kill(); d.removeData(dir) })

@@ -2,9 +2,10 @@ package envmgr
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // Limits of a request.
@@ -16,7 +17,7 @@ const (
 	MaxURL      = 2048
 )
 
-var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9 ._-]{0,79}$`)
+var namePattern = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9 ._-]{0,79}$`)
 
 // CheckName checks an environment's name.
 func CheckName(name string) error {

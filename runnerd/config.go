@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/config"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/runnerd/upkeep"
 )
 
@@ -219,7 +219,7 @@ func DefaultConfig() Config {
 	}
 }
 
-var namePattern = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
+var namePattern = lazyre.New(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 // Validate implements config.Validator.
 func (c Config) Validate() error {

@@ -3,10 +3,10 @@ package runnerd
 import (
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/sandbox/egress"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -38,7 +38,7 @@ type GivenSecret struct {
 	ValueFile string `yaml:"value_file"`
 }
 
-var variablePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`)
+var variablePattern = lazyre.New(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`)
 
 // validateCredentials checks what the policy at the field adds to requests and
 // gives to commands.

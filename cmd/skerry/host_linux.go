@@ -1,5 +1,34 @@
 package main
 
-import "skerry.internal/cmd/skerry/internal/local"
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
 
-var host local.Host
+	"skerry.internal/cmd/skerry/internal/cli"
+)
+
+var host delegate
+
+// delegate leaves the commands that need the daemons' code to skerry-dev. Linking
+// that code would double the start time of every other command.
+type delegate struct{}
+
+// Dev implements cli.Host.
+func (delegate) Dev(context.Context, cli.DevOptions) error { return becomeDev() }
+
+// Doctor implements cli.Host.
+func (delegate) Doctor(context.Context) (any, bool, error) { return nil, false, becomeDev() }
+
+// becomeDev replaces the process and keeps its arguments. It returns only on failure.
+func becomeDev() error {
+	self, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find skerry-dev: %w", err)
+	}
+	program := filepath.Join(filepath.Dir(self), "skerry-dev")
+	err = syscall.Exec(program, os.Args, os.Environ()) //nolint:gosec // a file beside this program
+	return fmt.Errorf("run %s: %w; install skerry-dev and runnerd-shim beside skerry", program, err)
+}

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // MaxConditions is how many conditions a selector may have.
@@ -31,8 +33,8 @@ func (c Condition) Holds(labels map[string]string) bool {
 }
 
 var (
-	keyPattern   = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._/-]{0,254}[A-Za-z0-9])?$`)
-	valuePattern = regexp.MustCompile(`^[^\s,()=!]{0,256}$`)
+	keyPattern   = lazyre.New(`^[A-Za-z0-9]([A-Za-z0-9._/-]{0,254}[A-Za-z0-9])?$`)
+	valuePattern = lazyre.New(`^[^\s,()=!]{0,256}$`)
 	oneOf        = regexp.MustCompile(`^(\S+)\s+in\s*\(([^()]*)\)$`)
 )
 

@@ -12,7 +12,7 @@ to=${3:-}$prefix
 put() { mkdir -p "$to/$2" && install -m "$1" -t "$to/$2" "${@:3}"; }
 write() { mkdir -p "$to/${1%/*}" && cat >"$to/$1"; }
 
-put 755 bin "$bin"/{skerry,coordinator,runnerd,runnerd-shim,runnerd-tools}
+put 755 bin "$bin"/{skerry,skerry-dev,coordinator,runnerd,runnerd-shim,runnerd-tools}
 # service PROGRAM UNIT installs a unit with the program's path.
 service() {
 	local unit

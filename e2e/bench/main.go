@@ -28,12 +28,13 @@ func main() {
 	n := flag.Int("n", 150, "executions of the latency comparison")
 	seconds := flag.Int("seconds", 5, "length of each throughput measurement")
 	rounds := flag.Int("cluster", 0, "measure a cluster of three instead: fail-overs, after its idle memory")
-	rows := flag.String("rows", "latency,audit,first,network,throughput,size", "measurements to take")
+	rows := flag.String("rows", "latency,cli,audit,first,network,throughput,size", "measurements to take")
 	files := flag.String("files", "10000,100000,1000000", "workspace sizes for the size rows")
 	idle := flag.Duration("idle", 0, "after the size rows, wait this long and report the daemon's memory")
 	flag.Parse()
 	measurements := map[string]func(*dev) error{
 		"latency":    func(d *dev) error { return d.latency(*n) },
+		"cli":        func(d *dev) error { return d.cli(*bin, *n/3+1) },
 		"audit":      func(d *dev) error { return d.audit(*bin, *n) },
 		"first":      func(d *dev) error { return d.first(*n/3 + 1) },
 		"network":    func(d *dev) error { return d.network(*n/3 + 1) },

@@ -31,7 +31,7 @@ ip address add 127.0.0.2/8 dev lo
 mount -t tmpfs -o mode=755 none /run
 [ ! -d /etc/slurm ] || mount -t tmpfs none /etc/slurm
 mkdir /run/bin /run/home
-install -m 755 "$1"/{skerry,coordinator,runnerd,runnerd-shim,runnerd-tools} /run/bin
+install -m 755 "$1"/{skerry,skerry-dev,coordinator,runnerd,runnerd-shim,runnerd-tools} /run/bin
 cp /etc/passwd /etc/group /run
 for ((id = $2; id < $2 + $3; id++)); do
 	echo "user$id:*:$id:$id::/run/home/user$id:/bin/bash" >>/run/passwd

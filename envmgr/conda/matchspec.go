@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/lazyre"
 )
 
 // matchSpec is one package as conda's tools are asked for it. What agents may write
@@ -39,7 +40,7 @@ func (s matchSpec) String() string {
 
 var (
 	namePattern  = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*`)
-	plainName    = regexp.MustCompile(`^[a-z0-9_][a-z0-9_.-]{0,127}$`)
+	plainName    = lazyre.New(`^[a-z0-9_][a-z0-9_.-]{0,127}$`)
 	buildPattern = regexp.MustCompile(`^[A-Za-z0-9_.*+]+$`)
 	// An expression of versions, and the build behind it after a space or =.
 	buildBehind = regexp.MustCompile(`^(.*[^=!|,<>~ ])(?: +| *= *)([^=|,<>~! ]+)$`)
@@ -48,9 +49,9 @@ var (
 	keyPattern     = regexp.MustCompile(`^ *([a-z_0-9]+) *= *('[^'"]*'|"[^'"]*"|[^'", ]*) *(?:,|$)`)
 	numberPattern  = regexp.MustCompile(`^(?:[<>]=?|==?|!=)?[0-9]{1,9}$`)
 	subdirPattern  = regexp.MustCompile(`^(?:noarch|linux-[a-z0-9]+)$`)
-	md5Pattern     = regexp.MustCompile(`^[0-9a-f]{32}$`)
-	digestPattern  = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	versionPattern = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z_.+!-]{0,127}$`)
+	md5Pattern     = lazyre.New(`^[0-9a-f]{32}$`)
+	digestPattern  = lazyre.New(`^[0-9a-f]{64}$`)
+	versionPattern = lazyre.New(`^[0-9A-Za-z][0-9A-Za-z_.+!-]{0,127}$`)
 )
 
 // parseSpec reads a MatchSpec of conda. The error says what is wrong, without the
@@ -197,9 +198,9 @@ func (s *matchSpec) key(name, value string) (err error) {
 	case "subdir":
 		return fits(subdirPattern, &s.subdir)
 	case "md5":
-		return fits(md5Pattern, &s.md5)
+		return fits(md5Pattern(), &s.md5)
 	case "sha256":
-		return fits(digestPattern, &s.sha256)
+		return fits(digestPattern(), &s.sha256)
 	case "channel":
 		if value == "" || s.channel != "" && s.channel != value {
 			return problem("names two channels, or an empty one")

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/lazyre"
 )
 
 // Official is the preset that is the tool's own default, as the host has it
@@ -29,7 +29,7 @@ var presets = map[string]string{
 const defaultChannel = "conda-forge"
 
 // channelName is a channel below a mirror's or the official address.
-var channelName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(/[A-Za-z0-9][A-Za-z0-9._-]{0,63}){0,3}$`)
+var channelName = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}(/[A-Za-z0-9][A-Za-z0-9._-]{0,63}){0,3}$`)
 
 func fieldOf(list string, i int) string { return fmt.Sprintf("%s[%d]", list, i) }
 

@@ -7,13 +7,14 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/lazyre"
 )
 
 const hashOption = " --hash=sha256:"
 
 var (
 	exactVersion = regexp.MustCompile(`^[^;]*==[^*,; ]+(?:$|[, ])`)
-	hashValue    = regexp.MustCompile(`^(?:sha256:[0-9a-f]{64}|sha384:[0-9a-f]{96}|sha512:[0-9a-f]{128})$`)
+	hashValue    = lazyre.New(`^(?:sha256:[0-9a-f]{64}|sha384:[0-9a-f]{96}|sha512:[0-9a-f]{128})$`)
 	// urlEntry captures the name with its extras, the URL and the marker.
 	urlEntry = regexp.MustCompile(`^(?:([\w.-]+\s*(?:\[[^\]]*\])?)\s*@\s*)?((?:git\+|https?://)[^\s;]+)\s*(;.*)?$`)
 )

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/lazyre"
 )
 
 // gitSource is the Source of a package from a git repository. Its URL names the commit.
@@ -18,7 +19,7 @@ var (
 	gitHost = regexp.MustCompile(`^(https?://)?(` + gitAuthority + `)/?$`)
 	// gitURL captures the origin, path, ref and fragment.
 	gitURL       = regexp.MustCompile(`^git\+(https?://` + gitAuthority + `)(/[\w.~/+-]+)(@\w[\w./+-]*)?(?:#(.+))?$`)
-	gitCommit    = regexp.MustCompile(`@(?:[0-9a-f]{40}|[0-9a-f]{64})(?:#|$)`)
+	gitCommit    = lazyre.New(`@(?:[0-9a-f]{40}|[0-9a-f]{64})(?:#|$)`)
 	gitEgg       = regexp.MustCompile(`^egg=[\w.-]+(?:\[[\w.,-]*\])?$`)
 	gitDirectory = regexp.MustCompile(`^subdirectory=\w[\w./-]*$`)
 )

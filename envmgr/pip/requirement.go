@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/lazyre"
 )
 
 // The grammar of PEP 508, without direct references.
@@ -143,6 +144,6 @@ func Normal(name string) string {
 }
 
 // versionPattern is what a lock file may have as a version.
-var versionPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9!+._-]{0,127}$`)
+var versionPattern = lazyre.New(`^[A-Za-z0-9][A-Za-z0-9!+._-]{0,127}$`)
 
-var digestPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var digestPattern = lazyre.New(`^[0-9a-f]{64}$`)

@@ -4,19 +4,19 @@ import (
 	"context"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/lazyre"
 )
 
 // urlSource is the Source of a package that is fetched from its URL, not found in an index.
 const urlSource = "url"
 
 var (
-	archiveName = regexp.MustCompile(`^\w[\w.!+-]{0,250}$`)
-	urlDigest   = regexp.MustCompile(`^(?:md5|sha1|sha224|sha256|sha384|sha512)=[0-9a-f]{32,128}$`)
+	archiveName = lazyre.New(`^\w[\w.!+-]{0,250}$`)
+	urlDigest   = lazyre.New(`^(?:md5|sha1|sha224|sha256|sha384|sha512)=[0-9a-f]{32,128}$`)
 )
 
 // checkArchiveURL is checkGitURL for a wheel or a source archive.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/lazyre"
 )
 
 //go:embed driver.R
@@ -71,9 +72,9 @@ func (m *Manager) Available(context.Context) error {
 // R's rule for a package's name: two characters at least, ASCII letters, digits
 // and dots, a letter first and no dot last.
 var (
-	namePattern    = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9.]{0,98}[A-Za-z0-9]$`)
+	namePattern    = lazyre.New(`^[A-Za-z][A-Za-z0-9.]{0,98}[A-Za-z0-9]$`)
 	versionPattern = regexp.MustCompile(`^[0-9]+([.-][0-9]+){1,9}$`)
-	digestPattern  = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	digestPattern  = lazyre.New(`^[0-9a-f]{64}$`)
 )
 
 // Check implements envmgr.Manager.

@@ -6,14 +6,15 @@ import (
 	"io"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"skerry.internal/internal/lazyre"
 )
 
-var yamlProblem = regexp.MustCompile(`^yaml: line (\d+): (.*)`)
+var yamlProblem = lazyre.New(`^yaml: line (\d+): (.*)`)
 
 // document returns the mapping that a YAML file consists of.
 func (p *parser) document(text string) (*yaml.Node, error) {
@@ -133,7 +134,7 @@ func (p *parser) variables(n *yaml.Node) error {
 	return nil
 }
 
-var condaURL = regexp.MustCompile(`^([a-z]+://.+)/([^/]+)-([^/-]+)-([^/-]+)\.(?:conda|tar\.bz2)$`)
+var condaURL = lazyre.New(`^([a-z]+://.+)/([^/]+)-([^/-]+)-([^/-]+)\.(?:conda|tar\.bz2)$`)
 
 func (p *parser) condaSpec(e Entry) error {
 	if m := condaURL.FindStringSubmatch(e.Text); m != nil {
@@ -223,7 +224,7 @@ func (p *parser) defaultChannels() {
 	p.Channels = out
 }
 
-var condaName = regexp.MustCompile(`^(?:.*::)?([\w.-]*)`)
+var condaName = lazyre.New(`^(?:.*::)?([\w.-]*)`)
 
 // inferLanguage chooses R for a conda file with R packages and no Python.
 func (p *parser) inferLanguage() {
@@ -243,9 +244,9 @@ func (p *parser) inferLanguage() {
 }
 
 var (
-	condaListLine = regexp.MustCompile(`^([\w.-]+)=([\w.+!]+)=([\w.+]+) *$`)
-	explicitLine  = regexp.MustCompile(`^([a-z]+://[^# ]+)(?:#(?:(?:sha256:)?([0-9a-f]{64})|(?:md5:)?([0-9a-f]{32})))?$`)
-	condaArchive  = regexp.MustCompile(`^(.+)-([^-]+)-([^-]+)\.(?:conda|tar\.bz2)$`)
+	condaListLine = lazyre.New(`^([\w.-]+)=([\w.+!]+)=([\w.+]+) *$`)
+	explicitLine  = lazyre.New(`^([a-z]+://[^# ]+)(?:#(?:(?:sha256:)?([0-9a-f]{64})|(?:md5:)?([0-9a-f]{32})))?$`)
+	condaArchive  = lazyre.New(`^(.+)-([^-]+)-([^-]+)\.(?:conda|tar\.bz2)$`)
 )
 
 // condaLines leaves out the heading that "micromamba list" prints.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/textfile"
 )
 
@@ -129,9 +130,9 @@ func Parse(name string, read ReadFunc) (*File, error) {
 }
 
 var (
-	explicitMark = regexp.MustCompile(`^\s*@EXPLICIT\s*$`)
-	yamlMark     = regexp.MustCompile(`^\s*["']?(dependencies|channels)["']? *:`)
-	tomlMark     = regexp.MustCompile(`^\s*(\[\[? *[a-z][\w.-]* *\]|lock-version *=)`)
+	explicitMark = lazyre.New(`^\s*@EXPLICIT\s*$`)
+	yamlMark     = lazyre.New(`^\s*["']?(dependencies|channels)["']? *:`)
+	tomlMark     = lazyre.New(`^\s*(\[\[? *[a-z][\w.-]* *\]|lock-version *=)`)
 )
 
 const formats = "give environment.yml, requirements.txt, pyproject.toml, pylock.toml, a conda package list, renv.lock or a Skerry lock"
@@ -145,17 +146,17 @@ func (p *parser) parse(text string) error {
 		return refuse(p.Path, "check the command that wrote it", "is empty")
 	case path.Base(p.Path) == "setup.py" || path.Base(p.Path) == "setup.cfg":
 		return p.fromBackend()
-	case hasLine(text, "@", explicitMark):
+	case hasLine(text, "@", explicitMark()):
 		return p.explicit(text)
 	case ext == ".yml" || ext == ".yaml":
 		return p.environment(text)
 	case strings.HasPrefix(strings.TrimSpace(text), "{"):
 		return p.json(text)
-	case ext == ".toml" || hasLine(text, "[=", tomlMark):
+	case ext == ".toml" || hasLine(text, "[=", tomlMark()):
 		return p.toml(text)
-	case hasLine(text, ":", yamlMark):
+	case hasLine(text, ":", yamlMark()):
 		return p.environment(text)
-	case hasLine(text, "=", condaListLine):
+	case hasLine(text, "=", condaListLine()):
 		return p.condaList(text)
 	}
 	return p.requirements(include{name: p.Path}, text)

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // Link is the value of --find-links.
@@ -92,7 +93,7 @@ func (p *parser) dropOptions(prefixes ...string) {
 	})
 }
 
-var selected = regexp.MustCompile(`^(?::all:|:none:|[A-Za-z0-9][\w.-]{0,200})$`)
+var selected = lazyre.New(`^(?::all:|:none:|[A-Za-z0-9][\w.-]{0,200})$`)
 
 // maxSelected limits the options of a change.
 const maxSelected = 1000
@@ -146,5 +147,5 @@ func (p *parser) releases(o Option, at string) {
 }
 
 func normalName(requirement string) string {
-	return strings.ToLower(separators.ReplaceAllString(projectName.FindString(requirement), "-"))
+	return strings.ToLower(separators.ReplaceAllString(projectName().FindString(requirement), "-"))
 }

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // Option is one of pip's options, by its long name.
@@ -25,10 +26,10 @@ var aliases = map[string]string{"-i": "--index-url", "--pypi-url": "--index-url"
 	"-e": "--editable", "-C": "--config-settings", "--no-dependencies": "--no-deps"}
 
 var (
-	firstOption = regexp.MustCompile(`^-|\s--?[a-zA-Z]`)
-	word        = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|\S)+`)
-	quotedPart  = regexp.MustCompile(`"[^"]*"|'[^']*'`)
-	plainValue  = regexp.MustCompile(`^[\w:=,./+-]*$`)
+	firstOption = lazyre.New(`^-|\s--?[a-zA-Z]`)
+	word        = lazyre.New(`(?:"[^"]*"|'[^']*'|\S)+`)
+	quotedPart  = lazyre.New(`"[^"]*"|'[^']*'`)
+	plainValue  = lazyre.New(`^[\w:=,./+-]*$`)
 )
 
 // String returns the option as one word of a POSIX shell.
@@ -68,16 +69,16 @@ const maxOptions = 4096
 // CutOptions splits a line into the requirement, which may be empty, and the options
 // after it. A backslash is an ordinary character, because Windows paths have them.
 func CutOptions(line string) (requirement string, options []Option, err error) {
-	at := firstOption.FindStringIndex(line)
+	at := firstOption().FindStringIndex(line)
 	if at == nil {
 		return line, nil, nil
 	}
-	words := word.FindAllString(line[at[0]:], maxOptions+1)
+	words := word().FindAllString(line[at[0]:], maxOptions+1)
 	if len(words) > maxOptions {
 		return "", nil, fmt.Errorf("is over the limit of %d options and values", maxOptions)
 	}
 	for i, w := range words {
-		words[i] = quotedPart.ReplaceAllStringFunc(w, func(q string) string { return q[1 : len(q)-1] })
+		words[i] = quotedPart().ReplaceAllStringFunc(w, func(q string) string { return q[1 : len(q)-1] })
 	}
 	for len(words) > 0 {
 		var o Option

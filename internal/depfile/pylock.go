@@ -3,9 +3,10 @@ package depfile
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // lockedPackage is a package of pylock.toml (PEP 751).
@@ -29,8 +30,8 @@ type lockedFile struct {
 }
 
 var (
-	packageTable = regexp.MustCompile(`(?m)^[ \t]*\[\[ *(packages) *\]\]`)
-	groupMarker  = regexp.MustCompile(`["']([\w.-]+)["'] +(not +)?in +(extras|dependency_groups)\b`)
+	packageTable = lazyre.New(`(?m)^[ \t]*\[\[ *(packages) *\]\]`)
+	groupMarker  = lazyre.New(`["']([\w.-]+)["'] +(not +)?in +(extras|dependency_groups)\b`)
 )
 
 func (p *parser) pylock(text string, entry func(string) Entry) error {
@@ -52,7 +53,7 @@ func (p *parser) pylock(text string, entry func(string) Entry) error {
 	}
 	p.RequiresPython = entry(lock.RequiresPython)
 	slices.Sort(lock.DefaultGroups)
-	tables := p.find(text, packageTable)
+	tables := p.find(text, packageTable())
 	for i, pkg := range lock.Packages {
 		at := entry(pkg.Name).At
 		if len(tables) == len(lock.Packages) {
@@ -71,7 +72,7 @@ func markerSuffix(marker string, groups []string) string {
 	if marker == "" {
 		return ""
 	}
-	return " ; " + groupMarker.ReplaceAllStringFunc(marker, func(test string) string {
+	return " ; " + groupMarker().ReplaceAllStringFunc(marker, func(test string) string {
 		m := groupMarker.FindStringSubmatch(test)
 		_, isDefault := slices.BinarySearch(groups, m[1])
 		if selected := m[3] != "extras" && isDefault; selected == (m[2] == "") {

@@ -3,11 +3,12 @@ package depfile
 import (
 	"cmp"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pelletier/go-toml/v2"
+
+	"skerry.internal/internal/lazyre"
 )
 
 type pyproject struct {
@@ -38,9 +39,9 @@ type toolSettings struct {
 type toolSource struct{ Name, URL, Priority, Type string }
 
 var (
-	tomlString  = regexp.MustCompile(`(#.*|"(?:[^"\\\n]|\\.)*"|'[^'\n]*')`)
-	projectName = regexp.MustCompile(`^[\w.-]*`)
-	separators  = regexp.MustCompile(`[-_.]+`)
+	tomlString  = lazyre.New(`(#.*|"(?:[^"\\\n]|\\.)*"|'[^'\n]*')`)
+	projectName = lazyre.New(`^[\w.-]*`)
+	separators  = lazyre.New(`[-_.]+`)
 )
 
 func (p *parser) decodeTOML(text string, into any) error {
@@ -67,7 +68,7 @@ func (p *parser) toml(text string) error {
 		return err
 	}
 	p.FromFileDir = true
-	positions := p.firstPositions(text, tomlString)
+	positions := p.firstPositions(text, tomlString())
 	entry := func(s string) Entry {
 		return Entry{strings.TrimSpace(s), cmp.Or(positions[unquoted.Replace(s)], p.Path)}
 	}

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 
 	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/lazyre"
 )
 
 // json reads renv.lock, or recognizes a Skerry lock or a conda environment in JSON.
@@ -36,7 +36,7 @@ func (p *parser) json(text string) error {
 	return refuse(p.Path, formats, "is not a known dependency file")
 }
 
-var renvRecord = regexp.MustCompile(`"([\w.]+)"\s*:\s*\{`)
+var renvRecord = lazyre.New(`"([\w.]+)"\s*:\s*\{`)
 
 func (p *parser) renv(text string) error {
 	var lock struct {
@@ -53,7 +53,7 @@ func (p *parser) renv(text string) error {
 	if lock.Python.Version != "" {
 		p.warn(p.Path, "the Python section is not installed")
 	}
-	records := p.firstPositions(text, renvRecord)
+	records := p.firstPositions(text, renvRecord())
 	for _, name := range slices.Sorted(maps.Keys(lock.Packages)) {
 		r, at := lock.Packages[name], cmp.Or(records[name], p.Path)
 		if !slices.Contains([]string{"Repository", "CRAN", "Bioconductor"}, r.Source) {

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // include is a requirements file and the role of its lines.
@@ -15,12 +17,12 @@ type include struct {
 }
 
 var (
-	comment   = regexp.MustCompile(`(^|\s)#.*`)
-	localPath = regexp.MustCompile(`^(\.|/|file:|[\w.-]+[/\\]|[\w.+!-]+\.(whl|tar(\.(gz|bz2|xz))?|tgz|zip)($|[ \[;]))`)
-	namedPath = regexp.MustCompile(`^[\w.-]+ *(\[[^\]]*\])? *@ *((?:\.|/|file:)[^;]*?) *(;.*)?$`)
+	comment   = lazyre.New(`(^|\s)#.*`)
+	localPath = lazyre.New(`^(\.|/|file:|[\w.-]+[/\\]|[\w.+!-]+\.(whl|tar(\.(gz|bz2|xz))?|tgz|zip)($|[ \[;]))`)
+	namedPath = lazyre.New(`^[\w.-]+ *(\[[^\]]*\])? *@ *((?:\.|/|file:)[^;]*?) *(;.*)?$`)
 	// hereVariable is how PDM, uv and shells name the current directory.
-	hereVariable = regexp.MustCompile(`(?:file:/*)?\$\{(?:PROJECT_ROOT|PWD)\}`)
-	variable     = regexp.MustCompile(`\$\{[A-Z0-9_]+\}`)
+	hereVariable = lazyre.New(`(?:file:/*)?\$\{(?:PROJECT_ROOT|PWD)\}`)
+	variable     = lazyre.New(`\$\{[A-Z0-9_]+\}`)
 )
 
 // Expand replaces ${NAME} outside comments, as pip does, if lookup has a value for it.
@@ -28,10 +30,10 @@ func Expand(text string, lookup func(string) string) string {
 	var out strings.Builder
 	for line := range strings.Lines(text) {
 		end := len(line)
-		if at := comment.FindStringIndex(line); at != nil {
+		if at := comment().FindStringIndex(line); at != nil {
 			end = at[0]
 		}
-		out.WriteString(variable.ReplaceAllStringFunc(line[:end], func(use string) string {
+		out.WriteString(variable().ReplaceAllStringFunc(line[:end], func(use string) string {
 			if value := lookup(use[2 : len(use)-1]); value != "" && !hereVariable.MatchString(use) {
 				return value
 			}
@@ -76,7 +78,7 @@ const OptionsNote = "# skerry: "
 
 // withoutComment removes a line's comment, but keeps the options of an OptionsNote.
 func withoutComment(line string) string {
-	at := comment.FindStringIndex(line)
+	at := comment().FindStringIndex(line)
 	if at == nil {
 		return line
 	}
@@ -103,10 +105,10 @@ func tooManyLines(at string) error {
 // where its name may belong to someone else.
 const WorkspaceNote = "# The next package was installed from the workspace, not from an index."
 
-var markedPin = regexp.MustCompile(regexp.QuoteMeta(WorkspaceNote) + `\s+[\w.-]+\s*==`)
+var markedPin = lazyre.New(regexp.QuoteMeta(WorkspaceNote) + `\s+[\w.-]+\s*==`)
 
 func (p *parser) requirements(in include, text string) error {
-	if at := markedPin.FindStringIndex(text); at != nil && !in.constraints {
+	if at := markedPin().FindStringIndex(text); at != nil && !in.constraints {
 		return refuse(position(in.name, 2+strings.Count(text[:at[0]], "\n")), "replace it with the package's path", "the package came from a workspace")
 	}
 	lines, err := p.lines(in.name, text)
@@ -186,14 +188,14 @@ func isLocal(text string) bool {
 }
 
 var (
-	fileScheme  = regexp.MustCompile(`^file:(?://(?:localhost)?)?`)
-	inWorkspace = regexp.MustCompile(`^/workspace($|[/\[])`)
+	fileScheme  = lazyre.New(`^file:(?://(?:localhost)?)?`)
+	inWorkspace = lazyre.New(`^/workspace($|[/\[])`)
 )
 
 // localName returns the path that a file URL or a Windows path names, with any extras.
 func localName(text string) string {
 	text, fragment, _ := strings.Cut(text, "#")
-	if scheme := fileScheme.FindString(text); scheme != "" {
+	if scheme := fileScheme().FindString(text); scheme != "" {
 		text = text[len(scheme):]
 		if plain, err := url.PathUnescape(text); err == nil {
 			text = plain

@@ -1,14 +1,15 @@
 package depfile
 
 import (
-	"regexp"
 	"runtime"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 var (
-	selectorComment = regexp.MustCompile(`^[^#]*[^#\s][^#]*#\s*\[([\w ()]{1,200})\]\s*$`)
-	selectorToken   = regexp.MustCompile(`\w+|[()]`)
+	selectorComment = lazyre.New(`^[^#]*[^#\s][^#]*#\s*\[([\w ()]{1,200})\]\s*$`)
+	selectorToken   = lazyre.New(`\w+|[()]`)
 	// selectorVariables are conda-build's, as they are on this host.
 	selectorVariables = map[string]bool{
 		"linux": true, "unix": true, "linux64": runtime.GOARCH == "amd64", "x86": runtime.GOARCH == "amd64", "x86_64": runtime.GOARCH == "amd64",
@@ -37,7 +38,7 @@ func excluded(line string) bool {
 	if m == nil {
 		return false
 	}
-	s := &selector{tokens: selectorToken.FindAllString(m[1], -1)}
+	s := &selector{tokens: selectorToken().FindAllString(m[1], -1)}
 	return !s.or() && !s.invalid && len(s.tokens) == 0
 }
 

@@ -2,8 +2,9 @@ package depfile
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // uvSettings is [tool.uv].
@@ -28,7 +29,7 @@ type uvSettings struct {
 
 const uvRemedy = "give the output of: uv export --format pylock.toml"
 
-var nameAndExtras = regexp.MustCompile(`^[\w.-]*\s*(\[[^\]]*\])?`)
+var nameAndExtras = lazyre.New(`^[\w.-]*\s*(\[[^\]]*\])?`)
 
 // uvDependencies adds the project's dependencies, each from its source in [tool.uv.sources].
 func (p *parser) uvDependencies(dependencies []string, uv uvSettings, entry func(string) Entry) error {

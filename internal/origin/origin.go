@@ -5,8 +5,9 @@ package origin
 import (
 	"context"
 	"net/http"
-	"regexp"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // Header has the interface, and for MCP a space and the tool's name. The console names its Step there.
@@ -66,7 +67,7 @@ func Read(h http.Header) Origin {
 	return Origin{}
 }
 
-var toolPattern = regexp.MustCompile(`^[\w.-]{1,128}$`)
+var toolPattern = lazyre.New(`^[\w.-]{1,128}$`)
 
 func toolName(name string) string {
 	if toolPattern.MatchString(name) {

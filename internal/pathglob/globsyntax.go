@@ -2,9 +2,10 @@ package pathglob
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 const (
@@ -14,16 +15,16 @@ const (
 
 var (
 	// globToken matches an escape, a class, a run of stars, a brace or a comma.
-	globToken    = regexp.MustCompile(`\\.|\[[!^]?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|\*+|[{},]`)
-	extendedGlob = regexp.MustCompile(`[@+*?]\([^)]*\||(^|/)[!@]\(`)
-	braceRange   = regexp.MustCompile(`^(?:(\d{1,9})\.\.(\d{1,9})|([a-zA-Z])\.\.([a-zA-Z]))$`)
+	globToken    = lazyre.New(`\\.|\[[!^]?\]?(?:\[:\w+:\]|\\.|[^\]])*\]|\*+|[{},]`)
+	extendedGlob = lazyre.New(`[@+*?]\([^)]*\||(^|/)[!@]\(`)
+	braceRange   = lazyre.New(`^(?:(\d{1,9})\.\.(\d{1,9})|([a-zA-Z])\.\.([a-zA-Z]))$`)
 	classSyntax  = strings.NewReplacer("[:digit:]", "0-9", "[:alpha:]", "a-zA-Z", "[:alnum:]", "a-zA-Z0-9", "[:upper:]", "A-Z", "[:lower:]", "a-z",
 		"[:xdigit:]", "0-9a-fA-F", "[:space:]", " \t-\r", "[:blank:]", " \t", "[:punct:]", "\\!-/:-@\\[-`{-~", "[[]", `\[`, "[]", `[\]`, "[!]", `[!\]`, "[^]", `[^\]`)
 )
 
 // NamePattern translates one component, with literal braces, for doublestar.
 func NamePattern(name string) string {
-	return globToken.ReplaceAllStringFunc(name, func(token string) string {
+	return globToken().ReplaceAllStringFunc(name, func(token string) string {
 		switch {
 		case token == "{" || token == "}":
 			return `\` + token
@@ -62,7 +63,7 @@ func expandBraces(pattern string) (done []string, ok bool) {
 // firstBraces splits the first balanced group, p[begin:end], at its commas.
 func firstBraces(p string) (begin, end int, choices []string) {
 	depth, from := 0, 0
-	for _, token := range globToken.FindAllStringIndex(p, -1) {
+	for _, token := range globToken().FindAllStringIndex(p, -1) {
 		i := token[0]
 		if depth == 1 && (p[i] == ',' || p[i] == '}') {
 			choices, from = append(choices, p[from:i]), i+1

@@ -10,10 +10,11 @@ import (
 	"context"
 	"errors"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // Client runs the sbatch, squeue and scancel in PATH. Its errors are *Error.
@@ -38,10 +39,10 @@ func (c Client) Submit(ctx context.Context, script string) (string, error) {
 }
 
 // submitted matches "ID" and a federation's "ID;CLUSTER". Sites' wrappers may print other lines.
-var submitted = regexp.MustCompile(`(?m)^(\d+)(?:;\S+)?\s*$`)
+var submitted = lazyre.New(`(?m)^(\d+)(?:;\S+)?\s*$`)
 
 func parseJobID(out string) (string, error) {
-	all := submitted.FindAllStringSubmatch(out, -1)
+	all := submitted().FindAllStringSubmatch(out, -1)
 	if len(all) == 0 {
 		return "", &Error{Reason: SchedulerError, Message: "sbatch printed no job id: " + summary(out), Uncertain: true}
 	}

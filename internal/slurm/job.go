@@ -1,9 +1,10 @@
 package slurm
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // Job is a row of squeue.
@@ -27,7 +28,7 @@ func (j Job) Queued() bool {
 // jobFormat has no widths, so nothing is cut.
 const jobFormat = "%i|%T|%N|%j|%r"
 
-var jobRow = regexp.MustCompile(`^(\d[^|\s]*)\|([A-Z_]+)\|([^|]*)\|([^|]*)\|(.*)$`)
+var jobRow = lazyre.New(`^(\d[^|\s]*)\|([A-Z_]+)\|([^|]*)\|([^|]*)\|(.*)$`)
 
 // parseJobs skips lines that are not rows, because the names of other jobs can have line
 // breaks. Output without any row is an error, or all jobs would seem to have vanished.

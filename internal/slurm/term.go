@@ -2,9 +2,10 @@ package slurm
 
 import (
 	"context"
-	"regexp"
 	"strconv"
 	"time"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // Term is how long a job may still run, in Slurm's current view.
@@ -19,7 +20,7 @@ type Term struct {
 // termFormat has no widths. Its times are in seconds since 1970; see timeFormat.
 const termFormat = "State:|,TimeLeft:|,EndTime:|,PreemptTime:|"
 
-var termRow = regexp.MustCompile(`(?m)^([A-Z_]+)\|([^|\n]+)\|(\d{1,11}|NONE)\|(\d*)[^|\n]*\|`)
+var termRow = lazyre.New(`(?m)^([A-Z_]+)\|([^|\n]+)\|(\d{1,11}|NONE)\|(\d*)[^|\n]*\|`)
 
 // Term asks for the term of a job that has started.
 func (c Client) Term(ctx context.Context, job int) (Term, error) {

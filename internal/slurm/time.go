@@ -1,14 +1,14 @@
 package slurm
 
 import (
-	"regexp"
 	"strings"
 	"time"
 
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/units"
 )
 
-var minutes = regexp.MustCompile(`^(\d+)(?::(\d+))?$`)
+var minutes = lazyre.New(`^(\d+)(?::(\d+))?$`)
 
 // ParseTime accepts the formats of sbatch --time, in which 30 and 30:00 are 30
 // minutes, and durations such as 4h.

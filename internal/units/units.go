@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"skerry.internal/internal/lazyre"
 )
 
 const (
@@ -15,13 +17,13 @@ const (
 )
 
 var (
-	sizePattern   = regexp.MustCompile(`^` + number + `\s*(?:([kmgtp])(i?))?(b?)$`)
-	termPattern   = regexp.MustCompile(`^` + number + `\s*([a-zµμ]+)\s*`)
-	slurmDays     = regexp.MustCompile(`^(\d+)-(\d+)(?::([0-5]?\d))?(?::([0-5]?\d))?$`)
-	slurmClock    = regexp.MustCompile(`^()(\d+):([0-5]?\d):([0-5]?\d)$`)
-	twoFields     = regexp.MustCompile(`^(\d+):(\d+)$`)
-	numberPattern = regexp.MustCompile(`^` + number + `$`)
-	leadingZeros  = regexp.MustCompile(`^([-+]?)0[0_]*(\d[\d_]*)$`)
+	sizePattern   = lazyre.New(`^` + number + `\s*(?:([kmgtp])(i?))?(b?)$`)
+	termPattern   = lazyre.New(`^` + number + `\s*([a-zµμ]+)\s*`)
+	slurmDays     = lazyre.New(`^(\d+)-(\d+)(?::([0-5]?\d))?(?::([0-5]?\d))?$`)
+	slurmClock    = lazyre.New(`^()(\d+):([0-5]?\d):([0-5]?\d)$`)
+	twoFields     = lazyre.New(`^(\d+):(\d+)$`)
+	numberPattern = lazyre.New(`^` + number + `$`)
+	leadingZeros  = lazyre.New(`^([-+]?)0[0_]*(\d[\d_]*)$`)
 )
 
 // ParseSize returns a number of bytes. Case does not matter. G, Gi and GiB are
@@ -63,7 +65,7 @@ func ParseDuration(text string) (time.Duration, error) {
 	if numberPattern.MatchString(rest) {
 		return 0, fmt.Errorf("%q has no unit; write %[2]ss, %[2]sm or %[2]sh", text, rest)
 	}
-	for _, slurm := range []*regexp.Regexp{slurmDays, slurmClock} {
+	for _, slurm := range []*regexp.Regexp{slurmDays(), slurmClock()} {
 		rest = slurm.ReplaceAllString(rest, "0${1}d0${2}h0${3}m0${4}s")
 	}
 	total := new(big.Rat)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"skerry.internal/internal/lazyre"
 )
 
 const (
@@ -23,15 +25,15 @@ const (
 )
 
 var (
-	idPattern      = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,127}$`)
-	namePattern    = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`)
-	chipPattern    = regexp.MustCompile(`^[a-z0-9][A-Za-z0-9._/-]{0,127}$`)
+	idPattern      = lazyre.New(`^[a-z0-9][a-z0-9._-]{0,127}$`)
+	namePattern    = lazyre.New(`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`)
+	chipPattern    = lazyre.New(`^[a-z0-9][A-Za-z0-9._/-]{0,127}$`)
 	languages      = regexp.MustCompile(`^(python|r)$`)
-	packagePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
+	packagePattern = lazyre.New(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
 	hostPattern    = regexp.MustCompile(`^(\*\.)?([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$`)
 	variable       = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	kindPattern    = regexp.MustCompile(`^(file|dir)$`)
-	sumPattern     = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	sumPattern     = lazyre.New(`^[0-9a-f]{64}$`)
 	pointerPattern = regexp.MustCompile(`^(/([^~/]|~0|~1)*)+$`)
 )
 
@@ -63,7 +65,7 @@ func parse(file string, data []byte, beside fs.FS, opt Options) (*Workload, []Pr
 func (p *parser) manifest(n *yaml.Node) {
 	w := &p.w
 	p.object(n, fields{
-		"id": p.text(&w.ID, idPattern), "label": p.text(&w.Label, nil), "description": p.text(&w.Description, nil),
+		"id": p.text(&w.ID, idPattern()), "label": p.text(&w.Label, nil), "description": p.text(&w.Description, nil),
 		"argv":        p.arguments,
 		"chips":       p.chips,
 		"environment": p.environment,
@@ -94,7 +96,7 @@ func (p *parser) chips(n *yaml.Node) {
 	c, count := &p.w.Chips, 0
 	p.object(n, fields{
 		"count": p.number(&count, 1, maxChips), "min": p.number(&c.Min, 1, maxChips), "max": p.number(&c.Max, 1, maxChips),
-		"default": p.number(&c.Default, 1, maxChips), "kind": p.text(&c.Kind, chipPattern), "min_memory": p.size(&c.MinMemory),
+		"default": p.number(&c.Default, 1, maxChips), "kind": p.text(&c.Kind, chipPattern()), "min_memory": p.size(&c.MinMemory),
 	})
 	switch {
 	case count > 0 && (c.Min > 0 || c.Max > 0 || c.Default > 0):
@@ -113,7 +115,7 @@ func (p *parser) chips(n *yaml.Node) {
 
 func (p *parser) environment(n *yaml.Node) {
 	e := &p.w.Environment
-	p.object(n, fields{"required": p.flag(&e.Required), "language": p.text(&e.Language, languages), "packages": p.texts(&e.Packages, packagePattern)})
+	p.object(n, fields{"required": p.flag(&e.Required), "language": p.text(&e.Language, languages), "packages": p.texts(&e.Packages, packagePattern())})
 	if len(e.Packages) > 0 && (e.Language == "" || !e.Required) {
 		p.fail(n, "packages need language, and required: true")
 	}
@@ -155,7 +157,7 @@ func (p *parser) variables(n *yaml.Node) {
 
 func (p *parser) input(n *yaml.Node) {
 	in, kind, before := Input{}, string(KindFile), len(p.problems)
-	p.object(n, fields{"name": p.text(&in.Name, namePattern), "from": p.text(&in.From, pointerPattern), "path": p.workspacePath(&in.Path),
+	p.object(n, fields{"name": p.text(&in.Name, namePattern()), "from": p.text(&in.From, pointerPattern), "path": p.workspacePath(&in.Path),
 		"kind": p.text(&kind, kindPattern), "optional": p.flag(&in.Optional)}, "name")
 	in.Kind = Kind(kind)
 	if (in.From == "") == (in.Path == "") && len(p.problems) == before {
@@ -172,7 +174,7 @@ func (p *parser) input(n *yaml.Node) {
 
 func (p *parser) asset(n *yaml.Node) {
 	var a Asset
-	p.object(n, fields{"name": p.text(&a.Name, namePattern), "description": p.text(&a.Description, nil), "sha256": p.text(&a.SHA256, sumPattern),
+	p.object(n, fields{"name": p.text(&a.Name, namePattern()), "description": p.text(&a.Description, nil), "sha256": p.text(&a.SHA256, sumPattern()),
 		"optional": p.flag(&a.Optional)}, "name")
 	if p.w.asset(a.Name) != nil {
 		p.fail(n, "asset %s stands twice", a.Name)
@@ -184,7 +186,7 @@ func (p *parser) asset(n *yaml.Node) {
 // program reads a file that stands beside the manifest.
 func (p *parser) program(n *yaml.Node) {
 	var name string
-	if p.text(&name, namePattern)(n); name == "" {
+	if p.text(&name, namePattern())(n); name == "" {
 		return
 	}
 	data, err := readFile(p.beside, name)

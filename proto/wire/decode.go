@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/proto/problem"
 )
 
@@ -96,7 +96,7 @@ func failureOf(message any) (string, bool) {
 	return "", false
 }
 
-var unknownField = regexp.MustCompile(`unknown field "([^"]{1,64})"`)
+var unknownField = lazyre.New(`unknown field "([^"]{1,64})"`)
 
 // decodeProblem words a decode error for the caller.
 func decodeProblem(text string) *problem.Error {

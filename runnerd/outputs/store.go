@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
 
 	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 )
@@ -29,7 +29,7 @@ const (
 
 // agentName is what the coordinator lets agents be called; it is a safe name of
 // a directory.
-var agentName = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
+var agentName = lazyre.New(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 
 // Store keeps outputs as files, a directory for each agent.
 type Store struct {

@@ -9,13 +9,13 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/instancefs"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"
@@ -96,7 +96,7 @@ func (s instanceFiles) ChangeInstanceFile(ctx context.Context, req *connect.Requ
 	return answer(out, err)
 }
 
-var watchPattern = regexp.MustCompile(`^[A-Z2-7]{26}$`)
+var watchPattern = lazyre.New(`^[A-Z2-7]{26}$`)
 
 // WatchInstanceFiles implements InstanceFileService.
 func (s instanceFiles) WatchInstanceFiles(ctx context.Context, req *connect.Request[skerryv1.WatchInstanceFilesRequest]) (*connect.Response[skerryv1.WatchInstanceFilesResponse], error) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/resources"
 	"skerry.internal/internal/units"
 	"skerry.internal/proto/problem"
@@ -156,7 +156,7 @@ func checkLabels(labels map[string]string) error {
 	return nil
 }
 
-var userPattern = regexp.MustCompile(`^([^:\s\x00]{1,64}(:[^:\s\x00]{1,64})?)?$`)
+var userPattern = lazyre.New(`^([^:\s\x00]{1,64}(:[^:\s\x00]{1,64})?)?$`)
 
 func checkUser(field, user string) error {
 	if !userPattern.MatchString(user) {
@@ -165,7 +165,7 @@ func checkUser(field, user string) error {
 	return nil
 }
 
-var newUserPattern = regexp.MustCompile(`^([a-zA-Z_][a-zA-Z0-9_.-]{0,31})?$`)
+var newUserPattern = lazyre.New(`^([a-zA-Z_][a-zA-Z0-9_.-]{0,31})?$`)
 
 func checkSudoUser(name string) error {
 	if !newUserPattern.MatchString(name) || name == "root" {

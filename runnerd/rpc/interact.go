@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -18,8 +18,8 @@ import (
 const maxInput = 256 << 10
 
 var (
-	termPattern   = regexp.MustCompile(`^[A-Za-z0-9._+-]{1,64}$`)
-	writerPattern = regexp.MustCompile(`^[A-Za-z0-9._:-]{0,64}$`)
+	termPattern   = lazyre.New(`^[A-Za-z0-9._+-]{1,64}$`)
+	writerPattern = lazyre.New(`^[A-Za-z0-9._:-]{0,64}$`)
 )
 
 // setInteractive checks how input is to reach the command.

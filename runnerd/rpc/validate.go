@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -41,8 +41,8 @@ const (
 )
 
 var (
-	keyPattern = regexp.MustCompile(`^[A-Za-z0-9._:-]{1,128}$`)
-	envPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`)
+	keyPattern = lazyre.New(`^[A-Za-z0-9._:-]{1,128}$`)
+	envPattern = lazyre.New(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`)
 )
 
 func checkKey(field, key string) error {

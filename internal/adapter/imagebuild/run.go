@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -61,7 +61,7 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 		options.Instance = m.Instance
 		var said tail
 		err := s.builder.run(ctx, &skerryv1.RunCommandRequest{Program: c.Argv[0], Args: c.Argv[1:], Options: options}, &said)
-		if err == nil || ctx.Err() != nil || m.network != skerryv1.NetworkNone || !networkFailure.Match(said) {
+		if err == nil || ctx.Err() != nil || m.network != skerryv1.NetworkNone || !networkFailure().Match(said) {
 			return err
 		}
 		if c.Offline {
@@ -73,7 +73,7 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 }
 
 // networkFailure matches what common programs print when they cannot reach a host.
-var networkFailure = regexp.MustCompile(`(?i)connection refused|network is unreachable|(could not|couldn't|unable to|failed to) (resolve|connect|fetch)|failure resolving|` +
+var networkFailure = lazyre.New(`(?i)connection refused|network is unreachable|(could not|couldn't|unable to|failed to) (resolve|connect|fetch)|failure resolving|` +
 	`name resolution|name or service not known|no such host|bad address|dns error|EAI_AGAIN|ENOTFOUND|ECONNREFUSED|CondaHTTPError|from versions: none`)
 
 // tail is the end of a command's output.

@@ -3,12 +3,12 @@ package mcp
 import (
 	"cmp"
 	"context"
-	"regexp"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/adapter/kernels"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -68,12 +68,12 @@ func runCode(ctx context.Context, c Clients, a struct {
 	return r, err
 }
 
-var imageLine = regexp.MustCompile(`\[image (/tmp/skerry-image-[0-9a-f]{16}\.(?:png|jpeg))\]`)
+var imageLine = lazyre.New(`\[image (/tmp/skerry-image-[0-9a-f]{16}\.(?:png|jpeg))\]`)
 
 // attachImages adds the images that the output of kernels.Call names.
 func (r *result) attachImages(ctx context.Context, files instanceio.Files, output string) {
 	const most = 4
-	for i, line := range imageLine.FindAllStringSubmatch(output, most+1) {
+	for i, line := range imageLine().FindAllStringSubmatch(output, most+1) {
 		if i == most {
 			r.notes = append(r.notes, "only the first 4 images are shown; view the others with read_media")
 			break

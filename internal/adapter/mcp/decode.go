@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"math/big"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/proto/problem"
 )
 
@@ -134,12 +134,12 @@ func setObject(path string, v reflect.Value, raw json.RawMessage) error {
 }
 
 // decimal limits the exponent, because a long one would allocate a huge number.
-var decimal = regexp.MustCompile(`^[-+.\d]+([eE][-+\d]{1,3})?$`)
+var decimal = lazyre.New(`^[-+.\d]+([eE][-+\d]{1,3})?$`)
 
 // setInteger accepts 10, 10.0, 1e1 and "10", which is how the API writes 64-bit numbers.
 func (p param) setInteger(v reflect.Value, raw json.RawMessage) error {
 	digits, n := bytes.Trim(raw, `"`), new(big.Rat)
-	if len(digits) > 32 || !decimal.Match(digits) || n.UnmarshalText(digits) != nil || !n.IsInt() {
+	if len(digits) > 32 || !decimal().Match(digits) || n.UnmarshalText(digits) != nil || !n.IsInt() {
 		return p.wrongType(raw, "an integer")
 	}
 	least, most := p.limit("min"), cmp.Or(p.limit("max"), uint64(1)<<min(v.Type().Bits(), 63)-1)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -32,7 +32,7 @@ const (
 	secretTable table[string] = "secrets" // by root token and agent
 )
 
-var keyPattern = regexp.MustCompile(`^[A-Za-z0-9._/-]{1,500}$`)
+var keyPattern = lazyre.New(`^[A-Za-z0-9._/-]{1,500}$`)
 
 // roster assigns workspace keys to agents, which are numbered by their slot.
 type roster struct {

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -19,7 +19,7 @@ const (
 	maxOutput = 1 << 30
 )
 
-var idPattern = regexp.MustCompile(`^[A-Za-z0-9_:.-]{1,160}$`)
+var idPattern = lazyre.New(`^[A-Za-z0-9_:.-]{1,160}$`)
 
 var interpreters = map[string][]string{
 	"shell":  {"/bin/bash", "--noprofile", "--norc", "-euo", "pipefail", "-s"},

@@ -11,13 +11,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"unicode/utf16"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/skillpack"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -25,7 +25,7 @@ import (
 
 const maxBundleBody = 64 << 20
 
-var hashPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+var hashPattern = lazyre.New(`^[0-9a-f]{64}$`)
 
 // skillIdentity has the fields of a bundle's id, in their order.
 type skillIdentity struct {

@@ -3,13 +3,13 @@ package slurm
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -58,9 +58,9 @@ func (t *timeLimit) UnmarshalText(text []byte) error {
 const startAllowance = time.Minute
 
 var (
-	poolName     = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,39}$`)
-	deviceGRES   = regexp.MustCompile(`(?i)^(?:gres[:/])?(?:gpu|npu|ascend\w*)(?::[^:]+?)??(?::(\d{1,4}))?$`)
-	sbatchOption = regexp.MustCompile(`^--([a-z][a-z-]*)(=.*)?$`)
+	poolName     = lazyre.New(`^[a-z0-9][a-z0-9._-]{0,39}$`)
+	deviceGRES   = lazyre.New(`(?i)^(?:gres[:/])?(?:gpu|npu|ascend\w*)(?::[^:]+?)??(?::(\d{1,4}))?$`)
+	sbatchOption = lazyre.New(`^--([a-z][a-z-]*)(=.*)?$`)
 )
 
 // ownOptions are set from other keys, or would break the rule of one job per pilot.

@@ -3,11 +3,11 @@ package slurm
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"skerry.internal/internal/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -65,7 +65,7 @@ func given(pairs ...any) (words []string) {
 	return words
 }
 
-var plainWord = regexp.MustCompile(`^[\w@+=:,./-]+$`)
+var plainWord = lazyre.New(`^[\w@+=:,./-]+$`)
 
 func shellWord(word string) string {
 	if plainWord.MatchString(word) {

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/pip"
 	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/lazyre"
 )
 
 // Entry is a package that is named by its path in the workspace.
@@ -36,7 +37,7 @@ var (
 	entryPattern  = regexp.MustCompile(`^(-e\s*|--editable[=\s]\s*)?([^:@;]+?)(?:\[([^\[\]]*)\])?(?:\s*;\s*(.*?))?(\s+(?:--[a-z]|-C).*)?$`)
 	filePattern   = regexp.MustCompile(`\.(?:whl|tar(?:\.(?:gz|bz2|xz))?|tgz|zip)$`)
 	pathPattern   = regexp.MustCompile(`^(?:\.\.?$|[\w.][\w .+-]*/|/)`)
-	sdistPattern  = regexp.MustCompile(`^\w[\w.!+-]{0,200}$`)
+	sdistPattern  = lazyre.New(`^\w[\w.!+-]{0,200}$`)
 	extrasPattern = regexp.MustCompile(`^(?:[A-Za-z0-9][\w.-]*(?:,[A-Za-z0-9][\w.-]*)*)?$`)
 )
 

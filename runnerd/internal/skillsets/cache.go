@@ -9,13 +9,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/skillpack"
 )
 
@@ -25,7 +25,7 @@ const (
 	staging = "staging"
 )
 
-var namePattern = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{64}$`)
+var namePattern = lazyre.New(`^[0-9a-f]{16}-[0-9a-f]{64}$`)
 
 // Name returns the name of a project's set of archives.
 func Name(project string, archives []string) string {

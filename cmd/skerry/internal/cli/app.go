@@ -7,7 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
+	"runtime/debug"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -43,6 +47,17 @@ type Program struct {
 	Version string
 	// Host is nil on systems that cannot run the daemons.
 	Host Host
+}
+
+// Main executes the process's command line and exits.
+func (p Program) Main() {
+	// Most commands end before they would need a collection, which takes an eighth of their CPU time.
+	if os.Getenv("GOGC") == "" {
+		usual := debug.SetGCPercent(400)
+		time.AfterFunc(100*time.Millisecond, func() { debug.SetGCPercent(usual) })
+	}
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	os.Exit(p.Run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
 // Run executes a command line and returns its exit code.

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 	"sync"
 
 	"golang.org/x/term"
+
+	"skerry.internal/internal/lazyre"
 )
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
@@ -35,7 +36,7 @@ func (a *app) windowSize() (rows, cols uint32, ok bool) {
 	return 0, 0, false
 }
 
-var termPattern = regexp.MustCompile(`^[A-Za-z0-9._+-]{1,64}$`)
+var termPattern = lazyre.New(`^[A-Za-z0-9._+-]{1,64}$`)
 
 // termName is what the local terminal is called, where that can be passed on.
 func termName() string {

@@ -12,7 +12,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"regexp"
 	"runtime"
 	"slices"
 	"sync"
@@ -23,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -103,7 +103,7 @@ func addCall[Req, Res any](ctx context.Context, b *bundle, name string, method f
 }
 
 // fileName is what a daemon may name a file, so that it cannot escape its directory.
-var fileName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
+var fileName = lazyre.New(`^\w[\w.-]{0,63}$`)
 
 func (b *bundle) addDaemon(ctx context.Context, service skerryv1connect.DaemonServiceClient, d *skerryv1.Daemon) {
 	name := d.GetKind() + "/" + d.GetName()

@@ -2,16 +2,17 @@ package display
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
+
+	"skerry.internal/internal/lazyre"
 )
 
 // amount matches quoted text, which is left alone, and amounts such as "5 bytes" and "10 to 604800 seconds".
-var amount = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|(^|[ (])(?:(\d{1,19}) (to|of) )?(\d{1,19}) (bytes|seconds|ms)\b`)
+var amount = lazyre.New(`"(?:[^"\\]|\\.)*"|(^|[ (])(?:(\d{1,19}) (to|of) )?(\d{1,19}) (bytes|seconds|ms)\b`)
 
 // WithUnits rewrites the counts of bytes and seconds in a message as people type them, such as 8 GiB and 7d.
 func WithUnits(text string) string {
-	return amount.ReplaceAllStringFunc(text, func(match string) string {
+	return amount().ReplaceAllStringFunc(text, func(match string) string {
 		m := amount.FindStringSubmatch(match)
 		switch {
 		case m[4] == "":

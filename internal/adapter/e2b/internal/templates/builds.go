@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -82,7 +82,7 @@ func (c recipe) check() error {
 }
 
 // idle matches the commands that only keep a container from exiting.
-var idle = regexp.MustCompile(`^((/bin/)?(ba)?sh -c )?'?(/bin/|/usr/bin/)?(bash|sh|sleep \w+|tail -f /dev/null)'?$`)
+var idle = lazyre.New(`^((/bin/)?(ba)?sh -c )?'?(/bin/|/usr/bin/)?(bash|sh|sleep \w+|tail -f /dev/null)'?$`)
 
 // commands returns the start and ready commands. The SDKs turn a Dockerfile's CMD into a start
 // command that is ready after 20 seconds, which every sandbox would wait.

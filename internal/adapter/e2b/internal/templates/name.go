@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/lazyre"
 )
 
 const (
@@ -25,8 +25,8 @@ const (
 
 // These are what both E2B and an image's name allow.
 var (
-	nameSyntax = regexp.MustCompile(`^[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*$`)
-	tagSyntax  = regexp.MustCompile(`^[a-z0-9_][a-z0-9_.-]*$`)
+	nameSyntax = lazyre.New(`^[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*$`)
+	tagSyntax  = lazyre.New(`^[a-z0-9_][a-z0-9_.-]*$`)
 )
 
 // name is a template's name, which is also its id.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/proto/problem"
 )
 
@@ -148,7 +148,7 @@ func (s stage) run(ctx context.Context, text, user string) error {
 
 func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-var userName = regexp.MustCompile(`^[A-Za-z][\w.-]{0,31}$`)
+var userName = lazyre.New(`^[A-Za-z][\w.-]{0,31}$`)
 
 // user changes the user, and creates an account that is missing.
 func (s stage) user(ctx context.Context, spec string) error {

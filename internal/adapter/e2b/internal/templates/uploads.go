@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"time"
 
 	"connectrpc.com/connect"
@@ -15,6 +14,7 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/lazyre"
 )
 
 const (
@@ -25,7 +25,7 @@ const (
 	uploadTime = time.Hour
 )
 
-var hashSyntax = regexp.MustCompile(`^[0-9a-f]{1,64}$`)
+var hashSyntax = lazyre.New(`^[0-9a-f]{1,64}$`)
 
 func uploadName(hash string) string { return instanceio.CachePrefix + "e2b.files." + hash }
 
