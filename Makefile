@@ -20,10 +20,11 @@ setup: ## Install what building and testing need (as root; says what it installs
 setup-demo:
 	@deploy/scripts/setup.sh demo
 
+# gRPC's trace pages use templates, and a program with templates keeps every unused method.
 .PHONY: build
 build: ## Build the static binaries into bin/
 	@mkdir -p '$(BIN)'
-	@go build $(GOFLAGS_BUILD) -ldflags '$(LDFLAGS)' -o '$(BIN)'/ $(addprefix ./cmd/,$(BINARIES))
+	@go build $(GOFLAGS_BUILD) -tags grpcnotrace -ldflags '$(LDFLAGS)' -o '$(BIN)'/ $(addprefix ./cmd/,$(BINARIES))
 
 # sudo often has no go in its PATH; install then uses the result of make build.
 PREFIX ?= /usr/local

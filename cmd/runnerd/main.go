@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -32,6 +33,7 @@ const defaultConfig = "/etc/skerry/runnerd.yaml"
 const exitDuplicate = 3
 
 func main() {
+	runtime.MemProfileRate = 0 // nothing reads the heap profile, whose table takes up to 1.4 MiB
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := cliflag.Adapt(command()).ExecuteContext(ctx); err != nil {

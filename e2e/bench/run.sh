@@ -30,3 +30,5 @@ mkdir "$dir/store" "$dir/transfer"
 go run ./e2e/casbench --runnerd "$bin/runnerd" --dir "$dir/store" --large "$large"
 go run ./e2e/casbench --runnerd "$bin/runnerd" --dir "$dir/transfer" --transfer --rounds 1
 SKERRY_BIN=$bin e2e/bench/cluster.sh
+ulimit -n "$(ulimit -Hn)"
+go run ./e2e/sim -bin "$bin" -workspaces 100000 -idle 5s -until assignments

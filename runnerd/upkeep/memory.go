@@ -14,7 +14,7 @@ const (
 	burstBytes = 64 << 20
 )
 
-// releaseMemory returns the garbage of a burst of work to the host once the daemon
+// releaseMemory returns the garbage of its start, or of a burst of work, to the host once the daemon
 // is idle. The runtime would take minutes, and keep as much again as is in use.
 func releaseMemory(ctx context.Context) {
 	tick := time.NewTicker(memoryPeriod)
@@ -29,7 +29,7 @@ func releaseMemory(ctx context.Context) {
 		}
 		runtimemetrics.Read(sample)
 		now := sample[0].Value.Uint64()
-		if now-last < idleBytes && now-released > burstBytes {
+		if now-last < idleBytes && (released == 0 || now-released > burstBytes) {
 			debug.FreeOSMemory()
 			released = now
 		}
