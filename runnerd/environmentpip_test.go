@@ -131,3 +131,27 @@ func TestPipHashesAndArchiveCache(t *testing.T) {
 		}
 	})
 }
+
+func TestUVAddsWithoutSolvingInstalledPackages(t *testing.T) {
+	t.Parallel()
+	p := newPipTrial(t, "uv")
+	p.index.add(wheel("base", "1.10", ""))
+	p.index.add(wheel("base", "2", ""))
+	p.index.add(wheel("capped", "1.0", "", "base>=1.9,<2.0"))
+	p.index.add(wheel("plain", "1.0", ""))
+	p.index.add(wheel("late", "1.0", "", "base"))
+	p.index.add(wheel("late", "2.0", "", "base>=2"))
+	p.begin(ada, envmgr.CreateRequest{Packages: []string{"capped"}})
+	p.index.mu.Lock()
+	p.index.asked = nil
+	p.index.mu.Unlock()
+	p.has(p.install("plain"), "base=1.10 capped=1.0 plain=1.0")
+	p.index.mu.Lock()
+	if slices.Contains(p.index.asked, "/simple/capped/") || !slices.Contains(p.index.asked, "/simple/plain/") {
+		t.Errorf("the index was asked for %v", p.index.asked)
+	}
+	p.index.mu.Unlock()
+	// Alone, the newest version would replace a dependency of an earlier request.
+	p.has(p.install("late"), "base=1.10 capped=1.0 late=1.0 plain=1.0")
+	p.fails(p.install("base==2 --hash=sha256:"+p.index.digest("base-2-py3-none-any.whl")), "but 2 is installed")
+}

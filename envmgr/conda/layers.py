@@ -3,7 +3,6 @@ conda's tools keep in conda-meta. Drivers of other managers use it too.
 """
 
 import csv
-import email
 import functools
 import json
 import os
@@ -18,6 +17,19 @@ from typing import Any, Dict, Iterable, List, Optional, Set
 REPLACED = ".skerry-replaced"
 
 
+class Headers:
+    """The fields of a package's metadata that the drivers use. The email package is slow to load."""
+
+    def __init__(self, text: str) -> None:
+        self.fields = re.findall(r"(?im)^(Name|Version|Requires-Dist):[ \t]*(.*(?:\n[ \t].*)*)", text.partition("\n\n")[0])
+
+    def get_all(self, name: str) -> List[str]:
+        return [value for key, value in self.fields if key.lower() == name.lower()]
+
+    def __getitem__(self, name: str) -> Optional[str]:
+        return next((value for key, value in self.fields if key.lower() == name.lower()), None)
+
+
 class Distribution:
     """An installed Python package. importlib.metadata needs Python 3.8, and hides missing files since 3.12."""
 
@@ -29,9 +41,7 @@ class Distribution:
     @property
     def metadata(self) -> Any:
         if self.headers is None:
-            head = (self.read_text(str(self.metadata_file)) or "").partition("\n\n")[0]
-            # Only these fields are used. Others, such as License, can have a thousand lines.
-            self.headers = email.message_from_string("\n".join(re.findall(r"(?im)^(?:Name|Version|Requires-Dist):.*(?:\n[ \t].*)*", head)))
+            self.headers = Headers(self.read_text(str(self.metadata_file)) or "")
         return self.headers
 
     @property
@@ -59,7 +69,7 @@ class Distribution:
 
     @property
     def requires(self) -> List[str]:
-        found, extra, marker = self.metadata.get_all("Requires-Dist") or [], "", ""
+        found, extra, marker = self.metadata.get_all("Requires-Dist"), "", ""
         for line in [] if found else self.lines("requires.txt"):
             if line.startswith("["):
                 extra, _, marker = line.strip("[]").partition(":")

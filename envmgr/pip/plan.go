@@ -22,6 +22,7 @@ type plan struct {
 	Prefix      string           `json:"prefix"`
 	Archives    string           `json:"archives"`
 	Downloads   string           `json:"downloads"`
+	IndexDir    string           `json:"index_dir"`
 	Interpreter string           `json:"interpreter"`
 	UV          string           `json:"uv,omitempty"`
 	// Packages and Wheels are what this change names. Specs are all requests so far.
@@ -51,7 +52,7 @@ type plan struct {
 // Plan implements envmgr.Manager.
 func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.Revision, parent *envmgr.Revision) ([]envmgr.Step, error) {
 	c := rev.Change
-	p := plan{Operation: rev.Operation, Prefix: envmgr.PrefixDir, Archives: envmgr.ArchivesDir, Downloads: envmgr.DownloadsDir,
+	p := plan{Operation: rev.Operation, Prefix: envmgr.PrefixDir, Archives: envmgr.ArchivesDir, Downloads: envmgr.DownloadsDir, IndexDir: envmgr.IndexDir,
 		Interpreter: m.cfg.Interpreter, UV: cmp.Or(m.cfg.SandboxUV, m.cfg.UV), Packages: c.Packages, Wheels: c.Wheels, Constraints: c.Constraints,
 		Index: c.Sources.Index, ExtraIndexes: c.Sources.ExtraIndexes, FindLinks: c.Sources.FindLinks, Offline: c.Sources.Offline,
 		Options: c.Options, Parent: envmgr.ToolsDir, OnlyBinary: c.OnlyBinary, SkipImport: c.SkipImport, Fresh: rev.Operation == envmgr.OpCreate && parent == nil}
@@ -112,7 +113,7 @@ func (m *Manager) makingStep(ctx context.Context, p plan, hosts []string) (envmg
 	if err != nil {
 		return s, err
 	}
-	s.WritesPrefix, s.Wheels = true, p.Wheels
+	s.WritesPrefix, s.KeepsIndex, s.Wheels = true, p.UV != "", p.Wheels
 	if p.namesPackages() && p.Operation != envmgr.OpUninstall {
 		s.Hosts = hosts
 	}

@@ -8,8 +8,17 @@ host=$1 own=/opt/env/bin/python spare=/opt/env/.skerry-python
 usable='import sys; assert sys.version_info >= (3, 6)'
 with_pip="$usable; import pip; assert [int(n) for n in pip.__version__.split('.')[:2]] >= [21, 3]"
 
+# One process runs the test and then the driver, which gets the step's stderr back.
+driver='
+import os; sys.modules.pop("pip", None)
+open("/workspace/started", "w").close(); os.dup2(3, 2); os.close(3)
+__file__ = "/workspace/driver.py"
+exec(compile(open(__file__, "rb").read(), __file__, "exec"))'
+
 try() {
-	if "$1" -IB -c "$2" 2>/dev/null; then exec "$1" -IB /workspace/driver.py; fi
+	status=0
+	"$1" -IB -c "$2$driver" 3>&2 2>/dev/null || status=$?
+	if [ -e /workspace/started ]; then exit $status; fi
 }
 try "$host" "$with_pip"
 try $own "$with_pip"

@@ -5,7 +5,6 @@ import hashlib
 import itertools
 import pathlib
 import re
-import tarfile
 import urllib.parse
 from typing import Any, Dict, List, NamedTuple, Optional
 
@@ -74,6 +73,8 @@ def missing_links() -> List[str]:
 
 def unpack(upload: Dict[str, Any]) -> pathlib.Path:
     """Returns the copy of a workspace directory."""
+    import tarfile  # noqa: PLC0415 (slow to load, and seldom needed)
+
     root = SCRATCH / "sources" / str(upload["name"]).partition(".")[0]
     with tarfile.open(SCRATCH / "wheels" / upload["name"]) as archive:
         archive.extraction_filter = lambda member, _: member  # the runner wrote it

@@ -8,7 +8,7 @@ from typing import List
 import prefix
 from step import PYTHON, listed
 
-FILES_PER_PROCESS = 50
+FILES_PER_PROCESS = 12
 # The byte code has no time stamp, since commands see other mtimes. Python 3.6 has no such format.
 COMPILE = """
 import importlib.util, os, py_compile, sys

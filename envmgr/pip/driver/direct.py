@@ -3,7 +3,6 @@
 import pathlib
 import re
 import shlex
-import tarfile
 import urllib.parse
 from typing import Any, Dict, List, Set
 
@@ -36,6 +35,8 @@ def likely_names(packages: List[specs.Spec], files: List[Upload]) -> Set[str]:
 
 
 def project_names(upload: Upload) -> List[str]:
+    import tarfile  # noqa: PLC0415 (slow to load, and seldom needed)
+
     with tarfile.open(file_of(upload)) as archive:
         manifests = [archive.extractfile(m) for m in archive if m.isfile() and re.fullmatch(r"project/(pyproject\.toml|setup\.(py|cfg))", m.name)]
         found = (re.search(rb"""(?im)(?:^|[(,])\s*name\s*=\s*["']?([\w.-]+)""", f.read()) for f in manifests if f)

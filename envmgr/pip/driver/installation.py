@@ -209,6 +209,10 @@ class Installation:
         fixed = {**customized, **{name: d for name, d in own.items() if name not in named}}
         if not lines:
             return
+        # The parent was checked against all earlier specs. In a conda prefix, another step may have run since.
+        checked = PLAN.get("installed") and not self.changed() and not prefix.CONDA
+        if isinstance(self.tool, UV) and checked and not (own or PLAN.get("constraints") or any(s.url or s.options for s in self.packages)):
+            self.tool.unmet = [s.text for s in self.packages]
         with options.dependencies_hidden():
             try:
                 new = self.tool.solve(lines, self.constraints({**BELOW, **fixed}))

@@ -8,7 +8,6 @@ import csv
 import os
 import pathlib
 import shutil
-import zipfile
 from typing import Dict, Iterator, List, Optional, Set, Tuple
 
 import archives
@@ -21,17 +20,30 @@ SAVED = PREFIX / ".skerry-overlaps"
 PARENT = pathlib.Path(PLAN["parent"])
 # The owners of each path in the prefix, with the digest that each expects.
 Claims = Dict[str, List[Tuple[Distribution, str]]]
+# Packages with the text of their RECORD.
+Records = List[Tuple[Distribution, str]]
 
 
-def claims(found: List[Distribution]) -> Claims:
+def read_records(found: List[Distribution]) -> Records:
+    return [(d, d.read_text("RECORD") or "") for d in found]
+
+
+def claims(records: Records, near: Optional[Set[str]] = None) -> Claims:
+    """With near, skips the packages whose RECORD has none of those texts."""
     out: Claims = {}
-    for d in found:
+    for d, text in (r for r in records if near is None or any(part in r[1] for part in near)):
         site = os.path.relpath(d.path.parent, PREFIX)
-        for name, digest, *_ in ([*row, ""] for row in csv.reader(d.lines("RECORD"))):
+        for name, digest, *_ in ([*row, ""] for row in csv.reader(filter(None, text.splitlines()))):
             path = os.path.normpath(f"{site}/{name}") if ".." in name else f"{site}/{name}"
             if not name.endswith(".pyc") and not name.startswith("/") and not path.startswith(".."):
                 out.setdefault(path, []).append((d, digest))
     return out
+
+
+def mention(path: str) -> str:
+    """Returns text that is in every RECORD with this path: its top-level module, or else its file name."""
+    _, site, below = path.partition("/site-packages/")
+    return (below.partition("/")[0] if site else os.path.basename(path)).partition('"')[0]
 
 
 class Overlaps:
@@ -40,7 +52,8 @@ class Overlaps:
     def __init__(self) -> None:
         found = prefix.installed()
         self.stamps = {d.path: prefix.stamp(d) for d in found}
-        self.before = claims(found)
+        self.records = read_records(found)
+        self.before: Claims = {}
 
     def settle(self) -> List[Distribution]:
         """Returns the packages whose files were restored."""
@@ -50,7 +63,10 @@ class Overlaps:
             if directory.name not in {path.name for path in same}:
                 shutil.rmtree(directory)
         restored: Set[Distribution] = set()
-        for path, owners in claims(found).items():
+        records = read_records(found)
+        near = set(map(mention, claims([r for r in self.records + records if r[0].path not in same])))
+        self.before = claims(self.records, near)
+        for path, owners in claims(records, near).items():
             others = [d for d, _ in owners + self.before.get(path, []) if d.path not in same]
             if not others or (len(owners) == 1 and owners[0][0].path not in same):
                 continue
@@ -90,6 +106,8 @@ class Overlaps:
 
 def in_wheels(d: Distribution, path: str) -> Iterator[bytes]:
     """Reads a file from the package's wheels in this step and in the runner's cache."""
+    import zipfile  # noqa: PLC0415 (slow to load, and seldom needed)
+
     member = os.path.relpath(PREFIX / path, d.path.parent)
     directories = [SCRATCH / "wheels", SCRATCH / "cached", archives.DOWNLOADS, *archives.link_directories()]
     wheels = [w for directory in directories for w in directory.glob("*.whl") if prefix.normal(w.name.partition("-")[0]) == name_of(d)]

@@ -1,4 +1,4 @@
-"""Requirement lines. pip's parser is slow to load and run, so it gets only markers and versions."""
+"""Requirement lines. pip's parser is slow to load and run, so it gets only unusual markers and versions."""
 
 import functools
 import re
@@ -38,7 +38,7 @@ class Spec:
         return holds(self.marker, extra)
 
     def accepts(self, version: str) -> bool:
-        if self.versions in ("", "==" + version):
+        if self.versions in ("", "==" + version) or all(plainly_within(version, limit) for limit in self.versions.split(",")):
             return True
         return bool(ownpip.module("pip._vendor.packaging.specifiers").SpecifierSet(self.versions).contains(version, prereleases=True))
 
@@ -56,6 +56,16 @@ class Spec:
 
     def line(self) -> str:
         return " ".join([self.text, *(f"--hash={ALGORITHMS[len(h)]}:{h}" for h in self.hashes)])
+
+
+def plainly_within(version: str, limit: str) -> bool:
+    """Confirms the most common limits on a final release. False leaves the decision to pip."""
+    have = re.fullmatch(r"([0-9]+(?:\.[0-9]+)*)(\.post[0-9]+)?", version)
+    want = re.fullmatch(r"(>=|<|!=)([0-9]+(?:\.[0-9]+)*)", limit)
+    if not have or not want:
+        return False
+    a, b = ([int(n) for n in re.sub(r"(\.0+)+$", "", text).split(".")] for text in (have[1], want[2]))
+    return {">=": a >= b, "<": a < b, "!=": a != b}[want[1]]
 
 
 @functools.lru_cache(maxsize=None)
