@@ -18,9 +18,10 @@ import (
 // the figures of docs/benchmarks.md, and judge no time.
 
 const (
-	stackMicromamba = "/opt/skerry-tools/micromamba/bin/micromamba"
-	stackUV         = "/opt/skerry-tools/uv/bin/uv"
-	stackPlot       = `python -c 'import pandas, scipy.linalg; pandas.Series(scipy.linalg.eigvalsh([[2, 0], [0, 3]])).plot().figure.savefig("p.png")'; test -s p.png`
+	stackMicromamba   = "/opt/skerry-tools/micromamba/bin/micromamba"
+	stackUV           = "/opt/skerry-tools/uv/bin/uv"
+	stackFirstCommand = "; skerry sh --env stack 'python -c pass'"
+	stackPlot         = `python -c 'import pandas, scipy.linalg; pandas.Series(scipy.linalg.eigvalsh([[2, 0], [0, 3]])).plot().figure.savefig("p.png")'; test -s p.png`
 )
 
 // hostPip undoes TestMain's empty default index. An empty value counts as unset.
@@ -49,10 +50,7 @@ func (h stackHost) as(agent string) stackHost {
 // run returns the output and the duration in seconds of a shell command.
 func (h stackHost) run(command string) (string, float64) {
 	h.t.Helper()
-	h.eventually("old directories are removed", func() bool {
-		left, _ := filepath.Glob(h.dir + "/data/*/environments/.gone/*")
-		return len(left) == 0
-	})
+	h.settle()
 	syscall.Sync()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(h.t.Context(), "sh", "-ec", command)
@@ -67,19 +65,32 @@ func (h stackHost) run(command string) (string, float64) {
 	return string(out), time.Since(began).Seconds()
 }
 
-// compare logs the median times of two commands, each run once with every argument.
-func (h stackHost) compare(what, ours, bare string, arguments ...string) {
+// settle waits for the work that follows a change, and returns how many seconds that took.
+func (h stackHost) settle() float64 {
 	h.t.Helper()
-	var a, b []float64
-	for _, argument := range arguments {
-		_, took := h.run(bare + " " + argument)
-		b = append(b, took)
-		_, took = h.run(ours + " " + argument)
-		a = append(a, took)
+	began := time.Now()
+	for _, pattern := range []string{"*/interim", ".gone/*"} {
+		h.eventually("the background work ends", func() bool {
+			left, _ := filepath.Glob(h.dir + "/data/*/environments/" + pattern)
+			return len(left) == 0
+		})
 	}
-	slices.Sort(a)
-	slices.Sort(b)
-	h.t.Logf("%s, p50 of %d: %.2f s; bare tool %.2f s", what, len(a), a[len(a)/2], b[len(b)/2])
+	return time.Since(began).Seconds()
+}
+
+// compare logs the median times of two commands, each run once with every value of $PACKAGES.
+func (h stackHost) compare(what, budget, ours, bare string, packages ...string) {
+	h.t.Helper()
+	var a, b, later []float64
+	for _, list := range packages {
+		_, took := h.run("PACKAGES='" + list + "'; " + bare)
+		b = append(b, took)
+		_, took = h.run("PACKAGES='" + list + "'; " + ours)
+		a, later = append(a, took), append(later, h.settle())
+	}
+	p50 := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+	h.t.Logf("%s, p50 of %d: %.2f s, then %.2f s in the background; bare tool %.2f s; ratio %.2f, %+.2f s (budget: %s)",
+		what, len(a), p50(a), p50(later), p50(b), p50(a)/p50(b), p50(a)-p50(b), budget)
 }
 
 // mebibytes returns the disk space of the data directory.
@@ -95,13 +106,15 @@ func (h stackHost) mebibytes() int {
 func TestStackWithConda(t *testing.T) {
 	h := newStackHost(t)
 	const mamba = stackMicromamba + " --yes --quiet "
-	h.compare("create, cold", "skerry env create --name stack --language python --manager conda", mamba+"create -c conda-forge -p ./stack", "python=3.12 numpy pandas scipy matplotlib")
-	h.compare("add a small package", "skerry env install stack", mamba+"install -c conda-forge -p ./stack", "tqdm", "idna", "toolz", "attrs", "click")
+	h.compare("micromamba: create, cold, and run Python", "1.25 times", "skerry env create --name stack --language python --manager conda $PACKAGES"+stackFirstCommand,
+		mamba+"create -c conda-forge -p ./stack $PACKAGES; stack/bin/python -c pass", "python=3.12 numpy pandas scipy matplotlib")
+	h.compare("micromamba: add a small package", "2 s more", "skerry env install stack $PACKAGES", mamba+"install -c conda-forge -p ./stack $PACKAGES", "tqdm", "idna", "toolz", "attrs", "click")
 	size, _ := h.run(`skerry sh --env stack "$PLOT; du -sm /opt/env"; skerry env export stack >lock.json; skerry env export --format explicit stack >explicit.txt`)
 	t.Logf("data directory %d MiB, prefix %s", h.mebibytes(), size)
 	for _, agent := range []string{"second", "third"} {
 		other, before, connections := h.as(agent), h.mebibytes(), strings.Count(h.log.String(), "msg=egress")
-		other.compare("the "+agent+" agent builds the lock", "skerry env create --name stack --lock lock.json", mamba+"create -f explicit.txt -p ./"+agent, "")
+		other.compare("micromamba: the "+agent+" agent builds the lock and runs Python", map[string]string{"second": "1.25 times", "third": "faster"}[agent],
+			"skerry env create --name stack --lock lock.json"+stackFirstCommand, mamba+"create -f explicit.txt -p ./"+agent+"; "+agent+"/bin/python -c pass", "")
 		other.run(`skerry sh --env stack "$PLOT"`)
 		t.Logf("%d MiB more", h.mebibytes()-before)
 		if now := strings.Count(h.log.String(), "msg=egress"); now != connections || now == 0 {
@@ -113,8 +126,8 @@ func TestStackWithConda(t *testing.T) {
 func TestStackWithUV(t *testing.T) {
 	h := newStackHost(t)
 	h.run(stackUV + " venv --python /usr/bin/python3")
-	h.compare("create, cold", "skerry env create --name stack --language python --manager uv", stackUV+" pip install --compile-bytecode", "numpy pandas scipy matplotlib")
-	h.compare("add a small package", "skerry env install stack", stackUV+" pip install", "tqdm", "idna", "toolz", "attrs", "click")
+	h.compare("uv: create, cold", "none", "skerry env create --name stack --language python --manager uv $PACKAGES", stackUV+" pip install --compile-bytecode $PACKAGES", "numpy pandas scipy matplotlib")
+	h.compare("uv: add a small package", "0.7 s more", "skerry env install stack $PACKAGES", stackUV+" pip install $PACKAGES", "tqdm", "idna", "toolz", "attrs", "click")
 	h.run(`skerry sh --env stack "$PLOT"`)
 }
 

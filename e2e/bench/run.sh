@@ -17,6 +17,8 @@ SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/slurm -run '^TestMeasure
 
 # Environments: some 8 GiB below TMPDIR.
 go test -tags bench ./e2e -run '^TestMeasureEnvironment' -count=1 -timeout 30m -v | grep -v '^ *time='
+# The scientific stack is downloaded from the host's package sources.
+SKERRY_BIN=$(realpath "$bin") go test -tags stack ./e2e -run '^TestStackWith' -count=1 -timeout 30m -v | grep -E 'budget|MiB|FAIL'
 
 dir=$(mktemp -d "${BENCH_DIR:-/var/tmp}/skerry-bench.XXXXXX")
 trap 'rm -rf "$dir"' EXIT
