@@ -16,7 +16,7 @@ import (
 )
 
 // shell is a manager whose steps are scripts: "packages" are lines that they add
-// to a file of the prefix.
+// to a file of the prefix. A new prefix is large enough for an interim tree.
 type shell struct{}
 
 func (shell) Name() string                                                     { return "shell" }
@@ -31,7 +31,7 @@ func (shell) Sources(context.Context, envmgr.Change) (envmgr.Sources, error) {
 func (shell) Plan(_ context.Context, _ envmgr.Environment, rev envmgr.Revision, _ *envmgr.Revision) ([]envmgr.Step, error) {
 	add := strings.Join(rev.Change.Packages, " ")
 	return []envmgr.Step{
-		{Name: "install", WritesPrefix: true, Timeout: time.Minute, Argv: []string{"sh", "-c", "echo '" + string(rev.Operation) + " " + add + "' >> /opt/env/log && echo '{}' > result.json"}},
+		{Name: "install", WritesPrefix: true, Timeout: time.Minute, Argv: []string{"sh", "-c", "truncate -s 32M /opt/env/large && echo '" + string(rev.Operation) + " " + add + "' >> /opt/env/log && echo '{}' > result.json"}},
 		{Name: "check", Timeout: time.Minute, Argv: []string{"sh", "-c", `test ! -w /opt/env && printf '{"packages":[{"manager":"shell","name":"lines","version":"%s"}]}' $(wc -l < /opt/env/log) > result.json`}},
 	}, nil
 }
@@ -73,7 +73,7 @@ func (r *faultReport) askEnvironment(ctx context.Context, d *Daemon) error {
 	}
 	dirs, err := filepath.Glob(filepath.Join(d.cfg.DataDir, "environments", "*", "*"))
 	for _, dir := range dirs {
-		if name := filepath.Base(dir); name == "tree" || name == "scratch" {
+		if name := filepath.Base(dir); name == "tree" || name == "interim" || name == "staged" || name == "scratch" {
 			r.Kept = append(r.Kept, strings.TrimPrefix(dir, filepath.Join(d.cfg.DataDir, "environments")+"/"))
 		}
 	}
@@ -91,6 +91,9 @@ func TestF34ChangeKilledAtEveryStep(t *testing.T) {
 	f.at(t, whole, 0)
 	report := readReport(t, whole)
 	checkChange(t, report, "no crash")
+	if !slices.Contains(report.Steps, "shared copy written") {
+		t.Errorf("no revision had an interim tree: %v", report.Steps)
+	}
 	// Steps repeat. The quick run crashes at the last one of each name.
 	chosen := func(step int) bool {
 		return suitetest.Long() || !slices.Contains(report.Steps[step:], report.Steps[step-1])

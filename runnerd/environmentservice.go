@@ -28,6 +28,9 @@ func (d *Daemon) openPrefixes() error {
 	d.revisions, err = workspace.NewManager(dir, d.store, d.journal, c, d.deps.Logger, prometheus.NewRegistry())
 	if err == nil {
 		d.prefixes = environments.NewPrefixes(dir, d.revisions, d.engine, d.store, d.journal, d.deps.Logger)
+		if d.deps.Step != nil {
+			d.prefixes.Step = d.deps.Step
+		}
 		err = d.prefixes.OpenCaches(int64(d.cfg.Environments.BuildCache), int64(d.cfg.Environments.ArchiveCache))
 	}
 	return err
@@ -35,6 +38,7 @@ func (d *Daemon) openPrefixes() error {
 
 // openEnvironments takes up the changes of environments that had not ended.
 func (d *Daemon) openEnvironments(ctx context.Context) (err error) {
+	d.prefixes.RemoveInterimTrees()
 	if !d.cfg.Environments.Enabled {
 		return nil
 	}

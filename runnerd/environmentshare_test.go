@@ -3,11 +3,13 @@ package runnerd
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -38,26 +40,35 @@ func (installScripts) Plan(_ context.Context, _ envmgr.Environment, rev envmgr.R
 	return steps, nil
 }
 
-type scriptHost struct{ *environmentHost }
+type scriptHost struct {
+	*environmentHost
+	stop func() error
+}
 
 var otherAgent = envmgr.Caller{Agent: "other"}
 
 func openScriptHost(t *testing.T, change func(*Environments)) scriptHost {
 	t.Helper()
+	return openScriptHostAt(t, t.TempDir(), change, nil)
+}
+
+func openScriptHostAt(t *testing.T, dir string, change func(*Environments), step func(string)) scriptHost {
+	t.Helper()
 	sandboxtest.RequireBwrap(t)
 	cfg := DefaultConfig()
-	cfg.DataDir, cfg.Name, cfg.Sandbox.Shim = filepath.Join(t.TempDir(), "data"), "node1", shimBinary
+	cfg.DataDir, cfg.Name, cfg.Sandbox.Shim = filepath.Join(dir, "data"), "node1", shimBinary
 	change(&cfg.Environments)
-	d, err := New(t.Context(), cfg, Deps{Logger: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(), managers: []envmgr.Manager{installScripts{}}})
+	d, err := New(t.Context(), cfg, Deps{Logger: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry(), Step: step, managers: []envmgr.Manager{installScripts{}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	d.releaseQueue() // as a coordinator does when it connects
-	t.Cleanup(func() { _ = d.Close() })
+	stop := sync.OnceValue(d.Close)
+	t.Cleanup(func() { _ = stop() })
 	if err := d.attach(t.Context(), "cl_test", 7); err != nil {
 		t.Fatal(err)
 	}
-	return scriptHost{&environmentHost{Daemon: d, t: t}}
+	return scriptHost{&environmentHost{Daemon: d, t: t, agents: map[string]string{}}, stop}
 }
 
 func (h scriptHost) build(c envmgr.Caller, req envmgr.CreateRequest, script ...string) envmgr.Revision {
@@ -163,6 +174,28 @@ func TestInstallScriptsCannotPoisonArchives(t *testing.T) {
 	}
 	h.ready(h.install(rev, "mkdir downloads; head -c 999 /dev/zero >downloads/p"))
 	h.ready(h.install(rev, "test ! -e "+good))
+}
+
+func TestPrefixCacheStaysOutOfTheRevision(t *testing.T) {
+	t.Parallel()
+	h := openScriptHost(t, func(*Environments) {})
+	const cache = "/opt/env/$SKERRY_PREFIX_CACHE"
+	cached := func(text string) string {
+		return fmt.Sprintf("%s/%x", envmgr.ArchivesDir, sha256.Sum256([]byte(text+"\n")))
+	}
+	host := t.TempDir()
+	if err := errors.Join(os.Mkdir(host+"/downloads", 0o700), os.WriteFile(host+"/downloads/p", []byte("secret\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	rev := h.build(ada, envmgr.CreateRequest{Name: "e"}, "mkdir -p "+cache+"/downloads; echo good >"+cache+"/downloads/p")
+	if rev.Files != 0 {
+		t.Errorf("the revision has %d files", rev.Files)
+	}
+	h.ready(h.install(rev, "test -e "+cached("good")+"; test ! -e "+cache+"; ln -s "+host+" "+cache))
+	h.ready(h.install(rev, "test ! -e "+cached("secret")+"; test ! -L "+cache))
+	if _, err := os.Stat(host + "/downloads/p"); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestSameLockIsBuiltOnce(t *testing.T) {

@@ -1,11 +1,25 @@
 """The directories in which a step keeps archives, extracted packages and indexes."""
 
+import contextlib
 import json
 import os
 import re
 import shutil
 from pathlib import Path
 from typing import Any, Dict, Optional
+
+
+def unlink_shared(directory: str) -> None:
+    """Removes the links to the prefix's files. Doing that later would make those look changed."""
+    fd = os.open(directory, os.O_RDONLY)
+    try:
+        for entry in list(os.scandir(directory)):
+            if entry.is_dir(follow_symlinks=False):
+                unlink_shared(entry.path)
+            elif os.lstat(entry.name, dir_fd=fd).st_nlink > 1:
+                os.unlink(entry.name, dir_fd=fd)
+    finally:
+        os.close(fd)
 
 
 class Caches:
@@ -50,8 +64,13 @@ class Caches:
 
     def close(self) -> None:
         """Hands downloaded archives to the runner and deletes the rest."""
-        for name, path in self.find(".conda", ".tar.bz2").items():
-            if path.is_file() and not path.is_symlink():
+        new = {name: path for name, path in self.find(".conda", ".tar.bz2").items() if path.is_file() and not path.is_symlink()}
+        if os.environ.get("SKERRY_PREFIX_CACHE") == self.root.name:
+            with contextlib.suppress(OSError):  # a package has read-only directories
+                self.leave(new)
+                return
+        for name, path in new.items():
+            if path.exists():
                 shutil.copyfile(path, self.downloads / name)
         shutil.rmtree(self.root, ignore_errors=True)
         if self.root.exists():  # a package has read-only directories
@@ -59,6 +78,14 @@ class Caches:
             for directory, _, _ in os.walk(self.root):
                 os.chmod(directory, 0o700)
             shutil.rmtree(self.root)
+
+    def leave(self, archives: Dict[str, Path]) -> None:
+        """Leaves the slow part of close to the runner: freeing blocks, and copying the archives."""
+        unlink_shared(str(self.packages))
+        (self.root / self.downloads.name).mkdir()  # also proves that the runner can move root
+        for name, path in archives.items():
+            path.rename(self.root / self.downloads.name / name)
+        self.prefix.chmod(self.prefix.stat().st_mode | 0o700)
 
     def amend(self, stem: str, fields: Dict[str, Any]) -> None:
         """Changes fields in the record of an installed package. None deletes a field."""

@@ -27,7 +27,16 @@ type archives struct {
 	dir   string
 	limit int64 // bytes
 
+	// pending is read-locked for each collect that runs in the background.
+	pending sync.RWMutex
+
 	mu sync.Mutex
+}
+
+// await returns when the downloads of earlier steps are cached.
+func (a *archives) await() {
+	a.pending.Lock()
+	defer a.pending.Unlock()
 }
 
 func (a *archives) open() error {
@@ -37,9 +46,12 @@ func (a *archives) open() error {
 	return errors.Join(os.Chmod(a.dir, 0o711), a.evict())
 }
 
-// collect adds the downloads that a finished step left in its scratch directory.
-func (a *archives) collect(scratch string) error {
-	dir, err := os.OpenFile(filepath.Join(scratch, envmgr.DownloadsDir), os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
+// collect adds the downloads that a finished step left in a directory.
+func (a *archives) collect(parent string) error {
+	if info, err := os.Lstat(parent); err != nil || !info.IsDir() {
+		return nil //nolint:nilerr // the step left no usable directory
+	}
+	dir, err := os.OpenFile(filepath.Join(parent, envmgr.DownloadsDir), os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return nil //nolint:nilerr // the step left no usable directory
 	}

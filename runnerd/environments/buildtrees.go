@@ -31,12 +31,12 @@ type buildTrees struct {
 
 func (b *buildTrees) entry(revision string) string { return filepath.Join(b.dir, revision, "build") }
 
-// moveTree moves a tree and its index, if any, between two directories.
-func moveTree(from, to string) bool {
-	if os.Rename(from+"/tree", to+"/tree") != nil {
+// moveTree moves a tree and the index beside it, if any, into a directory.
+func moveTree(tree, to string) bool {
+	if os.Rename(tree, to+"/tree") != nil {
 		return false
 	}
-	_ = os.Rename(filepath.Join(from, envmgr.IndexDir), filepath.Join(to, envmgr.IndexDir))
+	_ = os.Rename(filepath.Join(filepath.Dir(tree), envmgr.IndexDir), filepath.Join(to, envmgr.IndexDir))
 	return true
 }
 
@@ -44,7 +44,7 @@ func moveTree(from, to string) bool {
 func (b *buildTrees) take(ctx context.Context, parent, revision string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if os.Remove(b.entry(parent)+"/size") != nil || !moveTree(b.entry(parent), filepath.Join(b.dir, revision)) {
+	if os.Remove(b.entry(parent)+"/size") != nil || !moveTree(b.entry(parent)+"/tree", filepath.Join(b.dir, revision)) {
 		return false
 	}
 	b.store.MoveStatCache(ctx, parent, revision)
@@ -53,10 +53,10 @@ func (b *buildTrees) take(ctx context.Context, parent, revision string) bool {
 
 // put moves the private tree of revision from into the entry of revision to, which
 // has the same content. The entry cannot be taken before offer.
-func (b *buildTrees) put(ctx context.Context, from, to string) bool {
+func (b *buildTrees) put(ctx context.Context, tree, from, to string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.limit == 0 || b.trash.take(b.entry(to)) != nil || os.Mkdir(b.entry(to), 0o700) != nil || !moveTree(filepath.Join(b.dir, from), b.entry(to)) {
+	if b.limit == 0 || b.trash.take(b.entry(to)) != nil || os.Mkdir(b.entry(to), 0o700) != nil || !moveTree(tree, b.entry(to)) {
 		return false
 	}
 	b.store.MoveStatCache(ctx, from, to)
@@ -99,17 +99,27 @@ func sizeOf(dir string) (bytes int64) {
 	return bytes
 }
 
-// makeWritable gives the owner access to everything in dir, a private copy of tree.
-// A package may have removed it.
-func makeWritable(ctx context.Context, store *cas.Store, tree cas.Digest, dir string) error {
+// writable returns the permissions that a change needs. A package may have removed them.
+func writable(x cas.Entry) uint32 {
+	switch x.Type {
+	case cas.TypeDir:
+		return 0o700
+	case cas.TypeFile:
+		return 0o600
+	default:
+		return 0
+	}
+}
+
+// addModes adds permissions to the entries of dir, a private copy of tree.
+func addModes(ctx context.Context, store *cas.Store, tree cas.Digest, dir string, needed func(cas.Entry) uint32) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = root.Close() }()
-	needed := map[cas.EntryType]uint32{cas.TypeDir: 0o700, cas.TypeFile: 0o600}
 	return store.Walk(ctx, tree, "", func(path string, x cas.Entry) error {
-		if mode := x.Mode | needed[x.Type]; mode != x.Mode {
+		if mode := x.Mode | needed(x); mode != x.Mode {
 			return root.Chmod(path, fs.FileMode(mode))
 		}
 		return nil

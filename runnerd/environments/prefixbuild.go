@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 
 	"skerry.internal/cas"
@@ -39,10 +40,15 @@ func (p *Prefixes) begin(ctx context.Context, rev envmgr.Revision, tree string, 
 // Prepare implements envmgr.Prefixes. The directory shares no file with another.
 func (p *Prefixes) Prepare(ctx context.Context, rev envmgr.Revision, tree string) error {
 	return p.begin(ctx, rev, tree, func(w *workspace.Workspace, tree cas.Digest) error {
+		p.prepared.Store(rev.ID, true)
 		if tree.IsZero() {
 			return errors.Join(w.MakeTree(), p.setAccess(rev))
 		}
-		if p.parentTree(ctx, rev) != tree || !p.builds.take(ctx, rev.Parent, rev.ID) {
+		own := p.parentTree(ctx, rev) == tree
+		if own {
+			p.awaitBuildTree(ctx, rev.Parent)
+		}
+		if !own || !p.builds.take(ctx, rev.Parent, rev.ID) {
 			options := cas.RestoreOptions{UID: w.UID, GID: w.GID, CacheKey: w.ID, CloneFrom: p.Path(rev.Parent)}
 			if _, err := p.store.Restore(ctx, tree, w.Tree(), options); err != nil {
 				return err
@@ -51,7 +57,7 @@ func (p *Prefixes) Prepare(ctx context.Context, rev envmgr.Revision, tree string
 		if err := p.setAccess(rev); err != nil {
 			return err
 		}
-		return makeWritable(ctx, p.store, tree, w.Tree())
+		return addModes(ctx, p.store, tree, w.Tree(), writable)
 	})
 }
 
@@ -72,39 +78,64 @@ func (p *Prefixes) Share(ctx context.Context, rev envmgr.Revision, tree string) 
 		if _, err := committed(w); err != nil {
 			return err
 		}
-		return p.publish(ctx, w, rev, tree)
+		return p.publish(ctx, w, rev, tree, "")
 	})
 }
 
 // Commit implements envmgr.Prefixes. It replaces the private directory with one
-// that shares its files.
+// that shares its files: in the background, if that has much to write.
 func (p *Prefixes) Commit(ctx context.Context, rev envmgr.Revision) (envmgr.Tree, error) {
 	defer p.lock(rev.ID)()
+	defer p.endChange(rev.ID)
+	_, intact := p.prepared.Load(rev.ID)
 	w, err := p.workspace(ctx, rev)
+	if err == nil && !w.Sealed() {
+		err = seal(ctx, w)
+	}
 	if err != nil {
 		return envmgr.Tree{}, err
 	}
-	kept := false
-	if !w.Sealed() {
-		if err := seal(ctx, w); err != nil {
-			return envmgr.Tree{}, err
-		}
-		// An environment from a lock is seldom changed.
-		kept = rev.Operation != envmgr.OpRebuild && p.builds.put(ctx, rev.ID, rev.ID)
-		err = p.trash.take(w.Tree())
-	}
 	made, over := committed(w)
-	if err := errors.Join(over, err, p.trash.take(w.Scratch()), p.trash.take(p.index(rev.ID)), letGo(ctx, p.store, rev.ID)); err != nil {
+	if err := errors.Join(over, p.trash.take(w.Scratch()), letGo(ctx, p.store, rev.ID)); err != nil {
 		return made, err
-	}
-	if err := p.publish(ctx, w, rev, w.Head().Tree); err != nil {
-		return made, err
-	}
-	if kept { // publish synced the file system
-		p.builds.offer(rev.ID, made.Bytes)
 	}
 	p.archives.touch(rev.Packages)
-	return made, nil
+	switch {
+	case w.Head().Seq == 1: // Share sealed it, so there is no private directory
+		return made, p.publish(ctx, w, rev, w.Head().Tree, "")
+	case intact && p.isLarge(ctx, rev, made):
+		return made, p.showInterim(ctx, w, rev, made.Bytes)
+	}
+	return made, p.replacePrivate(ctx, w, rev, made.Bytes, intact && keepsBuildTree(rev))
+}
+
+// replacePrivate puts the shared copy in the place of the private tree, which becomes
+// the build tree if keep is set.
+func (p *Prefixes) replacePrivate(ctx context.Context, w *workspace.Workspace, rev envmgr.Revision, bytes int64, keep bool) error {
+	staged := p.awaitStaged(rev.ID, w.Head().Tree)
+	keep = keep && p.builds.put(ctx, w.Tree(), rev.ID, rev.ID)
+	err := errors.Join(p.trash.take(w.Tree()), p.trash.take(p.index(rev.ID)))
+	if err == nil && staged {
+		err = p.showStaged(rev)
+	} else if err == nil {
+		err = p.publish(ctx, w, rev, w.Head().Tree, p.builds.entry(rev.ID)+"/tree")
+	}
+	if err == nil && keep { // writeShared synced its files
+		p.builds.offer(rev.ID, bytes)
+	}
+	return err
+}
+
+// keepsBuildTree is false for an environment from a lock, which is seldom changed.
+func keepsBuildTree(rev envmgr.Revision) bool { return rev.Operation != envmgr.OpRebuild }
+
+// isLarge reports whether a change adds interimFrom bytes or more to what it began with.
+func (p *Prefixes) isLarge(ctx context.Context, rev envmgr.Revision, made envmgr.Tree) bool {
+	var parent envmgr.Revision
+	if rev.Operation != envmgr.OpRebuild {
+		parent, _ = Records{p.journal}.Revision(ctx, rev.Parent) // there may be none
+	}
+	return made.Bytes-parent.Bytes >= interimFrom
 }
 
 // seal makes the commit of the last writing step final.
@@ -130,12 +161,21 @@ func committed(w *workspace.Workspace) (envmgr.Tree, error) {
 // was, as after a mistyped name, the parent gets its build tree back.
 func (p *Prefixes) Abandon(ctx context.Context, rev envmgr.Revision) {
 	defer p.lock(rev.ID)()
+	p.endChange(rev.ID)
 	w, tree := p.workspaces.Open(rev.ID), p.parentTree(ctx, rev)
 	if w == nil || w.Sealed() || w.Head().Seq == 0 || tree.IsZero() || p.engine.Uses(rev.ID) {
 		return
 	}
-	if sameContent(ctx, p.store, tree, w.Head().Tree) && p.builds.put(ctx, rev.ID, rev.Parent) {
+	if sameContent(ctx, p.store, tree, w.Head().Tree) && p.builds.put(ctx, w.Tree(), rev.ID, rev.Parent) {
 		p.builds.offer(rev.Parent, int64(w.Unchanged().Snapshot.GetBytes()))
+	}
+}
+
+// endChange releases what only an unfinished revision needs.
+func (p *Prefixes) endChange(id string) {
+	p.prepared.Delete(id)
+	if err := p.dropStaged(id); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		p.log.Warn("an unused copy of an environment is not removed; it goes with its revision", "revision", id, "err", err)
 	}
 }
 

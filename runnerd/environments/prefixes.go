@@ -21,6 +21,9 @@ import (
 // Prefixes implements envmgr.SharingPrefixes: a revision is a workspace whose id is the
 // revision's, written to while it is built and never again.
 type Prefixes struct {
+	// Step is called where a test may crash the daemon. Set it before the first change.
+	Step func(name string)
+
 	workspaces *workspace.Manager
 	engine     *execution.Engine
 	journal    *journal.Journal
@@ -31,6 +34,12 @@ type Prefixes struct {
 	builds     *buildTrees
 	archives   *archives
 	log        *slog.Logger
+	interims   interims
+	staged     sync.Map // *stagedCopy by revision
+	background sync.WaitGroup
+	// prepared has the IDs of the unfinished revisions whose private tree this daemon
+	// made. A power loss may have damaged the others.
+	prepared sync.Map
 
 	mu    sync.Mutex
 	locks map[string]*sync.Mutex
@@ -42,6 +51,7 @@ const epoch = 1
 // NewPrefixes keeps them in dir, which is the workspaces' too.
 func NewPrefixes(dir string, workspaces *workspace.Manager, engine *execution.Engine, store *cas.Store, j *journal.Journal, log *slog.Logger) *Prefixes {
 	p := &Prefixes{workspaces: workspaces, engine: engine, journal: j, store: store, dir: dir, trash: newTrash(filepath.Join(dir, ".gone"), log), log: log, locks: map[string]*sync.Mutex{}}
+	p.Step = func(string) {}
 	p.pool = &cas.FilePool{Dir: filepath.Join(dir, ".files"), NeedsTime: hasTimedBytecode}
 	p.builds = &buildTrees{dir: dir, store: store, trash: p.trash}
 	p.archives = &archives{dir: filepath.Join(dir, ".archives")}
@@ -71,7 +81,11 @@ func (p *Prefixes) Archives() string {
 }
 
 // Close waits for what is being removed. No change runs any more.
-func (p *Prefixes) Close() { p.trash.close() }
+func (p *Prefixes) Close() {
+	p.interims.stop()
+	p.background.Wait()
+	p.trash.close()
+}
 
 // lock is held while a revision's directory is made or removed.
 func (p *Prefixes) lock(id string) (unlock func()) {
@@ -94,41 +108,50 @@ func (p *Prefixes) workspace(ctx context.Context, rev envmgr.Revision) (*workspa
 func (p *Prefixes) Show(ctx context.Context, rev envmgr.Revision) error {
 	defer p.lock(rev.ID)()
 	w, err := p.workspace(ctx, rev)
-	if err != nil {
+	if err != nil || p.interims.shown(rev.ID, false) {
 		return err
 	}
 	tree, err := cas.ParseDigest(rev.Digest)
 	if err != nil {
 		return fmt.Errorf("prefix of revision %s: %w", rev.ID, err)
 	}
-	return p.publish(ctx, w, rev, tree)
+	return p.publish(ctx, w, rev, tree, p.builds.entry(rev.ID)+"/tree")
 }
 
 // publish creates the read-only directory that commands see, if it is missing.
-func (p *Prefixes) publish(ctx context.Context, w *workspace.Workspace, rev envmgr.Revision, tree cas.Digest) error {
+// similar is a directory to reflink from, or "".
+func (p *Prefixes) publish(ctx context.Context, w *workspace.Workspace, rev envmgr.Revision, tree cas.Digest, similar string) error {
 	if w.Shown() {
 		return nil
 	}
-	options := cas.RestoreOptions{UID: w.UID, GID: w.GID, Pool: p.pool, CloneFrom: p.builds.entry(rev.ID) + "/tree"}
-	if _, err := p.store.Restore(ctx, tree, w.Tree(), options); err != nil {
+	if err := p.writeShared(ctx, w, tree, w.Tree(), similar); err != nil {
 		return err
 	}
 	return p.setAccess(rev)
 }
 
+// writeShared also syncs the file system.
+func (p *Prefixes) writeShared(ctx context.Context, w *workspace.Workspace, tree cas.Digest, dest, similar string) error {
+	_, err := p.store.Restore(ctx, tree, dest, cas.RestoreOptions{UID: w.UID, GID: w.GID, Pool: p.pool, CloneFrom: similar})
+	return err
+}
+
 // setAccess opens a prefix to its agent, or to all if it is a base.
 func (p *Prefixes) setAccess(rev envmgr.Revision) error {
 	if rev.Shared {
-		return os.Chmod(p.Path(rev.ID), 0o755)
+		return os.Chmod(p.treePath(rev.ID), 0o755)
 	}
-	return os.Chmod(p.Path(rev.ID), 0o700)
+	return os.Chmod(p.treePath(rev.ID), 0o700)
 }
 
 // ShowByID is Show for a revision of which only the id is known; an *envmgr.Error
 // says that it is no more.
 func (p *Prefixes) ShowByID(ctx context.Context, id string) error {
 	unlock := p.lock(id) // waits for a Hide that has not seen this launch
-	_, err := os.Lstat(p.Path(id))
+	var err error
+	if !p.interims.shown(id, true) {
+		_, err = os.Lstat(p.treePath(id))
+	}
 	unlock()
 	if err == nil {
 		return nil // the usual case; what a launch uses is not taken away
@@ -152,7 +175,7 @@ func (p *Prefixes) Hide(ctx context.Context, rev envmgr.Revision) error {
 	if env, err := (Records{p.journal}).Environment(ctx, rev.Environment); err == nil && env.Head == rev.ID {
 		return nil // a rollback came after the caller's check
 	}
-	return errors.Join(p.trash.take(p.Path(rev.ID)), p.builds.drop(rev.ID))
+	return errors.Join(p.dropInterim(rev.ID), p.trash.take(p.treePath(rev.ID)), p.builds.drop(rev.ID))
 }
 
 // Remove implements envmgr.Prefixes.
@@ -164,7 +187,7 @@ func (p *Prefixes) Remove(ctx context.Context, id string) error {
 	if p.engine.Uses(id) {
 		return nil
 	}
-	if err := errors.Join(p.trash.take(p.Path(id)), p.builds.drop(id), p.workspaces.Remove(ctx, id), letGo(ctx, p.store, id)); err != nil {
+	if err := errors.Join(p.dropInterim(id), p.trash.take(p.treePath(id)), p.builds.drop(id), p.workspaces.Remove(ctx, id), letGo(ctx, p.store, id)); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -201,4 +224,11 @@ func (p *Prefixes) List(ctx context.Context) ([]string, error) {
 }
 
 // Path is the host's directory of a revision's prefix.
-func (p *Prefixes) Path(id string) string { return filepath.Join(p.dir, id, "tree") }
+func (p *Prefixes) Path(id string) string {
+	if p.interims.shown(id, false) {
+		return p.interimPath(id)
+	}
+	return p.treePath(id)
+}
+
+func (p *Prefixes) treePath(id string) string { return filepath.Join(p.dir, id, "tree") }

@@ -33,6 +33,11 @@ type Steps struct {
 // a repair.
 const slice = 5 * time.Second
 
+// prefixCache is a directory in the prefix for a tool's cache, which must be on the same
+// mount. It is moved out before the commit and removed in the background. Archives in its
+// envmgr.DownloadsDir are cached first. Steps get the name as SKERRY_PREFIX_CACHE.
+const prefixCache = ".skerry-cache"
+
 // Run implements envmgr.Runner.
 func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, started func(string)) (envmgr.Outcome, error) {
 	w, err := s.Prefixes.workspace(ctx, rev)
@@ -51,10 +56,13 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 		if err := s.prepare(w, step); err != nil {
 			return envmgr.Outcome{}, fmt.Errorf("prepare step %s: %w", step.Name, err)
 		}
-		l := execution.Launch{Argv: step.Argv, Env: stepVariables(step), Timeout: step.Timeout, Build: &execution.Build{Writes: step.WritesPrefix, Tools: step.Tools, Hosts: step.Hosts, SiteHosts: rev.Change.Sources.SiteHosts}}
+		l := execution.Launch{Argv: step.Argv, Env: stepVariables(step), Timeout: step.Timeout, Build: &execution.Build{Writes: step.WritesPrefix, Cache: prefixCache, Tools: step.Tools, Hosts: step.Hosts, SiteHosts: rev.Change.Sources.SiteHosts}}
 		if id, err = s.Engine.Submit(ctx, w, record, l, same); err != nil {
 			return envmgr.Outcome{}, err
 		}
+	}
+	if !step.WritesPrefix {
+		s.Prefixes.stage(ctx, w, rev)
 	}
 	started(id)
 	e, err := s.await(ctx, w, rev.Agent, id)
@@ -70,7 +78,7 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 // stepVariables sends requests for localhost to the proxy too. A mirror may be on the
 // host's loopback interface, as with an SSH tunnel.
 func stepVariables(step envmgr.Step) map[string]string {
-	v := map[string]string{"no_proxy": "", "NO_PROXY": ""}
+	v := map[string]string{"no_proxy": "", "NO_PROXY": "", "SKERRY_PREFIX_CACHE": prefixCache}
 	maps.Copy(v, step.Env)
 	return v
 }
@@ -83,15 +91,27 @@ func (s *Steps) keepCaches(w *workspace.Workspace, step envmgr.Step) {
 	if !step.WritesPrefix {
 		return
 	}
-	if err := s.Prefixes.archives.collect(w.Scratch()); err != nil {
-		s.Prefixes.log.Warn("package archives not cached", "revision", w.ID, "err", err)
+	report := func(err error) {
+		if err != nil {
+			s.Prefixes.log.Warn("package archives not cached", "revision", w.ID, "err", err)
+		}
 	}
+	archives := s.Prefixes.archives
+	report(archives.collect(w.Scratch()))
+	archives.pending.RLock()
+	report(s.Prefixes.trash.takeAfter(filepath.Join(filepath.Dir(w.Tree()), prefixCache), func(cache string) {
+		defer archives.pending.RUnlock()
+		report(archives.collect(cache))
+	}))
 }
 
 // prepare makes the scratch directory with the step's files.
 func (s *Steps) prepare(w *workspace.Workspace, step envmgr.Step) error {
 	if step.WritesPrefix && w.Sealed() {
 		return errors.New("the prefix shares its files and cannot be written")
+	}
+	if step.WritesPrefix {
+		s.Prefixes.archives.await()
 	}
 	if err := s.Prefixes.trash.take(w.Scratch()); err != nil {
 		return err

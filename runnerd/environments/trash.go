@@ -39,19 +39,30 @@ func newTrash(dir string, log *slog.Logger) *trash {
 }
 
 // take takes a directory from its place at once. It is no error when there is none.
-func (t *trash) take(path string) error {
+func (t *trash) take(path string) error { return t.takeAfter(path, func(string) {}) }
+
+// takeAfter is take with a last use of the directory, in the background. use is called
+// once, with a path that may not exist.
+func (t *trash) takeAfter(path string, use func(moved string)) error {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		use(path)
 		return nil
 	}
-	if err := os.MkdirAll(t.dir, 0o700); err != nil {
-		return err
+	var place string
+	err := os.MkdirAll(t.dir, 0o700)
+	if err == nil {
+		place, err = os.MkdirTemp(t.dir, "")
 	}
-	place, err := os.MkdirTemp(t.dir, "")
 	if err != nil {
+		use(path)
 		return err
 	}
-	err = os.Rename(path, filepath.Join(place, "gone"))
-	t.remove(place)
+	moved := filepath.Join(place, "gone")
+	err = os.Rename(path, moved)
+	t.wg.Go(func() {
+		use(moved)
+		t.remove(place)
+	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -47,6 +49,9 @@ func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspa
 	if b := x.launch.Build; b != nil && !b.Writes {
 		x.w.Running.Remove(id)
 		return x.w.Unchanged(), true
+	} else if b != nil && b.Cache != "" {
+		tree := x.w.Tree()
+		_ = os.Rename(filepath.Join(tree, b.Cache), filepath.Join(filepath.Dir(tree), b.Cache)) // there may be none
 	}
 	for {
 		c, err := x.w.Commit(e.ctx, "execution:"+id)

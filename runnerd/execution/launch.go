@@ -65,6 +65,8 @@ type NetworkFilter struct {
 type Build struct {
 	// Writes: the prefix is writable.
 	Writes bool `json:"writes,omitempty"`
+	// Cache names a directory in a writable prefix that is moved beside it before the commit.
+	Cache string `json:"cache,omitempty"`
 	// Tools is the revision whose prefix is seen beside; "": none.
 	Tools string `json:"tools,omitempty"`
 	// Hosts are all that it may reach, as host:port; none: no network.
