@@ -55,15 +55,35 @@ func (c *countedLinks) Get(name string) *links.Link {
 	return c.Set.Get(name)
 }
 
+func largeCluster(runners int) (*state.State, *countedLinks) {
+	st, live := state.New(), &countedLinks{Set: links.NewSet()}
+	for n := range runners {
+		name := fmt.Sprintf("r%03d", n)
+		runner := &raftlogv1.RegisterRunner{Name: name, Slots: 1, Labels: map[string]string{"rack": fmt.Sprint(n / 100)}}
+		st.Apply([]state.Entry{{Index: uint64(n + 1), Command: &raftlogv1.Command{Id: name, Op: &raftlogv1.Command_RegisterRunner{RegisterRunner: runner}}}})
+		live.Add(&links.Link{Name: name})
+	}
+	return st, live
+}
+
+// BenchmarkPlaceAmongMany makes one ranking of 10,000 runners, and 1,000 placements with it.
+func BenchmarkPlaceAmongMany(b *testing.B) {
+	st, live := largeCluster(10_000)
+	for b.Loop() {
+		placer := &Placer{Links: live}
+		for range 1000 {
+			name, err := placer.placeAgent(st.Read(), auth.Identity{Subject: "ann"}, Request{})
+			if err != nil {
+				b.Fatal(err)
+			}
+			live.Get(name).Assigned.Add(1)
+		}
+	}
+}
+
 func TestPlacementInALargeCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		st, live := state.New(), &countedLinks{Set: links.NewSet()}
-		for n := range rankFrom {
-			name := fmt.Sprintf("r%03d", n)
-			runner := &raftlogv1.RegisterRunner{Name: name, Slots: 1, Labels: map[string]string{"rack": fmt.Sprint(n / 100)}}
-			st.Apply([]state.Entry{{Index: uint64(n + 1), Command: &raftlogv1.Command{Id: name, Op: &raftlogv1.Command_RegisterRunner{RegisterRunner: runner}}}})
-			live.Add(&links.Link{Name: name})
-		}
+		st, live := largeCluster(rankFrom)
 		placer := &Placer{Links: live}
 		expect := func(want string, scope []string, selector ...string) {
 			t.Helper()
