@@ -113,13 +113,17 @@ func (w *walker) scan(d *dirWork, fd int) {
 		w.scheduleKids(d)
 		return
 	}
+	var known []node
+	if d.old != nil {
+		known = d.old.list()
+	}
 	if d.old != nil && !d.old.racy && d.old.id.sameDir(&d.id) {
-		d.entries, d.attrs = d.old.list(), d.old.attrs
-	} else if !w.readNames(d, fd) {
+		d.entries, d.attrs = known, d.old.attrs
+	} else if !w.readNames(d, fd, known) {
 		return
 	}
 	if d.tracked != nil {
-		d.tracked.beginScan(d.old, w.clock())
+		d.tracked.beginScan(d.old, known, d.entries, w.clock())
 	}
 	var reads []int
 	for i := range d.entries {
@@ -139,7 +143,7 @@ func (w *walker) scan(d *dirWork, fd int) {
 
 // readNames lists the directory, and its attributes, and carries over what was
 // known of each name.
-func (w *walker) readNames(d *dirWork, fd int) bool {
+func (w *walker) readNames(d *dirWork, fd int, known []node) bool {
 	now := w.clock() // before the names are read: see statID.racy
 	names, err := listNames(fd)
 	if err != nil {
@@ -152,10 +156,6 @@ func (w *walker) readNames(d *dirWork, fd int) bool {
 	d.attrs = w.readAttrs(fd)
 	d.racy, d.owned = d.id.racy(now), true
 	d.entries = make([]node, len(names))
-	var known []node
-	if d.old != nil {
-		known = d.old.list()
-	}
 	for i, name := range names {
 		for len(known) > 0 && known[0].name < name {
 			w.forget(&known[0])
@@ -176,7 +176,11 @@ func (w *walker) readNames(d *dirWork, fd int) bool {
 // look asks for the status of entry i and reports whether it must be read.
 func (w *walker) look(d *dirWork, fd, i int) bool {
 	n := &d.entries[i]
-	id, err := d.tracked.lstat(fd, n)
+	if n.dir == nil && n.skip == 0 && !n.racy && d.tracked.untouched(i, n) {
+		w.sample(d, fd, i)
+		return false
+	}
+	id, err := d.tracked.lstat(fd, i, n)
 	if err != nil {
 		d.lost(w, i, err)
 		return false
@@ -188,10 +192,9 @@ func (w *walker) look(d *dirWork, fd, i int) bool {
 	case id.isDir():
 		w.addKid(d, i, &id)
 		return false
-	case w.unchanged(d, fd, n, &id):
-		if w.recheck.chosen(n) {
-			w.recheckEntry(d, fd, i)
-		}
+	case w.unchanged(d, i, &id):
+		w.rememberCached(n, fd)
+		w.sample(d, fd, i)
 		return false
 	case id.isRegular(), id.isSymlink():
 		w.forget(n)
@@ -206,12 +209,20 @@ func (w *walker) look(d *dirWork, fd, i int) bool {
 	}
 }
 
-// unchanged reports whether the cached entry n is still right for a file with status id.
-func (w *walker) unchanged(d *dirWork, fd int, n *node, id *statID) bool {
+// sample rereads entry i, which the stat cache vouches for, if it is chosen.
+func (w *walker) sample(d *dirWork, fd, i int) {
+	if w.recheck.chosen(&d.entries[i]) {
+		w.recheckEntry(d, fd, i)
+	}
+}
+
+// unchanged reports whether the cached entry i is still right for a file with status id.
+func (w *walker) unchanged(d *dirWork, i int, id *statID) bool {
+	n := &d.entries[i]
 	if n.dir != nil || n.id != *id || n.racy || n.skip != 0 && n.skip != SkipSpecial || n.id.mode == 0 {
 		return false
 	}
-	return w.stamped || !id.isRegular() || id.size == 0 || d.tracked.untouched(fd, n)
+	return w.stamped || !id.isRegular() || id.size == 0 || d.tracked.untouched(i, n)
 }
 
 func (w *walker) addKid(d *dirWork, i int, id *statID) {

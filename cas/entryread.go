@@ -168,7 +168,7 @@ func (w *walker) readFileOnce(n *node, dirfd int) (bool, error) {
 		return false, err
 	}
 	defer unix.Close(fd)
-	var before, after unix.Stat_t
+	var before unix.Stat_t
 	if err := unix.Fstat(fd, &before); err != nil {
 		return false, err
 	}
@@ -178,14 +178,25 @@ func (w *walker) readFileOnce(n *node, dirfd int) (bool, error) {
 	if w.opt.Writers.hasOpen(fd, before.Ino) {
 		return false, errBeingWritten
 	}
+	w.giveBack(n.attrs.bytes()) // of an earlier try
+	n.attrs = w.readAttrs(fd)
+	if w.recallFile(n, fd) {
+		return true, nil
+	}
+	known := w.watchFile(n, fd)
+	stable, err := w.readOpenFile(n, fd, before.Blocks*512 < before.Size)
+	w.rememberFile(known, n, stable)
+	return stable, err
+}
+
+// readOpenFile stores the content of fd, whose status is n.id.
+func (w *walker) readOpenFile(n *node, fd int, sparse bool) (stable bool, err error) {
 	w.newFiles.Add(1)
 	was, h := n.chunks(), chunking.Holes{}
 	n.file = nil
-	if before.Blocks*512 < before.Size {
-		h = chunking.FindHoles(fd, before.Size)
+	if sparse {
+		h = chunking.FindHoles(fd, n.id.size)
 	}
-	w.giveBack(n.attrs.bytes()) // of an earlier try
-	n.attrs = w.readAttrs(fd)
 	size, err := w.readContent(n, fd, h, was)
 	if err != nil {
 		return false, err
@@ -197,10 +208,11 @@ func (w *walker) readFileOnce(n *node, dirfd int) (bool, error) {
 			n.file.extents = append(n.file.extents, Extent(x))
 		}
 	}
+	var after unix.Stat_t
 	if err := unix.Fstat(fd, &after); err != nil {
 		return false, err
 	}
-	stable := size == n.id.size && statIDOf(&after) == n.id
+	stable = size == n.id.size && statIDOf(&after) == n.id
 	if size != n.id.size { // say what was stored, and where it has no holes nobody knows
 		n.id.size = size
 		if n.file != nil {

@@ -76,6 +76,9 @@ func TestI11SnapshotsOnEveryFileSystem(t *testing.T) {
 						f := newTrackedIn(t, Config{Tracking: mode}, fmt.Sprint(mount, "/", mode, seed))
 						f.untracked = !fs.tracked || mode == TrackingOff
 						checkMappedWrite(f, fs.stamped || !f.untracked)
+						if !f.untracked {
+							checkRenames(f)
+						}
 						churnAndCompare(t, f, uint64(seed), map[string]bool{})
 					})
 				}
@@ -87,12 +90,7 @@ func TestI11SnapshotsOnEveryFileSystem(t *testing.T) {
 // checkMappedWrite changes a file that the stat cache trusts. With cheap, the
 // snapshot must not read its neighbours.
 func checkMappedWrite(f *trackedFixture, cheap bool) {
-	fd, err := unix.Open(f.dir, openDirFlags, 0)
-	must(f.t, err)
-	defer unix.Close(fd)
-	(&restorer{opt: RestoreOptions{CacheKey: "k"}}).settledClock(fd)
-	f.s.Untrack(f.t.Context(), "k")
-	before := f.check("settled").Tree
+	before := f.settle().Tree
 	must(f.t, churn{Rand: rand.New(rand.NewPCG(1, 0)), outside: f.dir + "/.."}.writeMapped(f.dir+"/1/2/3", true))
 	res := f.check("a read and a write through a mapping")
 	if res.Tree == before {

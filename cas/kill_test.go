@@ -80,6 +80,20 @@ func checkAcked(t *testing.T, dir string, before Head, acked []byte) Head {
 	return h
 }
 
+// moveLargeFile renames a file that is stored in chunks, and sometimes changes it.
+func moveLargeFile(work string, n uint64) error {
+	from, to := fmt.Sprint(work, "/large", n%2), fmt.Sprint(work, "/large", 1-n%2)
+	if _, err := os.Stat(to); err == nil { // renamed before the last kill
+		return nil
+	}
+	if _, err := os.Stat(from); err != nil || n%5 == 0 {
+		if err := os.WriteFile(from, append(randomBytes(0, ChunkedFrom), byte(n)), 0o644); err != nil {
+			return err
+		}
+	}
+	return os.Rename(from, to)
+}
+
 // childCommitter changes a workspace, snapshots and commits it for ever.
 func childCommitter() error {
 	dir, work := os.Getenv("DIR"), os.Getenv("WORK")
@@ -104,6 +118,9 @@ func childCommitter() error {
 			if err := os.WriteFile(name, randomBytes(n, int(n*977%9000)), 0o644); err != nil {
 				return err
 			}
+		}
+		if err := moveLargeFile(work, n); err != nil {
+			return err
 		}
 		res, err := s.Snapshot(ctx, d, SnapshotOptions{CacheKey: "ws", Track: true})
 		if err != nil {

@@ -96,8 +96,11 @@ func (a *audit) directory(ctx context.Context, d *dirWork) error {
 		a.w.recheck.start(last, a.w.opt, a.w.store.cfg.recheckEvery)
 	}
 	d.ref.dev, d.ref.ino = last.id.dev, last.id.ino
-	if a.differs(ctx, d, last) && !t.knowsChange(last) && sleepUnlessDone(ctx, auditPause) == nil && !t.knowsChange(last) {
-		a.w.fail(errUnreported)
+	if a.differs(ctx, d, last) {
+		t.distrust()
+		if !t.knowsChange(last) && sleepUnlessDone(ctx, auditPause) == nil && !t.knowsChange(last) {
+			a.w.fail(errUnreported)
+		}
 	}
 	if a.w.stop() {
 		a.failed = d.path(".")
@@ -117,6 +120,14 @@ func (d *trackedDir) knowsChange(last *dirNode) bool {
 	d.tree.mu.Lock()
 	defer d.tree.mu.Unlock()
 	return d.node != last || d.changed || d.inodes.Changed()
+}
+
+// distrust has the next scan of d examine every entry, so that the event of one
+// cannot hide an unreported change of another.
+func (d *trackedDir) distrust() {
+	d.tree.mu.Lock()
+	defer d.tree.mu.Unlock()
+	d.tags = nil
 }
 
 // differs compares one directory with last, and reads a sample of its files.
@@ -174,5 +185,6 @@ func (d *trackedDir) revisit() {
 	defer d.tree.mu.Unlock()
 	if !d.changed {
 		d.inodes.Mark()
+		d.tags = nil
 	}
 }

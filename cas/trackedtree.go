@@ -31,6 +31,7 @@ type trackedTree struct {
 	used      time.Time
 	audited   time.Time
 	forgotten bool
+	files     knownFiles
 	// When, and at what size, the tree last reached the watch limit.
 	limitedAt    time.Time
 	limitedNodes int64
@@ -41,6 +42,7 @@ func (t *trackedTree) reset(why WalkReason) {
 	if t.root != nil {
 		t.root.clear()
 	}
+	t.files.clear()
 	t.root, t.events, t.reason = nil, nil, why
 }
 
@@ -88,6 +90,10 @@ func (t *trackedTree) collect(ctx context.Context, dir int, old *dirNode) WalkRe
 		return WalkOverflow
 	}
 	for _, owner := range changed {
+		if f, ok := owner.(*knownFile); ok {
+			t.files.forget(f)
+			continue
+		}
 		d := owner.(*trackedDir)
 		for d.changed = true; d != nil && !d.visit; d = d.parent {
 			d.visit = true
@@ -124,7 +130,8 @@ type trackedDir struct {
 	kids   map[string]*trackedDir
 	inodes *watch.Group
 	self   watch.Key
-	node   *dirNode // as of the last snapshot
+	node   *dirNode    // as of the last snapshot
+	tags   []watch.Tag // of the inodes of node's entries; nil: all must be examined
 
 	// Entries of node with a ctime before watched are watched already. A later one
 	// may have taken its name between the watch and the status.
@@ -194,40 +201,59 @@ func (d *trackedDir) enter(fd int) {
 }
 
 // beginScan precedes the lstat calls for all entries, whose last status old has.
-func (d *trackedDir) beginScan(old *dirNode, now object.Stamp) {
+func (d *trackedDir) beginScan(old *dirNode, known, entries []node, now object.Stamp) {
 	d.watched, d.scanned = d.scanned, now
 	if old != d.node {
 		d.watched = object.Stamp{}
 	}
+	d.tags = matchTags(known, d.tags, entries)
 }
 
-// lstat returns the status of an entry, and watches it first. d may be nil.
-func (d *trackedDir) lstat(fd int, n *node) (statID, error) {
+// matchTags returns a tag for each entry: the one that its name has in known, or zero.
+func matchTags(known []node, tags []watch.Tag, entries []node) []watch.Tag {
+	matched := make([]watch.Tag, len(entries))
+	if len(tags) != len(known) {
+		return matched
+	}
+	at := 0
+	for i := range known {
+		for at < len(entries) && entries[at].name < known[i].name {
+			at++
+		}
+		if at < len(entries) && entries[at].name == known[i].name {
+			matched[at] = tags[i]
+		}
+	}
+	return matched
+}
+
+// lstat returns the status of entry i, and watches it first. d may be nil.
+func (d *trackedDir) lstat(fd, i int, n *node) (statID, error) {
 	if d == nil {
 		return lstatAt(fd, n.name)
 	}
-	if watched := n.id.ctime.Before(d.watched); watched || !n.id.isRegular() {
-		if id, err := lstatAt(fd, n.name); err != nil || id.isDir() || watched && id == n.id {
+	if !n.id.isRegular() {
+		if id, err := lstatAt(fd, n.name); err != nil || id.isDir() {
+			d.tags[i] = 0
 			return id, err
 		}
 	}
-	d.add(fd, n.name)
+	d.tags[i] = watch.Tag(d.add(fd, n.name))
 	return lstatAt(fd, n.name)
 }
 
-// untouched reports whether a file has been watched since it was read, and nobody
-// has closed it for writing since. d may be nil.
-func (d *trackedDir) untouched(fd int, n *node) bool {
-	if d == nil || !n.id.ctime.Before(d.watched) {
-		return false
-	}
-	key := d.add(fd, n.name)
-	return key != 0 && !d.tree.events.Reported(key)
+// untouched reports whether entry i has been watched since it was examined, and has
+// had no event. An inode that loses its name has one. d may be nil.
+func (d *trackedDir) untouched(i int, n *node) bool {
+	return d != nil && d.tags[i] != 0 && n.id.ctime.Before(d.watched) && !d.tree.events.Reported(d.tags[i])
 }
 
 // settle records the result of a walk.
 func (d *trackedDir) settle(n *dirNode) {
 	d.node, d.changed, d.visit = n, false, false
+	if len(d.tags) != n.len() { // an entry was left out
+		d.tags = nil
+	}
 	for name, kid := range d.kids {
 		if n.subdir(name) == nil {
 			kid.clear()

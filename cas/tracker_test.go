@@ -85,6 +85,16 @@ func (f *trackedFixture) check(when string) SnapshotResult {
 	return got
 }
 
+// settle takes a snapshot after which no file is racy.
+func (f *trackedFixture) settle() SnapshotResult {
+	fd, err := unix.Open(f.dir, openDirFlags, 0)
+	must(f.t, err)
+	defer unix.Close(fd)
+	(&restorer{opt: RestoreOptions{CacheKey: "k"}}).settledClock(fd)
+	f.s.Untrack(f.t.Context(), "k")
+	return f.check("settled")
+}
+
 func (f *trackedFixture) expect(want WalkReason) {
 	f.t.Helper()
 	if got := f.check(string(want)).FullWalk; got != want {
@@ -123,11 +133,12 @@ func TestTrackedSnapshotExaminesOnlyWhatChanged(t *testing.T) {
 				t.Errorf("examined %d entries (%q), want %d", res.Examined, res.FullWalk, want)
 			}
 		}
+		f.settle()
 		examines(0)
 		writeFile(t, f.dir+"/1/2/3", "changed")
-		examines(4)
+		examines(1)
 		must(t, os.Link(f.dir+"/1/2/3", f.dir+"/link"))
-		examines(4 + 5)
+		examines(1 + 5)
 		examines(0)
 	})
 }

@@ -41,10 +41,10 @@ func (f fanotify) add(dir int, name string) (Key, error) {
 
 func (fanotify) remove(Key) {}
 
-func (f fanotify) parse(events []byte, changed func(Key)) bool {
+func (f fanotify) parse(events []byte, changed func(Key, bool)) bool {
 	// Offsets in fanotify_event_metadata followed by fanotify_event_info_fid. An
 	// overflow event has only the former.
-	const version, infoType, handleSize, handle = 4, 24, 36, 44
+	const version, mask, infoType, handleSize, handle = 4, 8, 24, 36, 44
 	for len(events) >= handle {
 		size := int(binary.NativeEndian.Uint32(events))
 		end := handle + int(binary.NativeEndian.Uint32(events[handleSize:]))
@@ -52,7 +52,7 @@ func (f fanotify) parse(events []byte, changed func(Key)) bool {
 			events[version] != unix.FANOTIFY_METADATA_VERSION || events[infoType] != unix.FAN_EVENT_INFO_TYPE_FID {
 			return false
 		}
-		changed(Key(maphash.Bytes(f.seed, events[handle:end])))
+		changed(Key(maphash.Bytes(f.seed, events[handle:end])), binary.NativeEndian.Uint64(events[mask:]) == unix.FAN_MOVE_SELF)
 		events = events[size:]
 	}
 	return len(events) == 0

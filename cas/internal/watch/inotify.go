@@ -55,7 +55,7 @@ func (n inotify) remove(k Key) {
 	_, _ = unix.InotifyRmWatch(n.fd, uint32(k)) // a deleted inode has no watch left
 }
 
-func (inotify) parse(events []byte, changed func(Key)) bool {
+func (inotify) parse(events []byte, changed func(Key, bool)) bool {
 	for len(events) >= unix.SizeofInotifyEvent {
 		mask, nameSize := binary.NativeEndian.Uint32(events[4:]), int(binary.NativeEndian.Uint32(events[12:]))
 		size := unix.SizeofInotifyEvent + nameSize
@@ -63,7 +63,7 @@ func (inotify) parse(events []byte, changed func(Key)) bool {
 			return false
 		}
 		if nameSize == 0 || mask&nameEvents != 0 { // a child's own watch reports the rest
-			changed(Key(binary.NativeEndian.Uint32(events)))
+			changed(Key(binary.NativeEndian.Uint32(events)), mask == unix.IN_MOVE_SELF)
 		}
 		events = events[size:]
 	}

@@ -12,6 +12,9 @@ import (
 // Key identifies an inode in events. A collision only causes an extra report.
 type Key uint64
 
+// Tag is a shorter Key, for callers that keep one per file. Zero means unknown.
+type Tag uint32
+
 // backend is a notification interface of the kernel.
 type backend interface {
 	// cover prepares for watching inodes on the file system of dir.
@@ -19,8 +22,9 @@ type backend interface {
 	// add watches name in dir, or dir itself if name is empty. It follows no symlink.
 	add(dir int, name string) (Key, error)
 	remove(Key)
-	// parse reports the inode of each event, and returns false if events were lost.
-	parse(events []byte, changed func(Key)) bool
+	// parse reports the inode of each event, and whether it was only renamed. It
+	// returns false if events were lost.
+	parse(events []byte, changed func(k Key, renamed bool)) bool
 }
 
 const (
@@ -102,11 +106,11 @@ func (q *Queue) drain() {
 	q.losses++
 }
 
-func (q *Queue) changed(k Key) {
+func (q *Queue) changed(k Key, renamed bool) {
 	if g := q.first[k]; g != nil {
-		g.tree.changed[g], g.tree.inodes[k] = true, true
+		g.report(k, renamed)
 		for _, g := range q.others[k] {
-			g.tree.changed[g], g.tree.inodes[k] = true, true
+			g.report(k, renamed)
 		}
 	}
 }

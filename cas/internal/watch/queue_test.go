@@ -52,7 +52,7 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte{0: 52, 4: unix.FANOTIFY_METADATA_VERSION, 24: unix.FAN_EVENT_INFO_TYPE_FID, 36: 8, 51: 1})
 	f.Fuzz(func(t *testing.T, events []byte) {
 		for _, b := range []backend{inotify{}, fanotify{seed: maphash.MakeSeed()}} {
-			if b.parse(events, func(Key) {}) && len(events) > 0 && b.parse(events[:len(events)-1], func(Key) {}) {
+			if b.parse(events, func(Key, bool) {}) && len(events) > 0 && b.parse(events[:len(events)-1], func(Key, bool) {}) {
 				t.Errorf("%T accepted a truncated event", b)
 			}
 		}

@@ -19,8 +19,8 @@ var (
 type Tree struct {
 	queue   *Queue // its mu guards the rest
 	changed map[*Group]bool
-	inodes  map[Key]bool // with an event since the last Take
-	taken   map[Key]bool // with an event before it
+	inodes  map[Tag]bool // with an event since the last Take
+	taken   map[Tag]bool // with an event before it
 	losses  uint64
 }
 
@@ -79,24 +79,37 @@ func (t *Tree) Take() (owners []any, complete bool) {
 	}
 	complete = t.losses == q.losses
 	t.changed, t.losses = map[*Group]bool{}, q.losses
-	t.taken, t.inodes = t.inodes, map[Key]bool{}
+	t.taken, t.inodes = t.inodes, map[Tag]bool{}
 	return owners, complete
 }
 
 // Reported says whether the last Take included an event of the inode. It must not
 // be called concurrently with Take.
-func (t *Tree) Reported(k Key) bool { return t.taken[k] }
+func (t *Tree) Reported(tag Tag) bool { return t.taken[tag] }
 
 // Group is a set of inodes whose changes are reported together. One goroutine at a
 // time may use it.
 type Group struct {
-	tree  *Tree
-	owner any
-	keys  []Key
+	tree           *Tree
+	owner          any
+	keys           []Key
+	ignoresRenames bool
 }
 
 // NewGroup returns an empty group. The caller must Clear it when done.
 func (t *Tree) NewGroup(owner any) *Group { return &Group{tree: t, owner: owner} }
+
+// NewContentGroup is NewGroup for inodes whose renames are not changes.
+func (t *Tree) NewContentGroup(owner any) *Group {
+	return &Group{tree: t, owner: owner, ignoresRenames: true}
+}
+
+// report records an event. The caller holds the queue's mu.
+func (g *Group) report(k Key, renamed bool) {
+	if !renamed || !g.ignoresRenames {
+		g.tree.changed[g], g.tree.inodes[Tag(k)] = true, true
+	}
+}
 
 // Add watches the inode that name in dir has now, or dir itself if name is empty.
 // Only later changes are reported, so read the inode's status afterwards.
