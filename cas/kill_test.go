@@ -99,7 +99,7 @@ func childCommitter() error {
 	dir, work := os.Getenv("DIR"), os.Getenv("WORK")
 	ctx, cancel := testContext()
 	defer cancel()
-	s, err := Open(ctx, dir, Config{MaxPackBytes: 64 << 10, StatCacheFlush: 5 * time.Millisecond})
+	s, err := Open(ctx, dir, Config{MaxPackBytes: 64 << 10, StatCacheFlush: 5 * time.Millisecond, rememberFrom: ChunkedFrom})
 	if err != nil {
 		return err
 	}

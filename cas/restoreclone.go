@@ -132,11 +132,22 @@ func (m *mender) run() error {
 					return
 				}
 				errs[w] = m.chunk(i)
+				m.startWriteback(i)
 			}
 		})
 	}
 	wg.Wait()
 	return errors.Join(errs...)
+}
+
+// startWriteback lets the disk work on the chunks well before i, which shortens the
+// restore's sync. That sync also reports its errors.
+func (m *mender) startWriteback(i int) {
+	const step = 16
+	if i%step == 0 && i >= 2*step {
+		from, to := m.list.Chunks[i-2*step].Off, m.list.Chunks[i-step].Off
+		_ = unix.SyncFileRange(m.fd, from, to-from, unix.SYNC_FILE_RANGE_WRITE)
+	}
 }
 
 // chunk sees to it that chunk i is in the file.

@@ -99,6 +99,11 @@ func (r *restorer) writeFile(fd int, x *Entry) (int64, error) {
 	if x.Sparse {
 		return writeExtents(fd, content, x)
 	}
+	if x.Size >= r.store.cfg.rememberFrom {
+		m := &mender{restorer: r, fd: fd, list: content.list}
+		err := m.run()
+		return m.wrote.Load(), err
+	}
 	return content.WriteTo(fdWriter(fd))
 }
 

@@ -21,6 +21,8 @@ const (
 	// 0.3 to 0.9 ms on ext4).
 	zeroAhead    = 256 << 10
 	zeroAheadMin = 64 << 10
+	// writebackSteps is in how many parts a pack goes to the disk while it fills.
+	writebackSteps = 16
 	// MaxOpenObjects is how many objects a pack may have when it is sealed,
 	// since the open pack's index lies in memory (about 100 bytes each, and
 	// as much again while its run is sorted and written).
@@ -52,6 +54,7 @@ type Writer struct {
 	durable int64 // up to here the disk has it
 	needs   int64 // up to here a commit must see it durable
 	zeroed  int64 // end of the file
+	started int64 // up to here writeback was started
 	buf     []byte
 	syncing bool
 	failed  error
@@ -73,6 +76,7 @@ func NewWriter(dir string, uuid [16]byte, maxSize int64, index *packindex.Index)
 func (w *Writer) Resume(f *os.File, seq uint64, off, fileSize int64) {
 	w.f, w.Seq = f, seq
 	w.off, w.flushed, w.durable, w.needs, w.zeroed = off, off, off, off, fileSize
+	w.started = off
 }
 
 // Append stores one record unless the object is there already, and reports
@@ -116,11 +120,22 @@ func (w *Writer) appendLocked(h object.RecordHeader, payload []byte, rides bool)
 	if err := w.write(&h, payload); err != nil {
 		return fmt.Errorf("append to %s: %w", Name(w.Seq), err)
 	}
+	w.startWriteback()
 	if !rides {
 		w.needs = w.off
 	}
 	w.index.Add(h.Digest, packindex.Loc{Pack: w.Seq, Off: at, Stored: h.Stored, Size: h.Size})
 	return nil
+}
+
+// startWriteback lets the disk work while more is appended, which shortens the next
+// fsync. That fsync also reports its errors.
+func (w *Writer) startWriteback() {
+	step := max(w.maxSize/writebackSteps, 4096)
+	if end := w.flushed - w.flushed%step; end > w.started {
+		_ = unix.SyncFileRange(int(w.f.Fd()), w.started, end-w.started, unix.SYNC_FILE_RANGE_WRITE)
+		w.started = end
+	}
 }
 
 // Current returns the highest pack there is.
