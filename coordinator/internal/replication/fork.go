@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -24,6 +25,9 @@ import (
 
 // maxForkOffer limits what a runner can put into the records of one fork.
 const maxForkOffer = 256 << 10
+
+// forkGrace is how long a fork waits for its copy, so that a small one returns ready.
+const forkGrace = 100 * time.Millisecond
 
 // ForkService implements skerry.v1.ForkService. The source runner prepares a bundle,
 // one command creates the child, and the Restorer finishes as it does for a move.
@@ -111,14 +115,19 @@ func (s *ForkService) prepare(ctx context.Context, from routing.Target, to *link
 	return &raftlogv1.ForkAgent{Workspace: ws, EnvironmentCopies: copies}, nil
 }
 
-// restore tries once, for a limited time. The caller needs the child's secret
-// whatever happens, and the leader's task continues the restore.
+// restore starts the first attempt and waits briefly for it. The caller needs the
+// child's secret whatever happens. The leader's task waits for the attempt, which
+// ends with the runner's link at the latest, and repeats it if it fails.
 func (s *ForkService) restore(ctx context.Context, id string) *skerryv1.Workspace {
-	ctx, cancel := context.WithTimeout(ctx, handoverWait)
-	defer cancel()
-	err := s.Restorer.restoreMoved(ctx, id)
+	done := make(chan error, 1)
+	go func() { done <- s.Restorer.restoreMoved(context.WithoutCancel(ctx), id) }()
+	var err error
+	select {
+	case err = <-done:
+	case <-time.After(forkGrace):
+	}
 	ws := s.Workspaces.apiWorkspace(s.Store.Read().Workspace(id))
-	if err != nil && ctx.Err() == nil {
+	if err != nil {
 		ws.Detail = waitDetail(failedAttempt(s.Store.Read().Workspace(id), err))
 	}
 	return ws

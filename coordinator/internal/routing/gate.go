@@ -119,6 +119,9 @@ func (c *Router) Admit(ctx context.Context, ws *raftlogv1.Workspace) (*raftlogv1
 		return nil, id.OutOfScope(now.GetRunner(), "workspace")
 	}
 	limit := restoreWait
+	if now.GetRestore().GetForkOf() != "" && now.GetHead().GetDetail() == "" { // no attempt has failed
+		limit = forkWait
+	}
 	if now.GetHandover() != "" && (now.GetHome() != "" || Migrating(view.Runner(view.Branch(now.GetHandover()).GetRunner()))) {
 		limit = migrationWait
 	}

@@ -32,8 +32,12 @@ func (c *Router) LiveWorkspace(ctx context.Context, ws *raftlogv1.Workspace, tim
 	return res.Msg.GetWorkspaces()[0]
 }
 
-// restoreWait is how long a call waits for its workspace to be restored.
-const restoreWait = 10 * time.Second
+const (
+	// restoreWait is how long a call waits for its workspace to be restored.
+	restoreWait = 10 * time.Second
+	// forkWait is the same for a fork, whose child can call as soon as the copy starts.
+	forkWait = 30 * time.Second
+)
 
 // AwaitRestore waits up to limit for a restore in progress, and returns the
 // workspace's record. It never follows the workspace to another runner.

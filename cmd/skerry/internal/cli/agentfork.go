@@ -17,7 +17,7 @@ func agentFork(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Name = args[0]
 			return call(cmd, a, c.Forks.ForkAgent, req, func(res *skerryv1.ForkAgentResponse) error {
-				if ws := res.GetWorkspace(); ws.GetState() != skerryv1.WorkspaceReady {
+				if ws := res.GetWorkspace(); ws.GetState() != skerryv1.WorkspaceReady && ws.GetDetail() != "" {
 					_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "skerry: workspace %s is not ready yet; the copy continues in the background. %s\n", ws.GetId(), ws.GetDetail())
 				}
 				return a.println(res.Secret)
