@@ -54,6 +54,30 @@ func (x *Session) Complete(ctx context.Context, kind Kind, d Digest) (bool, erro
 	return ok, err
 }
 
+// Vouch spares later calls from checking the subdirectories at path for
+// completeness, if a head, pin or lease shows that all of tree is there.
+func (x *Session) Vouch(ctx context.Context, tree Digest, path string) {
+	s := x.store
+	release, err := s.enter(ctx)
+	if err != nil {
+		return
+	}
+	defer release()
+	if !s.hit(tree, roleDir) || !s.Sound() || !s.touches.vouched(tree, roleDir) && !s.isRoot(tree) {
+		return
+	}
+	at, err := s.Lookup(ctx, tree, path)
+	if err != nil {
+		return
+	}
+	entries, _ := s.entriesOf(ctx, subtree(&at)) // the later calls report an error
+	for i := range entries {
+		if entries[i].Type == TypeDir {
+			s.made(entries[i].Digest)
+		}
+	}
+}
+
 // made touches a tree that was just made of what is there.
 func (s *Store) made(tree Digest) {
 	if s.hit(tree, roleDir) {
@@ -110,7 +134,7 @@ func (x *Session) complete(ctx context.Context, kind Kind, d Digest, depth int) 
 		return x.store.index.Has(d.sum) && !x.store.isDamaged(d), nil
 	}
 	k := x.key(kind, d)
-	if x.isProven(k) {
+	if x.isProven(k) || x.store.Sound() && x.store.touches.vouched(d, roleOf(kind)) {
 		return true, nil
 	}
 	if err := ctx.Err(); err != nil {

@@ -188,7 +188,7 @@ func (x *Entry) check() error {
 
 // checkName refuses what no directory can hold and what would lead out of it.
 func checkName(name string) error {
-	if name == "" || name == "." || name == ".." || len(name) > maxName || strings.ContainsAny(name, "/\x00") {
+	if name == "" || name == "." || name == ".." || len(name) > maxName || strings.IndexByte(name, '/') >= 0 || strings.IndexByte(name, 0) >= 0 {
 		return fmt.Errorf("directory: name %.100q: %w", name, ErrInvalid)
 	}
 	return nil

@@ -16,6 +16,10 @@ func (s *Store) put(kind Kind, d Digest, content []byte) (bool, error) {
 	return s.putRecord(kind, d, content, false)
 }
 
+// compressDirFrom is the size below which a directory is stored raw. It is mostly
+// digests, and is read far more often than a file.
+const compressDirFrom = 4 << 10
+
 func (s *Store) putRecord(kind Kind, d Digest, content []byte, rides bool) (bool, error) {
 	if s.hit(d, roleOf(kind)) {
 		return false, nil
@@ -23,8 +27,11 @@ func (s *Store) putRecord(kind Kind, d Digest, content []byte, rides bool) (bool
 	if len(content) > object.MaxObjectSize {
 		return false, &LimitError{What: "bytes in one object", Limit: object.MaxObjectSize}
 	}
-	c, payload := object.Compress(content)
-	h := object.RecordHeader{Kind: object.Kind(kind), Codec: c, Digest: d.sum, Size: uint64(len(content)), Stored: uint64(len(payload))}
+	h, payload := object.RecordHeader{Kind: object.Kind(kind), Digest: d.sum, Size: uint64(len(content))}, content
+	if kind != KindDirectory || len(content) >= compressDirFrom {
+		h.Codec, payload = object.Compress(content)
+	}
+	h.Stored = uint64(len(payload))
 	return s.writer.Append(h, payload, rides)
 }
 

@@ -40,7 +40,7 @@ func (m *Manager) Prepare(ctx context.Context, req *skerryv1.PrepareTransferRequ
 	out := &skerryv1.PrepareTransferResponse{Snapshot: v.Digest(), Peer: m.Address()}
 	root := &cas.Directory{Root: true}
 	for i, mapping := range req.GetMappings() {
-		x, err := m.source(ctx, v, mapping)
+		x, err := m.source(ctx, session, v, mapping)
 		if err != nil {
 			p, err := mappingProblem(i, err)
 			if err != nil {
@@ -68,10 +68,13 @@ func (m *Manager) Prepare(ctx context.Context, req *skerryv1.PrepareTransferRequ
 }
 
 // source finds what a mapping names. The whole tree becomes a directory like others.
-func (m *Manager) source(ctx context.Context, v *workspace.View, mapping *skerryv1.TransferMapping) (cas.Entry, error) {
+func (m *Manager) source(ctx context.Context, session *cas.Session, v *workspace.View, mapping *skerryv1.TransferMapping) (cas.Entry, error) {
 	x, resolved, err := v.LookupCopy(ctx, mapping.GetSource(), mapping.GetTarget())
 	if err != nil {
 		return x, err
+	}
+	if x.Type == cas.TypeDir {
+		session.Vouch(ctx, v.Tree, resolved)
 	}
 	if x.Type != cas.TypeDir || (resolved != "" && resolved != ".") {
 		return x, nil

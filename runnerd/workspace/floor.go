@@ -41,14 +41,21 @@ func (f Floor) CheckWrite(field, p string) error {
 			return err
 		}
 	}
-	names := strings.Split(strings.ToLower(p), "/")
-	for i, name := range names {
-		last := i == len(names)-1
-		if name == ".git" || (last && slices.Contains(startupFiles, name)) {
-			return sensitive(field, "is run or trusted by other programs", "let a command in the sandbox write it")
-		}
+	p = strings.ToLower(p)
+	if _, last := path.Split(p); slices.Contains(startupFiles, last) || hasName(p, func(name string) bool { return name == ".git" }) {
+		return sensitive(field, "is run or trusted by other programs", "let a command in the sandbox write it")
 	}
 	return nil
+}
+
+// hasName reports whether a component of p matches.
+func hasName(p string, match func(string) bool) bool {
+	for name := range strings.SplitSeq(p, "/") {
+		if match(name) {
+			return true
+		}
+	}
+	return false
 }
 
 // Floor is the operator's choice; the zero value refuses.
@@ -59,7 +66,7 @@ type Floor struct {
 
 func (Floor) checkSecret(field, p string) error {
 	p = strings.ToLower(p)
-	if slices.ContainsFunc(strings.Split(p, "/"), secretDir) || secretFile(path.Split(p)) {
+	if hasName(p, secretDir) || secretFile(path.Split(p)) {
 		return mayHoldSecrets(field)
 	}
 	return nil
