@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas/internal/chunking"
+	"skerry.internal/cas/internal/object"
 )
 
 // cloneSource is the directory that a restore replaces, or CloneFrom. A large file that
@@ -126,7 +127,11 @@ func (m *mender) run() error {
 	errs := make([]error, m.store.cfg.Workers)
 	for w := range errs {
 		wg.Go(func() {
-			for errs[w] == nil && !m.stop() {
+			for errs[w] == nil {
+				if m.stop() {
+					errs[w] = cmp.Or(m.ctx.Err(), object.ErrWalkStopped)
+					return
+				}
 				i := int(next.Add(1) - 1)
 				if i >= len(m.list.Chunks) {
 					return
