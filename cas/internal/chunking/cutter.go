@@ -14,10 +14,8 @@ type Cutter struct {
 	Pipe   *chunkPipe
 	byMAC  map[MAC]int // of the remembered chunks; made when first needed
 
-	off    int64      // here the next chunk begins
-	queue  []*segment // that end behind off
-	window []byte     // a copy of what is searched, from winOff on
-	winOff int64
+	off   int64      // here the next chunk begins
+	queue []*segment // that end behind off
 }
 
 // Run sends all chunks to the pipe.
@@ -85,19 +83,17 @@ func (c *Cutter) sendZeros() error {
 // search finds where the next chunk ends. If it is a remembered one at
 // another place, those behind it are expected there too.
 func (c *Cutter) search() error {
-	b, err := c.ahead()
+	j, err := c.next()
 	if err != nil {
 		return err
 	}
-	n := StoreCDC.cut(b[:min(len(b), StoreMaxChunk)])
-	j := copyChunk(b[:min(len(b), n+1)], n)
 	if m := c.Stream.Memory; m != nil {
 		j.mac, j.hasMAC = c.Pipe.key.Of(j.bytes), true
 		if i, ok := c.find(j); ok {
 			j.Digest = m.List.Chunks[i].Digest
 		}
 	}
-	c.off += int64(n)
+	c.off += int64(j.size)
 	return c.Pipe.send(j)
 }
 
@@ -132,37 +128,28 @@ func (c *Cutter) expected(j *Job) bool {
 	return m.List.Chunks[i].Off == was && m.MACs[i] == j.mac
 }
 
-// ahead returns the bytes from off on: a longest chunk and one byte more, or
-// all that is left.
-func (c *Cutter) ahead() ([]byte, error) {
-	if c.window == nil {
-		c.window = make([]byte, 0, 2*StoreMaxChunk+plainSegment)
-	}
-	if c.off > c.winOff+int64(len(c.window)) || c.off < c.winOff {
-		c.window, c.winOff = c.window[:0], c.off
-	}
-	for c.winOff+int64(len(c.window)) <= min(c.off+StoreMaxChunk, c.Stream.Size-1) {
-		if err := c.fill(); err != nil {
-			return nil, err
+// likelyChunk is a size that few chunks reach.
+const likelyChunk = 7 * AverageChunk / 4
+
+// next copies the bytes at off into a job, and finds the end of its chunk.
+func (c *Cutter) next() (*Job, error) {
+	j := &Job{buf: Buffers.Get().(*Buffer)}
+	have := 0
+	for _, limit := range [...]int{likelyChunk, StoreMaxChunk} {
+		for want := int(min(int64(limit)+1, c.Stream.Size-c.off)); have < want; {
+			at := c.off + int64(have)
+			x, err := c.covering(at)
+			if err != nil {
+				return nil, err
+			}
+			have += copy(j.buf[have:want], x.bytes[at-x.off:x.size])
+		}
+		if j.size = StoreCDC.cut(j.buf[:min(have, limit)]); j.size < limit {
+			break
 		}
 	}
-	return c.window[c.off-c.winOff:], nil
-}
-
-// fill adds to the window what follows it, as far as there is room.
-func (c *Cutter) fill() error {
-	if cap(c.window)-len(c.window) < plainSegment {
-		n := copy(c.window, c.window[c.off-c.winOff:])
-		c.window, c.winOff = c.window[:n], c.off
-	}
-	end := c.winOff + int64(len(c.window))
-	x, err := c.covering(end)
-	if err != nil {
-		return err
-	}
-	rest := x.bytes[end-x.off : x.size]
-	c.window = append(c.window, rest[:min(len(rest), cap(c.window)-len(c.window))]...)
-	return nil
+	j.bytes = j.buf[:min(have, j.size+1)]
+	return j, nil
 }
 
 // covering returns the piece that holds off, which is not before the queue.

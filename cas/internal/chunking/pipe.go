@@ -59,13 +59,10 @@ func NewPipe(workers int, whole WholeHash, key *MACKey, put func(j *Job) error) 
 }
 
 // add takes a copy of the next chunk, without the byte behind it.
-func (p *chunkPipe) add(chunk []byte) error { return p.send(copyChunk(chunk, len(chunk))) }
-
-// copyChunk is a job of a chunk of the given size at the start of b.
-func copyChunk(b []byte, size int) *Job {
-	j := &Job{buf: Buffers.Get().(*Buffer), size: size}
-	j.bytes = j.buf[:copy(j.buf[:], b)]
-	return j
+func (p *chunkPipe) add(chunk []byte) error {
+	j := &Job{buf: Buffers.Get().(*Buffer), size: len(chunk)}
+	j.bytes = j.buf[:copy(j.buf[:], chunk)]
+	return p.send(j)
 }
 
 // send hands a job over.
