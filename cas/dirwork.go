@@ -173,7 +173,8 @@ func (w *walker) readNames(d *dirWork, fd int, known []node) bool {
 	return true
 }
 
-// look asks for the status of entry i and reports whether it must be read.
+// look reports whether entry i must be read. It asks for its status, unless the
+// tracker shows that it is the same.
 func (w *walker) look(d *dirWork, fd, i int) bool {
 	n := &d.entries[i]
 	if n.dir == nil && n.skip == 0 && !n.racy && d.tracked.untouched(i, n) {

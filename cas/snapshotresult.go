@@ -60,7 +60,7 @@ type SnapshotResult struct {
 	CacheMismatches int64
 	CacheMismatch   string
 
-	// FullWalk is empty if only the directories that changed were examined.
+	// FullWalk is empty if only the entries that changed were examined.
 	FullWalk WalkReason
 	// Examined counts the entries whose status was read.
 	Examined int64

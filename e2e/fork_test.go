@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -72,6 +73,40 @@ func TestForkCopiesFilesAndEnvironments(t *testing.T) {
 	if _, err := near.files.ReadFile(t.Context(), connect.NewRequest(&skerryv1.ReadFileRequest{Path: "f", Snapshot: first})); problem.Of(err).GetReason() != problem.NotFound {
 		t.Errorf("a child reads its parent's history: %v", err)
 	}
+}
+
+func TestI2ForkReturnsBeforeItsCopyAndSurvivesACrash(t *testing.T) {
+	t.Parallel()
+	a := newApart(t, "", "one", "two")
+	ada, token := a.agent("ada")
+	(&mover{client: ada}).on(t, "one", "head -c 33M /dev/urandom > model; sha256sum model > sum")
+	if err := a.nodes["two"].cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	res, err := rpc.NewForkServiceClient(a.connection(token)).ForkAgent(t.Context(), connect.NewRequest(&skerryv1.ForkAgentRequest{Name: "child", Runner: "two"}))
+	if err != nil || res.Msg.Workspace.State != skerryv1.WorkspaceRestoring {
+		t.Fatal(res, err)
+	}
+	ada.sh(t, "echo later > model")
+	a.restartAfter("two", "true")
+	child := a.client(res.Msg.Secret)
+	if e, err := child.tryShell(t, "sha256sum -c sum", nil); err != nil || e.State != skerryv1.StateCompleted {
+		t.Fatal(e, err)
+	}
+}
+
+func TestScratchInThePersistentHomeIsNotStored(t *testing.T) {
+	t.Parallel()
+	d := sharedDev(t)
+	ann, token := d.agent("ann")
+	home := &skerryv1.RunOptions{PersistentHome: new(true)}
+	e := ann.wantOutput(t, "mkdir -p ~/scratch; ln -s ~/scratch scratch; echo best | tee scratch/a > scratch/b", home, "")
+	if e.Snapshot.Files != 0 {
+		t.Errorf("scratch files were stored: %v", e.Snapshot)
+	}
+	ann.wantOutput(t, "cp scratch/a best; cat scratch/b", home, "best\n")
+	child, _ := d.fork(token, &skerryv1.ForkAgentRequest{Name: "scratchless" + d.suffix})
+	child.wantOutput(t, "cat best; mkdir -p ~/scratch; ls scratch/", home, "best\n")
 }
 
 func TestForkResumesAfterAFailedCopy(t *testing.T) {

@@ -13,6 +13,8 @@ SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e -run '^TestMeasureInstan
 go test -tags bench ./coordinator -run '^TestMeasureConsole$' -count=1 -v | grep p50
 go test -tags bench ./e2e -run '^$' -bench 'Fork$' -benchtime 5x
 go test -tags bench ./e2e -run '^TestMeasureChangedFiles$' -count=1 -v | grep p50
+# Checkpoints: some 7 GiB below TMPDIR.
+go test -tags bench ./e2e -run '^TestMeasureCheckpoint' -count=1 -v | grep -E 'budget|FAIL'
 SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/slurm -run '^TestMeasure' -count=1 -v | grep -E 'p50|e2e/slurm:'
 
 # Environments: some 8 GiB below TMPDIR.
