@@ -46,6 +46,9 @@ func listenForward(f *wire.Forward) (*forwarder, error) {
 		return nil, fmt.Errorf("forwarder: %w", err)
 	}
 	err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
+	if err == nil { // connections inherit it; otherwise a TLS exchange waits for delayed ACKs
+		err = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
+	}
 	if err == nil {
 		err = unix.Bind(fd, &unix.SockaddrInet4{Port: f.Port, Addr: [4]byte{127, 0, 0, 1}})
 	}
