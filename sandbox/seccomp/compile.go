@@ -3,6 +3,8 @@ package seccomp
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/elastic/go-seccomp-bpf/arch"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -50,15 +52,28 @@ func Compile(profile *specs.LinuxSeccomp, goarch string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	program := prologue(info, goarch)
+	code := map[uint32][]bpf.Instruction{}
 	for _, rule := range profile.Syscalls {
-		block, err := compileRule(info, rule)
-		if err != nil {
+		if err := compileRule(info, rule, code); err != nil {
 			return nil, err
 		}
-		program = append(program, block...)
 	}
-	return assemble(append(program, bpf.RetConstant{Val: def}))
+	return assemble(append(prologue(info, goarch), search(slices.Sorted(maps.Keys(code)), code, def)...))
+}
+
+// search finds a call's code by bisection. The kernel runs a new filter for every call
+// number to fill its cache, so a linear one slows each launch down.
+func search(numbers []uint32, code map[uint32][]bpf.Instruction, def uint32) (out []bpf.Instruction) {
+	if len(numbers) <= 6 {
+		for _, n := range numbers {
+			out = append(out, code[n]...)
+		}
+		return append(out, bpf.RetConstant{Val: def})
+	}
+	half := len(numbers) / 2
+	low := search(numbers[:half], code, def)
+	out = []bpf.Instruction{bpf.JumpIf{Cond: bpf.JumpLessThan, Val: numbers[half], SkipTrue: 1}, bpf.Jump{Skip: uint32(len(low))}}
+	return slices.Concat(out, low, search(numbers[half:], code, def))
 }
 
 func tableFor(goarch string) (*arch.Info, error) {
@@ -99,33 +114,32 @@ func newest(info *arch.Info) uint32 {
 	return uint32(n)
 }
 
-// compileRule expects the call's number in the accumulator and leaves it there
-// if the rule does not match.
-func compileRule(info *arch.Info, rule specs.LinuxSyscall) ([]bpf.Instruction, error) {
+// compileRule appends to the code of each call that the rule names. That code expects the
+// call's number in the accumulator and leaves it there if the rule does not match.
+func compileRule(info *arch.Info, rule specs.LinuxSyscall, code map[uint32][]bpf.Instruction) error {
 	ret, err := action(rule.Action, rule.ErrnoRet)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var out []bpf.Instruction
 	for _, name := range rule.Names {
 		number, ok := info.SyscallNames[name]
 		if !ok {
 			if !knownAnywhere(name) {
-				return nil, fmt.Errorf("seccomp: unknown system call %q", name)
+				return fmt.Errorf("seccomp: unknown system call %q", name)
 			}
 			continue // not on this architecture
 		}
 		block, err := matchArgs(rule.Args, ret)
 		if err != nil {
-			return nil, fmt.Errorf("seccomp: %s: %w", name, err)
+			return fmt.Errorf("seccomp: %s: %w", name, err)
 		}
 		if len(block) > 255 {
-			return nil, fmt.Errorf("seccomp: %s: too many argument conditions", name)
+			return fmt.Errorf("seccomp: %s: too many argument conditions", name)
 		}
-		out = append(out, bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(number), SkipFalse: uint8(len(block))})
-		out = append(out, block...)
+		n := uint32(number)
+		code[n] = slices.Concat(code[n], []bpf.Instruction{bpf.JumpIf{Cond: bpf.JumpEqual, Val: n, SkipFalse: uint8(len(block))}}, block)
 	}
-	return out, nil
+	return nil
 }
 
 func knownAnywhere(name string) bool {

@@ -3,6 +3,7 @@ package seccomp
 import (
 	"encoding/binary"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -123,6 +124,23 @@ func TestDefaultProfile(t *testing.T) {
 			}
 			if got := evaluate(t, program, uint32(info.ID), uint32(number), tc.args...); got != tc.want {
 				t.Errorf("%s %s %#x: got %#x, want %#x", goarch, tc.call, tc.args, got, tc.want)
+			}
+		}
+	}
+}
+
+func TestEveryCallFindsItsRule(t *testing.T) {
+	for goarch, info := range map[string]*arch.Info{"amd64": arch.X86_64, "arm64": arch.AARCH64} {
+		program := compileDefault(t, goarch)
+		for number := range newest(info) + 1 {
+			want, name := uint32(retAllow), info.SyscallNumbers[int(number)]
+			if slices.Contains(denied, name) {
+				want = retErrno | eperm
+			} else if name == "clone3" {
+				want = retErrno | enosys
+			}
+			if got := evaluate(t, program, uint32(info.ID), number); got != want {
+				t.Errorf("%s %s (%d): got %#x, want %#x", goarch, name, number, got, want)
 			}
 		}
 	}
