@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -103,4 +105,37 @@ func TestI7PreparedSandboxesGetTheirCommandsPolicy(t *testing.T) {
 	if d.stop(); len(d.egressEntries("[^.]*")) > 0 {
 		t.Errorf("left: %v", d.egressEntries("*"))
 	}
+}
+
+func TestI2ReusedSupervisorOutlivesTheDaemon(t *testing.T) {
+	t.Parallel()
+	d := newDev(t)
+	c, seen := d.admin(), map[int]bool{}
+	var e *skerryv1.Execution
+	var identity struct{ Shim struct{ PID int } }
+	d.eventually("a supervisor has its second command", func() bool {
+		e = c.start(t, "echo begun; until [ -e go ]; do sleep 0.01; done; rm go; echo ended; exit 4", nil)
+		d.eventually("it runs", func() bool { return c.log(t, e.Id, "") != "" })
+		text, err := os.ReadFile(filepath.Join(d.dir, "data", "runner", "executions", e.Id, "shim.json"))
+		if err := errors.Join(err, json.Unmarshal(text, &identity)); err != nil {
+			t.Fatal(err)
+		}
+		if seen[identity.Shim.PID] {
+			return true
+		}
+		seen[identity.Shim.PID] = true
+		d.signal("go")
+		c.wait(t, e.Id)
+		return false
+	})
+	d.kill()
+	d.start()
+	d.signal("go")
+	if end := d.admin().wait(t, e.Id); end.Verdict.GetExitCode() != 4 || end.Stdout.GetText() != "begun\nended\n" {
+		t.Errorf("%v", end)
+	}
+	d.eventually("the supervisor exits", func() bool {
+		_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", identity.Shim.PID))
+		return err != nil
+	})
 }

@@ -4,7 +4,6 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -142,33 +142,38 @@ func (d *dev) throughput(each time.Duration) error {
 		}
 		commands = append(commands, command)
 	}
-	peer, _, err := rate(callers, each, func(int) error { return bareBwrap() })
+	began := hostCPU()
+	peer, loops, err := rate(callers, each, func(int) error { return bareBwrap() })
 	if err != nil {
 		return err
 	}
-	daemonsBefore, childrenBefore := cpuTime(d.cmd.Process.Pid)
+	between, daemons := hostCPU(), processCPU(d.cmd.Process.Pid)
 	ours, calls, err := rate(callers, each, func(i int) error { return commands[i]() })
 	if err != nil {
 		return err
 	}
-	daemons, children := cpuTime(d.cmd.Process.Pid)
 	fmt.Printf("commands per second with %d callers in their own workspaces against %[1]d loops of bare bwrap, %s each; budget: at least 45%%\n", callers, each)
 	fmt.Printf("  %.0f against %.0f   ratio %.0f%%\n", ours, peer, 100*ours/peer)
-	fmt.Printf("  CPU time per command: %.1f ms in both daemons, %.1f ms in the supervisor and its sandbox\n",
-		(daemons-daemonsBefore)/calls, (children-childrenBefore)/calls)
+	fmt.Printf("  CPU time of the host per command: %.1f ms, of which %.1f ms in both daemons, against %.1f ms\n",
+		(hostCPU()-between)/calls, (processCPU(d.cmd.Process.Pid)-daemons)/calls, (between-began)/loops)
 	return nil
 }
 
-// cpuTime returns the milliseconds that a process has used, and those of its reaped descendants.
-func cpuTime(pid int) (own, children float64) {
-	const tick = 10                                           // ms
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // if it has ended, its calls fail
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	var ticks [4]float64
-	for i := 0; i < len(ticks) && 11+i < len(fields); i++ {
-		ticks[i], _ = strconv.ParseFloat(fields[11+i], 64)
+// hostCPU returns the milliseconds of user, nice, system and interrupt time since the boot.
+func hostCPU() float64 { return ticks("/proc/stat", 1, 2, 3, 6, 7) }
+
+// processCPU returns the milliseconds of user and system time. The program's name has no space.
+func processCPU(pid int) float64 { return ticks(fmt.Sprintf("/proc/%d/stat", pid), 13, 14) }
+
+// ticks sums fields of a file, each in hundredths of a second, in milliseconds.
+func ticks(file string, fields ...int) (ms float64) {
+	text, _ := os.ReadFile(file) // a daemon that has ended fails its calls
+	for i, field := range strings.Fields(string(text)) {
+		if n, err := strconv.ParseFloat(field, 64); err == nil && slices.Contains(fields, i) {
+			ms += 10 * n
+		}
 	}
-	return tick * (ticks[0] + ticks[1]), tick * (ticks[2] + ticks[3])
+	return ms
 }
 
 // rate calls f from n goroutines for a while and counts the calls.

@@ -113,7 +113,8 @@ func (b *Backend) command(t *translation, daemonUID int) (supervisor.Spec, error
 func (t *translation) parts(argv, options []string) *supervisor.Parts {
 	p := t.spec.Process
 	env := slices.DeleteFunc(slices.Clone(p.Env), func(pair string) bool { return strings.HasPrefix(pair, "PWD=") })
-	options = slices.Concat(options[:t.envStart], options[t.envEnd:t.cwd], []string{"/"}, options[t.cwd+1:])
+	// Only init has this variable. It then starts fewer threads and caches.
+	options = slices.Concat(options[:t.envStart], []string{"--setenv", "GOMAXPROCS", "1"}, options[t.envEnd:t.cwd], []string{"/"}, options[t.cwd+1:])
 	return &supervisor.Parts{
 		Argv:    append(slices.Clone(argv), ""), // no program yet
 		Files:   append(slices.Clone(t.files), supervisor.FileArg{Name: "args", Args: options}),

@@ -59,12 +59,13 @@ func (s *prepared) build(ctx context.Context, start func() (*warmShim, error)) {
 	socket := s.shim.stdin
 	_ = socket.SetDeadline(time.Now().Add(prepareLimit))
 	_, err = socket.WriteString(s.dir + "\n")
-	s.ready = err == nil && s.receive() && socket.SetDeadline(time.Time{}) == nil
+	s.ready = err == nil && s.receive(wire.MsgReady) && socket.SetDeadline(time.Time{}) == nil
 }
 
-func (s *prepared) receive() bool {
-	n, _ := s.shim.stdin.Read(make([]byte, 1))
-	return n == 1
+func (s *prepared) receive(want byte) bool {
+	var b [1]byte
+	n, _ := s.shim.stdin.Read(b[:])
+	return n == 1 && b[0] == want
 }
 
 // matches reports whether a sandbox built for spec now would be the same.
@@ -79,24 +80,43 @@ func (s *prepared) matches(spec *Spec) bool {
 
 // assign starts the command. It returns nil if the sandbox will never run it, and an
 // error if no other can.
-func (s *prepared) assign(dir string, spec *Spec) (*Handle, error) {
+func (s *prepared) assign(dir string, spec *Spec, reuse func(*warmShim)) (*Handle, error) {
 	if !s.ready {
 		return nil, nil
 	}
-	defer s.shim.stdin.Close()
 	if private := spec.Parts.Private; private != "" {
 		if err := handOver(private, s.template.Parts.Private); err != nil {
 			return nil, fmt.Errorf("move %s into the prepared sandbox: %w", private, err)
 		}
 	}
-	err := json.NewEncoder(s.shim.stdin).Encode(wire.Assignment{Dir: dir, Process: spec.Parts.Process, Timeout: spec.Timeout, Quota: spec.Quota})
-	if err != nil || !s.receive() {
+	// No line end follows, which the shim would take for its next directory.
+	b, err := json.Marshal(wire.Assignment{Dir: dir, Process: spec.Parts.Process, Timeout: spec.Timeout, Quota: spec.Quota})
+	if err == nil {
+		_, err = s.shim.stdin.Write(b)
+	}
+	if err != nil || !s.receive(wire.MsgGo) {
 		// The shim has exited, possibly after its rename.
 		if renamed, err := execdir.Exists(dir, execdir.SpecFile); !renamed && err == nil {
 			return nil, nil
 		}
 	}
-	return &Handle{dir: dir, end: s.shim.end}, nil
+	end := &shimEnd{gone: make(chan struct{})}
+	go s.follow(end, reuse)
+	return &Handle{dir: dir, end: end}, nil
+}
+
+// follow reports the verdict in end, and passes the shim to reuse if it can supervise
+// another execution.
+func (s *prepared) follow(end *shimEnd, reuse func(*warmShim)) {
+	if !s.receive(wire.MsgEnd) {
+		<-s.shim.end.gone
+		end.complaints = s.shim.end.complaints
+	}
+	if close(end.gone); s.receive(wire.MsgHello) {
+		reuse(s.shim)
+	} else {
+		s.shim.stdin.Close()
+	}
 }
 
 // discard ends an unused sandbox.

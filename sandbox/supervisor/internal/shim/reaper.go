@@ -100,6 +100,9 @@ func (r *reaper) killInit() bool {
 // a child that waits for it for ever. Nobody else reaps children here, so their
 // pids can't be reused meanwhile.
 func killChildren() {
+	if unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil) == unix.ECHILD {
+		return
+	}
 	tasks, _ := proc.Numbers("/proc/self/task")
 	for _, task := range tasks {
 		for _, pid := range proc.ReadPIDs(fmt.Sprintf("/proc/self/task/%d/children", task)) {
