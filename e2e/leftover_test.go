@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -89,18 +90,21 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 	d.runShort(agents, 40) // what is opened once is not a leak
 	d.fillPool(agents[0])
 	d.runShort(agents, 8)
-	d.awaitPrepared(len(agents))
+	prepared := len(agents) + 1 // one is for the next new agent
+	d.awaitPrepared(prepared)
 	before := d.count(nil)
 	n := suitetest.Size(60, 1000)
 	ids := d.runShort(agents, n)
 	if len(ids) != n {
 		t.Fatalf("%d executions ended", len(ids))
 	}
-	d.awaitPrepared(len(agents))
+	d.eventually("sandboxes are prepared", func() bool { // the new agent's may have expired
+		return regexp.MustCompile(fmt.Sprintf(`skerry_runner_prepared_sandboxes (%d|%d)\n`, len(agents), prepared)).MatchString(d.metrics())
+	})
 	var after traces
 	d.eventually("all is gone", func() bool {
 		after = d.count(ids)
-		return after.cgroups <= len(agents) && after.egress == 0 && after.standIns <= len(agents) && after.processes <= before.processes && after.sockets <= before.sockets &&
+		return after.cgroups <= prepared && after.egress == 0 && after.standIns <= prepared && after.processes <= before.processes && after.sockets <= before.sockets &&
 			after.mounts <= before.mounts && after.descriptors <= before.descriptors+2
 	})
 	t.Logf("before %+v, after %+v", before, after)

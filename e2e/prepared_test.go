@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -138,4 +140,28 @@ func TestI2ReusedSupervisorOutlivesTheDaemon(t *testing.T) {
 		_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", identity.Shim.PID))
 		return err != nil
 	})
+}
+
+func TestI7NewAgentsGetTheirOwnPreparedWorkspace(t *testing.T) {
+	t.Parallel()
+	d := newDev(t)
+	owners := map[uint32]bool{}
+	for i, c := range []struct {
+		shm, path string
+		launches  int
+	}{{"", "cold", 1}, {"", "cold", 2}, {"", "prepared", 1}, {"", "prepared", 2}, {"8MiB", "cold", 3}, {"8MiB", "prepared", 3}} {
+		name := fmt.Sprint("agent", i)
+		agent, _ := d.agent(name)
+		e := agent.prints(t, &skerryv1.RunOptions{Shm: c.shm}, "echo 1 > "+name+"; ls -A", name+"\n")
+		wantTexts(t, d.metrics(), fmt.Sprintf("skerry_runner_launches_total{path=%q} %d\n", c.path, c.launches))
+		var st unix.Stat_t
+		if err := unix.Stat(filepath.Join(d.dir, "data", "runner", "workspaces", e.Workspace, "tree", name), &st); err != nil || agent.read(t, name) != "1\n" {
+			t.Fatalf("%s: %v, changes %v", name, err, e.Changes)
+		}
+		if os.Getuid() == 0 && owners[st.Uid] {
+			t.Errorf("%s has another agent's uid %d", name, st.Uid)
+		}
+		owners[st.Uid] = true
+		d.awaitPrepared(i + 1 + min(i, 1))
+	}
 }

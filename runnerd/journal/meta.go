@@ -55,6 +55,22 @@ func (j *Journal) AgentUID(ctx context.Context, agent string, first, count uint3
 	return uid, err
 }
 
+// UIDRange is the uids that agents get.
+type UIDRange struct {
+	Journal      *Journal
+	First, Count uint32
+}
+
+// Next returns the uid that AgentUID would give to a new agent now.
+func (r UIDRange) Next(ctx context.Context) (uint32, error) {
+	tx, err := r.Journal.read.BeginTx(ctx, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = tx.Rollback() }() // it only reads
+	return freeUID(tx, r.First, r.Count)
+}
+
 func freeUID(tx *sql.Tx, first, count uint32) (uint32, error) {
 	var taken uint32
 	err := tx.QueryRow("SELECT count(*) FROM agents WHERE uid >= ? AND uid < ?", first, uint64(first)+uint64(count)).Scan(&taken)

@@ -59,6 +59,8 @@ func (c Config) step(step string) {
 
 // Manager opens workspaces and keeps them open.
 type Manager struct {
+	Spare *Spare
+
 	dir      string
 	store    *cas.Store
 	journal  *journal.Journal
@@ -90,7 +92,11 @@ func NewManager(dir string, store *cas.Store, j *journal.Journal, cfg Config, lo
 	if cfg.Kind == "" {
 		cfg.Kind = ids.Workspace
 	}
-	m := &Manager{dir: dir, store: store, journal: j, cfg: cfg, log: log, metrics: newMetrics(reg, store), owners: owners{journal: j}, reader: newReader(store, cfg.Floor),
+	spare, err := newSpare(dir, j, cfg)
+	if err != nil {
+		return nil, err
+	}
+	m := &Manager{Spare: spare, dir: dir, store: store, journal: j, cfg: cfg, log: log, metrics: newMetrics(reg, store), owners: owners{journal: j}, reader: newReader(store, cfg.Floor),
 		open: map[string]*Workspace{}, watchers: map[chan *Workspace]struct{}{}, stopped: make(chan struct{}), retryNow: make(chan struct{}, 1)}
 	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_workspaces_stuck",
 		Help: "Workspaces with changes that could not be committed."}, m.countStuck))
@@ -187,6 +193,9 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 	if err == nil && w.head.Seq == 0 && w.Fenced() { // SetAside may have been interrupted
 		err = w.readHead(ctx, w.BranchName())
 		w.aside.Store(w.head.Seq > 0)
+	}
+	if err == nil && w.head.Seq == 0 && !w.Fenced() && !m.cfg.Scratch {
+		m.Spare.offer(r.ID, w.dir)
 	}
 	if err == nil {
 		err = errors.Join(w.makeDirs(ctx), w.meter.setProject())

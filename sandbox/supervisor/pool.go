@@ -62,6 +62,11 @@ func NewPool(l *Launcher, dir string, size int, idle time.Duration) *Pool {
 	return p
 }
 
+// Beside returns a pool like p with its own capacity. The caller closes both.
+func (p *Pool) Beside(size int) *Pool {
+	return &Pool{launcher: p.launcher, dir: p.dir, size: size, idle: p.idle, used: p.used, closed: make(chan struct{})}
+}
+
 // Prepare builds a sandbox like that of spec in the background, unless key has one.
 // A full pool discards its oldest sandbox.
 func (p *Pool) Prepare(ctx context.Context, key string, spec Spec) {

@@ -68,13 +68,15 @@ func (s *prepared) receive(want byte) bool {
 	return n == 1 && b[0] == want
 }
 
-// matches reports whether a sandbox built for spec now would be the same.
+// matches reports whether a sandbox built for spec now would be the same. A mounted
+// directory may have been renamed since.
 func (s *prepared) matches(spec *Spec) bool {
-	if !reflect.DeepEqual(s.template, template(spec, s.template.ID)) {
+	now := template(spec, s.template.ID)
+	if !reflect.DeepEqual(withoutPaths(s.template), withoutPaths(now)) {
 		return false
 	}
 	<-s.built
-	host, err := hostState(&s.template)
+	host, err := hostState(&now)
 	return err == nil && host == s.host
 }
 
