@@ -80,6 +80,17 @@ func TestF35CommandsKeepTheirInterimTree(t *testing.T) {
 	h.untilRemoved(interim)
 }
 
+func TestInterimTreeOfABaseIsReadOnlyForAll(t *testing.T) {
+	t.Parallel()
+	h, _ := openHeldHost(t, t.TempDir())
+	base := h.build(envmgr.Caller{Agent: "root", Admin: true}, envmgr.CreateRequest{Name: "base", Shared: true}, largeInstall)
+	derived := h.build(otherAgent, envmgr.CreateRequest{Name: "e", Base: base.Environment}, "echo evil >/opt/env/file")
+	h.file(derived, "file", "evil")
+	if got := h.startReader(base)(h); got != "good\ngood\n" || filepath.Base(h.prefixes.Path(base.ID)) != "interim" {
+		t.Errorf("the command read %q in %s", got, h.prefixes.Path(base.ID))
+	}
+}
+
 func TestInterimTreeBecomesTheBuildTree(t *testing.T) {
 	t.Parallel()
 	h := openScriptHost(t, func(*Environments) {})

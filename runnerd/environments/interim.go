@@ -157,7 +157,7 @@ func (p *Prefixes) advance(ctx context.Context, id string, t *interim) (done boo
 	t.shown = false
 	mounted := t.mounted
 	t.mu.Unlock()
-	if mounted && p.engine.Uses(id) {
+	if mounted && (p.engine.Uses(id) || p.engine.Stopped()) { // commands outlive a stopped engine
 		return false, nil
 	}
 	if err := t.retire(ctx); err != nil {
