@@ -118,7 +118,7 @@ func (c *Coordinator) wireRunners() {
 	c.placer = &routing.Placer{Store: c.node, Links: c.links, Policy: c.cfg.Placement.Policy}
 	c.router = &routing.Router{Store: c.node, Links: c.links, Placer: c.placer}
 	c.grants = &transfer.Grants{Store: c.node, Links: c.links, Logger: c.logger}
-	c.director = &transfer.Director{Store: c.node, Links: c.links, Grants: c.grants, Logger: c.logger}
+	c.director = &transfer.Director{Store: c.node, Links: c.links, Grants: c.grants, Logger: c.logger, Started: make(chan struct{}, 1)}
 	c.relay = &transfer.Relay{Links: c.links, Refuse: c.observer.Refuser(), Logger: c.logger}
 	c.heads = &replication.Heads{Store: c.node, Events: &c.events, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
 	c.replicator = &replication.Replicator{Store: c.node, Links: c.links, Damage: &links.Damage{}, Grants: c.grants, Placer: c.placer, Logger: c.logger, Metrics: c.metrics,
@@ -211,7 +211,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewDaemonServiceHandler(&daemons.Service{Store: c.node, Links: c.links, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name, Self: c.reporter}, opts...))
 	calls.Handle(rpc.NewDaemonControlServiceHandler(c.reporter, opts...))
 	calls.Handle(rpc.NewMemberServiceHandler(&membership.MemberService{Health: c.health}, opts...))
-	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger}, opts...))
+	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger, Started: c.director.Started}, opts...))
 	tools := &toolservice.Service{Records: records.Table{Store: c.node, Quota: c.quota}, Router: c.router, Launcher: c.launcher}
 	calls.Handle(rpc.NewToolServiceHandler(tools, append(slices.Clip(opts), connect.WithInterceptors(toolservice.ToolsOnly()))...))
 	calls.Handle(rpc.NewApprovalServiceHandler(tools, opts...))

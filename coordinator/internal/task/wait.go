@@ -30,14 +30,22 @@ const ChangeDelay = 100 * time.Millisecond
 
 // WaitChange waits for changes to come together, or a while; false: ctx ended.
 func WaitChange(ctx context.Context, changed <-chan struct{}) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(upkeepEvery):
-		return true
-	case <-changed:
+	return WaitChangeOr(ctx, changed, nil)
+}
+
+// WaitChangeOr is WaitChange that returns immediately when it receives from urgent.
+func WaitChangeOr(ctx context.Context, changed, urgent <-chan struct{}) bool {
+	for wait := upkeepEvery; ; wait, changed = ChangeDelay, nil {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(wait):
+			return true
+		case <-urgent:
+			return true
+		case <-changed:
+		}
 	}
-	return pause.For(ctx, ChangeDelay)
 }
 
 // Debounce is how long a waiting reader lets changes gather.

@@ -37,6 +37,8 @@ type Director struct {
 	Links  links.Directory
 	Grants *Grants
 	Logger *slog.Logger
+	// Started is Service.Started.
+	Started chan struct{}
 }
 
 // DirectTransfers is a leader's task.
@@ -51,7 +53,7 @@ func (d *Director) DirectTransfers(ctx context.Context) {
 				pool.Go(t.GetId(), func() error { d.drive(ctx, t.GetId()); return nil })
 			}
 		}
-		if !task.WaitChange(ctx, changed) {
+		if !task.WaitChangeOr(ctx, changed, d.Started) {
 			return
 		}
 	}

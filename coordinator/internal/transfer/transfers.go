@@ -43,6 +43,8 @@ type Service struct {
 	Quota  quota
 	Router router
 	Logger *slog.Logger
+	// Started wakes the Director for a new transfer. It has a buffer of one.
+	Started chan<- struct{}
 }
 
 // StartTransfer implements TransferServiceHandler.
@@ -71,6 +73,10 @@ func (s *Service) StartTransfer(ctx context.Context, req *connect.Request[skerry
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{Transfer: t}}})
 	if err != nil {
 		return nil, err
+	}
+	select {
+	case s.Started <- struct{}{}:
+	default:
 	}
 	return connect.NewResponse(&skerryv1.StartTransferResponse{Transfer: apiTransfer(answer.GetTransfer())}), nil
 }
