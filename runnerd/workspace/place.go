@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
@@ -48,7 +49,7 @@ func (w *writer) Place(ctx context.Context, items []Placement, overwrite bool) (
 	defer w.dir.removeTemp(stage)
 	now, tree := w.meter.head()
 	p := &placer{w: w, ctx: ctx, root: root, stage: stage, overwrite: overwrite, now: now, next: now,
-		seen: &treeView{ctx: ctx, store: w.store, tree: tree, dirs: map[string]*dirView{}}, errs: make([]error, len(items))}
+		seen: &treeView{ctx: ctx, store: w.store, tree: tree, dirs: map[string]*dirView{}}, errs: make([]error, len(items)), independent: map[string]bool{}}
 	p.decide(items)
 	if len(p.put) == 0 {
 		return p.errs, nil
@@ -73,6 +74,9 @@ type placer struct {
 	errs      []error
 	put       []int    // items that are to be put there, by index
 	made      []string // host path of each of them, staged; "" for directories
+	// independent has the paths to be put: true if one item replaces a file of the
+	// head there, which needs no other item first.
+	independent map[string]bool
 }
 
 // decide finds what is to be done, in the order of the items, as if each were
@@ -124,6 +128,8 @@ func (p *placer) decideOne(item Placement) (todo bool, err error) {
 			return false, err
 		}
 	}
+	_, again := p.independent[clean]
+	p.independent[clean] = exists && !again
 	return true, p.account(clean, item.Entry, have, exists, missing)
 }
 
@@ -226,12 +232,27 @@ func (p *placer) restore(items []Placement, some []int, name string) error {
 	return nil
 }
 
+// concurrentReplacements is how many files are replaced at a time. Freeing the old
+// file's blocks can wait for the disk.
+const concurrentReplacements = 8
+
 func (p *placer) putAll(items []Placement) {
+	var replacing errgroup.Group
+	replacing.SetLimit(concurrentReplacements)
 	for at, i := range p.put {
-		if p.errs[i] == nil {
+		put := func() error {
 			p.errs[i] = placeProblem(p.putOne(items[i], p.made[at]))
+			return nil
+		}
+		switch {
+		case p.errs[i] != nil:
+		case p.independent[items[i].Path]:
+			replacing.Go(put)
+		default:
+			_ = put()
 		}
 	}
+	_ = replacing.Wait() // the errors are in p.errs
 }
 
 func placeProblem(err error) error {

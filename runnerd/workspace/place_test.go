@@ -3,6 +3,7 @@ package workspace
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -32,6 +33,28 @@ func place(t testing.TB, w *Workspace, overwrite bool, items ...Placement) []err
 		t.Fatalf("left behind: %v %v", left, err)
 	}
 	return errs
+}
+
+func TestPlaceReplacesManyFilesAndTheLastItemOfAPathWins(t *testing.T) {
+	w := newBed(t).workspace(t)
+	shell(t, w, `for i in $(seq 0 63); do echo old > f$i; done`)
+	commit(t, w, "execution:x")
+	first, last := file(t, w, "first", 0o644), file(t, w, "last", 0o644)
+	var items []Placement
+	for i := range 64 {
+		if i%2 == 0 {
+			items = append(items, Placement{Path: fmt.Sprint("f", i), Entry: first})
+		}
+		items = append(items, Placement{Path: fmt.Sprint("f", i), Entry: last})
+	}
+	if err := errors.Join(place(t, w, true, items...)...); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 64 {
+		if got, err := os.ReadFile(fmt.Sprint(w.Tree(), "/f", i)); string(got) != "last" {
+			t.Errorf("f%d has %q: %v", i, got, err)
+		}
+	}
 }
 
 func TestPlace(t *testing.T) {
