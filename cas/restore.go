@@ -33,7 +33,7 @@ type RestoreOptions struct {
 	// step where the file system can (RENAME_EXCHANGE), and then removed.
 	Replace bool
 	// CloneFrom is a directory with similar content, whose large files are reflinked
-	// where possible and then verified. The default is the directory being replaced.
+	// or copied where possible, and verified. The default is the directory being replaced.
 	CloneFrom string
 	// Pool, if set, shares files with other read-only trees. It excludes CacheKey.
 	Pool *FilePool

@@ -51,7 +51,7 @@ func fileClone(to, from int) error { return unix.IoctlFileClone(to, from) }
 // open opens a regular file without holes below the root, following no link
 // and crossing no mount; -1 when there is none.
 func (c *cloneSource) open(path string) (fd int, size int64) {
-	if c.root == nil || c.off.Load() {
+	if c.root == nil {
 		return -1, 0
 	}
 	fd, err := unix.Openat2(int(c.root.Fd()), path, &unix.OpenHow{
@@ -119,6 +119,8 @@ type mender struct {
 	have   int64            // beyond that the file has a hole, which is to be filled even with zeros
 	memory *chunking.Memory // of the list, if there is one: its MACs are faster than digests
 	wrote  atomic.Int64
+	// similar is a file whose chunks are copied where memory confirms them. It can be nil.
+	similar *os.File
 }
 
 func (m *mender) run() error {
@@ -163,6 +165,9 @@ func (m *mender) chunk(i int) error {
 		if same || err != nil {
 			return err
 		}
+	}
+	if copied, err := m.copySimilar(i); copied {
+		return err
 	}
 	content, err := m.store.GetBytes(m.ctx, Digest{ref.Digest})
 	if err == nil && int64(len(content)) != ref.Size {

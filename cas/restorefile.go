@@ -55,7 +55,7 @@ func (r *restorer) file(d *restoreDir, dirfd int, x *Entry, made *RestoreResult)
 	}
 	n, kept, err := r.cloneFile(fd, d, x)
 	if n+kept == 0 && err == nil {
-		n, err = r.writeFile(fd, x)
+		n, err = r.writeFile(fd, d, x)
 	}
 	made.Bytes += n
 	made.ClonedBytes += kept
@@ -76,7 +76,7 @@ func (r *restorer) file(d *restoreDir, dirfd int, x *Entry, made *RestoreResult)
 
 // writeFile writes the content and returns how many bytes. A file kept as
 // one object is written in one go.
-func (r *restorer) writeFile(fd int, x *Entry) (int64, error) {
+func (r *restorer) writeFile(fd int, d *restoreDir, x *Entry) (int64, error) {
 	if x.Size == 0 {
 		return 0, nil
 	}
@@ -100,9 +100,7 @@ func (r *restorer) writeFile(fd int, x *Entry) (int64, error) {
 		return writeExtents(fd, content, x)
 	}
 	if x.Size >= r.store.cfg.rememberFrom {
-		m := &mender{restorer: r, fd: fd, list: content.list}
-		err := m.run()
-		return m.wrote.Load(), err
+		return r.writeLarge(fd, d, x, content.list)
 	}
 	return content.WriteTo(fdWriter(fd))
 }
