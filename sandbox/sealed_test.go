@@ -38,7 +38,7 @@ func leakChecks(hostFile string) map[string]leakCheck {
 		"setuid programs":      {"grep ' /usr ' /proc/self/mounts | grep -v nosuid", "plant /proc/self/mounts 'disk /usr ext4 ro'"},
 		"init's directory":     {"readlink /proc/1/cwd", ":"},
 		"chroot":               {"PATH=$PATH:/usr/sbin chroot / true && echo chrooted", ":"},
-		"cgroup paths":         {"cut -d: -f3 /proc/self/cgroup | grep -v -e ^/$ -e ^/skerry/ex_", "plant /proc/self/cgroup 0::/system.slice"},
+		"cgroup paths":         {"cut -d: -f3 /proc/self/cgroup | grep -v -e ^/$ -e ^/skerry/ex_ -e ^/ex_", "plant /proc/self/cgroup 0::/system.slice"},
 		"host file":            {"cat " + hostFile, "plant " + hostFile},
 		// No user namespace can grant these two, so the checks require the kernel's refusal.
 		"kernel log":    {"dmesg 2>&1 | grep -q 'failed: Operation not permitted' || echo allowed", "dmesg() { :; }"},

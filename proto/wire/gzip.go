@@ -15,7 +15,11 @@ import (
 func boundedGzip(maxBytes int) connect.HandlerOption {
 	return connect.WithCompression("gzip",
 		func() connect.Decompressor { return &inflater{maxBytes: maxBytes} },
-		func() connect.Compressor { return gzip.NewWriter(io.Discard) })
+		func() connect.Compressor {
+			// Higher levels would limit a download of incompressible data to about 40 MB/s.
+			w, _ := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed) // the level is valid
+			return w
+		})
 }
 
 // inflater is one message's decompressor; Reset begins the next message.

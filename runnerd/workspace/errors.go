@@ -10,8 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/wspath"
 	"skerry.internal/proto/problem"
 )
+
+const copyInside = "use a path that stays inside, or copy the file into the workspace with a command"
 
 // pathError turns what the file system said about an agent's path into a typed
 // error without host paths; nil stays nil.
@@ -24,7 +27,7 @@ func pathError(err error) error {
 	switch {
 	case escapes(err):
 		e.Code, e.Reason = connect.CodeInvalidArgument, problem.PathOutside
-		e.Message, e.Remedy = "a symlink leads outside the workspace", "use a path that stays inside"
+		e.Message, e.Remedy = "a symlink leads outside the workspace", copyInside
 	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
 		e.Code, e.Reason = connect.CodeFailedPrecondition, problem.NotAFile
 		e.Message, e.Remedy = "a component of the path is not a directory", "check the path with ListFiles"
@@ -62,7 +65,9 @@ func storeError(field string, err error) error {
 	case errors.Is(err, cas.ErrNotFound):
 		return problem.Missing(field, "no such file in the committed snapshot")
 	case errors.Is(err, cas.ErrOutside):
-		return outside(field, "a symlink leads outside the workspace")
+		e := wspath.Outside(field, "a symlink leads outside the workspace")
+		e.Remedy = copyInside
+		return e
 	case errors.Is(err, cas.ErrLoop):
 		return problem.Invalid(field, "remove the loop of symlinks", "too many symlinks")
 	case errors.Is(err, cas.ErrNotDir):

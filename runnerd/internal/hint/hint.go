@@ -122,7 +122,11 @@ func (r Run) localhost() string {
 	case strings.Contains(strings.NewReplacer("&&", "", ">&", "", "&>", "").Replace(r.Command), "&"):
 		return "" // it starts its own server
 	}
-	return "each command has its own localhost, and no other command is running; start the server with background and concurrent, and then set join to its ID; or start the server and its client in one command"
+	hint := "each command has its own localhost, and no other command is running; start the server with background and concurrent, and then set join to its ID; or start the server and its client in one command"
+	if r.Network != "" {
+		hint += "; for a port of the runner that policy " + r.Network + " allows, run the client with no_proxy= NO_PROXY="
+	}
+	return hint
 }
 
 func (r Run) network() string {

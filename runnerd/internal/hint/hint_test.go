@@ -26,6 +26,7 @@ func TestHints(t *testing.T) {
 		{Run{Command: "curl -fsS 127.0.0.1:8000", Beside: []string{"ex_1"}}, "set join"},
 		{Run{Command: "python3 client.py", Output: "[Errno 111] Connection refused", Beside: []string{"ex_1"}}, "set join"},
 		{Run{Command: "curl localhost:8000 2>&1", Output: refused}, "no other command is running"},
+		{Run{Command: "curl localhost:8000", Output: refused, Network: "lab"}, "no_proxy= NO_PROXY="},
 		{Run{Command: "./server & curl localhost:8000", Output: refused}, ""},
 		{Run{Command: "curl localhost:8000", Output: refused, Joined: true, Beside: []string{"ex_1"}}, ""},
 		{Run{Command: "curl https://a.example", Output: unresolved}, "ask an admin"},

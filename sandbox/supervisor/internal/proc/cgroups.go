@@ -50,7 +50,8 @@ func writeCgroup(dir, file, value string) error {
 // Warm moves the host command into the directory above the first group, which
 // has no limits. The first move after a pause waits for an RCU grace period,
 // some 10 ms; this one can do so while bubblewrap is busy, and the leader's then
-// is quick. On version 2 the directory above can't hold processes.
+// is quick. On version 2 the directory above can't hold processes. If the move comes
+// first, that directory is the root of the sandbox's cgroup namespace.
 func (g Cgroups) Warm(pid int) {
 	for _, dir := range g {
 		if !dir.V2 {
