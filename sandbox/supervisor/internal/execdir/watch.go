@@ -92,8 +92,9 @@ func Pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// Close does not wait for the kernel, which takes milliseconds to release the watches.
 func (w *watch) Close() {
 	if w.f != nil {
-		w.f.Close()
+		go w.f.Close()
 	}
 }
