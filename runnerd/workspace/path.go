@@ -9,5 +9,3 @@ const MaxPath = 4096
 // "." components; the root is "". It decides by spelling alone: that no symlink
 // leads out is the business of os.Root and of cas.Store.Resolve.
 func CleanPath(field, p string) (string, error) { return wspath.Clean(field, p) }
-
-func outside(field, what string) error { return wspath.Outside(field, what) }
