@@ -1,9 +1,10 @@
 package state
 
 import (
+	"regexp"
+
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/lazyre"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -21,7 +22,7 @@ const (
 
 // PilotName matches the names that only pools give. Each is used once, so the
 // certificate of a removed pilot needs no deny record to stay invalid.
-var PilotName = lazyre.New(`-pilot-[0-9a-f]{10}$`)
+var PilotName = regexp.MustCompile(`-pilot-[0-9a-f]{10}$`)
 
 // Pool finds a pool by name.
 func (r Reader) Pool(name string) *raftlogv1.Pool {
