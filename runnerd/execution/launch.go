@@ -50,8 +50,20 @@ type Launch struct {
 	Trace string `json:"trace,omitempty"`
 	// Instance is set for an instance and its commands. Cwd may then be absolute.
 	Instance *Instance `json:"instance,omitempty"`
+	// Rank is set for a rank of a gang, also if the gang has only one.
+	Rank *Rank `json:"rank,omitempty"`
 	// Attachments are what its sandbox gets besides the workspace.
 	Attachments Attachments `json:"attachments,omitzero"`
+}
+
+// Rank is an execution's place in a gang.
+type Rank struct {
+	Index int `json:"index"`
+	Size  int `json:"size"`
+	// Table is the version of the rank table to write, or "".
+	Table string `json:"table,omitempty"`
+	// Hosts describes all ranks, in order. It is set when the sandbox is made.
+	Hosts []*skerryv1.RankHost `json:"-"`
 }
 
 // NetworkFilter is skerryv1.NetworkFilter with its rules in normal form.
@@ -150,3 +162,10 @@ type RefusedError struct{ Detail string }
 
 // Error implements error.
 func (e *RefusedError) Error() string { return e.Detail }
+
+// RankLauncher is a Launcher that can start the ranks of gangs.
+type RankLauncher interface {
+	// RankHost describes this host and the devices that the execution holds, after Acquire.
+	// The caller sets the runner's name. It may return a *RefusedError.
+	RankHost(ctx context.Context, id string, l Launch) (*skerryv1.RankHost, error)
+}

@@ -106,7 +106,12 @@ type RunOptions struct {
 	// instance's.
 	Instance string `protobuf:"bytes,46,opt,name=instance,proto3" json:"instance,omitempty"`
 	// In an instance, the user to run as: USER or USER:GROUP, by name or number.
-	User          string `protobuf:"bytes,47,opt,name=user,proto3" json:"user,omitempty"`
+	User string `protobuf:"bytes,47,opt,name=user,proto3" json:"user,omitempty"`
+	// Run the command on this many runners, as a gang. Each rank gets the chips, CPUs and memory
+	// of the request. More than 1 needs a network policy that gives the host's network.
+	Nodes uint32 `protobuf:"varint,48,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	// Give each rank an HCCL rank table of this version, "1.0" or "1.2", in RANK_TABLE_FILE.
+	RankTable     string `protobuf:"bytes,49,opt,name=rank_table,json=rankTable,proto3" json:"rank_table,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -354,6 +359,20 @@ func (x *RunOptions) GetInstance() string {
 func (x *RunOptions) GetUser() string {
 	if x != nil {
 		return x.User
+	}
+	return ""
+}
+
+func (x *RunOptions) GetNodes() uint32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return 0
+}
+
+func (x *RunOptions) GetRankTable() string {
+	if x != nil {
+		return x.RankTable
 	}
 	return ""
 }
@@ -1945,7 +1964,12 @@ type Execution struct {
 	OutputRef string `protobuf:"bytes,31,opt,name=output_ref,json=outputRef,proto3" json:"output_ref,omitempty"`
 	// Its process ID in an instance, or 0 before it starts. A command with devices has processes
 	// of its own, and gets a number that no process has.
-	Pid           uint32 `protobuf:"varint,40,opt,name=pid,proto3" json:"pid,omitempty"`
+	Pid uint32 `protobuf:"varint,40,opt,name=pid,proto3" json:"pid,omitempty"`
+	// The ranks of a gang, in order. The record is otherwise that of rank 0, except for
+	// the state, the verdict and the output, which are the whole gang's.
+	Ranks []*Rank `protobuf:"bytes,41,rep,name=ranks,proto3" json:"ranks,omitempty"`
+	// Set for a rank other than 0. Only an admin's list of all executions shows these.
+	RankOf        *RankOf `protobuf:"bytes,42,opt,name=rank_of,json=rankOf,proto3" json:"rank_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2190,6 +2214,219 @@ func (x *Execution) GetPid() uint32 {
 	return 0
 }
 
+func (x *Execution) GetRanks() []*Rank {
+	if x != nil {
+		return x.Ranks
+	}
+	return nil
+}
+
+func (x *Execution) GetRankOf() *RankOf {
+	if x != nil {
+		return x.RankOf
+	}
+	return nil
+}
+
+// Rank is one node of a gang.
+type Rank struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Rank   uint32                 `protobuf:"varint,1,opt,name=rank,proto3" json:"rank,omitempty"`
+	Runner string                 `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	// As in Execution.
+	State      string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	WaitingFor string                 `protobuf:"bytes,4,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	Verdict    *Verdict               `protobuf:"bytes,5,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Devices    []*DeviceUse           `protobuf:"bytes,6,rep,name=devices,proto3" json:"devices,omitempty"`
+	Usage      *Usage                 `protobuf:"bytes,7,opt,name=usage,proto3" json:"usage,omitempty"`
+	Started    *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=started,proto3" json:"started,omitempty"`
+	Ended      *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=ended,proto3" json:"ended,omitempty"`
+	// What a rank other than 0 changed in its copy of the workspace.
+	Changes *Changes `protobuf:"bytes,10,opt,name=changes,proto3" json:"changes,omitempty"`
+	// Pass it as WorkspaceSelector.branch to read that copy, until it expires.
+	Branch        string                 `protobuf:"bytes,11,opt,name=branch,proto3" json:"branch,omitempty"`
+	BranchExpires *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=branch_expires,json=branchExpires,proto3" json:"branch_expires,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rank) Reset() {
+	*x = Rank{}
+	mi := &file_skerry_v1_execution_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rank) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rank) ProtoMessage() {}
+
+func (x *Rank) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_execution_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rank.ProtoReflect.Descriptor instead.
+func (*Rank) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Rank) GetRank() uint32 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
+func (x *Rank) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *Rank) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Rank) GetWaitingFor() string {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return ""
+}
+
+func (x *Rank) GetVerdict() *Verdict {
+	if x != nil {
+		return x.Verdict
+	}
+	return nil
+}
+
+func (x *Rank) GetDevices() []*DeviceUse {
+	if x != nil {
+		return x.Devices
+	}
+	return nil
+}
+
+func (x *Rank) GetUsage() *Usage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+func (x *Rank) GetStarted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Started
+	}
+	return nil
+}
+
+func (x *Rank) GetEnded() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Ended
+	}
+	return nil
+}
+
+func (x *Rank) GetChanges() *Changes {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *Rank) GetBranch() string {
+	if x != nil {
+		return x.Branch
+	}
+	return ""
+}
+
+func (x *Rank) GetBranchExpires() *timestamppb.Timestamp {
+	if x != nil {
+		return x.BranchExpires
+	}
+	return nil
+}
+
+// RankOf places an execution in a gang.
+type RankOf struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of rank 0.
+	Gang string `protobuf:"bytes,1,opt,name=gang,proto3" json:"gang,omitempty"`
+	Rank uint32 `protobuf:"varint,2,opt,name=rank,proto3" json:"rank,omitempty"`
+	// The runner of rank 0.
+	Runner        string `protobuf:"bytes,3,opt,name=runner,proto3" json:"runner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RankOf) Reset() {
+	*x = RankOf{}
+	mi := &file_skerry_v1_execution_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RankOf) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RankOf) ProtoMessage() {}
+
+func (x *RankOf) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_execution_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RankOf.ProtoReflect.Descriptor instead.
+func (*RankOf) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *RankOf) GetGang() string {
+	if x != nil {
+		return x.Gang
+	}
+	return ""
+}
+
+func (x *RankOf) GetRank() uint32 {
+	if x != nil {
+		return x.Rank
+	}
+	return 0
+}
+
+func (x *RankOf) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
 // DeviceUse is a chip that an execution was given, in the order in which the
 // sandbox numbers them, from 0.
 type DeviceUse struct {
@@ -2203,7 +2440,7 @@ type DeviceUse struct {
 
 func (x *DeviceUse) Reset() {
 	*x = DeviceUse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[26]
+	mi := &file_skerry_v1_execution_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2452,7 @@ func (x *DeviceUse) String() string {
 func (*DeviceUse) ProtoMessage() {}
 
 func (x *DeviceUse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[26]
+	mi := &file_skerry_v1_execution_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2465,7 @@ func (x *DeviceUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUse.ProtoReflect.Descriptor instead.
 func (*DeviceUse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeviceUse) GetId() string {
@@ -2266,7 +2503,7 @@ type WorkloadUse struct {
 
 func (x *WorkloadUse) Reset() {
 	*x = WorkloadUse{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[27]
+	mi := &file_skerry_v1_execution_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2515,7 @@ func (x *WorkloadUse) String() string {
 func (*WorkloadUse) ProtoMessage() {}
 
 func (x *WorkloadUse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[27]
+	mi := &file_skerry_v1_execution_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2528,7 @@ func (x *WorkloadUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkloadUse.ProtoReflect.Descriptor instead.
 func (*WorkloadUse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WorkloadUse) GetWorkloadId() string {
@@ -2350,13 +2587,15 @@ type Command struct {
 	NetworkFilter    *NetworkFilter `protobuf:"bytes,30,opt,name=network_filter,json=networkFilter,proto3" json:"network_filter,omitempty"`
 	Instance         string         `protobuf:"bytes,31,opt,name=instance,proto3" json:"instance,omitempty"`
 	User             string         `protobuf:"bytes,32,opt,name=user,proto3" json:"user,omitempty"`
+	Nodes            uint32         `protobuf:"varint,33,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	RankTable        string         `protobuf:"bytes,34,opt,name=rank_table,json=rankTable,proto3" json:"rank_table,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[28]
+	mi := &file_skerry_v1_execution_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2607,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[28]
+	mi := &file_skerry_v1_execution_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2620,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Command) GetShell() string {
@@ -2524,6 +2763,20 @@ func (x *Command) GetUser() string {
 	return ""
 }
 
+func (x *Command) GetNodes() uint32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return 0
+}
+
+func (x *Command) GetRankTable() string {
+	if x != nil {
+		return x.RankTable
+	}
+	return ""
+}
+
 // Verdict says how an execution ended.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2546,14 +2799,16 @@ type Verdict struct {
 	// error that kept it from starting.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED".
-	PilotEnd      string `protobuf:"bytes,9,opt,name=pilot_end,json=pilotEnd,proto3" json:"pilot_end,omitempty"`
+	PilotEnd string `protobuf:"bytes,9,opt,name=pilot_end,json=pilotEnd,proto3" json:"pilot_end,omitempty"`
+	// The first rank of a gang that failed. The other fields are its verdict.
+	Rank          *uint32 `protobuf:"varint,10,opt,name=rank,proto3,oneof" json:"rank,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[29]
+	mi := &file_skerry_v1_execution_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2565,7 +2820,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[29]
+	mi := &file_skerry_v1_execution_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2578,7 +2833,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Verdict) GetKind() string {
@@ -2644,6 +2899,13 @@ func (x *Verdict) GetPilotEnd() string {
 	return ""
 }
 
+func (x *Verdict) GetRank() uint32 {
+	if x != nil && x.Rank != nil {
+		return *x.Rank
+	}
+	return 0
+}
+
 // Output is the bounded text view of one stream; the log holds the raw bytes.
 type Output struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2663,7 +2925,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[30]
+	mi := &file_skerry_v1_execution_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2937,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[30]
+	mi := &file_skerry_v1_execution_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2950,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Output) GetText() string {
@@ -2755,7 +3017,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[31]
+	mi := &file_skerry_v1_execution_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2767,7 +3029,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[31]
+	mi := &file_skerry_v1_execution_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2780,7 +3042,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Usage) GetUserCpuUs() uint64 {
@@ -2837,7 +3099,7 @@ type Times struct {
 
 func (x *Times) Reset() {
 	*x = Times{}
-	mi := &file_skerry_v1_execution_proto_msgTypes[32]
+	mi := &file_skerry_v1_execution_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +3111,7 @@ func (x *Times) String() string {
 func (*Times) ProtoMessage() {}
 
 func (x *Times) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_execution_proto_msgTypes[32]
+	mi := &file_skerry_v1_execution_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +3124,7 @@ func (x *Times) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Times.ProtoReflect.Descriptor instead.
 func (*Times) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_execution_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Times) GetAccepted() *timestamppb.Timestamp {
@@ -2897,7 +3159,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xf7\x12\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xce\x15\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -2938,7 +3200,10 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\fkill_on_exit\x18- \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\n" +
 	"killOnExit\x128\n" +
 	"\binstance\x18. \x01(\tB\x1c\xea\x84\x1c\x18\b\x04\x1a\x14run in this instanceR\binstance\x12f\n" +
-	"\x04user\x18/ \x01(\tBR\xea\x84\x1cN\b\x04\x1aJuser to run as in an instance, by name or number (default: the instance's)R\x04user\x1a6\n" +
+	"\x04user\x18/ \x01(\tBR\xea\x84\x1cN\b\x04\x1aJuser to run as in an instance, by name or number (default: the instance's)R\x04user\x12\xbc\x01\n" +
+	"\x05nodes\x180 \x01(\rB\xa5\x01\xea\x84\x1c\xa0\x01\b\x04\x1aJrun on this many runners together; --npu, --cpus and --memory are per node*PRun on this many runners together; npu is per node. Needs a host network policy.R\x05nodes\x12\x95\x01\n" +
+	"\n" +
+	"rank_table\x181 \x01(\tBv\xea\x84\x1cr\b\x04\x1a<with --nodes: write an HCCL rank table of version 1.0 or 1.2*0With nodes: HCCL rank table version, 1.0 or 1.2.R\trankTable\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
@@ -3058,7 +3323,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\xbb\b\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\x8e\t\n" +
 	"\tExecution\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3094,7 +3359,28 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"checkpoint\x12\x1d\n" +
 	"\n" +
 	"output_ref\x18\x1f \x01(\tR\toutputRef\x12\x10\n" +
-	"\x03pid\x18( \x01(\rR\x03pid\"E\n" +
+	"\x03pid\x18( \x01(\rR\x03pid\x12%\n" +
+	"\x05ranks\x18) \x03(\v2\x0f.skerry.v1.RankR\x05ranks\x12*\n" +
+	"\arank_of\x18* \x01(\v2\x11.skerry.v1.RankOfR\x06rankOf\"\xe0\x03\n" +
+	"\x04Rank\x12\x12\n" +
+	"\x04rank\x18\x01 \x01(\rR\x04rank\x12\x16\n" +
+	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x1f\n" +
+	"\vwaiting_for\x18\x04 \x01(\tR\n" +
+	"waitingFor\x12,\n" +
+	"\averdict\x18\x05 \x01(\v2\x12.skerry.v1.VerdictR\averdict\x12.\n" +
+	"\adevices\x18\x06 \x03(\v2\x14.skerry.v1.DeviceUseR\adevices\x12&\n" +
+	"\x05usage\x18\a \x01(\v2\x10.skerry.v1.UsageR\x05usage\x124\n" +
+	"\astarted\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x120\n" +
+	"\x05ended\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12,\n" +
+	"\achanges\x18\n" +
+	" \x01(\v2\x12.skerry.v1.ChangesR\achanges\x12\x16\n" +
+	"\x06branch\x18\v \x01(\tR\x06branch\x12A\n" +
+	"\x0ebranch_expires\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\rbranchExpires\"H\n" +
+	"\x06RankOf\x12\x12\n" +
+	"\x04gang\x18\x01 \x01(\tR\x04gang\x12\x12\n" +
+	"\x04rank\x18\x02 \x01(\rR\x04rank\x12\x16\n" +
+	"\x06runner\x18\x03 \x01(\tR\x06runner\"E\n" +
 	"\tDeviceUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
@@ -3106,7 +3392,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\xda\x04\n" +
+	"outputList\"\x8f\x05\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -3132,7 +3418,10 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"shell_mode\x18\x11 \x01(\tR\tshellMode\x12?\n" +
 	"\x0enetwork_filter\x18\x1e \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\x12\x1a\n" +
 	"\binstance\x18\x1f \x01(\tR\binstance\x12\x12\n" +
-	"\x04user\x18  \x01(\tR\x04user\"\x8b\x02\n" +
+	"\x04user\x18  \x01(\tR\x04user\x12\x14\n" +
+	"\x05nodes\x18! \x01(\rR\x05nodes\x12\x1d\n" +
+	"\n" +
+	"rank_table\x18\" \x01(\tR\trankTable\"\xad\x02\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
@@ -3142,9 +3431,12 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x12leftover_processes\x18\x06 \x01(\rR\x11leftoverProcesses\x12\x12\n" +
 	"\x04hint\x18\a \x01(\tR\x04hint\x12\x16\n" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1b\n" +
-	"\tpilot_end\x18\t \x01(\tR\bpilotEndB\f\n" +
+	"\tpilot_end\x18\t \x01(\tR\bpilotEnd\x12\x17\n" +
+	"\x04rank\x18\n" +
+	" \x01(\rH\x01R\x04rank\x88\x01\x01B\f\n" +
 	"\n" +
-	"_exit_code\"\xc8\x01\n" +
+	"_exit_codeB\a\n" +
+	"\x05_rank\"\xc8\x01\n" +
 	"\x06Output\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x04R\n" +
@@ -3194,7 +3486,7 @@ func file_skerry_v1_execution_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_execution_proto_rawDescData
 }
 
-var file_skerry_v1_execution_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_skerry_v1_execution_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_skerry_v1_execution_proto_goTypes = []any{
 	(*RunOptions)(nil),                  // 0: skerry.v1.RunOptions
 	(*NetworkFilter)(nil),               // 1: skerry.v1.NetworkFilter
@@ -3222,21 +3514,23 @@ var file_skerry_v1_execution_proto_goTypes = []any{
 	(*PortForwardResponse)(nil),         // 23: skerry.v1.PortForwardResponse
 	(*LogRecord)(nil),                   // 24: skerry.v1.LogRecord
 	(*Execution)(nil),                   // 25: skerry.v1.Execution
-	(*DeviceUse)(nil),                   // 26: skerry.v1.DeviceUse
-	(*WorkloadUse)(nil),                 // 27: skerry.v1.WorkloadUse
-	(*Command)(nil),                     // 28: skerry.v1.Command
-	(*Verdict)(nil),                     // 29: skerry.v1.Verdict
-	(*Output)(nil),                      // 30: skerry.v1.Output
-	(*Usage)(nil),                       // 31: skerry.v1.Usage
-	(*Times)(nil),                       // 32: skerry.v1.Times
-	nil,                                 // 33: skerry.v1.RunOptions.EnvEntry
-	(*timestamppb.Timestamp)(nil),       // 34: google.protobuf.Timestamp
-	(*Changes)(nil),                     // 35: skerry.v1.Changes
-	(*Snapshot)(nil),                    // 36: skerry.v1.Snapshot
-	(*EnvironmentUse)(nil),              // 37: skerry.v1.EnvironmentUse
+	(*Rank)(nil),                        // 26: skerry.v1.Rank
+	(*RankOf)(nil),                      // 27: skerry.v1.RankOf
+	(*DeviceUse)(nil),                   // 28: skerry.v1.DeviceUse
+	(*WorkloadUse)(nil),                 // 29: skerry.v1.WorkloadUse
+	(*Command)(nil),                     // 30: skerry.v1.Command
+	(*Verdict)(nil),                     // 31: skerry.v1.Verdict
+	(*Output)(nil),                      // 32: skerry.v1.Output
+	(*Usage)(nil),                       // 33: skerry.v1.Usage
+	(*Times)(nil),                       // 34: skerry.v1.Times
+	nil,                                 // 35: skerry.v1.RunOptions.EnvEntry
+	(*timestamppb.Timestamp)(nil),       // 36: google.protobuf.Timestamp
+	(*Changes)(nil),                     // 37: skerry.v1.Changes
+	(*Snapshot)(nil),                    // 38: skerry.v1.Snapshot
+	(*EnvironmentUse)(nil),              // 39: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_execution_proto_depIdxs = []int32{
-	33, // 0: skerry.v1.RunOptions.env:type_name -> skerry.v1.RunOptions.EnvEntry
+	35, // 0: skerry.v1.RunOptions.env:type_name -> skerry.v1.RunOptions.EnvEntry
 	2,  // 1: skerry.v1.RunOptions.interactive:type_name -> skerry.v1.Interactive
 	1,  // 2: skerry.v1.RunOptions.network_filter:type_name -> skerry.v1.NetworkFilter
 	3,  // 3: skerry.v1.Interactive.terminal:type_name -> skerry.v1.TerminalOptions
@@ -3250,49 +3544,58 @@ var file_skerry_v1_execution_proto_depIdxs = []int32{
 	24, // 11: skerry.v1.FollowExecutionLogsResponse.records:type_name -> skerry.v1.LogRecord
 	25, // 12: skerry.v1.FollowExecutionLogsResponse.execution:type_name -> skerry.v1.Execution
 	25, // 13: skerry.v1.CancelExecutionResponse.execution:type_name -> skerry.v1.Execution
-	34, // 14: skerry.v1.LogRecord.time:type_name -> google.protobuf.Timestamp
-	29, // 15: skerry.v1.Execution.verdict:type_name -> skerry.v1.Verdict
-	30, // 16: skerry.v1.Execution.stdout:type_name -> skerry.v1.Output
-	30, // 17: skerry.v1.Execution.stderr:type_name -> skerry.v1.Output
-	35, // 18: skerry.v1.Execution.changes:type_name -> skerry.v1.Changes
-	36, // 19: skerry.v1.Execution.snapshot:type_name -> skerry.v1.Snapshot
-	31, // 20: skerry.v1.Execution.usage:type_name -> skerry.v1.Usage
-	32, // 21: skerry.v1.Execution.times:type_name -> skerry.v1.Times
-	28, // 22: skerry.v1.Execution.command:type_name -> skerry.v1.Command
-	37, // 23: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
-	26, // 24: skerry.v1.Execution.devices:type_name -> skerry.v1.DeviceUse
-	27, // 25: skerry.v1.Execution.workload:type_name -> skerry.v1.WorkloadUse
-	36, // 26: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
-	1,  // 27: skerry.v1.Command.network_filter:type_name -> skerry.v1.NetworkFilter
-	34, // 28: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
-	34, // 29: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
-	34, // 30: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
-	34, // 31: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
-	4,  // 32: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
-	6,  // 33: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
-	8,  // 34: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
-	10, // 35: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
-	12, // 36: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
-	14, // 37: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
-	16, // 38: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
-	18, // 39: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
-	20, // 40: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
-	22, // 41: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
-	5,  // 42: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
-	7,  // 43: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
-	9,  // 44: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
-	11, // 45: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
-	13, // 46: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
-	15, // 47: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
-	17, // 48: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
-	19, // 49: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
-	21, // 50: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
-	23, // 51: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
-	42, // [42:52] is the sub-list for method output_type
-	32, // [32:42] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	36, // 14: skerry.v1.LogRecord.time:type_name -> google.protobuf.Timestamp
+	31, // 15: skerry.v1.Execution.verdict:type_name -> skerry.v1.Verdict
+	32, // 16: skerry.v1.Execution.stdout:type_name -> skerry.v1.Output
+	32, // 17: skerry.v1.Execution.stderr:type_name -> skerry.v1.Output
+	37, // 18: skerry.v1.Execution.changes:type_name -> skerry.v1.Changes
+	38, // 19: skerry.v1.Execution.snapshot:type_name -> skerry.v1.Snapshot
+	33, // 20: skerry.v1.Execution.usage:type_name -> skerry.v1.Usage
+	34, // 21: skerry.v1.Execution.times:type_name -> skerry.v1.Times
+	30, // 22: skerry.v1.Execution.command:type_name -> skerry.v1.Command
+	39, // 23: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
+	28, // 24: skerry.v1.Execution.devices:type_name -> skerry.v1.DeviceUse
+	29, // 25: skerry.v1.Execution.workload:type_name -> skerry.v1.WorkloadUse
+	38, // 26: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
+	26, // 27: skerry.v1.Execution.ranks:type_name -> skerry.v1.Rank
+	27, // 28: skerry.v1.Execution.rank_of:type_name -> skerry.v1.RankOf
+	31, // 29: skerry.v1.Rank.verdict:type_name -> skerry.v1.Verdict
+	28, // 30: skerry.v1.Rank.devices:type_name -> skerry.v1.DeviceUse
+	33, // 31: skerry.v1.Rank.usage:type_name -> skerry.v1.Usage
+	36, // 32: skerry.v1.Rank.started:type_name -> google.protobuf.Timestamp
+	36, // 33: skerry.v1.Rank.ended:type_name -> google.protobuf.Timestamp
+	37, // 34: skerry.v1.Rank.changes:type_name -> skerry.v1.Changes
+	36, // 35: skerry.v1.Rank.branch_expires:type_name -> google.protobuf.Timestamp
+	1,  // 36: skerry.v1.Command.network_filter:type_name -> skerry.v1.NetworkFilter
+	36, // 37: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
+	36, // 38: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
+	36, // 39: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
+	36, // 40: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
+	4,  // 41: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
+	6,  // 42: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
+	8,  // 43: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
+	10, // 44: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
+	12, // 45: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
+	14, // 46: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
+	16, // 47: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
+	18, // 48: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
+	20, // 49: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
+	22, // 50: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
+	5,  // 51: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
+	7,  // 52: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
+	9,  // 53: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
+	11, // 54: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
+	13, // 55: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
+	15, // 56: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
+	17, // 57: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
+	19, // 58: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
+	21, // 59: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
+	23, // 60: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
+	51, // [51:61] is the sub-list for method output_type
+	41, // [41:51] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_execution_proto_init() }
@@ -3307,14 +3610,14 @@ func file_skerry_v1_execution_proto_init() {
 	file_skerry_v1_execution_proto_msgTypes[8].OneofWrappers = []any{}
 	file_skerry_v1_execution_proto_msgTypes[12].OneofWrappers = []any{}
 	file_skerry_v1_execution_proto_msgTypes[16].OneofWrappers = []any{}
-	file_skerry_v1_execution_proto_msgTypes[29].OneofWrappers = []any{}
+	file_skerry_v1_execution_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_execution_proto_rawDesc), len(file_skerry_v1_execution_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

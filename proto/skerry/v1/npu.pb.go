@@ -340,11 +340,13 @@ func (x *Device) GetTemperatureCelsius() float64 {
 
 // DeviceLease is an exclusive hold of devices by one execution.
 type DeviceLease struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ExecutionId   string                 `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
-	Agent         string                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
-	WorkloadId    string                 `protobuf:"bytes,3,opt,name=workload_id,json=workloadId,proto3" json:"workload_id,omitempty"`
-	Since         *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ExecutionId string                 `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	Agent       string                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
+	WorkloadId  string                 `protobuf:"bytes,3,opt,name=workload_id,json=workloadId,proto3" json:"workload_id,omitempty"`
+	Since       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
+	// Set if the execution is a gang.
+	Rank          *uint32 `protobuf:"varint,5,opt,name=rank,proto3,oneof" json:"rank,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -405,6 +407,13 @@ func (x *DeviceLease) GetSince() *timestamppb.Timestamp {
 		return x.Since
 	}
 	return nil
+}
+
+func (x *DeviceLease) GetRank() uint32 {
+	if x != nil && x.Rank != nil {
+		return *x.Rank
+	}
+	return 0
 }
 
 type DrainDeviceRequest struct {
@@ -806,7 +815,10 @@ type Workload struct {
 	DefaultDevices uint32 `protobuf:"varint,9,opt,name=default_devices,json=defaultDevices,proto3" json:"default_devices,omitempty"`
 	TimeoutS       uint32 `protobuf:"varint,10,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
 	// Why a job would be refused now; empty: it would not.
-	Unavailable   string `protobuf:"bytes,11,opt,name=unavailable,proto3" json:"unavailable,omitempty"`
+	Unavailable string `protobuf:"bytes,11,opt,name=unavailable,proto3" json:"unavailable,omitempty"`
+	// How many nodes a job may have. Both are 0 for a workload that is not a gang.
+	MinNodes      uint32 `protobuf:"varint,12,opt,name=min_nodes,json=minNodes,proto3" json:"min_nodes,omitempty"`
+	MaxNodes      uint32 `protobuf:"varint,13,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -918,6 +930,20 @@ func (x *Workload) GetUnavailable() string {
 	return ""
 }
 
+func (x *Workload) GetMinNodes() uint32 {
+	if x != nil {
+		return x.MinNodes
+	}
+	return 0
+}
+
+func (x *Workload) GetMaxNodes() uint32 {
+	if x != nil {
+		return x.MaxNodes
+	}
+	return 0
+}
+
 type SubmitJobRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Runner name; empty: the one that the agent uses, else one is chosen.
@@ -941,8 +967,10 @@ type SubmitJobRequest struct {
 	Shm             string   `protobuf:"bytes,13,opt,name=shm,proto3" json:"shm,omitempty"`
 	Volumes         []string `protobuf:"bytes,14,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	PersistentHome  *bool    `protobuf:"varint,15,opt,name=persistent_home,json=persistentHome,proto3,oneof" json:"persistent_home,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// 0: the fewest that the workload allows. `devices` is per node.
+	Nodes         uint32 `protobuf:"varint,16,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitJobRequest) Reset() {
@@ -1078,6 +1106,13 @@ func (x *SubmitJobRequest) GetPersistentHome() bool {
 		return *x.PersistentHome
 	}
 	return false
+}
+
+func (x *SubmitJobRequest) GetNodes() uint32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return 0
 }
 
 type SubmitJobResponse struct {
@@ -1752,13 +1787,15 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\f_utilizationB\x14\n" +
 	"\x12_memory_used_bytesB\x0e\n" +
 	"\f_power_wattsB\x16\n" +
-	"\x14_temperature_celsius\"\x99\x01\n" +
+	"\x14_temperature_celsius\"\xbb\x01\n" +
 	"\vDeviceLease\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1f\n" +
 	"\vworkload_id\x18\x03 \x01(\tR\n" +
 	"workloadId\x120\n" +
-	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\"c\n" +
+	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x17\n" +
+	"\x04rank\x18\x05 \x01(\rH\x00R\x04rank\x88\x01\x01B\a\n" +
+	"\x05_rank\"c\n" +
 	"\x12DrainDeviceRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1b\n" +
 	"\tdevice_id\x18\x02 \x01(\tR\bdeviceId\x12\x18\n" +
@@ -1781,7 +1818,7 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"f\n" +
 	"\x15ListWorkloadsResponse\x121\n" +
 	"\tworkloads\x18\x01 \x03(\v2\x13.skerry.v1.WorkloadR\tworkloads\x12\x1a\n" +
-	"\bproblems\x18\x02 \x03(\tR\bproblems\"\xfd\x02\n" +
+	"\bproblems\x18\x02 \x03(\tR\bproblems\"\xb7\x03\n" +
 	"\bWorkload\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12 \n" +
@@ -1796,7 +1833,9 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\x0fdefault_devices\x18\t \x01(\rR\x0edefaultDevices\x12\x1b\n" +
 	"\ttimeout_s\x18\n" +
 	" \x01(\rR\btimeoutS\x12 \n" +
-	"\vunavailable\x18\v \x01(\tR\vunavailable\"\x95\x04\n" +
+	"\vunavailable\x18\v \x01(\tR\vunavailable\x12\x1b\n" +
+	"\tmin_nodes\x18\f \x01(\rR\bminNodes\x12\x1b\n" +
+	"\tmax_nodes\x18\r \x01(\rR\bmaxNodes\"\xab\x04\n" +
 	"\x10SubmitJobRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1f\n" +
 	"\vworkload_id\x18\x02 \x01(\tR\n" +
@@ -1817,7 +1856,8 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\x06memory\x18\f \x01(\tR\x06memory\x12\x10\n" +
 	"\x03shm\x18\r \x01(\tR\x03shm\x12\x18\n" +
 	"\avolumes\x18\x0e \x03(\tR\avolumes\x12,\n" +
-	"\x0fpersistent_home\x18\x0f \x01(\bH\x02R\x0epersistentHome\x88\x01\x01B\n" +
+	"\x0fpersistent_home\x18\x0f \x01(\bH\x02R\x0epersistentHome\x88\x01\x01\x12\x14\n" +
+	"\x05nodes\x18\x10 \x01(\rR\x05nodesB\n" +
 	"\n" +
 	"\b_wait_msB\r\n" +
 	"\v_concurrentB\x12\n" +
@@ -1972,6 +2012,7 @@ func file_skerry_v1_npu_proto_init() {
 	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_npu_proto_msgTypes[2].OneofWrappers = []any{}
+	file_skerry_v1_npu_proto_msgTypes[3].OneofWrappers = []any{}
 	file_skerry_v1_npu_proto_msgTypes[12].OneofWrappers = []any{}
 	file_skerry_v1_npu_proto_msgTypes[14].OneofWrappers = []any{}
 	file_skerry_v1_npu_proto_msgTypes[18].OneofWrappers = []any{}

@@ -37,9 +37,11 @@ type PoolSpec struct {
 	// Executions that one pilot runs concurrently.
 	Slots uint32 `protobuf:"varint,7,opt,name=slots,proto3" json:"slots,omitempty"`
 	// The longest time limit of a command that a new pilot accepts. 0 means any.
-	MaxTimeoutS   uint32 `protobuf:"varint,8,opt,name=max_timeout_s,json=maxTimeoutS,proto3" json:"max_timeout_s,omitempty"`
-	MinPilots     uint32 `protobuf:"varint,9,opt,name=min_pilots,json=minPilots,proto3" json:"min_pilots,omitempty"`
-	MaxPilots     uint32 `protobuf:"varint,10,opt,name=max_pilots,json=maxPilots,proto3" json:"max_pilots,omitempty"`
+	MaxTimeoutS uint32 `protobuf:"varint,8,opt,name=max_timeout_s,json=maxTimeoutS,proto3" json:"max_timeout_s,omitempty"`
+	MinPilots   uint32 `protobuf:"varint,9,opt,name=min_pilots,json=minPilots,proto3" json:"min_pilots,omitempty"`
+	MaxPilots   uint32 `protobuf:"varint,10,opt,name=max_pilots,json=maxPilots,proto3" json:"max_pilots,omitempty"`
+	// The most nodes of one job, and so of a gang. 0 means 1.
+	MaxNodes      uint32 `protobuf:"varint,11,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -144,6 +146,13 @@ func (x *PoolSpec) GetMaxPilots() uint32 {
 	return 0
 }
 
+func (x *PoolSpec) GetMaxNodes() uint32 {
+	if x != nil {
+		return x.MaxNodes
+	}
+	return 0
+}
+
 type Pool struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *PoolSpec              `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -159,8 +168,11 @@ type Pool struct {
 	Problem *PoolProblem `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`
 	// When the provisioner last called. Unset if this leader has had no call.
 	ProvisionerSeen *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=provisioner_seen,json=provisionerSeen,proto3" json:"provisioner_seen,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The node counts of the jobs that waiting gangs need, oldest first. They are not part of
+	// demand, and pending jobs are not subtracted.
+	GangDemand    []uint32 `protobuf:"varint,8,rep,packed,name=gang_demand,json=gangDemand,proto3" json:"gang_demand,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Pool) Reset() {
@@ -242,6 +254,13 @@ func (x *Pool) GetProvisionerSeen() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Pool) GetGangDemand() []uint32 {
+	if x != nil {
+		return x.GangDemand
+	}
+	return nil
+}
+
 type PoolProblem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Such as "INVALID_PARTITION", "QUEUE_FULL" or "SCHEDULER_DOWN".
@@ -309,9 +328,11 @@ type Pilot struct {
 	IdleSince *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=idle_since,json=idleSince,proto3" json:"idle_since,omitempty"`
 	// Why it is leaving or has ended, such as "IDLE", "TIME_LIMIT", "CANCELLED",
 	// "PREEMPTED", "NODE_FAILURE" or "START_FAILED".
-	End           *PoolProblem           `protobuf:"bytes,7,opt,name=end,proto3" json:"end,omitempty"`
-	Ended         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended,proto3" json:"ended,omitempty"`
-	Workspaces    uint32                 `protobuf:"varint,9,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
+	End        *PoolProblem           `protobuf:"bytes,7,opt,name=end,proto3" json:"end,omitempty"`
+	Ended      *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended,proto3" json:"ended,omitempty"`
+	Workspaces uint32                 `protobuf:"varint,9,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
+	// Set if its job has several nodes: the name of that job, and of its first pilot.
+	Group         string `protobuf:"bytes,10,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -407,6 +428,13 @@ func (x *Pilot) GetWorkspaces() uint32 {
 		return x.Workspaces
 	}
 	return 0
+}
+
+func (x *Pilot) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 // PilotJob is what the scheduler last reported.
@@ -755,8 +783,10 @@ func (*DeletePoolResponse) Descriptor() ([]byte, []int) {
 }
 
 type CreatePilotRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pool          string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pool  string                 `protobuf:"bytes,1,opt,name=pool,proto3" json:"pool,omitempty"`
+	// Record this many pilots, for one job. 0 means 1.
+	Nodes         uint32 `protobuf:"varint,2,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -798,10 +828,19 @@ func (x *CreatePilotRequest) GetPool() string {
 	return ""
 }
 
+func (x *CreatePilotRequest) GetNodes() uint32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return 0
+}
+
 type CreatePilotResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pilot         *Pilot                 `protobuf:"bytes,1,opt,name=pilot,proto3" json:"pilot,omitempty"`
-	JoinToken     string                 `protobuf:"bytes,2,opt,name=join_token,json=joinToken,proto3" json:"join_token,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Pilot     *Pilot                 `protobuf:"bytes,1,opt,name=pilot,proto3" json:"pilot,omitempty"`
+	JoinToken string                 `protobuf:"bytes,2,opt,name=join_token,json=joinToken,proto3" json:"join_token,omitempty"`
+	// The job's other pilots.
+	Others        []*CreatePilotResponse `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -848,6 +887,13 @@ func (x *CreatePilotResponse) GetJoinToken() string {
 		return x.JoinToken
 	}
 	return ""
+}
+
+func (x *CreatePilotResponse) GetOthers() []*CreatePilotResponse {
+	if x != nil {
+		return x.Others
+	}
+	return nil
 }
 
 type EndPilotRequest struct {
@@ -951,7 +997,7 @@ var File_skerry_v1_pool_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_pool_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/pool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\xe4\x02\n" +
+	"\x14skerry/v1/pool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\x81\x03\n" +
 	"\bPoolSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\x06labels\x18\x02 \x03(\v2\x1f.skerry.v1.PoolSpec.LabelsEntryR\x06labels\x12\x12\n" +
@@ -965,10 +1011,11 @@ const file_skerry_v1_pool_proto_rawDesc = "" +
 	"min_pilots\x18\t \x01(\rR\tminPilots\x12\x1d\n" +
 	"\n" +
 	"max_pilots\x18\n" +
-	" \x01(\rR\tmaxPilots\x1a9\n" +
+	" \x01(\rR\tmaxPilots\x12\x1b\n" +
+	"\tmax_nodes\x18\v \x01(\rR\bmaxNodes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xac\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcd\x02\n" +
 	"\x04Pool\x12'\n" +
 	"\x04spec\x18\x01 \x01(\v2\x13.skerry.v1.PoolSpecR\x04spec\x12(\n" +
 	"\x06pilots\x18\x02 \x03(\v2\x10.skerry.v1.PilotR\x06pilots\x12&\n" +
@@ -976,10 +1023,12 @@ const file_skerry_v1_pool_proto_rawDesc = "" +
 	"\awaiting\x18\x04 \x01(\rR\awaiting\x12\x16\n" +
 	"\x06demand\x18\x05 \x01(\rR\x06demand\x120\n" +
 	"\aproblem\x18\x06 \x01(\v2\x16.skerry.v1.PoolProblemR\aproblem\x12E\n" +
-	"\x10provisioner_seen\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x0fprovisionerSeen\"?\n" +
+	"\x10provisioner_seen\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x0fprovisionerSeen\x12\x1f\n" +
+	"\vgang_demand\x18\b \x03(\rR\n" +
+	"gangDemand\"?\n" +
 	"\vPoolProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xfb\x02\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\x91\x03\n" +
 	"\x05Pilot\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12%\n" +
@@ -992,7 +1041,9 @@ const file_skerry_v1_pool_proto_rawDesc = "" +
 	"\x05ended\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12\x1e\n" +
 	"\n" +
 	"workspaces\x18\t \x01(\rR\n" +
-	"workspaces\"\\\n" +
+	"workspaces\x12\x14\n" +
+	"\x05group\x18\n" +
+	" \x01(\tR\x05group\"\\\n" +
 	"\bPilotJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -1013,13 +1064,15 @@ const file_skerry_v1_pool_proto_rawDesc = "" +
 	"\x04pool\x18\x01 \x01(\v2\x0f.skerry.v1.PoolR\x04pool\"'\n" +
 	"\x11DeletePoolRequest\x12\x12\n" +
 	"\x04pool\x18\x01 \x01(\tR\x04pool\"\x14\n" +
-	"\x12DeletePoolResponse\"(\n" +
+	"\x12DeletePoolResponse\">\n" +
 	"\x12CreatePilotRequest\x12\x12\n" +
-	"\x04pool\x18\x01 \x01(\tR\x04pool\"\\\n" +
+	"\x04pool\x18\x01 \x01(\tR\x04pool\x12\x14\n" +
+	"\x05nodes\x18\x02 \x01(\rR\x05nodes\"\x94\x01\n" +
 	"\x13CreatePilotResponse\x12&\n" +
 	"\x05pilot\x18\x01 \x01(\v2\x10.skerry.v1.PilotR\x05pilot\x12\x1d\n" +
 	"\n" +
-	"join_token\x18\x02 \x01(\tR\tjoinToken\"k\n" +
+	"join_token\x18\x02 \x01(\tR\tjoinToken\x126\n" +
+	"\x06others\x18\x03 \x03(\v2\x1e.skerry.v1.CreatePilotResponseR\x06others\"k\n" +
 	"\x0fEndPilotRequest\x12\x14\n" +
 	"\x05pilot\x18\x01 \x01(\tR\x05pilot\x12.\n" +
 	"\x06reason\x18\x02 \x01(\v2\x16.skerry.v1.PoolProblemR\x06reason\x12\x12\n" +
@@ -1091,23 +1144,24 @@ var file_skerry_v1_pool_proto_depIdxs = []int32{
 	2,  // 15: skerry.v1.UpdatePoolRequest.problem:type_name -> skerry.v1.PoolProblem
 	1,  // 16: skerry.v1.UpdatePoolResponse.pool:type_name -> skerry.v1.Pool
 	3,  // 17: skerry.v1.CreatePilotResponse.pilot:type_name -> skerry.v1.Pilot
-	2,  // 18: skerry.v1.EndPilotRequest.reason:type_name -> skerry.v1.PoolProblem
-	4,  // 19: skerry.v1.UpdatePoolRequest.JobsEntry.value:type_name -> skerry.v1.PilotJob
-	5,  // 20: skerry.v1.PoolService.ListPools:input_type -> skerry.v1.ListPoolsRequest
-	7,  // 21: skerry.v1.PoolService.UpdatePool:input_type -> skerry.v1.UpdatePoolRequest
-	9,  // 22: skerry.v1.PoolService.DeletePool:input_type -> skerry.v1.DeletePoolRequest
-	11, // 23: skerry.v1.PoolService.CreatePilot:input_type -> skerry.v1.CreatePilotRequest
-	13, // 24: skerry.v1.PoolService.EndPilot:input_type -> skerry.v1.EndPilotRequest
-	6,  // 25: skerry.v1.PoolService.ListPools:output_type -> skerry.v1.ListPoolsResponse
-	8,  // 26: skerry.v1.PoolService.UpdatePool:output_type -> skerry.v1.UpdatePoolResponse
-	10, // 27: skerry.v1.PoolService.DeletePool:output_type -> skerry.v1.DeletePoolResponse
-	12, // 28: skerry.v1.PoolService.CreatePilot:output_type -> skerry.v1.CreatePilotResponse
-	14, // 29: skerry.v1.PoolService.EndPilot:output_type -> skerry.v1.EndPilotResponse
-	25, // [25:30] is the sub-list for method output_type
-	20, // [20:25] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	12, // 18: skerry.v1.CreatePilotResponse.others:type_name -> skerry.v1.CreatePilotResponse
+	2,  // 19: skerry.v1.EndPilotRequest.reason:type_name -> skerry.v1.PoolProblem
+	4,  // 20: skerry.v1.UpdatePoolRequest.JobsEntry.value:type_name -> skerry.v1.PilotJob
+	5,  // 21: skerry.v1.PoolService.ListPools:input_type -> skerry.v1.ListPoolsRequest
+	7,  // 22: skerry.v1.PoolService.UpdatePool:input_type -> skerry.v1.UpdatePoolRequest
+	9,  // 23: skerry.v1.PoolService.DeletePool:input_type -> skerry.v1.DeletePoolRequest
+	11, // 24: skerry.v1.PoolService.CreatePilot:input_type -> skerry.v1.CreatePilotRequest
+	13, // 25: skerry.v1.PoolService.EndPilot:input_type -> skerry.v1.EndPilotRequest
+	6,  // 26: skerry.v1.PoolService.ListPools:output_type -> skerry.v1.ListPoolsResponse
+	8,  // 27: skerry.v1.PoolService.UpdatePool:output_type -> skerry.v1.UpdatePoolResponse
+	10, // 28: skerry.v1.PoolService.DeletePool:output_type -> skerry.v1.DeletePoolResponse
+	12, // 29: skerry.v1.PoolService.CreatePilot:output_type -> skerry.v1.CreatePilotResponse
+	14, // 30: skerry.v1.PoolService.EndPilot:output_type -> skerry.v1.EndPilotResponse
+	26, // [26:31] is the sub-list for method output_type
+	21, // [21:26] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_pool_proto_init() }

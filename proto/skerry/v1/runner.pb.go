@@ -1872,12 +1872,14 @@ type ExecutionEnd struct {
 	Ended   *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=ended,proto3" json:"ended,omitempty"`
 	// Set when the verdict is "exited".
 	ExitCode *int32 `protobuf:"varint,8,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`
-	// The execution is a step of an environment change, which has its own entry.
+	// The execution is a step of an environment change, or a rank of a gang. Those have their own entry.
 	Step bool `protobuf:"varint,9,opt,name=step,proto3" json:"step,omitempty"`
 	// Set instead of execution_id for an environment change.
 	RevisionId string `protobuf:"bytes,10,opt,name=revision_id,json=revisionId,proto3" json:"revision_id,omitempty"`
 	// The result of that change, for the inbox.
-	Outcome       string `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Outcome string `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// As in Verdict.
+	Rank          *uint32 `protobuf:"varint,12,opt,name=rank,proto3,oneof" json:"rank,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1987,6 +1989,13 @@ func (x *ExecutionEnd) GetOutcome() string {
 		return x.Outcome
 	}
 	return ""
+}
+
+func (x *ExecutionEnd) GetRank() uint32 {
+	if x != nil && x.Rank != nil {
+		return *x.Rank
+	}
+	return 0
 }
 
 type FindExecutionRequest struct {
@@ -2543,7 +2552,9 @@ type WatchWorkspacesResponse struct {
 	// The revision of ListDamageResponse. Part of the inventory.
 	DamageRevision uint64 `protobuf:"varint,28,opt,name=damage_revision,json=damageRevision,proto3" json:"damage_revision,omitempty"`
 	// Part of the inventory.
-	Instances     *InstanceReport `protobuf:"bytes,29,opt,name=instances,proto3" json:"instances,omitempty"`
+	Instances *InstanceReport `protobuf:"bytes,29,opt,name=instances,proto3" json:"instances,omitempty"`
+	// Part of the inventory.
+	Gangs         *GangReport `protobuf:"bytes,30,opt,name=gangs,proto3" json:"gangs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2669,6 +2680,154 @@ func (x *WatchWorkspacesResponse) GetInstances() *InstanceReport {
 	return nil
 }
 
+func (x *WatchWorkspacesResponse) GetGangs() *GangReport {
+	if x != nil {
+		return x.Gangs
+	}
+	return nil
+}
+
+// GangReport is what a runner reports to its coordinator about gangs.
+type GangReport struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The network policies that give the host's network, and those of them that every token may name.
+	Networks       []string `protobuf:"bytes,1,rep,name=networks,proto3" json:"networks,omitempty"`
+	PublicNetworks []string `protobuf:"bytes,2,rep,name=public_networks,json=publicNetworks,proto3" json:"public_networks,omitempty"`
+	// The ranks that have not ended.
+	Ranks         []*LiveRank `protobuf:"bytes,3,rep,name=ranks,proto3" json:"ranks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GangReport) Reset() {
+	*x = GangReport{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GangReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GangReport) ProtoMessage() {}
+
+func (x *GangReport) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GangReport.ProtoReflect.Descriptor instead.
+func (*GangReport) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *GangReport) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *GangReport) GetPublicNetworks() []string {
+	if x != nil {
+		return x.PublicNetworks
+	}
+	return nil
+}
+
+func (x *GangReport) GetRanks() []*LiveRank {
+	if x != nil {
+		return x.Ranks
+	}
+	return nil
+}
+
+type LiveRank struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ExecutionId string                 `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	Gang        string                 `protobuf:"bytes,2,opt,name=gang,proto3" json:"gang,omitempty"`
+	// The runner of rank 0.
+	Runner string `protobuf:"bytes,3,opt,name=runner,proto3" json:"runner,omitempty"`
+	// It has had its order to start, or to stop.
+	Started       bool `protobuf:"varint,4,opt,name=started,proto3" json:"started,omitempty"`
+	Stopping      bool `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LiveRank) Reset() {
+	*x = LiveRank{}
+	mi := &file_skerry_v1_runner_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LiveRank) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LiveRank) ProtoMessage() {}
+
+func (x *LiveRank) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runner_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LiveRank.ProtoReflect.Descriptor instead.
+func (*LiveRank) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *LiveRank) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *LiveRank) GetGang() string {
+	if x != nil {
+		return x.Gang
+	}
+	return ""
+}
+
+func (x *LiveRank) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *LiveRank) GetStarted() bool {
+	if x != nil {
+		return x.Started
+	}
+	return false
+}
+
+func (x *LiveRank) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
+}
+
 type RunnerMigration struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Workspaces at the start.
@@ -2684,7 +2843,7 @@ type RunnerMigration struct {
 
 func (x *RunnerMigration) Reset() {
 	*x = RunnerMigration{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[38]
+	mi := &file_skerry_v1_runner_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2696,7 +2855,7 @@ func (x *RunnerMigration) String() string {
 func (*RunnerMigration) ProtoMessage() {}
 
 func (x *RunnerMigration) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[38]
+	mi := &file_skerry_v1_runner_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2709,7 +2868,7 @@ func (x *RunnerMigration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunnerMigration.ProtoReflect.Descriptor instead.
 func (*RunnerMigration) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{38}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RunnerMigration) GetWorkspaces() uint32 {
@@ -2755,7 +2914,7 @@ type MigrationObstacle struct {
 
 func (x *MigrationObstacle) Reset() {
 	*x = MigrationObstacle{}
-	mi := &file_skerry_v1_runner_proto_msgTypes[39]
+	mi := &file_skerry_v1_runner_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2767,7 +2926,7 @@ func (x *MigrationObstacle) String() string {
 func (*MigrationObstacle) ProtoMessage() {}
 
 func (x *MigrationObstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runner_proto_msgTypes[39]
+	mi := &file_skerry_v1_runner_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2780,7 +2939,7 @@ func (x *MigrationObstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationObstacle.ProtoReflect.Descriptor instead.
 func (*MigrationObstacle) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{39}
+	return file_skerry_v1_runner_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MigrationObstacle) GetId() string {
@@ -2965,7 +3124,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"R\n" +
 	"\x11WatchEndsResponse\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12+\n" +
-	"\x04ends\x18\x02 \x03(\v2\x17.skerry.v1.ExecutionEndR\x04ends\"\xd4\x02\n" +
+	"\x04ends\x18\x02 \x03(\v2\x17.skerry.v1.ExecutionEndR\x04ends\"\xf6\x02\n" +
 	"\fExecutionEnd\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12!\n" +
 	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x14\n" +
@@ -2979,9 +3138,11 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\vrevision_id\x18\n" +
 	" \x01(\tR\n" +
 	"revisionId\x12\x18\n" +
-	"\aoutcome\x18\v \x01(\tR\aoutcomeB\f\n" +
+	"\aoutcome\x18\v \x01(\tR\aoutcome\x12\x17\n" +
+	"\x04rank\x18\f \x01(\rH\x01R\x04rank\x88\x01\x01B\f\n" +
 	"\n" +
-	"_exit_code\"9\n" +
+	"_exit_codeB\a\n" +
+	"\x05_rank\"9\n" +
 	"\x14FindExecutionRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\"K\n" +
 	"\x15FindExecutionResponse\x12\x14\n" +
@@ -3009,7 +3170,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\tapi_level\x18\x03 \x01(\rR\bapiLevel\x127\n" +
 	"\tinstances\x18\x04 \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\x12\x16\n" +
 	"\x06agents\x18\x05 \x03(\tR\x06agents\"\x18\n" +
-	"\x16WatchWorkspacesRequest\"\x9d\x04\n" +
+	"\x16WatchWorkspacesRequest\"\xca\x04\n" +
 	"\x17WatchWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
@@ -3025,7 +3186,19 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\avolumes\x18\x1a \x03(\v2\x11.skerry.v1.VolumeR\avolumes\x12/\n" +
 	"\bcapacity\x18\x1b \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x12'\n" +
 	"\x0fdamage_revision\x18\x1c \x01(\x04R\x0edamageRevision\x127\n" +
-	"\tinstances\x18\x1d \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\"\xbd\x01\n" +
+	"\tinstances\x18\x1d \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\x12+\n" +
+	"\x05gangs\x18\x1e \x01(\v2\x15.skerry.v1.GangReportR\x05gangs\"|\n" +
+	"\n" +
+	"GangReport\x12\x1a\n" +
+	"\bnetworks\x18\x01 \x03(\tR\bnetworks\x12'\n" +
+	"\x0fpublic_networks\x18\x02 \x03(\tR\x0epublicNetworks\x12)\n" +
+	"\x05ranks\x18\x03 \x03(\v2\x13.skerry.v1.LiveRankR\x05ranks\"\x8f\x01\n" +
+	"\bLiveRank\x12!\n" +
+	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x12\n" +
+	"\x04gang\x18\x02 \x01(\tR\x04gang\x12\x16\n" +
+	"\x06runner\x18\x03 \x01(\tR\x06runner\x12\x18\n" +
+	"\astarted\x18\x04 \x01(\bR\astarted\x12\x1a\n" +
+	"\bstopping\x18\x05 \x01(\bR\bstopping\"\xbd\x01\n" +
 	"\x0fRunnerMigration\x12\x1e\n" +
 	"\n" +
 	"workspaces\x18\x01 \x01(\rR\n" +
@@ -3072,7 +3245,7 @@ func file_skerry_v1_runner_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runner_proto_rawDescData
 }
 
-var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_skerry_v1_runner_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_skerry_v1_runner_proto_goTypes = []any{
 	(*ExplainPlacementRequest)(nil),    // 0: skerry.v1.ExplainPlacementRequest
 	(*ExplainPlacementResponse)(nil),   // 1: skerry.v1.ExplainPlacementResponse
@@ -3112,12 +3285,14 @@ var file_skerry_v1_runner_proto_goTypes = []any{
 	(*AttachResponse)(nil),             // 35: skerry.v1.AttachResponse
 	(*WatchWorkspacesRequest)(nil),     // 36: skerry.v1.WatchWorkspacesRequest
 	(*WatchWorkspacesResponse)(nil),    // 37: skerry.v1.WatchWorkspacesResponse
-	(*RunnerMigration)(nil),            // 38: skerry.v1.RunnerMigration
-	(*MigrationObstacle)(nil),          // 39: skerry.v1.MigrationObstacle
-	nil,                                // 40: skerry.v1.Runner.LabelsEntry
-	(*timestamppb.Timestamp)(nil),      // 41: google.protobuf.Timestamp
-	(*Workspace)(nil),                  // 42: skerry.v1.Workspace
-	(*Volume)(nil),                     // 43: skerry.v1.Volume
+	(*GangReport)(nil),                 // 38: skerry.v1.GangReport
+	(*LiveRank)(nil),                   // 39: skerry.v1.LiveRank
+	(*RunnerMigration)(nil),            // 40: skerry.v1.RunnerMigration
+	(*MigrationObstacle)(nil),          // 41: skerry.v1.MigrationObstacle
+	nil,                                // 42: skerry.v1.Runner.LabelsEntry
+	(*timestamppb.Timestamp)(nil),      // 43: google.protobuf.Timestamp
+	(*Workspace)(nil),                  // 44: skerry.v1.Workspace
+	(*Volume)(nil),                     // 45: skerry.v1.Volume
 }
 var file_skerry_v1_runner_proto_depIdxs = []int32{
 	2,  // 0: skerry.v1.ExplainPlacementResponse.candidates:type_name -> skerry.v1.PlacementCandidate
@@ -3127,8 +3302,8 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	14, // 4: skerry.v1.DrainRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 5: skerry.v1.RemoveRunnerResponse.runner:type_name -> skerry.v1.Runner
 	14, // 6: skerry.v1.ListRunnersResponse.runners:type_name -> skerry.v1.Runner
-	40, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
-	41, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
+	42, // 7: skerry.v1.Runner.labels:type_name -> skerry.v1.Runner.LabelsEntry
+	43, // 8: skerry.v1.Runner.last_seen:type_name -> google.protobuf.Timestamp
 	22, // 9: skerry.v1.Runner.drain:type_name -> skerry.v1.RunnerDrain
 	21, // 10: skerry.v1.Runner.devices:type_name -> skerry.v1.DeviceCount
 	20, // 11: skerry.v1.Runner.room:type_name -> skerry.v1.HostRoom
@@ -3137,54 +3312,56 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	15, // 14: skerry.v1.Runner.instances:type_name -> skerry.v1.RunnerInstances
 	15, // 15: skerry.v1.InstanceReport.summary:type_name -> skerry.v1.RunnerInstances
 	17, // 16: skerry.v1.InstanceReport.agents:type_name -> skerry.v1.AgentInstances
-	41, // 17: skerry.v1.RunnerEvent.time:type_name -> google.protobuf.Timestamp
-	41, // 18: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
-	41, // 19: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
-	41, // 20: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
-	38, // 21: skerry.v1.RunnerDrain.migration:type_name -> skerry.v1.RunnerMigration
+	43, // 17: skerry.v1.RunnerEvent.time:type_name -> google.protobuf.Timestamp
+	43, // 18: skerry.v1.RunnerDrain.started:type_name -> google.protobuf.Timestamp
+	43, // 19: skerry.v1.RunnerDrain.deadline:type_name -> google.protobuf.Timestamp
+	43, // 20: skerry.v1.RunnerDrain.ended:type_name -> google.protobuf.Timestamp
+	40, // 21: skerry.v1.RunnerDrain.migration:type_name -> skerry.v1.RunnerMigration
 	25, // 22: skerry.v1.WatchEndsResponse.ends:type_name -> skerry.v1.ExecutionEnd
-	41, // 23: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
+	43, // 23: skerry.v1.ExecutionEnd.ended:type_name -> google.protobuf.Timestamp
 	16, // 24: skerry.v1.CountLiveResponse.instances:type_name -> skerry.v1.InstanceReport
 	14, // 25: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
 	16, // 26: skerry.v1.AttachResponse.instances:type_name -> skerry.v1.InstanceReport
-	42, // 27: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	44, // 27: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
 	21, // 28: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
 	20, // 29: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
-	43, // 30: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
+	45, // 30: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
 	19, // 31: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
 	16, // 32: skerry.v1.WatchWorkspacesResponse.instances:type_name -> skerry.v1.InstanceReport
-	39, // 33: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
-	12, // 34: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
-	0,  // 35: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
-	4,  // 36: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
-	6,  // 37: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
-	8,  // 38: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
-	10, // 39: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
-	34, // 40: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
-	36, // 41: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
-	30, // 42: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
-	32, // 43: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
-	23, // 44: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
-	26, // 45: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
-	28, // 46: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
-	13, // 47: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
-	1,  // 48: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
-	5,  // 49: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
-	7,  // 50: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
-	9,  // 51: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
-	11, // 52: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
-	35, // 53: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
-	37, // 54: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
-	31, // 55: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
-	33, // 56: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
-	24, // 57: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
-	27, // 58: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
-	29, // 59: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
-	47, // [47:60] is the sub-list for method output_type
-	34, // [34:47] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	38, // 33: skerry.v1.WatchWorkspacesResponse.gangs:type_name -> skerry.v1.GangReport
+	39, // 34: skerry.v1.GangReport.ranks:type_name -> skerry.v1.LiveRank
+	41, // 35: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
+	12, // 36: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
+	0,  // 37: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
+	4,  // 38: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
+	6,  // 39: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
+	8,  // 40: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
+	10, // 41: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
+	34, // 42: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
+	36, // 43: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
+	30, // 44: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
+	32, // 45: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
+	23, // 46: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
+	26, // 47: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
+	28, // 48: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
+	13, // 49: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
+	1,  // 50: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
+	5,  // 51: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
+	7,  // 52: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
+	9,  // 53: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
+	11, // 54: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
+	35, // 55: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
+	37, // 56: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
+	31, // 57: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
+	33, // 58: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
+	24, // 59: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
+	27, // 60: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
+	29, // 61: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
+	49, // [49:62] is the sub-list for method output_type
+	36, // [36:49] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runner_proto_init() }
@@ -3204,7 +3381,7 @@ func file_skerry_v1_runner_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runner_proto_rawDesc), len(file_skerry_v1_runner_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -138,8 +138,10 @@ type Held struct {
 	Memory   uint64   `protobuf:"varint,10,opt,name=memory,proto3" json:"memory,omitempty"`
 	Volumes  []string `protobuf:"bytes,11,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// 0 if the request has no explicit time limit.
-	TimeoutS      uint32 `protobuf:"varint,12,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
-	Concurrent    bool   `protobuf:"varint,13,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	TimeoutS   uint32 `protobuf:"varint,12,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
+	Concurrent bool   `protobuf:"varint,13,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	// How many pilots of one job it needs, each with the amounts above. 0 means 1.
+	Nodes         uint32 `protobuf:"varint,14,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -263,6 +265,13 @@ func (x *Held) GetConcurrent() bool {
 		return x.Concurrent
 	}
 	return false
+}
+
+func (x *Held) GetNodes() uint32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return 0
 }
 
 type HoldExecutionRequest struct {
@@ -1216,7 +1225,7 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
 	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03jobB\t\n" +
-	"\arequest\"\xcc\x02\n" +
+	"\arequest\"\xe2\x02\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1233,7 +1242,8 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\ttimeout_s\x18\f \x01(\rR\btimeoutS\x12\x1e\n" +
 	"\n" +
 	"concurrent\x18\r \x01(\bR\n" +
-	"concurrent\"m\n" +
+	"concurrent\x12\x14\n" +
+	"\x05nodes\x18\x0e \x01(\rR\x05nodes\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +
 	"\arequest\x18\x02 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"P\n" +

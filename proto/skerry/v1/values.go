@@ -211,3 +211,6 @@ const (
 // HeaderDefaulted lists, separated by commas, the options that the coordinator took
 // from the agent's defaults. They are not part of a request's identity.
 const HeaderDefaulted = "Skerry-Defaulted"
+
+// MaxNodes is the largest gang.
+const MaxNodes = 256

@@ -759,7 +759,7 @@ type WorkspaceSelector struct {
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Runner name.
 	Runner string `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
-	// Branch id: what another runner kept of a workspace, for reading.
+	// Branch id, for reading: what another runner kept of a workspace, or the files of a rank.
 	Branch        string `protobuf:"bytes,3,opt,name=branch,proto3" json:"branch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

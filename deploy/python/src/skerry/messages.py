@@ -185,7 +185,7 @@ class WorkspaceSelector(Message):
     """Runner name."""
 
     branch: str = ""
-    """Branch id: what another runner kept of a workspace, for reading."""
+    """Branch id, for reading: what another runner kept of a workspace, or the files of a rank."""
 
 
 class ListArtifactsResponse(Message):
@@ -688,6 +688,9 @@ class Verdict(Message):
     pilot_end: str = ""
     """With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED"."""
 
+    rank: int | None = None
+    """The first rank of a gang that failed. The other fields are its verdict."""
+
 
 class Output(Message):
     """Output is the bounded text view of one stream; the log holds the raw bytes."""
@@ -898,6 +901,10 @@ class Command(Message):
 
     user: str = ""
 
+    nodes: int = 0
+
+    rank_table: str = ""
+
 
 class EnvironmentUse(Message):
     """EnvironmentUse is what an execution was given."""
@@ -933,6 +940,49 @@ class WorkloadUse(Message):
     """Where its results lie: patterns of paths, and a file that lists paths."""
 
     output_list: str = ""
+
+
+class Rank(Message):
+    """Rank is one node of a gang."""
+
+    rank: int = 0
+
+    runner: str = ""
+
+    state: str = ""
+    """As in Execution."""
+
+    waiting_for: str = ""
+
+    verdict: Verdict = unset(Verdict)
+
+    devices: Sequence[DeviceUse] = ()
+
+    usage: Usage = unset(Usage)
+
+    started: datetime.datetime | None = None
+
+    ended: datetime.datetime | None = None
+
+    changes: Changes = unset(Changes)
+    """What a rank other than 0 changed in its copy of the workspace."""
+
+    branch: str = ""
+    """Pass it as WorkspaceSelector.branch to read that copy, until it expires."""
+
+    branch_expires: datetime.datetime | None = None
+
+
+class RankOf(Message):
+    """RankOf places an execution in a gang."""
+
+    gang: str = ""
+    """The id of rank 0."""
+
+    rank: int = 0
+
+    runner: str = ""
+    """The runner of rank 0."""
 
 
 class Execution(Message):
@@ -1020,6 +1070,13 @@ class Execution(Message):
     pid: int = 0
     """Its process ID in an instance, or 0 before it starts. A command with devices has processes
     of its own, and gets a number that no process has."""
+
+    ranks: Sequence[Rank] = ()
+    """The ranks of a gang, in order. The record is otherwise that of rank 0, except for
+    the state, the verdict and the output, which are the whole gang's."""
+
+    rank_of: RankOf = unset(RankOf)
+    """Set for a rank other than 0. Only an admin's list of all executions shows these."""
 
 
 class RunShellResponse(Message):
@@ -1167,6 +1224,13 @@ class RunOptions(Message):
 
     user: str = ""
     """In an instance, the user to run as: USER or USER:GROUP, by name or number."""
+
+    nodes: int = 0
+    """Run the command on this many runners, as a gang. Each rank gets the chips, CPUs and memory
+    of the request. More than 1 needs a network policy that gives the host's network."""
+
+    rank_table: str = ""
+    """Give each rank an HCCL rank table of this version, "1.0" or "1.2", in RANK_TABLE_FILE."""
 
 
 class RunCommandResponse(Message):
@@ -2176,6 +2240,9 @@ class DeviceLease(Message):
 
     since: datetime.datetime | None = None
 
+    rank: int | None = None
+    """Set if the execution is a gang."""
+
 
 class Device(Message):
     """Device is one accelerator chip."""
@@ -2300,6 +2367,11 @@ class Workload(Message):
 
     unavailable: str = ""
     """Why a job would be refused now; empty: it would not."""
+
+    min_nodes: int = 0
+    """How many nodes a job may have. Both are 0 for a workload that is not a gang."""
+
+    max_nodes: int = 0
 
 
 class ListWorkloadsResponse(Message):

@@ -8277,8 +8277,10 @@ type Pilot struct {
 	// Its job has ended.
 	Gone bool `protobuf:"varint,7,opt,name=gone,proto3" json:"gone,omitempty"`
 	// Set at its removal. job is an encoded skerry.v1.PilotJob.
-	Ended         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended,proto3" json:"ended,omitempty"`
-	Job           []byte                 `protobuf:"bytes,9,opt,name=job,proto3" json:"job,omitempty"`
+	Ended *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended,proto3" json:"ended,omitempty"`
+	Job   []byte                 `protobuf:"bytes,9,opt,name=job,proto3" json:"job,omitempty"`
+	// Version 7: as in skerry.v1.Pilot.
+	Group         string `protobuf:"bytes,10,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8376,10 +8378,19 @@ func (x *Pilot) GetJob() []byte {
 	return nil
 }
 
+func (x *Pilot) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
 type CreatePilot struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pilot         *Pilot                 `protobuf:"bytes,1,opt,name=pilot,proto3" json:"pilot,omitempty"`
-	Token         *JoinToken             `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pilot *Pilot                 `protobuf:"bytes,1,opt,name=pilot,proto3" json:"pilot,omitempty"`
+	Token *JoinToken             `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	// Version 7: the other pilots of its job.
+	Others        []*CreatePilot `protobuf:"bytes,3,rep,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8424,6 +8435,13 @@ func (x *CreatePilot) GetPilot() *Pilot {
 func (x *CreatePilot) GetToken() *JoinToken {
 	if x != nil {
 		return x.Token
+	}
+	return nil
+}
+
+func (x *CreatePilot) GetOthers() []*CreatePilot {
+	if x != nil {
+		return x.Others
 	}
 	return nil
 }
@@ -9107,7 +9125,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04Pool\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\fR\x04spec\x12.\n" +
-	"\x05ended\x18\x03 \x03(\v2\x18.skerry.raftlog.v1.PilotR\x05ended\"\x93\x02\n" +
+	"\x05ended\x18\x03 \x03(\v2\x18.skerry.raftlog.v1.PilotR\x05ended\"\xa9\x02\n" +
 	"\x05Pilot\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04pool\x18\x02 \x01(\tR\x04pool\x124\n" +
@@ -9117,10 +9135,13 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12\x12\n" +
 	"\x04gone\x18\a \x01(\bR\x04gone\x120\n" +
 	"\x05ended\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05ended\x12\x10\n" +
-	"\x03job\x18\t \x01(\fR\x03job\"q\n" +
+	"\x03job\x18\t \x01(\fR\x03job\x12\x14\n" +
+	"\x05group\x18\n" +
+	" \x01(\tR\x05group\"\xa9\x01\n" +
 	"\vCreatePilot\x12.\n" +
 	"\x05pilot\x18\x01 \x01(\v2\x18.skerry.raftlog.v1.PilotR\x05pilot\x122\n" +
-	"\x05token\x18\x02 \x01(\v2\x1c.skerry.raftlog.v1.JoinTokenR\x05tokenB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
+	"\x05token\x18\x02 \x01(\v2\x1c.skerry.raftlog.v1.JoinTokenR\x05token\x126\n" +
+	"\x06others\x18\x03 \x03(\v2\x1e.skerry.raftlog.v1.CreatePilotR\x06othersB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_skerry_raftlog_v1_raftlog_proto_rawDescOnce sync.Once
@@ -9416,11 +9437,12 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	93,  // 181: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
 	87,  // 182: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
 	52,  // 183: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	184, // [184:184] is the sub-list for method output_type
-	184, // [184:184] is the sub-list for method input_type
-	184, // [184:184] is the sub-list for extension type_name
-	184, // [184:184] is the sub-list for extension extendee
-	0,   // [0:184] is the sub-list for field type_name
+	88,  // 184: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	185, // [185:185] is the sub-list for method output_type
+	185, // [185:185] is the sub-list for method input_type
+	185, // [185:185] is the sub-list for extension type_name
+	185, // [185:185] is the sub-list for extension extendee
+	0,   // [0:185] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }

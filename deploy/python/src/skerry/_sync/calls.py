@@ -1960,6 +1960,7 @@ class NPUService:
         shm: str = "",
         volumes: Sequence[str] = (),
         persistent_home: bool | None = None,
+        nodes: int = 0,
     ) -> m.SubmitJobResponse:
         """SubmitJob validates a job and queues it.
 
@@ -1969,6 +1970,7 @@ class NPUService:
         devices: 0: the workload's default.
         priority: -10..10 among the agent's own jobs.
         idempotency_key: As in RunOptions.
+        nodes: 0: the fewest that the workload allows. `devices` is per node.
         """
         return self._link.start(
             "skerry.v1.NPUService/SubmitJob",
@@ -1988,6 +1990,7 @@ class NPUService:
                 "shm": shm or None,
                 "volumes": volumes or None,
                 "persistentHome": persistent_home,
+                "nodes": nodes or None,
             },
             m.SubmitJobResponse,
         )
