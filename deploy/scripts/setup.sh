@@ -183,6 +183,8 @@ conda_tool() { # directory, what it has when it is there, packages
 }
 conda_tool python3.6 bin/pip python=3.6 pip=21.3
 conda_tool micromamba bin/micromamba 'micromamba>=2'
+# PyPI's wheels of PyTorch depend on gigabytes of CUDA libraries.
+conda_tool torch bin/torchrun python=3.12 'pytorch=2.13.0=cpu_generic*'
 
 # Real conda packages and wheels. The copy of the script marks a complete download.
 packages() {
@@ -220,6 +222,7 @@ if ! debian; then
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 fi
 [ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
+[ "$goal" != long ] || conda_tool ray bin/ray python=3.12 ray-core=2.54.0
 [ "$goal" != bench ] || conda_tool apptainer bin/apptainer apptainer
 
 # Harbor and Inspect, at locked versions. They need a newer Python than Debian 12 has.

@@ -54,6 +54,7 @@ func command() *cobra.Command {
 		simple(&dir, "down", "Stop everything and remove namespaces and directory", 0, func(_ context.Context, c *cluster, _ []string) error { return c.down() }),
 		simple(&dir, "status", "Print the cluster", 0, func(context.Context, *cluster, []string) error { return nil }),
 		onNodes(&dir, "kill NODE...", "Kill nodes with SIGKILL", func(n *node) error { return n.end(syscall.SIGKILL) }),
+		onNodes(&dir, "crash NODE...", "Kill nodes and every process in their namespaces", (*node).endAll),
 		onNodes(&dir, "stop NODE...", "Stop nodes in order", func(n *node) error { return n.end(syscall.SIGTERM) }),
 		onNodes(&dir, "pause NODE...", "Stop nodes' processes from running (SIGSTOP)", func(n *node) error { return n.signal(syscall.SIGSTOP) }),
 		onNodes(&dir, "resume NODE...", "Let paused nodes go on", func(n *node) error { return n.signal(syscall.SIGCONT) }),

@@ -23,6 +23,7 @@ var functions = template.FuncMap{
 	"size": humanize.IBytes, "join": strings.Join, "ended": skerryv1.Terminal, "hasPrefix": strings.HasPrefix,
 	"stamp": stamp, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
 	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "imageName": imageName, "blocker": executionID.FindString,
+	"gang": outcome.Gang, "holder": outcome.Holder, "rankChanges": outcome.RankChanges,
 	"list":    func(items ...any) []any { return items },
 	"command": func(c *skerryv1.Command) string { return mask.Command(c) },
 	"words":   func(s string) string { return strings.ReplaceAll(s, "_", " ") },
@@ -105,7 +106,7 @@ func elapsed(from, to *timestamppb.Timestamp) string {
 }
 
 func verdict(v *skerryv1.Verdict) string {
-	return outcome.Verdict(v, "exit code", strings.ReplaceAll(v.GetKind(), "_", " "), v.GetSignal(), v.GetReason(), v.GetPilotEnd())
+	return outcome.Verdict(v, "exit code", strings.ReplaceAll(v.GetKind(), "_", " "), v.GetSignal(), v.GetReason(), v.GetPilotEnd()) + outcome.OnRank(v)
 }
 
 // reading formats a measurement that may be missing.

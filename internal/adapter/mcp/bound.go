@@ -51,6 +51,7 @@ func boundExecution(ctx context.Context, e *skerryv1.Execution) (bounded, error)
 		}
 		boundCommand(b.Command, commandText)
 		boundChanges(b.Changes, changedPaths, changedText)
+		boundRanks(ctx, b)
 		boundSkipped(b.Snapshot, skippedPaths)
 		boundSkipped(b.Checkpoint, skippedPaths)
 		boundOutputs(ctx, b, room, outputLines)

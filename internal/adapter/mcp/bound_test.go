@@ -29,13 +29,18 @@ func TestResultsAreBounded(t *testing.T) {
 	long := strings.Repeat("é", 20<<10)
 	lines := strings.Repeat("x\n", 2000)
 	for name, edit := range map[string]func(*skerryv1.Execution){
-		"both streams long":   func(e *skerryv1.Execution) { e.Stdout, e.Stderr = output(long, "", 0), output(long, "", 0) },
-		"omitted already":     func(e *skerryv1.Execution) { e.Stdout = output(long[:10<<10], long[:30<<10], 1<<30) },
-		"control characters":  func(e *skerryv1.Execution) { e.Stdout = output(strings.Repeat("\x01", 40<<10), "", 0) },
-		"quotes":              func(e *skerryv1.Execution) { e.Stdout = output(strings.Repeat(`"<`, 20<<10), "", 0) },
-		"many lines":          func(e *skerryv1.Execution) { e.Stdout, e.Stderr = output(lines, "", 0), output(lines, "", 0) },
-		"one line, no end":    func(e *skerryv1.Execution) { e.Stderr = output(strings.Repeat("x", 40<<10), "", 0) },
-		"many changes":        func(e *skerryv1.Execution) { e.Changes = changes(paths) },
+		"both streams long":  func(e *skerryv1.Execution) { e.Stdout, e.Stderr = output(long, "", 0), output(long, "", 0) },
+		"omitted already":    func(e *skerryv1.Execution) { e.Stdout = output(long[:10<<10], long[:30<<10], 1<<30) },
+		"control characters": func(e *skerryv1.Execution) { e.Stdout = output(strings.Repeat("\x01", 40<<10), "", 0) },
+		"quotes":             func(e *skerryv1.Execution) { e.Stdout = output(strings.Repeat(`"<`, 20<<10), "", 0) },
+		"many lines":         func(e *skerryv1.Execution) { e.Stdout, e.Stderr = output(lines, "", 0), output(lines, "", 0) },
+		"one line, no end":   func(e *skerryv1.Execution) { e.Stderr = output(strings.Repeat("x", 40<<10), "", 0) },
+		"many changes":       func(e *skerryv1.Execution) { e.Changes = changes(paths) },
+		"many ranks": func(e *skerryv1.Execution) {
+			for i := range uint32(1000) {
+				e.Ranks = append(e.Ranks, &skerryv1.Rank{Rank: i, Branch: "br_1", Changes: changes(paths), WaitingFor: long, Verdict: &skerryv1.Verdict{Detail: long}})
+			}
+		},
 		"long command":        func(e *skerryv1.Execution) { e.Command = &skerryv1.Command{Shell: long} },
 		"many long arguments": func(e *skerryv1.Execution) { e.Command = &skerryv1.Command{Argv: paths} },
 	} {

@@ -44,8 +44,13 @@ var fileTools = []tool{{
 		Cursor      string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
 		SkipIgnored *bool  `json:"skip_ignored,omitempty" jsonschema:"Leave out files that .gitignore rules exclude."`
 		liveArgs
+		branchArgs
 	}) (*result, error) {
-		req := &skerryv1.ListFilesRequest{Path: a.Path, Glob: a.Glob, Recursive: a.Recursive, Limit: cmp.Or(a.Limit, listedFiles), PageToken: a.Cursor, Live: a.Live, SkipIgnored: a.SkipIgnored}
+		in, err := a.selector(ctx)
+		if err != nil {
+			return nil, err
+		}
+		req := &skerryv1.ListFilesRequest{Workspace: in, Path: a.Path, Glob: a.Glob, Recursive: a.Recursive, Limit: cmp.Or(a.Limit, listedFiles), PageToken: a.Cursor, Live: a.Live, SkipIgnored: a.SkipIgnored}
 		page, err := fitPage(ctx, c.Files.ListFiles, req, &req.Limit, fileText, maxListJSON, func(r *skerryv1.ListFilesResponse) []*skerryv1.FileInfo {
 			if a.Cursor == "" {
 				req.Snapshot = r.Snapshot
@@ -70,8 +75,13 @@ var fileTools = []tool{{
 		lineArgs
 		encodingArgs
 		liveArgs
+		branchArgs
 	}) (*result, error) {
-		res, err := invoke(ctx, c.Files.ReadFile, &skerryv1.ReadFileRequest{Path: a.Path, Offset: a.Offset, Limit: a.Limit, Live: a.Live, Encoding: a.Encoding})
+		in, err := a.selector(ctx)
+		if err != nil {
+			return nil, err
+		}
+		res, err := invoke(ctx, c.Files.ReadFile, &skerryv1.ReadFileRequest{Workspace: in, Path: a.Path, Offset: a.Offset, Limit: a.Limit, Live: a.Live, Encoding: a.Encoding})
 		if err != nil {
 			return nil, err
 		}

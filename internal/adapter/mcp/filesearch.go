@@ -23,8 +23,13 @@ var searchTools = []tool{{
 		SkipIgnored   *bool  `json:"skip_ignored,omitempty" jsonschema:"Leave out files that .gitignore excludes. Default: false, which puts them last."`
 		encodingArgs
 		liveArgs
+		branchArgs
 	}) (*result, error) {
-		req := &skerryv1.GrepFilesRequest{Encoding: a.Encoding, Pattern: a.Pattern, Regex: a.Regex, Path: a.Path, Glob: a.Glob, CaseSensitive: a.CaseSensitive, Limit: a.Limit, PageToken: a.Cursor, Live: a.Live, SkipIgnored: a.SkipIgnored}
+		in, err := a.selector(ctx)
+		if err != nil {
+			return nil, err
+		}
+		req := &skerryv1.GrepFilesRequest{Workspace: in, Encoding: a.Encoding, Pattern: a.Pattern, Regex: a.Regex, Path: a.Path, Glob: a.Glob, CaseSensitive: a.CaseSensitive, Limit: a.Limit, PageToken: a.Cursor, Live: a.Live, SkipIgnored: a.SkipIgnored}
 		page, err := fitPage(ctx, c.Files.GrepFiles, req, &req.Limit, matchText, maxJSON, func(r *skerryv1.GrepFilesResponse) []*skerryv1.GrepMatch {
 			if a.Cursor == "" {
 				req.Snapshot = r.Snapshot
@@ -52,8 +57,13 @@ var searchTools = []tool{{
 		Limit       uint32 `json:"limit,omitempty" min:"1" max:"1000" jsonschema:"Maximum number of files. Default: 200."`
 		SkipIgnored *bool  `json:"skip_ignored,omitempty" jsonschema:"Leave out files that .gitignore excludes. Default: false, which puts them last."`
 		liveArgs
+		branchArgs
 	}) (*result, error) {
-		page, err := invoke(ctx, c.Files.GlobFiles, &skerryv1.GlobFilesRequest{Pattern: a.Pattern, Path: a.Path, Limit: a.Limit, Live: a.Live, SkipIgnored: a.SkipIgnored})
+		in, err := a.selector(ctx)
+		if err != nil {
+			return nil, err
+		}
+		page, err := invoke(ctx, c.Files.GlobFiles, &skerryv1.GlobFilesRequest{Workspace: in, Pattern: a.Pattern, Path: a.Path, Limit: a.Limit, Live: a.Live, SkipIgnored: a.SkipIgnored})
 		if err != nil {
 			return nil, err
 		}

@@ -72,6 +72,9 @@ func runNPUJob(ctx context.Context, c Clients, a jobArgs) (*result, error) {
 
 func workloadText(w *skerryv1.Workload) string {
 	out := w.Id + ": " + w.Label
+	if w.MaxNodes > 1 {
+		out += fmt.Sprintf("; nodes from %d to %d", w.MinNodes, w.MaxNodes)
+	}
 	if w.EnvironmentRequired {
 		out += "; needs environment_id"
 	}

@@ -14,18 +14,18 @@ import (
 
 // knownTools are the first release's tools with their current parameters. TestReferenceTools pins later ones.
 var knownTools = map[string]string{
-	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home runner_id scriptPath shell_mode shm timeout_s volumes wait_ms",
-	"run_command":           "args background checkpoint_every concurrent cpus cwd environment_id idempotency_key image join memory network npu persistent_home program runner_id shm timeout_s volumes wait_ms",
+	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id idempotency_key image join memory network nodes npu persistent_home rank_table runner_id scriptPath shell_mode shm timeout_s volumes wait_ms",
+	"run_command":           "args background checkpoint_every concurrent cpus cwd environment_id idempotency_key image join memory network nodes npu persistent_home program rank_table runner_id shm timeout_s volumes wait_ms",
 	"execution_status":      "execution_id state wait_ms",
 	"execution_logs":        "cursor execution_id stream tail",
 	"execution_cancel":      "execution_id",
-	"list_files":            "cursor glob limit live path recursive skip_ignored",
+	"list_files":            "branch cursor glob limit live path recursive skip_ignored",
 	"read_media":            "artifact_id handle live name path version",
-	"read_file":             "encoding limit live offset path",
+	"read_file":             "branch encoding limit live offset path",
 	"write_file":            "concurrent content encoding if_exists path",
 	"edit_file":             "concurrent encoding new_string old_string path replace_all",
-	"grep_files":            "case_sensitive cursor encoding glob limit live path pattern regex skip_ignored",
-	"glob_files":            "limit live path pattern skip_ignored",
+	"grep_files":            "branch case_sensitive cursor encoding glob limit live path pattern regex skip_ignored",
+	"glob_files":            "branch limit live path pattern skip_ignored",
 	"read_tool_output":      "caseSensitive charLimit charOffset contextChars limit maxMatches offset query ref",
 	"get_file_provenance":   "cursor path",
 	"declare_artifact":      "base_version_id description name path paths",
@@ -44,7 +44,7 @@ var knownTools = map[string]string{
 	"environment_rollback":  "environmentId revision_id",
 	"environment_export":    "environmentId format revision_id",
 	"environment_delete":    "environmentId",
-	"run_npu_job":           "checkpoint_every chips concurrent config_path cpus cursor environment_id idempotency_key job_id memory operation persistent_home shm volumes wait_ms workload_id",
+	"run_npu_job":           "checkpoint_every chips concurrent config_path cpus cursor environment_id idempotency_key job_id memory nodes operation persistent_home shm volumes wait_ms workload_id",
 	"environment_ship":      "environmentId idempotency_key runner_id wait_ms",
 }
 

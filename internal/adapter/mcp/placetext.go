@@ -27,7 +27,7 @@ var inInstance = map[string]string{
 }
 
 // workspaceOnly are the parameters that do not apply in an instance.
-var workspaceOnly = strings.Fields("live concurrent skip_ignored runner_id environment_id network image join checkpoint_every cpus memory shm volumes persistent_home shell_mode scriptPath")
+var workspaceOnly = strings.Fields("live concurrent skip_ignored runner_id environment_id network image join checkpoint_every cpus memory shm volumes persistent_home shell_mode scriptPath nodes rank_table branch")
 
 const instanceInstructions = `Your commands and file tools work in your default instance: a long-lived machine with its own files, processes and localhost.
 Use absolute paths. Relative ones start at its working directory. Background processes and /tmp stay until it stops at its timeout.

@@ -58,6 +58,7 @@ func executionText(ctx context.Context, e *skerryv1.Execution) string {
 	}
 	writeOverlap(ctx, &out, e)
 	writeChanges(&out, e)
+	writeRanks(ctx, &out, e)
 	writeOutput(&out, "stdout", e.Stdout)
 	writeOutput(&out, "stderr", e.Stderr)
 	return out.String()
@@ -84,7 +85,7 @@ func writePlacement(out *strings.Builder, e *skerryv1.Execution) {
 
 func stateText(e *skerryv1.Execution) string {
 	if e.Verdict != nil {
-		return e.State + ": " + verdictText(e.Verdict)
+		return e.State + outcome.OnRank(e.Verdict) + ": " + verdictText(e.Verdict)
 	}
 	out := "is " + e.State
 	if e.State == skerryv1.StateQueued && e.QueuePosition > 0 {

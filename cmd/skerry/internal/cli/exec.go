@@ -27,7 +27,7 @@ func execList(a *app) *cobra.Command {
 				defer a.warnUnreachable(res.UnreachableRunners)
 				rows := [][]string{{"ID", "STATE", "VERDICT", "AGENT", "RUNNER", "ACCEPTED", "COMMAND"}}
 				for _, e := range res.Executions {
-					rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), placeText(e.Command) + commandText(e.Command) + waitingSuffix(e)})
+					rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), gangPrefix(e) + placeText(e.Command) + commandText(e.Command) + waitingSuffix(e)})
 				}
 				return a.page(rows, res.NextPageToken)
 			})
@@ -104,7 +104,7 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 		return err
 	}
 	printChanges(a.stdout, e.Changes)
-	return nil
+	return printRanks(a, e)
 }
 
 func execLogs(a *app) *cobra.Command {

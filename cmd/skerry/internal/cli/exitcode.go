@@ -8,12 +8,16 @@ import (
 	"syscall"
 
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // ended turns the end of an execution into the program's exit code.
 func ended(a *app, e *skerryv1.Execution) error {
 	code, note := exitCode(e)
+	if rank := outcome.OnRank(e.Verdict); rank != "" {
+		note = "failed" + rank + ", which " + cmp.Or(note, fmt.Sprintf("exited with %d", code))
+	}
 	if note != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s %s\n", e.Id, note)
 	}
@@ -25,6 +29,7 @@ func ended(a *app, e *skerryv1.Execution) error {
 	}
 	if !a.json {
 		a.warnUnfinished(e)
+		a.warnRankFiles(e)
 	}
 	if code == 0 {
 		return nil

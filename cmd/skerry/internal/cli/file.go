@@ -26,7 +26,7 @@ func workspaceFlags(c *cobra.Command) selector {
 	s := &skerryv1.WorkspaceSelector{}
 	c.PersistentFlags().StringVar(&s.Runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
 	c.PersistentFlags().StringVar(&s.Id, "workspace", "", "use the workspace with this ID")
-	c.PersistentFlags().StringVar(&s.Branch, "branch", "", "read from this branch (see skerry workspace branches)")
+	c.PersistentFlags().StringVar(&s.Branch, "branch", "", "read from this branch (see skerry workspace branches, or skerry exec status for a rank's)")
 	return s
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/outcome"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -95,7 +96,7 @@ func npuLeases(a *app) *cobra.Command {
 			for _, d := range res.Devices {
 				if l := d.Lease; l != nil {
 					held.Devices = append(held.Devices, d)
-					rows = append(rows, []string{d.Id, l.ExecutionId, l.Agent, display.OrDash(l.WorkloadId), display.Stamp(l.Since)})
+					rows = append(rows, []string{d.Id, outcome.Holder(l), l.Agent, display.OrDash(l.WorkloadId), display.Stamp(l.Since)})
 				}
 			}
 			return a.print(held, func() error { return a.table(rows) })
@@ -178,10 +179,17 @@ func npuWorkloads(a *app) *cobra.Command {
 }
 
 func chipsText(w *skerryv1.Workload) string {
-	if w.MinDevices == w.MaxDevices {
-		return fmt.Sprint(w.MinDevices)
+	if w.MaxNodes > 1 {
+		return rangeText(w.MinDevices, w.MaxDevices) + " on each of " + rangeText(w.MinNodes, w.MaxNodes) + " nodes"
 	}
-	return fmt.Sprintf("%d to %d", w.MinDevices, w.MaxDevices)
+	return rangeText(w.MinDevices, w.MaxDevices)
+}
+
+func rangeText(least, most uint32) string {
+	if least == most {
+		return fmt.Sprint(least)
+	}
+	return fmt.Sprintf("%d to %d", least, most)
 }
 
 func needText(takes, needs bool) string {

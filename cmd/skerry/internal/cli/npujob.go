@@ -79,7 +79,10 @@ func printJob(a *app, job *skerryv1.Job) error {
 	rows := [][]string{{"id", job.Id}, {"workload", job.WorkloadId}, {"state", job.State}, {"verdict", display.VerdictText(e)}, {"detail", display.OrDash(e.GetVerdict().GetDetail())},
 		{"configuration", display.OrDash(job.ConfigPath)}, {"runner", e.GetRunner()}, {"chips", devicesText(e)},
 		{"accepted", display.Stamp(e.GetTimes().GetAccepted())}, {"started", display.Stamp(e.GetTimes().GetStarted())}, {"ended", display.Stamp(e.GetTimes().GetEnded())}}
-	return a.table(append(rows, overlapRows(e)...))
+	if err := a.table(append(rows, overlapRows(e)...)); err != nil {
+		return err
+	}
+	return printRanks(a, e)
 }
 
 func devicesText(e *skerryv1.Execution) string {
@@ -99,7 +102,7 @@ func npuList(a *app) *cobra.Command {
 				defer a.warnUnreachable(res.UnreachableRunners)
 				rows := [][]string{{"ID", "WORKLOAD", "STATE", "VERDICT", "CHIPS", "ACCEPTED"}}
 				for _, j := range res.Jobs {
-					rows = append(rows, []string{j.Id, j.WorkloadId, j.State, display.VerdictText(j.Execution), devicesText(j.Execution), display.Stamp(j.Execution.GetTimes().GetAccepted()) + waitingSuffix(j.Execution)})
+					rows = append(rows, []string{j.Id, j.WorkloadId, j.State, display.VerdictText(j.Execution), gangPrefix(j.Execution) + devicesText(j.Execution), display.Stamp(j.Execution.GetTimes().GetAccepted()) + waitingSuffix(j.Execution)})
 				}
 				return a.page(rows, res.NextPageToken)
 			})

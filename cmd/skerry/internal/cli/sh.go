@@ -102,7 +102,7 @@ func shCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "sh [flags] 'COMMAND' [ARG...]", Short: "Run a shell command in the agent's workspace or an instance",
 		Long:    "Run a shell command in the agent's workspace. Bash runs with -euo pipefail, so it stops at the first failure, unless --shell-mode is plain.\nWith -it, it is attached to this terminal; omit COMMAND for an interactive bash.\nWith --instance, it runs there in plain bash, or else sh, and its background processes stay.",
-		Example: "  skerry sh -it\n  tar c data | skerry sh -i 'tar x'\n  skerry sh 'python3 analyse.py > out.csv'\n  skerry sh --background --timeout 6h ./train.sh\n  skerry sh --env env_01... 'python train.py'\n  skerry sh --network pypi 'pip install --target lib attrs'\n  skerry sh --script jobs/run.sh -- --fast\n  skerry sh --instance in_01... --user root --cwd /srv 'make install'",
+		Example: "  skerry sh -it\n  tar c data | skerry sh -i 'tar x'\n  skerry sh 'python3 analyse.py > out.csv'\n  skerry sh --background --timeout 6h ./train.sh\n  skerry sh --env env_01... 'python train.py'\n  skerry sh --network pypi 'pip install --target lib attrs'\n  skerry sh --nodes 2 --npu 8 --network fabric 'torchrun train.py'\n  skerry sh --script jobs/run.sh -- --fast\n  skerry sh --instance in_01... --user root --cwd /srv 'make install'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if f.terminal && !script {
 				return nil

@@ -47,7 +47,7 @@ func VerdictText(e *skerryv1.Execution) string {
 	if v == nil {
 		return "-"
 	}
-	return outcome.Verdict(v, v.Kind, v.Kind, v.Signal)
+	return outcome.Verdict(v, v.Kind, v.Kind, v.Signal) + outcome.OnRank(v)
 }
 
 // RunnerWarning is what keeps work away from a runner, or may.

@@ -216,12 +216,24 @@ func pad(text string, width int) string {
 // outputFrame is how many lines the output has around it.
 const outputFrame = 4
 
+// runnersOf names an execution's runner, or the runner and state of each rank.
+func runnersOf(e *skerryv1.Execution) string {
+	if len(e.Ranks) < 2 {
+		return e.Runner
+	}
+	var ranks []string
+	for _, r := range e.Ranks {
+		ranks = append(ranks, fmt.Sprintf("%s (rank %d %s)", display.OrDash(r.Runner), r.Rank, r.State))
+	}
+	return strings.Join(ranks, ", ")
+}
+
 // drawOutput shows an execution and the end of its output.
 func (v *topView) drawOutput() []string {
 	e := v.reader.execution
 	head := v.reader.id + "  loading..."
 	if e != nil {
-		head = strings.Join([]string{e.Id, e.State, display.VerdictText(e), e.Agent, "on " + e.Runner}, "  ")
+		head = strings.Join([]string{e.Id, e.State, display.VerdictText(e), e.Agent, "on " + runnersOf(e)}, "  ")
 	}
 	lines := []string{styled(styleBold, display.Fit(display.OneLine(head), v.width)), display.Fit(display.OneLine(display.CommandStart(e.GetCommand(), 500)), v.width)}
 	if v.fail != "" {

@@ -45,7 +45,7 @@ type pageMsg struct {
 	err       error
 }
 
-// next reads the next page; the record, too, at the beginning and the end.
+// next reads the next page; the record, too, at the beginning and the end, and always for a gang.
 func (r *outputReader) next(ctx context.Context, c *client.Client) pageMsg {
 	ctx, cancel := context.WithTimeout(ctx, roundLimit)
 	defer cancel()
@@ -60,7 +60,7 @@ func (r *outputReader) next(ctx context.Context, c *client.Client) pageMsg {
 		msg.err = err
 		return msg
 	}
-	if !r.begun || res.Msg.End || res.Msg.State != r.execution.GetState() {
+	if !r.begun || res.Msg.End || res.Msg.State != r.execution.GetState() || len(r.execution.GetRanks()) > 1 {
 		record, err := c.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: r.id}))
 		if err != nil {
 			msg.err = err

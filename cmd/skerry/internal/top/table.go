@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -115,10 +116,13 @@ func executionPart(executions []*skerryv1.Execution, now time.Time) part {
 			age = elapsed(now.Sub(since.AsTime()))
 		}
 		command := display.CommandStart(e.Command, 500)
+		if gang := outcome.Gang(e); gang != "" {
+			command = "[" + gang + "] " + command
+		}
 		if e.WaitingFor != "" {
 			command += " (waits for " + e.WaitingFor + ")"
 		}
-		p.rows = append(p.rows, row{key: e.Id, execution: e.Id, tone: look, cells: []cell{words(e.Id), words(e.State), age, words(e.Agent), words(e.Runner),
+		p.rows = append(p.rows, row{key: e.Id, execution: cmp.Or(e.GetRankOf().GetGang(), e.Id), tone: look, cells: []cell{words(e.Id), words(e.State), age, words(e.Agent), words(e.Runner),
 			number(uint32(len(e.Devices))), words(command)}})
 	}
 	return p
@@ -143,7 +147,7 @@ func chipPart(runners []*skerryv1.ListDevicesResponse, now time.Time) part {
 				memory = figure(display.Gibibytes(*d.MemoryUsedBytes)+" of "+memory.text, float64(*d.MemoryUsedBytes))
 			}
 			p.rows = append(p.rows, row{key: r.Runner + " " + d.Id, execution: d.GetLease().GetExecutionId(), tone: look, cells: []cell{words(r.Runner), words(d.Id), words(d.State),
-				words(d.Health), figure(display.Measured(d.Utilization, "%.0f %%"), deref(d.Utilization)), memory, words(d.GetLease().GetAgent()), held, words(d.GetLease().GetExecutionId()), words(d.Fault)}})
+				words(d.Health), figure(display.Measured(d.Utilization, "%.0f %%"), deref(d.Utilization)), memory, words(d.GetLease().GetAgent()), held, words(outcome.Holder(d.Lease)), words(d.Fault)}})
 		}
 	}
 	return p
