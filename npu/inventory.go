@@ -176,6 +176,14 @@ func (k *Keeper) Free() (offered, free int) {
 
 // Needs says what a sandbox must have to use the devices of a lease.
 func (k *Keeper) Needs(id string) (Needs, error) {
+	driver, devices, err := k.leased(id)
+	if err != nil {
+		return Needs{}, err
+	}
+	return driver.Needs(devices)
+}
+
+func (k *Keeper) leased(id string) (Driver, []Device, error) {
 	k.mu.Lock()
 	g, ok := k.queue.grants[id]
 	var driver Driver
@@ -184,9 +192,9 @@ func (k *Keeper) Needs(id string) (Needs, error) {
 	}
 	k.mu.Unlock()
 	if !ok || driver == nil {
-		return Needs{}, Faultf(ReasonGone, "the host's tools do not list the devices any more")
+		return nil, nil, Faultf(ReasonGone, "the host's tools do not list the devices any more")
 	}
-	return driver.Needs(g.Devices)
+	return driver, g.Devices, nil
 }
 
 // Outlook tells why a request waits; false where it does not.

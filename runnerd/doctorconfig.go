@@ -36,6 +36,17 @@ func (c Config) warnings() []string {
 			warn("volumes.%s.path: %v; commands that request it will fail", name, err)
 		}
 	}
+	for _, name := range c.Network.host() {
+		p := c.Network.Policies[name]
+		if link, err := launch.FindLink(p.Interface); err != nil {
+			warn("network.policies.%s.interface: %v; gangs that use the policy will fail", name, err)
+		} else if link.Address.IsLoopback() && p.Interface == "" {
+			warn("network.policies.%s: the host has only a loopback address, which ranks on other hosts cannot reach", name)
+		}
+		if p.Public {
+			warn("network.policies.%s.public: every token can reach this host's network and loopback services; grant the policy per token", name)
+		}
+	}
 	e, defaults := c.Environments, defaultEnvironments()
 	for key, path := range map[string]string{"python": e.Python, "uv": e.UV, "r": e.R, "conda": e.Conda} {
 		if path == "" || path == defaults.Python || path == defaults.R {

@@ -117,9 +117,9 @@ func (c Config) launchSettings() (launch.Settings, error) {
 		s.Volumes[name] = launch.Volume{Path: v.Path, Writable: v.Writable, Projects: v.Projects}
 	}
 	policies, err := c.Network.policies()
-	for name, policy := range policies {
-		n := launch.Network{Policy: policy}
-		for _, secret := range c.Network.Policies[name].Secrets {
+	for name, p := range c.Network.Policies {
+		n := launch.Network{Policy: policies[name], Host: p.Host, Interface: p.Interface}
+		for _, secret := range p.Secrets {
 			n.Secrets = append(n.Secrets, sandbox.Secret{Path: secret.ValueFile, Env: secret.Env, File: secret.File})
 		}
 		s.Networks[name] = n

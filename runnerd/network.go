@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/textfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/launch"
@@ -29,7 +30,7 @@ type Network struct {
 	NAT64Prefixes []netip.Prefix `yaml:"nat64_prefixes"`
 }
 
-// NetworkPolicy is an allowlist with its limits, which hold for each execution.
+// NetworkPolicy is an allowlist with its limits, which hold for each execution, or the host's network.
 type NetworkPolicy struct {
 	// Allowed targets: `name`, `name:port`, `*.suffix`, `*.suffix:port` or `address:port`. `*` and `*:port` allow every public name.
 	// No port means 443 and 80. A non-public address needs a rule with its exact address and port.
@@ -50,6 +51,10 @@ type NetworkPolicy struct {
 	Headers []AddedHeader `yaml:"headers"`
 	// Secrets given to commands under this policy, at most 16.
 	Secrets []GivenSecret `yaml:"secrets"`
+	// Give the host's whole network, including its loopback, without the gateway. Gangs need it. It excludes allow, headers and the limits.
+	Host bool `yaml:"host"`
+	// With host: the interface that ranks use to reach each other. Empty means that of the default route, or else the first with an address.
+	Interface string `yaml:"interface"`
 }
 
 // UpstreamProxy leads all requests that policies allow through another proxy.
@@ -73,6 +78,9 @@ func (n Network) validate() error {
 			return err
 		}
 	}
+	if n.Policies[n.Default].Host {
+		return &config.FieldError{Field: "network.default", Problem: fmt.Sprintf("%q gives the host's network", n.Default), Remedy: "use none or a public allowlist; a call must name a host policy"}
+	}
 	if p, ok := n.Policies[n.Default]; n.Default != skerryv1.NetworkNone && (!ok || !p.Public) {
 		return &config.FieldError{Field: "network.default", Problem: fmt.Sprintf("%q is neither \"none\" nor a public policy", n.Default),
 			Remedy: "use none, or mark the policy public: calls that name no policy get it whatever their token says"}
@@ -92,6 +100,10 @@ func (p NetworkPolicy) validate(name string) error {
 		return &config.FieldError{Field: field, Problem: "is what every runner has, without network", Remedy: "choose another name"}
 	case !namePattern.MatchString(name):
 		return &config.FieldError{Field: field, Problem: "is not a policy's name", Remedy: "use 1 to 63 of a-z 0-9 . _ -, starting with a letter or digit"}
+	case p.Host:
+		return p.validateHost(field)
+	case p.Interface != "":
+		return &config.FieldError{Field: field + ".interface", Problem: "applies only to the host's network", Remedy: "set host: true, or remove it"}
 	case len(p.Allow) == 0:
 		return &config.FieldError{Field: field + ".allow", Problem: "is empty", Remedy: "list what may be reached, or use the policy none"}
 	case p.MaxConnections < 0 || p.MaxConnections > egress.MostConnections:
@@ -106,6 +118,32 @@ func (p NetworkPolicy) validate(name string) error {
 		}
 	}
 	return p.validateCredentials(field)
+}
+
+// interfacePattern excludes what separates or negates names in NCCL_SOCKET_IFNAME.
+var interfacePattern = lazyre.New(`^[A-Za-z0-9_][A-Za-z0-9_.@+-]{0,14}$`)
+
+func (p NetworkPolicy) validateHost(field string) error {
+	for _, key := range []struct {
+		name string
+		set  bool
+	}{
+		{"allow", len(p.Allow) > 0}, {"headers", len(p.Headers) > 0}, {"max_connections", p.MaxConnections != 0}, {"max_bytes_down", p.MaxBytesDown != 0},
+		{"max_bytes_up", p.MaxBytesUp != 0}, {"idle_timeout", p.IdleTimeout != 0}, {"max_duration", p.MaxDuration != 0},
+	} {
+		if key.set {
+			return &config.FieldError{Field: field + "." + key.name, Problem: "cannot be enforced with host: true, which bypasses the gateway", Remedy: "remove one of the two"}
+		}
+	}
+	if p.Interface != "" && !interfacePattern.MatchString(p.Interface) {
+		return &config.FieldError{Field: field + ".interface", Problem: fmt.Sprintf("%.64q is not the name of an interface", p.Interface), Remedy: "use one name that `ip link` prints, such as eth1"}
+	}
+	return p.validateCredentials(field)
+}
+
+// host returns the names of the policies that give the host's network.
+func (n Network) host() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.Policies)), func(name string) bool { return !n.Policies[name].Host })
 }
 
 func (u UpstreamProxy) validate() error {
@@ -130,6 +168,9 @@ func (u UpstreamProxy) validate() error {
 func (n Network) policies() (map[string]*egress.Policy, error) {
 	policies := map[string]*egress.Policy{}
 	for name, p := range n.Policies {
+		if p.Host {
+			continue
+		}
 		policy := &egress.Policy{Name: name, MaxConnections: p.MaxConnections, IdleTimeout: p.IdleTimeout.D(), MaxDuration: p.MaxDuration.D(),
 			MaxBytesDown: cmp.Or(int64(p.MaxBytesDown), launch.DefaultBytesDown), MaxBytesUp: cmp.Or(int64(p.MaxBytesUp), launch.DefaultBytesUp)}
 		for _, text := range p.Allow {

@@ -128,7 +128,7 @@ func (d *Daemon) applySettings(c *rpc.Config) {
 	c.DefaultTimeout, c.MaxTimeout, c.ForwardIdle = s.DefaultTimeout.D(), s.MaxTimeout.D(), s.ForwardIdle.D()
 	c.MaxResources, c.Volumes = d.maxResources(), s.volumeList()
 	c.Networks = rpc.Networks{Default: s.Network.Default, All: slices.Sorted(maps.Keys(s.Network.Policies)), Public: s.Network.public(),
-		Missing: d.host.Report().Require(sandbox.NetworkAllowed)}
+		Host: s.Network.host(), Missing: d.host.Report().Require(sandbox.NetworkAllowed)}
 }
 
 func (d *Daemon) workspaceLimits(l Limits) (maxFileBytes int64, quota workspace.Quota) {

@@ -192,6 +192,9 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	if len(p.Devices) > 0 || command != nil {
 		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)
 	}
+	if p.Network == NetworkHost {
+		spec.Parts = nil // no sandbox waits in the host's network
+	}
 	if p.Join != "" {
 		h.joinSpec(&spec, p.Join)
 	}

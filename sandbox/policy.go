@@ -52,12 +52,14 @@ const (
 // Network is what a sandbox can reach.
 type Network string
 
-// What a sandbox can reach. Neither has an interface but its own loopback.
+// What a sandbox can reach. Except with NetworkHost, its only interface is its own loopback.
 const (
 	NetworkNone Network = "none"
 	// NetworkAllowlist: pid 1 leads connections to ProxyPort to the egress
 	// gateway's socket in Policy.Egress, and nothing else leaves.
 	NetworkAllowlist Network = "allowlist"
+	// NetworkHost shares the host's network namespace.
+	NetworkHost Network = "host-network"
 )
 
 // ErrRootInSandbox says that sandboxed code would have run as the host's root.
@@ -240,8 +242,11 @@ func (p Policy) validate() error {
 	if !p.Serve && (len(p.Args) == 0 || p.Args[0] == "") {
 		return &PolicyError{"Args", "no program to run", nil}
 	}
-	if p.Network != NetworkNone && p.Network != NetworkAllowlist {
-		return &PolicyError{"Network", fmt.Sprintf("%q is not supported; use %q or %q", p.Network, NetworkNone, NetworkAllowlist), nil}
+	if p.Network != NetworkNone && p.Network != NetworkAllowlist && p.Network != NetworkHost {
+		return &PolicyError{"Network", fmt.Sprintf("%q is not supported; use %q, %q or %q", p.Network, NetworkNone, NetworkAllowlist, NetworkHost), nil}
+	}
+	if p.Network == NetworkHost && (p.Join != "" || p.Serve) {
+		return &PolicyError{"Network", "an instance or a joined sandbox cannot have the host's network", nil}
 	}
 	if (p.Network == NetworkAllowlist) != (p.Egress != "") {
 		return &PolicyError{"Egress", fmt.Sprintf("the gateway's directory goes with network %q, and with no other", NetworkAllowlist), nil}

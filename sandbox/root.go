@@ -54,7 +54,9 @@ func (p Policy) rootSpec() (*specs.Spec, error) {
 	p.Env, p.System = p.envWithImage(env), nil
 	if !p.writableRoot() {
 		for _, name := range rootUserFiles {
-			p.ReadOnly = append(p.ReadOnly, Bind{Source: p.Rootfs + name, Target: name})
+			if !slices.ContainsFunc(p.ReadOnly, func(b Bind) bool { return b.Target == name }) {
+				p.ReadOnly = append(p.ReadOnly, Bind{Source: p.Rootfs + name, Target: name})
+			}
 		}
 	}
 	doc, err := p.Spec()

@@ -213,7 +213,10 @@ func tmpfs(target string, bytes int64, mode string) specs.Mount {
 func (p Policy) namespaces() []specs.LinuxNamespace {
 	namespaces := []specs.LinuxNamespace{
 		{Type: specs.UserNamespace}, {Type: specs.PIDNamespace}, {Type: specs.MountNamespace},
-		{Type: specs.IPCNamespace}, {Type: specs.UTSNamespace}, {Type: specs.NetworkNamespace},
+		{Type: specs.IPCNamespace}, {Type: specs.UTSNamespace},
+	}
+	if p.Network != NetworkHost {
+		namespaces = append(namespaces, specs.LinuxNamespace{Type: specs.NetworkNamespace})
 	}
 	if p.CgroupNamespace {
 		namespaces = append(namespaces, specs.LinuxNamespace{Type: specs.CgroupNamespace})

@@ -106,6 +106,20 @@ func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
 	return needs, nil
 }
 
+// Endpoints implements npu.Networked. Chip N has the address 198.18.0.N+1 and the super device id N,
+// in SuperPoD 0, on every host.
+func (d *Driver) Endpoints(_ context.Context, devices []npu.Device, superPod bool) ([]npu.Endpoint, error) {
+	out := make([]npu.Endpoint, len(devices))
+	for i, dev := range devices {
+		n := int(dev.Physical)
+		out[i].Address = fmt.Sprintf("198.18.%d.%d", (n+1)>>8, (n+1)&255)
+		if superPod {
+			out[i].SuperDevice, out[i].SuperPod = strconv.Itoa(n), "0"
+		}
+	}
+	return out, nil
+}
+
 // Probe implements npu.Driver.
 func (d *Driver) Probe(dev npu.Device) npu.Probe {
 	s, err := d.script(int(dev.Logic))

@@ -259,7 +259,7 @@ func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l L
 		return nil, err
 	}
 	record.State, record.Pid = skerryv1.StateQueued, l.standInPID(record.Id)
-	record.Tier, record.Backend = e.launcher.Tier(), e.launcher.Backend()
+	record.Tier, record.Backend = l.tier(e.launcher.Tier()), e.launcher.Backend()
 	if w != nil {
 		record.Workspace, record.Epoch = w.ID, w.Epoch()
 	}

@@ -19,6 +19,8 @@ type Launch struct {
 	Timeout time.Duration     `json:"timeout"`
 	// Network is the policy's name; empty, as in records of old: none.
 	Network string `json:"network,omitempty"`
+	// HostNetwork: the policy gave the host's network when the request was accepted.
+	HostNetwork bool `json:"host_network,omitempty"`
 	// Networks are the policies that the caller could have named. Only hints use them.
 	Networks []string `json:"networks,omitempty"`
 	// NetworkFilter, if set, narrows the policy.
@@ -116,6 +118,16 @@ type Job struct {
 
 // acquires reports whether the launch needs Launcher.Acquire.
 func (l Launch) acquires() bool { return l.Devices != nil || l.Image != "" }
+
+// HostNetworkTier ends the tier of an execution that has the host's network.
+const HostNetworkTier = "+host-network"
+
+func (l Launch) tier(runner string) string {
+	if l.HostNetwork {
+		return runner + HostNetworkTier
+	}
+	return runner
+}
 
 func (l Launch) claim(id string, force bool) workspace.Claim {
 	return workspace.Claim{Access: workspace.AccessOf(l.Concurrent), Owner: "execution " + id, Force: force}

@@ -105,6 +105,8 @@ func (s *submitter) checkJoin(ctx context.Context, sub submission) error {
 		return problem.Invalid(field, "repeat the call when it runs", "execution %s is still queued", sub.join)
 	case target.State != skerryv1.StateRunning:
 		return problem.Invalid(field, "start the server again and join the new execution", "execution %s has ended (%s)", sub.join, target.State)
+	case strings.HasSuffix(target.Tier, execution.HostNetworkTier):
+		return problem.Invalid(field, fmt.Sprintf("leave out join, and set network to %q if your token allows it", network), "execution %s has the host's network", sub.join)
 	case target.Workload != nil && network != skerryv1.NetworkNone:
 		return unsupported(field, "the job has network access that is reserved for its workload", "forward its port instead")
 	case !proto.Equal(target.GetCommand().GetNetworkFilter(), sub.command.NetworkFilter):

@@ -71,6 +71,9 @@ func (s held) describe(req *skerryv1.HeldRequest, record *skerryv1.Execution) (r
 	if err != nil {
 		return nil, err
 	}
+	if options.GetNodes() > 1 && cmp.Or(options.Network, skerryv1.NetworkNone) == skerryv1.NetworkNone { // no default gives it
+		return nil, needsHostNetwork(nil)
+	}
 	record.IdempotencyKey, record.Interactive, record.Terminal = options.GetIdempotencyKey(), options.GetInteractive() != nil, options.GetInteractive().GetTerminal() != nil
 	record.Command.TimeoutS, record.Command.Network = options.GetTimeoutS(), ""
 	return request, nil

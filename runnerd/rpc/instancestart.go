@@ -101,6 +101,9 @@ func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *ske
 	if err != nil {
 		return l, err
 	}
+	if l.HostNetwork {
+		return l, unsupported("spec.network", "policy "+l.Network+" gives the host's network, which an instance cannot have", "use a policy with an allowlist, or run a command with image")
+	}
 	spec.Network, spec.TimeoutS = l.Network, uint32(l.Timeout/time.Second)
 	r, err := resources.Parse("spec.", spec)
 	if err != nil {

@@ -62,7 +62,7 @@ func (s inventory) instances() *skerryv1.InstanceReport {
 		report.Summary.Problem = "its instances.max is 0"
 	}
 	if n := s.current().Networks; n.Missing == nil {
-		report.Networks, report.PublicNetworks = n.All, n.Public
+		report.Networks, report.PublicNetworks = n.withoutHost(n.All), n.withoutHost(n.Public)
 	}
 	return report
 }

@@ -22,14 +22,19 @@ type Networks struct {
 	// All are the names of all policies but "none", Public those that every token
 	// may name.
 	All, Public []string
-	// Missing says why this host can't serve any, and what to do; nil: it can.
+	// Host are those of All that give the host's network.
+	Host []string
+	// Missing says why this host can't serve any that uses the gateway, and what to do; nil: it can.
 	Missing error
 }
 
 // network gives the policy that a call runs under. One that exists but that the
 // caller's token may not name is answered like one that doesn't exist.
 func (s *submitter) network(h http.Header, name string) (string, error) {
-	n := s.current().Networks
+	return s.current().Networks.resolve(h, name)
+}
+
+func (n Networks) resolve(h http.Header, name string) (string, error) {
 	name = cmp.Or(name, n.Default)
 	if name == "" || name == skerryv1.NetworkNone {
 		return skerryv1.NetworkNone, nil
@@ -42,13 +47,32 @@ func (s *submitter) network(h http.Header, name string) (string, error) {
 		e.Field = "options.network"
 		return "", e
 	}
-	if n.Missing != nil {
+	if n.Missing != nil && !slices.Contains(n.Host, name) {
 		e := problem.New(connect.CodeFailedPrecondition, problem.TierUnavailable, `use "none", or another runner; skerry doctor tells how to get it`,
 			"this runner's sandboxes can't have a network policy: %v", n.Missing)
 		e.Field = "options.network"
 		return "", e
 	}
 	return name, nil
+}
+
+// applyNetwork sets a launch's policy and filter.
+func (s *submitter) applyNetwork(h http.Header, name string, o *skerryv1.RunOptions, l *execution.Launch, command *skerryv1.Command) (err error) {
+	n := s.current().Networks
+	if l.Network, err = n.resolve(h, name); err != nil {
+		return err
+	}
+	if n.Missing == nil {
+		l.Networks = n.withoutHost(n.of(h.Get(skerryv1.HeaderNetworks)))
+	}
+	if l.HostNetwork = slices.Contains(n.Host, l.Network); l.HostNetwork {
+		return checkHostNetwork(l.Network, o)
+	}
+	if l.Network != skerryv1.NetworkNone && o.GetNetworkFilter() != nil {
+		command.NetworkFilter = o.NetworkFilter
+		l.NetworkFilter, err = networkFilter(o.NetworkFilter)
+	}
+	return err
 }
 
 // of gives the policies that a token may name, by what the coordinator says of it.

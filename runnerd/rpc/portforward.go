@@ -42,6 +42,9 @@ func (s executions) PortForward(ctx context.Context, stream *forwardStream) erro
 
 func (s executions) connect(ctx context.Context, h http.Header, id string, port uint16) (*execution.Forward, error) {
 	if _, err := ids.Parse(ids.Instance, id); err != nil {
+		if err := s.submitter.checkForward(ctx, h, id); err != nil {
+			return nil, err
+		}
 		return s.engine.Interaction.Connect(ctx, h.Get(skerryv1.HeaderAgent), id, port)
 	}
 	x, err := s.submitter.instance(h, id)

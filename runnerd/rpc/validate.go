@@ -165,17 +165,14 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if err := checkKey("options.idempotencyKey", o.GetIdempotencyKey()); err != nil {
 		return l, err
 	}
-	if l.Network, err = s.network(h, network); err != nil {
+	if err := checkNodes(o); err != nil {
 		return l, err
 	}
-	if n := s.current().Networks; n.Missing == nil {
-		l.Networks = n.of(h.Get(skerryv1.HeaderNetworks))
+	if err := s.applyNetwork(h, network, o, &l, command); err != nil {
+		return l, err
 	}
-	if l.Network != skerryv1.NetworkNone && o.GetNetworkFilter() != nil {
-		command.NetworkFilter = o.NetworkFilter
-		if l.NetworkFilter, err = networkFilter(o.NetworkFilter); err != nil {
-			return l, err
-		}
+	if err := s.applyNodes(h, o, &l, command); err != nil {
+		return l, err
 	}
 	if len(l.Stdin) > maxStdin {
 		return l, problem.Limit("options.stdin", fmt.Sprintf("%d bytes", maxStdin), "upload a file and read it")
@@ -186,7 +183,7 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if err := setInteractive(&l, o.GetInteractive()); err != nil {
 		return l, err
 	}
-	if err := s.checkTier(o.GetRequireTier()); err != nil {
+	if err := s.checkTier(o.GetRequireTier(), l.HostNetwork); err != nil {
 		return l, err
 	}
 	if l.Image, err = s.image(h.Get(skerryv1.HeaderAgent), o.GetImage()); err != nil {
@@ -234,13 +231,19 @@ func checkEnv(env map[string]string) error {
 	return nil
 }
 
-func (s *submitter) checkTier(want string) error {
-	if want == "" || s.tierAtLeast(want) {
+// checkTier treats the host's network as weaker than every tier that does not name it.
+func (s *submitter) checkTier(want string, hostNetwork bool) error {
+	base, accepted := strings.CutSuffix(want, execution.HostNetworkTier)
+	met := want != "" && s.tierAtLeast(base)
+	if want == "" || met && (accepted || !hostNetwork || want == string(sandbox.TierNone)) {
 		return nil
 	}
 	e := problem.New(connect.CodeFailedPrecondition, problem.TierUnavailable, "ask for less, or for another runner; skerry doctor shows how to raise the tier",
 		"this runner's sandbox tier is %s, not at least %.64q", s.tier, want)
-	e.Field = "options.requireTier"
+	if e.Field = "options.requireTier"; met {
+		e.Message = fmt.Sprintf("the tier %s includes a network namespace, and the policy gives the host's network", want)
+		e.Remedy = "require " + want + execution.HostNetworkTier + ", or use another network policy"
+	}
 	return e
 }
 

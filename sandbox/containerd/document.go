@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -27,9 +28,13 @@ const (
 	ImageAnnotation = "skerry/image"
 	// GroupsAnnotation lists the supplementary host gids, separated by spaces.
 	GroupsAnnotation = "skerry/device-groups"
-	// NetworkAnnotation is the path of another sandbox's network namespace to share.
+	// NetworkAnnotation is the path of another sandbox's network namespace to share, or HostNetwork.
 	NetworkAnnotation = "skerry/network"
 )
+
+// HostNetwork in NetworkAnnotation allows a document without a network namespace. The container
+// then has the daemon's, which may differ from containerd's.
+const HostNetwork = "host"
 
 func (b *Backend) imageOf(doc *specs.Spec) string {
 	return cmp.Or(doc.Annotations[ImageAnnotation], b.config.Image)
@@ -49,6 +54,9 @@ func check(doc *specs.Spec) error {
 		return fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
 	var have []specs.LinuxNamespaceType
+	if doc.Annotations[NetworkAnnotation] == HostNetwork {
+		have = append(have, specs.NetworkNamespace)
+	}
 	for _, ns := range doc.Linux.Namespaces {
 		if ns.Path != "" {
 			return fmt.Errorf("%w the %s namespace %s", ErrUnsupported, ns.Type, ns.Path)
@@ -123,6 +131,9 @@ func (b *Backend) adapt(id, dir string, doc *specs.Spec) (*specs.Spec, error) {
 
 func joinedNamespaces(doc *specs.Spec) []specs.LinuxNamespace {
 	all := slices.Clone(doc.Linux.Namespaces)
+	if doc.Annotations[NetworkAnnotation] == HostNetwork {
+		return append(all, specs.LinuxNamespace{Type: specs.NetworkNamespace, Path: fmt.Sprintf("/proc/%d/ns/net", os.Getpid())})
+	}
 	for i := range all {
 		if all[i].Type == specs.NetworkNamespace {
 			all[i].Path = doc.Annotations[NetworkAnnotation]

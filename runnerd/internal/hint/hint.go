@@ -13,6 +13,8 @@ import (
 
 // Run is what is known about a finished command.
 type Run struct {
+	// HostNetwork: Network gives the host's network.
+	HostNetwork bool
 	// Command is its shell text, script or arguments.
 	Command string
 	// Output is the end of its output.
@@ -115,7 +117,7 @@ func (r Run) localhost() string {
 	local := callsLocal(r.Command) || callsLocal(r.Output)
 	unreached := refused && (local || len(r.Beside) > 0) || local && quietClient(r.Command) && strings.TrimSpace(r.Output) == ""
 	switch {
-	case r.Joined || r.cannotResolve() || !unreached:
+	case r.Joined || r.HostNetwork || r.cannotResolve() || !unreached:
 		return ""
 	case len(r.Beside) > 0:
 		return "each command has its own localhost; to reach the server of a running execution, set join to its ID: " + strings.Join(r.Beside, ", ")
@@ -138,7 +140,7 @@ func (r Run) network() string {
 	switch {
 	case r.Network == "" && (r.cannotResolve() || quietClient(r.Command) && strings.Contains(r.Command, "://") && !callsLocal(r.Command)):
 		return "the command had no network; " + remedy
-	case r.Network == "":
+	case r.Network == "" || r.HostNetwork:
 	case r.says("CONNECT tunnel failed, response 403", "Tunnel connection failed: 403", "HTTP code 403 from proxy", "Proxy tunneling failed: Forbidden"):
 		return "network policy " + r.Network + " does not allow that host; " + remedy
 	case r.cannotResolve():

@@ -58,6 +58,8 @@ func hooks(c Config) []hook {
 		joinHook(c.ExecutionDir),
 		homeHook(),
 		networkHook(c.Gateway),
+		rankHook(),
+		generatedHook(c.DataDir, c.Host, c.Log),
 	}
 }
 

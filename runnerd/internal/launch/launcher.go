@@ -88,6 +88,9 @@ func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 	if launch.Job != nil {
 		spec.Grace = cmp.Or(launch.Job.Grace, spec.Grace)
 	}
+	if launch.Rank != nil && launch.Rank.Size > 1 {
+		spec.Grace = min(cmp.Or(spec.Grace, maxRankGrace), maxRankGrace)
+	}
 	return spec, err
 }
 
@@ -107,6 +110,9 @@ func (l *Launcher) command(ctx context.Context, r *request) (spec supervisor.Spe
 	}
 	if err == nil {
 		spec, err = l.cfg.Host.Command(r.id, p)
+	}
+	if r.Rank != nil {
+		spec.Parts = nil // no later command has its files
 	}
 	if spec.Parts != nil {
 		spec.Parts.Private = p.Egress

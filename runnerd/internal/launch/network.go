@@ -17,14 +17,23 @@ const (
 
 // Network is a network policy of the configuration.
 type Network struct {
+	// Policy is nil if Host is set.
 	Policy  *egress.Policy
 	Secrets []sandbox.Secret
+	// Host gives the host's network. Ranks then use Interface; see FindLink.
+	Host      bool
+	Interface string
 }
 
 // networkHook opens the sandbox's socket to the gateway.
 func networkHook(gateway *egress.Gateway) hook {
 	return hook{
 		apply: func(r *request, p *sandbox.Policy) error {
+			if r.HostNetwork {
+				n, err := r.hostPolicy()
+				p.Network, p.Secrets = sandbox.NetworkHost, append(p.Secrets, n.Secrets...)
+				return err
+			}
 			n, removed, err := r.network()
 			if removed {
 				return refuse("the network policy %q is no longer in the runner's configuration", r.Network)
@@ -57,6 +66,7 @@ func networkHook(gateway *egress.Gateway) hook {
 // removed means that it names a policy that the configuration no longer has.
 func (r *request) network() (n Network, removed bool, err error) {
 	switch {
+	case r.HostNetwork: // it does not use the gateway
 	case r.worker != nil:
 		n.Policy = r.worker.Egress
 	case r.Build != nil:

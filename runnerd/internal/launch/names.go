@@ -1,0 +1,122 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"skerry.internal/internal/lazyre"
+	"skerry.internal/runnerd/devices"
+	"skerry.internal/sandbox"
+)
+
+// hostNamePattern has a letter in its last label, so that no name is an address.
+var hostNamePattern = lazyre.New(`^([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)*([a-z0-9][a-z0-9-]*)?[a-z]([a-z0-9-]*[a-z0-9])?$`)
+
+const (
+	rankPrefix = "rank-"
+	// nsswitchWithDNS is the sandbox's nsswitch.conf with a resolver. An image keeps its own.
+	nsswitchWithDNS = "passwd: files\ngroup: files\nhosts: files dns\nnetworks: files\nprotocols: files\nservices: files\n"
+)
+
+// generatedFile is a file that the runner writes for one sandbox.
+type generatedFile struct {
+	target  string
+	content func(*request) ([]byte, error)
+}
+
+// generatedFiles depends only on what the journal stores.
+func (r *request) generatedFiles(inImage bool) (files []generatedFile) {
+	add := func(when bool, target string, content func(*request) ([]byte, error)) {
+		if when {
+			files = append(files, generatedFile{target, content})
+		}
+	}
+	add(r.HostNetwork || r.Rank != nil, "/etc/hosts", hostsFile)
+	add(r.Rank != nil, "/etc/hostname", func(r *request) ([]byte, error) { return []byte(rankName(r.Rank.Index) + "\n"), nil })
+	add(r.HostNetwork, "/etc/resolv.conf", func(*request) ([]byte, error) { return readIfExists("/etc/resolv.conf") })
+	add(r.HostNetwork && !inImage, "/etc/nsswitch.conf", func(*request) ([]byte, error) { return []byte(nsswitchWithDNS), nil })
+	add(r.Rank != nil && r.Rank.Table != "", rankTablePath, func(r *request) ([]byte, error) { return rankTable(r.Rank) })
+	return files
+}
+
+// generatedHook mounts the generated files. None of them is secret.
+func generatedHook(dataDir string, host *sandbox.Host, log *slog.Logger) hook {
+	store := devices.JobFiles{Dir: filepath.Join(dataDir, "names"), Log: log}
+	source := func(r *request, f generatedFile) string {
+		return filepath.Join(store.Dir, r.id, filepath.Base(f.target))
+	}
+	return hook{
+		prepare: func(_ context.Context, r *request) error {
+			for _, f := range r.generatedFiles(false) {
+				content, err := f.content(r)
+				if err == nil {
+					err = writeReadable(source(r, f), content)
+				}
+				if err != nil {
+					return fmt.Errorf("write %s: %w", f.target, err)
+				}
+			}
+			return nil
+		},
+		apply: func(r *request, p *sandbox.Policy) error {
+			for _, f := range r.generatedFiles(host.Image(*p) != "") {
+				p.ReadOnly = append(p.ReadOnly, sandbox.Bind{Source: source(r, f), Target: f.target})
+			}
+			return nil
+		},
+		release: store.Remove,
+		sweep: func(live func(string) bool) error {
+			store.Sweep(live)
+			return nil
+		},
+	}
+}
+
+// writeReadable ignores the umask, because the sandbox's user and runc must reach the file.
+func writeReadable(name string, content []byte) error {
+	dir := filepath.Dir(name)
+	if err := os.MkdirAll(dir, 0o711); err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(name, content, 0o644), os.Chmod(name, 0o644), os.Chmod(dir, 0o711), os.Chmod(filepath.Dir(dir), 0o711))
+}
+
+func readIfExists(name string) ([]byte, error) {
+	content, err := os.ReadFile(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return content, err
+}
+
+func rankName(index int) string { return fmt.Sprint(rankPrefix, index) }
+
+// hostsFile puts the ranks before the host's entries, which may map a runner's name to loopback.
+func hostsFile(r *request) ([]byte, error) {
+	text := []byte("127.0.0.1 localhost skerry\n::1 localhost\n")
+	if r.Rank != nil {
+		for i, h := range r.Rank.Hosts {
+			address, err := netip.ParseAddr(h.GetAddress())
+			if err != nil || address.Zone() != "" {
+				return nil, refuse("rank %d reported the invalid address %.64q", i, h.GetAddress())
+			}
+			text = fmt.Append(text, address, " ", rankName(i))
+			if name := h.GetRunner(); hostNamePattern.MatchString(name) && name != "localhost" && !strings.HasPrefix(name, rankPrefix) {
+				text = fmt.Append(text, " ", name)
+			}
+			text = append(text, '\n')
+		}
+	}
+	if !r.HostNetwork {
+		return text, nil
+	}
+	own, err := readIfExists("/etc/hosts")
+	return append(text, own...), err
+}
