@@ -54,6 +54,15 @@ type Needs struct {
 	// InImage, if set, replaces these needs in a container image, which brings its
 	// own toolkit.
 	InImage *Needs
+	// Rank is what a rank of a gang needs in addition, also in an image.
+	Rank RankNeeds
+}
+
+// RankNeeds show a sandbox how its devices reach those of other hosts.
+type RankNeeds struct {
+	Mounts []Mount
+	// Path are more directories for PATH.
+	Path []string
 }
 
 // PCIAddresses returns the known bus addresses of the devices, each once.

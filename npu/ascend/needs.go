@@ -47,7 +47,7 @@ func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
 
 // driverNeeds are the needs without a toolkit.
 func (d *Driver) driverNeeds(devices []npu.Device) (npu.Needs, error) {
-	needs := npu.Needs{Env: environment(len(devices)), Paths: d.paths(), Mounts: d.mounts(), PCIDevices: npu.PCIAddresses(devices)}
+	needs := npu.Needs{Env: environment(len(devices)), Paths: d.paths(), Mounts: d.mounts(), PCIDevices: npu.PCIAddresses(devices), Rank: d.rankNeeds()}
 	last := npu.LogicID(npu.Unknown)
 	for i, dev := range devices {
 		if dev.Logic <= last {

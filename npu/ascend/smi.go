@@ -13,7 +13,11 @@ const maxOutput = 1 << 20
 
 // smi runs the tool and gives what it printed.
 func (d *Driver) smi(ctx context.Context, args ...string) (string, *npu.Fault) {
-	c := tool.Command{Path: d.cfg.SMI, Args: args, Timeout: d.cfg.Timeout, MaxOutput: maxOutput, Stuck: &d.stuck}
+	return d.run(ctx, d.cfg.SMI, args...)
+}
+
+func (d *Driver) run(ctx context.Context, program string, args ...string) (string, *npu.Fault) {
+	c := tool.Command{Path: program, Args: args, Timeout: d.cfg.Timeout, MaxOutput: maxOutput, Stuck: &d.stuck}
 	c.Env = []string{"LD_LIBRARY_PATH=" + strings.Join(driverLibraries(d.cfg.Driver), ":")}
 	out, code, fault := c.Run(ctx)
 	if fault == nil {

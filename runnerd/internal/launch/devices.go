@@ -3,8 +3,11 @@ package launch
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"path/filepath"
+	"slices"
 
+	"skerry.internal/npu"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
@@ -31,6 +34,9 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 			if err != nil {
 				return refuse("its devices can't be used any more: %v", err)
 			}
+			if r.Rank != nil {
+				needs = withRankNeeds(needs)
+			}
 			if err := devices.Give(host, p, needs); err != nil {
 				return refuse("its devices can't be used: %v", err)
 			}
@@ -41,6 +47,26 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 		h.waitingFor, h.release = broker.WaitingFor, broker.Release
 	}
 	return h
+}
+
+// withRankNeeds merges Needs.Rank into the rest.
+func withRankNeeds(n npu.Needs) npu.Needs {
+	if n.InImage != nil {
+		image := *n.InImage
+		image.Rank, image.InImage = n.Rank, nil
+		n.InImage = new(withRankNeeds(image))
+	}
+	n.Mounts, n.Paths = slices.Concat(n.Mounts, n.Rank.Mounts), extendPath(n.Paths, n.Rank.Path...)
+	return n
+}
+
+// extendPath returns a copy of Policy.Paths with more directories for PATH.
+func extendPath(paths map[string][]string, dirs ...string) map[string][]string {
+	out := map[string][]string{}
+	if maps.Copy(out, paths); len(dirs) > 0 {
+		out["PATH"] = slices.Concat(out["PATH"], dirs)
+	}
+	return out
 }
 
 // jobHook mounts the files and assets of an operator's workload.

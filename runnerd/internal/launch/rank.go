@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -80,10 +79,7 @@ func rankHook() hook {
 		}
 		env := rankVariables(r.Launch, device)
 		maps.Copy(env, p.Env)
-		paths := map[string][]string{}
-		maps.Copy(paths, p.Paths)
-		paths["PATH"] = slices.Concat(paths["PATH"], []string{"/usr/sbin", "/sbin"}) // msrun runs ip
-		p.Env, p.Paths = env, paths
+		p.Env, p.Paths = env, extendPath(p.Paths, "/usr/sbin", "/sbin") // msrun runs ip
 		return nil
 	}}
 }
