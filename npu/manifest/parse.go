@@ -18,6 +18,7 @@ import (
 const (
 	maxManifest  = 1 << 20 // bytes of a manifest, and of each of its files
 	maxChips     = 1024
+	maxNodes     = 256 // as in the API
 	maxArgs      = 256
 	maxTime      = 90 * 24 * time.Hour
 	maxGrace     = 10 * time.Minute
@@ -33,6 +34,7 @@ var (
 	hostPattern    = regexp.MustCompile(`^(\*\.)?([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$`)
 	variable       = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	kindPattern    = regexp.MustCompile(`^(file|dir)$`)
+	policyPattern  = lazyre.New(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 	sumPattern     = lazyre.New(`^[0-9a-f]{64}$`)
 	pointerPattern = regexp.MustCompile(`^(/([^~/]|~0|~1)*)+$`)
 )
@@ -68,6 +70,7 @@ func (p *parser) manifest(n *yaml.Node) {
 		"id": p.text(&w.ID, idPattern()), "label": p.text(&w.Label, nil), "description": p.text(&w.Description, nil),
 		"argv":        p.arguments,
 		"chips":       p.chips,
+		"nodes":       p.nodes,
 		"environment": p.environment,
 		"time_limit":  p.duration(&w.TimeLimit, time.Second, maxTime),
 		"grace":       p.duration(&w.Grace, 0, maxGrace),
@@ -81,6 +84,9 @@ func (p *parser) manifest(n *yaml.Node) {
 		"outputs":     func(n *yaml.Node) { p.list(n, p.output) },
 		"output_list": p.workspacePath(&w.OutputList),
 	}, "id", "label", "description", "argv", "chips", "time_limit")
+	if w.Nodes.Network != "" && len(w.Network.Allow) > 0 {
+		p.fail(n, "the rules in network cannot be enforced with nodes.network, which gives the host's network; remove one of the two")
+	}
 }
 
 // arguments are read as templates when all that they may name is known.
@@ -110,6 +116,28 @@ func (p *parser) chips(n *yaml.Node) {
 		if c.Default < c.Min || c.Default > c.Max {
 			p.fail(n, "default %d is not from min %d to max %d", c.Default, c.Min, c.Max)
 		}
+	}
+}
+
+func (p *parser) nodes(n *yaml.Node) {
+	g, count, before := &p.w.Nodes, 0, len(p.problems)
+	p.object(n, fields{
+		"count": p.number(&count, 1, maxNodes), "min": p.number(&g.Min, 1, maxNodes), "max": p.number(&g.Max, 1, maxNodes),
+		"network": p.text(&g.Network, policyPattern()), "rank_table": p.text(&g.RankTable, nil),
+	})
+	both := count > 0 && (g.Min > 0 || g.Max > 0)
+	g.Min = cmp.Or(count, g.Min, 1)
+	g.Max = cmp.Or(g.Max, g.Min)
+	switch {
+	case len(p.problems) > before:
+	case both:
+		p.fail(n, "give count, or min and max")
+	case g.Min > g.Max:
+		p.fail(n, "min %d is above max %d", g.Min, g.Max)
+	case g.Network == "none" || g.Network == "" && g.Max > 1:
+		p.fail(n, "network must name a policy of the runner that has host: true; only one node works without it")
+	case !slices.Contains([]string{"", "1.0", "1.2"}, g.RankTable):
+		p.fail(n, "rank_table is %q; want 1.0 or 1.2", clip(g.RankTable))
 	}
 }
 

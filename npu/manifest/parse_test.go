@@ -43,6 +43,18 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
+func TestNodes(t *testing.T) {
+	for text, want := range map[string]Nodes{
+		"": {}, "nodes: {}": {Min: 1, Max: 1}, "nodes: {rank_table: 1.0}": {Min: 1, Max: 1, RankTable: "1.0"},
+		"nodes: {count: 3, network: f}": {Min: 3, Max: 3, Network: "f"}, "nodes: {min: 2, network: f}": {Min: 2, Max: 2, Network: "f"},
+		"nodes: {max: 4, network: f, rank_table: '1.2'}\nnetwork: none": {Min: 1, Max: 4, Network: "f", RankTable: "1.2"},
+	} {
+		if w := load(t, least+text, nil); w.Nodes != want {
+			t.Errorf("%s: %+v", text, w.Nodes)
+		}
+	}
+}
+
 func TestSlurmSpellings(t *testing.T) {
 	w := load(t, replace(replace(least, "{count: 1}", "{min_memory: 1.5Gi}"), "1h", "1-00:30:00"), nil)
 	if w.Chips.MinMemory != 3<<29 || w.TimeLimit != 24*time.Hour+30*time.Minute {
@@ -83,6 +95,14 @@ func TestProblems(t *testing.T) {
 		"huge size":             {replace(least, "{count: 1}", "{min_memory: 99999999TiB}"), "is not a size"},
 		"bad time":              {replace(least, "1h", "1 eon"), `x.yaml:6: "1 eon" is not a duration`},
 		"no time":               {replace(least, "1h", "0s"), "is not a duration"},
+		"nodes twice":           {least + "nodes: {count: 1, max: 2}\n", "x.yaml:7: give count, or min and max"},
+		"nodes reversed":        {least + "nodes: {min: 3, max: 2, network: f}\n", "x.yaml:7: min 3 is above max 2"},
+		"many nodes":            {least + "nodes: {max: 257, network: f}\n", `"257" is not a number from 1 to 256`},
+		"nodes as a number":     {least + "nodes: 2\n", "x.yaml:7: want keys and values, such as count"},
+		"nodes without network": {least + "nodes: {max: 2}\n", "x.yaml:7: network must name a policy"},
+		"nodes with none":       {least + "nodes: {network: none}\n", "x.yaml:7: network must name a policy"},
+		"nodes with rules":      {least + "nodes: {network: f}\nnetwork: [a.example]\n", "cannot be enforced with nodes.network"},
+		"bad rank table":        {least + "nodes: {rank_table: 2.0}\n", `x.yaml:7: rank_table is "2.0"; want 1.0 or 1.2`},
 		"on the host":           {least + "isolation: host\n", "x.yaml:7: jobs run only in sandboxes"},
 		"bad network":           {least + "network: all\n", "x.yaml:7: want none, or a list of rules"},
 		"bad rule":              {least + "network: [\"https://x\"]\n", `"https://x" does not match`},

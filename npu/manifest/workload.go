@@ -23,6 +23,7 @@ type Workload struct {
 	// Argv are templates; Command fills them in.
 	Argv        []string
 	Chips       Chips
+	Nodes       Nodes
 	Environment Environment
 	// TimeLimit is the longest that a job may run. Grace is what it has between
 	// SIGTERM and SIGKILL.
@@ -58,6 +59,15 @@ type Chips struct {
 	Min, Max, Default int
 	Kind              string // npu.Device.Kind; "": any
 	MinMemory         uint64 // bytes a device; 0: any
+}
+
+// Nodes make a workload's jobs gangs, with Chips on each node. The zero value is no gang.
+type Nodes struct {
+	Min, Max int
+	// Network names the runner's policy that gives the host's network. It may be "" if Max is 1.
+	Network string
+	// RankTable is the version of the HCCL rank table to write, or "".
+	RankTable string
 }
 
 // Environment is what a job needs of a Python or R environment.

@@ -110,6 +110,9 @@ func (s npuCalls) jobLaunch(ctx context.Context, w *workspace.Workspace, h http.
 	if len(l.Job.Hosts) > 0 {
 		record.Command.Network = work.ID
 	}
+	if err := jobNodes(work, m.Nodes, &l, record.Command); err != nil {
+		return none, err
+	}
 	record.Workload = &skerryv1.WorkloadUse{WorkloadId: work.ID, ConfigPath: m.ConfigPath, Outputs: work.Outputs, OutputList: work.OutputList}
 	err = s.submitter.applyOptions(ctx, submission{h, w, m, "", "", &l, record.Command})
 	return l, err
@@ -126,16 +129,19 @@ func (s npuCalls) workload(id string) (*manifest.Workload, error) {
 		e.Remedy = remedy
 		return nil, e
 	}
-	if why := unavailable(work); why != "" {
+	if why := s.unavailable(work); why != "" {
 		return nil, unsupported("workloadId", work.ID+" can't run here now: "+why, "ask the runner's admin")
 	}
 	return work, nil
 }
 
 // unavailable says why the operator's part of a workload is not complete.
-func unavailable(work *manifest.Workload) string {
+func (s npuCalls) unavailable(work *manifest.Workload) string {
 	if work.Unavailable != "" {
 		return work.Unavailable
+	}
+	if name := work.Nodes.Network; name != "" && !slices.Contains(s.current().Networks.Host, name) {
+		return "the runner has no network policy " + name + " with host: true"
 	}
 	if err := work.CheckAssets(); err != nil {
 		return err.Error()

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/npu/manifest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -51,6 +53,27 @@ func (s *submitter) applyNodes(h http.Header, o *skerryv1.RunOptions, l *executi
 	}
 	l.Rank = &execution.Rank{Size: int(o.Nodes), Table: o.RankTable}
 	command.Nodes, command.RankTable = o.Nodes, o.RankTable
+	return nil
+}
+
+// jobNodes makes a job a rank if its workload is a gang. The manifest is the operator's grant
+// of the policy, so the token need not list it.
+func jobNodes(work *manifest.Workload, nodes uint32, l *execution.Launch, command *skerryv1.Command) error {
+	g := work.Nodes
+	size := cmp.Or(int(nodes), g.Min)
+	switch {
+	case g.Max == 0 && size > 1:
+		return problem.Invalid("nodes", "leave it out, or ask the operator to add nodes to the manifest", "is %d; %s runs on one node", nodes, work.ID)
+	case g.Max == 0:
+		return nil
+	case size < g.Min || size > g.Max:
+		return problem.Invalid("nodes", "leave it out for the fewest", "is %d; %s runs on %d to %d", nodes, work.ID, g.Min, g.Max)
+	}
+	l.Rank = &execution.Rank{Size: size, Table: g.RankTable}
+	command.Nodes, command.RankTable = uint32(size), g.RankTable
+	if g.Network != "" {
+		l.Network, l.HostNetwork, command.Network = g.Network, true, g.Network
+	}
 	return nil
 }
 

@@ -32,7 +32,8 @@ func (s npuCalls) ListWorkloads(_ context.Context, req *connect.Request[skerryv1
 func (s npuCalls) apiWorkload(w *manifest.Workload) *skerryv1.Workload {
 	out := &skerryv1.Workload{Id: w.ID, Label: w.Label, Description: w.Description, ConfigSchema: string(w.Schema), ConfigRequired: w.ConfigRequired,
 		EnvironmentRequired: w.Environment.Required, MinDevices: uint32(w.Chips.Min), MaxDevices: uint32(w.Chips.Max), DefaultDevices: uint32(w.Chips.Default),
-		TimeoutS: uint32(min(w.TimeLimit, s.current().MaxTimeout) / time.Second), Unavailable: unavailable(w)}
+		TimeoutS: uint32(min(w.TimeLimit, s.current().MaxTimeout) / time.Second), Unavailable: s.unavailable(w),
+		MinNodes: uint32(w.Nodes.Min), MaxNodes: uint32(w.Nodes.Max)}
 	if total, _ := s.devices.Free(); out.Unavailable == "" && total < w.Chips.Min {
 		out.Unavailable = "the runner offers fewer chips than it needs"
 	}
