@@ -63,6 +63,24 @@ network:
 	}
 }
 
+func TestHostPolicy(t *testing.T) {
+	const policies = "policies: {fabric: {host: true, interface: absent0, public: true}, own: {host: true, interface: lo}, docs: {allow: [a.example]}}"
+	if _, err := load(t, "network: {default: fabric, "+policies+"}"); err == nil || !strings.Contains(err.Error(), "a call must name a host policy") {
+		t.Errorf("as the default: %v", err)
+	}
+	c, err := load(t, "network: {"+policies+"}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if g, err := c.Network.gateway("/d", "s", "node1"); err != nil || len(g.Policies) != 1 || strings.Join(c.Network.public(), " ") != "fabric" {
+		t.Errorf("%v, %v", g.Policies, err)
+	}
+	warnings := strings.Join(c.warnings(), "\n")
+	if !strings.Contains(warnings, "fabric.interface: the interface absent0 is missing") || !strings.Contains(warnings, "fabric.public") || strings.Contains(warnings, "policies.own") {
+		t.Error(warnings)
+	}
+}
+
 func TestNetworkConfigIsChecked(t *testing.T) {
 	for field, yaml := range map[string]string{
 		"network.default":                                   "{default: pypi, policies: {pypi: {allow: [a.example]}}}",
@@ -83,6 +101,12 @@ func TestNetworkConfigIsChecked(t *testing.T) {
 		"network.policies.p.secrets[0].env":                 "{policies: {p: {allow: [a.example], secrets: [{env: 'A=B', value_file: /f}]}}}",
 		"network.policies.p.secrets[0].file":                "{policies: {p: {allow: [a.example], secrets: [{file: ../a, value_file: /f}]}}}",
 		"network.policies.p.secrets[0].value_file":          "{policies: {p: {allow: [a.example], secrets: [{file: a}]}}}",
+		"network.policies.h.allow":                          "{policies: {h: {host: true, allow: [a.example]}}}",
+		"network.policies.h.headers":                        "{policies: {h: {host: true, headers: [{host: a.example, name: A, value_file: /f}]}}}",
+		"network.policies.h.max_bytes_up":                   "{policies: {h: {host: true, max_bytes_up: 1GiB}}}",
+		"network.policies.h.interface":                      "{policies: {h: {host: true, interface: 'eth0,eth1'}}}",
+		"network.policies.h.secrets[0]":                     "{policies: {h: {host: true, secrets: [{value_file: /f}]}}}",
+		"network.policies.p.interface":                      "{policies: {p: {allow: [a.example], interface: eth0}}}",
 		"network.nat64_prefixes[0]":                         "{nat64_prefixes: [10.0.0.0/8]}",
 		"network.upstream_proxy.url":                        "{upstream_proxy: {no_proxy: [a.example]}}",
 		"network.upstream_proxy":                            "{upstream_proxy: {url: 'http://u:p@proxy:3128', accept_unchecked_addresses: true}}",

@@ -193,7 +193,7 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)
 	}
 	if p.Network == NetworkHost {
-		spec.Parts = nil // no sandbox waits in the host's network
+		spec.Parts, spec.ScopeSockets = nil, true // no prepared sandbox waits in the host's network
 	}
 	if p.Join != "" {
 		h.joinSpec(&spec, p.Join)

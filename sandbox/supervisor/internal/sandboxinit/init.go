@@ -85,6 +85,9 @@ func (m *meeting) prepare() error {
 		}
 		go f.run()
 	}
+	if m.config.Scope {
+		return scopeSockets()
+	}
 	return nil
 }
 

@@ -15,7 +15,7 @@ import (
 
 // configFor is the same however init and shim meet.
 func configFor(s *wire.Spec) wire.InitConfig {
-	c := wire.InitConfig{Drain: s.Drain, Limits: rlimits(s), Forward: s.Forward, Secrets: len(s.Secrets), Input: s.Input}
+	c := wire.InitConfig{Drain: s.Drain, Limits: rlimits(s), Forward: s.Forward, Secrets: len(s.Secrets), Input: s.Input, Scope: s.ScopeSockets}
 	if s.Join != "" {
 		c.Forward = nil
 	}

@@ -20,10 +20,11 @@ type InitConfig struct {
 	Tasks   []int    // descriptors of the tasks files by which the leader enters its cgroups
 	Command int      // descriptor of a Command; 0 if init's arguments are the command
 	Serve   bool     // see Spec
+	Scope   bool     // see Spec.ScopeSockets
 }
 
 // Encode gives "drain=NANOS", "rlimit=RESOURCE:VALUE", "forward=PORT:SOCKET",
-// "file=NAME", "image=FD", "late=FD", "tasks=FD", "command=FD", "serve=1", "secrets=NUMBER" and "input=..." lines.
+// "file=NAME", "image=FD", "late=FD", "tasks=FD", "command=FD", "serve=1", "scope=1", "secrets=NUMBER" and "input=..." lines.
 func (c InitConfig) Encode() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "drain=%d\n", c.Drain.Nanoseconds())
@@ -53,6 +54,9 @@ func (c InitConfig) Encode() []byte {
 	}
 	if c.Serve {
 		b.WriteString("serve=1\n")
+	}
+	if c.Scope {
+		b.WriteString("scope=1\n")
 	}
 	if c.Secrets > 0 {
 		fmt.Fprintf(&b, "secrets=%d\n", c.Secrets)
@@ -109,6 +113,8 @@ func ParseInitConfig(b []byte) (InitConfig, error) {
 			c.Command, err = strconv.Atoi(value)
 		case "serve":
 			c.Serve = true
+		case "scope":
+			c.Scope = true
 		case "secrets":
 			c.Secrets, err = strconv.Atoi(value)
 		default:

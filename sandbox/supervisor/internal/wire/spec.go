@@ -70,6 +70,8 @@ type Spec struct {
 	// Join is the directory of a running execution whose network namespace the
 	// sandbox shares. That execution's init serves Forward.
 	Join string `json:"join,omitempty"`
+	// ScopeSockets denies the command abstract Unix sockets other than its own, if the kernel can.
+	ScopeSockets bool `json:"scopeSockets,omitempty"`
 	// Nsenter is the path of nsenter(1), which an ordinary user needs for Join.
 	Nsenter string `json:"nsenter,omitempty"`
 	// Input, if set, makes the execution interactive; Stdin is empty then.
