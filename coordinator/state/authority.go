@@ -110,8 +110,7 @@ func (p processor) revokeJoinTokens(before, now *timestamppb.Timestamp) {
 	}
 }
 
-func (p processor) createJoinToken(cmd *raftlogv1.Command, op *raftlogv1.CreateJoinToken) *raftlogv1.Answer {
-	token := op.GetToken()
+func (p processor) refuseJoinToken(token *raftlogv1.JoinToken) *raftlogv1.Answer {
 	switch {
 	case token.GetId() == "" || len(token.GetHash()) == 0 || token.GetExpires() == nil:
 		return refuse(problem.InvalidArgument, "token", "id, hash or expiry is empty")
@@ -119,6 +118,14 @@ func (p processor) createJoinToken(cmd *raftlogv1.Command, op *raftlogv1.CreateJ
 		return refuse(problem.InvalidArgument, "namePattern", "is not a valid pattern; use lower-case names with *, ? and numeric ranges, such as gpu-*,node[01-64]")
 	case p.JoinToken(token.GetId()) != nil:
 		return refuse(problem.AlreadyExists, "id", "join token %q exists", token.GetId())
+	}
+	return nil
+}
+
+func (p processor) createJoinToken(cmd *raftlogv1.Command, op *raftlogv1.CreateJoinToken) *raftlogv1.Answer {
+	token := op.GetToken()
+	if refusal := p.refuseJoinToken(token); refusal != nil {
+		return refusal
 	}
 	p.forgetJoinTokens(cmd.GetTime())
 	if n := len(p.JoinTokens()); n >= maxJoinTokens {

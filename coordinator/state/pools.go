@@ -2,6 +2,7 @@ package state
 
 import (
 	"regexp"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -115,24 +116,55 @@ func (p processor) deletePool(_ *raftlogv1.Command, op *raftlogv1.Pool) *raftlog
 	return counted(1)
 }
 
+// createPilot records all pilots of a job, or none.
 func (p processor) createPilot(cmd *raftlogv1.Command, op *raftlogv1.CreatePilot) *raftlogv1.Answer {
-	name, pool := op.GetPilot().GetName(), p.Pool(op.GetPilot().GetPool())
-	switch most := PoolSpec(pool).GetMaxPilots(); {
-	case pool == nil:
+	all, pool, group := append([]*raftlogv1.CreatePilot{op}, op.GetOthers()...), p.Pool(op.GetPilot().GetPool()), ""
+	if pool == nil {
 		return refuse(problem.NotFound, "pool", "no pool %q", op.GetPilot().GetPool())
-	case !PilotName.MatchString(name) || p.Pilot(name) != nil || p.Runner(name) != nil:
-		return refuse(problem.AlreadyExists, "", "%q is not a free name for a pilot", name)
-	case uint32(len(p.PilotsOf(pool.GetName()))) >= most:
-		return refuse(problem.LimitExceeded, "pool", "pool %q has its maximum of %d pilots", pool.GetName(), most)
 	}
-	if answer := p.createJoinToken(cmd, &raftlogv1.CreateJoinToken{Token: op.GetToken()}); answer.GetFailure() != nil {
-		return answer
+	if refusal := p.refusePilots(pool, all); refusal != nil {
+		return refusal
 	}
-	p.put(tablePilots, &raftlogv1.Pilot{Name: name, Pool: pool.GetName(), Created: cmd.GetTime(), JoinTokenId: op.GetToken().GetId()})
+	if len(all) > 1 {
+		group = op.GetPilot().GetName()
+	}
+	for _, c := range all {
+		if answer := p.createJoinToken(cmd, &raftlogv1.CreateJoinToken{Token: c.GetToken()}); answer.GetFailure() != nil {
+			return answer
+		}
+		p.put(tablePilots, &raftlogv1.Pilot{Name: c.GetPilot().GetName(), Pool: pool.GetName(), Created: cmd.GetTime(), JoinTokenId: c.GetToken().GetId(), Group: group})
+	}
 	return counted(1)
 }
 
-// endPilot keeps the first reason.
+func (p processor) refusePilots(pool *raftlogv1.Pool, all []*raftlogv1.CreatePilot) *raftlogv1.Answer {
+	names, tokens := map[string]bool{}, map[string]bool{}
+	for _, c := range all {
+		name := c.GetPilot().GetName()
+		if !PilotName.MatchString(name) || p.Pilot(name) != nil || p.Runner(name) != nil || names[name] {
+			return refuse(problem.AlreadyExists, "", "%q is not a free name for a pilot", name)
+		}
+		names[name], tokens[c.GetToken().GetId()] = true, true
+	}
+	switch has, most := len(p.PilotsOf(pool.GetName())), int(PoolSpec(pool).GetMaxPilots()); {
+	case has >= most:
+		return refuse(problem.LimitExceeded, "pool", "pool %q has its maximum of %d pilots", pool.GetName(), most)
+	case has+len(all) > most:
+		return refuse(problem.LimitExceeded, "nodes", "pool %q has %d of at most %d pilots; end some, or raise its maximum", pool.GetName(), has, most)
+	case len(tokens) < len(all):
+		return refuse(problem.InvalidArgument, "token", "two pilots have the same join token")
+	case len(all) > 1 && len(p.JoinTokens())+len(all) > maxJoinTokens:
+		return refuse(problem.LimitExceeded, "", "there are %d join tokens; revoke some, or let them expire", len(p.JoinTokens()))
+	}
+	for _, c := range all {
+		if refusal := p.refuseJoinToken(c.GetToken()); refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+// endPilot keeps the first reason. The other pilots of its job leave too.
 func (p processor) endPilot(_ *raftlogv1.Command, op *raftlogv1.Pilot) *raftlogv1.Answer {
 	pilot := proto.CloneOf(p.Pilot(op.GetName()))
 	if pilot == nil {
@@ -143,6 +175,16 @@ func (p processor) endPilot(_ *raftlogv1.Command, op *raftlogv1.Pilot) *raftlogv
 	}
 	pilot.Gone = pilot.GetGone() || op.GetGone()
 	p.put(tablePilots, pilot)
+	if pilot.GetGroup() == "" || pilot.GetReason() == "" {
+		return counted(1)
+	}
+	for _, other := range p.PilotsOf(pilot.GetPool()) {
+		if other.GetGroup() == pilot.GetGroup() && other.GetReason() == "" {
+			other = proto.CloneOf(other)
+			other.Reason, other.Message = pilot.GetReason(), strings.TrimSuffix("it ends with "+pilot.GetName()+": "+pilot.GetMessage(), ": ")
+			p.put(tablePilots, other)
+		}
+	}
 	return counted(1)
 }
 

@@ -35,6 +35,8 @@ const (
 	poolVersion = 6
 	// InstanceVersion has completions and purges on runners where an agent has no workspace.
 	InstanceVersion = 7
+	// groupVersion has pilots that share a job.
+	groupVersion = 7
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -56,6 +58,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	}
 	if len(cmd.GetExecuteDeletion().GetInstanceRunners()) > 0 || slices.ContainsFunc(cmd.GetRecordEnds().GetEnds(), (*raftlogv1.End).GetGuest) {
 		return InstanceVersion
+	}
+	if len(cmd.GetCreatePilot().GetOthers()) > 0 {
+		return groupVersion
 	}
 	if c, op := commandOf(cmd); op != nil {
 		return c.version

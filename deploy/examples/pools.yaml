@@ -24,7 +24,8 @@ pools:
     sbatch_options: ["--constraint=910b"]
     labels: {chip: 910b} # pool=npu is added
     min: 0
-    max: 4 # default: min, or 1; 0 empties the pool
+    max: 4 # default: min, max_nodes or 1; 0 empties the pool
+    max_nodes: 2 # of one job, and so of a gang; default: 1
     idle_timeout: 10m
     start_timeout: 10m # for a running job's runner to connect or reconnect
     handover: 10m # reserved at the end; default: a quarter of time_limit, at most 5m

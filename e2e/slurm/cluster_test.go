@@ -55,8 +55,8 @@ const prolog = `#!/bin/sh
 // cluster is a Slurm cluster of one node.
 type cluster struct {
 	*host
-	// slurmd is the node's command line.
-	slurmd                   string
+	// slurmd is the node's command line, and address is where it reaches the login node.
+	slurmd, address          string
 	killController, killNode func()
 }
 
@@ -68,7 +68,7 @@ func newCluster(t *testing.T, moreConf string) *cluster {
 
 func configureCluster(t *testing.T, moreConf string) *cluster {
 	sandboxtest.Require(t, errMissing)
-	c := &cluster{host: newHost(t), slurmd: "slurmd -D -N node1"}
+	c := &cluster{host: newHost(t), slurmd: "slurmd -D -N node1", address: "127.0.0.1"}
 	port := func() string {
 		_, port, _ := net.SplitHostPort(suitetest.FreeAddress(t))
 		return port

@@ -3,6 +3,7 @@ package slurm
 import (
 	"fmt"
 	"maps"
+	"net"
 	"strings"
 	"syscall"
 	"testing"
@@ -23,7 +24,7 @@ type site struct {
 	*cluster
 	api                        client.Config
 	pools                      skerryv1connect.PoolServiceClient
-	scratch                    string
+	scratch, topKeys           string
 	killProvisioner, killStore func()
 }
 
@@ -33,7 +34,8 @@ func siteOf(c *cluster) *site {
 	s, t := &site{cluster: c}, c.t
 	s.scratch = s.home + "/scratch"
 	t.Cleanup(s.killJobs)
-	join := s.run("coordinator init --name head --data-dir head --config head.yaml --advertise " + suitetest.FreeAddress(t))
+	_, port, _ := net.SplitHostPort(suitetest.FreeAddress(t))
+	join := s.run("coordinator init --name head --data-dir head --config head.yaml --advertise " + net.JoinHostPort(c.address, port))
 	s.start("coordinator", s.command("exec coordinator --config head.yaml --metrics-listen 127.0.0.1:0"))
 	s.run("echo 'storage_only: true' >store.yaml; " + join + " --name store --data-dir store --config store.yaml")
 	s.startStore()
@@ -64,7 +66,7 @@ func (s *site) startStore() {
 
 // configure writes pools.yaml with one pool, work, that has these keys.
 func (s *site) configure(keys string) {
-	s.write(s.home+"/pools.yaml", fmt.Sprintf("interval: 300ms\npools:\n  work: {scratch: %s, runnerd_config: pilot.yaml, %s}\n", s.scratch, keys))
+	s.write(s.home+"/pools.yaml", s.topKeys+fmt.Sprintf("interval: 300ms\npools:\n  work: {scratch: %s, runnerd_config: pilot.yaml, %s}\n", s.scratch, keys))
 }
 
 // provision starts the provisioner with variables that must affect neither Slurm nor jobs.

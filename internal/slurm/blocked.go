@@ -21,7 +21,7 @@ var obstacles = []struct {
 }{
 	{regexp.MustCompile(`PartitionTimeLimit|Max\w+MinutesPerJob|MaxWallDurationPerJob`), JobBlocked, "lower the pool's time_limit" + restart},
 	{regexp.MustCompile(`Partition(NodeLimit|Config)|BadConstraints|MaxMemPerLimit|(QOS|Assoc)Max\w+Per(Job|Node)|QOSMin`), JobBlocked,
-		"fit the pool's time_limit, cpus, memory and gres to the partition and QOS," + restart}, // PartitionConfig can be any of them
+		"fit the pool's time_limit, cpus, memory, gres and max_nodes to the partition and QOS," + restart}, // PartitionConfig can be any of them
 	{regexp.MustCompile(`Invalid(Account|QOS)|(Account|QOS)NotAllowed|permitted.to.use.this.partition`), JobBlocked, "correct the pool's partition, account or qos" + restart},
 	{regexp.MustCompile(`DependencyNeverSatisfied|RESV_DEL_HOLD|Reservation(Deleted|Invalid|.\S+.(was.deleted|is.invalid))`), JobBlocked, "correct the pool's sbatch_options" + restart},
 	{regexp.MustCompile(`Grp(CPU|Mem|Memory|Node|GRES|Billing)Minutes|GrpWall|QOSUsageThreshold`), JobBlocked, "ask Slurm's admin for more time, or use another account or qos"},

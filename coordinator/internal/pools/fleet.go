@@ -44,6 +44,9 @@ type observation struct {
 	problem         *skerryv1.PoolProblem
 	jobs            map[string]*skerryv1.PilotJob
 	waiting, demand int
+	// gangDemand and reserved are as in changes.
+	gangDemand []uint32
+	reserved   bool
 	// queued has the pilots whose jobs had a reason to wait, and that had not connected, at the last report.
 	queued map[string]bool
 	// ends counts pilots by the reason for their end.
@@ -165,11 +168,11 @@ func (f *fleet) waitingFor(e *entry) string {
 	case e.pool == "":
 		return "a pilot"
 	}
-	return e.waitsIn(f.progress(f.store.Read(), e.pool))
+	return e.waitsIn(f.progress(f.store.Read(), e.pool, e.GetNodes()))
 }
 
-// progress says why a pool has no pilot with room yet.
-func (f *fleet) progress(view state.Reader, pool string) string {
+// progress says why a pool has no pilot with room yet, or no job with this many.
+func (f *fleet) progress(view state.Reader, pool string, nodes uint32) string {
 	o, pilots := f.observed(pool), view.PilotsOf(pool)
 	switch {
 	case time.Since(o.seen) > provisionerLease:
@@ -177,13 +180,22 @@ func (f *fleet) progress(view state.Reader, pool string) string {
 	case o.obstacle(view) != nil:
 		return o.problem.GetReason() + ": " + o.problem.GetMessage()
 	}
+	sizes := groupSizes(pilots)
 	for _, p := range byAge(pilots) {
+		if nodes > max(sizes[p.GetGroup()], 1) {
+			continue
+		}
 		if job := o.jobs[p.GetName()]; job.GetId() != "" && p.GetReason() == "" && view.Runner(p.GetName()).GetVersion() == "" {
 			return strings.TrimSuffix(fmt.Sprintf("job %s is %s (%s)", job.GetId(), job.GetState(), job.GetReason()), " ()")
 		}
 	}
 	up := slices.DeleteFunc(pilots, func(p *raftlogv1.Pilot) bool { return view.Runner(p.GetName()) == nil })
-	if most := state.PoolSpec(view.Pool(pool)).GetMaxPilots(); uint32(len(up)) >= most {
+	switch most := state.PoolSpec(view.Pool(pool)).GetMaxPilots(); {
+	case nodes > 1 && uint32(len(up))+nodes > most:
+		return fmt.Sprintf("it has %d of at most %d pilots, and their work must end first", len(up), most)
+	case nodes <= 1 && o.reserved:
+		return "an earlier gang waits for the pool's capacity"
+	case uint32(len(up)) >= most:
 		return fmt.Sprintf("it has its maximum of %d pilots, and none has the capacity", most)
 	}
 	return "one was requested"
@@ -192,7 +204,10 @@ func (f *fleet) progress(view state.Reader, pool string) string {
 // waitsIn describes a wait for e's pool, which an earlier execution may have chosen.
 func (e *entry) waitsIn(progress string) string {
 	pilot := fmt.Sprintf("a pilot of pool %s: %s", e.pool, progress)
-	if e.ahead == "" {
+	switch {
+	case e.ahead == "" && e.GetNodes() > 1:
+		return fmt.Sprintf("a job of %d nodes in pool %s: %s", e.GetNodes(), e.pool, progress)
+	case e.ahead == "":
 		return pilot
 	}
 	return "the earlier execution " + e.ahead + ", which needs " + pilot

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const jobRetry = time.Second
@@ -21,11 +23,11 @@ type jobs struct {
 
 // job is background work that is running, or has failed recently.
 type job struct {
-	// pilot and amount are what a move has reserved.
-	pilot  string
-	amount amount
-	err    error
-	ended  time.Time
+	// pilot and held are what a move has reserved.
+	pilot string
+	held  *skerryv1.Held
+	err   error
+	ended time.Time
 }
 
 // start runs do unless a job of that id is running or has just failed. It needs mu,

@@ -58,7 +58,11 @@ func (f *fleet) metrics() (all []prometheus.Metric) {
 			gauge(pilotsMetric, n, state)
 		}
 		gauge(waitingMetric, float64(o.waiting))
-		gauge(demandMetric, float64(o.demand))
+		demand := float64(o.demand)
+		for _, nodes := range o.gangDemand {
+			demand += float64(nodes)
+		}
+		gauge(demandMetric, demand)
 		gauge(seenMetric, float64(max(o.seen.Unix(), 0)))
 		gauge(problemMetric, float64(count(o.obstacle(view) != nil)))
 		for reason, n := range o.ends {

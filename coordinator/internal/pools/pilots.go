@@ -108,7 +108,7 @@ func (c *lifecycle) evacuate(ctx context.Context, view state.Reader, record *raf
 	needed := slices.ContainsFunc(view.Restoring(), func(ws *raftlogv1.Workspace) bool {
 		return view.Branch(ws.GetHandover()).GetRunner() == name || ws.GetRestore().GetRunner() == name
 	})
-	needed = !force && c.awaitsInstances(ctx, name, cutoff != nil) || needed
+	needed = !force && c.awaitsInstances(ctx, name, cutoff != nil) || needed || c.queue.hasGang(view, record)
 	if len(workspaces) == 0 && !c.queue.hasWork(name, "") && (record.GetGone() || !needed && len(unsaved(view, name)) == 0) {
 		c.jobs.start(ctx, name, func() error { return c.remove(ctx, record, p) })
 	}

@@ -34,12 +34,17 @@ func (a amount) within(size amount) bool {
 // machine is a pilot that accepts work, or one that a pool could start.
 type machine struct {
 	name, pool string
-	labels     map[string]string
-	volumes    []string
+	// group names its job, if that has several nodes. nodes is how many it has, or can have.
+	group   string
+	nodes   uint32
+	labels  map[string]string
+	volumes []string
 	// most is the limit for one execution.
 	size, most, used amount
 	// longest is the longest time limit that it accepts; 0: any.
 	longest time.Duration
+	// occupied: it has work that used may not show, such as an instance.
+	occupied bool
 }
 
 // machineOf describes a new pilot of a pool.
@@ -49,7 +54,7 @@ func machineOf(spec *skerryv1.PoolSpec) machine {
 	maps.Copy(labels, spec.GetLabels())
 	labels[skerryv1.LabelPool] = spec.GetName()
 	return machine{name: pilotName(spec.GetName(), "0000000000"), pool: spec.GetName(), labels: labels, volumes: spec.GetVolumes(), size: size, most: size,
-		longest: time.Duration(spec.GetMaxTimeoutS()) * time.Second}
+		nodes: min(spec.GetMaxNodes(), spec.GetMaxPilots()), longest: time.Duration(spec.GetMaxTimeoutS()) * time.Second}
 }
 
 // need is a request with the runner scope of its token.
@@ -73,6 +78,7 @@ func needOf(h *skerryv1.Held, scope []string) need {
 const (
 	lacksScope     = "the token does not allow its pilots"
 	lacksLabels    = "its labels do not match"
+	lacksNodes     = "its jobs have too few nodes"
 	lacksNPUs      = "its pilots have too few NPUs"
 	lacksResources = "its pilots have too few CPUs or too little memory"
 	lacksVolume    = "its pilots lack a volume"
@@ -86,6 +92,8 @@ func (m *machine) lacks(n need) string {
 		return lacksScope
 	case slices.ContainsFunc(n.selector, func(c placement.Condition) bool { return !c.Holds(m.labels) }):
 		return lacksLabels
+	case n.GetNodes() > max(m.nodes, 1):
+		return lacksNodes
 	case n.GetNpus() > m.most.npus:
 		return lacksNPUs
 	case !amountOf(n.Held).within(m.most):
@@ -101,6 +109,9 @@ func (m *machine) lacks(n need) string {
 // explain adds m's limits to a result of lacks, so that the caller can request less.
 func (m *machine) explain(why string) string {
 	var limits []string
+	if why == lacksNodes {
+		limits = append(limits, fmt.Sprint(max(m.nodes, 1)))
+	}
 	if why == lacksNPUs {
 		limits = append(limits, fmt.Sprint(m.most.npus))
 	}
@@ -117,6 +128,8 @@ func (m *machine) explain(why string) string {
 }
 
 func (m *machine) hasRoom(n need) bool { return m.used.plus(amountOf(n.Held)).within(m.size) }
+
+func (m *machine) take(h *skerryv1.Held) { m.used = m.used.plus(amountOf(h)) }
 
 // offer is a pool as the planner sees it.
 type offer struct {
@@ -140,37 +153,54 @@ type claim struct {
 // nothing can serve it.
 type outcome struct{ pilot, pool string }
 
-// plan serves claims in order. It adds to the pilots' use, and returns how many more
-// pilots each pool needs. It is a pure function.
-func plan(claims []claim, pilots []*machine, pools []offer) (outcomes []outcome, demand map[string]int) {
-	p := planner{pilots: pilots, pools: pools, planned: map[string][]*machine{}}
+// changes are what a plan needs of the pools. The maps are by pool.
+type changes struct {
+	// demand counts single pilots, and gangDemand has the sizes of jobs for gangs.
+	demand     map[string]int
+	gangDemand map[string][]uint32
+	// reserved: a gang waits until the pool has enough vacancies, so no later claim gets one.
+	reserved map[string]bool
+	// replace are idle pilots that must end to make room for a gang.
+	replace []string
+}
+
+// plan serves claims in order. It adds to the pilots' use, and returns which further
+// pilots the pools need. It is a pure function.
+func plan(claims []claim, pilots []*machine, pools []offer) (outcomes []outcome, _ changes) {
+	p := planner{pilots: slices.Clone(pilots), pools: slices.Clone(pools), planned: map[string][]*machine{},
+		changes: changes{demand: map[string]int{}, gangDemand: map[string][]uint32{}, reserved: map[string]bool{}}}
 	for _, c := range claims {
 		outcomes = append(outcomes, p.serve(c))
 	}
-	demand = map[string]int{}
 	for pool, planned := range p.planned {
-		demand[pool] = len(planned)
+		p.demand[pool] = len(planned)
 	}
-	return outcomes, demand
+	return outcomes, p.changes
 }
 
 type planner struct {
 	pilots  []*machine
 	pools   []offer
 	planned map[string][]*machine
+	// plannedGroups have the pilots of gangDemand.
+	plannedGroups [][]*machine
+	changes
 }
 
 func (p *planner) serve(c claim) outcome {
 	able := slices.DeleteFunc(slices.Clone(p.pilots), func(m *machine) bool { return c.fresh || m.lacks(c.need) != "" })
+	if c.GetNodes() > 1 {
+		return p.serveGang(c, able)
+	}
 	if m := choose(c, able); m != nil {
-		m.used = m.used.plus(amountOf(c.Held))
+		m.take(c.Held)
 		return outcome{pilot: m.name}
 	}
 	pool := p.poolFor(c.need)
 	// A pilot that started for a busy workspace would be idle.
 	if !c.busy && (pool == nil || !p.grow(pool, c.need)) && len(able) > 0 {
 		// No pilot will start for it, so later claims must not take what becomes free.
-		able[0].used = able[0].used.plus(amountOf(c.Held))
+		able[0].take(c.Held)
 	}
 	switch {
 	case pool != nil:
@@ -199,7 +229,7 @@ func choose(c claim, able []*machine) (best *machine) {
 // poolFor prefers a pool that works, can grow and has few NPUs.
 func (p *planner) poolFor(n need) (best *offer) {
 	rank := func(o *offer) []uint32 {
-		full := len(p.planned[o.pool]) >= o.vacancies && p.plannedRoom(o, n) < 0
+		full := p.vacant(o) < max(int(n.GetNodes()), 1) && (n.GetNodes() > 1 || p.plannedRoom(o, n) < 0)
 		return []uint32{count(o.troubled), count(full), o.size.npus}
 	}
 	for i := range p.pools {
@@ -217,6 +247,14 @@ func count(b bool) uint32 {
 	return 0
 }
 
+// vacant is how many further pilots a claim can have.
+func (p *planner) vacant(o *offer) int {
+	if p.reserved[o.pool] {
+		return 0
+	}
+	return o.vacancies - len(p.planned[o.pool])
+}
+
 func (p *planner) plannedRoom(o *offer, n need) int {
 	return slices.IndexFunc(p.planned[o.pool], func(m *machine) bool { return m.hasRoom(n) })
 }
@@ -224,11 +262,13 @@ func (p *planner) plannedRoom(o *offer, n need) int {
 // grow puts n on a planned pilot, and reports whether the pool's maximum allows that one.
 func (p *planner) grow(o *offer, n need) bool {
 	i := p.plannedRoom(o, n)
+	if i < 0 && p.reserved[o.pool] {
+		return false
+	}
 	if i < 0 {
 		fresh := o.machine
 		i, p.planned[o.pool] = len(p.planned[o.pool]), append(p.planned[o.pool], &fresh)
 	}
-	m := p.planned[o.pool][i]
-	m.used = m.used.plus(amountOf(n.Held))
+	p.planned[o.pool][i].take(n.Held)
 	return i < o.vacancies
 }

@@ -48,8 +48,8 @@ func TestPlan(t *testing.T) {
 		"a busy workspace":             {[]claim{{need: needOf(&skerryv1.Held{Npus: 1}, nil), on: "a", busy: true}}, []*machine{pilotOf(cpu, "a", amount{slots: 1})}, []offer{cpu, npu}, []outcome{{pool: "npu"}}, nil},
 		"no overtaking in a full pool": {[]claim{asks(&skerryv1.Held{Cpus: 4}), plain}, []*machine{pilotOf(cpu, "a", amount{slots: 1, cpus: 1})}, []offer{full}, slices.Repeat([]outcome{{pool: "cpu"}}, 2), map[string]int{"cpu": 1}},
 	} {
-		if got, demand := plan(c.claims, c.pilots, c.pools); !slices.Equal(got, c.want) || !maps.Equal(demand, c.demand) {
-			t.Errorf("%s: %v with demand %v", name, got, demand)
+		if got, needs := plan(c.claims, c.pilots, c.pools); !slices.Equal(got, c.want) || !maps.Equal(needs.demand, c.demand) {
+			t.Errorf("%s: %v with demand %v", name, got, needs.demand)
 		}
 	}
 }
@@ -64,6 +64,8 @@ func TestRefusalsNameTheLimits(t *testing.T) {
 		{sized, &skerryv1.Held{Npus: 3}, lacksNPUs + " (at most 2)"},
 		{sized, &skerryv1.Held{Memory: 2 << 30}, lacksResources + " (at most 2 CPUs and 1792MiB)"},
 		{unlimited, &skerryv1.Held{Cpus: 2}, lacksResources + " (at most 1.5 CPUs)"},
+		{sized, &skerryv1.Held{Nodes: 2}, lacksNodes + " (at most 1)"},
+		{machineOf(&skerryv1.PoolSpec{MaxNodes: 8, MaxPilots: 4}), &skerryv1.Held{Nodes: 5}, lacksNodes + " (at most 4)"},
 		{sized, &skerryv1.Held{Volumes: []string{"models"}}, lacksVolume},
 	} {
 		if got := c.machine.explain(c.machine.lacks(needOf(c.held, nil))); got != c.want {
@@ -77,13 +79,13 @@ func TestDemandIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		pool := offerOf(&skerryv1.PoolSpec{Name: "p", Slots: rapid.Uint32Range(1, 4).Draw(t, "slots"), Npus: 2, MaxPilots: 100})
 		claims := slices.Repeat([]claim{{need: needOf(&skerryv1.Held{Npus: rapid.Uint32Range(0, 2).Draw(t, "npus")}, nil)}}, rapid.IntRange(0, 30).Draw(t, "claims"))
-		_, demand := plan(claims, nil, []offer{pool})
+		_, needs := plan(claims, nil, []offer{pool})
 		var pilots []*machine
-		for i := range demand["p"] {
+		for i := range needs.demand["p"] {
 			pilots = append(pilots, pilotOf(pool, fmt.Sprint(i), amount{}))
 		}
-		if _, more := plan(claims, pilots, []offer{pool}); len(more) > 0 {
-			t.Fatalf("after %v, it wants %v", demand, more)
+		if _, more := plan(claims, pilots, []offer{pool}); len(more.demand) > 0 {
+			t.Fatalf("after %v, it wants %v", needs.demand, more.demand)
 		}
 		for _, m := range pilots {
 			if m.used.slots == 0 || !m.used.within(m.size) {

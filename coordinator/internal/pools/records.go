@@ -120,6 +120,8 @@ func copyExecution(ctx context.Context, from, to *links.Link, agent, id string) 
 	}
 	if r := in.Msg().GetPart().GetRecord(); r.GetId() != id || r.GetAgent() != agent {
 		return errors.New("the runner exported another execution")
+	} else if r.GetRankOf() != nil {
+		return nil // the record of rank 0 has its verdict and output
 	}
 	out := to.Pilot.ImportExecution(ctx)
 	for more := true; more; more = in.Receive() {

@@ -137,6 +137,7 @@ func (s *Submitter) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 func unservable(view state.Reader, n need) error {
 	var reasons []string
 	var longest uint32
+	remedy := "relax the requirements, or ask an admin for a pool that meets them"
 	for _, pool := range view.Pools() {
 		spec := state.PoolSpec(pool)
 		fresh := machineOf(spec)
@@ -146,6 +147,9 @@ func unservable(view state.Reader, n need) error {
 			return nil
 		case why == lacksTime:
 			longest = max(longest, spec.GetMaxTimeoutS())
+		case why == lacksNodes:
+			remedy = "use fewer nodes, or ask an admin to raise the pool's max_nodes and max"
+			fallthrough
 		default:
 			reasons = append(reasons, spec.GetName()+": "+fresh.explain(why))
 		}
@@ -154,6 +158,6 @@ func unservable(view state.Reader, n need) error {
 		return problem.Limit("options.timeoutS", fmt.Sprintf("%d seconds, the most that a pool allows", longest),
 			"use a shorter time limit, split the work, or ask an admin to raise the pool's time_limit; a command gets that less the pilot's handover and start-up margin")
 	}
-	return problem.New(connect.CodeUnavailable, problem.NoRunner, "relax the requirements, or ask an admin for a pool that meets them",
+	return problem.New(connect.CodeUnavailable, problem.NoRunner, remedy,
 		"no pool can serve the request: %s", cmp.Or(input.Clip(strings.Join(reasons, "; "), input.MaxDetail), "the token allows none"))
 }

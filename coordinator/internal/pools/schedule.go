@@ -49,6 +49,7 @@ type scheduler struct {
 	machines map[string]*machine
 	lines    map[string]*line
 	order    []*line
+	gangs    []sentGang
 }
 
 // schedule plans, and starts the jobs that follow.
@@ -66,14 +67,16 @@ func (s *scheduler) schedule(ctx context.Context) {
 		}
 	}
 	forInstances, wishes := s.instanceClaims()
-	outcomes, demand := plan(append(claims, forInstances...), pilots, offers)
+	s.chargeRanks(pilots)
+	outcomes, needs := plan(append(claims, forInstances...), pilots, offers)
 	for i, e := range next {
 		s.act(ctx, e, claims[i], outcomes[i])
 	}
 	for i, w := range wishes {
 		w.pool = outcomes[len(next)+i].pool
 	}
-	s.publish(ctx, offers, demand)
+	s.publish(needs)
+	s.retire(ctx, pilots, offers, needs)
 }
 
 // survey describes the pilots that accept work, with what moves have reserved, and the pools.
@@ -81,19 +84,17 @@ func (s *scheduler) survey() (pilots []*machine, offers []offer) {
 	for _, pool := range s.view.Pools() {
 		spec, seen := state.PoolSpec(pool), s.fleet.observed(pool.GetName())
 		o := offer{machine: machineOf(spec), vacancies: int(spec.GetMaxPilots()), troubled: seen.obstacle(s.view) != nil || time.Since(seen.seen) > provisionerLease}
-		for _, p := range byAge(s.view.PilotsOf(pool.GetName())) {
-			if m := s.fleet.accepting(s.view, p.GetName()); m != nil {
-				pilots, s.machines[m.name] = append(pilots, m), m
-				o.vacancies--
-			}
+		for _, m := range s.fleet.usable(s.view, pool.GetName()) {
+			pilots, s.machines[m.name] = append(pilots, m), m
+			o.vacancies--
 		}
 		if spec.GetMaxPilots() > 0 {
 			offers = append(offers, o)
 		}
 	}
 	for _, j := range s.jobs.byID {
-		if m := s.machines[j.pilot]; m != nil && j.ended.IsZero() {
-			m.used = m.used.plus(j.amount)
+		if j.ended.IsZero() {
+			s.charge(j.pilot, j.held)
 		}
 	}
 	return pilots, offers
@@ -134,9 +135,7 @@ func (s *scheduler) add(ctx context.Context, e *entry) {
 		}
 		l.blocked = true
 	case !e.finished:
-		if m := s.machines[e.pilot]; m != nil {
-			m.used = m.used.plus(amountOf(e.Held))
-		}
+		s.charge(e.pilot, e.Held)
 		if l.busy = true; !e.GetConcurrent() {
 			l.holder = e.GetId()
 		}
@@ -186,7 +185,7 @@ func (s *scheduler) next(l *line) *entry {
 	next, here := l.waiting[0], s.machines[l.ws.GetRunner()]
 	if obstacle := s.obstacle(l); obstacle != "" {
 		if here != nil && l.ws.GetRestore() != nil && !s.moving(l) {
-			here.used = here.used.plus(amountOf(next.Held))
+			s.charge(here.name, next.Held)
 		}
 		for _, e := range l.waiting {
 			e.parked, e.pool, e.obstacle = true, "", obstacle
@@ -258,7 +257,7 @@ func (s *scheduler) act(ctx context.Context, e *entry, c claim, o outcome) {
 		e.parked, e.obstacle = true, "pilot "+o.pilot+": "+describeError(last.err)
 	}
 	if j := s.jobs.start(ctx, ws.GetId(), do); j != nil {
-		j.pilot, j.amount = o.pilot, amountOf(e.Held)
+		j.pilot, j.held = o.pilot, e.Held
 	}
 }
 
@@ -273,11 +272,11 @@ func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 		refusal = unservable(s.view, c.need)
 	}
 	for name, m := range s.machines {
-		if why := m.lacks(c.need); why != "" && m.pool == o.pool && !c.busy && s.view.Pilot(name).GetCreated().AsTime().After(id.Time()) {
+		if why := m.lacks(c.need); why != "" && why != lacksNodes && m.pool == o.pool && !c.busy && s.view.Pilot(name).GetCreated().AsTime().After(id.Time()) {
 			if e.misfits == nil {
 				e.misfits = map[string]bool{}
 			}
-			if e.misfits[name] = true; len(e.misfits) >= maxMisfits {
+			if e.misfits[m.job()] = true; len(e.misfits) >= maxMisfits {
 				refusal = problem.New(connect.CodeUnavailable, problem.NoRunner, "request less, or ask an admin to correct the pool", "%d new pilots of pool %s could not serve it: %s", maxMisfits, o.pool, m.explain(why))
 			}
 		}
@@ -287,14 +286,13 @@ func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 	}
 }
 
-// publish notes the demand and which pilots are idle. In a full pool it ends an idle
-// pilot, which can serve nothing that waits, to make room for a new one.
-func (s *scheduler) publish(ctx context.Context, offers []offer, demand map[string]int) {
+// publish notes the demand.
+func (s *scheduler) publish(needs changes) {
 	for _, pool := range s.view.Pools() {
 		o := s.fleet.observed(pool.GetName())
 		// A new leader does not know its pilots' capacity until they have connected.
 		if o.waiting = 0; !slices.ContainsFunc(s.view.PilotsOf(pool.GetName()), s.expected) {
-			o.demand = demand[pool.GetName()]
+			o.demand, o.gangDemand, o.reserved = needs.demand[pool.GetName()], needs.gangDemand[pool.GetName()], needs.reserved[pool.GetName()]
 		}
 	}
 	for _, e := range s.queue.entries {
@@ -302,17 +300,29 @@ func (s *scheduler) publish(ctx context.Context, offers []offer, demand map[stri
 			o.waiting++
 		}
 	}
-	for name, p := range s.fleet.pilots {
-		m, l := s.machines[name], s.links.Get(name)
-		p.counted = p.counted || m != nil
-		if m == nil || l == nil || m.used.slots > 0 || l.Running.Load()+l.Queued.Load() > 0 || hasInstances(l) {
-			p.idleSince = time.Time{}
-			continue
+}
+
+// retire notes which pilots are idle: those whose whole job is. In a full pool it ends
+// idle ones, which can serve nothing that waits, to make room for new ones.
+func (s *scheduler) retire(ctx context.Context, pilots []*machine, offers []offer, needs changes) {
+	idle := map[string]bool{}
+	for _, job := range byJob(pilots) {
+		first := job[0]
+		idle[first.job()] = load(job) == 0
+		i := slices.IndexFunc(offers, func(o offer) bool { return o.pool == first.pool })
+		if idle[first.job()] && i >= 0 && offers[i].vacancies <= 0 && needs.demand[first.pool] > 0 {
+			offers[i].vacancies, needs.replace = 1, append(needs.replace, first.name)
 		}
-		p.idleSince = cmp.Or(p.idleSince, s.store.Now())
-		if i := slices.IndexFunc(offers, func(o offer) bool { return o.pool == m.pool }); i >= 0 && offers[i].vacancies <= 0 && demand[m.pool] > 0 {
-			offers[i].vacancies = 1
-			s.lifecycle.leave(ctx, &raftlogv1.Pilot{Name: name, Reason: skerryv1.PilotReplaced, Message: "a waiting command needs a new pilot, and the pool is full"})
+	}
+	for _, name := range needs.replace {
+		s.lifecycle.leave(ctx, &raftlogv1.Pilot{Name: name, Reason: skerryv1.PilotReplaced, Message: "a waiting command needs a new pilot, and the pool is full"})
+	}
+	for name, p := range s.fleet.pilots {
+		m := s.machines[name]
+		if p.counted = p.counted || m != nil; m != nil && idle[m.job()] {
+			p.idleSince = cmp.Or(p.idleSince, s.store.Now())
+		} else {
+			p.idleSince = time.Time{}
 		}
 	}
 }

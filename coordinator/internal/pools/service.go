@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -32,6 +33,7 @@ const (
 
 	maxPoolName = 40
 	maxPilots   = 5000
+	maxNodes    = 1024
 	maxLabels   = 32
 	maxSpec     = 16 << 10
 	maxReason   = 64
@@ -113,6 +115,8 @@ func checkSpec(spec *skerryv1.PoolSpec) error {
 		return problem.Invalid("spec.cpus", "use a number such as 4, or 0 if it is unknown", "is %v", spec.GetCpus())
 	case spec.GetMaxPilots() > maxPilots:
 		return problem.Limit("spec.maxPilots", "5000 pilots", "lower it")
+	case spec.GetMaxNodes() > maxNodes:
+		return problem.Limit("spec.maxNodes", "1024 nodes", "lower it")
 	case len(spec.GetLabels()) > maxLabels:
 		return problem.Limit("spec.labels", "32 labels", "use fewer")
 	case proto.Size(spec) > maxSpec:
@@ -170,21 +174,35 @@ func (s *Service) DeletePool(ctx context.Context, req *connect.Request[skerryv1.
 // CreatePilot implements PoolServiceHandler.
 func (s *Service) CreatePilot(ctx context.Context, req *connect.Request[skerryv1.CreatePilotRequest]) (*connect.Response[skerryv1.CreatePilotResponse], error) {
 	pool := req.Msg.GetPool()
-	if s.store.Read().Pool(pool) == nil {
+	record := s.store.Read().Pool(pool)
+	if record == nil {
 		return nil, problem.Missing("pool", "no pool %.64q", pool)
 	}
-	var suffix [5]byte
-	_, _ = rand.Read(suffix[:]) // never fails
-	record := &raftlogv1.Pilot{Name: pilotName(pool, hex.EncodeToString(suffix[:])), Pool: pool}
-	token, secret, err := s.newJoinToken(record.GetName(), joinLife)
-	if err == nil {
-		err = apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_CreatePilot{CreatePilot: &raftlogv1.CreatePilot{Pilot: record, Token: token}}})
+	if most := max(state.PoolSpec(record).GetMaxNodes(), 1); req.Msg.GetNodes() > most {
+		return nil, problem.Limit("nodes", fmt.Sprintf("%d, the pool's max_nodes", most), "request fewer, or raise max_nodes")
 	}
-	if err != nil {
+	var ops []*raftlogv1.CreatePilot
+	var out []*skerryv1.CreatePilotResponse
+	for range max(req.Msg.GetNodes(), 1) {
+		var suffix [5]byte
+		_, _ = rand.Read(suffix[:]) // never fails
+		name := pilotName(pool, hex.EncodeToString(suffix[:]))
+		token, secret, err := s.newJoinToken(name, joinLife)
+		if err != nil {
+			return nil, err
+		}
+		ops = append(ops, &raftlogv1.CreatePilot{Pilot: &raftlogv1.Pilot{Name: name, Pool: pool}, Token: token})
+		out = append(out, &skerryv1.CreatePilotResponse{Pilot: &skerryv1.Pilot{Name: name, State: skerryv1.PilotPending}, JoinToken: secret})
+	}
+	ops[0].Others, out[0].Others = ops[1:], out[1:]
+	if err := apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_CreatePilot{CreatePilot: ops[0]}}); err != nil {
 		return nil, err
 	}
-	created := s.store.Read().Pilot(record.GetName()).GetCreated()
-	return connect.NewResponse(&skerryv1.CreatePilotResponse{Pilot: &skerryv1.Pilot{Name: record.GetName(), State: skerryv1.PilotPending, Created: created}, JoinToken: secret}), nil
+	first := s.store.Read().Pilot(out[0].Pilot.Name)
+	for _, res := range out {
+		res.Pilot.Created, res.Pilot.Group = first.GetCreated(), first.GetGroup()
+	}
+	return connect.NewResponse(out[0]), nil
 }
 
 // EndPilot implements PoolServiceHandler. A pilot that has ended is no error.
@@ -207,11 +225,12 @@ func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Poo
 	s.fleet.mu.Lock()
 	defer s.fleet.mu.Unlock()
 	o := s.fleet.observed(pool.GetName())
-	out := &skerryv1.Pool{Spec: state.PoolSpec(pool), Waiting: uint32(o.waiting), Demand: uint32(o.demand), Problem: o.obstacle(view), ProvisionerSeen: stamp(o.seen)}
+	out := &skerryv1.Pool{Spec: state.PoolSpec(pool), Waiting: uint32(o.waiting), Demand: uint32(o.demand), GangDemand: o.gangDemand,
+		Problem: o.obstacle(view), ProvisionerSeen: stamp(o.seen)}
 	for _, p := range byAge(view.PilotsOf(pool.GetName())) {
 		name := p.GetName()
 		known := cmp.Or(s.fleet.pilots[name], &pilot{})
-		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: s.fleet.stateOf(view, p), Job: o.job(view, name), Created: p.GetCreated(),
+		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: s.fleet.stateOf(view, p), Job: o.job(view, name), Created: p.GetCreated(), Group: p.GetGroup(),
 			Expires: known.allocation.GetExpires(), IdleSince: stamp(known.idleSince), End: endOf(p), Workspaces: uint32(len(view.WorkspacesOfRunner(name)))})
 	}
 	for _, p := range pool.GetEnded() {
@@ -220,7 +239,7 @@ func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Poo
 			job = &skerryv1.PilotJob{}
 			_ = proto.Unmarshal(p.GetJob(), job) // the leader encoded it
 		}
-		out.Ended = append(out.Ended, &skerryv1.Pilot{Name: p.GetName(), State: skerryv1.PilotEnded, Job: job, Created: p.GetCreated(), End: endOf(p), Ended: p.GetEnded()})
+		out.Ended = append(out.Ended, &skerryv1.Pilot{Name: p.GetName(), State: skerryv1.PilotEnded, Job: job, Created: p.GetCreated(), End: endOf(p), Ended: p.GetEnded(), Group: p.GetGroup()})
 	}
 	return out
 }

@@ -46,6 +46,7 @@ func TestInvalidPools(t *testing.T) {
 		"time_limit: 5, qos: [a]": "pools.a.qos",
 
 		"time_limit: 5, min: 2, max: 1":                 "pools.a.min: is more than max",
+		"time_limit: 5, max_nodes: 3, max: 2":           "pools.a.max_nodes: is more than max",
 		"time_limit: 5, memory: 8000":                   "add a unit",
 		"time_limit: 5, handover: 4m":                   "pools.a.handover",
 		"time_limit: 5, scratch: tmp":                   "pools.a.scratch",

@@ -33,6 +33,15 @@ type patience struct {
 	submit, start time.Duration
 }
 
+// exitOf ends a pilot that has exited while the others of its job run.
+func exitOf(p *skerryv1.Pilot, job slurm.Job) *skerryv1.EndPilotRequest {
+	why := &skerryv1.PoolProblem{Reason: reasonFailed, Message: "it exited in job " + job.ID}
+	if p.State == skerryv1.PilotPending {
+		why.Reason = reasonStartFailed
+	}
+	return &skerryv1.EndPilotRequest{Pilot: p.Name, Gone: true, Reason: why}
+}
+
 // fate compares a pilot with its job, whose ID is empty if Slurm has none. Both have had
 // their states for the time unchanged. It returns nil unless the pilot must end.
 func (w patience) fate(p *skerryv1.Pilot, job slurm.Job, unchanged time.Duration) *skerryv1.EndPilotRequest {

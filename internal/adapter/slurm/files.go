@@ -16,6 +16,8 @@ const (
 	scriptFile = ".sh"
 	tokenFile  = ".token"
 	logFile    = ".log"
+	// exitFile shows that a pilot of a group has exited, which the state of its job does not.
+	exitFile = ".exited"
 )
 
 // keepFiles is how long scripts and logs stay after their last change.
@@ -63,9 +65,14 @@ func (f files) outdated(pilot, script string) bool {
 	return err == nil && string(old) != script
 }
 
+func (f files) exited(pilot string) bool {
+	_, err := os.Stat(f.path(pilot, exitFile))
+	return err == nil
+}
+
 // prune removes the old files of a pilot that has ended. Errors leave them for the next call.
 func (f files) prune(pilot string, now time.Time) {
-	_ = os.Remove(f.path(pilot, tokenFile))
+	_, _ = os.Remove(f.path(pilot, tokenFile)), os.Remove(f.path(pilot, exitFile))
 	if info, err := os.Stat(f.path(pilot, logFile)); err != nil || now.Sub(info.ModTime()) > keepFiles {
 		_, _ = os.Remove(f.path(pilot, logFile)), os.Remove(f.path(pilot, scriptFile))
 	}

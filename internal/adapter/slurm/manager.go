@@ -81,7 +81,7 @@ func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) erro
 			errs = append(errs, m.end(ctx, p.Name, true, &skerryv1.PoolProblem{Reason: reasonNotNeeded, Message: "the demand ended while its job was queued"}))
 		}
 	}
-	return errors.Join(append(errs, m.submit(ctx, plan.submit))...)
+	return errors.Join(append(errs, m.submit(ctx, plan.groups), m.submit(ctx, slices.Repeat([]uint32{1}, plan.submit)))...)
 }
 
 func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr error) error {
@@ -96,7 +96,7 @@ func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr
 	}
 	req.Problem = m.problem(jobs, listErr)
 	for _, p := range slices.Concat(m.pool.Pilots, m.pool.Ended) {
-		if job, ok := jobs[p.Name]; ok {
+		if job, ok := jobs[jobName(p)]; ok {
 			req.Jobs[p.Name] = &skerryv1.PilotJob{Id: job.ID, State: job.State, Reason: job.Reason, Node: job.Node}
 		}
 	}
@@ -108,7 +108,7 @@ func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr
 		m.log.Warn("pool has a problem", "reason", reason, "message", req.Problem.Message)
 	}
 	for _, p := range res.Msg.Pool.Ended {
-		if m.has(p.Name) {
+		if slices.ContainsFunc(m.pool.Pilots, func(q *skerryv1.Pilot) bool { return q.Name == p.Name }) {
 			m.log.Info("pilot ended", "pilot", p.Name, "reason", p.End.GetReason(), "message", p.End.GetMessage())
 		}
 	}
@@ -134,14 +134,16 @@ func (m *manager) problem(jobs map[string]slurm.Job, listErr error) *skerryv1.Po
 			return problemOf(obstacle)
 		}
 	}
-	if failed := m.scaler.failures(m.pool, m.now); len(failed) > 0 {
+	singles, groups, _ := split(m.pool)
+	if failed := slices.Concat(m.scaler.failures(singles, m.now), m.scaler.failures(groups, m.now)); len(failed) > 0 {
 		return failed[0].End
 	}
 	return nil
 }
 
+// has reports whether a pilot, or another of the job with its name, has not ended.
 func (m *manager) has(pilot string) bool {
-	return slices.ContainsFunc(m.pool.Pilots, func(p *skerryv1.Pilot) bool { return p.Name == pilot })
+	return slices.ContainsFunc(m.pool.Pilots, func(p *skerryv1.Pilot) bool { return p.Name == pilot || p.Group == pilot })
 }
 
 // cancelStrays cancels the jobs of pilots that have ended, and prunes their files.
@@ -166,7 +168,7 @@ func (m *manager) cancelStrays(ctx context.Context, jobs map[string]slurm.Job, s
 
 func (m *manager) exiting(pilot string) bool {
 	return slices.ContainsFunc(m.pool.Ended, func(p *skerryv1.Pilot) bool {
-		return p.Name == pilot && slices.Contains(ordinaryEnds, p.End.GetReason()) && m.now.Sub(p.Ended.AsTime()) < handoverGrace
+		return jobName(p) == pilot && slices.Contains(ordinaryEnds, p.End.GetReason()) && m.now.Sub(p.Ended.AsTime()) < handoverGrace
 	})
 }
 
@@ -174,13 +176,16 @@ func (m *manager) exiting(pilot string) bool {
 func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended bool, err error) {
 	seen := map[string]sighting{}
 	for _, p := range m.pool.Pilots {
-		job := jobs[p.Name]
+		job := jobs[jobName(p)]
 		now := sighting{[2]string{p.State, job.State}, m.now}
 		if before := m.seen[p.Name]; before.states == now.states {
 			now = before
 		}
 		seen[p.Name] = now
 		end := m.patience.fate(p, job, m.now.Sub(now.since))
+		if end == nil && p.Group != "" && job.State == "RUNNING" && p.State != skerryv1.PilotUp && m.files.exited(p.Name) {
+			end = exitOf(p, job)
+		}
 		if end == nil {
 			continue
 		}
@@ -202,7 +207,7 @@ func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended
 func (m *manager) endOutdated(ctx context.Context, jobs map[string]slurm.Job) (ended bool, err error) {
 	for _, p := range m.pool.Pilots {
 		job := jobs[p.Name]
-		if p.State == skerryv1.PilotPending && job.Queued() && m.files.outdated(p.Name, m.parent.cfg.Script(m.cfg.name, p.Name)) && m.cancel(ctx, job) {
+		if p.State == skerryv1.PilotPending && job.Queued() && m.files.outdated(p.Name, m.parent.cfg.Script(m.cfg.name, p.Name, othersOf(m.pool, p)...)) && m.cancel(ctx, job) {
 			why := &skerryv1.PoolProblem{Reason: reasonOutdated, Message: "the pool's configuration changed while its job was queued"}
 			ended, err = true, errors.Join(err, m.end(ctx, p.Name, true, why))
 		}
@@ -228,39 +233,47 @@ func (m *manager) cancel(ctx context.Context, job slurm.Job) bool {
 	return err == nil
 }
 
-// submit starts up to n pilots, and stops at the first failure.
-func (m *manager) submit(ctx context.Context, n int) error {
-	for range n {
-		pilot, err := m.create(ctx)
+// submit starts a job of each size, and stops at the first failure.
+func (m *manager) submit(ctx context.Context, sizes []uint32) error {
+	for _, nodes := range sizes {
+		pilots, err := m.create(ctx, nodes)
 		if err != nil {
 			return err
 		}
 		// A stop waits for sbatch, so that no pilot is left without its job.
-		id, err := m.parent.scheduler.Submit(context.WithoutCancel(ctx), m.files.path(pilot, scriptFile))
+		id, err := m.parent.scheduler.Submit(context.WithoutCancel(ctx), m.files.path(pilots[0], scriptFile))
 		if failure, ok := errors.AsType[*slurm.Error](err); ok && failure.Uncertain {
-			m.unconfirmed[pilot] = problemOf(err)
+			m.unconfirmed[pilots[0]] = problemOf(err)
 			return nil
 		} else if err != nil {
-			defer m.files.prune(pilot, time.Now())
-			return m.end(ctx, pilot, true, problemOf(err))
+			for _, pilot := range pilots {
+				m.files.prune(pilot, time.Now())
+			}
+			return m.end(ctx, pilots[0], true, problemOf(err))
 		}
-		m.log.Info("submitted pilot", "pilot", pilot, "job", id)
+		m.log.Info("submitted pilot", "pilot", pilots[0], "job", id, "nodes", nodes)
 	}
 	return nil
 }
 
-// create records a pilot and writes its files.
-func (m *manager) create(ctx context.Context) (string, error) {
-	res, err := m.parent.api.CreatePilot(ctx, connect.NewRequest(&skerryv1.CreatePilotRequest{Pool: m.cfg.name}))
+// create records the pilots of one job and writes their files. The job has the first one's name.
+func (m *manager) create(ctx context.Context, nodes uint32) (pilots []string, err error) {
+	res, err := m.parent.api.CreatePilot(ctx, connect.NewRequest(&skerryv1.CreatePilotRequest{Pool: m.cfg.name, Nodes: nodes}))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	pilot := res.Msg.Pilot
-	if err := m.files.create(pilot.Name, m.parent.cfg.Script(m.cfg.name, pilot.Name), res.Msg.JoinToken); err != nil {
-		return "", errors.Join(err, m.end(ctx, pilot.Name, true, &skerryv1.PoolProblem{Reason: reasonStateDir, Message: err.Error()}))
+	all := append([]*skerryv1.CreatePilotResponse{res.Msg}, res.Msg.Others...)
+	for _, created := range all {
+		pilots = append(pilots, created.Pilot.Name)
 	}
-	if m.pool != nil {
-		m.pool.Pilots = append(m.pool.Pilots, pilot)
+	script := m.parent.cfg.Script(m.cfg.name, pilots[0], pilots[1:]...)
+	for _, created := range all {
+		if err := m.files.create(created.Pilot.Name, script, created.JoinToken); err != nil {
+			return nil, errors.Join(err, m.end(ctx, pilots[0], true, &skerryv1.PoolProblem{Reason: reasonStateDir, Message: err.Error()}))
+		}
+		if m.pool != nil {
+			m.pool.Pilots = append(m.pool.Pilots, created.Pilot)
+		}
 	}
-	return pilot.Name, nil
+	return pilots, nil
 }

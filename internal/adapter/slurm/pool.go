@@ -32,6 +32,7 @@ type Pool struct {
 	Slots         uint32            `yaml:"slots"`
 	Min           uint32            `yaml:"min"`
 	Max           *uint32           `yaml:"max"`
+	MaxNodes      uint32            `yaml:"max_nodes"`
 	IdleTimeout   config.Duration   `yaml:"idle_timeout"`
 	StartTimeout  config.Duration   `yaml:"start_timeout"`
 	Handover      config.Duration   `yaml:"handover"`
@@ -70,7 +71,7 @@ var ownOptions = strings.Fields("account array chdir clusters cpus-per-task erro
 func (p *Pool) complete(name string) *config.FieldError {
 	limit := time.Duration(p.TimeLimit)
 	p.name, p.CPUs = name, cmp.Or(p.CPUs, 1)
-	p.Max, p.Devices = cmp.Or(p.Max, new(max(1, p.Min))), cmp.Or(p.Devices, new(countDevices(p.GRES)))
+	p.Max, p.Devices = cmp.Or(p.Max, new(max(1, p.Min, p.MaxNodes))), cmp.Or(p.Devices, new(countDevices(p.GRES)))
 	p.IdleTimeout = cmp.Or(p.IdleTimeout, config.Duration(10*time.Minute))
 	p.StartTimeout = cmp.Or(p.StartTimeout, config.Duration(10*time.Minute))
 	p.Handover = cmp.Or(p.Handover, config.Duration(min(5*time.Minute, limit/4)))
@@ -84,6 +85,10 @@ func (p *Pool) complete(name string) *config.FieldError {
 		return invalid("handover", "leave it out for the default", "must be from 1s to 12h, and over a minute less than time_limit")
 	case p.Min > *p.Max:
 		return invalid("min", "raise max", "is more than max")
+	case p.MaxNodes > 1024:
+		return invalid("max_nodes", "lower it", "is more than 1024")
+	case p.MaxNodes > *p.Max && *p.Max > 0:
+		return invalid("max_nodes", "raise max, which counts every node of a job", "is more than max")
 	case p.Memory != 0 && p.Memory < 64<<20:
 		return invalid("memory", "add a unit, as in 8G", "is %d bytes, less than 64MiB", uint64(p.Memory))
 	case p.Scratch != "" && !strings.ContainsAny(p.Scratch[:1], "/$"):
@@ -140,5 +145,5 @@ func (p *Pool) mebibytes() int64 { return int64((p.Memory + 1<<20 - 1) >> 20) }
 func (p *Pool) spec() *skerryv1.PoolSpec {
 	return &skerryv1.PoolSpec{Name: p.name, Labels: p.Labels, Cpus: float64(p.CPUs), Memory: uint64(slurm.SandboxMemory(p.mebibytes() << 20)),
 		Npus: *p.Devices, Volumes: p.Volumes, Slots: cmp.Or(p.Slots, max(8, 4*p.CPUs)), MaxTimeoutS: uint32(p.maxTimeout() / time.Second),
-		MinPilots: p.Min, MaxPilots: *p.Max}
+		MinPilots: p.Min, MaxPilots: *p.Max, MaxNodes: p.MaxNodes}
 }

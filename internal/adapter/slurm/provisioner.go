@@ -90,8 +90,8 @@ func (p *Provisioner) Run(ctx context.Context) error {
 	}
 }
 
-// Prepare records a pilot for submission by hand, and returns its name and script.
-func (p *Provisioner) Prepare(ctx context.Context, pool string) (pilot, script string, err error) {
+// Prepare records the pilots of a job for submission by hand, and returns its name and script.
+func (p *Provisioner) Prepare(ctx context.Context, pool string, nodes uint32) (pilot, script string, err error) {
 	if os.Geteuid() == 0 {
 		return "", "", errRoot
 	}
@@ -100,10 +100,11 @@ func (p *Provisioner) Prepare(ctx context.Context, pool string) (pilot, script s
 	if _, err := p.api.UpdatePool(ctx, connect.NewRequest(update)); err != nil && problem.Of(err).GetReason() != problem.AlreadyExists {
 		return "", "", err
 	}
-	if pilot, err = m.create(ctx); err != nil {
+	pilots, err := m.create(ctx, nodes)
+	if err != nil {
 		return "", "", err
 	}
-	return pilot, p.cfg.Script(pool, pilot), nil
+	return pilots[0], p.cfg.Script(pool, pilots[0], pilots[1:]...), nil
 }
 
 func problemOf(err error) *skerryv1.PoolProblem {

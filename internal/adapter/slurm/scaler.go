@@ -27,8 +27,10 @@ type scaler struct {
 }
 
 type plan struct {
+	// submit counts jobs of one node, and groups has the sizes of the others.
 	submit int
-	// retire are idle pilots, and withdraw pending ones.
+	groups []uint32
+	// retire are idle pilots, and withdraw pending ones. A group is there with one pilot.
 	retire, withdraw []*skerryv1.Pilot
 	// surplusSince is when more pilots became pending than are needed. It is the input of the next step.
 	surplusSince time.Time
@@ -66,18 +68,31 @@ func (s scaler) count(pilots []*skerryv1.Pilot, now time.Time) (c census) {
 }
 
 // plan grows a pool immediately, and shrinks it only after idleTimeout without need.
-func (s scaler) plan(pool *skerryv1.Pool, surplusSince, now time.Time) (out plan) {
-	c := s.count(pool.Pilots, now)
-	least, most := int(pool.Spec.MinPilots), int(pool.Spec.MaxPilots)
+// Groups come first, and single pilots get what they leave.
+func (s scaler) plan(pool *skerryv1.Pool, surplusSince, now time.Time) plan {
+	groups, taken, room := s.planGroups(pool, surplusSince, now)
+	singles, _, _ := split(pool)
+	out := s.planSingles(singles, max(0, int(pool.Spec.MaxPilots)-taken), surplusSince, now)
+	return plan{submit: min(out.submit, max(0, room)), groups: groups.groups, retire: append(out.retire, groups.retire...),
+		withdraw: slices.Concat(out.withdraw, groups.withdraw), surplusSince: cmp.Or(out.surplusSince, groups.surplusSince)}
+}
+
+// allowance is how many jobs one step may submit. After a failure, one is tried at a time.
+func (s scaler) allowance(pool *skerryv1.Pool, pending int, now time.Time) int {
+	switch failures := s.failures(pool, now); {
+	case len(failures) == 0:
+		return maxSubmissions
+	case pending > 0 || now.Before(failures[0].Ended.AsTime().Add(min(s.backoff<<min(len(failures)-1, 16), maxBackoff))):
+		return 0
+	}
+	return 1
+}
+
+func (s scaler) planSingles(pool *skerryv1.Pool, most int, surplusSince, now time.Time) (out plan) {
+	c, least := s.count(pool.Pilots, now), min(int(pool.Spec.MinPilots), most)
 	needed := max(least-c.lasting, int(pool.Demand)+max(0, c.endingBusy-len(c.idle)))
 	needed = max(0, min(needed, most-c.lasting))
-	out.submit = max(0, min(needed-len(c.pending), most-len(pool.Pilots), maxSubmissions))
-	if failures := s.failures(pool, now); len(failures) > 0 {
-		out.submit = min(out.submit, 1)
-		if len(c.pending) > 0 || now.Before(failures[0].Ended.AsTime().Add(min(s.backoff<<min(len(failures)-1, 16), maxBackoff))) {
-			out.submit = 0
-		}
-	}
+	out.submit = max(0, min(needed-len(c.pending), s.allowance(pool, len(c.pending), now)))
 	if len(c.pending) > needed {
 		out.surplusSince = cmp.Or(surplusSince, now)
 		if now.Sub(out.surplusSince) >= s.idleTimeout || c.lasting+len(c.pending) > most {

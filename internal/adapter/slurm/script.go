@@ -11,41 +11,79 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Script returns a pilot's batch script. It has the path of the join token, but no secret.
+// Script returns the batch script of a pilot, and of the others in its job. It has the paths of join tokens, but no secret.
 // It depends only on the configuration, so a different script marks an outdated job.
-func (c *Config) Script(pool, pilot string) string {
+func (c *Config) Script(pool, pilot string, others ...string) string {
 	p, files := c.Pools[pool], c.files(pool)
 	var b strings.Builder
-	if p.Setup == "" {
-		b.WriteString("#!/bin/bash\n")
-	} else {
-		b.WriteString("#!/bin/bash -l\n") // a login shell defines module
-	}
-	for _, option := range p.options(pilot, files) {
+	b.WriteString("#!" + p.shell() + "\n")
+	for _, option := range p.options(pilot, files, 1+len(others)) {
 		fmt.Fprintf(&b, "#SBATCH %s\n", directiveWord(option))
 	}
-	b.WriteString("set -e\n")
-	if p.Setup != "" {
-		b.WriteString(strings.TrimSpace(p.Setup) + "\n")
+	if len(others) == 0 {
+		return b.String() + c.start(p, "exec ", shellWord("--name="+pilot), shellWord("--token-file="+files.path(pilot, tokenFile)))
 	}
-	b.WriteString("unset SKERRY_TOKEN\nexec " + shellWord(p.Runnerd) + " pilot")
-	for _, arg := range slices.Concat(slices.Sorted(slices.Values(c.Coordinators)), p.flags(pilot, files)) {
+	// The options override a site's defaults, by which the end of one pilot could kill the others before their handover.
+	fmt.Fprintf(&b, "exec srun --ntasks-per-node=1 --cpus-per-task=%d --cpu-bind=none --mpi=none --kill-on-bad-exit=0 --wait=0 --export=ALL \\\n  %s -c %s",
+		p.CPUs, p.shell(), shellWord(taskPrologue+c.start(p, "", `--name="${skerry_files##*/}"`, `--token-file="$skerry_files`+tokenFile+`"`)))
+	for _, arg := range slices.Concat([]string{"pilot", string(files), pilot}, slices.Sorted(slices.Values(others))) {
 		b.WriteString(" \\\n  " + shellWord(arg))
 	}
 	return b.String() + "\n"
 }
 
-func (p *Pool) options(pilot string, files files) []string {
+// taskPrologue runs on each node of a job, with the pool's directory and the pilots' names as
+// arguments. Its shell outlives SIGTERM, because Slurm kills what a task leaves behind.
+// SLURM_JOB_GPUS would list the devices of the first node.
+const taskPrologue = `
+skerry_files=$1/${@:SLURM_PROCID+2:1}
+set --
+exec >>"$skerry_files` + logFile + `" 2>&1
+trap : TERM
+trap ": >\"\$skerry_files` + exitFile + `\"" EXIT
+export SLURM_JOB_GPUS=$SLURM_STEP_GPUS
+`
+
+func (p *Pool) shell() string {
+	if p.Setup == "" {
+		return "/bin/bash"
+	}
+	return "/bin/bash -l" // a login shell defines module
+}
+
+// start returns the commands that run a pilot. Its identity is in shell words.
+func (c *Config) start(p *Pool, exec string, identity ...string) string {
+	text := "set -e\n"
+	if p.Setup != "" {
+		text += strings.TrimSpace(p.Setup) + "\n"
+	}
+	words := []string{"unset SKERRY_TOKEN\n" + exec + shellWord(p.Runnerd) + " pilot"}
+	for _, endpoint := range slices.Sorted(slices.Values(c.Coordinators)) {
+		words = append(words, shellWord(endpoint))
+	}
+	words = append(words, identity...)
+	for _, flag := range p.flags() {
+		words = append(words, shellWord(flag))
+	}
+	return text + strings.Join(words, " \\\n  ") + "\n"
+}
+
+func (p *Pool) options(pilot string, files files, nodes int) []string {
+	signal := "--signal=B:USR1@"
+	if nodes > 1 {
+		// Slurm can signal a step only as a whole, agents' commands included. They ignore SIGWINCH, for which sbatch has no name.
+		signal = "--signal=28@"
+	}
 	return slices.Concat([]string{"--job-name=" + pilot}, given(
 		"--partition=", p.Partition, "--account=", p.Account, "--qos=", p.QOS, "--gres=", p.GRES,
-		"--nodes=", 1, "--ntasks=", 1, "--cpus-per-task=", p.CPUs, "--mem=", p.mebibytes(),
-		"--time=", int64(time.Duration(p.TimeLimit)/time.Minute), "--signal=B:USR1@", int64(p.Handover.D()/time.Second),
+		"--nodes=", nodes, "--ntasks=", nodes, "--cpus-per-task=", p.CPUs, "--mem=", p.mebibytes(),
+		"--time=", int64(time.Duration(p.TimeLimit)/time.Minute), signal, int64(p.Handover.D()/time.Second),
 		"--chdir=", string(files), "--output=", files.path(pilot, logFile), "--open-mode=", "append", "--export=", "NONE",
 	), []string{"--no-requeue"}, p.SbatchOptions)
 }
 
-func (p *Pool) flags(pilot string, files files) []string {
-	flags := given("--name=", pilot, "--token-file=", files.path(pilot, tokenFile), "--config=", p.RunnerdConfig, "--scratch=", p.Scratch,
+func (p *Pool) flags() []string {
+	flags := given("--config=", p.RunnerdConfig, "--scratch=", p.Scratch,
 		"--devices=", *p.Devices, "--slots=", p.Slots, "--time-limit=", time.Duration(p.TimeLimit), "--handover=", p.Handover,
 		"--label=", skerryv1.LabelPool+"="+p.name)
 	for _, key := range slices.Sorted(maps.Keys(p.Labels)) {

@@ -44,7 +44,7 @@ func Watch(terminated context.Context, cfg runnerd.Pilot) *Watcher {
 	if seconds, err := strconv.ParseInt(cfg.Expires, 10, 64); err == nil {
 		w.end = time.Unix(seconds, 0)
 	}
-	signal.Notify(w.warnings, syscall.SIGUSR1)
+	signal.Notify(w.warnings, syscall.SIGUSR1, syscall.SIGWINCH) // the second is that of a job with several nodes
 	return w
 }
 
@@ -97,7 +97,7 @@ func (w *Watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) 
 		return true
 	case w.isTerminated():
 		w.killed = true
-		d.SetAllocation(runnerd.Allocation{Expires: time.Now().Add(min(killWait, w.handover)), Reason: slurm.KillReason(stderrTail()), Message: "Slurm ended the job"})
+		d.SetAllocation(runnerd.Allocation{Expires: time.Now().Add(min(killWait, w.handover)), Reason: w.killReason(ctx), Message: "Slurm ended the job"})
 		return true
 	case err != nil && warning:
 		d.SetAllocation(w.warned(time.Now()))
@@ -113,6 +113,18 @@ func (w *Watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) 
 	}
 	w.failing = err != nil
 	return err == nil
+}
+
+// killReason returns why the job got SIGTERM. Slurm logs that only on the job's first node.
+func (w *Watcher) killReason(ctx context.Context) string {
+	if task, _ := strconv.Atoi(os.Getenv("SLURM_PROCID")); task > 0 {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		if term, err := client().Term(ctx, w.job); err == nil && term.Preempted {
+			return slurm.Preempted
+		}
+	}
+	return slurm.KillReason(stderrTail())
 }
 
 // ask gives up at SIGTERM, which leaves no time to wait.

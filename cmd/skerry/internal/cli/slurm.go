@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
 	"strings"
@@ -74,6 +75,7 @@ func slurmScript(a *app) *cobra.Command {
 		Example: "  skerry slurm script npu | sbatch\n  skerry slurm script npu --dry-run",
 	}
 	path, dryRun := poolsFlag(c), c.Flags().Bool("dry-run", false, "check the file and print an example script, without creating a pilot")
+	nodes := c.Flags().Uint32("nodes", 1, "create a job with a pilot on each of this many nodes")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		cfg, err := a.loadPools(*path)
 		if err != nil {
@@ -85,12 +87,18 @@ func slurmScript(a *app) *cobra.Command {
 		if len(args) != 1 || cfg.Pools[args[0]] == nil {
 			return problem.Invalid("POOL", "name one of "+strings.Join(cfg.Names(), ", "), "is not one pool of %s", *path)
 		}
+		if most := max(cfg.Pools[args[0]].MaxNodes, 1); *nodes < 1 || *nodes > most {
+			return problem.Invalid("--nodes", "use another number, or raise the pool's max_nodes", "is not from 1 to %d", most)
+		}
 		if *dryRun {
-			pilot := args[0] + "-pilot-example"
-			return a.printScript(pilot, cfg.Script(args[0], pilot))
+			pilot, others := args[0]+"-pilot-example", make([]string, *nodes-1)
+			for i := range others {
+				others[i] = fmt.Sprint(pilot, i+2)
+			}
+			return a.printScript(pilot, cfg.Script(args[0], pilot, others...))
 		}
 		return a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			pilot, script, err := a.provisioner(cfg, c).Prepare(cmd.Context(), args[0])
+			pilot, script, err := a.provisioner(cfg, c).Prepare(cmd.Context(), args[0], *nodes)
 			if err != nil {
 				return err
 			}
@@ -119,7 +127,12 @@ func slurmStop(a *app) *cobra.Command {
 					}
 					req := &skerryv1.EndPilotRequest{Pilot: p.Name, Gone: p.State == skerryv1.PilotPending,
 						Reason: &skerryv1.PoolProblem{Reason: slurm.Cancelled, Message: "an admin stopped it"}}
-					return call(cmd, a, pools(c).EndPilot, req, func(*skerryv1.EndPilotResponse) error { return a.println(p.Name, "is leaving") })
+					return call(cmd, a, pools(c).EndPilot, req, func(*skerryv1.EndPilotResponse) error {
+						if p.Group != "" {
+							return a.println(p.Name, "is leaving, with the other pilots of its job")
+						}
+						return a.println(p.Name, "is leaving")
+					})
 				}
 			}
 			return problem.Missing("PILOT", "no pool has a pilot %q; see skerry slurm status", args[0])

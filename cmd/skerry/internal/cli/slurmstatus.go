@@ -54,7 +54,8 @@ func poolRows(pools []*skerryv1.Pool) [][]string {
 }
 
 func pilotRows(pools []*skerryv1.Pool) [][]string {
-	rows := [][]string{{"PILOT", "STATE", "JOB", "NODE", "AGE", "LEFT", "WORKSPACES", "REASON"}}
+	rows := [][]string{{"PILOT", "STATE", "JOB", "NODE", "AGE", "LEFT", "WORKSPACES", "GROUP", "REASON"}}
+	grouped := false
 	for _, pool := range pools {
 		for _, p := range slices.Concat(pool.Pilots, pool.Ended[:min(len(pool.Ended), shownEnded)]) {
 			state, left, reason := p.State, "-", p.Job.GetReason()
@@ -69,7 +70,13 @@ func pilotRows(pools []*skerryv1.Pool) [][]string {
 				state += ", idle " + elapsedSince(p.IdleSince)
 			}
 			rows = append(rows, []string{p.Name, state, display.OrDash(strings.TrimSpace(p.Job.GetId() + " " + p.Job.GetState())),
-				display.OrDash(p.Job.GetNode()), elapsedSince(p.Created), left, fmt.Sprint(p.Workspaces), display.OrDash(reason)})
+				display.OrDash(p.Job.GetNode()), elapsedSince(p.Created), left, fmt.Sprint(p.Workspaces), display.OrDash(p.Group), display.OrDash(reason)})
+			grouped = grouped || p.Group != ""
+		}
+	}
+	if column := slices.Index(rows[0], "GROUP"); !grouped {
+		for i := range rows {
+			rows[i] = slices.Delete(rows[i], column, column+1)
 		}
 	}
 	return rows
