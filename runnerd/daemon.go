@@ -4,6 +4,7 @@
 package runnerd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -38,6 +40,7 @@ import (
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/internal/owner"
+	"skerry.internal/runnerd/internal/rankcopy"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/outputs"
@@ -92,6 +95,7 @@ type Daemon struct {
 	workspaces *workspace.Manager
 	// revisions are the workspaces in which environments are built.
 	revisions    *workspace.Manager
+	rankCopies   *rankcopy.Copies
 	prefixes     *environments.Prefixes
 	environments *envmgr.Service // nil: not enabled
 	wheels       *environments.Wheels
@@ -196,7 +200,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	d.health = health.New(d.tryLaunch, d.deps.Logger)
 	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: d.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly, SharedCgroup: cfg.Sandbox.NoCgroups,
 		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step,
-		Pilot: cfg.Pilot.Expires != ""},
+		Pilot: cfg.Pilot.Expires != "", GangLog: d.settings.Load().launch.Log, ReserveAfter: cmp.Or(cfg.NPU.ReserveAfter.D(), 10*time.Minute)},
 		d.journal, d.workspaces, d.launcher, d.deps.Logger, d.deps.Metrics)
 	if err != nil {
 		return err
@@ -257,7 +261,7 @@ func (d *Daemon) openCalls() error {
 	}
 	calls := rpc.Config{Outputs: results, Storage: d.watchDisk(results), Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(), Tier: d.launcher.Tier(),
 		TierAtLeast: func(tier string) bool { return d.host.Report().Tier.AtLeast(sandbox.Tier(tier)) }, ResolveImage: d.images.Resolve,
-		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, Journal: d.journal,
+		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, Journal: d.journal, Copies: d.rankCopies,
 		Images: d.imageStore, Instances: d.instances, Backend: d.launcher.Backend(), Damage: d.damage, Workers: d.workers, ToolServices: cfg.toolServices(),
 		Owner:    d.accounts.Owner,
 		Instance: d.owner.String(), Suspect: d.suspect.Load, LaunchProblem: d.launchProblem,
@@ -322,7 +326,7 @@ func (d *Daemon) recover(ctx context.Context) error {
 	}
 	recorded, err := d.workspaces.Recorded(ctx)
 	if err == nil {
-		err = d.stepWorkspaces(ctx, recorded)
+		err = errors.Join(d.stepWorkspaces(ctx, recorded), openRankCopies(ctx, d, recorded))
 	}
 	if err != nil {
 		return err

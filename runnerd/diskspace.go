@@ -27,15 +27,19 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 	ctx, cancel := context.WithCancel(context.Background())
 	d.stopDiskTasks = cancel
 	log := d.deps.Logger
-	meter := diskuse.Meter{Store: d.store, Workspaces: d.workspaces, Engine: d.engine, Outputs: results, Images: d.imageStore.StoredBytes, Environments: d.environments, Workers: d.workers}
+	meter := diskuse.Meter{Store: d.store, Workspaces: d.workspaces, Engine: d.engine, Outputs: results, Images: d.imageStore.StoredBytes, Environments: d.environments, Workers: d.workers,
+		Copies: d.rankCopies.Workspaces.All}
 	brake := diskuse.Brake{Space: d.keeper, Log: log,
-		Workspaces: func() []*workspace.Workspace { return slices.Concat(d.workspaces.All(), d.revisions.All()) },
-		Cancel:     func(agent, reason string) { d.engine.CancelAgents([]string{agent}, false, reason) }}
+		Workspaces: func() []*workspace.Workspace {
+			return slices.Concat(d.workspaces.All(), d.revisions.All(), d.rankCopies.Workspaces.All())
+		},
+		Cancel: func(agent, reason string) { d.engine.CancelAgents([]string{agent}, false, reason) }}
 	reclaim := func(ctx context.Context, head string, keep int) error {
 		return d.keeper.Reclaim(ctx, head, keep, d.transfers.ForgetServed)
 	}
 	d.diskTasks.Go(func() { d.diskGuard.Run(ctx, meter.Measure) })
 	d.diskTasks.Go(func() { brake.Run(ctx) })
+	d.diskTasks.Go(func() { d.rankCopies.Run(ctx) })
 	d.diskTasks.Go(func() {
 		d.workspaces.RetryCommits(ctx, func(ctx context.Context) {
 			if err := reclaim(ctx, "", 0); err != nil && ctx.Err() == nil {

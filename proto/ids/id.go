@@ -42,6 +42,8 @@ const (
 	ArtifactVersion Kind = "av"
 	// Instance lives on one runner.
 	Instance Kind = "in"
+	// RankCopy is a directory in which ranks other than 0 run.
+	RankCopy Kind = "rk"
 )
 
 // MaxRunner is the largest runner number that an id can carry (24 bits).

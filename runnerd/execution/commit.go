@@ -72,6 +72,11 @@ func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspa
 			return c, false
 		}
 		e.metrics.commitFailures.Inc()
+		if x.launch.follows() { // nobody could repair its copy, and its gang waits
+			e.log.Error("files of a rank not kept", "execution", id, "err", err)
+			x.w.Running.Remove(id)
+			return workspace.Committed{}, true
+		}
 		x.update(func(r *skerryv1.Execution) {
 			cause := workspace.CommitCause(err)
 			r.Problem = "the command ended (" + string(exit.Kind) + ") but its workspace could not be committed: " + cause + "; " + workspace.RepairRemedy(cause)

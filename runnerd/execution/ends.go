@@ -71,7 +71,7 @@ func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {
 			continue
 		}
 		_, notStep := ids.Parse(ids.Revision, r.Workspace)
-		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State, Step: notStep == nil,
+		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State, Step: notStep == nil || r.RankOf != nil, Rank: r.GetVerdict().Rank,
 			Verdict: cmp.Or(r.GetVerdict().GetReason(), r.GetVerdict().GetKind()), ExitCode: r.GetVerdict().ExitCode, Command: commandText(r.GetCommand()), Ended: r.GetTimes().GetEnded()})
 	}
 	return out

@@ -65,6 +65,10 @@ type Config struct {
 	SharedCgroup bool
 	// Pilot says that a scheduler may signal the executions' processes; see CutOff.
 	Pilot bool
+	// GangLog limits the merged log of a gang.
+	GangLog supervisor.LogLimits
+	// ReserveAfter is how long a gang waits until it holds some chips while others are busy.
+	ReserveAfter time.Duration
 	// Now is the clock; nil: time.Now.
 	Now func() time.Time
 	// Step is told of each step after which the daemon may crash. It is for tests,
@@ -86,6 +90,7 @@ type Engine struct {
 	Held        *HeldRecords
 	Retention   *Retention
 	Instances   *InstanceWork
+	Gangs       *Gangs
 
 	cfg        Config
 	journal    *journal.Journal
@@ -141,7 +146,7 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	e.Retention = &Retention{root: cfg.Dir, keepFor: cfg.KeepLogs, keepMost: cfg.KeepExecutions, journal: j, queries: e.Queries, log: log, now: cfg.Now, open: e.ctx}
 	e.Instances = &InstanceWork{Instances: noInstances{}, live: e.live, shims: e.shims, interaction: e.Interaction, workspaces: workspaces, cancel: e.cancelEach}
 	e.Queries.instances = e.Instances
-	e.metrics = newMetrics(reg, e)
+	e.metrics, e.Gangs = newMetrics(reg, e), newGangs(e, reg)
 	return e, nil
 }
 

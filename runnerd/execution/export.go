@@ -37,7 +37,7 @@ func (h *HeldRecords) Export(ctx context.Context, agent, id string, send func(*s
 	if err != nil || outputBytes(r) == 0 {
 		return err
 	}
-	dir := os.DirFS(h.logs.dir(id))
+	dir := os.DirFS(h.logs.shown(id))
 	for _, pattern := range logFiles {
 		names, _ := fs.Glob(dir, pattern) // retention may have removed them
 		for _, name := range names {

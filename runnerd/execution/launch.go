@@ -64,6 +64,12 @@ type Rank struct {
 	Size  int `json:"size"`
 	// Table is the version of the rank table to write, or "".
 	Table string `json:"table,omitempty"`
+	// Rank 0 keeps an encoded skerryv1.HeldRequest, skerryv1.Held and environment record for the others.
+	Environment []byte `json:"environment,omitempty"`
+	Request     []byte `json:"request,omitempty"`
+	Need        []byte `json:"need,omitempty"`
+	// Prefix is the host directory of another rank's copy of the environment.
+	Prefix string `json:"prefix,omitempty"`
 	// Hosts describes all ranks, in order. It is set when the sandbox is made.
 	Hosts []*skerryv1.RankHost `json:"-"`
 }
@@ -117,7 +123,7 @@ type Job struct {
 }
 
 // acquires reports whether the launch needs Launcher.Acquire.
-func (l Launch) acquires() bool { return l.Devices != nil || l.Image != "" }
+func (l Launch) acquires() bool { return l.Devices != nil || l.Image != "" || l.Rank != nil }
 
 // HostNetworkTier ends the tier of an execution that has the host's network.
 const HostNetworkTier = "+host-network"
@@ -135,7 +141,8 @@ func (l Launch) claim(id string, force bool) workspace.Claim {
 
 // uses tells whether the execution needs the directory of a revision or a set of skills.
 func (l Launch) uses(revision string) bool {
-	return l.Environment == revision || filepath.Base(l.Attachments.Skills) == revision || l.Build != nil && l.Build.Tools == revision
+	return l.Environment == revision || filepath.Base(l.Attachments.Skills) == revision || l.Build != nil && l.Build.Tools == revision ||
+		l.Rank != nil && l.Rank.Prefix == revision
 }
 
 // Launcher makes the supervisor's orders for a launch in a workspace, and says

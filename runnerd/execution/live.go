@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -29,6 +30,8 @@ type live struct {
 	w      *workspace.Workspace
 	ticket *workspace.Ticket
 	launch Launch
+	// rank is nil unless it is in a gang.
+	rank *rank
 	// free returns its slot, once it has one.
 	free func()
 	// done is closed when the execution is terminal, committed and recorded.
@@ -50,7 +53,7 @@ type live struct {
 }
 
 func newLive(w *workspace.Workspace, ticket *workspace.Ticket, record *skerryv1.Execution, l Launch) *live {
-	return &live{w: w, ticket: ticket, launch: l, record: record, done: make(chan struct{}), cancelled: make(chan struct{}),
+	return &live{w: w, ticket: ticket, launch: l, rank: newRank(l), record: record, done: make(chan struct{}), cancelled: make(chan struct{}),
 		launched: make(chan struct{})}
 }
 
@@ -131,6 +134,19 @@ func (x *live) cancelReason() (string, bool) {
 	default:
 		return "", false
 	}
+}
+
+// untilCancelled returns a context that also ends when x is cancelled.
+func (x *live) untilCancelled(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, done := context.WithCancel(ctx)
+	go func() {
+		select {
+		case <-x.cancelled:
+			done()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, done
 }
 
 func (x *live) supervisor() *supervisor.Handle {

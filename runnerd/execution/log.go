@@ -41,17 +41,28 @@ func (l *Logs) dir(id string) string {
 	}
 }
 
+// gangDir has what a rank keeps besides its supervisor's directory.
+func (l *Logs) gangDir(id string) string { return filepath.Join(l.root, id+".gang") }
+
+// shown is the directory of the log that callers read. For a gang, that is the merged one.
+func (l *Logs) shown(id string) string {
+	if dir := l.gangDir(id); hasLog(dir) {
+		return dir
+	}
+	return l.dir(id)
+}
+
 // Read gives one page of an execution's log. An execution without a log has
 // an empty one.
 func (l *Logs) Read(r *skerryv1.Execution, cursor uint64, size int) (supervisor.LogPage, error) {
-	if !hasLog(l.dir(r.Id)) {
+	if !hasLog(l.shown(r.Id)) {
 		page := supervisor.LogPage{Next: cursor, EOF: skerryv1.Terminal(r.State)}
 		if total := outputBytes(r); page.EOF && cursor < total {
 			page.Dropped, page.Next = total-cursor, total // retention removed the log
 		}
 		return page, nil
 	}
-	return supervisor.OpenLog(l.dir(r.Id)).ReadAt(cursor, size)
+	return supervisor.OpenLog(l.shown(r.Id)).ReadAt(cursor, size)
 }
 
 func outputBytes(r *skerryv1.Execution) uint64 {
@@ -72,6 +83,9 @@ func (l *Logs) Bytes(ctx context.Context, r *skerryv1.Execution) (uint64, error)
 	if x == nil {
 		return outputBytes(r), nil
 	}
+	if s, _ := x.rank.get(); s.head != nil {
+		return s.head.LogSize(), nil
+	}
 	h := x.supervisor()
 	if h == nil {
 		return 0, nil
@@ -90,10 +104,10 @@ func (l *Logs) Follow(ctx context.Context, id string, cursor uint64) iter.Seq2[s
 			yield(supervisor.LogPage{}, err)
 			return
 		}
-		if !hasLog(l.dir(id)) {
+		if !hasLog(l.shown(id)) {
 			return
 		}
-		for page, err := range supervisor.OpenLog(l.dir(id)).Follow(ctx, cursor) {
+		for page, err := range supervisor.OpenLog(l.shown(id)).Follow(ctx, cursor) {
 			if !yield(page, err) {
 				return
 			}
@@ -118,7 +132,7 @@ func (l *Logs) awaitLaunch(ctx context.Context, id string) error {
 
 // output makes the bounded text of both streams from the log.
 func (l *Logs) output(id string) (stdout, stderr *skerryv1.Output) {
-	out, errs, err := supervisor.FilteredSummary(l.dir(id), l.maxBytes, &termtext.Screen{}, &termtext.Screen{})
+	out, errs, err := supervisor.FilteredSummary(l.shown(id), l.maxBytes, &termtext.Screen{}, &termtext.Screen{})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		l.log.Error("output not readable", "execution", id, "err", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/gang"
 	"skerry.internal/runnerd/journal"
 )
 
@@ -64,6 +65,10 @@ func (q *Queries) current(x *live) *skerryv1.Execution {
 	r := x.snapshot()
 	if r.State == skerryv1.StateQueued && r.WaitingFor == "" {
 		r.WaitingFor = q.waitingFor(x)
+	}
+	if s, _ := x.rank.get(); s.head != nil && r.Ranks == nil {
+		state, _ := s.head.Get()
+		gang.Describe(state, r)
 	}
 	return r
 }
@@ -130,7 +135,7 @@ func (q *Queries) List(ctx context.Context, agent, state, before string, limit i
 			if x := q.live.find(r.Id); x != nil {
 				r = q.current(x)
 			}
-			if (state == "" || r.State == state) && len(all) < limit {
+			if (state == "" || r.State == state) && r.RankOf == nil && len(all) < limit {
 				all = append(all, withoutText(r))
 			}
 		}

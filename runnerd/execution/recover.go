@@ -195,6 +195,9 @@ func (e *Engine) resume(r *recovered) (run func(), err error) {
 		return nil, err
 	}
 	x := newLive(r.w, ticket, r.record, r.launch)
+	if x.rank != nil {
+		x.rank.now.hosts = e.Gangs.hostsOf(r.record.Id, r.launch)
+	}
 	if r.handle != nil {
 		x.found(r.handle)
 		x.free = e.slots.occupy(x)
@@ -222,7 +225,9 @@ func (e *Engine) runLost(x *live) {
 	}
 	exit := supervisor.Exit{Kind: supervisor.KindLost, Ended: e.cfg.Now(),
 		Detail: "the host was restarted, or the execution's records removed or copied, before the end was committed; its outcome is unknown"}
-	e.complete(x, exit, func() {})
+	if e.Gangs.enter(x); e.Gangs.leave(x, exit) {
+		e.complete(x, exit, func() {})
+	}
 }
 
 // abandoned ends the sandbox of an execution whose directory somebody removed.

@@ -21,12 +21,15 @@ import (
 // execution to a later Recover, only when the engine closes.
 func (e *Engine) run(x *live, found *supervisor.Handle) {
 	defer x.ticket.Release()
+	e.Gangs.enter(x)
 	switch e.turn(x, found != nil) {
 	case turnCancelled:
 		if x.launch.acquires() {
 			e.launcher.Release(x.record.Id)
 		}
-		e.finish(x, cancelledBeforeStart(x), x.unchanged())
+		if exit := cancelledBeforeStart(x); e.Gangs.leave(x, exit) {
+			e.finish(x, exit, x.unchanged())
+		}
 	case turnHeld:
 		defer x.free()
 		writes(x.w, x.record.Id)
@@ -43,7 +46,9 @@ func (e *Engine) run(x *live, found *supervisor.Handle) {
 		e.cfg.step("ended")
 		e.launcher.Release(x.record.Id)
 		e.cfg.step("released")
-		e.complete(x, exit, x.free)
+		if e.Gangs.leave(x, exit) {
+			e.complete(x, exit, x.free)
+		}
 	case turnClosed:
 	}
 }
@@ -74,8 +79,11 @@ func (e *Engine) turn(x *live, started bool) turn {
 	if !started && x.fenced() { // accepted just before the fence
 		return turnCancelled
 	}
+	if x.rank != nil && !started {
+		return e.Gangs.gather(x)
+	}
 	if x.launch.acquires() {
-		e.acquire(x, started)
+		e.acquire(e.ctx, x, started)
 		if e.ctx.Err() != nil { // admit could still take a free slot
 			return turnClosed
 		}
@@ -92,22 +100,15 @@ func (e *Engine) turn(x *live, started bool) turn {
 	return turnCancelled
 }
 
-// acquire gets the execution its devices, unless it is cancelled or the engine
-// closes before. What was started before has them.
-func (e *Engine) acquire(x *live, started bool) {
+// acquire gets the execution its devices, unless it is cancelled or ctx
+// ends before. What was started before has them.
+func (e *Engine) acquire(ctx context.Context, x *live, started bool) {
 	defer x.update(func(r *skerryv1.Execution) { r.Devices = e.launcher.Held(r.Id) })
 	if started {
 		return
 	}
-	ctx, done := context.WithCancel(e.ctx)
+	ctx, done := x.untilCancelled(ctx)
 	defer done()
-	go func() {
-		select {
-		case <-x.cancelled:
-			done()
-		case <-ctx.Done():
-		}
-	}()
 	err := e.launcher.Acquire(ctx, x.snapshot(), x.launch)
 	if err != nil && ctx.Err() == nil {
 		x.refused = err
@@ -220,7 +221,7 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 	if x.launch.served() {
 		return x.launch.startInInstance(e.ctx, dir, spec)
 	}
-	if l := x.launch; l.Build != nil || l.Job != nil || l.Devices != nil {
+	if l := x.launch; l.Build != nil || l.Job != nil || l.Devices != nil || l.Rank != nil {
 		spec.Parts = nil // the next command needs other mounts
 	}
 	pool, key := e.pool, x.workspaceID()
@@ -255,9 +256,11 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	if e.markCutOff(x, verdict) {
 		state = skerryv1.StateCancelled
 	}
-	verdict.Hint = x.hint(e.ctx, verdict, stdout.GetText(), stderr.GetText(), e.live)
+	end := &skerryv1.Execution{State: state, Verdict: verdict}
+	e.Gangs.conclude(x, end)
+	end.Verdict.Hint = x.hint(e.ctx, end.Verdict, stdout.GetText(), stderr.GetText(), e.live)
 	record := x.update(func(r *skerryv1.Execution) {
-		r.State, r.Verdict = state, verdict
+		r.State, r.Verdict, r.Ranks = end.State, end.Verdict, end.Ranks
 		r.Stdout, r.Stderr = stdout, stderr
 		r.Snapshot, r.Changes = committed.Snapshot, committed.Changes
 		r.Usage = usage(exit)
@@ -271,6 +274,9 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	e.metrics.ended(record) // who waits for the end may count at once
 	e.cfg.step("recorded")
 	e.live.remove(record.Id)
+	if x.rank != nil {
+		e.Gangs.announce()
+	}
 	if x.w != nil {
 		x.w.Announce() // the commit was told while this one was still counted
 	}

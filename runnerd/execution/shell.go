@@ -32,10 +32,14 @@ func (x *live) scriptHead(ctx context.Context, path string) string {
 	return string(head)
 }
 
-// withInterpreter returns x's launch with the command line that its script needs.
+// withInterpreter returns x's launch with the command line that its script needs, and its gang's hosts.
 // Call it when x starts, because an earlier execution may write the script.
 func (x *live) withInterpreter(ctx context.Context) Launch {
 	l, c := x.launch, x.snapshot().GetCommand()
+	if s, _ := x.rank.get(); s.hosts != nil {
+		rank := *l.Rank
+		rank.Hosts, l.Rank = s.hosts, &rank
+	}
 	if path := c.GetScriptPath(); path != "" {
 		file := path
 		if !strings.HasPrefix(path, "/") {

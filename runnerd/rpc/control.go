@@ -113,6 +113,7 @@ func (t *loadTeller) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-t.runner.engine.Gangs.Changed():
 		}
 		if t.send(&skerryv1.WatchWorkspacesResponse{}, false) != nil {
 			return // the watch itself finds that the stream has ended

@@ -88,7 +88,11 @@ func (s npuCalls) ListDevices(_ context.Context, req *connect.Request[skerryv1.L
 	}
 	out.Queued = uint32(s.devices.Queued())
 	for _, d := range s.devices.Devices() {
-		out.Devices = append(out.Devices, apiDevice(d, c.Agent, c.Admin))
+		device := apiDevice(d, c.Agent, c.Admin)
+		if of := s.engine.Gangs.RankOf(device.GetLease().GetExecutionId()); of != nil {
+			device.Lease.ExecutionId, device.Lease.Rank = of.GetGang(), new(of.GetRank())
+		}
+		out.Devices = append(out.Devices, device)
 	}
 	if c.Admin {
 		out.Faults = map[string]string{}

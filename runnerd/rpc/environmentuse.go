@@ -28,6 +28,9 @@ func (s *submitter) environmentHead(ctx context.Context, h http.Header, field, i
 	if s.environments == nil {
 		return env, rev, unsupported(field, "this runner keeps no environments", "use another runner, or ask the runner's admin (environments.enabled)")
 	}
+	if j := joinerOf(ctx); j != nil {
+		return j.environment.Environment, j.environment.Revision, nil
+	}
 	c := callerOf(h)
 	if root := (envmgr.Caller{Agent: h.Get(skerryv1.HeaderFamily)}); root.Agent != "" && root.Agent != c.Agent {
 		if e, err := s.environments.Get(ctx, root, id); err == nil && strings.HasPrefix(e.Name, skerryv1.InheritedPrefix) {

@@ -93,6 +93,9 @@ func (s *submitter) begin(ctx context.Context, req connect.AnyRequest, w *worksp
 		if err := s.admit(req, record); err != nil {
 			return "", err
 		}
+		if err := s.makeRank(ctx, req, record, &l); err != nil {
+			return "", err
+		}
 		return s.engine.Submit(ctx, w, record, l, callIdentity(req))
 	}
 	id, err := s.engine.Known(ctx, record, callIdentity(req))

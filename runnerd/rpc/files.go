@@ -14,6 +14,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/rankcopy"
 	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
@@ -30,6 +31,7 @@ type files struct {
 	workspaces *workspace.Manager
 	skillSets  skillsets.Cache
 	queries    *execution.Queries
+	copies     *rankcopy.Copies // may be nil
 }
 
 func viewOf(ctx context.Context, m *workspace.Manager, h http.Header, snapshot string) (*workspace.View, error) {

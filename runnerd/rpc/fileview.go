@@ -10,7 +10,9 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -66,6 +68,12 @@ func (s files) readView(ctx context.Context, h http.Header, req readRequest, tok
 			v.View = v.WithSensitive()
 		}
 	}()
+	if rank, invalid := ids.Parse(ids.Branch, h.Get(skerryv1.HeaderWorkspace)); invalid == nil && !live && s.copies != nil {
+		if v.View, err = s.copies.View(ctx, h.Get(skerryv1.HeaderAgent), rank); err == nil && snapshot != "" && snapshot != v.Digest() {
+			err = problem.Invalid("snapshot", "omit it", "a rank has only its final files")
+		}
+		return v, err
+	}
 	open := committedOf
 	if live {
 		open = workspaceOf

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"skerry.internal/envmgr"
@@ -46,7 +47,10 @@ func (s inventory) get() *skerryv1.WatchWorkspacesResponse {
 	if s.damage != nil {
 		now.DamageRevision = s.damage.Revision()
 	}
-	now.Instances = s.instances()
+	now.Instances, now.Gangs = s.instances(), &skerryv1.GangReport{Ranks: s.engine.Gangs.Ranks()}
+	n := s.current().Networks
+	now.Gangs.Networks = n.Host
+	now.Gangs.PublicNetworks = slices.DeleteFunc(slices.Clone(n.Host), func(name string) bool { return !slices.Contains(n.Public, name) })
 	return now
 }
 

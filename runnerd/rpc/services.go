@@ -17,6 +17,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/panics"
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -32,6 +33,7 @@ import (
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/move"
+	"skerry.internal/runnerd/internal/rankcopy"
 	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
@@ -114,6 +116,8 @@ type Config struct {
 	// Allocation is the time that the runner has. It may be nil, and else needs Journal.
 	Allocation *allocation.Clock
 	Journal    *journal.Journal
+	// Copies has the files of ranks. Without it, the runner takes no part in gangs.
+	Copies *rankcopy.Copies
 	// Storage serves StorageService. It may be nil.
 	Storage *diskuse.Service
 	// Report serves DaemonControlService. It may be nil.
@@ -148,15 +152,17 @@ func (s *Services) Handler() http.Handler {
 	}, wire.HandlerOptions(s.cfg.MaxRequestBytes)...)
 	c, submit, kept := &s.cfg, s.submitter(), keeper.New(s.store, s.workspaces)
 	envCalls := environmentCalls{c.Name, c.Environments, c.Wheels, s.workspaces}
-	mux.Handle(forAgents(skerryv1connect.NewExecutionServiceHandler(executions{c.Name, s.current, submit, s.engine, s.workspaces}, options...)))
-	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s.workspaces, submit.skillSets, s.engine.Queries}, options...))
+	commands := executions{c.Name, s.current, submit, s.engine, s.workspaces}
+	jobs := npuCalls{c.Name, c.Devices, c.Workloads, s.current, submit, s.engine, s.workspaces}
+	mux.Handle(forAgents(skerryv1connect.NewExecutionServiceHandler(commands, options...)))
+	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s.workspaces, submit.skillSets, s.engine.Queries, c.Copies}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine.Queries, s.engine.Logs, s.engine.NewID}, options...)))
 	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{workspaces: s.workspaces, store: s.store, status: s.status}, options...))
 	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(s.control(), options...))
 	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine.Queries, c.Instances, c.StorageOnly}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{c.Name, c.Transfers, s.mover, envCalls, s.workspaces, s.status, &s.polled}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
-	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Instances: c.Instances, Workers: c.Workers, Collect: c.Collect}, options...))
+	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Instances: c.Instances, Workers: c.Workers, Copies: c.Copies, Collect: c.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceServiceHandler(instanceCalls{submitter: submit, workspaces: s.workspaces}, options...)))
@@ -188,7 +194,10 @@ func (s *Services) Handler() http.Handler {
 	if c.Environments != nil {
 		mux.Handle(forAgents(skerryv1connect.NewEnvironmentServiceHandler(envCalls, options...)))
 	}
-	mux.Handle(forAgents(skerryv1connect.NewNPUServiceHandler(npuCalls{c.Name, c.Devices, c.Workloads, s.current, submit, s.engine, s.workspaces}, options...)))
+	mux.Handle(forAgents(skerryv1connect.NewNPUServiceHandler(jobs, options...)))
+	if c.Copies != nil {
+		mux.Handle(skerryv1connect.NewGangControlServiceHandler(gangCalls{s.engine.Gangs, c.Copies, c.Transfers, commands, jobs}, options...))
+	}
 	if path := skerryv1connect.ToolServiceCallWorkerProcedure; c.Workers != nil {
 		mux.Handle(path, connect.NewUnaryHandler(path, workerCalls{c.Workers, s.workspaces}.callWorker, options...))
 	}
@@ -255,6 +264,12 @@ func committedOf(ctx context.Context, m *workspace.Manager, h http.Header) (*wor
 func routedTo(ctx context.Context, h http.Header, open func(ctx context.Context, id, agent string, epoch uint64) (*workspace.Workspace, error)) (*workspace.Workspace, error) {
 	if err := requireAgent(h); err != nil {
 		return nil, err
+	}
+	if j := joinerOf(ctx); j != nil {
+		return j.copy, nil
+	}
+	if _, err := ids.Parse(ids.Branch, h.Get(skerryv1.HeaderWorkspace)); err == nil {
+		return nil, problem.Invalid("workspace.branch", "list, search, read or download its files, without live", "has only the final files of a rank")
 	}
 	epoch, err := strconv.ParseUint(h.Get(skerryv1.HeaderEpoch), 10, 64)
 	if err != nil || epoch == 0 {

@@ -194,7 +194,7 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 		err = w.readHead(ctx, w.BranchName())
 		w.aside.Store(w.head.Seq > 0)
 	}
-	if err == nil && w.head.Seq == 0 && !w.Fenced() && !m.cfg.Scratch {
+	if err == nil && w.head.Seq == 0 && !w.Fenced() && m.cfg.Kind == ids.Workspace && !m.cfg.Scratch {
 		m.Spare.offer(r.ID, w.dir)
 	}
 	if err == nil {

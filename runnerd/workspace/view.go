@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -35,3 +36,6 @@ func (w *Workspace) LiveView() (*View, error) {
 
 // MountView is a live view of a host directory that the workspace's commands mount.
 func (w *Workspace) MountView(dir string) *View { return w.manager.reader.live(cmp.Or(dir, w.Tree())) }
+
+// TreeView opens a tree that the caller keeps in the store.
+func (m *Manager) TreeView(tree cas.Digest) *View { return m.reader.snapshot(tree) }

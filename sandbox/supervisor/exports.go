@@ -44,6 +44,7 @@ type (
 	Status        = wire.Status
 	Usage         = wire.Usage
 	Filter        = execlog.Filter
+	LogAppender   = execlog.Appender
 	LogPage       = execlog.LogPage
 	LogReader     = execlog.LogReader
 	LogRecord     = execlog.LogRecord
@@ -116,6 +117,11 @@ func ReadExit(dir string) (Exit, bool, error) { return execdir.ReadExit(dir) }
 
 // OpenLog returns a reader for the log of the execution in dir.
 func OpenLog(dir string) *LogReader { return execlog.OpenLog(dir) }
+
+// AppendLog creates or continues a log in dir that the caller writes, and OpenLog reads.
+func AppendLog(dir string, limits LogLimits) (*LogAppender, error) {
+	return execlog.Append(dir, limits)
+}
 
 // Summary returns at most limit bytes of each stream, from its head and its tail.
 func Summary(dir string, limit int) (stdout, stderr StreamSummary, err error) {

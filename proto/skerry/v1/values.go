@@ -175,7 +175,7 @@ func Terminal(state string) bool {
 // since when and with which chips, and nothing that tells what it does.
 func Outline(e *Execution) *Execution {
 	return &Execution{Id: e.GetId(), Agent: e.GetAgent(), Runner: e.GetRunner(), Workspace: e.GetWorkspace(), State: e.GetState(), Tier: e.GetTier(), Backend: e.GetBackend(),
-		Times: e.GetTimes(), QueuePosition: e.GetQueuePosition(), WaitingFor: e.GetWaitingFor(), Devices: e.GetDevices()}
+		Times: e.GetTimes(), QueuePosition: e.GetQueuePosition(), WaitingFor: e.GetWaitingFor(), Devices: e.GetDevices(), RankOf: e.GetRankOf()}
 }
 
 // Kinds of ExpectedCopy.
@@ -214,3 +214,23 @@ const HeaderDefaulted = "Skerry-Defaulted"
 
 // MaxNodes is the largest gang.
 const MaxNodes = 256
+
+// NoSnapshot is the snapshot of a gang whose workspace has no commit.
+const NoSnapshot = "none"
+
+// HeaderCaller has the id of the caller's token, followed by DelegatedCaller if a tool worker acts for it.
+const (
+	HeaderCaller    = "Skerry-Caller"
+	DelegatedCaller = ",delegated"
+)
+
+// HostsOf returns the hosts of all ranks of a gang that has started. It returns nil before that, and once all run.
+func HostsOf(g *Gang) (hosts []*RankHost) {
+	for _, m := range g.GetMembers() {
+		if !g.GetStarted() || m.GetHost() == nil {
+			return nil
+		}
+		hosts = append(hosts, m.GetHost())
+	}
+	return hosts
+}

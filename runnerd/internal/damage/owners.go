@@ -49,6 +49,7 @@ func (o Owners) copies(ctx context.Context, store *cas.Store, roots []cas.Damage
 		case !root.Head && pinKinds[prefix] != "":
 			c.Kind, c.Id = pinKinds[prefix], id
 		case !root.Head:
+		case strings.HasPrefix(root.Name, string(ids.RankCopy)+"_"): // it is temporary
 		case isRevision(root.Name):
 			if err := o.attributeRevision(ctx, c); err != nil {
 				return nil, err

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
+	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/toolhost"
@@ -40,6 +41,8 @@ type Meter struct {
 	Images       func() map[string]uint64
 	Environments *envmgr.Service
 	Workers      *toolhost.Host
+	// Copies returns the directories of ranks, which count as branches. It may be nil.
+	Copies func() []*workspace.Workspace
 }
 
 // Measure returns the use of one agent, or of all if only is empty, by name.
@@ -57,7 +60,11 @@ func (m Meter) Measure(ctx context.Context, only string) (map[string]*Use, error
 		id, _, _ := strings.Cut(h.Name, "@")
 		headsOf[id] = append(headsOf[id], h)
 	}
-	for _, w := range m.Workspaces.All() {
+	dirs := m.Workspaces.All()
+	if m.Copies != nil {
+		dirs = append(dirs, m.Copies()...)
+	}
+	for _, w := range dirs {
 		if only == "" || w.Agent == only {
 			owned[w.Agent] = append(owned[w.Agent], w)
 		}
@@ -99,7 +106,7 @@ func (m Meter) addFiles(u *Use, workspaces []*workspace.Workspace, logs []string
 		u.inodes += c.Entries
 	}
 	for _, w := range workspaces {
-		if w.Fenced() {
+		if isBranch(w) {
 			add(&u.BranchBytes, countWorkspace(w))
 		} else {
 			u.Workspace = w.ID
@@ -115,6 +122,10 @@ func (m Meter) addFiles(u *Use, workspaces []*workspace.Workspace, logs []string
 	for _, path := range append(logs, m.Outputs.Dir(u.Agent)) {
 		add(&u.LogBytes, countOwnFiles(path))
 	}
+}
+
+func isBranch(w *workspace.Workspace) bool {
+	return w.Fenced() || strings.HasPrefix(w.ID, string(ids.RankCopy))
 }
 
 // charge is a tree in the store, and the figure that it adds to.
@@ -136,7 +147,7 @@ func (m Meter) addStored(ctx context.Context, u *Use, workspaces []*workspace.Wo
 			log, _ := m.Store.Log(ctx, h.Commit, 0) // damage ends the list early
 			for i, c := range log {
 				switch {
-				case h.Name != w.ID || w.Fenced():
+				case h.Name != w.ID || isBranch(w):
 					branches = append(branches, charge{c.Tree, &u.BranchBytes})
 				case i == 0:
 					u.Snapshots, current = uint32(len(log)), append([]charge{{c.Tree, &u.SnapshotBytes}}, current...)

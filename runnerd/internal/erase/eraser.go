@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -15,6 +16,7 @@ import (
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/move"
+	"skerry.internal/runnerd/internal/rankcopy"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/workspace"
@@ -24,10 +26,11 @@ import (
 type Eraser struct {
 	Mover   move.Mover
 	Outputs *outputs.Store
-	// Images, Instances, Workers and Collect, which requests a garbage collection, may be nil.
+	// Images, Instances, Workers, Copies and Collect, which requests a garbage collection, may be nil.
 	Images    *imagestore.Store
 	Instances *instances.Manager
 	Workers   *toolhost.Host
+	Copies    *rankcopy.Copies
 	Collect   func(release func())
 }
 
@@ -151,6 +154,9 @@ func (e Eraser) eraseHistory(ctx context.Context, s scope) error {
 	}
 	if err == nil && s.GetPurge() && s.last && e.Images != nil {
 		err = e.Images.EraseAgent(ctx, s.GetAgent())
+	}
+	if err == nil && s.GetPurge() && s.last && e.Copies != nil {
+		err = e.Copies.Drop(ctx, func(agent string, _ time.Time) bool { return agent == s.GetAgent() })
 	}
 	return err
 }

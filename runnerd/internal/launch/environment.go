@@ -6,7 +6,9 @@ import (
 	"fmt"
 
 	"skerry.internal/envmgr"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/programs"
 	"skerry.internal/sandbox"
 )
@@ -14,14 +16,25 @@ import (
 // environmentHook mounts the prefix that a command uses or a build step changes.
 func environmentHook(c Config) hook {
 	return hook{
+		acquire: func(ctx context.Context, _ *skerryv1.Execution, l execution.Launch) error {
+			if l.Rank == nil || l.Rank.Prefix != "" {
+				return nil
+			}
+			return show(ctx, c.Prefixes, l.Environment) // so that no other rank waits for it after the start
+		},
 		prepare: func(ctx context.Context, r *request) error {
+			if r.Rank != nil && r.Rank.Prefix != "" {
+				return nil
+			}
 			if err := show(ctx, c.Prefixes, r.Environment); err != nil || r.Build == nil {
 				return err
 			}
 			return show(ctx, c.Prefixes, r.Build.Tools)
 		},
 		apply: func(r *request, p *sandbox.Policy) error {
-			if r.Environment != "" {
+			if r.Rank != nil && r.Rank.Prefix != "" {
+				p.EnvPrefix = r.Rank.Prefix
+			} else if r.Environment != "" {
 				p.EnvPrefix = c.Prefixes().Path(r.Environment)
 			}
 			b := r.Build

@@ -78,7 +78,9 @@ func (s Sheet) Add(e *skerryv1.Execution, mark *skerryv1.UsageMark, r Reading) *
 // AddEnded counts the rest of an execution that has ended.
 func (s Sheet) AddEnded(e *skerryv1.Execution, mark *skerryv1.UsageMark) {
 	last := Final(e)
-	s.at(last.At, e.GetAgent()).Executions++
+	if e.GetRankOf() == nil { // a gang counts once
+		s.at(last.At, e.GetAgent()).Executions++
+	}
 	if e.GetCommand().GetInstance() != "" && len(e.GetDevices()) == 0 {
 		return // its instance is measured as a whole
 	}
