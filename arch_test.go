@@ -128,6 +128,7 @@ var coordinatorParts = map[string][]string{
 	"audit":       {"auth"},
 	"usage":       {"auth", "links", "routing"},
 	"pools":       {"audit", "auth", "links", "routing"},
+	"gangs":       {"auth", "links", "routing"},
 	"instances":   {"auth", "images", "links", "routing"},
 	"reclaim":     {"auth", "links"},
 	"records":     {"auth"},

@@ -100,7 +100,7 @@ func (m *metrics) watch(c *Coordinator) {
 		func() float64 { return c.snapshots.Policy().Interval.Seconds() })
 	gauge("restores_blocked", "Workspaces whose restore has failed or waits for a runner or a repair.", nil, func() float64 { return countBlockedRestores(c.state.Read()) })
 	m.watchRaft(c)
-	m.registerer.MustRegister(c.pools.Collector())
+	m.registerer.MustRegister(c.pools.Collector(), c.gangs)
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
 		pki.ExpiryMetric("api", c.settings.certificateExpiry))
 }

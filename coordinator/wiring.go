@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/daemons"
 	"skerry.internal/coordinator/internal/defaults"
+	"skerry.internal/coordinator/internal/gangs"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/images"
 	"skerry.internal/coordinator/internal/inbox"
@@ -83,6 +84,7 @@ type parts struct {
 	guard       *usage.Guard
 	pools       *pools.Manager
 	instances   *instances.Service
+	gangs       *gangs.Director
 }
 
 // wireCluster builds the parts that manage coordinators and callers.
@@ -120,7 +122,9 @@ func (c *Coordinator) wireRunners() {
 	c.grants = &transfer.Grants{Store: c.node, Links: c.links, Logger: c.logger}
 	c.director = &transfer.Director{Store: c.node, Links: c.links, Grants: c.grants, Logger: c.logger, Started: make(chan struct{}, 1)}
 	c.relay = &transfer.Relay{Links: c.links, Refuse: c.observer.Refuser(), Logger: c.logger}
-	c.heads = &replication.Heads{Store: c.node, Events: &c.events, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
+	c.gangs = gangs.New(gangs.Config{Store: c.node, Links: c.links, Router: c.router, Placer: c.placer, Grants: c.grants, Logger: c.logger})
+	c.router.Gangs = c.gangs.Check
+	c.heads = &replication.Heads{RanksReported: c.gangs.Kick, Store: c.node, Events: &c.events, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
 	c.replicator = &replication.Replicator{Store: c.node, Links: c.links, Damage: &links.Damage{}, Grants: c.grants, Placer: c.placer, Logger: c.logger, Metrics: c.metrics,
 		Policy: c.cfg.Replication.Policy, Interval: c.cfg.Replication.Interval.D()}
 	c.mover = &replication.Mover{Store: c.node, Links: c.links, Placer: c.placer, Replicator: c.replicator, Router: c.router,
@@ -174,7 +178,7 @@ func (c *Coordinator) wireLeader() {
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
-		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run,
+		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run, c.gangs.Run,
 	}
 }
 

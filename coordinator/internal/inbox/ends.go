@@ -160,6 +160,9 @@ func endText(end *skerryv1.ExecutionEnd) string {
 	if end.ExitCode != nil {
 		how = fmt.Sprintf("exit code %d", end.GetExitCode())
 	}
+	if end.Rank != nil {
+		how += fmt.Sprintf(" on rank %d", end.GetRank())
+	}
 	return input.Clip(fmt.Sprintf("execution %s (%s): %s", end.GetState(), how, end.GetCommand()), 512)
 }
 

@@ -62,6 +62,7 @@ type Link struct {
 	Reclaim      rpc.ReclaimControlServiceClient
 	Held         rpc.HoldControlServiceClient
 	Pilot        rpc.PilotControlServiceClient
+	Gangs        rpc.GangControlServiceClient
 
 	Instances     rpc.InstanceServiceClient
 	InstanceFiles rpc.InstanceFileServiceClient
@@ -98,6 +99,8 @@ type inventory struct {
 	Volumes       []*skerryv1.Volume
 	// DamageRevision changes when the runner has news for Damage.Refresh.
 	DamageRevision uint64
+	// Gangs is nil for a runner that is too old for them.
+	Gangs *skerryv1.GangReport
 }
 
 // Inventory returns what the runner last reported.
@@ -131,7 +134,7 @@ func (l *Link) Take(msg *skerryv1.WatchWorkspacesResponse) {
 		}
 	}
 	told.Capacity, told.Volumes = msg.GetCapacity(), msg.GetVolumes()[:min(len(msg.GetVolumes()), maxVolumes)]
-	told.DamageRevision = msg.GetDamageRevision()
+	told.DamageRevision, told.Gangs = msg.GetDamageRevision(), msg.GetGangs()
 	l.told.Store(told)
 	if report := msg.GetInstances(); report != nil {
 		l.Census.Take(report)
@@ -153,6 +156,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Reclaim:      rpc.NewReclaimControlServiceClient(conn, link.BaseURL, opts...),
 		Held:         rpc.NewHoldControlServiceClient(conn, link.BaseURL, opts...),
 		Pilot:        rpc.NewPilotControlServiceClient(conn, link.BaseURL, opts...),
+		Gangs:        rpc.NewGangControlServiceClient(conn, link.BaseURL, opts...),
 		Store:        rpc.NewStoreControlServiceClient(conn, link.BaseURL, opts...),
 		Repair:       rpc.NewRepairControlServiceClient(conn, link.BaseURL, opts...),
 		Artifacts:    rpc.NewArtifactControlServiceClient(conn, link.BaseURL, opts...),

@@ -31,6 +31,9 @@ const (
 
 // Heads records the commits that runners report.
 type Heads struct {
+	// RanksReported is called when a runner that has ranks reports its inventory. It may be nil.
+	RanksReported func()
+
 	Store      statestore.Store
 	Leadership leadership
 	Events     *links.Events
@@ -61,6 +64,9 @@ func (h *Heads) FollowHeads(ctx context.Context, l *links.Link) error {
 		if msg.GetInventory() || len(msg.GetDevices())+len(msg.GetEnvironments()) > 0 {
 			old := l.Inventory().LaunchProblem
 			l.Take(msg)
+			if len(msg.GetGangs().GetRanks()) > 0 && h.RanksReported != nil {
+				h.RanksReported()
+			}
 			h.Events.LaunchProblem(h.Store.Read(), l.Name, old, l.Inventory().LaunchProblem)
 		}
 		feed.offer(msg.GetWorkspaces())

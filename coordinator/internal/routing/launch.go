@@ -180,5 +180,8 @@ func (x runnerExecutor) start(ctx context.Context, l launch) (_ *started, err er
 	if res, err := repeated(x.router, to, l.options(), ask); res != nil || err != nil {
 		return res, err
 	}
+	if res, err := l.checkGang(ctx, x.router.Gangs, to, ask); res != nil || err != nil {
+		return res, err
+	}
 	return ask(to)
 }

@@ -62,7 +62,7 @@ func (x poolExecutor) start(ctx context.Context, l launch) (*started, error) {
 
 // need is what a pilot must offer, given the caller's defaults.
 func (l launch) need(ctx context.Context) *skerryv1.Held {
-	h := &skerryv1.Held{Npus: l.npu, Cpus: l.needs.CPUs, Memory: uint64(cmp.Or(l.needs.Memory, l.needs.Shm)), Volumes: l.needs.Volumes}
+	h := &skerryv1.Held{Npus: l.npu, Cpus: l.needs.CPUs, Memory: uint64(cmp.Or(l.needs.Memory, l.needs.Shm)), Volumes: l.needs.Volumes, Nodes: l.nodes()}
 	if opts := proto.CloneOf(l.options()); opts != nil {
 		defaults.Apply(auth.Caller(ctx).Agent, opts)
 		h.Selector, h.TimeoutS, h.Concurrent = l.options().GetRunnerSelector(), opts.GetTimeoutS(), opts.GetConcurrent() || l.options().GetJoin() != ""

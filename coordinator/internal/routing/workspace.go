@@ -82,6 +82,9 @@ func HandoverBranch(view state.Reader, ws *raftlogv1.Workspace) *raftlogv1.Branc
 func (c *Router) routeBranch(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
 	view := c.Store.Read()
 	b := view.Branch(sel.GetBranch())
+	if files := rankFiles(view, auth.Caller(ctx), sel.GetBranch()); b == nil && files != nil {
+		return c.Reach(files)
+	}
 	if b == nil || !auth.Caller(ctx).MayUse(c.Store.Read(), view.Workspace(b.GetWorkspace())) || !auth.Caller(ctx).Allows(b.GetRunner()) {
 		return Target{}, problem.Missing("workspace.branch", "no such branch")
 	}

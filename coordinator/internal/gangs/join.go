@@ -1,0 +1,64 @@
+package gangs
+
+import (
+	"cmp"
+	"context"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// join sends a gang's request to the runner of one rank, as the agent that submitted it.
+// It returns when that runner has the files and has queued the rank.
+func (d *Director) join(ctx context.Context, k key, s *skerryv1.Gang, m *skerryv1.GangMember) error {
+	runner := m.GetRank().GetRunner()
+	caller, err := d.callerOf(d.Store.Read(), k.head, s)
+	switch head := d.Links.Get(k.head); {
+	case err != nil:
+		return err
+	case !caller.Allows(runner):
+		return caller.OutOfScope(runner, "")
+	case head == nil:
+		return rpcerr.Unreachable(k.head)
+	default:
+		req, err := d.offer(ctx, head, k.id, m)
+		if err != nil {
+			return rpcerr.Unreachable(k.head).Because(err)
+		}
+		req.Nodes = s.GetNeed().GetNodes()
+		return d.Router.JoinGang(auth.WithIdentity(ctx, caller), runner, m.GetExecutionId(), req)
+	}
+}
+
+// offer gets a gang's request from rank 0, and lets a rank's runner read its files.
+func (d *Director) offer(ctx context.Context, head *links.Link, id string, m *skerryv1.GangMember) (_ *skerryv1.JoinGangRequest, err error) {
+	ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
+	defer cancel()
+	res, err := head.Gangs.OfferGang(ctx, connect.NewRequest(&skerryv1.OfferGangRequest{Id: id}))
+	if err != nil {
+		return nil, err
+	}
+	source := func(tree string) *skerryv1.PullSource {
+		if tree == "" || tree == skerryv1.NoSnapshot {
+			return nil
+		}
+		grant, failure := d.Grants.SignGrant(tree, head.Name, m.GetRank().GetRunner())
+		err = cmp.Or(err, failure)
+		return &skerryv1.PullSource{Runner: head.Name, Peer: res.Msg.GetPeer(), Grant: grant}
+	}
+	req := &skerryv1.JoinGangRequest{Rank: &skerryv1.RankOf{Gang: id, Rank: m.GetRank().GetRank(), Runner: head.Name}, Request: res.Msg.GetRequest(),
+		Snapshot: m.GetSnapshot(), SnapshotSource: source(m.GetSnapshot()), Environment: res.Msg.GetEnvironment(), EnvironmentSource: source(res.Msg.GetEnvironmentTree())}
+	return req, err
+}
+
+// refuses reports whether an error of join says that the runner will not take the rank.
+// A full disk counts, because another runner may have space.
+func refuses(err error) bool {
+	e := rpcerr.From(err)
+	return e.Reason == problem.LimitExceeded || !e.Retryable && e.Reason != problem.Internal && e.Reason != problem.OutcomeUnknown
+}

@@ -1,0 +1,83 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/defaults"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// CheckGang returns an error if no set of runners could ever serve a gang whose rank 0 is on head.
+type CheckGang func(ctx context.Context, head string, need *skerryv1.Held, network string) error
+
+// checkGang refuses an impossible gang, unless its idempotency key has started one.
+func (l launch) checkGang(ctx context.Context, check CheckGang, to Target, ask func(Target) (*started, error)) (*started, error) {
+	if l.nodes() < 2 || check == nil || ctx.Value(onlyKnownKey{}) != nil {
+		return nil, nil
+	}
+	network := ""
+	if opts := proto.CloneOf(l.options()); opts != nil {
+		defaults.Apply(auth.Caller(ctx).Agent, opts)
+		network = cmp.Or(opts.GetNetwork(), skerryv1.NetworkNone)
+	}
+	refusal := check(ctx, to.Link.Name, l.need(ctx), network)
+	if refusal == nil {
+		return nil, nil
+	}
+	if res, err := knownAt(to, ask); res != nil || err != nil { // an invalid request gets the runner's error
+		return res, err
+	}
+	return nil, moveField(refusal, l.prefix+"nodes")
+}
+
+func (l launch) nodes() uint32 { return cmp.Or(l.options().GetNodes(), l.body.GetJob().GetNodes()) }
+
+// JoinGang creates a rank with an id on a runner, where the caller needs no workspace.
+func (c *Router) JoinGang(ctx context.Context, runner, id string, join *skerryv1.JoinGangRequest) error {
+	to, err := c.Reach(&raftlogv1.Workspace{Agent: auth.Caller(ctx).Subject, Runner: runner})
+	if err != nil {
+		return err
+	}
+	to.execution = id
+	var command any
+	switch r := join.GetRequest().GetRequest().(type) {
+	case *skerryv1.HeldRequest_Shell:
+		command = r.Shell
+	case *skerryv1.HeldRequest_Command:
+		command = r.Command
+	case *skerryv1.HeldRequest_Job:
+		command, r.Job.Nodes, r.Job.WaitMs, r.Job.IdempotencyKey = r.Job, join.GetNodes(), nil, ""
+	default:
+		return problem.Invalid("request", "upgrade the runner of rank 0", "is empty")
+	}
+	if opts := (launch{body: join.GetRequest()}).options(); opts != nil {
+		opts.Background, opts.IdempotencyKey = true, ""
+	}
+	req := connect.NewRequest(join)
+	if err := to.prepare(ctx, req.Header(), command); err != nil {
+		return err
+	}
+	if _, err := to.Link.Gangs.JoinGang(ctx, req); err != nil {
+		return to.Failure(ctx, err, Repeatable)
+	}
+	return nil
+}
+
+// rankFiles returns the place of the files that a rank left, or nil. Its runner checks whose they are.
+func rankFiles(view state.Reader, caller auth.Identity, branch string) *raftlogv1.Workspace {
+	id, err := ids.Parse(ids.Branch, branch)
+	runner := view.RunnerByNumber(id.Runner())
+	if err != nil || runner == nil || !caller.Allows(runner.GetName()) {
+		return nil
+	}
+	return &raftlogv1.Workspace{Id: id.String(), Agent: caller.Subject, Runner: runner.GetName()}
+}
