@@ -17,7 +17,7 @@ const scopeABI = 6
 func scopeSockets() error {
 	abi, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
 	if errno != 0 || abi < scopeABI {
-		return nil
+		return nil //nolint:nilerr // the kernel has no Landlock
 	}
 	runtime.LockOSThread() // Landlock restricts one thread
 	attr := unix.LandlockRulesetAttr{Scoped: unix.LANDLOCK_SCOPE_ABSTRACT_UNIX_SOCKET}
