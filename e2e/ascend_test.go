@@ -37,7 +37,7 @@ func TestF24AscendHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
-	for _, dir := range []string{"", "/dev", "/driver/lib64", "/toolkit"} {
+	for _, dir := range []string{"", "/dev", "/driver/lib64", "/driver/tools", "/toolkit"} {
 		if err := os.MkdirAll(root+dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -60,6 +60,9 @@ func TestF24AscendHost(t *testing.T) {
 	if err := os.WriteFile(root+"/npu-smi", []byte(smi), 0o755); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.WriteFile(root+"/driver/tools/hccn_tool", []byte("#!/bin/sh\necho ipaddr:192.0.2.1$2\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
 	d := newDev(t, "SKERRY_RUNNERD_NPU_DRIVERS=ascend", "SKERRY_RUNNERD_NPU_ASCEND_DEV="+root+"/dev", "SKERRY_RUNNERD_NPU_ASCEND_NPU_SMI="+root+"/npu-smi",
 		"SKERRY_RUNNERD_NPU_ASCEND_DRIVER="+root+"/driver", "SKERRY_RUNNERD_NPU_ASCEND_TOOLKIT="+root+"/toolkit")
 	d.awaitChips(t, "ff")
@@ -69,4 +72,8 @@ func TestF24AscendHost(t *testing.T) {
 	if got := a.log(t, e.Id, "stdout"); !strings.HasPrefix(got, want) || ids(e) != "ascend0 ascend1" {
 		t.Errorf("%s %v\n%s", ids(e), e.Verdict, got)
 	}
+	a.prints(t, &skerryv1.RunOptions{Npu: 2, Nodes: 1, RankTable: "1.0"}, "hccn_tool -i 5 -ip -g; grep -c device_ip $RANK_TABLE_FILE", "ipaddr:192.0.2.15\n2\n")
+	e = a.wait(t, a.start(t, "true", &skerryv1.RunOptions{Npu: 2, Nodes: 1, RankTable: "1.2"}).Id)
+	wantState(t, e, "failed", skerryv1.VerdictStartFailed)
+	wantTexts(t, e.Verdict.Detail, "no SDID or Super Pod ID for ascend0")
 }

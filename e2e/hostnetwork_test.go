@@ -147,4 +147,7 @@ func TestHostNetworkResolvesNames(t *testing.T) {
 	image := m.load("box", imagetest.Bash(t).With(t, imagetest.Program(t, "getent")...))
 	m.client().prints(t, &skerryv1.RunOptions{Network: "fabric"}, resolve, "127.0.36.1\n127.0.36.2\n")
 	m.client().prints(t, &skerryv1.RunOptions{Network: "fabric", Image: image}, resolve, "127.0.36.1\n127.0.36.2\n")
+	const runner = `python3 -c 'import socket; print(socket.gethostbyname("local"))'`
+	m.client().prints(t, &skerryv1.RunOptions{Network: "fabric"}, runner, "127.0.1.1\n")
+	m.client().prints(t, &skerryv1.RunOptions{Network: "fabric", Nodes: 1}, runner, "127.0.0.1\n")
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"skerry.internal/npu"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -56,6 +57,20 @@ func TestRankHookKeepsTheAgentsVariables(t *testing.T) {
 	r.Rank.Hosts, p = nil, sandbox.Policy{} // as the journal has it
 	if err := rankHook().apply(r, &p); err != nil || p.Hostname != "rank-1" {
 		t.Errorf("after a restart: %q, %v", p.Hostname, err)
+	}
+}
+
+func TestRankGrace(t *testing.T) {
+	for _, c := range []struct {
+		size        int
+		grace, want time.Duration
+	}{{1, time.Minute, time.Minute}, {2, time.Minute, 5 * time.Second}, {2, time.Second, time.Second}} {
+		l := &Launcher{cfg: Config{Settings: func() Settings { return Settings{} }, ExecutionDir: func(string) string { return "" }}}
+		// An instance's command needs no sandbox.
+		spec, err := l.Spec(t.Context(), "", nil, execution.Launch{Instance: &execution.Instance{}, Rank: &execution.Rank{Size: c.size}, Job: &execution.Job{Grace: c.grace}})
+		if err != nil || spec.Grace != c.want {
+			t.Errorf("%+v: %v, %v", c, spec.Grace, err)
+		}
 	}
 }
 
