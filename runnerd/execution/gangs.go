@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -30,14 +31,30 @@ const (
 
 // Gangs is the engine's side of GangControlService.
 type Gangs struct {
-	engine  *Engine
+	live         *liveSet
+	logs         *Logs
+	journal      *journal.Journal
+	launcher     Launcher
+	slots        slots
+	log          *slog.Logger
+	open         context.Context //nolint:containedctx // ends when the engine stops
+	logLimits    supervisor.LogLimits
+	reserveAfter time.Duration
+
+	// These are the engine's.
+	acquire    func(ctx context.Context, x *live, started bool)
+	tell       func(x *live, h *supervisor.Handle, reason string)
+	waitingFor func(*live) string
+	spawn      func(func())
+
 	changed chan struct{}
 	ended   *prometheus.CounterVec
 }
 
 func newGangs(e *Engine, reg prometheus.Registerer) *Gangs {
-	g := &Gangs{engine: e, changed: make(chan struct{}, 1), ended: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_gangs_total",
-		Help: "Gangs that ended with their rank 0 on this runner, by state."}, []string{"state"})}
+	g := &Gangs{live: e.live, logs: e.Logs, journal: e.journal, launcher: e.launcher, slots: e.slots, log: e.log, open: e.ctx, logLimits: e.cfg.GangLog,
+		reserveAfter: e.cfg.ReserveAfter, acquire: e.acquire, tell: e.tell, waitingFor: e.Queries.waitingFor, spawn: e.wg.Go, changed: make(chan struct{}, 1)}
+	g.ended = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_gangs_total", Help: "Gangs that ended with their rank 0 on this runner, by state."}, []string{"state"})
 	reg.MustRegister(g.ended)
 	for _, state := range []string{skerryv1.StateCompleted, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown} {
 		g.ended.WithLabelValues(state)
@@ -63,7 +80,7 @@ func (g *Gangs) announce() {
 
 // Ranks lists the ranks that a coordinator must direct.
 func (g *Gangs) Ranks() (all []*skerryv1.LiveRank) {
-	for _, x := range g.engine.live.all() {
+	for _, x := range g.live.all() {
 		if s, _ := x.rank.get(); s.head != nil || x.launch.follows() {
 			of := cmp.Or(x.record.RankOf, &skerryv1.RankOf{Gang: x.record.Id, Runner: x.record.Runner})
 			_, stopping := x.cancelReason()
@@ -76,7 +93,7 @@ func (g *Gangs) Ranks() (all []*skerryv1.LiveRank) {
 
 // RankOf returns the place of a live execution in its gang, or nil.
 func (g *Gangs) RankOf(id string) *skerryv1.RankOf {
-	if x := g.engine.live.find(id); x != nil && x.launch.Rank != nil {
+	if x := g.live.find(id); x != nil && x.launch.Rank != nil {
 		return cmp.Or(x.record.RankOf, &skerryv1.RankOf{Gang: id})
 	}
 	return nil
@@ -84,10 +101,10 @@ func (g *Gangs) RankOf(id string) *skerryv1.RankOf {
 
 // head waits for a recovered gang to be loaded.
 func (g *Gangs) head(ctx context.Context, id string) (*live, *gang.Head, error) {
-	if g.engine.Stopped() {
+	if g.open.Err() != nil {
 		return nil, nil, shuttingDown()
 	}
-	x := g.engine.live.find(id)
+	x := g.live.find(id)
 	if x == nil || !x.launch.leads() {
 		return nil, nil, problem.Missing("id", "no gang %.40s", id)
 	}
@@ -147,7 +164,7 @@ func (g *Gangs) Source(ctx context.Context, id string) (req *skerryv1.HeldReques
 
 // Order implements OrderRank. It does nothing for a rank that has ended.
 func (g *Gangs) Order(req *skerryv1.OrderRankRequest) error {
-	x := g.engine.live.find(req.GetExecutionId())
+	x := g.live.find(req.GetExecutionId())
 	switch {
 	case x == nil || !x.launch.follows():
 		return nil
@@ -164,7 +181,7 @@ func (g *Gangs) start(x *live, hosts []*skerryv1.RankHost) error {
 	if s, _ := x.rank.get(); s.hosts != nil {
 		return nil
 	}
-	dir := g.engine.Logs.gangDir(x.record.Id)
+	dir := g.logs.gangDir(x.record.Id)
 	order, err := proto.Marshal(&skerryv1.OrderRankRequest{Hosts: hosts})
 	if err := errors.Join(err, os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, hostsFile), order, 0o600)); err != nil {
 		return err
@@ -177,7 +194,7 @@ func (g *Gangs) start(x *live, hosts []*skerryv1.RankHost) error {
 // hostsOf returns the hosts that an earlier daemon was given for a rank, or nil.
 func (g *Gangs) hostsOf(id string, l Launch) []*skerryv1.RankHost {
 	order := &skerryv1.OrderRankRequest{}
-	text, err := os.ReadFile(filepath.Join(g.engine.Logs.gangDir(id), hostsFile))
+	text, err := os.ReadFile(filepath.Join(g.logs.gangDir(id), hostsFile))
 	if err != nil || proto.Unmarshal(text, order) != nil || len(order.Hosts) != l.Rank.Size {
 		return nil
 	}
@@ -187,15 +204,15 @@ func (g *Gangs) hostsOf(id string, l Launch) []*skerryv1.RankHost {
 func (g *Gangs) stop(x *live, reason string) {
 	if h, first := x.requestCancel(reason); first {
 		if g.announce(); h != nil {
-			g.engine.tell(x, h, reason)
+			g.tell(x, h, reason)
 		}
 	}
 }
 
 // Poll implements PollRank. The record is nil until the rank has been committed.
 func (g *Gangs) Poll(ctx context.Context, req *skerryv1.PollRankRequest) (*skerryv1.RankReport, *skerryv1.Execution, error) {
-	e, limit := g.engine, time.After(pollWait)
-	for x := e.live.find(req.GetExecutionId()); x != nil && x.launch.follows(); x = e.live.find(req.GetExecutionId()) {
+	limit := time.After(pollWait)
+	for x := g.live.find(req.GetExecutionId()); x != nil && x.launch.follows(); x = g.live.find(req.GetExecutionId()) {
 		_, moved := x.rank.get()
 		report := g.report(x, req.GetCursor())
 		if isNews(report, req.GetKnown()) {
@@ -211,14 +228,14 @@ func (g *Gangs) Poll(ctx context.Context, req *skerryv1.PollRankRequest) (*skerr
 			return nil, nil, ctx.Err()
 		}
 	}
-	record, err := e.journal.Execution(ctx, req.GetExecutionId())
+	record, err := g.journal.Execution(ctx, req.GetExecutionId())
 	if errors.Is(err, journal.ErrNotFound) || err == nil && record.RankOf == nil {
 		err = missing(req.GetExecutionId())
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	page, err := e.Logs.Read(record, req.GetCursor(), rankPage)
+	page, err := g.logs.Read(record, req.GetCursor(), rankPage)
 	report := reportOf(record, req.GetCursor(), page)
 	report.Member.Drained = skerryv1.Terminal(record.State) && page.Next == req.GetCursor()
 	return report, record, err
@@ -229,7 +246,7 @@ func (g *Gangs) report(x *live, cursor uint64) *skerryv1.RankReport {
 	s, _ := x.rank.get()
 	r, page := x.snapshot(), supervisor.LogPage{Next: cursor}
 	if x.supervisor() != nil {
-		if read, err := x.rank.read(g.engine.Logs.dir(r.Id), cursor); err == nil { // the rank's state matters more
+		if read, err := x.rank.read(g.logs.dir(r.Id), cursor); err == nil { // the rank's state matters more
 			page = read
 		}
 	}
@@ -241,7 +258,7 @@ func (g *Gangs) report(x *live, cursor uint64) *skerryv1.RankReport {
 		r.Usage, r.WaitingFor = usage(*s.exit), ""
 		setTimes(r.Times, *s.exit, time.Now())
 	} else if r.State == skerryv1.StateQueued && s.turn {
-		r.WaitingFor = g.engine.Queries.waitingFor(x)
+		r.WaitingFor = g.waitingFor(x)
 	}
 	report := reportOf(r, cursor, page)
 	report.Member.Host, report.Member.LacksDevices = s.host, strings.HasPrefix(r.WaitingFor, "devices")

@@ -14,8 +14,7 @@ import (
 // gather is the rest of Engine.turn for a rank. It holds devices and a slot only while
 // the gang is placed, and returns when all ranks may start.
 func (g *Gangs) gather(x *live) turn {
-	e := g.engine
-	ctx, done := x.untilCancelled(e.ctx)
+	ctx, done := x.untilCancelled(g.open)
 	defer done()
 	x.rank.update(func(s *rankState) { s.turn = true })
 	for ctx.Err() == nil {
@@ -26,13 +25,13 @@ func (g *Gangs) gather(x *live) turn {
 			x.free()
 			x.free = nil
 		}
-		if e.ctx.Err() == nil { // the next daemon continues with the lease
-			e.launcher.Release(x.record.Id)
+		if g.open.Err() == nil { // the next daemon continues with the lease
+			g.launcher.Release(x.record.Id)
 			x.update(func(r *skerryv1.Execution) { r.Devices = nil })
 			g.announce()
 		}
 	}
-	if e.ctx.Err() != nil {
+	if g.open.Err() != nil {
 		return turnClosed
 	}
 	return turnCancelled
@@ -47,9 +46,8 @@ func (g *Gangs) hold(ctx context.Context, x *live, withdrawals int) bool {
 		x.rank.await(ctx, func(s rankState) bool { return s.withdrawals != withdrawals })
 		done()
 	}()
-	e := g.engine
-	e.acquire(ctx, x, false)
-	if x.free = e.slots.admit(x, ctx.Done()); x.free == nil {
+	g.acquire(ctx, x, false)
+	if x.free = g.slots.admit(x, ctx.Done()); x.free == nil {
 		return false
 	}
 	host, err := g.describeHost(ctx, x)
@@ -73,7 +71,7 @@ func (g *Gangs) hold(ctx context.Context, x *live, withdrawals int) bool {
 }
 
 func (g *Gangs) describeHost(ctx context.Context, x *live) (*skerryv1.RankHost, error) {
-	launcher, ok := g.engine.launcher.(RankLauncher)
+	launcher, ok := g.launcher.(RankLauncher)
 	if !ok {
 		return nil, &RefusedError{Detail: "this runner cannot start the ranks of a gang"}
 	}
@@ -96,14 +94,14 @@ func (g *Gangs) enter(x *live) {
 	record, need := x.snapshot(), &skerryv1.Held{}
 	_ = proto.Unmarshal(x.launch.Rank.Need, need) // this runner encoded it
 	self := &skerryv1.GangMember{ExecutionId: record.Id, Rank: &skerryv1.Rank{Runner: record.Runner, State: skerryv1.StateQueued}}
-	head := gang.Open(g.engine.Logs.gangDir(record.Id), g.engine.cfg.GangLog, &skerryv1.Gang{Id: record.Id, Agent: record.Agent,
+	head := gang.Open(g.logs.gangDir(record.Id), g.logLimits, &skerryv1.Gang{Id: record.Id, Agent: record.Agent,
 		Members: []*skerryv1.GangMember{self}, Need: need, Network: x.launch.Network})
 	x.rank.update(func(s *rankState) { s.head = head })
-	g.engine.wg.Go(func() {
+	g.spawn(func() {
 		defer close(x.rank.led)
 		g.lead(x, head)
 		if err := head.Close(); err != nil {
-			g.engine.log.Error("log of a gang not written", "execution", record.Id, "err", err)
+			g.log.Error("log of a gang not written", "execution", record.Id, "err", err)
 		}
 	})
 }
@@ -111,13 +109,12 @@ func (g *Gangs) enter(x *live) {
 // lead does for rank 0 what the coordinator does for the others: it reports the rank
 // to the gang, and carries out the gang's decisions.
 func (g *Gangs) lead(x *live, head *gang.Head) {
-	e := g.engine
 	var known *skerryv1.GangMember
-	for cancelled := x.cancelled; e.ctx.Err() == nil; {
+	for cancelled := x.cancelled; g.open.Err() == nil; {
 		done := head.Done()
 		s, moved := x.rank.get()
 		if s.turn && s.hosts == nil {
-			head.Offer(snapshotOf(x), x.launch.Devices == nil || e.cfg.Now().Sub(x.snapshot().Times.Accepted.AsTime()) >= e.cfg.ReserveAfter)
+			head.Offer(snapshotOf(x), x.launch.Devices == nil || time.Since(x.snapshot().Times.Accepted.AsTime()) >= g.reserveAfter)
 		}
 		state, changed := head.Get()
 		if g.obey(x, state); done {
@@ -138,7 +135,7 @@ func (g *Gangs) lead(x *live, head *gang.Head) {
 		case <-moved:
 		case <-changed:
 		case <-cancelled:
-		case <-e.ctx.Done():
+		case <-g.open.Done():
 		case <-time.After(pollEvery):
 		}
 	}
@@ -186,7 +183,7 @@ func (g *Gangs) leave(x *live, exit supervisor.Exit) bool {
 		x.free()
 	}
 	<-x.rank.led
-	return g.engine.ctx.Err() == nil
+	return g.open.Err() == nil
 }
 
 // conclude gives rank 0's final record the verdict of its gang.

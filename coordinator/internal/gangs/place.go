@@ -31,7 +31,9 @@ const (
 // placing is one gang in one plan.
 type placing struct {
 	*gang
-	now     *skerryv1.Gang
+	now *skerryv1.Gang
+	// current: its runner responds. Otherwise it only keeps its runners from others.
+	current bool
 	refusal error
 }
 
@@ -43,9 +45,9 @@ func (d *Director) place(ctx context.Context) {
 	view := d.Store.Read()
 	d.mu.Lock()
 	for _, g := range slices.SortedFunc(maps.Values(d.gangs), func(a, b *gang) int { return cmp.Compare(a.id, b.id) }) {
-		if s := g.state; g.over == "" && s.GetSnapshot() != "" && !s.GetStarted() && s.GetStop() == "" && g.reachable {
+		if s := g.state; g.over == "" && s.GetSnapshot() != "" && !s.GetStarted() && s.GetStop() == "" {
 			c, refusal := d.claimOf(view, g)
-			claims, all = append(claims, c), append(all, placing{g, s, refusal})
+			claims, all = append(claims, c), append(all, placing{g, s, g.reachable, refusal})
 		}
 	}
 	d.mu.Unlock()
@@ -55,7 +57,7 @@ func (d *Director) place(ctx context.Context) {
 	decisions := plan(claims, d.freeChips())
 	task.Each(all, links.MaxConcurrent, func(i int, p placing) {
 		l, req := d.Links.Get(p.head), p.request(view, claims[i], decisions[i])
-		if l == nil || req == nil {
+		if l == nil || req == nil || !p.current {
 			return
 		}
 		call, cancel := context.WithTimeout(ctx, links.CurrentTimeout)

@@ -81,10 +81,8 @@ func (h *Head) load() error {
 	if m := g.Members[s.Rank]; h.log.Size() < s.Size {
 		m.Cursor, m.Drained, s.Labels = s.Cursor, false, labeller{}
 	}
-	for _, m := range g.Members {
-		if !g.Started { // they report again
-			m.Host = nil
-		}
+	if !g.Started { // it must get its slot again
+		g.Members[0].Host = nil
 	}
 	h.gang, h.labels = g, s.Labels
 	return nil
