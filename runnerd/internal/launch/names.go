@@ -111,7 +111,10 @@ func hostsFile(r *request) ([]byte, error) {
 			if name := h.GetRunner(); hostNamePattern.MatchString(name) && name != "localhost" && !strings.HasPrefix(name, rankPrefix) {
 				text = fmt.Append(text, " ", name)
 			}
-			text = append(text, '\n')
+			if text = append(text, '\n'); address.Is4() {
+				// PyTorch looks up its peers in this form, and would wait for DNS. A name of its own keeps it out of other lookups.
+				text = fmt.Append(text, "::ffff:", address, " ", rankName(i), "-mapped\n")
+			}
 		}
 	}
 	if !r.HostNetwork {
