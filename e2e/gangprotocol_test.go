@@ -111,10 +111,12 @@ func TestGangIsOneExecution(t *testing.T) {
 	a.nodes["three"].start()
 	wantState(t, ada.wait(t, waits.Id), "completed", "exited")
 
-	a.up("three")
-	if listed := ada.listed(t, &skerryv1.ListExecutionsRequest{Runner: "three"}); len(listed) > 0 {
-		t.Errorf("ranks are listed: %v", listed)
+	ada.on(t, "two", "true")
+	a.crash("three") // the list does not need it
+	if listed := ada.listed(t, &skerryv1.ListExecutionsRequest{}); len(listed) != 4 {
+		t.Errorf("three gangs and a command are listed as %v", listed)
 	}
+	a.nodes["three"].start()
 	if alone := ada.wait(t, ada.start(t, "echo $PET_NNODES $MASTER_ADDR", &skerryv1.RunOptions{Nodes: 1}).Id); alone.Stdout.GetText() != "1 127.0.0.1\n" {
 		t.Errorf("a gang of one: %v", alone)
 	}
@@ -152,6 +154,17 @@ func TestGangEndsTogether(t *testing.T) {
 		t.Errorf("after a cancellation: %v", cancelled)
 	}
 	a.awaitFreeChips("two", 2)
+
+	running = ada.start(t, `echo up; sleep 600`, gangOf(2, 0))
+	a.awaitOutput(ada, running.Id, 2)
+	for _, e := range operateJSON[skerryv1.ListExecutionsResponse](a, "exec", "list", "--all").Executions {
+		if e.GetRankOf().GetGang() == running.Id {
+			_, err = a.admin().ex.CancelExecution(t.Context(), connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: e.Id}))
+		}
+	}
+	if e := ada.wait(t, running.Id); err != nil || e.State != "cancelled" || e.Verdict.GetRank() != 1 {
+		t.Errorf("an admin cancelled rank 1: %v, %v", e, err)
+	}
 }
 
 func TestI2GangSurvivesRestarts(t *testing.T) {

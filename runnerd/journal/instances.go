@@ -40,7 +40,7 @@ func (s Instances) All(ctx context.Context) ([][]byte, error) {
 }
 
 // Agents lists those that have an execution, which may have run in an instance that is gone.
-// It seeks once per agent in the index.
+// Ranks other than 0 do not count. It seeks in the index, and reads only until it finds one.
 func (s Instances) Agents(ctx context.Context) ([]string, error) {
 	return query(ctx, s.Journal, func(row scanner) (agent string, err error) {
 		err = row.Scan(&agent)
@@ -48,5 +48,5 @@ func (s Instances) Agents(ctx context.Context) ([]string, error) {
 	}, `WITH RECURSIVE next(agent) AS (
 		SELECT min(agent) FROM executions
 		UNION ALL SELECT (SELECT min(agent) FROM executions WHERE agent > next.agent) FROM next WHERE agent IS NOT NULL)
-		SELECT agent FROM next WHERE agent IS NOT NULL`)
+		SELECT agent FROM next WHERE EXISTS (SELECT 1 FROM executions WHERE agent = next.agent AND workspace NOT GLOB 'rk_*')`)
 }

@@ -48,8 +48,6 @@ type Config struct {
 // Director is the leader's side of gangs.
 type Director struct {
 	Config
-	// LostAfter is how long a runner may be unreachable before its ranks count as lost.
-	LostAfter time.Duration
 
 	kick    chan struct{}
 	running sync.WaitGroup
@@ -79,7 +77,7 @@ type gang struct {
 
 // New returns a Director that does nothing before Run.
 func New(cfg Config) *Director {
-	return &Director{Config: cfg, LostAfter: 20 * time.Second, kick: make(chan struct{}, 1), gangs: map[key]*gang{}}
+	return &Director{Config: cfg, kick: make(chan struct{}, 1), gangs: map[key]*gang{}}
 }
 
 // Kick requests a round. Call it when a runner has reported ranks.

@@ -17,6 +17,9 @@ import (
 )
 
 const (
+	// lostAfter is how long a runner may be unreachable before its ranks count as lost. With a
+	// rank's grace of 5 s, the others end within 30 s.
+	lostAfter   = 20 * time.Second
 	callTimeout = 4 * time.Second
 	retryAfter  = 200 * time.Millisecond
 
@@ -27,7 +30,6 @@ const (
 type contact struct {
 	links  links.Directory
 	runner string
-	limit  time.Duration
 	failed time.Duration
 }
 
@@ -35,7 +37,7 @@ type contact struct {
 func (c *contact) call(ctx context.Context, do func(context.Context, *links.Link) error) error {
 	began, err := time.Now(), error(rpcerr.Unreachable(c.runner))
 	if l := c.links.Get(c.runner); l != nil {
-		limited, cancel := context.WithTimeout(ctx, min(callTimeout, c.limit-c.failed+retryAfter))
+		limited, cancel := context.WithTimeout(ctx, min(callTimeout, lostAfter-c.failed+retryAfter))
 		err = do(limited, l)
 		cancel()
 	}
@@ -48,7 +50,7 @@ func (c *contact) call(ctx context.Context, do func(context.Context, *links.Link
 	return err
 }
 
-func (c *contact) lost() bool { return c.failed >= c.limit }
+func (c *contact) lost() bool { return c.failed >= lostAfter }
 
 func notFound(err error) bool {
 	return connect.IsWireError(err) && connect.CodeOf(err) == connect.CodeNotFound
@@ -56,7 +58,7 @@ func notFound(err error) bool {
 
 // watch reads a gang's state until the gang has ended, or the runner of its rank 0 is lost.
 func (d *Director) watch(ctx context.Context, g *gang) {
-	head, over, known := contact{links: d.Links, runner: g.head, limit: d.LostAfter}, "", uint64(0)
+	head, over, known := contact{links: d.Links, runner: g.head}, "", uint64(0)
 	for over == "" && ctx.Err() == nil {
 		err := head.call(ctx, func(call context.Context, l *links.Link) error {
 			res, err := l.Gangs.GetGang(call, connect.NewRequest(&skerryv1.GetGangRequest{Id: g.id, KnownRevision: known}))
@@ -105,7 +107,7 @@ func (d *Director) take(ctx context.Context, g *gang, s *skerryv1.Gang) {
 		if g.relays[m.GetExecutionId()] == nil {
 			ctx, end := context.WithCancel(ctx)
 			g.relays[m.GetExecutionId()] = end
-			r := &relay{d: d, gang: g, member: m, rank: contact{links: d.Links, runner: m.GetRank().GetRunner(), limit: d.LostAfter}}
+			r := &relay{d: d, gang: g, member: m, rank: contact{links: d.Links, runner: m.GetRank().GetRunner()}}
 			d.running.Go(func() { r.run(ctx) })
 		}
 	}
@@ -177,7 +179,7 @@ func (r *relay) explain(ctx context.Context, placed *skerryv1.GangMember, err er
 		return nil
 	case r.rank.lost():
 		r.d.Logger.WarnContext(ctx, "rank lost", "execution", r.gang.id, "rank", placed.GetRank().GetRank(), "runner", r.rank.runner)
-		return r.lost(fmt.Sprintf("its runner was unreachable for %v", r.rank.limit))
+		return r.lost(fmt.Sprintf("its runner was unreachable for %v", lostAfter))
 	case notFound(err) && s.GetStarted():
 		return r.lost("its runner has no record of it")
 	case s.GetStarted():

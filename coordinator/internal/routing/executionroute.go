@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -153,9 +154,8 @@ func (c ExecutionRouter) routeForeign(ctx context.Context, text string) (Target,
 	if err != nil {
 		return Target{}, to.Failure(ctx, err, Reads)
 	}
-	if to.Workspace = recordsOn(c.Router, res.Msg.GetAgent(), runner); to.Workspace == nil {
-		return Target{}, noExecution()
-	}
+	// The rank of a gang belongs to no workspace.
+	to.Workspace = cmp.Or(recordsOn(c.Router, res.Msg.GetAgent(), runner), &raftlogv1.Workspace{Agent: res.Msg.GetAgent(), Runner: runner})
 	return to, nil
 }
 
