@@ -111,10 +111,10 @@ func TestGangIsOneExecution(t *testing.T) {
 	a.nodes["three"].start()
 	wantState(t, ada.wait(t, waits.Id), "completed", "exited")
 
-	ada.on(t, "two", "true")
+	own := ada.on(t, "two", "true")
 	a.crash("three") // the list does not need it
-	if listed := ada.listed(t, &skerryv1.ListExecutionsRequest{}); len(listed) != 4 {
-		t.Errorf("three gangs and a command are listed as %v", listed)
+	if all, there := ada.listed(t, &skerryv1.ListExecutionsRequest{}), ada.listed(t, &skerryv1.ListExecutionsRequest{Runner: "two"}); !slices.Contains(all, first.Id) || !slices.Equal(there, []string{own.Id}) {
+		t.Errorf("listed %v, and %v on a runner of ranks", all, there)
 	}
 	a.nodes["three"].start()
 	if alone := ada.wait(t, ada.start(t, "echo $PET_NNODES $MASTER_ADDR", &skerryv1.RunOptions{Nodes: 1}).Id); alone.Stdout.GetText() != "1 127.0.0.1\n" {
@@ -157,7 +157,11 @@ func TestGangEndsTogether(t *testing.T) {
 
 	running = ada.start(t, `echo up; sleep 600`, gangOf(2, 0))
 	a.awaitOutput(ada, running.Id, 2)
-	for _, e := range operateJSON[skerryv1.ListExecutionsResponse](a, "exec", "list", "--all").Executions {
+	all, err := a.admin().ex.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range all.Msg.Executions {
 		if e.GetRankOf().GetGang() == running.Id {
 			_, err = a.admin().ex.CancelExecution(t.Context(), connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: e.Id}))
 		}

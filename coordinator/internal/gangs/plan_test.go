@@ -181,7 +181,7 @@ func (w *world) step(smallJobs []int) {
 	}
 }
 
-// No gang deadlocks or starves, although small jobs never stop, and a new leader at first knows only some gangs.
+// No gang deadlocks or starves, although small jobs and small gangs never stop, and a new leader at first knows only some gangs.
 func TestEveryGangStarts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{t: t, queues: map[string]*npu.Queue{}, ends: map[lease]int{}}
@@ -200,9 +200,14 @@ func TestEveryGangStarts(t *testing.T) {
 		}
 		smallJobs := rapid.SliceOfN(rapid.IntRange(2, longestWork), 1, 5).Draw(t, "small jobs")
 		const changesEnd = 30
-		for limit := changesEnd + len(w.gangs)*(maxMoves+2)*longestWork; slices.ContainsFunc(w.gangs, func(g *simulated) bool { return !g.started }); w.tick++ {
+		first := slices.Clone(w.gangs)
+		for limit := changesEnd + len(first)*(maxMoves+2)*longestWork; slices.ContainsFunc(first, func(g *simulated) bool { return !g.started }); w.tick++ {
 			if w.tick > limit {
 				t.Fatalf("after %d ticks, the leases are %v", limit, w.ends)
+			}
+			if n := len(w.names); w.tick > changesEnd {
+				w.gangs = append(w.gangs, &simulated{id: fmt.Sprint("pair", w.tick), arrives: w.tick, lasts: longestWork,
+					claim: claim{head: w.names[w.tick%n], size: 2, npus: chips, candidates: []string{w.names[(w.tick+1)%n]}}})
 			}
 			for _, g := range w.gangs {
 				g.present = w.tick >= changesEnd || rapid.Bool().Draw(t, "known")
