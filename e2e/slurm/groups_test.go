@@ -53,6 +53,18 @@ func TestSlurmFaultEndReachesEveryNode(t *testing.T) {
 	}
 }
 
+func TestSlurmFaultExclusiveNodes(t *testing.T) {
+	t.Parallel()
+	s, _, _, _ := busyGroup(t, "", "memory: 2G, sbatch_options: [--exclusive]")
+	runners := &skerryv1.ListRunnersResponse{}
+	s.json("skerry runner list --json", runners)
+	for _, r := range runners.Runners[1:] {
+		if r.Capacity.GetCpus() != 4 || r.Capacity.GetMemory() != 1792<<20 {
+			t.Errorf("%s has %v, not a node's 4 CPUs and the pool's memory", r.Name, r.Capacity)
+		}
+	}
+}
+
 func TestSlurmFaultOnePilotOfAJobDies(t *testing.T) {
 	t.Parallel()
 	s, first, second, executions := busyGroup(t, "", "start_timeout: 1h")

@@ -33,7 +33,6 @@ const (
 
 	maxPoolName = 40
 	maxPilots   = 5000
-	maxNodes    = 1024
 	maxLabels   = 32
 	maxSpec     = 16 << 10
 	maxReason   = 64
@@ -115,8 +114,8 @@ func checkSpec(spec *skerryv1.PoolSpec) error {
 		return problem.Invalid("spec.cpus", "use a number such as 4, or 0 if it is unknown", "is %v", spec.GetCpus())
 	case spec.GetMaxPilots() > maxPilots:
 		return problem.Limit("spec.maxPilots", "5000 pilots", "lower it")
-	case spec.GetMaxNodes() > maxNodes:
-		return problem.Limit("spec.maxNodes", "1024 nodes", "lower it")
+	case spec.GetMaxNodes() > skerryv1.MaxNodes:
+		return problem.Limit("spec.maxNodes", fmt.Sprint(skerryv1.MaxNodes, " nodes"), "lower it")
 	case len(spec.GetLabels()) > maxLabels:
 		return problem.Limit("spec.labels", "32 labels", "use fewer")
 	case proto.Size(spec) > maxSpec:

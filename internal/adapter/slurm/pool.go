@@ -85,8 +85,8 @@ func (p *Pool) complete(name string) *config.FieldError {
 		return invalid("handover", "leave it out for the default", "must be from 1s to 12h, and over a minute less than time_limit")
 	case p.Min > *p.Max:
 		return invalid("min", "raise max", "is more than max")
-	case p.MaxNodes > 1024:
-		return invalid("max_nodes", "lower it", "is more than 1024")
+	case p.MaxNodes > skerryv1.MaxNodes:
+		return invalid("max_nodes", "lower it", "is more than %d", skerryv1.MaxNodes)
 	case p.MaxNodes > *p.Max && *p.Max > 0:
 		return invalid("max_nodes", "raise max, which counts every node of a job", "is more than max")
 	case p.Memory != 0 && p.Memory < 64<<20:

@@ -24,8 +24,9 @@ func (c *Config) Script(pool, pilot string, others ...string) string {
 		return b.String() + c.start(p, "exec ", shellWord("--name="+pilot), shellWord("--token-file="+files.path(pilot, tokenFile)))
 	}
 	// The options override a site's defaults, by which the end of one pilot could kill the others before their handover.
-	fmt.Fprintf(&b, "exec srun --ntasks-per-node=1 --cpus-per-task=%d --cpu-bind=none --mpi=none --kill-on-bad-exit=0 --wait=0 --export=ALL \\\n  %s -c %s",
-		p.CPUs, p.shell(), shellWord(taskPrologue+c.start(p, "", `--name="${skerry_files##*/}"`, `--token-file="$skerry_files`+tokenFile+`"`)))
+	b.WriteString("unset SLURM_CPUS_PER_TASK SLURM_TRES_PER_TASK\n") // they would override --whole
+	fmt.Fprintf(&b, "exec srun --ntasks-per-node=1 --whole --cpu-bind=none --mpi=none --kill-on-bad-exit=0 --wait=0 --export=ALL \\\n  %s -c %s",
+		p.shell(), shellWord(taskPrologue+c.start(p, "", `--name="${skerry_files##*/}"`, `--token-file="$skerry_files`+tokenFile+`"`)))
 	for _, arg := range slices.Concat([]string{"pilot", string(files), pilot}, slices.Sorted(slices.Values(others))) {
 		b.WriteString(" \\\n  " + shellWord(arg))
 	}
