@@ -3,6 +3,7 @@ package pools
 import (
 	"slices"
 
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/state"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -63,11 +64,20 @@ func (s *scheduler) chargeRanks(pilots []*machine) {
 	for _, g := range s.gangs {
 		others := slices.DeleteFunc(slices.Clone(pilots), func(m *machine) bool { return m.group != g.first.group || m == g.first })
 		order := func(m *machine) []uint32 {
-			return []uint32{count(!m.hasRoom(need{Held: g.Held}))}
+			runs := slices.ContainsFunc(ranksOn(s.links.Get(m.name)), func(r *skerryv1.LiveRank) bool { return r.GetGang() == g.GetId() })
+			return []uint32{count(!runs), count(!m.hasRoom(need{Held: g.Held}))}
 		}
 		slices.SortStableFunc(others, func(a, b *machine) int { return slices.Compare(order(a), order(b)) })
 		takeAll(others[:min(len(others), int(g.GetNodes())-1)], need{Held: g.Held})
 	}
+}
+
+// ranksOn returns a runner's ranks that have not ended. l may be nil.
+func ranksOn(l *links.Link) []*skerryv1.LiveRank {
+	if l == nil {
+		return nil
+	}
+	return l.Inventory().Gangs.GetRanks()
 }
 
 // hasGang reports whether a pilot's job has a gang that has not ended. It needs mu.
@@ -80,5 +90,5 @@ func (q *queue) hasGang(view state.Reader, pilot *raftlogv1.Pilot) bool {
 			return true
 		}
 	}
-	return false
+	return len(ranksOn(q.links.Get(pilot.GetName()))) > 0 // a manifest can make a gang of a request without nodes
 }

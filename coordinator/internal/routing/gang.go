@@ -24,12 +24,7 @@ func (l launch) checkGang(ctx context.Context, check CheckGang, to Target, ask f
 	if l.nodes() < 2 || check == nil || ctx.Value(onlyKnownKey{}) != nil {
 		return nil, nil
 	}
-	network := ""
-	if opts := proto.CloneOf(l.options()); opts != nil {
-		defaults.Apply(auth.Caller(ctx).Agent, opts)
-		network = cmp.Or(opts.GetNetwork(), skerryv1.NetworkNone)
-	}
-	refusal := check(ctx, to.Link.Name, l.need(ctx), network)
+	refusal := check(ctx, to.Link.Name, l.need(ctx), l.network(ctx))
 	if refusal == nil {
 		return nil, nil
 	}
@@ -37,6 +32,16 @@ func (l launch) checkGang(ctx context.Context, check CheckGang, to Target, ask f
 		return res, err
 	}
 	return nil, moveField(refusal, l.prefix+"nodes")
+}
+
+// network is the policy that a command or its agent's defaults name, or "" for a job.
+func (l launch) network(ctx context.Context) string {
+	opts := proto.CloneOf(l.options())
+	if opts == nil {
+		return ""
+	}
+	defaults.Apply(auth.Caller(ctx).Agent, opts)
+	return cmp.Or(opts.GetNetwork(), skerryv1.NetworkNone)
 }
 
 func (l launch) nodes() uint32 { return cmp.Or(l.options().GetNodes(), l.body.GetJob().GetNodes()) }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
@@ -47,6 +48,12 @@ func (x poolExecutor) start(ctx context.Context, l launch) (*started, error) {
 	need := l.need(ctx)
 	if res, err := x.startedBefore(ctx, l); res != nil || err != nil {
 		return res, err
+	}
+	if need.GetNodes() > 1 && l.network(ctx) == skerryv1.NetworkNone { // a pilot would refuse it only after the wait for its job
+		e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "name a policy that has `host: true` in the pool's runnerd_config",
+			"a gang of several nodes needs a network policy that gives the host's network")
+		e.Field = l.prefix + "network"
+		return nil, e
 	}
 	onlyKnown, _ := ctx.Value(onlyKnownKey{}).(string)
 	id, err := x.pools.Submit(ctx, x.workspace, &skerryv1.HoldExecutionRequest{Held: need, Request: l.body}, onlyKnown, until)
