@@ -18,6 +18,9 @@ func (j Job) EndReason() string {
 		"OUT_OF_MEMORY": OutOfMemory, "PREEMPTED": Preempted, "TIMEOUT": TimeLimit}[j.State]
 }
 
+// JobLogVariable gives the pilots of a job with several nodes the path of its standard error.
+const JobLogVariable = "SKERRY_JOB_LOG"
+
 // KillReason returns why a job got SIGTERM, given the end of its standard error.
 // slurmstepd writes the cause there first, while squeue shows only COMPLETING.
 func KillReason(stderr []byte) string {

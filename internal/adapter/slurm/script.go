@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -38,6 +39,7 @@ func (c *Config) Script(pool, pilot string, others ...string) string {
 // SLURM_JOB_GPUS would list the devices of the first node.
 const taskPrologue = `
 skerry_files=$1/${@:SLURM_PROCID+2:1}
+export ` + slurm.JobLogVariable + `=$1/$2` + logFile + `
 set --
 exec >>"$skerry_files` + logFile + `" 2>&1
 trap : TERM

@@ -1,6 +1,7 @@
 package pilot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -115,7 +116,8 @@ func (w *Watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) 
 	return err == nil
 }
 
-// killReason returns why the job got SIGTERM. Slurm logs that only on the job's first node.
+// killReason returns why the job got SIGTERM. Slurm logs that only on the job's first node,
+// and a shared file system can show it late, so the other pilots ask squeue too.
 func (w *Watcher) killReason(ctx context.Context) string {
 	if task, _ := strconv.Atoi(os.Getenv("SLURM_PROCID")); task > 0 {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -124,7 +126,7 @@ func (w *Watcher) killReason(ctx context.Context) string {
 			return slurm.Preempted
 		}
 	}
-	return slurm.KillReason(stderrTail())
+	return slurm.KillReason(logTail(cmp.Or(os.Getenv(slurm.JobLogVariable), "/proc/self/fd/2")))
 }
 
 // ask gives up at SIGTERM, which leaves no time to wait.
@@ -162,13 +164,13 @@ func (w *Watcher) warned(now time.Time) runnerd.Allocation {
 	return a
 }
 
-// stderrTail returns the end of the job's output file, if there is one.
-func stderrTail() []byte {
-	info, err := os.Stderr.Stat()
+// logTail returns the end of the job's output, if that is a file.
+func logTail(path string) []byte {
+	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	f, err := os.Open("/proc/self/fd/2")
+	f, err := os.Open(path)
 	if err != nil {
 		return nil
 	}
