@@ -80,6 +80,11 @@ func (e *Engine) CutOff(why *skerryv1.PoolProblem) {
 	e.live.mu.Lock()
 	e.live.cutOff = why
 	e.live.mu.Unlock()
+	for _, x := range e.live.all() {
+		if x.rank != nil {
+			x.rank.update(func(s *rankState) { s.cutOff = true })
+		}
+	}
 	e.CancelAll(cutOffReason)
 }
 
@@ -94,7 +99,13 @@ const signalSkew = 2 * time.Second
 func (e *Engine) markCutOff(x *live, v *skerryv1.Verdict) bool {
 	terminated := v.Kind == skerryv1.VerdictLost || v.Kind == skerryv1.VerdictExited && v.GetExitCode() == 128+int32(syscall.SIGTERM) ||
 		v.Kind == skerryv1.VerdictSignaled && (v.Signal == "SIGTERM" || v.Signal == "SIGKILL")
-	if terminated && e.cfg.Pilot {
+	switch {
+	case !terminated || !e.cfg.Pilot:
+	case x.rank != nil: // its gang can cancel it first, because the signal has ended another rank
+		ctx, cancel := context.WithTimeout(context.Background(), signalSkew)
+		x.rank.await(ctx, func(s rankState) bool { return s.cutOff })
+		cancel()
+	default:
 		select {
 		case <-x.cancelled:
 		case <-time.After(signalSkew):

@@ -46,3 +46,18 @@ func TestCommandIsSignalledBeforeThePilot(t *testing.T) {
 		})
 	}
 }
+
+func TestRankIsStoppedBeforeThePilotIsSignalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x, v := newLive(nil, nil, nil, Launch{Rank: &Rank{Index: 1, Size: 2}}), &skerryv1.Verdict{Kind: skerryv1.VerdictLost}
+		e := &Engine{Instances: &InstanceWork{Instances: noInstances{}}, cfg: Config{Pilot: true}, live: &liveSet{byID: map[string]*live{"x": x}}}
+		x.requestCancel("rank 0 failed")
+		go e.markCutOff(x, v)
+		synctest.Wait()
+		e.CutOff(&skerryv1.PoolProblem{Reason: "PREEMPTED"})
+		synctest.Wait()
+		if v.Kind != skerryv1.VerdictCancelled || v.PilotEnd != "PREEMPTED" {
+			t.Errorf("the verdict is %v", v)
+		}
+	})
+}

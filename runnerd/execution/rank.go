@@ -47,6 +47,8 @@ type rankState struct {
 	hosts []*skerryv1.RankHost
 	// exit is set when its command has ended, which is before its record is terminal.
 	exit *supervisor.Exit
+	// cutOff: the pilot's allocation has ended.
+	cutOff bool
 }
 
 func newRank(l Launch) *rank {
