@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -175,7 +177,7 @@ func TestI2GangSurvivesRestarts(t *testing.T) {
 	t.Parallel()
 	a := newGangCluster(t, "")
 	ada, _ := a.agent("ada")
-	id := ada.start(t, `for ((i = 0; ; i++)); do echo $i; sleep 0.02; done`, gangOf(3, 1)).Id
+	id := ada.start(t, `for ((i = 0; i < 30000; i++)); do echo $i; sleep 0.02; done`, gangOf(3, 1)).Id
 	lines := 3
 	for _, daemon := range []interface {
 		kill()
@@ -260,4 +262,26 @@ func TestGangReservesAndGetsTheLatestFiles(t *testing.T) {
 	}
 	wantState(t, eve.wait(t, rival.Id), "completed", "exited")
 	wantState(t, bob.wait(t, later.Id), "completed", "exited")
+}
+
+func TestI10GangEndsWhenARankFillsItsDisk(t *testing.T) {
+	t.Parallel()
+	a := newApart(t, "")
+	config := fmt.Sprintf(gangRunner, "") + "store: {min_free: 16MiB}\n"
+	a.more = map[string]string{"one": config, "two": config}
+	small := filepath.Join(a.dir, "two")
+	if err := os.Mkdir(small, 0o711); err != nil {
+		t.Fatal(err)
+	}
+	mountTmpfs(t, small, "150m")
+	for _, name := range []string{"one", "two"} {
+		a.node(name)
+		a.up(name)
+	}
+	ada, _ := a.agent("ada")
+	e := ada.wait(t, ada.start(t, `[ $SKERRY_NODE_RANK = 1 ] || sleep 600; echo fills; cat /dev/urandom > big`, gangOf(2, 0)).Id)
+	if e.State == "completed" || e.Verdict.GetRank() != 1 || e.Stdout.GetText() != "[rank 1] fills\n" || !strings.Contains(e.Verdict.Detail, "could not keep its files") {
+		t.Fatalf("%v", e)
+	}
+	a.eventually("the space is free again", func() bool { return ada.wait(t, ada.start(t, "true", gangOf(2, 0)).Id).State == "completed" })
 }

@@ -40,13 +40,13 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 	d.diskTasks.Go(func() { d.diskGuard.Run(ctx, meter.Measure) })
 	d.diskTasks.Go(func() { brake.Run(ctx) })
 	d.diskTasks.Go(func() { d.rankCopies.Run(ctx) })
-	d.diskTasks.Go(func() {
-		d.workspaces.RetryCommits(ctx, func(ctx context.Context) {
-			if err := reclaim(ctx, "", 0); err != nil && ctx.Err() == nil {
-				log.Error("collection failed", "err", err)
-			}
-		})
-	})
+	collect := func(ctx context.Context) {
+		if err := reclaim(ctx, "", 0); err != nil && ctx.Err() == nil {
+			log.Error("collection failed", "err", err)
+		}
+	}
+	d.diskTasks.Go(func() { d.workspaces.RetryCommits(ctx, collect) })
+	d.diskTasks.Go(func() { d.rankCopies.Workspaces.RetryCommits(ctx, collect) })
 	return &diskuse.Service{Meter: meter, Guard: d.diskGuard, Runner: d.cfg.Name, Dir: d.cfg.DataDir, Reclaim: reclaim,
 		Measuring: make(chan struct{}, concurrentMeasurements)}
 }

@@ -73,7 +73,7 @@ func (e *Engine) commit(x *live, exit supervisor.Exit, freeSlot func()) (workspa
 		}
 		e.metrics.commitFailures.Inc()
 		if x.launch.follows() { // nobody could repair its copy, and its gang waits
-			e.log.Error("files of a rank not kept", "execution", id, "err", err)
+			e.log.Error("files of a rank not kept", "execution", id, "err", errors.Join(err, x.w.Clear(), x.w.MakeTree()))
 			x.w.Running.Remove(id)
 			return workspace.Committed{}, true
 		}

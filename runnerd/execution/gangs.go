@@ -149,7 +149,10 @@ func (g *Gangs) Report(ctx context.Context, req *skerryv1.ReportRankRequest) (*s
 	if err != nil {
 		return nil, err
 	}
-	return head.Report(req.GetReport()), nil
+	if res := head.Report(req.GetReport()); res != nil {
+		return res, nil
+	}
+	return nil, shuttingDown()
 }
 
 // Source returns the request that started a gang, and the record of its environment.

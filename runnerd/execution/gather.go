@@ -18,6 +18,9 @@ func (g *Gangs) gather(x *live) turn {
 	defer done()
 	x.rank.update(func(s *rankState) { s.turn = true })
 	for ctx.Err() == nil {
+		if s, _ := x.rank.get(); !s.placed {
+			g.withdraw(x)
+		}
 		if s, ok := x.rank.await(ctx, func(s rankState) bool { return s.placed }); ok && g.hold(ctx, x, s.withdrawals) {
 			return turnHeld
 		}
@@ -25,16 +28,20 @@ func (g *Gangs) gather(x *live) turn {
 			x.free()
 			x.free = nil
 		}
-		if g.open.Err() == nil { // the next daemon continues with the lease
-			g.launcher.Release(x.record.Id)
-			x.update(func(r *skerryv1.Execution) { r.Devices = nil })
-			g.announce()
-		}
 	}
 	if g.open.Err() != nil {
 		return turnClosed
 	}
 	return turnCancelled
+}
+
+// withdraw releases the devices of rank 0, which an earlier daemon may have acquired.
+func (g *Gangs) withdraw(x *live) {
+	if launcher, ok := g.launcher.(RankLauncher); ok {
+		launcher.Withdraw(x.record.Id)
+	}
+	x.update(func(r *skerryv1.Execution) { r.Devices = nil })
+	g.announce()
 }
 
 // hold makes a rank ready and waits for the others. It gives up at the next withdrawal.
@@ -96,7 +103,8 @@ func (g *Gangs) enter(x *live) {
 	self := &skerryv1.GangMember{ExecutionId: record.Id, Rank: &skerryv1.Rank{Runner: record.Runner, State: skerryv1.StateQueued}}
 	head := gang.Open(g.logs.gangDir(record.Id), g.logLimits, &skerryv1.Gang{Id: record.Id, Agent: record.Agent,
 		Members: []*skerryv1.GangMember{self}, Need: need, Network: x.launch.Network})
-	x.rank.update(func(s *rankState) { s.head = head })
+	state, _ := head.Get()
+	x.rank.update(func(s *rankState) { s.head, s.placed = head, len(state.Members) > 1 })
 	g.spawn(func() {
 		defer close(x.rank.led)
 		g.lead(x, head)

@@ -187,4 +187,6 @@ type RankLauncher interface {
 	// RankHost describes this host and the devices that the execution holds, after Acquire.
 	// The caller sets the runner's name. It may return a *RefusedError.
 	RankHost(ctx context.Context, id string, l Launch) (*skerryv1.RankHost, error)
+	// Withdraw undoes Acquire for an execution that may still start.
+	Withdraw(id string)
 }

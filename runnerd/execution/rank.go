@@ -16,7 +16,10 @@ import (
 
 const (
 	// rankPage is the most output in one report.
-	rankPage = 256 << 10
+	rankPage    = 256 << 10
+	rankRecords = 4096
+	// rankChanges limits the size of the paths that a gang's record lists for each rank.
+	rankChanges = 4 << 10
 	// lineWait is how long an unfinished line is held back, so that other ranks do not split it.
 	lineWait = 250 * time.Millisecond
 )
@@ -55,7 +58,7 @@ func newRank(l Launch) *rank {
 	if l.Rank == nil {
 		return nil
 	}
-	return &rank{led: make(chan struct{}), changed: make(chan struct{}), now: rankState{placed: !l.leads()}}
+	return &rank{led: make(chan struct{}), changed: make(chan struct{}), now: rankState{placed: true}}
 }
 
 // leads reports whether the launch is rank 0 of several.
@@ -107,8 +110,14 @@ func (r *rank) read(dir string, cursor uint64) (supervisor.LogPage, error) {
 	return r.reader.ReadAt(cursor, rankPage)
 }
 
-// reportOf describes a rank by its record and a page of its log.
+// reportOf describes a rank by its record, which it may shorten, and a page of its log.
 func reportOf(r *skerryv1.Execution, from uint64, page supervisor.LogPage) *skerryv1.RankReport {
+	if len(page.Records) > rankRecords {
+		page.Records, page.Next = page.Records[:rankRecords], page.Records[rankRecords].Cursor
+	}
+	for c := r.Changes; proto.Size(c) > rankChanges; c.Truncated = true {
+		c.Created, c.Modified, c.Deleted, c.Bulk = c.Created[:len(c.Created)/2], c.Modified[:len(c.Modified)/2], c.Deleted[:len(c.Deleted)/2], c.Bulk[:len(c.Bulk)/2]
+	}
 	out := &skerryv1.RankReport{From: from, Member: &skerryv1.GangMember{ExecutionId: r.Id, Cursor: page.Next,
 		Rank: &skerryv1.Rank{State: r.State, WaitingFor: r.WaitingFor, Verdict: r.Verdict, Devices: r.Devices, Usage: r.Usage,
 			Started: r.GetTimes().GetStarted(), Changes: r.Changes}}}

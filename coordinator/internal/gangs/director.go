@@ -139,7 +139,7 @@ func (d *Director) tend(ctx context.Context) bool {
 // order sends a rank its gang's decision, unless it has that. It needs mu.
 func (d *Director) order(ctx context.Context, l *links.Link, r *skerryv1.LiveRank, g *gang) {
 	req := &skerryv1.OrderRankRequest{ExecutionId: r.GetExecutionId(), Stop: cmp.Or(g.over, g.state.GetStop())}
-	if g.state != nil && g.relays[r.GetExecutionId()] == nil {
+	if g.state != nil && !isMember(g.state, r.GetExecutionId()) {
 		req.Stop = cmp.Or(req.Stop, "its gang no longer needs it")
 	}
 	if req.Stop == "" && !r.GetStarted() {

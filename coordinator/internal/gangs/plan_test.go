@@ -1,6 +1,7 @@
 package gangs
 
 import (
+	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,12 @@ import (
 
 	"skerry.internal/npu"
 )
+
+// The flag -rapid.seed overrides this seed.
+func TestMain(m *testing.M) {
+	_ = flag.Set("rapid.seed", "1") // rapid defines it
+	m.Run()
+}
 
 func TestPlan(t *testing.T) {
 	gang := func(head string, size int, reserves bool, ranks ...slot) claim {

@@ -98,19 +98,26 @@ func (d *Director) take(ctx context.Context, g *gang, s *skerryv1.Gang) {
 	g.state, g.reachable = s, true
 	d.Kick()
 	for id, end := range g.relays {
-		if !slices.ContainsFunc(s.GetMembers(), func(m *skerryv1.GangMember) bool { return m.GetExecutionId() == id }) {
+		if !isMember(s, id) {
 			end()
-			delete(g.relays, id)
 		}
 	}
 	for _, m := range s.GetMembers()[1:] {
-		if g.relays[m.GetExecutionId()] == nil {
+		if g.relays[m.GetExecutionId()] == nil && !m.GetDrained() {
 			ctx, end := context.WithCancel(ctx)
 			g.relays[m.GetExecutionId()] = end
 			r := &relay{d: d, gang: g, member: m, rank: contact{links: d.Links, runner: m.GetRank().GetRunner()}}
-			d.running.Go(func() { r.run(ctx) })
+			d.running.Go(func() {
+				r.run(ctx)
+				end()
+				d.update(func() { delete(g.relays, m.GetExecutionId()) })
+			})
 		}
 	}
+}
+
+func isMember(s *skerryv1.Gang, id string) bool {
+	return slices.ContainsFunc(s.GetMembers(), func(m *skerryv1.GangMember) bool { return m.GetExecutionId() == id })
 }
 
 // relay creates one rank, and copies its state and output to its gang.
@@ -124,7 +131,7 @@ type relay struct {
 
 func (r *relay) run(ctx context.Context) {
 	placed := r.member
-	for done := placed.GetDrained(); !done && ctx.Err() == nil; {
+	for done := false; !done && ctx.Err() == nil; {
 		report, err := r.poll(ctx)
 		if err != nil {
 			report = r.explain(ctx, placed, err)
@@ -136,7 +143,7 @@ func (r *relay) run(ctx context.Context) {
 			pause.For(ctx, retryAfter)
 		} else {
 			r.member, done = report.GetMember(), res.GetDone()
-			r.member.Cursor = res.GetCursor()
+			r.member.Cursor, r.member.Drained = res.GetCursor(), done
 		}
 	}
 }

@@ -180,19 +180,19 @@ func (h *Head) Place(req *skerryv1.PlaceGangRequest) *skerryv1.Gang {
 	})
 }
 
-// Report takes a rank's state and output. It ignores a rank that is no longer a member.
+// Report takes a rank's state and output. It ignores a rank that is no longer a member. It returns nil after Close.
 func (h *Head) Report(r *skerryv1.RankReport) *skerryv1.ReportRankResponse {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.closed { // the daemon may be stopping, so the rank must not count as done
-		return &skerryv1.ReportRankResponse{Cursor: r.GetFrom()}
-	}
 	i := slices.IndexFunc(h.gang.Members, func(m *skerryv1.GangMember) bool { return m.ExecutionId == r.GetMember().GetExecutionId() })
-	if i < 0 || h.gang.Members[i].Drained || r.GetMember().GetRank() == nil {
+	switch {
+	case h.closed:
+		return nil
+	case i < 0 || h.gang.Members[i].Drained || r.GetMember().GetRank() == nil:
 		return &skerryv1.ReportRankResponse{Done: true}
-	}
-	if r.GetFrom() != h.gang.Members[i].Cursor {
-		return &skerryv1.ReportRankResponse{Cursor: h.gang.Members[i].Cursor}
+	case r.GetFrom() != h.gang.Members[i].Cursor: // only its state counts
+		r = proto.CloneOf(r)
+		r.From, r.Records, r.Member.Cursor, r.Member.Drained = h.gang.Members[i].Cursor, nil, h.gang.Members[i].Cursor, false
 	}
 	g, m := proto.CloneOf(h.gang), proto.CloneOf(r.GetMember())
 	old := g.Members[i]

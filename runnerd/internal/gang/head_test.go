@@ -1,6 +1,7 @@
 package gang
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,6 +16,12 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"
 )
+
+// The flag -rapid.seed overrides this seed.
+func TestMain(m *testing.M) {
+	_ = flag.Set("rapid.seed", "1") // rapid defines it
+	m.Run()
+}
 
 const (
 	queued, running   = skerryv1.StateQueued, skerryv1.StateRunning
@@ -201,9 +208,11 @@ func TestAGangThatCannotBeSavedDoesNotStart(t *testing.T) {
 func TestOutputIsTakenOnce(t *testing.T) {
 	dir := t.TempDir()
 	h := started(t, dir)
-	h.Report(output(1, 0, "one\n"))
-	if res := h.Report(output(1, 0, "one\n")); res.Cursor != 4 {
-		t.Errorf("a repeat: %v", res)
+	again := output(1, 0, "one\n")
+	h.Report(again)
+	again.Member.Rank.State, again.Member.Drained = completed, true
+	if res := h.Report(again); res.Cursor != 4 || res.Done || stateOf(h).Members[1].Rank.State != completed {
+		t.Errorf("a repeat: %v, %v", res, stateOf(h))
 	}
 	// The daemon dies between the state and the log.
 	segment := filepath.Join(dir, "log", "0000000000000000.seg")

@@ -183,6 +183,9 @@ func (l *Launcher) Release(id string) {
 	}
 }
 
+// Withdraw implements execution.RankLauncher.
+func (l *Launcher) Withdraw(id string) { l.release(id) }
+
 func (l *Launcher) release(id string) {
 	for _, h := range l.hooks {
 		if h.release != nil {

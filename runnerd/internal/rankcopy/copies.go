@@ -60,6 +60,9 @@ func (c *Copies) Take(ctx context.Context, agent string, tree cas.Digest) (w *wo
 		err = fill(ctx, w, tree)
 	}
 	if err != nil {
+		if ctx.Err() == nil { // it may take the space that is missing
+			err = errors.Join(err, c.Workspaces.Remove(ctx, id))
+		}
 		c.release(id)
 		return nil, nil, err
 	}
