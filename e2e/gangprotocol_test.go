@@ -129,6 +129,31 @@ func TestGangIsOneExecution(t *testing.T) {
 	}
 }
 
+func TestAFirstGangGetsARunnerWithItsNetwork(t *testing.T) {
+	t.Parallel()
+	a := newApart(t, "", "one")
+	a.more = map[string]string{"two": fmt.Sprintf(gangRunner, ""), "three": fmt.Sprintf(gangRunner, "")}
+	for _, name := range []string{"two", "three"} {
+		a.node(name)
+		a.up(name)
+		a.awaitFreeChips(name, 2)
+	}
+	ada, _ := a.agent("ada")
+	wantState(t, ada.wait(t, ada.start(t, "true", &skerryv1.RunOptions{Nodes: 2, Network: "fabric"}).Id), "completed", "exited")
+	for _, tt := range []struct {
+		options *skerryv1.RunOptions
+		want    string
+	}{
+		{&skerryv1.RunOptions{Nodes: 3, Network: "fabric"}, `only 2 can serve it (one: it has no host network policy "fabric"`},
+		{&skerryv1.RunOptions{Nodes: 4}, "fabric"},
+		{&skerryv1.RunOptions{Nodes: 4, Network: "fabric", Npu: 3}, "3 devices"},
+	} {
+		if _, err := ada.tryShell(t, "true", tt.options); err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%v: %v", tt.options, err)
+		}
+	}
+}
+
 func TestGangEndsTogether(t *testing.T) {
 	t.Parallel()
 	a := newGangCluster(t, "")

@@ -16,6 +16,8 @@ type Needs struct {
 	Volumes     []string
 	// APILevel is the lowest that supports the command's options.
 	APILevel uint32
+	// HostNetwork is the network policy of a gang, or "".
+	HostNetwork string
 }
 
 // Check returns an error if a runner's maximums are too low. prefix precedes the
@@ -28,13 +30,18 @@ func (n Needs) missingVolumes(r Runner) []string {
 	return slices.DeleteFunc(slices.Clone(n.Volumes), func(name string) bool { return slices.Contains(r.Volumes, name) })
 }
 
+func (n Needs) lacksNetwork(r Runner) bool {
+	return n.HostNetwork != "" && !slices.Contains(r.HostNetworks, n.HostNetwork)
+}
+
 func (n Needs) waits(r Runner) bool {
 	return n.CPUs > r.Capacity.GetCpusFree() || uint64(cmp.Or(n.Memory, n.Shm)) > r.Capacity.GetMemoryFree()
 }
 
 // prefer puts runners that would refuse the command last.
 func (n Needs) prefer(a, b Runner) int {
-	return cmp.Or(falseFirst(a.APILevel < n.APILevel, b.APILevel < n.APILevel), cmp.Compare(len(n.missingVolumes(a)), len(n.missingVolumes(b))))
+	return cmp.Or(falseFirst(a.APILevel < n.APILevel, b.APILevel < n.APILevel), falseFirst(n.lacksNetwork(a), n.lacksNetwork(b)),
+		cmp.Compare(len(n.missingVolumes(a)), len(n.missingVolumes(b))))
 }
 
 func (n Needs) weights(r Runner) (out []string) {

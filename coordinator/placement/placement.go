@@ -52,6 +52,8 @@ type Runner struct {
 	APILevel uint32
 	// Storage runners and pilots get workspaces only through pools.
 	Storage, Pilot bool
+	// HostNetworks are its network policies that give the host's network.
+	HostNetworks []string
 }
 
 // Devices are counted alike: each is as good as another.

@@ -19,12 +19,16 @@ import (
 // CheckGang returns an error if no set of runners could ever serve a gang whose rank 0 is on head.
 type CheckGang func(ctx context.Context, head string, need *skerryv1.Held, network string) error
 
+func (l launch) impossibleOn(ctx context.Context, check CheckGang, head string) error {
+	if l.nodes() < 2 || check == nil || ctx.Value(onlyKnownKey{}) != nil {
+		return nil
+	}
+	return check(ctx, head, l.need(ctx), l.network(ctx))
+}
+
 // checkGang refuses an impossible gang, unless its idempotency key has started one.
 func (l launch) checkGang(ctx context.Context, check CheckGang, to Target, ask func(Target) (*started, error)) (*started, error) {
-	if l.nodes() < 2 || check == nil || ctx.Value(onlyKnownKey{}) != nil {
-		return nil, nil
-	}
-	refusal := check(ctx, to.Link.Name, l.need(ctx), l.network(ctx))
+	refusal := l.impossibleOn(ctx, check, to.Link.Name)
 	if refusal == nil {
 		return nil, nil
 	}

@@ -133,7 +133,7 @@ func (c *Launcher) executorFor(ctx context.Context, l launch) (executor, error) 
 		return permanent, nil
 	}
 	if name == "" {
-		if _, err := c.Router.Placer.placeAgent(view, id, l.Request); err == nil || len(view.Pools()) == 0 {
+		if head, err := c.Router.Placer.placeAgent(view, id, l.Request); len(view.Pools()) == 0 || err == nil && l.impossibleOn(ctx, c.Router.Gangs, head) == nil {
 			return permanent, nil
 		}
 		if err := c.Pools.Check(ctx, l.need(ctx)); err != nil {

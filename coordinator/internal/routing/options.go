@@ -102,6 +102,9 @@ func needsOf(ctx context.Context, prefix string, options startOptions) (placemen
 	}
 	r, err := resources.Parse(prefix, options)
 	needs := placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: options.GetVolumes()}
+	if run, ok := options.(*skerryv1.RunOptions); ok && run.GetNodes() > 1 {
+		needs.HostNetwork = run.GetNetwork()
+	}
 	for declared.Unsupported(options, needs.APILevel) != nil {
 		needs.APILevel++
 	}

@@ -56,7 +56,7 @@ func (s *Placer) describe(view state.Reader, r *raftlogv1.Runner, project string
 	p.Up, p.Busy = true, busyOf(l)
 	told := l.Inventory()
 	p.Environments, p.LaunchProblem, p.Workspaces = told.Environments, told.LaunchProblem, uint32(max(l.Assigned.Load(), 0))
-	p.Capacity, p.APILevel = told.Capacity, l.APILevel
+	p.Capacity, p.APILevel, p.HostNetworks = told.Capacity, l.APILevel, told.Gangs.GetNetworks()
 	for _, v := range told.Volumes {
 		if resources.MayMount(project, v.GetProjects()) {
 			p.Volumes = append(p.Volumes, v.GetName())
