@@ -124,7 +124,7 @@ func (c *Coordinator) wireRunners() {
 	c.relay = &transfer.Relay{Links: c.links, Refuse: c.observer.Refuser(), Logger: c.logger}
 	c.gangs = gangs.New(gangs.Config{Store: c.node, Links: c.links, Router: c.router, Placer: c.placer, Grants: c.grants, Logger: c.logger})
 	c.router.Gangs = c.gangs.Check
-	c.heads = &replication.Heads{RanksReported: c.gangs.Kick, Store: c.node, Events: &c.events, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
+	c.heads = &replication.Heads{Gangs: c.gangs.Reported, Store: c.node, Events: &c.events, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
 	c.replicator = &replication.Replicator{Store: c.node, Links: c.links, Damage: &links.Damage{}, Grants: c.grants, Placer: c.placer, Logger: c.logger, Metrics: c.metrics,
 		Policy: c.cfg.Replication.Policy, Interval: c.cfg.Replication.Interval.D()}
 	c.mover = &replication.Mover{Store: c.node, Links: c.links, Placer: c.placer, Replicator: c.replicator, Router: c.router,

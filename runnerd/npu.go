@@ -161,7 +161,8 @@ func (d *Daemon) openDevices(ctx context.Context) (err error) {
 		d.deps.Logger.Info("Ascend chips are read in sandboxes and report no readings; see npu.ascend.scan")
 	}
 	policy := npu.Policy{Weights: n.Weights, MaxHeld: n.PerAgent, ReserveAfter: n.ReserveAfter.D()}
-	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D()}, drivers, d.journal, probe, d.deps.Logger)
+	changed := func() { d.engine.Gangs.Announce() } // devices change only after the engine has recovered
+	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D(), Changed: changed}, drivers, d.journal, probe, d.deps.Logger)
 	if err == nil {
 		err = d.devices.Register(d.deps.Metrics, n.MetricsAgents)
 	}

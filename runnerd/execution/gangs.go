@@ -68,10 +68,11 @@ func newGangs(e *Engine, reg prometheus.Registerer) *Gangs {
 	return g
 }
 
-// Changed receives when the result of Ranks, or the devices that they hold, may have changed.
+// Changed receives when the result of Ranks, or the number of free devices, may have changed.
 func (g *Gangs) Changed() <-chan struct{} { return g.changed }
 
-func (g *Gangs) announce() {
+// Announce makes Changed receive.
+func (g *Gangs) Announce() {
 	select {
 	case g.changed <- struct{}{}:
 	default:
@@ -190,7 +191,7 @@ func (g *Gangs) start(x *live, hosts []*skerryv1.RankHost) error {
 		return err
 	}
 	x.rank.update(func(s *rankState) { s.hosts = hosts })
-	g.announce()
+	g.Announce()
 	return nil
 }
 
@@ -206,7 +207,7 @@ func (g *Gangs) hostsOf(id string, l Launch) []*skerryv1.RankHost {
 
 func (g *Gangs) stop(x *live, reason string) {
 	if h, first := x.requestCancel(reason); first {
-		if g.announce(); h != nil {
+		if g.Announce(); h != nil {
 			g.tell(x, h, reason)
 		}
 	}

@@ -41,7 +41,7 @@ func (g *Gangs) withdraw(x *live) {
 		launcher.Withdraw(x.record.Id)
 	}
 	x.update(func(r *skerryv1.Execution) { r.Devices = nil })
-	g.announce()
+	g.Announce()
 }
 
 // hold makes a rank ready and waits for the others. It gives up at the next withdrawal.
@@ -72,7 +72,7 @@ func (g *Gangs) hold(ctx context.Context, x *live, withdrawals int) bool {
 			s.hosts = []*skerryv1.RankHost{host}
 		}
 	})
-	g.announce()
+	g.Announce()
 	_, ok := x.rank.await(ctx, func(s rankState) bool { return s.hosts != nil })
 	return ok
 }
@@ -94,7 +94,7 @@ func (g *Gangs) enter(x *live) {
 	if x.rank == nil {
 		return
 	}
-	defer g.announce()
+	defer g.Announce()
 	if !x.launch.leads() {
 		return
 	}

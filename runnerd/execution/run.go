@@ -275,7 +275,7 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	e.cfg.step("recorded")
 	e.live.remove(record.Id)
 	if x.rank != nil {
-		e.Gangs.announce()
+		e.Gangs.Announce()
 	}
 	if x.w != nil {
 		x.w.Announce() // the commit was told while this one was still counted

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -21,10 +22,11 @@ import (
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// roundEvery notices free chips, runners that return, and calls that have failed.
+// roundEvery notices cordons, and repeats calls that have failed.
 const roundEvery = 500 * time.Millisecond
 
 type placer interface {
@@ -52,6 +54,8 @@ type Director struct {
 	kick    chan struct{}
 	running sync.WaitGroup
 	orders  task.Pool
+	// placing: some gang has not started, so free chips matter.
+	placing atomic.Bool
 
 	mu    sync.Mutex
 	gangs map[key]*gang
@@ -80,8 +84,15 @@ func New(cfg Config) *Director {
 	return &Director{Config: cfg, kick: make(chan struct{}, 1), gangs: map[key]*gang{}}
 }
 
-// Kick requests a round. Call it when a runner has reported ranks.
-func (d *Director) Kick() {
+// Reported is called with each inventory of a runner.
+func (d *Director) Reported(r *skerryv1.GangReport) {
+	if len(r.GetRanks()) > 0 || d.placing.Load() {
+		d.wake()
+	}
+}
+
+// wake requests a round.
+func (d *Director) wake() {
 	select {
 	case d.kick <- struct{}{}:
 	default:
@@ -95,10 +106,12 @@ func (d *Director) Run(ctx context.Context) {
 	defer d.running.Wait()
 	for ctx.Err() == nil {
 		var again <-chan time.Time
+		began := time.Now()
 		if d.tend(ctx) {
-			d.place(ctx)
 			again = time.After(roundEvery)
 		}
+		d.place(ctx)
+		pause.For(ctx, min(4*time.Since(began), roundEvery)) // a large cluster reports all the time
 		select {
 		case <-ctx.Done():
 		case <-d.kick:
@@ -111,7 +124,7 @@ func (d *Director) update(change func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	change()
-	d.Kick()
+	d.wake()
 }
 
 // tend follows the gangs of all reported ranks, and starts and stops those ranks. It reports whether there are any.

@@ -51,7 +51,7 @@ func (d *Director) place(ctx context.Context) {
 		}
 	}
 	d.mu.Unlock()
-	if len(all) == 0 {
+	if d.placing.Store(len(all) > 0); len(all) == 0 {
 		return
 	}
 	decisions := plan(claims, d.freeChips())

@@ -96,7 +96,7 @@ func (d *Director) take(ctx context.Context, g *gang, s *skerryv1.Gang) {
 		return
 	}
 	g.state, g.reachable = s, true
-	d.Kick()
+	d.wake()
 	for id, end := range g.relays {
 		if !isMember(s, id) {
 			end()

@@ -31,8 +31,8 @@ const (
 
 // Heads records the commits that runners report.
 type Heads struct {
-	// RanksReported is called when a runner that has ranks reports its inventory. It may be nil.
-	RanksReported func()
+	// Gangs is called with that part of each inventory. It may be nil.
+	Gangs func(*skerryv1.GangReport)
 
 	Store      statestore.Store
 	Leadership leadership
@@ -64,8 +64,8 @@ func (h *Heads) FollowHeads(ctx context.Context, l *links.Link) error {
 		if msg.GetInventory() || len(msg.GetDevices())+len(msg.GetEnvironments()) > 0 {
 			old := l.Inventory().LaunchProblem
 			l.Take(msg)
-			if len(msg.GetGangs().GetRanks()) > 0 && h.RanksReported != nil {
-				h.RanksReported()
+			if h.Gangs != nil {
+				h.Gangs(msg.GetGangs())
 			}
 			h.Events.LaunchProblem(h.Store.Read(), l.Name, old, l.Inventory().LaunchProblem)
 		}
