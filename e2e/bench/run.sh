@@ -16,6 +16,7 @@ go test -tags bench ./e2e -run '^TestMeasureChangedFiles$' -count=1 -v | grep p5
 # Checkpoints: some 7 GiB below TMPDIR.
 go test -tags bench ./e2e -run '^TestMeasureCheckpoint' -count=1 -v | grep -E 'budget|FAIL'
 SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/slurm -run '^TestMeasure' -count=1 -v | grep -E 'p50|e2e/slurm:'
+SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/cluster -run '^TestMeasureGangs$' -count=1 -v | grep -E 'budget|FAIL'
 
 # Environments: some 8 GiB below TMPDIR.
 go test -tags bench ./e2e -run '^TestMeasureEnvironment' -count=1 -timeout 30m -v | grep -v '^ *time='

@@ -38,6 +38,7 @@ type report struct {
 	CAFile     string
 	Nodes      []struct {
 		Name, Role, Endpoint, MetricsURL, State, Dir string
+		IP, Namespace                                string
 		Process                                      struct{ PID int }
 	}
 }

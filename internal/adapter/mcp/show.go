@@ -85,7 +85,7 @@ func writePlacement(out *strings.Builder, e *skerryv1.Execution) {
 
 func stateText(e *skerryv1.Execution) string {
 	if e.Verdict != nil {
-		return e.State + outcome.OnRank(e.Verdict) + ": " + verdictText(e.Verdict)
+		return e.State + ": " + verdictText(e.Verdict)
 	}
 	out := "is " + e.State
 	if e.State == skerryv1.StateQueued && e.QueuePosition > 0 {

@@ -15,8 +15,8 @@ import (
 // ended turns the end of an execution into the program's exit code.
 func ended(a *app, e *skerryv1.Execution) error {
 	code, note := exitCode(e)
-	if rank := outcome.OnRank(e.Verdict); rank != "" {
-		note = "failed" + rank + ", which " + cmp.Or(note, fmt.Sprintf("exited with %d", code))
+	if rank := outcome.OnRank(e.Verdict); rank != "" && note == "" { // a note has the detail, which names the rank
+		note = fmt.Sprintf("failed%s, which exited with %d", rank, code)
 	}
 	if note != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s %s\n", e.Id, note)
