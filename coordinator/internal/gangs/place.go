@@ -93,6 +93,11 @@ func (d *Director) claimOf(view state.Reader, g *gang) (c claim, refusal error) 
 		c.ranks = append(c.ranks, slot{runner: runner, broken: skerryv1.Terminal(m.GetRank().GetState()) || g.refused[runner] != "" || leaving,
 			movable: m.GetLacksDevices() && s.GetPlacements() < maxMoves})
 	}
+	for _, m := range s.GetMembers() {
+		if m.GetLacksDevices() {
+			c.lacking = append(c.lacking, m.GetRank().GetRunner())
+		}
+	}
 	if refusal == nil {
 		g.misfit = time.Time{}
 		return c, nil

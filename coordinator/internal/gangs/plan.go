@@ -18,6 +18,8 @@ type claim struct {
 	candidates []string
 	// ranks has ranks 1 and up while it is placed.
 	ranks []slot
+	// lacking has the runners on which a placed rank, also rank 0, waits for chips.
+	lacking []string
 }
 
 // slot is a placed rank.
@@ -93,7 +95,9 @@ func (p *planner) serve(i int, c claim) decision {
 	if ranks == nil && p.open(c.head) && (c.reserves || fits(c.head)) {
 		ranks = slices.Repeat([]slot{{broken: true}}, c.size-1)
 	}
-	if runners := fill(ranks, open, fits); len(runners) == c.size-1 {
+	// Other work took the chips that were free when the gang was placed.
+	outrun := func(runner string) bool { return !c.reserves && slices.Contains(c.lacking, runner) && !fits(runner) }
+	if runners := fill(ranks, open, fits); len(runners) == c.size-1 && !outrun(c.head) && !slices.ContainsFunc(runners, outrun) {
 		p.take(i, append([]string{c.head}, runners...))
 		return decision{runners: runners}
 	}

@@ -24,6 +24,7 @@ func TestPlan(t *testing.T) {
 		others := slices.DeleteFunc([]string{"a", "b", "c", "d"}, func(r string) bool { return r == head })
 		return claim{head: head, size: size, npus: 2, reserves: reserves, candidates: others, ranks: ranks}
 	}
+	lacking := func(runner string, c claim) []claim { c.lacking = []string{runner}; return []claim{c} }
 	idle, busy := map[string]uint32{"a": 2, "b": 2, "c": 2, "d": 2}, map[string]uint32{"a": 2, "b": 0, "c": 1, "d": 2}
 	tests := []struct {
 		name   string
@@ -42,6 +43,10 @@ func TestPlan(t *testing.T) {
 		{"the later of two that overlap yields", []claim{gang("a", 2, true, slot{runner: "b"}), gang("c", 2, true, slot{runner: "b"})}, idle, []string{"b", "d"}},
 		{"moves to free chips", []claim{gang("a", 2, true, slot{runner: "b", movable: true})}, busy, []string{"d"}},
 		{"but not to busy ones", []claim{gang("a", 3, true, slot{runner: "b", movable: true}, slot{runner: "d"})}, busy, []string{"b d"}},
+		{"gives up chips after losing others", lacking("b", gang("a", 3, false, slot{runner: "b", movable: true}, slot{runner: "d"})), busy, []string{"devices"}},
+		{"also those of rank 0", lacking("b", gang("b", 2, false, slot{runner: "d"})), busy, []string{"devices on b"}},
+		{"unless it can move", lacking("b", gang("a", 2, false, slot{runner: "b", movable: true})), busy, []string{"d"}},
+		{"or reserves", lacking("b", gang("b", 2, true, slot{runner: "d"})), busy, []string{"d"}},
 		{"replaces a broken rank", []claim{gang("a", 3, true, slot{runner: "b", broken: true}, slot{runner: "c"})}, busy, []string{"d c"}},
 	}
 	for _, tt := range tests {
@@ -120,6 +125,7 @@ func (w *world) direct() {
 	var claims []claim
 	for _, g := range w.gangs {
 		if g.reserves = w.tick-g.arrives >= reserveTicks; g.present && !g.started && g.arrives <= w.tick {
+			g.lacking = slices.DeleteFunc(g.held(), func(runner string) bool { _, holds := w.ends[lease{runner, g.id}]; return holds })
 			for i, s := range g.ranks {
 				_, holds := w.ends[lease{s.runner, g.id}]
 				g.ranks[i].movable = !holds && g.placements < maxMoves
