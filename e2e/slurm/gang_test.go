@@ -3,6 +3,7 @@
 package slurm
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -93,4 +94,20 @@ func TestSlurmFaultOutdatedGroup(t *testing.T) {
 	s.run("scancel " + blocker)
 	s.succeeded(id)
 	s.want("squeue --noheader --states=all --sort=i --format='%j %l %T' | grep pilot | cut -d' ' -f2-", "1:00:00 CANCELLED\n30:00 RUNNING")
+}
+
+func TestSlurmFaultGangLosesANode(t *testing.T) {
+	t.Parallel()
+	s, _ := newTwoNodeSite(t, "SlurmdTimeout=20\nKillWait=30")
+	s.configure(lasting + ", max_nodes: 2")
+	s.provision()
+	id := s.run("ann sh --nodes 2 --network fabric --background 'echo partial | tee file; sleep 1000'")
+	s.await("test $(ann exec logs " + id + " | grep -c partial) = 2")
+	s.root(fmt.Sprintf("ip link set site%d-2 down", s.uid))
+	if e := s.execution(id, ""); e.State == skerryv1.StateCompleted || e.Ranks[1].Verdict.GetKind() != skerryv1.VerdictLost {
+		t.Errorf("the gang is %v", e)
+	}
+	s.untilPool("no pilots", func(p *skerryv1.Pool) bool { return len(p.Pilots) == 0 })
+	s.await(`test -z "$(squeue --noheader --states=RUNNING)"`)
+	s.want("ann file cat file", "partial")
 }
