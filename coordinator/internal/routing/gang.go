@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 	"context"
+	"net/http"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -49,6 +50,18 @@ func (l launch) network(ctx context.Context) string {
 }
 
 func (l launch) nodes() uint32 { return cmp.Or(l.options().GetNodes(), l.body.GetJob().GetNodes()) }
+
+// nameCaller tells the runner of a possible rank 0 as whom the other ranks run. A job's manifest can make it a gang.
+func nameCaller(ctx context.Context, h http.Header, options proto.Message) {
+	run, _ := options.(*skerryv1.RunOptions)
+	if _, job := options.(*skerryv1.SubmitJobRequest); !job && run.GetNodes() < 2 {
+		return
+	}
+	caller := auth.Caller(ctx)
+	if h.Set(skerryv1.HeaderCaller, caller.TokenID); caller.Delegated {
+		h.Set(skerryv1.HeaderCaller, caller.TokenID+skerryv1.DelegatedCaller)
+	}
+}
 
 // JoinGang creates a rank with an id on a runner, where the caller needs no workspace.
 func (c *Router) JoinGang(ctx context.Context, runner, id string, join *skerryv1.JoinGangRequest) error {

@@ -51,6 +51,7 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	if run, ok := options.(*skerryv1.RunOptions); ok && run.GetInstance() != "" {
 		return nil // defaults and skills do not apply in an instance
 	}
+	nameCaller(ctx, h, options)
 	filled := defaults.Apply(auth.Caller(ctx).Agent, options)
 	if len(filled) > 0 {
 		h.Set(skerryv1.HeaderDefaulted, strings.Join(filled, ","))

@@ -46,11 +46,6 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	if t.execution != "" {
 		h.Set(skerryv1.HeaderExecution, t.execution)
 	}
-	if caller := auth.Caller(ctx); caller.Delegated {
-		h.Set(skerryv1.HeaderCaller, caller.TokenID+skerryv1.DelegatedCaller)
-	} else {
-		h.Set(skerryv1.HeaderCaller, caller.TokenID)
-	}
 	traceparent.Write(ctx, h)
 	h.Set(skerryv1.HeaderRole, auth.Caller(ctx).Role)
 	h.Set(skerryv1.HeaderAgent, t.Workspace.GetAgent())

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
@@ -83,7 +84,13 @@ func (c *Router) routeBranch(ctx context.Context, sel *skerryv1.WorkspaceSelecto
 	view := c.Store.Read()
 	b := view.Branch(sel.GetBranch())
 	if files := rankFiles(view, auth.Caller(ctx), sel.GetBranch()); b == nil && files != nil {
-		return c.Reach(files)
+		to, err := c.Reach(files)
+		if err != nil {
+			e := rpcerr.From(err)
+			e.Remedy = "repeat the call when the runner is up again (skerry runner list)"
+			return to, e
+		}
+		return to, nil
 	}
 	if b == nil || !auth.Caller(ctx).MayUse(c.Store.Read(), view.Workspace(b.GetWorkspace())) || !auth.Caller(ctx).Allows(b.GetRunner()) {
 		return Target{}, problem.Missing("workspace.branch", "no such branch")
