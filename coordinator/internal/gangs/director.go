@@ -135,7 +135,7 @@ func (d *Director) tend(ctx context.Context) bool {
 	for _, l := range d.Links.All() {
 		for _, r := range l.Inventory().Gangs.GetRanks() {
 			k, leads := key{r.GetRunner(), r.GetGang()}, r.GetExecutionId() == r.GetGang()
-			if g := d.gangs[k]; g == nil || leads && g.over == headLost && l.Name == k.head {
+			if g := d.gangs[k]; g == nil || leads && g.over == skerryv1.HeadLost && l.Name == k.head {
 				g = &gang{key: k, relays: map[string]context.CancelFunc{}, refused: map[string]string{}}
 				d.gangs[k] = g
 				d.running.Go(func() { d.watch(ctx, g) })

@@ -22,8 +22,6 @@ const (
 	lostAfter   = 20 * time.Second
 	callTimeout = 4 * time.Second
 	retryAfter  = 200 * time.Millisecond
-
-	headLost = "the runner of rank 0 was lost"
 )
 
 // contact counts how long calls to a runner have been failing. A pause of this process counts as one call.
@@ -72,7 +70,7 @@ func (d *Director) watch(ctx context.Context, g *gang) {
 		case notFound(err):
 			over = "its gang has ended"
 		case head.lost():
-			over = headLost
+			over = skerryv1.HeadLost
 			d.Logger.WarnContext(ctx, "rank lost", "execution", g.id, "rank", 0, "runner", g.head)
 		case err != nil:
 			d.update(func() { g.reachable = false })
@@ -106,7 +104,7 @@ func (d *Director) take(ctx context.Context, g *gang, s *skerryv1.Gang) {
 		if g.relays[m.GetExecutionId()] == nil && !m.GetDrained() {
 			ctx, end := context.WithCancel(ctx)
 			g.relays[m.GetExecutionId()] = end
-			r := &relay{d: d, gang: g, member: m, rank: contact{links: d.Links, runner: m.GetRank().GetRunner()}}
+			r := &relay{d: d, gang: g, member: m, alive: time.Now(), rank: contact{links: d.Links, runner: m.GetRank().GetRunner()}}
 			d.running.Go(func() {
 				r.run(ctx)
 				end()
@@ -127,6 +125,7 @@ type relay struct {
 	// member is the last report that the gang has taken.
 	member *skerryv1.GangMember
 	rank   contact
+	alive  time.Time
 }
 
 func (r *relay) run(ctx context.Context) {
@@ -136,6 +135,7 @@ func (r *relay) run(ctx context.Context) {
 		if err != nil {
 			report = r.explain(ctx, placed, err)
 		}
+		r.date(report)
 		if report == nil || proto.Equal(report.GetMember(), r.member) {
 			continue
 		}
@@ -212,13 +212,23 @@ func (r *relay) own(rank *skerryv1.Rank) *skerryv1.RankReport {
 	return &skerryv1.RankReport{From: r.member.GetCursor(), Member: &skerryv1.GangMember{ExecutionId: r.member.GetExecutionId(), Cursor: r.member.GetCursor(), Rank: rank}}
 }
 
-// lost dates the end before the last contact, because other ranks may fail as soon as it is gone.
+// date puts the end of a lost rank before the last sign of its life, because other ranks may fail
+// as soon as it is gone. Its runner can report the loss too, after a restart.
+func (r *relay) date(report *skerryv1.RankReport) {
+	switch report.GetMember().GetRank().GetState() {
+	case skerryv1.StateUnknown:
+		report.EndedMsAgo = uint64((time.Since(r.alive) + time.Second).Milliseconds())
+	case skerryv1.StateQueued, skerryv1.StateRunning:
+		r.alive = time.Now()
+	}
+}
+
 func (r *relay) lost(why string) *skerryv1.RankReport {
 	rank := &skerryv1.Rank{State: skerryv1.StateUnknown, Verdict: &skerryv1.Verdict{Kind: skerryv1.VerdictLost, Detail: why}}
 	if skerryv1.Terminal(r.member.GetRank().GetState()) { // only its files and the end of its output are lost
 		rank = r.member.GetRank()
 	}
 	report := r.own(rank)
-	report.Member.Drained, report.EndedMsAgo = true, uint64((r.rank.failed + time.Second).Milliseconds())
+	report.Member.Drained = true
 	return report
 }

@@ -215,6 +215,9 @@ const HeaderDefaulted = "Skerry-Defaulted"
 // MaxNodes is the largest gang.
 const MaxNodes = 256
 
+// HeadLost is why the other ranks of a gang are cancelled when no coordinator can reach rank 0.
+const HeadLost = "the runner of rank 0 was lost"
+
 // NoSnapshot is the snapshot of a gang whose workspace has no commit.
 const NoSnapshot = "none"
 

@@ -124,6 +124,11 @@ func firstFailure(g *skerryv1.Gang, ranks []*skerryv1.Rank) (first *skerryv1.Ran
 		return nil
 	}
 	first = ranks[g.GetCause()]
+	abandoned := func(r *skerryv1.Rank) bool { return strings.HasPrefix(r.GetVerdict().GetDetail(), skerryv1.HeadLost) }
+	if (g.GetCause() == 0 || abandoned(first)) && slices.ContainsFunc(ranks, abandoned) {
+		return &skerryv1.Rank{Runner: ranks[0].Runner, State: skerryv1.StateUnknown,
+			Verdict: &skerryv1.Verdict{Kind: skerryv1.VerdictLost, Detail: "its runner was unreachable, so the other ranks were stopped"}}
+	}
 	for _, rank := range ranks {
 		failed := rank.State == skerryv1.StateFailed || rank.State == skerryv1.StateUnknown
 		if g.Started && failed && rank.Ended != nil && rank.Ended.AsTime().Before(first.Ended.AsTime()) {

@@ -31,6 +31,8 @@ const (
 // because rank 0 is lost in a reboot anyway.
 type Head struct {
 	dir string
+	// seen is when an earlier daemon last changed the state, if one did.
+	seen time.Time
 
 	mu sync.Mutex
 	// gang is replaced, never changed.
@@ -44,8 +46,9 @@ type Head struct {
 
 // saved is the content of the state file.
 type saved struct {
-	Gang   []byte   `json:"gang"`
-	Labels labeller `json:"labels"`
+	Gang   []byte    `json:"gang"`
+	Labels labeller  `json:"labels"`
+	Time   time.Time `json:"time"`
 	// The file is written before a page of output. Unless the log has reached Size, Rank continues at Cursor.
 	Size   uint64 `json:"size,omitempty"`
 	Rank   uint32 `json:"rank,omitempty"`
@@ -84,7 +87,7 @@ func (h *Head) load() error {
 	if !g.Started { // it must get its slot again
 		g.Members[0].Host = nil
 	}
-	h.gang, h.labels = g, s.Labels
+	h.gang, h.labels, h.seen = g, s.Labels, s.Time
 	return nil
 }
 
@@ -92,7 +95,7 @@ func (h *Head) save(g *skerryv1.Gang, s saved) (err error) {
 	if s.Gang, err = proto.Marshal(g); err != nil {
 		return err
 	}
-	s.Labels = h.labels
+	s.Labels, s.Time = h.labels, time.Now()
 	text, err := json.Marshal(s)
 	path := filepath.Join(h.dir, stateFile)
 	if err = cmp.Or(err, os.WriteFile(path+".new", text, 0o600)); err != nil {
@@ -199,6 +202,9 @@ func (h *Head) Report(r *skerryv1.RankReport) *skerryv1.ReportRankResponse {
 	m.Snapshot, m.Rank.Rank, m.Rank.Runner, m.Rank.Ended = old.Snapshot, uint32(i), old.Rank.Runner, old.Rank.Ended
 	if m.Rank.Ended == nil && skerryv1.Terminal(m.Rank.State) {
 		m.Rank.Ended = timestamppb.New(time.Now().Add(-time.Duration(r.GetEndedMsAgo()) * time.Millisecond))
+		if i == 0 && m.Rank.State == skerryv1.StateUnknown && !h.seen.IsZero() { // it ended with its daemon, before the others noticed
+			m.Rank.Ended = timestamppb.New(h.seen)
+		}
 	}
 	if g.Started {
 		m.Host = old.Host

@@ -170,6 +170,34 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestRankZeroIsBlamedForTheLossOfItsRunner(t *testing.T) {
+	for name, ends := range map[string]func(*Head){
+		"its host restarts": func(h *Head) {
+			end(h, 1, failed, time.Minute)
+			end(h, 0, unknown, 0)
+		},
+		"it is cut off": func(h *Head) {
+			m := member("1")
+			m.Rank.State, m.Rank.Verdict = cancelled, &skerryv1.Verdict{Detail: skerryv1.HeadLost + "; the command was ended"}
+			h.Report(&skerryv1.RankReport{Member: m})
+			end(h, 0, cancelled, 0)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			dir := t.TempDir()
+			_ = started(t, dir).Close()
+			time.Sleep(time.Hour)
+			h := open(dir)
+			ends(h)
+			own := stateOf(h).Members[0].Rank
+			r := &skerryv1.Execution{State: own.State, Verdict: own.Verdict}
+			if Conclude(stateOf(h), r); r.State != unknown || r.Verdict.Rank == nil || *r.Verdict.Rank != 0 {
+				t.Errorf("%s: %v", name, r)
+			}
+		})
+	}
+}
+
 func TestOnlyAStoppedGangEndsWithoutACoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := started(t, t.TempDir())
