@@ -310,3 +310,23 @@ func TestI10GangEndsWhenARankFillsItsDisk(t *testing.T) {
 	}
 	a.eventually("the space is free again", func() bool { return ada.wait(t, ada.start(t, "true", gangOf(2, 0)).Id).State == "completed" })
 }
+
+func TestNoRankStartsWithoutItsVolume(t *testing.T) {
+	t.Parallel()
+	a, shared := newApart(t, ""), t.TempDir()
+	config := fmt.Sprintf(gangRunner, "") + "volumes: {shared: {path: %s, projects: ['*']}}\n"
+	a.more = map[string]string{"one": fmt.Sprintf(config, shared), "two": fmt.Sprintf(config, shared+"/unmounted")}
+	for _, name := range []string{"one", "two"} {
+		a.node(name)
+		a.up(name)
+	}
+	options := gangOf(2, 0)
+	options.Volumes = []string{"shared"}
+	e := a.admin().wait(t, a.admin().start(t, "true", options).Id)
+	if e.Verdict.GetKind() != "start_failed" || e.Verdict.GetRank() != 1 || !strings.Contains(e.Verdict.Detail, `volume "shared"`) || e.Times.Started != nil {
+		t.Errorf("%v", e)
+	}
+	if out, err := a.operate("exec", "logs", "--follow", e.Id); err != nil || !strings.Contains(out, "failed (start_failed on rank 1)") {
+		t.Errorf("a follower sees %q, %v", out, err)
+	}
+}

@@ -74,6 +74,7 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 	}
 	d.settings.Store(s)
 	d.services.Reconfigure(d.applySettings)
+	d.engine.Gangs.Announce() // the coordinator refuses gangs by the volumes and policies that it knows
 	if err := d.workspaces.SetLimits(d.workspaceLimits(s.Limits)); err != nil {
 		d.deps.Logger.WarnContext(ctx, "some workspaces keep their old file system quota", "err", err)
 	}

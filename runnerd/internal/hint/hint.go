@@ -15,6 +15,8 @@ import (
 type Run struct {
 	// HostNetwork: Network gives the host's network.
 	HostNetwork bool
+	// SharesVolumes: it is a gang of several ranks that mount a volume.
+	SharesVolumes bool
 	// Command is its shell text, script or arguments.
 	Command string
 	// Output is the end of its output.
@@ -192,6 +194,8 @@ func (r Run) sandbox() string {
 	switch {
 	case !r.HasDevices && r.says("npu-smi: command not found", "nvidia-smi: command not found", "No CUDA GPUs are available", "Found no NVIDIA driver", "libascend_hal.so"):
 		return "the command had no accelerator; set npu to the number of devices"
+	case r.SharesVolumes && r.says("Permission denied") && r.says("/data/"):
+		return "each runner can give an agent another UID, so one rank may not write where another has; ask an admin for a project user that is the same on all runners"
 	case r.says("Read-only file system"):
 		return "only the workspace, HOME, /tmp and writable volumes can be changed; write to the workspace"
 	case r.says("sudo: command not found", `"no new privileges" flag`):

@@ -12,6 +12,7 @@ func TestHints(t *testing.T) {
 		run  Run
 		want string // "" for no hint
 	}{
+		{Run{Command: "torchrun train.py", Output: "[rank 1] Permission denied: '/data/checkpoints/run/1'", SharesVolumes: true}, "project user"},
 		{Run{Command: "pip install seaborn", Output: "error: externally-managed-environment"}, "environment_create, add packages with environment_install"},
 		{Run{Command: "python -m pip -q install a", Output: "[Errno 30] Read-only file system: '/opt/env/lib'", Environment: true}, "; add packages with environment_install"},
 		{Run{Command: "v/bin/pip install a", Output: "Could not find a version that satisfies the requirement a (from versions: none)"}, "no network; create"},

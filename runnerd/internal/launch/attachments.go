@@ -37,19 +37,27 @@ func volumeHook(accounts Accounts, log *slog.Logger) hook {
 			if owner := accounts[project].owner(r.agent); owner.uid >= 0 && owner != r.owner {
 				return refuse("the project's host user changed while the command was queued; repeat the call")
 			}
-			v := r.settings.Volumes[name]
-			if !resources.MayMount(project, v.Projects) {
-				return refuse("the volume %q is no longer available to your project", name)
-			}
-			source, err := v.Source()
+			v, err := r.settings.volume(name, project, log)
 			if err != nil {
-				log.Error("volume is unavailable", "volume", name, "err", err)
-				return refuse("the runner cannot open the directory of the volume %q; ask its operator", name)
+				return err
 			}
-			p.Volumes = append(p.Volumes, sandbox.Volume{Name: name, Source: source, Writable: v.Writable})
+			p.Volumes = append(p.Volumes, v)
 		}
 		return nil
 	}}
+}
+
+func (s Settings) volume(name, project string, log *slog.Logger) (sandbox.Volume, error) {
+	v := s.Volumes[name]
+	if !resources.MayMount(project, v.Projects) {
+		return sandbox.Volume{}, refuse("the volume %q is no longer available to your project", name)
+	}
+	source, err := v.Source()
+	if err != nil {
+		log.Error("volume is unavailable", "volume", name, "path", v.Path, "err", err)
+		return sandbox.Volume{}, refuse("the runner cannot open the directory of the volume %q; ask its operator", name)
+	}
+	return sandbox.Volume{Name: name, Source: source, Writable: v.Writable}, nil
 }
 
 func skillHook(host *sandbox.Host) hook {

@@ -26,6 +26,11 @@ var _ execution.RankLauncher = (*Launcher)(nil)
 
 // RankHost implements execution.RankLauncher.
 func (l *Launcher) RankHost(ctx context.Context, id string, launch execution.Launch) (host *skerryv1.RankHost, err error) {
+	for _, name := range launch.Attachments.Volumes { // no other rank may start if this one cannot
+		if _, err := l.cfg.Settings().volume(name, launch.Attachments.Project, l.cfg.Log); err != nil {
+			return nil, err
+		}
+	}
 	host = &skerryv1.RankHost{Address: "127.0.0.1", Port: firstRankPort}
 	if launch.Devices != nil {
 		if host.Devices, err = l.rankDevices(ctx, id, launch.Rank); err != nil {

@@ -67,12 +67,21 @@ func (p *logPrinter) logs(ctx context.Context, follow bool, tail *uint32) (err e
 	if !follow {
 		err = p.read(ctx, tail)
 	} else if err = p.seekTail(ctx, tail); err == nil {
-		_, err = p.follow(ctx)
+		var e *skerryv1.Execution
+		e, err = p.follow(ctx)
+		defer p.noteFailure(e)
 	}
 	if err != nil {
 		return err
 	}
 	return p.complete()
+}
+
+// noteFailure reports a bad end, because the inbox has no entry for an execution that was followed to its end.
+func (p *logPrinter) noteFailure(e *skerryv1.Execution) {
+	if skerryv1.Terminal(e.GetState()) && e.GetState() != skerryv1.StateCompleted && !p.app.json {
+		_, _ = fmt.Fprintf(p.app.stderr, "skerry: execution %s: %s (%s)\n", e.Id, e.State, display.VerdictText(e))
+	}
 }
 
 // seekTail moves the cursor to tail bytes before the end, if tail is set.

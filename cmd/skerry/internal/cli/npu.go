@@ -85,18 +85,18 @@ func runnerFlag(c *cobra.Command, runner *string) {
 func npuLeases(a *app) *cobra.Command {
 	var runner string
 	c := &cobra.Command{
-		Use: "leases", Short: "List your device leases, or all leases for an admin", Args: cobra.NoArgs, Example: "  skerry npu leases --runner npu1",
+		Use: "leases", Short: "List your device leases on one runner, or all its leases for an admin", Args: cobra.NoArgs, Example: "  skerry npu leases --runner npu1",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			res, err := listDevices(cmd.Context(), a, runner)
 			if err != nil {
 				return err
 			}
 			held := &skerryv1.ListDevicesResponse{Runner: res.Runner, Queued: res.Queued}
-			rows := [][]string{{"DEVICE", "EXECUTION", "AGENT", "WORKLOAD", "SINCE"}}
+			rows := [][]string{{"DEVICE", "EXECUTION", "AGENT", "WORKLOAD", "SINCE", "RUNNER"}}
 			for _, d := range res.Devices {
 				if l := d.Lease; l != nil {
 					held.Devices = append(held.Devices, d)
-					rows = append(rows, []string{d.Id, outcome.Holder(l), l.Agent, display.OrDash(l.WorkloadId), display.Stamp(l.Since)})
+					rows = append(rows, []string{d.Id, outcome.Holder(l), l.Agent, display.OrDash(l.WorkloadId), display.Stamp(l.Since), res.Runner})
 				}
 			}
 			return a.print(held, func() error { return a.table(rows) })
@@ -110,7 +110,7 @@ func npuUsage(a *app) *cobra.Command {
 	req := &skerryv1.GetDeviceUsageRequest{}
 	var last time.Duration
 	c := &cobra.Command{
-		Use: "usage", Short: "Show your usage in chip-hours, or all usage for an admin", Args: cobra.NoArgs, Example: "  skerry npu usage --last 168h",
+		Use: "usage", Short: "Show your chip-hours on one runner, or all for an admin; skerry usage covers all runners", Args: cobra.NoArgs, Example: "  skerry npu usage --last 168h",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			if last <= 0 {
 				return errors.New("last: must be greater than 0")

@@ -167,6 +167,7 @@ func npuResult(a *app) *cobra.Command {
 				if len(res.Job.GetExecution().GetOverlapping()) > 0 {
 					_, _ = fmt.Fprintln(a.stderr, "other executions ran at the same time and may have written some of these")
 				}
+				a.warnRankFiles(res.Job.GetExecution())
 				if res.Truncated {
 					_, _ = fmt.Fprintf(a.stderr, "the first %d files; there are more\n", len(res.Files))
 				}
