@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // gangRunner gives the loopback interface, so that these tests need no namespaces of their own.
@@ -256,7 +257,7 @@ func TestGangWaitsWithoutHoldingChips(t *testing.T) {
 func TestGangReservesAndGetsTheLatestFiles(t *testing.T) {
 	t.Parallel()
 	a := newGangCluster(t, ", reserve_after: 1ms")
-	ada, _ := a.agent("ada")
+	ada, token := a.agent("ada")
 	bob, _ := a.agent("bob")
 	eve, _ := a.agent("eve")
 	small := bob.start(t, "sleep 600", &skerryv1.RunOptions{Runner: "two", Npu: 1})
@@ -278,6 +279,10 @@ func TestGangReservesAndGetsTheLatestFiles(t *testing.T) {
 	}
 
 	ada.wait(t, ada.start(t, "echo new > f", &skerryv1.RunOptions{Concurrent: new(true)}).Id)
+	tooLate := &skerryv1.SetAgentDefaultsRequest{Defaults: &skerryv1.AgentDefaults{Volumes: []string{"missing"}}}
+	if _, err := rpc.NewDefaultsServiceClient(a.connection(token)).SetAgentDefaults(t.Context(), connect.NewRequest(tooLate)); err != nil {
+		t.Fatal(err)
+	}
 	a.crash("one")
 	a.nodes["one"].start()
 	a.up("one")

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
@@ -30,9 +31,27 @@ func (d *Director) join(ctx context.Context, k key, s *skerryv1.Gang, m *skerryv
 		if err != nil {
 			return rpcerr.Unreachable(k.head).Because(err)
 		}
-		req.Nodes = s.GetNeed().GetNodes()
+		if err := permits(caller, req.GetRequest()); err != nil {
+			return err
+		}
+		if req.Nodes = s.GetNeed().GetNodes(); caller.Agent != nil { // the request has the defaults of its time
+			caller.Agent = proto.CloneOf(caller.Agent)
+			caller.Agent.Defaults = nil
+		}
 		return d.Router.JoinGang(auth.WithIdentity(ctx, caller), runner, m.GetExecutionId(), req)
 	}
+}
+
+// permits checks a request again, because it comes from a runner.
+func permits(caller auth.Identity, req *skerryv1.HeldRequest) error {
+	chips := cmp.Or(req.GetShell().GetOptions(), req.GetCommand().GetOptions()).GetNpu() > 0
+	switch job := req.GetJob() != nil; {
+	case (job || chips) && !caller.May(skerryv1.PermissionNPU):
+		return auth.NoPermission(skerryv1.PermissionNPU)
+	case !job && !caller.May(skerryv1.PermissionShell):
+		return auth.NoPermission(skerryv1.PermissionShell)
+	}
+	return nil
 }
 
 // offer gets a gang's request from rank 0, and lets a rank's runner read its files.
