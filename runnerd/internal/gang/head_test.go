@@ -186,7 +186,7 @@ func TestRankZeroIsBlamedForTheLossOfItsRunner(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
 			_ = started(t, dir).Close()
-			time.Sleep(time.Hour)
+			time.Sleep(time.Hour) // the bubble's clock
 			h := open(dir)
 			ends(h)
 			own := stateOf(h).Members[0].Rank
@@ -202,14 +202,14 @@ func TestOnlyAStoppedGangEndsWithoutACoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := started(t, t.TempDir())
 		end(h, 0, completed, 0)
-		if time.Sleep(time.Hour); h.Done() {
+		if time.Sleep(time.Hour); h.Done() { // the bubble's clock
 			t.Fatal("done while other ranks run")
 		}
 		h.Heard()
 		if h.Cancel(""); h.Done() {
 			t.Fatal("done although a coordinator can report the others")
 		}
-		time.Sleep(silence + time.Second)
+		time.Sleep(silence + time.Second) // the bubble's clock
 		r := &skerryv1.Execution{State: completed}
 		if Conclude(stateOf(h), r); !h.Done() || r.State != cancelled || r.Ranks[1].State != unknown {
 			t.Errorf("%v", r)
