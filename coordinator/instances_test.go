@@ -66,7 +66,7 @@ func TestInstancesSpreadAndWriteNothingToRaft(t *testing.T) {
 func TestInstancesOnRunnersThatRefuseThem(t *testing.T) {
 	k := start(t)
 	old, unfit := newNamed("old"), instanceRunner("unfit", 5)
-	old.APILevel, unfit.Instances.Summary.Problem = skerryv1.APILevel, "bubblewrap is missing"
+	old.APILevel, unfit.Instances.Summary.Problem = 3, "bubblewrap is missing"
 	k.run(old)
 	ann := k.instancesAs(k.token("agent", "ann"))
 	_, err := ann.try(&startRequest{})

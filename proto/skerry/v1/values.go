@@ -200,7 +200,8 @@ const AllProjects = "*"
 // Level 1 adds images, concurrency, live reads, resources, volumes and forks.
 // Level 2 adds shell modes, encodings, media and skip_ignored.
 // Level 3 adds skills and network filters.
-const APILevel = 3
+// Level 4 adds instances, images and gangs.
+const APILevel = 4
 
 // Values of RunOptions.ShellMode.
 const (
