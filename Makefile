@@ -97,6 +97,7 @@ TOOL_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' '^func $(TO
 .PHONY: build-tests
 build-tests: build
 	@go build $(GOFLAGS_BUILD) -o bin/ ./deploy/testcluster ./deploy/testrun
+	@deploy/scripts/fetch-modules.sh
 
 .PHONY: test
 test: build-tests ## Install what the tests need and run them, except those of test-tools
@@ -109,9 +110,13 @@ test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and p
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-harness test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-load, test-harness, test-slurm, test-slurm-vm, test-stack, test-model, test-vm and test-packages
-	@$(MAKE) --no-print-directory -j1 test-load test-harness test-slurm test-slurm-vm test-stack test-model test-vm test-packages
+.PHONY: test-long test-fresh test-harness test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-fresh, test-load, test-harness, test-slurm, test-slurm-vm, test-stack, test-model, test-vm and test-packages
+	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-harness test-slurm test-slurm-vm test-stack test-model test-vm test-packages
+
+test-fresh: ## Run make demo and make test on a minimal Debian system with empty Go caches (as root)
+	@deploy/scripts/setup.sh fresh
+	@deploy/scripts/test-fresh.sh
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2

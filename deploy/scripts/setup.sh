@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | harness | bench | lint | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | harness | bench | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -73,6 +73,11 @@ for_lint() {
 	/usr/bin/python3 -m pip --version >/dev/null 2>&1 || need+=(python3-pip)
 }
 
+for_fresh() {
+	command -v git >/dev/null || need+=(git)
+	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
+}
+
 for_vmtest() {
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 	command -v qemu-system-x86_64 >/dev/null || need+=(qemu-system-x86)
@@ -92,9 +97,10 @@ test) for_test ;;
 tools | race | long | harness) for_tools ;;
 bench) for_bench ;;
 lint) for_lint ;;
+fresh) for_fresh ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | harness | bench | lint | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | harness | bench | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -156,7 +162,7 @@ linters() {
 }
 case $goal in
 lint) linters; exit ;;
-demo | test | vmtest*) exit ;;
+demo | test | fresh | vmtest*) exit ;;
 esac
 
 # Programs of which environments are made, at the versions that the tests know.
