@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"skerry.internal/internal/adapter/e2b"
 )
 
 func TestCommands(t *testing.T) {
@@ -21,6 +23,10 @@ func TestCommands(t *testing.T) {
 	})
 	t.Run("config", func(t *testing.T) {
 		checkList(t, "config", slices.Concat(config(t, bin, "runnerd", "testdata/runnerd.yaml"), config(t, bin, "coordinator", os.DevNull)))
+	})
+	t.Run("e2b", func(t *testing.T) {
+		_, err := e2b.Load("testdata/e2b.yaml")
+		check(t, err)
 	})
 	t.Run("pools", func(t *testing.T) {
 		output(t, exec.Command(filepath.Join(bin, "skerry"), "slurm", "script", "--config", "testdata/pools.yaml", "--dry-run"))

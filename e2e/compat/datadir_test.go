@@ -42,7 +42,10 @@ type scenario interface {
 
 // scenarios has the features of each release, in the order of testdata/releases.
 // A release writes its own and those of all earlier releases.
-var scenarios = []func(*cluster) scenario{populate, populateShared}
+var scenarios = []func(*cluster) scenario{populate, populateShared, populateMachines}
+
+// firstWithGangs is the index of the first release that accepts hostNetwork.
+const firstWithGangs = 2
 
 func TestReleasedDataOpensWhole(t *testing.T) {
 	t.Parallel()
@@ -53,7 +56,11 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 	for i, release := range releases {
 		t.Run(release[:7], func(t *testing.T) {
 			t.Parallel()
-			checkUpgrade(newCluster(t, releasedBinaries(t, release), nil), scenarios[:i+1])
+			var more map[string]string
+			if i >= firstWithGangs {
+				more = map[string]string{"r1": hostNetwork, "r2": hostNetwork}
+			}
+			checkUpgrade(newCluster(t, releasedBinaries(t, release), more), scenarios[:i+1])
 		})
 	}
 }

@@ -36,6 +36,7 @@ func TestReferenceMetricsAndServers(t *testing.T) {
 	defer c.skerry(c.admin, "exec", "cancel", holder)
 	t.Run("routes", func(t *testing.T) { checkList(t, "routes", c.routes(t)) })
 	t.Run("mcp", func(t *testing.T) { checkList(t, "mcp", c.mcpCatalogs(t)) })
+	t.Run("e2b", func(t *testing.T) { checkList(t, "e2b", c.e2bRoutes(t)) })
 	c.exercisePool(t)
 	t.Run("metrics", func(t *testing.T) {
 		eventually(func() bool { return len(breaks(promised(t, "metrics"), c.scrape(t))) == 0 })
@@ -124,13 +125,13 @@ func (s schema) facts(path string) []string {
 // mcpCatalogs lists the default tools, and under its query those of each toolset and profile.
 func (c *cluster) mcpCatalogs(t *testing.T) []string {
 	found := c.mcp(t, "")
-	for _, query := range strings.Fields("toolsets=all profile=sciencediscovery profile=agentscope profile=relavium") {
+	for _, query := range strings.Fields("toolsets=all profile=sciencediscovery profile=agentscope profile=relavium profile=lean") {
 		for _, line := range c.mcp(t, "?"+query) {
 			found = append(found, query+" "+line)
 		}
 	}
 	// The parameters are listed under "all", so a toolset needs only the names.
-	for _, toolset := range strings.Fields("shell git memory web sources skills agents evolve people") {
+	for _, toolset := range strings.Fields("shell git memory web sources skills agents evolve people instances storage") {
 		for _, line := range c.mcp(t, "?toolsets="+toolset) {
 			if name, ok := strings.CutSuffix(line, " object"); ok && !strings.Contains(name, ".") {
 				found = append(found, "toolsets="+toolset+" "+name)

@@ -14,6 +14,9 @@ tools:
     name:
       command: [/usr/bin/true]
       secrets: [{env: TOKEN, value_file: /etc/skerry/secret}]
+images:
+  registries:
+    name: {mirrors: [cache.example]}
 volumes:
   name: {path: /srv/reference, projects: [name]}
 projects:
