@@ -61,6 +61,8 @@ type Host struct {
 	// processesByRlimit: the kernel counts processes by user name space (since
 	// Linux 5.14), so that RLIMIT_NPROC holds for exactly one sandbox.
 	processesByRlimit bool
+	// userThreads is how many threads the daemon's user can have.
+	userThreads uint64
 }
 
 // Open probes the machine with throwaway sandboxes, which takes a fraction of a
@@ -77,6 +79,8 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	orDefault(&config.Backend, Bubblewrap)
 	h := &Host{config: config, report: Report{Backend: config.Backend}}
 	h.processesByRlimit = kernelAtLeast(5, 14)
+	h.userThreads = userThreads(raiseLimit(unix.RLIMIT_NPROC))
+	raiseLimit(unix.RLIMIT_MEMLOCK) // RDMA pins memory
 	var err error
 	if h.system, err = DetectSystem(); err != nil {
 		return nil, err
@@ -203,11 +207,12 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 			spec.Credential.Groups = append(spec.Credential.Groups, uint32(g))
 		}
 	}
-	limits := cgroup.Limits{MemoryBytes: int64(spec.Limits.MemoryBytes), CPUs: spec.Limits.CPUs}
+	limits := cgroup.Limits{MemoryBytes: int64(spec.Limits.MemoryBytes), CPUs: spec.Limits.CPUs, SurviveOOM: p.Serve}
 	// Entering a group can take 10 ms: none for what a resource limit does too.
 	if !h.processesByRlimit || p.writableRoot() && p.Root.Layer.IDs.Ranged() { // the resource limit counts per user
 		limits.MaxProcs = int64(spec.Limits.MaxProcs)
 	}
+	spec.SharedProcs = h.sharedProcessLimit(p)
 	spec.Cgroups = h.layout.Dirs(id, limits)
 	return spec, nil
 }

@@ -189,6 +189,15 @@ func TestThreadsHint(t *testing.T) {
 	}
 }
 
+func TestWorkersShareTheThreads(t *testing.T) {
+	for workers, want := range map[int]string{0: "4", 2: "2", 3: "1", 8: "1"} {
+		env := Policy{Limits: Limits{CPUs: 4}, Workers: workers}.environment()
+		if !slices.Contains(env, "OMP_NUM_THREADS="+want) || !slices.Contains(env, "MAKEFLAGS=-j4") {
+			t.Errorf("%d workers: %v", workers, env)
+		}
+	}
+}
+
 func TestProcessorsAreSpread(t *testing.T) {
 	p := &Processors{allowed: []int{2, 3, 5, 7}, load: map[int]float64{}, held: map[string]share{}}
 	take := func(id string, cpus float64, want ...int) {

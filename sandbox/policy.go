@@ -166,6 +166,8 @@ type Policy struct {
 	// ThreadsHint is how many threads libraries are told to start where
 	// Limits.CPUs does not say it; 0: nothing is told.
 	ThreadsHint int
+	// Workers is how many processes share the threads of numerical libraries; 0 means 1.
+	Workers int
 	// CgroupNamespace hides the host's control group paths.
 	CgroupNamespace bool
 	// DenyPtrace blocks ptrace and process_vm_readv/writev among the command's own

@@ -67,8 +67,8 @@ func (p Policy) process() *specs.Process {
 	}
 }
 
-// threadVariables are what libraries and tools read the number of threads from.
-var threadVariables = []string{"OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_MAX_THREADS", "GOMAXPROCS", "PYTHON_CPU_COUNT"}
+// threadVariables are what numerical libraries read the number of threads from.
+var threadVariables = []string{"OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_MAX_THREADS"}
 
 // environment gives NAME=value pairs in order. The CPU limit is told to the
 // libraries that would otherwise start a thread for every visible core (F20).
@@ -84,9 +84,9 @@ func (p Policy) environment() []string {
 	if threads := p.threads(); threads > 0 {
 		n := strconv.Itoa(threads)
 		for _, name := range threadVariables {
-			env[name] = n
+			env[name] = strconv.Itoa(max(threads/max(p.Workers, 1), 1))
 		}
-		env["MAKEFLAGS"] = "-j" + n
+		env["GOMAXPROCS"], env["PYTHON_CPU_COUNT"], env["MAKEFLAGS"] = n, n, "-j"+n
 	}
 	if n := p.Limits.MemoryBytes; n > 0 {
 		// The JVM ignores /sys/fs/cgroup unless it is a real cgroup mount.

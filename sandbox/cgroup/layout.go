@@ -143,6 +143,8 @@ type Limits struct {
 	MemoryBytes int64
 	MaxProcs    int64
 	CPUs        float64
+	// SurviveOOM: at the memory limit the kernel kills one process, and not all. Cgroup v1 always does so.
+	SurviveOOM bool
 }
 
 // period of the CPU quota in microseconds.
@@ -152,7 +154,7 @@ const period = 100_000
 func (l Layout) Dirs(id string, limits Limits) []supervisor.CgroupDir {
 	settings := map[string][2][]supervisor.CgroupSetting{} // v1, v2
 	if n := limits.MemoryBytes; n > 0 {
-		settings[Memory] = memorySettings(n)
+		settings[Memory] = memorySettings(n, limits.SurviveOOM)
 	} else if l.pooled {
 		settings[Memory] = [2][]supervisor.CgroupSetting{}
 	}
@@ -181,8 +183,12 @@ func (l Layout) Dirs(id string, limits Limits) []supervisor.CgroupDir {
 }
 
 // memorySettings leave no swap, whether or not the kernel accounts for it.
-func memorySettings(n int64) [2][]supervisor.CgroupSetting {
+func memorySettings(n int64, survive bool) [2][]supervisor.CgroupSetting {
 	v := strconv.FormatInt(n, 10)
+	group := "1" // a command that has lost a process may hang or give a wrong result
+	if survive {
+		group = "0"
+	}
 	return [2][]supervisor.CgroupSetting{
 		{
 			{File: "memory.limit_in_bytes", Value: v},
@@ -191,8 +197,7 @@ func memorySettings(n int64) [2][]supervisor.CgroupSetting {
 		{
 			{File: "memory.max", Value: v},
 			{File: "memory.swap.max", Value: "0", Optional: true},
-			// One process killed would leave a crippled job: end it as a whole.
-			{File: "memory.oom.group", Value: "1", Optional: true},
+			{File: "memory.oom.group", Value: group, Optional: true},
 		},
 	}
 }

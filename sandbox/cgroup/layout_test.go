@@ -81,6 +81,16 @@ func TestF23Hybrid(t *testing.T) {
 	}
 }
 
+func TestOnlyACommandEndsAsAWholeAtItsMemoryLimit(t *testing.T) {
+	l := Layout{V2Controllers: []string{Memory}}
+	for survive, want := range map[bool]string{false: "1", true: "0"} {
+		settings := l.Dirs("ex_1", Limits{MemoryBytes: 1 << 20, SurviveOOM: survive})[0].Settings
+		if last := settings[len(settings)-1]; last.File != "memory.oom.group" || last.Value != want {
+			t.Errorf("survive %v: %v", survive, settings)
+		}
+	}
+}
+
 // F23: what can't be used is said, not ignored.
 func TestF23MissingControllersAreExplained(t *testing.T) {
 	root := t.TempDir()

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/document"
 	"skerry.internal/sandbox/supervisor"
@@ -91,6 +92,7 @@ func check(doc *specs.Spec) error {
 //     limits and be killed by its bombs, the figures would be gone with the
 //     container before anybody read them, and on version 1 there'd be one path
 //     for controllers whose usable roots differ.
+//   - The limit of locked memory is the daemon's, as with bubblewrap, and not containerd's.
 //   - With an image, the host's system directories are not shown.
 //   - The device cgroup allows the mounted devices, and the process is in their groups.
 //   - The network namespace is that of NetworkAnnotation, if set.
@@ -104,7 +106,7 @@ func (b *Backend) adapt(id, dir string, doc *specs.Spec) (*specs.Spec, error) {
 	socket := filepath.Join(b.config.ControlDir, supervisor.ControlSocket)
 	process.Args = append([]string{b.config.Init, "init", "--connect", socket, "--"}, doc.Process.Args...)
 	process.Cwd, process.Env = "/", nil
-	process.Rlimits = nil
+	process.Rlimits = lockedMemory()
 	first := 1000
 	process.OOMScoreAdj = &first
 	out.Mounts = b.mounts(dir, doc)
@@ -194,4 +196,12 @@ func forLibseccomp(profile *specs.LinuxSeccomp) *specs.LinuxSeccomp {
 		}
 	}
 	return &out
+}
+
+func lockedMemory() []specs.POSIXRlimit {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) != nil {
+		return nil
+	}
+	return []specs.POSIXRlimit{{Type: "RLIMIT_MEMLOCK", Hard: limit.Max, Soft: limit.Cur}}
 }

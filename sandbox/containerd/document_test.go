@@ -66,7 +66,7 @@ func TestAdaptChangesOnlyWhatItSays(t *testing.T) {
 	score := 1000
 	want.Root.Path = "rootfs"
 	want.Process.Args = []string{"/i", "init", "--connect", "/c/sock", "--", "cmd", "{fd:x}"}
-	want.Process.Cwd, want.Process.Env, want.Process.Rlimits, want.Process.OOMScoreAdj = "/", nil, nil, &score
+	want.Process.Cwd, want.Process.Env, want.Process.Rlimits, want.Process.OOMScoreAdj = "/", nil, lockedMemory(), &score
 	want.Mounts[1].Options = []string{"mode=755", "ro"}
 	want.Mounts[2].Options = []string{"size=1", "uid=1000", "gid=1000"}
 	want.Mounts = append(want.Mounts, specs.Mount{Destination: "/c", Type: "bind", Source: "/exec/control", Options: []string{"rbind", "ro", "nosuid", "nodev", "noexec"}})

@@ -150,6 +150,9 @@ func (in Instance) Run(ctx context.Context, c Command, stdin, stdout, stderr int
 	if f, ok := wire.ParseStartFailure(msg[:n]); ok && msg[0] == wire.MsgFail {
 		return 0, fmt.Errorf("%w: %w", ErrNeverStarted, f)
 	}
+	if msg[0] == wire.MsgTooMany {
+		return syscall.WaitStatus(syscall.SIGKILL), nil
+	}
 	end, _ := wire.ParseLeaderEnd(msg[:n])
 	return end.Status, nil
 }

@@ -147,13 +147,18 @@ func Online(cpus []int) Tree {
 }
 
 // Limits returns a CgroupDir that states the limits under the names of cgroup v1
-// and v2, whichever way the host enforces them. Zero means no limit.
+// and v2, whichever way the host enforces them. Zero means no limit. The usage is always
+// zero. Without its files, Ray subtracts the host's usage from the sandbox's limit.
 func Limits(memoryBytes, cpuQuota, cpuPeriod int64) Tree {
 	t := Tree{CgroupDir: {Type: fs.ModeDir}}
 	set := func(name string, values ...any) { t[CgroupDir+"/"+name] = Node{Text: fmt.Sprintln(values...)} }
 	if memoryBytes > 0 {
 		set("memory.max", memoryBytes)
 		set("memory/memory.limit_in_bytes", memoryBytes)
+		set("memory.current", 0)
+		set("memory.stat", "anon 0\nfile 0\ninactive_file 0\nactive_file 0")
+		set("memory/memory.usage_in_bytes", 0)
+		set("memory/memory.stat", "total_rss 0\ntotal_cache 0\ntotal_inactive_file 0\ntotal_active_file 0\nhierarchical_memory_limit", memoryBytes)
 	}
 	if cpuQuota > 0 {
 		set("cpu.max", cpuQuota, cpuPeriod)

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
@@ -48,8 +49,15 @@ func Init(args []string) error {
 	if err != nil {
 		return errors.Join(err, wire.Send(control, asStartFailure(err).Encode()))
 	}
-	go obeyControl(control)
-	if err := reap(control, leader, config.Drain); err != nil {
+	c := &command{control: control, leader: leader, terminal: isTerminal(config.Input)}
+	go c.obey()
+	if config.Threads > 0 {
+		go watchThreads(config.Threads, func(map[int]int) {
+			_ = wire.Send(control, []byte{wire.MsgTooMany}) // obey notices a shim that is gone
+			endRest()
+		})
+	}
+	if err := c.reap(config.Drain); err != nil {
 		return err
 	}
 	if config.Image > 0 {
@@ -151,15 +159,30 @@ func ignoreSignals() {
 	}
 }
 
-// obeyControl ends when the shim does, and init with it.
-func obeyControl(control int) {
+// command is init's state when it runs one command.
+type command struct {
+	control, leader int
+	terminal        bool
+	// inGrace: the leader's end starts no drain time.
+	inGrace atomic.Bool
+}
+
+func isTerminal(in *wire.Input) bool { return in != nil && in.Terminal != nil }
+
+// obey ends when the shim does, and init with it.
+func (c *command) obey() {
 	buf := make([]byte, 16)
 	for {
-		n, err := read(control, buf)
-		if err != nil || n == 0 {
+		n, err := read(c.control, buf)
+		switch {
+		case err != nil || n == 0:
 			os.Exit(1)
+		case buf[0] == wire.MsgTermMain:
+			c.inGrace.Store(true)
+			go mainFirst{leader: c.leader, members: others, terminal: c.terminal}.run()
+		default:
+			obeyMessage(c.control, buf[:n])
 		}
-		obeyMessage(control, buf[:n])
 	}
 }
 
@@ -187,7 +210,7 @@ func signalAll(sig unix.Signal) {
 
 // reap collects children until none is left or, once the leader has ended, the
 // drain time is over. What all of them used is its last message.
-func reap(control, leader int, drain time.Duration) error {
+func (c *command) reap(drain time.Duration) error {
 	var sum wire.Usage
 	for {
 		var status syscall.WaitStatus
@@ -197,24 +220,26 @@ func reap(control, leader int, drain time.Duration) error {
 			continue
 		}
 		if err != nil { // ECHILD: the namespace is empty
-			return wire.Send(control, wire.EncodeUsage(sum))
+			return wire.Send(c.control, wire.EncodeUsage(sum))
 		}
 		if status.Stopped() { // a child called PTRACE_TRACEME; its usage is not final
 			continue
 		}
 		wire.AddUsage(&sum, &usage)
-		if pid != leader {
+		if pid != c.leader {
 			continue
 		}
-		if err := wire.Send(control, wire.LeaderEnd{Status: status, MaxRSS: usage.Maxrss << 10}.Encode()); err != nil {
+		if err := wire.Send(c.control, wire.LeaderEnd{Status: status, MaxRSS: usage.Maxrss << 10}.Encode()); err != nil {
 			return err
 		}
 		if errors.Is(unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil), unix.ECHILD) {
 			continue // nothing to drain, and a process's first timer is expensive
 		}
 		time.AfterFunc(drain, func() {
-			reportLeftovers(control)
-			endRest()
+			if !c.inGrace.Load() {
+				reportLeftovers(c.control)
+				endRest()
+			}
 		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,6 +24,9 @@ type instance struct {
 	// changed wakes the reaper while it has no child to wait for.
 	changed chan struct{}
 	freezer freezer
+	score   oomScore
+	// overLimit is the mark of the last command that was killed for its number of threads.
+	overLimit atomic.Uint64
 
 	mu       sync.Mutex
 	leaders  map[int]chan ending
@@ -43,7 +47,7 @@ const spareThreads = 5
 // serve takes the place of a leader: it enters the cgroups, and its children inherit them.
 func (m *meeting) serve() error {
 	in := &instance{control: m.control, config: m.config, defaults: *m.command, changed: make(chan struct{}, 1),
-		leaders: map[int]chan ending{}, marks: newMarks()}
+		leaders: map[int]chan ending{}, marks: newMarks(), score: m.score}
 	if err := wire.Send(m.control, []byte{wire.MsgReady}); err != nil {
 		return err
 	}
@@ -60,6 +64,9 @@ func (m *meeting) serve() error {
 		go in.acceptSudo(listener)
 	}
 	go in.obey()
+	if in.config.Threads > 0 {
+		go watchThreads(in.config.Threads, in.killLargest)
+	}
 	usage := in.reap()
 	time.AfterFunc(wire.KillPatience/2, func() { os.Exit(0) })
 	in.sessions.Wait()
@@ -156,7 +163,8 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 		plan.mark = in.marks.next()
 		plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
 	}
-	if pid, err = plan.start(); err != nil {
+	in.score.raiseDuring(func() { pid, err = plan.start() })
+	if err != nil {
 		return 0, nil, err
 	}
 	if in.freezer.paused {

@@ -25,6 +25,7 @@ type meeting struct {
 	config  wire.InitConfig
 	rights  []int         // descriptors that came with the configuration
 	command *wire.Command // nil: argv is the command
+	score   oomScore
 }
 
 // meetShim gets init's configuration by the inherited control socket, or by one
@@ -46,6 +47,7 @@ func meetShim(args []string) (meeting, error) {
 	if err != nil {
 		return meeting{}, err
 	}
+	score := openOOMScore()
 	if err := sealInit(); err != nil {
 		return meeting{}, err
 	}
@@ -56,7 +58,7 @@ func meetShim(args []string) (meeting, error) {
 		return meeting{}, fmt.Errorf("read control: %w", err)
 	}
 	config, err := wire.ParseInitConfig(buf[:n])
-	return meeting{control: control, argv: argv, config: config}, err
+	return meeting{control: control, argv: argv, config: config, score: score}, err
 }
 
 // meetByConnection expects PATH -- PROGRAM ARGS...
@@ -74,12 +76,13 @@ func meetByConnection(args []string) (meeting, error) {
 	if err != nil {
 		return meeting{}, fmt.Errorf("connect to supervisor: %w", err)
 	}
+	score := openOOMScore()
 	if err := sealInit(); err != nil {
 		return meeting{}, err
 	}
 	ignoreSignals()
 	m, err := receiveConfig(control)
-	m.control, m.argv = control, args[2:]
+	m.control, m.argv, m.score = control, args[2:], score
 	if err != nil {
 		return m, err
 	}

@@ -34,13 +34,32 @@ func (m *marks) next() uint64 {
 
 // marked lists the living processes with a mark.
 func marked(mark uint64) []int {
-	want := strconv.FormatUint(mark, 10)
-	return slices.DeleteFunc(others(), func(pid int) bool {
-		limits, _ := os.ReadFile(fmt.Sprintf("/proc/%d/limits", pid))
-		_, rest, _ := bytes.Cut(limits, []byte("Max file locks"))
-		fields := bytes.Fields(rest)
-		return len(fields) < 2 || string(fields[1]) != want || stateOf(pid) == 0
-	})
+	return slices.DeleteFunc(others(), func(pid int) bool { return markOf(pid) != mark || stateOf(pid) == 0 })
+}
+
+// markOf returns 0 for a process without a mark.
+func markOf(pid int) uint64 {
+	limits, _ := os.ReadFile(fmt.Sprintf("/proc/%d/limits", pid))
+	_, rest, _ := bytes.Cut(limits, []byte("Max file locks"))
+	fields := bytes.Fields(rest)
+	if len(fields) < 2 {
+		return 0
+	}
+	mark, _ := strconv.ParseUint(string(fields[1]), 10, 64) // or it is "unlimited"
+	return mark
+}
+
+// killEach lists again until nothing is new. A process can fork between the listing and the signal, but not after it.
+func killEach(list func() []int) {
+	killed := map[int]bool{}
+	for more := true; more; {
+		fresh := slices.DeleteFunc(list(), func(pid int) bool { return killed[pid] })
+		for _, pid := range fresh {
+			killed[pid] = true
+		}
+		signalEach(fresh, unix.SIGKILL)
+		more = len(fresh) > 0
+	}
 }
 
 // others lists all processes but init, in ascending order.
@@ -50,11 +69,13 @@ func others() []int {
 	return slices.DeleteFunc(pids, func(pid int) bool { return pid == 1 })
 }
 
+// statThreads is the index of the number of threads in proc.StatFields.
+const statThreads = 17
+
 // stateOf returns 0 for a process that has ended.
 func stateOf(pid int) byte {
-	const threads = 17
 	fields, err := proc.StatFields(pid)
-	if err != nil || len(fields) <= threads || fields[0][0] == 'Z' && string(fields[threads]) == "1" {
+	if err != nil || len(fields) <= statThreads || fields[0][0] == 'Z' && string(fields[statThreads]) == "1" {
 		return 0
 	}
 	return fields[0][0]

@@ -15,10 +15,14 @@ import (
 
 // session is one command of an instance. It waits in the runtime's poller, so it needs no thread.
 type session struct {
-	control int
-	socket  *os.File
-	leader  int
-	mark    uint64
+	control  int
+	socket   *os.File
+	leader   int
+	mark     uint64
+	terminal bool
+	orders   <-chan byte
+	// inGrace: the command's other processes may outlive the leader.
+	inGrace bool
 }
 
 func (in *instance) runSession(control int) {
@@ -89,12 +93,17 @@ func (s *session) run(in *instance, c wire.Command, m meeting) error {
 	if err != nil {
 		return err
 	}
-	if s.mark = plan.mark; c.ReportPID {
+	s.mark, s.terminal = plan.mark, input.terminal
+	if c.ReportPID {
 		_ = wire.Send(s.control, binary.LittleEndian.AppendUint32([]byte{wire.MsgPID}, uint32(s.leader))) // the caller may have left
 	}
 	end, stopped := s.await(ended, c.KillRest)
 	if err := plan.awaitExec(c.Args[0]); err != nil {
 		return err
+	}
+	if in.overLimit.Load() == s.mark {
+		_ = wire.Send(s.control, []byte{wire.MsgTooMany}) // the caller may have left
+		stopped = s.orders
 	}
 	var usage wire.Usage
 	wire.AddUsage(&usage, &end.usage)
@@ -110,11 +119,12 @@ func (s *session) run(in *instance, c wire.Command, m meeting) error {
 // it also returns the caller's further orders.
 func (s *session) await(ended <-chan ending, killRest bool) (end ending, stopped <-chan byte) {
 	orders := s.readOrders()
+	s.orders = orders
 	for {
 		select {
 		case end = <-ended:
 			s.leader = 0
-			if killRest {
+			if killRest && !s.inGrace {
 				s.obey(wire.MsgKill)
 				return end, orders
 			}
@@ -183,19 +193,13 @@ func (s *session) obey(order byte) {
 	switch order {
 	case wire.MsgTerm:
 		signalEach(s.processes(), unix.SIGTERM, unix.SIGCONT)
+	case wire.MsgTermMain:
+		s.inGrace = true
+		go mainFirst{leader: s.leader, members: func() []int { return marked(s.mark) }, terminal: s.terminal}.run()
 	case wire.MsgHangUp:
 		signalEach(s.processes(), unix.SIGHUP, unix.SIGCONT)
 	case wire.MsgKill:
-		// A process can fork between the listing and the signal, but not after it.
-		killed := map[int]bool{}
-		for more := true; more; {
-			fresh := slices.DeleteFunc(s.processes(), func(pid int) bool { return killed[pid] })
-			for _, pid := range fresh {
-				killed[pid] = true
-			}
-			signalEach(fresh, unix.SIGKILL)
-			more = len(fresh) > 0
-		}
+		killEach(s.processes)
 	}
 }
 

@@ -19,6 +19,9 @@ func configFor(s *wire.Spec) wire.InitConfig {
 	if s.Join != "" {
 		c.Forward = nil
 	}
+	if s.SharedProcs > 0 {
+		c.Threads = int(s.Limits.MaxProcs)
+	}
 	return c
 }
 
@@ -34,7 +37,7 @@ func rlimits(s *wire.Spec) []wire.Rlimit {
 	add(unix.RLIMIT_NOFILE, s.Limits.NoFile)
 	add(unix.RLIMIT_FSIZE, s.Limits.FileSize)
 	if !limitedByCgroup(s, "pids") {
-		add(unix.RLIMIT_NPROC, s.Limits.MaxProcs)
+		add(unix.RLIMIT_NPROC, max(s.Limits.MaxProcs, s.SharedProcs))
 	}
 	if !limitedByCgroup(s, "memory") {
 		add(unix.RLIMIT_DATA, s.Limits.MemoryBytes)

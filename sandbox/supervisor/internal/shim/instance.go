@@ -22,7 +22,8 @@ import (
 type instance struct {
 	commands sync.WaitGroup
 	// stopped says why the instance ends, once it does.
-	stopped atomic.Pointer[string]
+	stopped  atomic.Pointer[string]
+	graceful graceful
 }
 
 // guest is the part of a run that is a command in an instance.
@@ -41,6 +42,9 @@ func (r *run) serveInstance(conn int, request string, file int) (reply []byte, h
 	switch request {
 	case wire.AskWait:
 		return nil, true // conn stays open
+	case wire.AskHold:
+		go r.instance.hold(conn)
+		return nil, true
 	case wire.AskSession, wire.AskRun:
 	default:
 		return nil, false
@@ -103,6 +107,7 @@ func (r *run) startCommand(conn, file, session int) error {
 	}
 	c := newRun("/proc/self/fd/" + strconv.Itoa(dir))
 	c.identity, c.leader, c.spec.Forward = r.identity, r.leader, r.spec.Forward
+	c.spec.Limits = r.spec.Limits
 	c.guest, c.child = &guest{instance: r.instance, cgroups: r.cgroups}, launched{control: session, out: -1, err: -1}
 	r.instance.commands.Go(func() {
 		if err := c.superviseCommand(); err != nil {
@@ -129,17 +134,24 @@ func (r *run) superviseCommand() error {
 	if err := r.beginCommand(); err != nil {
 		return r.finish(err.Error())
 	}
+	if r.spec.MainFirst {
+		if event, err := r.guest.graceful.add(); err == nil { // otherwise it ends with its instance
+			r.graceEvent = event
+			defer r.guest.graceful.remove(event)
+		}
+	}
 	r.loop()
 	r.explainCommand()
 	return r.finish("")
 }
 
 func (r *run) beginCommand() (err error) {
-	forward := r.spec.Forward
+	forward, limits := r.spec.Forward, r.spec.Limits
 	if r.spec, err = execdir.ReadSpec(r.dir); err != nil {
 		return err
 	}
 	r.spec.Forward, r.input, r.guest.oomKills = forward, newInput(r.spec.Input, r.hangUp), r.guest.cgroups.OomKills()
+	r.spec.Limits = limits
 	table := &fdTable{}
 	defer table.close()
 	session := r.child.control
@@ -174,7 +186,7 @@ func (r *run) explainCommand() {
 	}
 	r.out.oomKills = r.guest.cgroups.OomKills() - r.guest.oomKills
 	if why := r.guest.stopped.Load(); why != nil {
-		r.out.cause, r.out.reason = wire.KindCancelled, "the instance stopped: "+*why
+		r.out.cause, r.out.reason = wire.KindCancelled, instanceStopped+*why
 	}
 }
 

@@ -59,7 +59,7 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 	}
 	argv, attr := append(root.prefix, table.resolve(argv)...), procAttr(dir, spec, table)
 	root.apply(attr.Sys)
-	restore := firstToGo()
+	restore := firstToGo(spec)
 	l.pid, err = syscall.ForkExec(argv[0], argv, attr)
 	restore()
 	if err == nil && root.gate != nil {
@@ -75,10 +75,14 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 // when the host runs out of memory: without a memory limit the sandbox must go,
 // not the shim, a daemon or another agent's work that happens to be larger.
 // Raising one's own score needs no privilege, nor does undoing that.
-func firstToGo() (restore func()) {
+func firstToGo(spec *wire.Spec) (restore func()) {
+	score := wire.CommandOOMScore
+	if spec.Serve {
+		score = wire.InstanceOOMScore
+	}
 	const file = "/proc/self/oom_score_adj"
 	before, err := os.ReadFile(file)
-	if err != nil || os.WriteFile(file, []byte("1000"), 0) != nil {
+	if err != nil || os.WriteFile(file, []byte(score), 0) != nil {
 		return func() {}
 	}
 	return func() { _ = os.WriteFile(file, before, 0) }

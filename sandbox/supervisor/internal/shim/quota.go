@@ -70,24 +70,39 @@ func (r *run) checkQuota(now time.Time, walked bool) {
 		var b [8]byte
 		_, _ = unix.Read(w.event, b[:]) // whatever comes of it: else the loop would spin
 	}
-	if w == nil || r.leader == 0 || r.out.cause != "" || r.out.end != nil {
+	if !r.watchesQuota() || r.leader == 0 {
 		return
 	}
 	switch {
 	case walked:
 		w.next = now.Add(quotaInterval)
 		if w.passed {
-			r.out.limit = w.over.Limit
-			r.stop(wire.KindQuotaExceeded, w.over.Detail())
+			r.exceedQuota(w.over)
 		}
 	case !w.next.IsZero() && !now.Before(w.next):
 		w.look(now)
 	}
 }
 
+// watchesQuota is true in a command's own grace time too, which may be long enough to fill the disk.
+func (r *run) watchesQuota() bool {
+	return r.quota != nil && (r.inGrace() || r.out.cause == "" && r.out.end == nil)
+}
+
+func (r *run) exceedQuota(over diskquota.Over) {
+	if r.out.cause == "" {
+		r.out.limit = over.Limit
+		r.stop(wire.KindQuotaExceeded, over.Detail())
+	} else {
+		r.notes = append(r.notes, "its grace time was cut short: "+over.Detail())
+	}
+	r.quota.next = time.Time{}
+	r.cutGrace()
+}
+
 // quotaAt is when to look next; zero: not by the clock.
 func (r *run) quotaAt() time.Time {
-	if r.quota == nil || r.out.cause != "" || r.out.end != nil {
+	if !r.watchesQuota() {
 		return time.Time{}
 	}
 	return r.quota.next

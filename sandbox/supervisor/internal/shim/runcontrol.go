@@ -64,12 +64,20 @@ func (r *run) handle(msg []byte, pid, file int) {
 		if len(msg) == 5 && pid == r.identity.Init.PID {
 			r.out.leftover = binary.LittleEndian.Uint32(msg[1:])
 		}
+	case wire.MsgTooMany:
+		if pid == r.identity.Init.PID && r.out.cause == "" && r.out.end == nil {
+			r.out.cause, r.out.limit = wire.KindQuotaExceeded, "processes"
+			r.out.reason = fmt.Sprintf("the sandbox had more than %d processes and threads", r.spec.Limits.MaxProcs)
+			r.kill()
+		}
 	case wire.MsgEnd:
 		if end, ok := wire.ParseLeaderEnd(msg); ok && pid == r.identity.Init.PID {
 			r.out.end = &end
-			r.ended = time.Now()
 			r.deadline = time.Time{} // init bounds what is left by the drain time
-			r.endInput()
+			if !r.inGrace() {
+				r.ended = time.Now()
+				r.endInput()
+			}
 			if r.out.cause == "" {
 				r.killAt = r.ended.Add(r.spec.Drain + r.spec.Grace) // should init fail to
 			}

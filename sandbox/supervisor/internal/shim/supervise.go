@@ -130,6 +130,8 @@ type run struct {
 	notes    []string // for the verdict's detail
 	gentle   bool     // init was asked to kill all, see kill
 	hungUp   bool     // the terminal was, before the command ran
+	// graceEvent becomes readable when the instance stops, or for the instance when it may; or it is 0.
+	graceEvent int
 }
 
 // exitReserve is more than a verdict needs, details included.
@@ -162,6 +164,7 @@ func (r *run) supervise(dir string) error {
 	if r.spec.Launch == wire.LaunchConnect {
 		return r.superviseGuest()
 	}
+	r.holdInstance()
 	if err = r.launch(dir); err != nil {
 		return r.finish(err.Error())
 	}
@@ -234,6 +237,7 @@ const (
 	pollDoor           // an init that connects
 	pollQuota          // an end of a walk
 	pollInput          // room for input
+	pollGrace          // see graceEvent
 	pollCount
 )
 
@@ -242,6 +246,7 @@ func (r *run) loop() {
 	fds := r.pollList()
 	for !r.deserted() && !r.endsEarly() {
 		fds[pollInput] = r.input.pollFd()
+		fds[pollGrace].Fd = int32(cmp.Or(r.graceEvent, -1))
 		if r.quota != nil { // a prepared sandbox gets it with its command
 			fds[pollQuota].Fd = int32(r.quota.event)
 		}
@@ -259,6 +264,9 @@ func (r *run) loop() {
 			r.server.serve(r)
 		}
 		r.input.polled(fds[pollInput].Revents)
+		if fds[pollGrace].Revents != 0 {
+			r.onGraceEvent()
+		}
 		if fds[pollDoor].Revents != 0 && r.door.open() {
 			if r.admit(); !r.door.open() {
 				fds[pollEnd].Fd, fds[pollControl].Fd, fds[pollDoor].Fd = int32(r.initFD), int32(r.child.control), -1
@@ -339,17 +347,12 @@ func (r *run) stop(cause wire.Kind, reason string) {
 	if r.out.cause != "" || r.out.end != nil {
 		return
 	}
-	if r.out.cause, r.out.reason = cause, reason; r.instance != nil {
-		r.instance.stopped.Store(&reason)
-	}
-	if r.leader == 0 || wire.Send(r.child.control, []byte{wire.MsgTerm}) != nil {
-		r.kill()
+	r.out.cause, r.out.reason = cause, reason
+	if r.instance != nil {
+		r.stopInstance(reason)
 		return
 	}
-	if r.input != nil && r.input.terminal {
-		r.hangUp() // interactive shells ignore SIGTERM
-	}
-	r.killAt = time.Now().Add(r.spec.Grace)
+	r.terminate()
 }
 
 // hangUp ends a terminal's session, which has to begin before: until the leader

@@ -21,10 +21,11 @@ type InitConfig struct {
 	Command int      // descriptor of a Command; 0 if init's arguments are the command
 	Serve   bool     // see Spec
 	Scope   bool     // see Spec.ScopeSockets
+	Threads int      // the limit that init enforces, or 0; see Spec.SharedProcs
 }
 
 // Encode gives "drain=NANOS", "rlimit=RESOURCE:VALUE", "forward=PORT:SOCKET",
-// "file=NAME", "image=FD", "late=FD", "tasks=FD", "command=FD", "serve=1", "scope=1", "secrets=NUMBER" and "input=..." lines.
+// "file=NAME", "image=FD", "late=FD", "tasks=FD", "command=FD", "serve=1", "scope=1", "threads=NUMBER", "secrets=NUMBER" and "input=..." lines.
 func (c InitConfig) Encode() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "drain=%d\n", c.Drain.Nanoseconds())
@@ -57,6 +58,9 @@ func (c InitConfig) Encode() []byte {
 	}
 	if c.Scope {
 		b.WriteString("scope=1\n")
+	}
+	if c.Threads > 0 {
+		fmt.Fprintf(&b, "threads=%d\n", c.Threads)
 	}
 	if c.Secrets > 0 {
 		fmt.Fprintf(&b, "secrets=%d\n", c.Secrets)
@@ -115,6 +119,8 @@ func ParseInitConfig(b []byte) (InitConfig, error) {
 			c.Serve = true
 		case "scope":
 			c.Scope = true
+		case "threads":
+			c.Threads, err = strconv.Atoi(value)
 		case "secrets":
 			c.Secrets, err = strconv.Atoi(value)
 		default:

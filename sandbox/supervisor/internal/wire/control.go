@@ -35,6 +35,8 @@ const (
 	MsgConnect   = 'C'
 	MsgConnected = 'D'
 	MsgLeftovers = 'L' // init -> shim, how many processes outlived the drain time
+	MsgTermMain  = 'M' // shim -> init, instead of MsgTerm; see Spec.MainFirst
+	MsgTooMany   = 'Q' // init -> shim, it killed the command; see Spec.SharedProcs
 )
 
 const (
@@ -96,6 +98,9 @@ const SetupLimit = 60 * time.Second
 
 // KillPatience is how long init may take to kill the rest and to reap it.
 const KillPatience = 2 * time.Second
+
+// The oom_score_adj of commands, and of an instance's init.
+const CommandOOMScore, InstanceOOMScore = "1000", "500"
 
 // JoinedFlag is init's first argument if bubblewrap relies on Spec.Join for its
 // network namespace. A shim that would ignore Join rejects it.

@@ -39,6 +39,9 @@ const (
 	AskSession = "session"
 	// AskWait gets no response. The connection ends with the shim.
 	AskWait = "wait"
+	// AskHold comes from the shim of a command in a second sandbox, and delays the instance's
+	// stop until the connection ends. The response, at that stop, is SaidStopping and the reason.
+	AskHold, SaidStopping = "hold", "stopping "
 	// AskRenew is followed by the nanoseconds until the new deadline.
 	AskRenew = "renew "
 	// AskKill, which every shim obeys, ends the execution without a grace time. The reason follows it.

@@ -56,11 +56,17 @@ type Spec struct {
 	Timeout time.Duration `json:"timeoutNanos,omitempty"`
 	// Grace is the time from SIGTERM to SIGKILL.
 	Grace time.Duration `json:"graceNanos,omitempty"`
+	// MainFirst sends SIGTERM to the command's main processes, and to the others after those have ended.
+	// Its instance stops only after it. An older shim signals all.
+	MainFirst bool `json:"mainFirst,omitempty"`
 	// Drain is how long processes left behind by the command may go on.
 	Drain   time.Duration `json:"drainNanos,omitempty"`
 	Log     LogLimits     `json:"log"`
 	Limits  Limits        `json:"limits"`
 	Cgroups []CgroupDir   `json:"cgroups,omitempty"`
+	// SharedProcs, if set, is an RLIMIT_NPROC that the sandbox shares with others. Init then
+	// enforces Limits.MaxProcs by counting.
+	SharedProcs uint64 `json:"sharedProcs,omitempty"`
 	// CPUs are the processors that the command starts on; none: the shim's own.
 	CPUs []int `json:"cpus,omitempty"`
 	// Quota, if set, is watched while the command runs.
