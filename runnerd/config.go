@@ -55,8 +55,10 @@ type Config struct {
 	DefaultTimeout config.Duration `yaml:"default_timeout"`
 	// Longest wall-clock limit that an execution may request.
 	MaxTimeout config.Duration `yaml:"max_timeout"`
-	// Time between SIGTERM and SIGKILL.
-	Grace     config.Duration `yaml:"grace"`
+	// Time between SIGTERM and SIGKILL for an execution that sets none.
+	Grace config.Duration `yaml:"grace"`
+	// Longest grace that an execution may request. It keeps its devices for that time. With 0, none may request one.
+	MaxGrace  config.Duration `yaml:"max_grace"`
 	AgentUIDs UIDs            `yaml:"agent_uids"`
 	Limits    Limits          `yaml:"limits"`
 	Resources Resources       `yaml:"resources"`
@@ -204,6 +206,7 @@ func DefaultConfig() Config {
 		DataDir: "/var/lib/skerry/runnerd", Name: host, Labels: map[string]string{}, Log: config.DefaultLog(),
 		TokenFile: "/etc/skerry/runnerd.token", MetricsListen: "127.0.0.1:9464",
 		DefaultTimeout: config.Duration(time.Hour), MaxTimeout: config.Duration(7 * 24 * time.Hour), Grace: config.Duration(5 * time.Second),
+		MaxGrace:  config.Duration(10 * time.Minute),
 		AgentUIDs: UIDs{First: 2_000_000_000, Count: 10_000},
 		Limits: Limits{Processes: 4096, OpenFiles: 65536, FileBytes: 64 << 30, TmpBytes: 1 << 30, ShmBytes: 1 << 30, LogHead: 8 << 20, LogTail: 24 << 20,
 			WorkspaceQueue: 256, UploadBytes: 64 << 30, WorkspaceBytes: 1 << 40, WorkspaceEntries: 20_000_000, ProjectQuota: projectAuto},
@@ -247,6 +250,8 @@ func (c Config) Validate() error {
 		return &config.FieldError{Field: "limits.memory", Problem: fmt.Sprintf("is %d bytes, less than %v", uint64(c.Limits.Memory), leastMemory), Remedy: fmt.Sprintf("write %dM for megabytes, or 0 for no limit", uint64(c.Limits.Memory))}
 	case c.Grace < 0:
 		return &config.FieldError{Field: "grace", Problem: "is negative", Remedy: "use the default, 5s"}
+	case c.MaxGrace < 0:
+		return &config.FieldError{Field: "max_grace", Problem: "is negative", Remedy: "use the default, 10m"}
 	case c.Limits.ProjectQuota != projectAuto && c.Limits.ProjectQuota != projectOff:
 		return &config.FieldError{Field: "limits.project_quota", Problem: "is neither auto nor off", Remedy: "use the default, auto"}
 	case c.Limits.UploadBytes == 0:

@@ -33,7 +33,10 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 		Workspaces: func() []*workspace.Workspace {
 			return slices.Concat(d.workspaces.All(), d.revisions.All(), d.rankCopies.Workspaces.All())
 		},
-		Cancel: func(agent, reason string) { d.engine.CancelAgents([]string{agent}, false, reason) }}
+		Cancel: func(agent, reason string) {
+			d.engine.CancelAgents([]string{agent}, false, reason)
+			d.engine.LimitGrace(agent, d.settings.Load().Grace.D())
+		}}
 	reclaim := func(ctx context.Context, head string, keep int) error {
 		return d.keeper.Reclaim(ctx, head, keep, d.transfers.ForgetServed)
 	}

@@ -92,7 +92,7 @@ func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 		}
 	}
 	go func() {
-		ended <- d.allocation.Run(ctx, confirm, d.engine.CutOff)
+		ended <- d.allocation.Run(ctx, confirm, d.cutOff)
 		cancel()
 	}()
 	err := d.serve(ctx, token)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Pilot configures a runner that a pool starts as a batch job; see docs/pools.md.
@@ -30,6 +31,13 @@ type Allocation struct {
 // stay open until then.
 func (d *Daemon) SetAllocation(a Allocation) {
 	d.allocation.Set(a.Expires, a.Reason, a.Message)
+}
+
+// cutOff leaves the executions half of the remaining time, and the handover the rest.
+func (d *Daemon) cutOff(why *skerryv1.PoolProblem) {
+	d.engine.CutOff(why)
+	now, _ := d.allocation.Status()
+	d.engine.LimitGrace("", time.Until(now.GetExpires().AsTime())/2)
 }
 
 // expires returns the zero time for no limit.

@@ -23,6 +23,7 @@ func TestGangsWithPyTorch(t *testing.T) {
 		run  func(*gangbed, user)
 	}{
 		{"torchrun", gangRunsTorch}, {"files", gangFiles}, {"failure", gangRankFails}, {"cancel", gangIsCancelled}, {"compete", gangsCompete},
+		{"grace", gangSaves}, {"kill", gangIsKilled}, {"variables", gangVariables}, {"connection", gangLacksAConnection},
 		{"workload", gangWorkload}, {"mcp", gangThroughMCP}, {"refusals", gangRefusals}, {"restarts", gangSurvivesRestarts}, {"crash", gangsLoseARunner},
 	} {
 		t.Run(c.name, func(t *testing.T) {

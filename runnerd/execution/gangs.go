@@ -173,6 +173,9 @@ func (g *Gangs) Order(req *skerryv1.OrderRankRequest) error {
 	case x == nil || !x.launch.follows():
 		return nil
 	case req.GetStop() != "":
+		if req.GetKill() {
+			x.kill(g.open, req.GetStop())
+		}
 		g.stop(x, req.GetStop())
 		return nil
 	case len(req.GetHosts()) != x.launch.Rank.Size:

@@ -8,6 +8,7 @@ import (
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/gang"
+	"skerry.internal/runnerd/internal/reach"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -58,6 +59,12 @@ func (g *Gangs) hold(ctx context.Context, x *live, withdrawals int) bool {
 		return false
 	}
 	host, err := g.describeHost(ctx, x)
+	if err == nil && x.launch.Rank.Size > 1 {
+		var stop func()
+		if stop, err = reach.Listen(ctx, host); err == nil {
+			defer stop()
+		}
+	}
 	if x.refused == nil && ctx.Err() == nil {
 		x.refused = err
 	}
@@ -118,6 +125,8 @@ func (g *Gangs) enter(x *live) {
 // to the gang, and carries out the gang's decisions.
 func (g *Gangs) lead(x *live, head *gang.Head) {
 	var known *skerryv1.GangMember
+	var check connectionCheck
+	defer check.stop()
 	for cancelled := x.cancelled; g.open.Err() == nil; {
 		done := head.Done()
 		s, moved := x.rank.get()
@@ -128,6 +137,7 @@ func (g *Gangs) lead(x *live, head *gang.Head) {
 		if g.obey(x, state); done {
 			return
 		}
+		check.follow(g.open, head)
 		self := state.Members[0]
 		report := g.report(x, self.Cursor)
 		if reason, ok := x.cancelReason(); ok && cancelled != nil { // before the report, which may have its effect

@@ -17,6 +17,8 @@ type Launch struct {
 	Stdin   []byte            `json:"stdin,omitempty"`
 	Cwd     string            `json:"cwd,omitempty"`
 	Timeout time.Duration     `json:"timeout"`
+	// Grace, if set, replaces the runner's and the job's, and the main process gets SIGTERM first.
+	Grace time.Duration `json:"grace,omitempty"`
 	// Network is the policy's name; empty, as in records of old: none.
 	Network string `json:"network,omitempty"`
 	// HostNetwork: the policy gave the host's network when the request was accepted.

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/sandbox/supervisor"
 )
 
 const (
@@ -70,8 +69,12 @@ func (q *Queries) Commands(ctx context.Context, agent, instance string, pid uint
 
 // Kill ends an agent's execution without a grace time, if it runs. Cancel must follow it.
 func (w *InstanceWork) Kill(ctx context.Context, agent, id, reason string) {
-	if x := w.live.find(id); x != nil && x.record.Agent == agent && x.supervisor() != nil {
-		x.requestCancel(reason)
-		_ = supervisor.Instance{Handle: x.supervisor()}.Kill(ctx, reason) // Cancel reports a failure
+	x := w.live.find(id)
+	if x == nil || x.record.Agent != agent {
+		return
 	}
+	if s, _ := x.rank.get(); s.head != nil {
+		s.head.Kill(reason)
+	}
+	x.kill(ctx, reason)
 }

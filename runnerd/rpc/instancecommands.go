@@ -61,6 +61,9 @@ func (s *submitter) useInstance(ctx context.Context, h http.Header, o *skerryv1.
 	if err == nil {
 		err = r.Check("options.", capacity(s.engine, s.current().MaxResources))
 	}
+	if err == nil {
+		err = s.applyGrace(submission{options: o, prefix: "options.", launch: l, command: command})
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/resources"
 	"skerry.internal/internal/units"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -43,6 +44,7 @@ type submitter struct {
 type sharedOptions interface {
 	GetConcurrent() bool
 	GetCheckpointEvery() string
+	GetGrace() string
 	GetCpus() float64
 	GetMemory() string
 	GetShm() string
@@ -64,7 +66,7 @@ type submission struct {
 
 // applyOptions copies valid options into the launch and the record.
 func (s *submitter) applyOptions(ctx context.Context, sub submission) error {
-	err := cmp.Or(s.applyResources(sub), s.applyConcurrency(sub))
+	err := cmp.Or(s.applyResources(sub), s.applyConcurrency(sub), s.applyGrace(sub))
 	if err == nil {
 		err = s.applyAttachments(ctx, sub)
 	}
@@ -76,6 +78,18 @@ func (s *submitter) applyOptions(ctx context.Context, sub submission) error {
 		}
 	}
 	return err
+}
+
+func (s *submitter) applyGrace(sub submission) error {
+	grace, err := resources.ParseGrace(sub.prefix, sub.options.GetGrace())
+	if err != nil {
+		return err
+	}
+	if limit := s.current().MaxGrace; grace > limit {
+		return problem.Limit(sub.prefix+"grace", limit.String(), "use a shorter time, or ask an admin to raise max_grace")
+	}
+	sub.launch.Grace, sub.command.GraceS = grace, uint32(grace/time.Second)
+	return nil
 }
 
 func (s *submitter) applyConcurrency(sub submission) error {

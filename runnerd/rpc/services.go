@@ -60,6 +60,8 @@ type Config struct {
 	ResolveImage func(name string) (string, error)
 	// DefaultTimeout and MaxTimeout bound an execution's wall-clock time.
 	DefaultTimeout, MaxTimeout time.Duration
+	// MaxGrace limits the option grace.
+	MaxGrace time.Duration
 	// MaxResources is the most that one execution may request.
 	MaxResources execution.Resources
 	// ForwardIdle is how long a forwarded connection may carry nothing.

@@ -10,13 +10,13 @@ import (
 
 // settings are the fields of Config that Reconfigure changes.
 type settings struct {
-	Networks                                Networks
-	Volumes                                 []*skerryv1.Volume
-	MaxResources                            execution.Resources
-	ForwardIdle, DefaultTimeout, MaxTimeout time.Duration
+	Networks                                          Networks
+	Volumes                                           []*skerryv1.Volume
+	MaxResources                                      execution.Resources
+	ForwardIdle, DefaultTimeout, MaxTimeout, MaxGrace time.Duration
 }
 
-// Reconfigure changes Networks, Volumes, MaxResources, ForwardIdle and the timeouts
+// Reconfigure changes Networks, Volumes, MaxResources, ForwardIdle, MaxGrace and the timeouts
 // for later calls. Calls to it must not overlap.
 func (s *Services) Reconfigure(change func(*Config)) {
 	next := *cmp.Or(s.reloaded.Load(), &s.cfg)
@@ -26,5 +26,5 @@ func (s *Services) Reconfigure(change func(*Config)) {
 
 func (s *Services) current() settings {
 	c := cmp.Or(s.reloaded.Load(), &s.cfg)
-	return settings{c.Networks, c.Volumes, c.MaxResources, c.ForwardIdle, c.DefaultTimeout, c.MaxTimeout}
+	return settings{c.Networks, c.Volumes, c.MaxResources, c.ForwardIdle, c.DefaultTimeout, c.MaxTimeout, c.MaxGrace}
 }

@@ -111,6 +111,9 @@ func validate(d *skerryv1.AgentDefaults) error {
 	if _, err := ids.Parse(ids.Instance, d.GetInstance()); d.GetInstance() != "" && err != nil {
 		return problem.Invalid("defaults.instance", "use an ID from skerry instance list", "%.64q is not the ID of an instance", d.GetInstance())
 	}
+	if _, err := resources.ParseGrace("defaults.", d.GetGrace()); err != nil {
+		return err
+	}
 	_, err := resources.Parse("defaults.", d)
 	return cmp.Or(err, resources.CheckShellMode("defaults.", d.GetShellMode()))
 }

@@ -151,14 +151,14 @@ func (d *Director) tend(ctx context.Context) bool {
 
 // order sends a rank its gang's decision, unless it has that. It needs mu.
 func (d *Director) order(ctx context.Context, l *links.Link, r *skerryv1.LiveRank, g *gang) {
-	req := &skerryv1.OrderRankRequest{ExecutionId: r.GetExecutionId(), Stop: cmp.Or(g.over, g.state.GetStop())}
+	req := &skerryv1.OrderRankRequest{ExecutionId: r.GetExecutionId(), Stop: cmp.Or(g.over, g.state.GetStop()), Kill: g.state.GetKill()}
 	if g.state != nil && !isMember(g.state, r.GetExecutionId()) {
 		req.Stop = cmp.Or(req.Stop, "its gang no longer needs it")
 	}
 	if req.Stop == "" && !r.GetStarted() {
 		req.Hosts = skerryv1.HostsOf(g.state)
 	}
-	if r.GetStopping() || req.Stop == "" && req.Hosts == nil {
+	if r.GetStopping() && !req.Kill || req.Stop == "" && req.Hosts == nil {
 		return
 	}
 	d.orders.Go(r.GetExecutionId(), func() error {

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// lostAfter is how long a runner may be unreachable before its ranks count as lost. With a
-	// rank's grace of 5 s, the others end within 30 s.
+	// lostAfter is how long a runner may be unreachable before its ranks count as lost. With the
+	// default grace of 5 s, the others end within 30 s.
 	lostAfter   = 20 * time.Second
 	callTimeout = 4 * time.Second
 	retryAfter  = 200 * time.Millisecond

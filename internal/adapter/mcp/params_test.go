@@ -14,8 +14,8 @@ import (
 
 // knownTools are the first release's tools with their current parameters. TestReferenceTools pins later ones.
 var knownTools = map[string]string{
-	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id idempotency_key image join memory network nodes npu persistent_home rank_table runner_id scriptPath shell_mode shm timeout_s volumes wait_ms",
-	"run_command":           "args background checkpoint_every concurrent cpus cwd environment_id idempotency_key image join memory network nodes npu persistent_home program rank_table runner_id shm timeout_s volumes wait_ms",
+	"run_shell":             "arguments background checkpoint_every command concurrent cpus cwd environment_id grace idempotency_key image join memory network nodes npu persistent_home rank_table runner_id scriptPath shell_mode shm timeout_s volumes wait_ms",
+	"run_command":           "args background checkpoint_every concurrent cpus cwd environment_id grace idempotency_key image join memory network nodes npu persistent_home program rank_table runner_id shm timeout_s volumes wait_ms",
 	"execution_status":      "execution_id state wait_ms",
 	"execution_logs":        "cursor execution_id stream tail",
 	"execution_cancel":      "execution_id",
@@ -44,7 +44,7 @@ var knownTools = map[string]string{
 	"environment_rollback":  "environmentId revision_id",
 	"environment_export":    "environmentId format revision_id",
 	"environment_delete":    "environmentId",
-	"run_npu_job":           "checkpoint_every chips concurrent config_path cpus cursor environment_id idempotency_key job_id memory nodes operation persistent_home shm volumes wait_ms workload_id",
+	"run_npu_job":           "checkpoint_every chips concurrent config_path cpus cursor environment_id grace idempotency_key job_id memory nodes operation persistent_home shm volumes wait_ms workload_id",
 	"environment_ship":      "environmentId idempotency_key runner_id wait_ms",
 }
 

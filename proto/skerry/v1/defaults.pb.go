@@ -37,6 +37,7 @@ type AgentDefaults struct {
 	// ID of the instance in which the MCP tools for commands and files work. Other clients
 	// ignore it.
 	Instance      string `protobuf:"bytes,10,opt,name=instance,proto3" json:"instance,omitempty"`
+	Grace         string `protobuf:"bytes,11,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -137,6 +138,13 @@ func (x *AgentDefaults) GetShellMode() string {
 func (x *AgentDefaults) GetInstance() string {
 	if x != nil {
 		return x.Instance
+	}
+	return ""
+}
+
+func (x *AgentDefaults) GetGrace() string {
+	if x != nil {
+		return x.Grace
 	}
 	return ""
 }
@@ -357,7 +365,7 @@ var File_skerry_v1_defaults_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_defaults_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/defaults.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"\xac\x03\n" +
+	"\x18skerry/v1/defaults.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"\xc2\x03\n" +
 	"\rAgentDefaults\x12#\n" +
 	"\n" +
 	"concurrent\x18\x01 \x01(\bH\x00R\n" +
@@ -372,7 +380,8 @@ const file_skerry_v1_defaults_proto_rawDesc = "" +
 	"\n" +
 	"shell_mode\x18\t \x01(\tR\tshellMode\x12Y\n" +
 	"\binstance\x18\n" +
-	" \x01(\tB=\xea\x84\x1c9\x1a7instance in which run_shell and the MCP file tools workR\binstanceB\r\n" +
+	" \x01(\tB=\xea\x84\x1c9\x1a7instance in which run_shell and the MCP file tools workR\binstance\x12\x14\n" +
+	"\x05grace\x18\v \x01(\tR\x05graceB\r\n" +
 	"\v_concurrentB\a\n" +
 	"\x05_liveB\x12\n" +
 	"\x10_persistent_home\"/\n" +

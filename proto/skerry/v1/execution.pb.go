@@ -111,7 +111,11 @@ type RunOptions struct {
 	// of the request. More than 1 needs a network policy that gives the host's network.
 	Nodes uint32 `protobuf:"varint,48,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	// Give each rank an HCCL rank table of this version, "1.0" or "1.2", in RANK_TABLE_FILE.
-	RankTable     string `protobuf:"bytes,49,opt,name=rank_table,json=rankTable,proto3" json:"rank_table,omitempty"`
+	RankTable string `protobuf:"bytes,49,opt,name=rank_table,json=rankTable,proto3" json:"rank_table,omitempty"`
+	// Time from SIGTERM to SIGKILL when the command is stopped, such as "2m". Its main process
+	// gets SIGTERM first, and the others after that has ended. At least 1s, and at most the
+	// runner's max_grace; "0" turns the agent's default off.
+	Grace         string `protobuf:"bytes,50,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -373,6 +377,13 @@ func (x *RunOptions) GetNodes() uint32 {
 func (x *RunOptions) GetRankTable() string {
 	if x != nil {
 		return x.RankTable
+	}
+	return ""
+}
+
+func (x *RunOptions) GetGrace() string {
+	if x != nil {
+		return x.Grace
 	}
 	return ""
 }
@@ -2589,6 +2600,7 @@ type Command struct {
 	User             string         `protobuf:"bytes,32,opt,name=user,proto3" json:"user,omitempty"`
 	Nodes            uint32         `protobuf:"varint,33,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	RankTable        string         `protobuf:"bytes,34,opt,name=rank_table,json=rankTable,proto3" json:"rank_table,omitempty"`
+	GraceS           uint32         `protobuf:"varint,35,opt,name=grace_s,json=graceS,proto3" json:"grace_s,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2775,6 +2787,13 @@ func (x *Command) GetRankTable() string {
 		return x.RankTable
 	}
 	return ""
+}
+
+func (x *Command) GetGraceS() uint32 {
+	if x != nil {
+		return x.GraceS
+	}
+	return 0
 }
 
 // Verdict says how an execution ended.
@@ -3159,7 +3178,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xce\x15\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xf4\x16\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -3203,7 +3222,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x04user\x18/ \x01(\tBR\xea\x84\x1cN\b\x04\x1aJuser to run as in an instance, by name or number (default: the instance's)R\x04user\x12\xbc\x01\n" +
 	"\x05nodes\x180 \x01(\rB\xa5\x01\xea\x84\x1c\xa0\x01\b\x04\x1aJrun on this many runners together; --npu, --cpus and --memory are per node*PRun on this many runners together; npu is per node. Needs a host network policy.R\x05nodes\x12\x95\x01\n" +
 	"\n" +
-	"rank_table\x181 \x01(\tBv\xea\x84\x1cr\b\x04\x1a<with --nodes: write an HCCL rank table of version 1.0 or 1.2*0With nodes: HCCL rank table version, 1.0 or 1.2.R\trankTable\x1a6\n" +
+	"rank_table\x181 \x01(\tBv\xea\x84\x1cr\b\x04\x1a<with --nodes: write an HCCL rank table of version 1.0 or 1.2*0With nodes: HCCL rank table version, 1.0 or 1.2.R\trankTable\x12\xa3\x01\n" +
+	"\x05grace\x182 \x01(\tB\x8c\x01\xea\x84\x1c\x87\x01\b\x05\x1aMtime from SIGTERM to SIGKILL, such as 2m; the main process gets SIGTERM first*4Time to save a checkpoint after SIGTERM, such as 2m.R\x05grace\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
@@ -3392,7 +3412,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\x8f\x05\n" +
+	"outputList\"\xa8\x05\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -3421,7 +3441,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x04user\x18  \x01(\tR\x04user\x12\x14\n" +
 	"\x05nodes\x18! \x01(\rR\x05nodes\x12\x1d\n" +
 	"\n" +
-	"rank_table\x18\" \x01(\tR\trankTable\"\xad\x02\n" +
+	"rank_table\x18\" \x01(\tR\trankTable\x12\x17\n" +
+	"\agrace_s\x18# \x01(\rR\x06graceS\"\xad\x02\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +

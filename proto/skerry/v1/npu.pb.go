@@ -968,7 +968,9 @@ type SubmitJobRequest struct {
 	Volumes         []string `protobuf:"bytes,14,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	PersistentHome  *bool    `protobuf:"varint,15,opt,name=persistent_home,json=persistentHome,proto3,oneof" json:"persistent_home,omitempty"`
 	// 0: the fewest that the workload allows. `devices` is per node.
-	Nodes         uint32 `protobuf:"varint,16,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes uint32 `protobuf:"varint,16,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	// As in RunOptions. It replaces the workload's grace.
+	Grace         string `protobuf:"bytes,17,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1113,6 +1115,13 @@ func (x *SubmitJobRequest) GetNodes() uint32 {
 		return x.Nodes
 	}
 	return 0
+}
+
+func (x *SubmitJobRequest) GetGrace() string {
+	if x != nil {
+		return x.Grace
+	}
+	return ""
 }
 
 type SubmitJobResponse struct {
@@ -1835,7 +1844,7 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	" \x01(\rR\btimeoutS\x12 \n" +
 	"\vunavailable\x18\v \x01(\tR\vunavailable\x12\x1b\n" +
 	"\tmin_nodes\x18\f \x01(\rR\bminNodes\x12\x1b\n" +
-	"\tmax_nodes\x18\r \x01(\rR\bmaxNodes\"\xab\x04\n" +
+	"\tmax_nodes\x18\r \x01(\rR\bmaxNodes\"\xc1\x04\n" +
 	"\x10SubmitJobRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1f\n" +
 	"\vworkload_id\x18\x02 \x01(\tR\n" +
@@ -1857,7 +1866,8 @@ const file_skerry_v1_npu_proto_rawDesc = "" +
 	"\x03shm\x18\r \x01(\tR\x03shm\x12\x18\n" +
 	"\avolumes\x18\x0e \x03(\tR\avolumes\x12,\n" +
 	"\x0fpersistent_home\x18\x0f \x01(\bH\x02R\x0epersistentHome\x88\x01\x01\x12\x14\n" +
-	"\x05nodes\x18\x10 \x01(\rR\x05nodesB\n" +
+	"\x05nodes\x18\x10 \x01(\rR\x05nodes\x12\x14\n" +
+	"\x05grace\x18\x11 \x01(\tR\x05graceB\n" +
 	"\n" +
 	"\b_wait_msB\r\n" +
 	"\v_concurrentB\x12\n" +

@@ -42,8 +42,10 @@ type Gang struct {
 	// Why all ranks must end. Empty while they may run.
 	Stop string `protobuf:"bytes,11,opt,name=stop,proto3" json:"stop,omitempty"`
 	// The rank whose end set stop. Unset after a cancellation.
-	Cause         *uint32 `protobuf:"varint,12,opt,name=cause,proto3,oneof" json:"cause,omitempty"`
-	WaitingFor    string  `protobuf:"bytes,13,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	Cause      *uint32 `protobuf:"varint,12,opt,name=cause,proto3,oneof" json:"cause,omitempty"`
+	WaitingFor string  `protobuf:"bytes,13,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	// With stop: the ranks get no grace time.
+	Kill          bool `protobuf:"varint,14,opt,name=kill,proto3" json:"kill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -169,6 +171,13 @@ func (x *Gang) GetWaitingFor() string {
 	return ""
 }
 
+func (x *Gang) GetKill() bool {
+	if x != nil {
+		return x.Kill
+	}
+	return false
+}
+
 // GangMember is one rank.
 type GangMember struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -275,7 +284,13 @@ type RankHost struct {
 	// A free TCP port. That of rank 0 is the rendezvous port.
 	Port uint32 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
 	// In the order in which the sandbox numbers them.
-	Devices       []*RankDevice `protobuf:"bytes,4,rep,name=devices,proto3" json:"devices,omitempty"`
+	Devices []*RankDevice `protobuf:"bytes,4,rep,name=devices,proto3" json:"devices,omitempty"`
+	// A random secret. That of rank 0 is the gang's, and no record has it.
+	Token string `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
+	// The network interface that has the address.
+	Interface string `protobuf:"bytes,6,opt,name=interface,proto3" json:"interface,omitempty"`
+	// Where it responds to rank 0's connection check while it is ready.
+	CheckPort     uint32 `protobuf:"varint,7,opt,name=check_port,json=checkPort,proto3" json:"check_port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,6 +351,27 @@ func (x *RankHost) GetDevices() []*RankDevice {
 		return x.Devices
 	}
 	return nil
+}
+
+func (x *RankHost) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *RankHost) GetInterface() string {
+	if x != nil {
+		return x.Interface
+	}
+	return ""
+}
+
+func (x *RankHost) GetCheckPort() uint32 {
+	if x != nil {
+		return x.CheckPort
+	}
+	return 0
 }
 
 // RankDevice is a chip as a rank table describes it. Empty values are unknown.
@@ -1158,7 +1194,9 @@ type OrderRankRequest struct {
 	// All ranks, in order. It starts the rank.
 	Hosts []*RankHost `protobuf:"bytes,2,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	// Set instead of hosts: why it must end.
-	Stop          string `protobuf:"bytes,3,opt,name=stop,proto3" json:"stop,omitempty"`
+	Stop string `protobuf:"bytes,3,opt,name=stop,proto3" json:"stop,omitempty"`
+	// With stop: it gets no grace time.
+	Kill          bool `protobuf:"varint,4,opt,name=kill,proto3" json:"kill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1214,6 +1252,13 @@ func (x *OrderRankRequest) GetStop() string {
 	return ""
 }
 
+func (x *OrderRankRequest) GetKill() bool {
+	if x != nil {
+		return x.Kill
+	}
+	return false
+}
+
 type OrderRankResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1254,7 +1299,7 @@ var File_skerry_v1_runnergang_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnergang_proto_rawDesc = "" +
 	"\n" +
-	"\x1askerry/v1/runnergang.proto\x12\tskerry.v1\x1a\x19skerry/v1/execution.proto\x1a\x1askerry/v1/runnerpool.proto\x1a\x1eskerry/v1/runnertransfer.proto\"\x84\x03\n" +
+	"\x1askerry/v1/runnergang.proto\x12\tskerry.v1\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\x1a\x1askerry/v1/runnerpool.proto\x1a\x1eskerry/v1/runnertransfer.proto\"\x98\x03\n" +
 	"\x04Gang\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1a\n" +
@@ -1272,7 +1317,8 @@ const file_skerry_v1_runnergang_proto_rawDesc = "" +
 	"\x04stop\x18\v \x01(\tR\x04stop\x12\x19\n" +
 	"\x05cause\x18\f \x01(\rH\x00R\x05cause\x88\x01\x01\x12\x1f\n" +
 	"\vwaiting_for\x18\r \x01(\tR\n" +
-	"waitingForB\b\n" +
+	"waitingFor\x12\x12\n" +
+	"\x04kill\x18\x0e \x01(\bR\x04killB\b\n" +
 	"\x06_cause\"\xf0\x01\n" +
 	"\n" +
 	"GangMember\x12!\n" +
@@ -1282,12 +1328,16 @@ const file_skerry_v1_runnergang_proto_rawDesc = "" +
 	"\x04host\x18\x04 \x01(\v2\x13.skerry.v1.RankHostR\x04host\x12#\n" +
 	"\rlacks_devices\x18\x05 \x01(\bR\flacksDevices\x12\x16\n" +
 	"\x06cursor\x18\x06 \x01(\x04R\x06cursor\x12\x18\n" +
-	"\adrained\x18\a \x01(\bR\adrained\"\x81\x01\n" +
+	"\adrained\x18\a \x01(\bR\adrained\"\xd4\x01\n" +
 	"\bRankHost\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12/\n" +
-	"\adevices\x18\x04 \x03(\v2\x15.skerry.v1.RankDeviceR\adevices\"\x91\x01\n" +
+	"\adevices\x18\x04 \x03(\v2\x15.skerry.v1.RankDeviceR\adevices\x12\x14\n" +
+	"\x05token\x18\x05 \x01(\tR\x05token\x12\x1c\n" +
+	"\tinterface\x18\x06 \x01(\tR\tinterface\x12\x1d\n" +
+	"\n" +
+	"check_port\x18\a \x01(\rR\tcheckPort\"\x91\x01\n" +
 	"\n" +
 	"RankDevice\x12\x1f\n" +
 	"\vphysical_id\x18\x01 \x01(\tR\n" +
@@ -1346,11 +1396,12 @@ const file_skerry_v1_runnergang_proto_rawDesc = "" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12+\n" +
 	"\x05known\x18\x03 \x01(\v2\x15.skerry.v1.GangMemberR\x05known\"A\n" +
 	"\x10PollRankResponse\x12-\n" +
-	"\x06report\x18\x01 \x01(\v2\x15.skerry.v1.RankReportR\x06report\"t\n" +
+	"\x06report\x18\x01 \x01(\v2\x15.skerry.v1.RankReportR\x06report\"\x90\x01\n" +
 	"\x10OrderRankRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12)\n" +
 	"\x05hosts\x18\x02 \x03(\v2\x13.skerry.v1.RankHostR\x05hosts\x12\x12\n" +
-	"\x04stop\x18\x03 \x01(\tR\x04stop\"\x13\n" +
+	"\x04stop\x18\x03 \x01(\tR\x04stop\x12\x1a\n" +
+	"\x04kill\x18\x04 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\x04kill\"\x13\n" +
 	"\x11OrderRankResponse2\x83\x04\n" +
 	"\x12GangControlService\x12@\n" +
 	"\aGetGang\x12\x19.skerry.v1.GetGangRequest\x1a\x1a.skerry.v1.GetGangResponse\x12F\n" +
@@ -1453,6 +1504,7 @@ func file_skerry_v1_runnergang_proto_init() {
 		return
 	}
 	file_skerry_v1_execution_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_runnerpool_proto_init()
 	file_skerry_v1_runnertransfer_proto_init()
 	file_skerry_v1_runnergang_proto_msgTypes[0].OneofWrappers = []any{}

@@ -48,10 +48,8 @@ func decide(g *skerryv1.Gang) {
 		}
 	}
 	some := func(f func(*skerryv1.GangMember) bool) bool { return slices.ContainsFunc(g.Members, f) }
-	if !g.Started && g.Stop == "" && len(g.Members) == int(g.GetNeed().GetNodes()) {
-		g.Started = !some(func(m *skerryv1.GangMember) bool {
-			return m.Host == nil || m.Rank.Rank > 0 && m.Snapshot != g.Snapshot && g.Placements < maxRefreshes
-		})
+	if hosts := readyHosts(g); hosts != nil && hosts[0].CheckPort == 0 { // otherwise Head.Checked starts it
+		g.Started = true
 	}
 	if g.Started && !some(func(m *skerryv1.GangMember) bool { return m.Rank.State == skerryv1.StateQueued }) {
 		for _, m := range g.Members { // they are large, and no rank needs them any more

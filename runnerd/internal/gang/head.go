@@ -168,6 +168,11 @@ func (h *Head) Cancel(reason string) {
 	h.update(func(g *skerryv1.Gang) { g.Stop = cmp.Or(g.Stop, reason, "the gang was cancelled") })
 }
 
+// Kill is Cancel without a grace time, also for a gang that has stopped.
+func (h *Head) Kill(reason string) {
+	h.update(func(g *skerryv1.Gang) { g.Stop, g.Kill = cmp.Or(g.Stop, reason), true })
+}
+
 // Place applies a coordinator's decision, unless it was made for an earlier state.
 func (h *Head) Place(req *skerryv1.PlaceGangRequest) *skerryv1.Gang {
 	return h.update(func(g *skerryv1.Gang) {

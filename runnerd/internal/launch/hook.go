@@ -59,6 +59,7 @@ func hooks(c Config) []hook {
 		homeHook(),
 		networkHook(c.Gateway),
 		rankHook(),
+		rayTokenHook(),
 		generatedHook(c.DataDir, c.Host, c.Log),
 	}
 }
@@ -97,6 +98,9 @@ func (r *request) policy() sandbox.Policy {
 	p.Limits.CPUs = cmp.Or(r.Resources.CPUs, p.Limits.CPUs)
 	p.Limits.MemoryBytes = cmp.Or(r.Resources.Memory, p.Limits.MemoryBytes)
 	p.ShmBytes = cmp.Or(r.Resources.Shm, p.ShmBytes)
+	if r.Devices != nil { // launchers start one process per chip
+		p.Workers = r.Devices.Count
+	}
 	return p
 }
 

@@ -85,11 +85,14 @@ func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 	if launch.KillOnExit {
 		spec.Drain = 1 // 0 would select the default
 	}
+	if launch.Rank != nil && launch.Rank.Size > 1 {
+		spec.Grace = min(cmp.Or(spec.Grace, defaultRankGrace), defaultRankGrace)
+	}
 	if launch.Job != nil {
 		spec.Grace = cmp.Or(launch.Job.Grace, spec.Grace)
 	}
-	if launch.Rank != nil && launch.Rank.Size > 1 {
-		spec.Grace = min(cmp.Or(spec.Grace, maxRankGrace), maxRankGrace)
+	if launch.Grace > 0 {
+		spec.Grace, spec.MainFirst = launch.Grace, true
 	}
 	return spec, err
 }

@@ -2,6 +2,7 @@ package launch
 
 import (
 	"context"
+	cryptorand "crypto/rand"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -18,8 +19,8 @@ import (
 const (
 	// Rendezvous ports are above those of Ray's workers and below Linux's ephemeral range.
 	firstRankPort, lastRankPort = 29500, 32767
-	// maxRankGrace limits how long a failed gang holds its chips.
-	maxRankGrace = 5 * time.Second
+	// defaultRankGrace limits how long a failed gang holds its chips, unless its request or manifest has a grace.
+	defaultRankGrace = 5 * time.Second
 )
 
 var _ execution.RankLauncher = (*Launcher)(nil)
@@ -31,7 +32,7 @@ func (l *Launcher) RankHost(ctx context.Context, id string, launch execution.Lau
 			return nil, err
 		}
 	}
-	host = &skerryv1.RankHost{Address: "127.0.0.1", Port: firstRankPort}
+	host = &skerryv1.RankHost{Address: "127.0.0.1", Port: firstRankPort, Token: cryptorand.Text()}
 	if launch.Devices != nil {
 		if host.Devices, err = l.rankDevices(ctx, id, launch.Rank); err != nil {
 			return nil, err
@@ -49,7 +50,7 @@ func (l *Launcher) RankHost(ctx context.Context, id string, launch execution.Lau
 	if err != nil {
 		return nil, refuse("network policy %s: %v; ask the operator to check network.policies.%[1]s.interface", launch.Network, err)
 	}
-	host.Address = link.Address.String()
+	host.Address, host.Interface = link.Address.String(), link.Name
 	host.Port, err = freePort()
 	return host, err
 }

@@ -62,13 +62,16 @@ func TestRankHookKeepsTheAgentsVariables(t *testing.T) {
 
 func TestRankGrace(t *testing.T) {
 	for _, c := range []struct {
-		size        int
-		grace, want time.Duration
-	}{{1, time.Minute, time.Minute}, {2, time.Minute, 5 * time.Second}, {2, time.Second, time.Second}} {
-		l := &Launcher{cfg: Config{Settings: func() Settings { return Settings{} }, ExecutionDir: func(string) string { return "" }}}
+		size                        int
+		runner, manifest, own, want time.Duration
+	}{
+		{1, time.Minute, 0, 0, time.Minute}, {2, time.Minute, 0, 0, 5 * time.Second}, {2, time.Second, 0, 0, time.Second},
+		{2, time.Second, time.Minute, 0, time.Minute}, {2, time.Second, time.Minute, time.Hour, time.Hour},
+	} {
+		l := &Launcher{cfg: Config{Settings: func() Settings { return Settings{Grace: c.runner} }, ExecutionDir: func(string) string { return "" }}}
 		// An instance's command needs no sandbox.
-		spec, err := l.Spec(t.Context(), "", nil, execution.Launch{Instance: &execution.Instance{}, Rank: &execution.Rank{Size: c.size}, Job: &execution.Job{Grace: c.grace}})
-		if err != nil || spec.Grace != c.want {
+		spec, err := l.Spec(t.Context(), "", nil, execution.Launch{Instance: &execution.Instance{}, Rank: &execution.Rank{Size: c.size}, Job: &execution.Job{Grace: c.manifest}, Grace: c.own})
+		if err != nil || spec.Grace != c.want || spec.MainFirst != (c.own > 0) {
 			t.Errorf("%+v: %v, %v", c, spec.Grace, err)
 		}
 	}

@@ -138,12 +138,13 @@ const resumePause = 300 * time.Millisecond
 func execCancel(a *app) *cobra.Command {
 	var wait time.Duration
 	var reason string
+	var kill bool
 	c := &cobra.Command{
 		Use: "cancel ID", Short: "Cancel an execution and stop all its processes", Example: "  skerry exec cancel ex_01... --reason 'wrong input'", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ms := waitMS(wait)
 			deadline := time.Now().Add(wait)
-			res, err := c.Executions.CancelExecution(cmd.Context(), connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: args[0], Reason: reason, WaitMs: &ms}))
+			res, err := c.Executions.CancelExecution(cmd.Context(), connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: args[0], Reason: reason, Kill: kill, WaitMs: &ms}))
 			if err != nil {
 				return err
 			}
@@ -159,5 +160,6 @@ func execCancel(a *app) *cobra.Command {
 	}
 	c.Flags().DurationVar(&wait, "wait", 30*time.Second, "maximum time to wait for it to stop")
 	c.Flags().StringVar(&reason, "reason", "", "reason to record")
+	c.Flags().BoolVar(&kill, "kill", false, "send SIGKILL immediately, without the grace time")
 	return c
 }

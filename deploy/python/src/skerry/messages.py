@@ -346,6 +346,8 @@ class AgentDefaults(Message):
     """ID of the instance in which the MCP tools for commands and files work. Other clients
     ignore it."""
 
+    grace: str = ""
+
 
 class GetAgentDefaultsResponse(Message):
     """GetAgentDefaultsResponse."""
@@ -905,6 +907,8 @@ class Command(Message):
 
     rank_table: str = ""
 
+    grace_s: int = 0
+
 
 class EnvironmentUse(Message):
     """EnvironmentUse is what an execution was given."""
@@ -1231,6 +1235,11 @@ class RunOptions(Message):
 
     rank_table: str = ""
     """Give each rank an HCCL rank table of this version, "1.0" or "1.2", in RANK_TABLE_FILE."""
+
+    grace: str = ""
+    """Time from SIGTERM to SIGKILL when the command is stopped, such as "2m". Its main process
+    gets SIGTERM first, and the others after that has ended. At least 1s, and at most the
+    runner's max_grace; "0" turns the agent's default off."""
 
 
 class RunCommandResponse(Message):

@@ -1961,6 +1961,7 @@ class NPUService:
         volumes: Sequence[str] = (),
         persistent_home: bool | None = None,
         nodes: int = 0,
+        grace: str = "",
     ) -> m.SubmitJobResponse:
         """SubmitJob validates a job and queues it.
 
@@ -1971,6 +1972,7 @@ class NPUService:
         priority: -10..10 among the agent's own jobs.
         idempotency_key: As in RunOptions.
         nodes: 0: the fewest that the workload allows. `devices` is per node.
+        grace: As in RunOptions. It replaces the workload's grace.
         """
         return await self._link.start(
             "skerry.v1.NPUService/SubmitJob",
@@ -1991,6 +1993,7 @@ class NPUService:
                 "volumes": volumes or None,
                 "persistentHome": persistent_home,
                 "nodes": nodes or None,
+                "grace": grace or None,
             },
             m.SubmitJobResponse,
         )
