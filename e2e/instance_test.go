@@ -143,8 +143,11 @@ func TestInstanceMountsAnEnvironment(t *testing.T) {
 }
 
 // The daemon has no subuid range and a strict umask, and its programs are replaced while the instance runs.
-func TestInstanceOfAnOrdinaryUser(t *testing.T) {
-	t.Parallel()
+const ordinaryUID = 54377
+
+// newOrdinaryDev starts a daemon that is not root and has no subuid range.
+func newOrdinaryDev(t *testing.T, wrapper []string, args ...string) *dev {
+	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("not root: all tests run as an ordinary user already")
 	}
@@ -152,16 +155,23 @@ func TestInstanceOfAnOrdinaryUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const install = `cp --remove-destination "${1%/*}"/skerry "${1%/*}"/skerry-dev "${1%/*}"/runnerd-shim "$0" && chown 54377 "$0" && shift && umask 077 &&
-		exec setpriv --reuid 54377 --regid 54377 --clear-groups "$0/skerry" "$@"`
-	d := &dev{t: t, dir: dir, wrapper: []string{"sh", "-c", install, dir}, args: []string{"--fake-npus", "1"}}
+	install := fmt.Sprintf(`cp --remove-destination "${1%%/*}"/skerry "${1%%/*}"/skerry-dev "${1%%/*}"/runnerd-shim "$0" && chown %[1]d "$0" && shift && umask 077 &&
+		exec setpriv --reuid %[1]d --regid %[1]d --clear-groups "$0/skerry" "$@"`, ordinaryUID)
+	d := &dev{t: t, dir: dir, wrapper: append(wrapper, "sh", "-c", install, dir), args: args}
 	t.Cleanup(func() { d.kill(); d.removeData(dir) })
 	d.start()
+	return d
+}
+
+func TestInstanceOfAnOrdinaryUser(t *testing.T) {
+	t.Parallel()
+	d := newOrdinaryDev(t, []string{"prlimit", "--memlock=4096:65536"}, "--fake-npus", "1")
 	m := d.machines(t, d.ready.Token)
 	x := m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), Workspace: true})
 	if in := x.get(); in.RootMode != "single" {
 		t.Errorf("%v", in)
 	}
+	x.prints("ulimit -l", "64\n")
 	x.prints("id -u; umask; echo made >/etc/made; chown app /etc/made && cp /etc/made out; sleep 1000 &", "0\n0022\n")
 	d.stop()
 	d.start()

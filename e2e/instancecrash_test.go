@@ -169,10 +169,14 @@ func TestI10InstanceMemoryLimit(t *testing.T) {
 	t.Parallel()
 	m := newMachines(t, "{}")
 	m.d.requireCgroups()
-	x := m.start(&skerryv1.InstanceSpec{Memory: "64M"})
-	x.prints("sleep 1000 &", "")
+	x := m.start(&skerryv1.InstanceSpec{Memory: "64M", Shm: "256M"})
+	x.prints("sleep 1000 & echo $! >/tmp/pid", "")
 	wantState(t, m.client().wait(t, m.client().start(t, "head -c 200M /dev/zero | tail", x.options()).Id), "failed", "oom_killed")
-	x.prints("pgrep -c sleep", "1\n")
+	x.prints("cat /proc/$(</tmp/pid)/comm", "sleep\n")
+	// No process is as large as init. The file has no name, so the memory is free after their end.
+	const small = `exec 3>/dev/shm/f; rm /dev/shm/f; exec head -c 200M /dev/zero >&3`
+	wantState(t, m.client().wait(t, m.client().start(t, small, x.options()).Id), "failed", "oom_killed")
+	x.prints("cat /proc/self/oom_score_adj", "1000\n")
 	wantState(t, m.client().wait(t, m.client().start(t, "false", x.options()).Id), "failed", "exited")
 	groups := func() []string {
 		var found []string

@@ -1,0 +1,59 @@
+//go:build vm
+
+package e2e
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/imagetest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// The daemon is like a pilot's: an ordinary user with one id, no cgroup and a login node's soft
+// limit. On Linux 5.10, RLIMIT_NPROC counts all its threads.
+func TestHundredsOfInstancesOnAnOldKernel(t *testing.T) {
+	const instances, workers, loginLimit = 200, 4, 4096
+	t.Setenv("SKERRY_RUNNERD_LIMITS_PROCESSES", "200")
+	d := newOrdinaryDev(t, []string{"prlimit", fmt.Sprintf("--nproc=%d:", loginLimit)})
+	m := d.machines(t, d.ready.Token)
+	spec := &skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t))}
+	all := make([]machine, instances)
+	var running sync.WaitGroup
+	for first := range workers {
+		running.Go(func() {
+			for i := first; i < instances && !t.Failed(); i += workers {
+				res, err := m.api().StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{Spec: spec}))
+				if err != nil {
+					t.Errorf("instance %d: %v", i, err)
+					return
+				}
+				all[i] = m.adopt(res.Msg.Instance.Id)
+				all[i].prints("for i in 1 2 3 4 5 6 7 8; do sleep 10000 & done", "")
+			}
+		})
+	}
+	running.Wait()
+	if t.Failed() {
+		return
+	}
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", fmt.Sprintf("cat /proc/[0-9]*/task/*/status | grep -c '^Uid:.%d'", ordinaryUID)).Output()
+	var threads int
+	if _, _ = fmt.Sscan(string(out), &threads); threads <= loginLimit {
+		t.Errorf("the user has only %d threads: %v", threads, err)
+	}
+	t.Logf("%d instances have %d threads", instances, threads)
+
+	c := m.client()
+	bomb := c.wait(t, c.start(t, "while :; do sleep 10000 & done", all[0].options()).Id)
+	if v := bomb.Verdict; v.Kind != skerryv1.VerdictQuotaExceeded || !strings.Contains(v.Detail, "200 processes") {
+		t.Errorf("a command over its limit: %v", bomb)
+	}
+	all[0].prints("pidof sleep | wc -w", "8\n")
+	c.prints(t, nil, "echo plain | cat", "plain\n")
+}
