@@ -190,25 +190,32 @@ func (h *Handle) dialShim() (int, error) {
 }
 
 // ask sends one request, which may be repeated, and reads the answer.
-func (h *Handle) ask(ctx context.Context, request string) (b []byte, err error) {
-	const tries = 4
+func (h *Handle) ask(ctx context.Context, request string) ([]byte, error) {
+	answer, _, err := h.askForFile(ctx, request)
+	return answer, err
+}
+
+// tries limits the attempts at a request that the shim cuts off.
+const tries = 4
+
+// askForFile is ask that also returns the descriptor that came with the answer, or -1.
+func (h *Handle) askForFile(ctx context.Context, request string) (answer []byte, file int, err error) {
 	for range tries {
-		if b, _, err = h.askOnce(ctx, request); !cutOff(err) {
+		if answer, file, err = h.askOnce(ctx, request); !cutOff(err) {
 			break
 		}
 	}
-	return b, err
+	return answer, file, err
 }
 
-// askOnce also returns the descriptor that came with the answer, or -1.
 func (h *Handle) askOnce(ctx context.Context, request string) (answer []byte, file int, err error) {
 	fd, err := h.dialShim()
 	if err != nil {
 		return nil, -1, err
 	}
-	defer unix.Close(fd)
-	// A wake-up for ctx: shutting the socket down ends the blocking calls.
-	stop := context.AfterFunc(ctx, func() { _ = unix.Shutdown(fd, unix.SHUT_RDWR) })
+	conn := os.NewFile(uintptr(fd), "shim")
+	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() { shutDown(conn) })
 	defer stop()
 	buf, n, file := make([]byte, 4096), 0, -1
 	if err = wire.Send(fd, []byte(request)); err == nil {
@@ -224,6 +231,14 @@ func (h *Handle) askOnce(ctx context.Context, request string) (answer []byte, fi
 		err = errNoAnswer
 	}
 	return buf[:n], file, err
+}
+
+// shutDown ends the calls that block on a socket. It does nothing once conn is closed, when the
+// descriptor's number may be another socket's.
+func shutDown(conn *os.File) {
+	if raw, err := conn.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) })
+	}
 }
 
 // complaint gives what the shim said, in parentheses.
