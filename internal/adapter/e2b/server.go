@@ -33,6 +33,10 @@ type Listener struct {
 	api    *client.Client
 }
 
+// idleTimeout is longer than the SDKs keep a connection, so that no request meets its end. It also
+// applies before the first request, because they open spare connections during a burst.
+const idleTimeout = 15 * time.Minute
+
 // Listen opens the address. The cluster's token may be empty; see access.Tokens. A domain that
 // ends in ":0" gets the port that was opened.
 func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, error) {
@@ -40,7 +44,7 @@ func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, err
 	if err := errors.Join(err, cfg.checkDomain(cluster.Endpoint)); err != nil {
 		return nil, err
 	}
-	l, scheme := &Listener{server: &http.Server{ReadHeaderTimeout: 30 * time.Second, IdleTimeout: 15 * time.Minute, MaxHeaderBytes: 64 << 10, Protocols: new(http.Protocols),
+	l, scheme := &Listener{server: &http.Server{ReadHeaderTimeout: idleTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10, Protocols: new(http.Protocols),
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096}}}, "http://"
 	l.server.Protocols.SetHTTP1(true)
 	l.server.Protocols.SetHTTP2(true)

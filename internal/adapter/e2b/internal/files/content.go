@@ -27,7 +27,9 @@ func (s service) download(w http.ResponseWriter, r *http.Request) error {
 	if err := checkText(name, user); err != nil {
 		return err
 	}
-	content, err := s.files(r.Context(), user).Open(r.Context(), protocol.Path(name), false)
+	content, err := protocol.Retry(r.Context(), func(bool) (io.ReadCloser, error) {
+		return s.files(r.Context(), user).Open(r.Context(), protocol.Path(name), false)
+	})
 	if err != nil {
 		return explain(err)
 	}

@@ -26,7 +26,7 @@ type service struct {
 
 // Mount adds the routes. Their requests must have a sandbox.
 func Mount(mux *http.ServeMux, api *client.Client) {
-	s := service{api.InstanceFiles}
+	s := service{newPatient(api)}
 	mux.Handle("GET /files", protocol.Handler(s.download))
 	mux.Handle("POST /files", protocol.Handler(s.upload))
 	protocol.Unary(mux, serviceName+"Stat", s.stat)

@@ -92,7 +92,9 @@ func (s service) signal(ctx context.Context, _ string, req *request) (*empty, er
 func (s service) resize(ctx context.Context, _ string, req *request) (*empty, error) {
 	e, err := s.find(ctx, req.Process, false)
 	if err == nil && req.PTY != nil {
-		_, err = s.api.Executions.ResizeTerminal(ctx, connect.NewRequest(&skerryv1.ResizeTerminalRequest{ExecutionId: e.Id, Rows: req.PTY.Size.Rows, Cols: req.PTY.Size.Cols}))
+		_, err = protocol.Retry(ctx, func(bool) (any, error) {
+			return s.api.Executions.ResizeTerminal(ctx, connect.NewRequest(&skerryv1.ResizeTerminalRequest{ExecutionId: e.Id, Rows: req.PTY.Size.Rows, Cols: req.PTY.Size.Cols}))
+		})
 	}
 	return &empty{}, err
 }

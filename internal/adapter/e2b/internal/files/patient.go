@@ -1,0 +1,59 @@
+package files
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/client"
+	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// patient waits for a daemon that is unreachable. A runner that is short of CPU time can miss
+// its link's pings, and then connects again within seconds.
+type patient struct {
+	skerryv1connect.InstanceFileServiceClient
+	instances skerryv1connect.InstanceServiceClient
+}
+
+func newPatient(api *client.Client) patient { return patient{api.InstanceFiles, api.Instances} }
+
+// ListInstanceFiles implements InstanceFileServiceClient.
+func (p patient) ListInstanceFiles(ctx context.Context, req *connect.Request[skerryv1.ListInstanceFilesRequest]) (*connect.Response[skerryv1.ListInstanceFilesResponse], error) {
+	return protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.ListInstanceFilesResponse], error) {
+		return p.InstanceFileServiceClient.ListInstanceFiles(ctx, req)
+	})
+}
+
+// WriteInstanceFile may write twice, which replaces the file with the same content.
+func (p patient) WriteInstanceFile(ctx context.Context, req *connect.Request[skerryv1.WriteInstanceFileRequest]) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
+	return protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
+		return p.InstanceFileServiceClient.WriteInstanceFile(ctx, req)
+	})
+}
+
+// ChangeInstanceFile waits first, because a repeated move would fail.
+func (p patient) ChangeInstanceFile(ctx context.Context, req *connect.Request[skerryv1.ChangeInstanceFileRequest]) (*connect.Response[skerryv1.ChangeInstanceFileResponse], error) {
+	p.awaitRunner(ctx)
+	return p.InstanceFileServiceClient.ChangeInstanceFile(ctx, req)
+}
+
+// UploadInstanceFile waits first, because a stream cannot be sent again.
+func (p patient) UploadInstanceFile(ctx context.Context) *connect.ClientStreamForClient[skerryv1.UploadInstanceFileRequest, skerryv1.UploadInstanceFileResponse] {
+	p.awaitRunner(ctx)
+	return p.InstanceFileServiceClient.UploadInstanceFile(ctx)
+}
+
+// WatchInstanceFiles waits first, because a repeated read would hide that events were lost.
+func (p patient) WatchInstanceFiles(ctx context.Context, req *connect.Request[skerryv1.WatchInstanceFilesRequest]) (*connect.Response[skerryv1.WatchInstanceFilesResponse], error) {
+	p.awaitRunner(ctx)
+	return p.InstanceFileServiceClient.WatchInstanceFiles(ctx, req)
+}
+
+// awaitRunner leaves any failure to the call that follows it.
+func (p patient) awaitRunner(ctx context.Context) {
+	req := connect.NewRequest(&skerryv1.GetInstanceRequest{InstanceId: protocol.SandboxOf(ctx).Instance})
+	_, _ = protocol.Retry(ctx, func(bool) (any, error) { return p.instances.GetInstance(ctx, req) })
+}
