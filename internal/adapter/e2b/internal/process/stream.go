@@ -18,45 +18,6 @@ import (
 // keepAliveEvery is below the idle limits of common proxies.
 const keepAliveEvery = 20 * time.Second
 
-// output sends the events of one process.
-type output struct {
-	terminal bool
-
-	mu   sync.Mutex
-	send func(*streamResponse) error
-}
-
-func (o *output) event(e event) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.send(&streamResponse{e})
-}
-
-func (o *output) data(stream string, data []byte) error {
-	if len(data) == 0 {
-		return nil
-	}
-	if o.terminal {
-		stream = "pty"
-	}
-	return o.event(event{Data: map[string][]byte{stream: data}})
-}
-
-func (o *output) page(p *skerryv1.FollowExecutionLogsResponse) error {
-	if p.DroppedBytes > 0 {
-		notice := fmt.Sprintf("\nskerry: %d bytes of output are missing, because the runner's log was full; write large output to a file\n", p.DroppedBytes)
-		if err := o.data("stderr", []byte(notice)); err != nil {
-			return err
-		}
-	}
-	for _, r := range p.Records {
-		if err := o.data(r.Stream, r.Data); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // verbatim reports whether a record's text is all of a stream's bytes.
 func verbatim(o *skerryv1.Output) bool {
 	return !o.GetBinary() && o.GetOmittedBytes()+o.GetCollapsedBytes() == 0 && uint64(len(o.GetText())) == o.GetTotalBytes()
@@ -69,26 +30,22 @@ func (s service) stream(ctx context.Context, e *skerryv1.Execution, cursor uint6
 			return err
 		}
 	}
-	out := &output{terminal: e.Terminal, send: send}
+	out := &output{terminal: e.Terminal, cursor: cursor, send: send}
 	if err := out.event(event{Start: &started{e.Pid}}); err != nil {
 		return err
 	}
 	if !skerryv1.Terminal(e.State) || cursor > 0 || !verbatim(e.Stdout) || !verbatim(e.Stderr) {
-		e, err = s.follow(ctx, e.Id, cursor, out)
+		e, err = s.follow(ctx, e.Id, out)
 	} else if err = out.data("stdout", []byte(e.Stdout.GetText())); err == nil {
 		err = out.data("stderr", []byte(e.Stderr.GetText()))
 	}
 	if err != nil {
 		return err
 	}
-	last, err := end(e)
-	if err != nil {
-		return err
-	}
-	return out.event(event{End: last})
+	return out.finish(e)
 }
 
-func (s service) follow(ctx context.Context, id string, cursor uint64, out *output) (*skerryv1.Execution, error) {
+func (s service) follow(ctx context.Context, id string, out *output) (*skerryv1.Execution, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var pings sync.WaitGroup
 	defer pings.Wait()
@@ -98,7 +55,7 @@ func (s service) follow(ctx context.Context, id string, cursor uint64, out *outp
 			continue
 		}
 	})
-	return s.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: id, Cursor: cursor}, out.page)
+	return s.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: id, Cursor: out.cursor}, out.page)
 }
 
 // end returns the last event of a process, or the error that replaces it.
@@ -136,7 +93,9 @@ func (s service) connect(ctx context.Context, _ string, req *request, send func(
 	if err != nil {
 		return err
 	}
-	tail, err := s.api.Executions.ReadExecutionLogs(ctx, connect.NewRequest(&skerryv1.ReadExecutionLogsRequest{ExecutionId: e.Id, TailBytes: new(uint32(1))}))
+	tail, err := protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.ReadExecutionLogsResponse], error) {
+		return s.api.Executions.ReadExecutionLogs(ctx, connect.NewRequest(&skerryv1.ReadExecutionLogsRequest{ExecutionId: e.Id, TailBytes: new(uint32(0))}))
+	})
 	if err != nil {
 		return err
 	}

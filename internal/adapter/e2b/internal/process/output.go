@@ -1,0 +1,73 @@
+package process
+
+import (
+	"fmt"
+	"net/http"
+	"sync"
+
+	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// output sends the events of one process.
+type output struct {
+	terminal bool
+	// cursor is that of the log's next byte, and missing counts those that the runner no longer had.
+	cursor, missing uint64
+
+	mu   sync.Mutex
+	send func(*streamResponse) error
+}
+
+func (o *output) event(e event) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.send(&streamResponse{e})
+}
+
+func (o *output) data(stream string, data []byte) error {
+	if len(data) == 0 {
+		return nil
+	}
+	if o.terminal {
+		stream = "pty"
+	}
+	return o.event(event{Data: map[string][]byte{stream: data}})
+}
+
+func (o *output) page(p *skerryv1.FollowExecutionLogsResponse) error {
+	for _, r := range p.Records {
+		if err := o.skipTo(r.Cursor); err != nil {
+			return err
+		}
+		o.cursor += uint64(len(r.Data))
+		if err := o.data(r.Stream, r.Data); err != nil {
+			return err
+		}
+	}
+	return o.skipTo(p.NextCursor)
+}
+
+// skipTo marks the gap before cursor, if there is one.
+func (o *output) skipTo(cursor uint64) error {
+	gap := cursor - min(o.cursor, cursor)
+	o.cursor += gap
+	if gap == 0 {
+		return nil
+	}
+	o.missing += gap
+	return o.data("stderr", fmt.Appendf(nil, "\nskerry: %d bytes of output are missing here\n", gap))
+}
+
+// finish sends the end of a process, unless its output had a gap.
+func (o *output) finish(e *skerryv1.Execution) error {
+	last, err := end(e)
+	if err != nil {
+		return err
+	}
+	if o.missing > 0 {
+		return protocol.Errorf(http.StatusInternalServerError, "the command ended with %s, but %d bytes of its output are missing, because the runner could not keep them (execution %s); "+
+			"redirect large output to a file, and read that", last.Status, o.missing, e.Id)
+	}
+	return o.event(event{End: last})
+}
