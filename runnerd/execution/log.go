@@ -65,6 +65,9 @@ func (l *Logs) Read(r *skerryv1.Execution, cursor uint64, size int) (supervisor.
 	return supervisor.OpenLog(l.shown(r.Id)).ReadAt(cursor, size)
 }
 
+// Expect makes a log that waits for its readers wait for one that is about to follow it.
+func (l *Logs) Expect(id string) { supervisor.OpenLog(l.shown(id)).Expect() }
+
 func outputBytes(r *skerryv1.Execution) uint64 {
 	return r.GetStdout().GetTotalBytes() + r.GetStderr().GetTotalBytes()
 }

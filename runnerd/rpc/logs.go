@@ -36,6 +36,9 @@ func (s executions) ReadExecutionLogs(ctx context.Context, req *connect.Request[
 	}
 	cursor := req.Msg.Cursor
 	if req.Msg.TailBytes != nil {
+		if *req.Msg.TailBytes == 0 { // the caller wants only a cursor to follow from
+			s.engine.Logs.Expect(e.Id)
+		}
 		total, err := s.engine.Logs.Bytes(ctx, e)
 		if err != nil {
 			return nil, err

@@ -58,6 +58,9 @@ type logPosition struct {
 // OpenLog gives a reader for the execution's directory. Nothing is opened yet.
 func OpenLog(dir string) *LogReader { return &LogReader{dir: dir} }
 
+// Expect makes a log that waits for its readers wait for this one, which is about to follow it.
+func (r *LogReader) Expect() { touch(filepath.Join(r.dir, execdir.LogDir, readersFile)) }
+
 const defaultPageBytes = 256 << 10
 
 // ReadAt gives up to maxBytes (0 means 256 KiB) of payload from cursor on. A
@@ -235,7 +238,10 @@ func (r *LogReader) follow(ctx context.Context, cursor uint64, yield func(LogPag
 		return err
 	}
 	defer w.Close()
+	claim := openReaders(filepath.Join(r.dir, execdir.LogDir))
+	defer claim.leave()
 	for {
+		claim.keepFrom(cursor)
 		page, err := r.ReadAt(cursor, 0)
 		if err != nil {
 			return err

@@ -12,11 +12,16 @@ import (
 
 // Writer appends frames to segments and keeps only a head and a tail of
 // them. A failing disk never blocks the command: what can't be written is
-// counted as dropped, and the gap is visible to readers.
+// counted as dropped, and the gap is visible to readers. A log that waits for
+// its readers keeps more, and its caller must call Throttle before each frame.
 type Writer struct {
 	dir    string
 	limits wire.LogLimits
 	buf    []byte // header and payload of one frame, for one write(2)
+
+	readers readers
+	// released is closed by Release.
+	released chan struct{}
 
 	mu       sync.Mutex
 	stats    wire.LogStats
@@ -28,6 +33,7 @@ type Writer struct {
 	headFull bool
 	headSize int64
 	failure  error // the first write error
+	overfull bool  // it keeps a segment only for its readers
 }
 
 type segment struct {
@@ -37,8 +43,32 @@ type segment struct {
 }
 
 func NewWriter(dir string, limits wire.LogLimits) *Writer {
-	return &Writer{dir: dir, limits: limits, buf: make([]byte, frameHeaderSize+maxFrame)}
+	return &Writer{dir: dir, limits: limits, buf: make([]byte, frameHeaderSize+maxFrame), readers: openReaders(dir), released: make(chan struct{})}
 }
+
+// Throttle blocks while the log is over its limits, because a reader is behind.
+func (w *Writer) Throttle() {
+	for pause := time.Millisecond; w.waitsForReader(); pause = min(2*pause, 100*time.Millisecond) {
+		select {
+		case <-w.released:
+			return
+		case <-time.After(pause):
+		}
+	}
+}
+
+func (w *Writer) waitsForReader() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.overfull {
+		w.dropMiddle()
+	}
+	return w.overfull
+}
+
+// Release makes Throttle return from now on, for the last output of a command that has ended.
+// Call it at most once.
+func (w *Writer) Release() { close(w.released) }
 
 // Payload is where the next payload, at most maxFrame bytes, is to be read into.
 func (w *Writer) Payload() []byte { return w.buf[frameHeaderSize:] }
@@ -122,10 +152,16 @@ func (w *Writer) rotate() {
 }
 
 // dropMiddle removes the oldest segments beyond the head while the younger ones
-// alone satisfy the tail.
+// alone satisfy the tail, and no reader needs them.
 func (w *Writer) dropMiddle() {
+	w.overfull = false
 	for len(w.done) > 0 && w.tailSize-w.done[0].size >= w.limits.TailBytes {
 		old := w.done[0]
+		// A reader that reconnects asks again for what was in flight, so half of the tail stays behind it.
+		if w.readers.need((old.start + old.payload + w.stats.TotalBytes) / 2) {
+			w.overfull = true
+			return
+		}
 		if err := os.Remove(segmentPath(w.dir, old.start)); err != nil {
 			w.failure = cmp.Or(w.failure, fmt.Errorf("drop log segment: %w", err))
 			return
@@ -150,5 +186,7 @@ func (w *Writer) Close() error {
 		w.failure = cmp.Or(w.failure, w.cur.Close())
 		w.cur = nil
 	}
+	w.readers.close()
+	w.readers = readers{}
 	return w.failure
 }

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -67,10 +65,8 @@ func (r *run) finish(broken string) error {
 func (r *run) closePipes(notes *[]string) {
 	if r.pump != nil {
 		// Init and bubblewrap still hold the pipes, or an instance's background processes do.
-		if r.endsEarly() || r.guest != nil && !r.pump.wait(backgroundOutput) {
-			_, _ = unix.Write(r.pump.stop, []byte{1, 0, 0, 0, 0, 0, 0, 0})
-		}
-		if !r.pump.wait(pipeLimit) {
+		held := r.endsEarly() || r.guest != nil && !r.pump.wait(backgroundOutput)
+		if !r.pump.finish(held) {
 			*notes = append(*notes, "an output pipe was still held open after the end of all processes")
 		}
 		return

@@ -40,6 +40,7 @@ func (p *pump) run() {
 	}()
 	stopping, rounds := false, 0
 	for open := len(streams); open > 0 && rounds < stopRounds; {
+		p.log.Throttle()
 		if _, err := unix.Poll(fds, -1); err != nil {
 			continue // EINTR: nothing else can go wrong with valid arguments
 		}
@@ -70,6 +71,20 @@ func (p *pump) forward(fd int, stream execlog.Stream) bool {
 		return false
 	}
 	p.log.Commit(stream, n, time.Now())
+	return true
+}
+
+// finish takes the last output of a command that has ended, without waiting for the log's readers.
+// With held, something may still hold the pipes, so it takes only what they contain. It reports
+// false if it gave up on a pipe.
+func (p *pump) finish(held bool) bool {
+	p.log.Release()
+	if !held || p.stop < 0 {
+		return p.wait(pipeLimit)
+	}
+	_, _ = unix.Write(p.stop, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // an eventfd accepts it
+	// Only the disk can delay it now, and a time limit would lose output.
+	<-p.done
 	return true
 }
 
