@@ -3,12 +3,10 @@ package runnerd
 import (
 	"context"
 	"path/filepath"
-	"slices"
 
 	"skerry.internal/internal/ballast"
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/outputs"
-	"skerry.internal/runnerd/workspace"
 )
 
 // concurrentMeasurements limits the directory walks that storage calls cause.
@@ -27,16 +25,9 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 	ctx, cancel := context.WithCancel(context.Background())
 	d.stopDiskTasks = cancel
 	log := d.deps.Logger
-	meter := diskuse.Meter{Store: d.store, Workspaces: d.workspaces, Engine: d.engine, Outputs: results, Images: d.imageStore.StoredBytes, Environments: d.environments, Workers: d.workers,
-		Copies: d.rankCopies.Workspaces.All}
-	brake := diskuse.Brake{Space: d.keeper, Log: log,
-		Workspaces: func() []*workspace.Workspace {
-			return slices.Concat(d.workspaces.All(), d.revisions.All(), d.rankCopies.Workspaces.All())
-		},
-		Cancel: func(agent, reason string) {
-			d.engine.CancelAgents([]string{agent}, false, reason)
-			d.engine.LimitGrace(agent, d.settings.Load().Grace.D())
-		}}
+	meter := diskuse.Meter{Store: d.store, Workspaces: d.workspaces, Engine: d.engine, Outputs: results, Images: d.imageStore, Layers: d.instances.Layers(),
+		Environments: d.environments, Workers: d.workers, Copies: d.rankCopies.Workspaces.All, Revisions: d.revisions.All}
+	brake := diskuse.Brake{Space: d.keeper, Writers: meter.Writers, Log: log}
 	reclaim := func(ctx context.Context, head string, keep int) error {
 		return d.keeper.Reclaim(ctx, head, keep, d.transfers.ForgetServed)
 	}

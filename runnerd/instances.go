@@ -14,6 +14,9 @@ import (
 type Instances struct {
 	// Maximum number of instances that are starting, running or paused. 0 refuses instances.
 	Max int `yaml:"max"`
+	// Percentage of max that is kept for agents with few instances, so that one agent cannot take all. At least one instance is kept
+	// if max is 3 or more. 0 keeps none.
+	ReservePercent int `yaml:"reserve_percent"`
 	// Size limit of an instance's writable layer, and the most that it may request. An instance that exceeds it is stopped.
 	// limits.workspace_entries limits its files. 0 means unlimited.
 	Disk config.Bytes `yaml:"disk"`
@@ -22,19 +25,28 @@ type Instances struct {
 }
 
 func defaultInstances() Instances {
-	return Instances{Max: 1024, Disk: 100 << 30, KeepStopped: config.Duration(24 * time.Hour)}
+	return Instances{Max: 1152, ReservePercent: 10, Disk: 100 << 30, KeepStopped: config.Duration(24 * time.Hour)}
 }
 
 func (i Instances) validate() error {
 	switch {
 	case i.Max < 0:
-		return &config.FieldError{Field: "instances.max", Problem: "is negative", Remedy: "use the default, 1024"}
+		return &config.FieldError{Field: "instances.max", Problem: "is negative", Remedy: "use the default, 1152"}
+	case i.ReservePercent < 0 || i.ReservePercent > 50:
+		return &config.FieldError{Field: "instances.reserve_percent", Problem: "is not between 0 and 50", Remedy: "use the default, 10"}
 	case i.Disk > 0 && i.Disk < 1<<20:
 		return &config.FieldError{Field: "instances.disk", Problem: "is less than 1M", Remedy: "write a size with its unit, such as 100G"}
 	case i.KeepStopped < 0:
 		return &config.FieldError{Field: "instances.keep_stopped", Problem: "is negative", Remedy: "use the default, 24h"}
 	}
 	return nil
+}
+
+func (i Instances) reserve() int {
+	if i.ReservePercent == 0 || i.Max < 3 {
+		return 0
+	}
+	return max(i.Max/100*i.ReservePercent+i.Max%100*i.ReservePercent/100, 1)
 }
 
 // instanceConfig needs the engine, the launcher and the image store.
@@ -44,8 +56,8 @@ func instanceConfig(d *Daemon) instances.Config {
 		Images: d.imageStore, Launcher: d.launcher, Engine: d.engine, Workspaces: d.workspaces, Log: d.deps.Logger, Metrics: d.deps.Metrics,
 		Limits: func() instances.Limits {
 			s := d.settings.Load()
-			return instances.Limits{Max: s.Instances.Max, Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
-				KeepFree: int64(s.Store.MinFree), KeepStopped: s.Instances.KeepStopped.D(), Hold: s.MaxTimeout.D()}
+			return instances.Limits{Max: s.Instances.Max, Reserve: s.Instances.reserve(), Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
+				KeepStopped: s.Instances.KeepStopped.D(), Hold: s.MaxTimeout.D()}
 		},
 		AgentUID: func(ctx context.Context, agent string) (int, error) {
 			if workspaces.UIDs == 0 {

@@ -71,7 +71,7 @@ func (w *world) newRoot(t *testing.T, image sandboxtest.Image, method layer.Meth
 	})
 	root := layer.Root{Host: host, Dir: filepath.Join(dir, "layer"), Lower: []string{filepath.Join(dir, "image")}}
 	if _, err = host.Unpack(t.Context(), root.Lower[0], bytes.NewReader(image.Layer(t)), layer.Size{Bytes: 1 << 30, Inodes: 1 << 20}); err == nil {
-		err = root.Create(t.Context())
+		_, err = root.Create(t.Context())
 	}
 	if err != nil {
 		t.Fatal(err)

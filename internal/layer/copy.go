@@ -22,6 +22,8 @@ type copier struct {
 	share bool
 	// origins has pairs of inode numbers: a copy's and its source's.
 	origins []byte
+	// size omits the content that reflinks share.
+	size Size
 }
 
 func (j job) copyTo(dir string, share bool) (*copier, error) {
@@ -36,17 +38,17 @@ func (j job) copyTo(dir string, share bool) (*copier, error) {
 	return c, c.directory("", lower)
 }
 
-func (j job) copy() error {
+func (j job) copy() (Size, error) {
 	record, err := os.OpenFile(j.Root.originsFile(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return at("origins", err)
+		return Size{}, at("origins", err)
 	}
 	c, err := j.copyTo(j.Root.Path(), false)
 	if err != nil {
-		return err
+		return Size{}, err
 	}
 	_, err = record.Write(c.origins)
-	return at("origins", errors.Join(err, record.Close()))
+	return c.size, at("origins", errors.Join(err, record.Close()))
 }
 
 func (c *copier) directory(prefix string, v view) error {
@@ -77,6 +79,7 @@ func (c *copier) directory(prefix string, v view) error {
 		if err := unix.Lstat(name, &st); err != nil {
 			return at(name, err)
 		}
+		c.size.Inodes++
 		c.origins = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(c.origins, st.Ino), n.stat.Ino)
 	}
 	return nil
@@ -108,6 +111,7 @@ func (c *copier) file(name string, n node) error {
 		if n.stat.Size == 0 || unix.IoctlFileClone(fd, int(n.content.Fd())) == nil {
 			return nil
 		}
+		c.size.Bytes += n.stat.Blocks * 512
 		return writeSparse(fd, n.content, n.stat.Size, c.buf)
 	})
 }

@@ -138,7 +138,7 @@ func (j job) do() (Size, error) {
 	case opUnpack:
 		return j.unpack()
 	case opCopy:
-		return Size{}, j.copy()
+		return j.copy()
 	case opFlatten:
 		return Size{}, j.flatten()
 	case opDiff:

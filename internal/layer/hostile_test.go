@@ -83,7 +83,9 @@ func TestDeepTreeIsMeasuredAndRemoved(t *testing.T) {
 		// fuse-overlayfs refuses such a tree itself, so it is made in the upper directory.
 		direct := Root{Host: s.Host, Dir: s.newDir()}
 		direct.Method = Copy
-		must(t, direct.Create(t.Context()))
+		if _, err := direct.Create(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		inside(t, direct, "nest")
 		must(t, unix.Rename(direct.Path(), r.upper()))
 		if _, inodes, err := r.Usage(t.Context()); err != nil || inodes != 300 {

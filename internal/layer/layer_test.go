@@ -80,7 +80,9 @@ func (s site) unpack(t *testing.T, layer io.Reader) string {
 func (s site) root(t *testing.T, lower ...string) Root {
 	t.Helper()
 	r := Root{Host: s.Host, Dir: s.newDir(), Lower: lower}
-	must(t, r.Create(t.Context()))
+	if _, err := r.Create(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	return r
 }
 
@@ -197,7 +199,9 @@ func TestFlattenAddsMountPoints(t *testing.T) {
 		links := s.unpack(t, archive(t, typed(tar.TypeSymlink, "etc/resolv.conf", "/run/absent"), typed(tar.TypeSymlink, "tmp", "/bin"), regular("opt", "x")))
 		flat := Root{Host: s.Host, Dir: s.newDir()}
 		flat.Method = Copy
-		must(t, flat.Create(t.Context()))
+		if _, err := flat.Create(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		must(t, s.Flatten(t.Context(), flat.Path(), append([]string{links}, s.image(t)...), []string{"/tmp", "/opt/env"}, []string{"/etc/resolv.conf", "/sbin/tool"}))
 		got := inside(t, flat, "list")
 		for _, want := range []string{"tmp 40755", "opt/env 40755", "etc/resolv.conf 100644", "bin/tool 100644", "sbin 120777", "bin/su 104750", "opaque/new"} {

@@ -114,7 +114,7 @@ func (h Host) try(ctx context.Context, parent string) error {
 		return err
 	}
 	r := Root{Host: h, Dir: dir}
-	if err = r.Create(ctx); err == nil {
+	if _, err = r.Create(ctx); err == nil {
 		_, err = job{Op: opProbe, Root: r}.run(ctx, nil, nil)
 	}
 	return errors.Join(err, r.Remove(context.WithoutCancel(ctx)))

@@ -57,19 +57,19 @@ func (r Root) upper() string {
 
 func (r Root) work() string { return filepath.Join(r.Dir, "work") }
 
-// Create makes an unchanged root. The parent of Dir must exist. After a failure, call Remove.
-func (r Root) Create(ctx context.Context) error {
-	err := errors.Join(r.mkdir(r.Dir, 0o700), r.mkdir(r.Path(), 0o755))
+// Create makes an unchanged root, and returns the disk space of the files that it had to copy.
+// The parent of Dir must exist. After a failure, call Remove.
+func (r Root) Create(ctx context.Context) (copied Size, err error) {
+	err = errors.Join(r.mkdir(r.Dir, 0o700), r.mkdir(r.Path(), 0o755))
 	switch {
 	case err != nil:
-		return err
+		return copied, err
 	case r.Method != Copy:
-		return errors.Join(r.mkdir(r.upper(), 0o755), r.mkdir(r.work(), 0o700))
+		return copied, errors.Join(r.mkdir(r.upper(), 0o755), r.mkdir(r.work(), 0o700))
 	case len(r.Lower) == 0:
-		return nil
+		return copied, nil
 	}
-	_, err = job{Op: opCopy, Root: r}.run(ctx, nil, nil)
-	return err
+	return job{Op: opCopy, Root: r}.run(ctx, nil, nil)
 }
 
 // mkdir makes a directory that belongs to the namespace's root.

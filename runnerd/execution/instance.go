@@ -101,6 +101,17 @@ func (w *InstanceWork) DeviceCommand(id string) string {
 	return ""
 }
 
+// WithDevices returns the set of instances that have such a command.
+func (w *InstanceWork) WithDevices() map[string]bool {
+	ids := map[string]bool{}
+	for _, x := range w.live.all() {
+		if x.launch.Instance != nil && x.launch.Devices != nil {
+			ids[x.launch.Instance.ID] = true
+		}
+	}
+	return ids
+}
+
 // EndCommands cancels the commands of an instance that has stopped, and waits until no sandbox has its root.
 func (w *InstanceWork) EndCommands(ctx context.Context, id, reason string) error {
 	w.cancel(w.commands(id, false), "the instance stopped: "+reason)

@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"skerry.internal/runnerd/internal/admission"
 )
 
@@ -26,13 +28,30 @@ func (r Resources) amount() admission.Amount {
 
 // slots makes executions wait for an admission.Queue.
 type slots struct {
-	mu       *sync.Mutex
-	queue    *admission.Queue
-	admitted map[string]chan struct{}
+	mu *sync.Mutex
+	// queue admits the executions that get a sandbox. served admits the commands that an instance
+	// starts. Those share their instance's limits, and take only descriptors from the runner.
+	queue, served *admission.Queue
+	admitted      map[string]chan struct{}
 }
 
 func newSlots(cfg Config) slots {
-	return slots{new(sync.Mutex), admission.New(cfg.Slots, cfg.Capacity.amount()), map[string]chan struct{}{}}
+	return slots{new(sync.Mutex), admission.New(cfg.Slots, cfg.Capacity.amount()), admission.New(servedSlots(), admission.Amount{}), map[string]chan struct{}{}}
+}
+
+// servedSlots is how many commands may run in all instances together.
+func servedSlots() int {
+	const most, descriptorsEach = 16384, 4
+	files := unix.Rlimit{Cur: most * descriptorsEach}
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // it cannot fail
+	return int(min(files.Cur/descriptorsEach, most))
+}
+
+func (s slots) queueOf(x *live) *admission.Queue {
+	if x.launch.served() {
+		return s.served
+	}
+	return s.queue
 }
 
 func requestOf(x *live) admission.Request {
@@ -44,14 +63,14 @@ func (s slots) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
-	for _, id := range s.queue.Schedule() {
+	for _, id := range append(s.queue.Schedule(), s.served.Schedule()...) {
 		close(s.admitted[id])
 	}
 }
 
 func (s slots) release(x *live) {
 	s.update(func() {
-		s.queue.Remove(x.record.Id)
+		s.queueOf(x).Remove(x.record.Id)
 		delete(s.admitted, x.record.Id)
 	})
 }
@@ -62,7 +81,7 @@ func (s slots) admit(x *live, closed <-chan struct{}) (free func()) {
 	admitted := make(chan struct{})
 	s.update(func() {
 		s.admitted[x.record.Id] = admitted
-		s.queue.Add(requestOf(x))
+		s.queueOf(x).Add(requestOf(x))
 	})
 	select {
 	case <-admitted:
@@ -82,7 +101,7 @@ func (s slots) admit(x *live, closed <-chan struct{}) (free func()) {
 
 // occupy counts an execution that is already running. It never waits.
 func (s slots) occupy(x *live) (free func()) {
-	s.update(func() { s.queue.Occupy(requestOf(x)) })
+	s.update(func() { s.queueOf(x).Occupy(requestOf(x)) })
 	return func() { s.release(x) }
 }
 
@@ -90,7 +109,7 @@ func (s slots) occupy(x *live) (free func()) {
 func (s slots) waitingFor(x *live) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.queue.WaitingFor(x.record.Id)
+	return s.queueOf(x).WaitingFor(x.record.Id)
 }
 
 // SetStrictSlots makes Config.Slots a hard limit, even if one family holds them all.

@@ -139,11 +139,17 @@ func (s control) FindExecution(ctx context.Context, req *connect.Request[skerryv
 	return answer(&skerryv1.FindExecutionResponse{Agent: agent, Workspace: workspace}, err)
 }
 
-// CountLive implements RunnerControlService.
-func (s control) CountLive(_ context.Context, req *connect.Request[skerryv1.CountLiveRequest]) (*connect.Response[skerryv1.CountLiveResponse], error) {
+// measureLayersFor is well below the time that a coordinator waits for CountLive.
+const measureLayersFor = 200 * time.Millisecond
+
+// CountLive implements RunnerControlService. A call on behalf of an agent measures its writable layers first.
+func (s control) CountLive(ctx context.Context, req *connect.Request[skerryv1.CountLiveRequest]) (*connect.Response[skerryv1.CountLiveResponse], error) {
 	cancelled := 0
 	if req.Msg.Cancel {
 		cancelled = s.engine.CancelAll(req.Msg.Reason)
+	}
+	if m, agent := s.inventory.submitter.instances, req.Header().Get(skerryv1.HeaderAgent); m != nil && agent != "" {
+		m.Layers().Refresh(ctx, measureLayersFor, agent)
 	}
 	running, queued := s.engine.Load()
 	return connect.NewResponse(&skerryv1.CountLiveResponse{Live: uint32(running + queued), Cancelled: uint32(cancelled), Instances: s.inventory.instances()}), nil

@@ -3,8 +3,10 @@ package diskquota
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -68,6 +70,10 @@ func (u *unlinked) each(dir string, do func(f *os.File, name string)) {
 // links looks at the files behind links of /proc, which lead to them by no path.
 func (u *unlinked) links(dir string) {
 	u.each(dir, func(f *os.File, name string) {
+		// The status of a file on a network file system can block, and its name cannot.
+		if target, err := os.Readlink(dir + "/" + name); err == nil && !strings.HasSuffix(target, " (deleted)") {
+			return
+		}
 		var st unix.Stat_t
 		if unix.Fstatat(int(f.Fd()), name, &st, 0) != nil || st.Nlink != 0 || st.Dev != u.dev || st.Mode&unix.S_IFMT != unix.S_IFREG {
 			return
@@ -90,4 +96,16 @@ func heldUnlinked(top *os.File, root int, most int64) (int64, error) {
 	u := &unlinked{dev: st.Dev, most: most, until: time.Now().Add(maxWalk)}
 	u.count(root)
 	return u.bytes, nil
+}
+
+// Unlinked returns the bytes of the deleted files that a process and its descendants hold
+// on the file system of dir. It returns what it has counted by the deadline.
+func Unlinked(dir string, pid int, deadline time.Time) int64 {
+	var st unix.Stat_t
+	if unix.Stat(dir, &st) != nil {
+		return 0
+	}
+	u := &unlinked{dev: st.Dev, most: math.MaxInt64, until: deadline}
+	u.count(pid)
+	return u.bytes
 }

@@ -28,12 +28,17 @@ func onBehalf[T any](agent string, msg *T) *connect.Request[T] {
 
 // CountInstances asks the runner for a current report.
 func (l *Link) CountInstances(ctx context.Context) (*skerryv1.InstanceReport, error) {
+	return l.MeasureInstances(ctx, "")
+}
+
+// MeasureInstances is CountInstances after the runner has measured an agent's writable layers.
+func (l *Link) MeasureInstances(ctx context.Context, agent string) (*skerryv1.InstanceReport, error) {
 	if l.Census.Report() == nil {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, CurrentTimeout)
 	defer cancel()
-	res, err := l.Control.CountLive(ctx, connect.NewRequest(&skerryv1.CountLiveRequest{}))
+	res, err := l.Control.CountLive(ctx, onBehalf(agent, &skerryv1.CountLiveRequest{}))
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,7 @@ import (
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // statusTTL is how long a quota's use is reused, so that launches do not each sum it.
@@ -130,8 +131,8 @@ func (g *Guard) withLiveStorage(ctx context.Context, q *skerryv1.Quota, caller s
 	})
 	var used atomic.Uint64
 	var asked sync.WaitGroup
-	_, layers := instancesUsed(view, g.Links, q)
-	used.Store(storageUsed(view, q) + layers)
+	used.Store(storageUsed(view, q))
+	asked.Go(func() { used.Add(g.liveInstanceBytes(ctx, agentSet(view, q), caller)) })
 	for i, ws := range slices.Concat(own, others) {
 		if i < maxAsked && g.Live != nil {
 			asked.Go(func() {
@@ -167,7 +168,7 @@ func limitsOf(procedure string, req any) []string {
 	run, _ := req.(runRequest)
 	update, _ := req.(*skerryv1.UpdateInstanceRequest)
 	switch {
-	case update.GetTimeoutS() > 0:
+	case update.GetTimeoutS() > 0, procedure == rpc.InstanceServiceResumeInstanceProcedure: // only a running instance can delete its files
 		return []string{cpuHours, memoryHours}
 	case starts && (rule.GetPermission() == skerryv1.PermissionNPU || run != nil && run.GetOptions().GetNpu() > 0):
 		return []string{cpuHours, memoryHours, deviceHours, storageBytes}
@@ -201,7 +202,7 @@ func exceeded(status *skerryv1.QuotaStatus, field string) *problem.Error {
 	q := status.GetQuota()
 	owner := ownerOf(q)
 	limit, used := fmt.Sprintf("%d bytes of storage", q.GetStorageBytes()), fmt.Sprintf("%d bytes", status.GetUsed().GetStorageBytes())
-	remedy := "delete files (a plain rm command still runs), artifacts or instances"
+	remedy := "delete files (a plain rm command still runs), artifacts, instances or images"
 	for _, l := range hourLimits {
 		if l.field == field {
 			limit, used = fmt.Sprintf("%g %s per %s", l.most(q), l.unit, cmp.Or(q.GetPeriod(), "month")), fmt.Sprintf("%.4g", l.used(status.GetUsed()))

@@ -36,6 +36,34 @@ func instancesUsed(view state.Reader, runners links.Directory, q *skerryv1.Quota
 	return live, diskBytes
 }
 
+// liveInstanceBytes sums the writable layers and images of some agents. It asks the runners that
+// have any of the caller's, because their reports lag behind deletions.
+func (g *Guard) liveInstanceBytes(ctx context.Context, agents map[string]bool, caller string) uint64 {
+	var sum atomic.Uint64
+	task.Each(g.Links.All(), links.MaxConcurrent, func(_ int, l *links.Link) {
+		report := l.Census.Report()
+		if _, own := links.Sum(report, map[string]bool{caller: true}); own > 0 {
+			if current, err := l.MeasureInstances(ctx, caller); err == nil {
+				report = current
+			}
+		}
+		_, bytes := links.Sum(report, agents)
+		sum.Add(bytes)
+	})
+	return sum.Load()
+}
+
+// instanceBytes returns what the connected runners last reported of each agent's writable layers and images.
+func instanceBytes(runners links.Directory) map[string]uint64 {
+	bytes := map[string]uint64{}
+	for _, l := range runners.All() {
+		for _, a := range l.Census.Report().GetAgents() {
+			bytes[a.GetAgent()] += a.GetDiskBytes()
+		}
+	}
+	return bytes
+}
+
 // AdmitInstance returns an error if the caller is at a limit of instances. If it has a
 // limit, release is not nil, and other starts under that limit wait for it.
 func (g *Guard) AdmitInstance(ctx context.Context) (release func(), err error) {

@@ -43,7 +43,7 @@ func (s *Service) GetUsage(ctx context.Context, req *connect.Request[skerryv1.Ge
 	if m.GetAgent() != "" && !id.Oversees(view, m.GetAgent()) {
 		return nil, problem.Missing("agent", "no agent %.64q", m.GetAgent())
 	}
-	rows := slices.DeleteFunc(rowsOf(view, days, dayOf(s.Store.Now())), func(row *raftlogv1.DailyUsage) bool {
+	rows := slices.DeleteFunc(rowsOf(view, s.Links, days, dayOf(s.Store.Now())), func(row *raftlogv1.DailyUsage) bool {
 		return id.Role != skerryv1.RoleAdmin && (!state.UsageCountsFor(row, id.Subject) || row.GetProject() != id.Agent.GetProject()) ||
 			m.GetAgent() != "" && !state.UsageCountsFor(row, m.GetAgent()) || m.GetProject() != "" && row.GetProject() != m.GetProject()
 	})
@@ -82,12 +82,12 @@ func daysOf(req *skerryv1.GetUsageRequest, now time.Time) (days []string, _ erro
 }
 
 // rowsOf returns the stored rows, and rows for the growth of storage since today's samples.
-func rowsOf(view state.Reader, days []string, today string) []*raftlogv1.DailyUsage {
+func rowsOf(view state.Reader, runners links.Directory, days []string, today string) []*raftlogv1.DailyUsage {
 	rows := view.Usage(days[0], days[len(days)-1])
 	if !slices.Contains(days, today) {
 		return rows
 	}
-	for _, row := range storageRows(view, today) {
+	for _, row := range storageRows(view, runners, today) {
 		if sampled := view.StoredUsage(row).GetStorageBytes(); row.StorageBytes > sampled {
 			row.StorageBytes -= sampled
 			rows = append(rows, row)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -31,10 +32,11 @@ func storageOf(view state.Reader, agent string) (bytes uint64) {
 
 // storageRows returns current storage in the rows that the day has for it. The largest
 // agents get their own first, and half of the rows remain for agents that run commands.
-func storageRows(view state.Reader, day string) (rows []*raftlogv1.DailyUsage) {
+func storageRows(view state.Reader, runners links.Directory, day string) (rows []*raftlogv1.DailyUsage) {
 	var own []*raftlogv1.DailyUsage
+	ofInstances := instanceBytes(runners)
 	for _, agent := range view.Agents() {
-		if bytes := storageOf(view, agent.GetName()); bytes > 0 {
+		if bytes := storageOf(view, agent.GetName()) + ofInstances[agent.GetName()]; bytes > 0 {
 			row := view.UsageKey(day, agent.GetName())
 			row.StorageBytes, own = bytes, append(own, row)
 		}
@@ -61,7 +63,7 @@ func storageRows(view state.Reader, day string) (rows []*raftlogv1.DailyUsage) {
 func (c *Collector) SampleStorage(ctx context.Context) {
 	task.Every(ctx, storageEvery, func() {
 		view := c.Store.Read()
-		rows := slices.DeleteFunc(storageRows(view, dayOf(c.Store.Now())), func(row *raftlogv1.DailyUsage) bool {
+		rows := slices.DeleteFunc(storageRows(view, c.Links, dayOf(c.Store.Now())), func(row *raftlogv1.DailyUsage) bool {
 			return row.GetStorageBytes() <= view.StoredUsage(row).GetStorageBytes()
 		})
 		if len(rows) == 0 || view.ActiveVersion() < state.UsageVersion {

@@ -12,7 +12,7 @@ import (
 // storageTools work while the runner refuses commands for lack of space.
 var storageTools = []tool{{
 	name: "workspace_storage", title: "Show disk use", toolset: "storage", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "Show the disk space that your files, old snapshots, environments, logs and tool workers use on your runner.",
+	description: "Show the disk space that your files, old snapshots, environments, logs, tool workers, instances and images use on your runner.",
 	handler: typed(func(ctx context.Context, c Clients, _ struct{}) (*result, error) {
 		client := skerryv1connect.NewStorageServiceClient(c.API.Connection())
 		return forward(ctx, client.GetStorage, &skerryv1.GetStorageRequest{}, func(r *skerryv1.GetStorageResponse) string {
@@ -52,9 +52,10 @@ var storageTools = []tool{{
 
 func storageText(u *skerryv1.AgentStorage, disk *skerryv1.RunnerStorage) string {
 	size := units.FormatSize
-	text := fmt.Sprintf("you use %s: files %s, latest snapshot %s, older snapshots %s, environments %s, logs %s, workers %s, branches %s\nrunner %s has %s free",
+	text := fmt.Sprintf("you use %s: files %s, latest snapshot %s, older snapshots %s, environments %s, logs %s, workers %s, branches %s, instances %s, images %s\nrunner %s has %s free",
 		size(u.GetTotalBytes()), size(u.GetFileBytes()), size(u.GetSnapshotBytes()), size(u.GetHistoryBytes()), size(u.GetEnvironmentBytes()),
-		size(u.GetLogBytes()), size(u.GetWorkerBytes()), size(u.GetBranchBytes()), disk.GetRunner(), size(disk.GetFreeBytes()))
+		size(u.GetLogBytes()), size(u.GetWorkerBytes()), size(u.GetBranchBytes()),
+		size(u.GetInstanceBytes()), size(u.GetImageBytes()), disk.GetRunner(), size(disk.GetFreeBytes()))
 	if u.Refusal = inToolTerms(u.GetRefusal()); u.GetRefusal() != "" {
 		text += "\nnew work is refused: " + u.GetRefusal()
 	}

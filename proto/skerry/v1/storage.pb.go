@@ -47,8 +47,11 @@ type AgentStorage struct {
 	Snapshots uint32 `protobuf:"varint,11,opt,name=snapshots,proto3" json:"snapshots,omitempty"`
 	// Why the runner refuses the agent's new work, with the remedy. Empty if it does not.
 	Refusal string `protobuf:"bytes,12,opt,name=refusal,proto3" json:"refusal,omitempty"`
-	// Its uploaded images and snapshots of instances, without the layers of registry images.
-	ImageBytes    uint64 `protobuf:"varint,20,opt,name=image_bytes,json=imageBytes,proto3" json:"image_bytes,omitempty"`
+	// Its uploaded images and snapshots of instances, stored and unpacked, without the layers of
+	// registry images.
+	ImageBytes uint64 `protobuf:"varint,20,opt,name=image_bytes,json=imageBytes,proto3" json:"image_bytes,omitempty"`
+	// The writable layers of its instances, including stopped ones.
+	InstanceBytes uint64 `protobuf:"varint,21,opt,name=instance_bytes,json=instanceBytes,proto3" json:"instance_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -174,6 +177,13 @@ func (x *AgentStorage) GetImageBytes() uint64 {
 	return 0
 }
 
+func (x *AgentStorage) GetInstanceBytes() uint64 {
+	if x != nil {
+		return x.InstanceBytes
+	}
+	return 0
+}
+
 // RunnerStorage describes the file system of a runner's data directory.
 type RunnerStorage struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -183,8 +193,10 @@ type RunnerStorage struct {
 	// Only in ListStorage: what replicas and artifacts take in the store.
 	ReplicaBytes  uint64 `protobuf:"varint,4,opt,name=replica_bytes,json=replicaBytes,proto3" json:"replica_bytes,omitempty"`
 	ArtifactBytes uint64 `protobuf:"varint,5,opt,name=artifact_bytes,json=artifactBytes,proto3" json:"artifact_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Only in ListStorage: images from registries, stored and unpacked.
+	RegistryImageBytes uint64 `protobuf:"varint,6,opt,name=registry_image_bytes,json=registryImageBytes,proto3" json:"registry_image_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *RunnerStorage) Reset() {
@@ -248,6 +260,13 @@ func (x *RunnerStorage) GetReplicaBytes() uint64 {
 func (x *RunnerStorage) GetArtifactBytes() uint64 {
 	if x != nil {
 		return x.ArtifactBytes
+	}
+	return 0
+}
+
+func (x *RunnerStorage) GetRegistryImageBytes() uint64 {
+	if x != nil {
+		return x.RegistryImageBytes
 	}
 	return 0
 }
@@ -591,7 +610,7 @@ var File_skerry_v1_storage_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_storage_proto_rawDesc = "" +
 	"\n" +
-	"\x17skerry/v1/storage.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xb7\x03\n" +
+	"\x17skerry/v1/storage.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xde\x03\n" +
 	"\fAgentStorage\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x1f\n" +
@@ -609,7 +628,8 @@ const file_skerry_v1_storage_proto_rawDesc = "" +
 	"\tsnapshots\x18\v \x01(\rR\tsnapshots\x12\x18\n" +
 	"\arefusal\x18\f \x01(\tR\arefusal\x12\x1f\n" +
 	"\vimage_bytes\x18\x14 \x01(\x04R\n" +
-	"imageBytes\"\xb3\x01\n" +
+	"imageBytes\x12%\n" +
+	"\x0einstance_bytes\x18\x15 \x01(\x04R\rinstanceBytes\"\xe5\x01\n" +
 	"\rRunnerStorage\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1f\n" +
 	"\vtotal_bytes\x18\x02 \x01(\x04R\n" +
@@ -617,7 +637,8 @@ const file_skerry_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"free_bytes\x18\x03 \x01(\x04R\tfreeBytes\x12#\n" +
 	"\rreplica_bytes\x18\x04 \x01(\x04R\freplicaBytes\x12%\n" +
-	"\x0eartifact_bytes\x18\x05 \x01(\x04R\rartifactBytes\"O\n" +
+	"\x0eartifact_bytes\x18\x05 \x01(\x04R\rartifactBytes\x120\n" +
+	"\x14registry_image_bytes\x18\x06 \x01(\x04R\x12registryImageBytes\"O\n" +
 	"\x11GetStorageRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\"u\n" +
 	"\x12GetStorageResponse\x12-\n" +

@@ -1,50 +1,65 @@
 package diskuse
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
+	"skerry.internal/internal/pause"
 	"skerry.internal/runnerd/upkeep"
-	"skerry.internal/runnerd/workspace"
-	"skerry.internal/sandbox/diskquota"
 )
 
 const (
 	brakeEvery = 250 * time.Millisecond
 	// The brake counts directories from brakeLead before it may have to act, and acts
-	// only on an agent that would fill the disk within brakeHorizon.
+	// only on writers that would fill the disk within brakeHorizon.
 	brakeLead, brakeHorizon = 10 * time.Second, time.Minute
+	// brakeReaction is how long a writer may continue after a look.
+	brakeReaction = time.Second
 )
 
-// Brake cancels the executions of an agent that is about to fill the disk.
+// Writer is a directory that running code can change.
+type Writer struct {
+	ID, Agent      string
+	Bytes, Entries int64
+	// Measured is the time of those figures.
+	Measured time.Time
+	// Kill ends the code that writes there. Its files stay.
+	Kill func()
+}
+
+// Brake stops the writers that are about to fill the disk.
 type Brake struct {
-	Space Space
-	// Workspaces lists those that executions can write to.
-	Workspaces func() []*workspace.Workspace
-	Cancel     func(agent, reason string)
-	Log        *slog.Logger
+	Space   Space
+	Writers func(context.Context) []Writer
+	Log     *slog.Logger
 }
 
 // sample is the state of the disk at one time.
 type sample struct {
-	at     time.Time
-	limits []upkeep.Limit
-	sizes  map[*workspace.Workspace]diskquota.Count // of running workspaces; nil while there is no danger
+	at      time.Time
+	limits  []upkeep.Limit
+	writers map[string]growth // by ID; nil while there is no danger
+}
+
+// growth is a writer with its rates per second.
+type growth struct {
+	Writer
+	bytes, entries float64
+}
+
+func (g growth) rate(l upkeep.Limit) float64 {
+	if l.Counts {
+		return max(g.entries, 0)
+	}
+	return max(g.bytes, 0)
 }
 
 // Run watches the disk until ctx ends.
 func (b Brake) Run(ctx context.Context) {
-	for last := (sample{}); ; {
-		pause := brakeEvery
-		if last.sizes == nil {
-			pause = time.Second
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for last := (sample{}); pause.For(ctx, brakeEvery); {
 		last = b.look(ctx, last)
 	}
 }
@@ -56,57 +71,78 @@ func (b Brake) look(ctx context.Context, last sample) sample {
 		if l.Store || len(last.limits) != len(now.limits) {
 			continue
 		}
-		free, fall, elapsed := l.Left+l.Reserve, last.limits[i].Left-l.Left, now.at.Sub(last.at)
-		within := func(amount int64, d time.Duration) int64 {
-			return int64(float64(amount) * d.Seconds() / elapsed.Seconds())
-		}
-		if free-within(fall, brakeLead) >= l.Reserve/2 || within(fall, brakeHorizon) <= free {
+		free, elapsed := float64(l.Left+l.Reserve), now.at.Sub(last.at)
+		fall := float64(last.limits[i].Left-l.Left) / elapsed.Seconds()
+		belowHalfAfter := func(d time.Duration) bool { return free-fall*d.Seconds() < float64(l.Reserve/2) }
+		if !belowHalfAfter(brakeLead) || fall*brakeHorizon.Seconds() <= free {
 			continue
 		}
-		now.count(b.Workspaces())
-		if agent, grown := now.fastest(last, l); free < l.Reserve && free-within(fall, time.Second) < l.Reserve/2 && 2*grown >= fall && b.stillFalling(ctx, i) {
-			b.Log.Warn("executions cancelled: they were filling the disk", "agent", agent, "limit", l.Text)
-			b.Cancel(agent, "the agent's commands were about to fill the runner's disk; delete files, or use another runner")
+		if now.writers == nil {
+			now.writers = growthSince(last.writers, b.Writers(ctx))
+		}
+		// The next look can take as long as the last one.
+		if !belowHalfAfter(brakeReaction + elapsed + time.Since(now.at)) {
+			continue
+		}
+		if fastest := culprits(now.writers, l, fall); len(fastest) > 0 && b.stillFalling(ctx, i) {
+			for _, w := range fastest {
+				b.Log.WarnContext(ctx, "writer stopped: it was filling the disk", "agent", w.Agent, "writer", w.ID, "limit", l.Text)
+				w.Kill()
+			}
+			return sample{} // the fall so far says nothing about the others
 		}
 	}
 	return now
 }
 
-func (s *sample) count(workspaces []*workspace.Workspace) {
-	if s.sizes != nil {
-		return
-	}
-	s.sizes = map[*workspace.Workspace]diskquota.Count{}
-	for _, w := range workspaces {
-		if len(w.Running.IDs()) > 0 {
-			s.sizes[w] = countWorkspace(w)
+// growthSince keeps the rate of a writer that was not measured again.
+func growthSince(last map[string]growth, writers []Writer) map[string]growth {
+	now := map[string]growth{}
+	for _, w := range writers {
+		g, known := last[w.ID]
+		if seconds := w.Measured.Sub(g.Measured).Seconds(); known && seconds > 0 {
+			g.bytes, g.entries = float64(w.Bytes-g.Bytes)/seconds, float64(w.Entries-g.Entries)/seconds
 		}
+		g.Writer = w
+		now[w.ID] = g
 	}
+	return now
 }
 
-// fastest returns the agent whose directory grew most since an earlier sample.
-func (s *sample) fastest(last sample, l upkeep.Limit) (agent string, most int64) {
-	for w, now := range s.sizes {
-		before, known := last.sizes[w]
-		grown := now.Bytes - before.Bytes
-		if l.Counts {
-			grown = now.Entries - before.Entries
-		}
-		if known && grown > most {
-			agent, most = w.Agent, grown
+// culprits returns the writers to stop, so that the rest would not fill the disk within
+// brakeHorizon. It repeatedly takes the fastest writer of the agent that writes most. It
+// returns none if they explain less than half of the fall per second.
+func culprits(writers map[string]growth, l upkeep.Limit, fall float64) (stop []Writer) {
+	var growing []growth
+	total, byAgent := 0.0, map[string]float64{}
+	for _, w := range writers {
+		if rate := w.rate(l); rate > 0 {
+			growing = append(growing, w)
+			total += rate
+			byAgent[w.Agent] += rate
 		}
 	}
-	return agent, most
+	if 2*total < fall {
+		return nil
+	}
+	for len(growing) > 0 && total*brakeHorizon.Seconds() > float64(l.Left+l.Reserve) {
+		worst := slices.MaxFunc(growing, func(a, b growth) int {
+			return cmp.Or(cmp.Compare(byAgent[a.Agent], byAgent[b.Agent]), cmp.Compare(a.rate(l), b.rate(l)))
+		})
+		growing = slices.DeleteFunc(growing, func(w growth) bool { return w.ID == worst.ID })
+		total -= worst.rate(l)
+		byAgent[worst.Agent] -= worst.rate(l)
+		stop = append(stop, worst.Writer)
+	}
+	return stop
 }
 
-// stillFalling spares a writer that has stopped, because cancelling it frees nothing.
+// stillFalling spares writers that have finished, because stopping them frees nothing.
 func (b Brake) stillFalling(ctx context.Context, limit int) bool {
 	before, err := b.Space.Limits(ctx)
-	select {
-	case <-ctx.Done():
+	if err != nil || !pause.For(ctx, brakeEvery) {
 		return false
-	case <-time.After(brakeEvery):
 	}
-	after, later := b.Space.Limits(ctx)
-	return err == nil && later == nil && after[limit].Left < before[limit].Left
+	after, err := b.Space.Limits(ctx)
+	return err == nil && after[limit].Left < before[limit].Left
 }

@@ -5,28 +5,35 @@ package diskuse
 import (
 	"context"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/diskquota"
 )
 
+// layersWait limits the time for measuring layers. The rest count with their last sizes.
+const layersWait = 3 * time.Second
+
 // Use is what one agent uses.
 type Use struct {
 	*skerryv1.AgentStorage
-	// inodes counts files outside the store.
-	inodes int64
-	stored cas.Footprint
+	// These count files outside the store: those of writable layers, of images, and the rest.
+	instanceInodes, imageInodes, inodes int64
+	stored                              cas.Footprint
 	// replaced is the most that one old snapshot adds: the cost of another such command.
 	replaced cas.Footprint
 }
@@ -37,12 +44,14 @@ type Meter struct {
 	Workspaces *workspace.Manager
 	Engine     *execution.Engine
 	Outputs    *outputs.Store
-	// Images returns the size of each agent's images. It, Environments and Workers may be nil.
-	Images       func() map[string]uint64
+	Images     *imagestore.Store
+	Layers     *instances.Layers
+	// Environments and Workers may be nil.
 	Environments *envmgr.Service
 	Workers      *toolhost.Host
-	// Copies returns the directories of ranks, which count as branches. It may be nil.
-	Copies func() []*workspace.Workspace
+	// Copies returns the directories of ranks, which count as branches, and Revisions those in
+	// which environments are built.
+	Copies, Revisions func() []*workspace.Workspace
 }
 
 // Measure returns the use of one agent, or of all if only is empty, by name.
@@ -60,44 +69,53 @@ func (m Meter) Measure(ctx context.Context, only string) (map[string]*Use, error
 		id, _, _ := strings.Cut(h.Name, "@")
 		headsOf[id] = append(headsOf[id], h)
 	}
-	dirs := m.Workspaces.All()
-	if m.Copies != nil {
-		dirs = append(dirs, m.Copies()...)
+	for _, w := range append(m.Workspaces.All(), m.Copies()...) {
+		owned[w.Agent] = append(owned[w.Agent], w)
 	}
-	for _, w := range dirs {
-		if only == "" || w.Agent == only {
-			owned[w.Agent] = append(owned[w.Agent], w)
-		}
+	all := m.measureInstances(ctx, only)
+	for agent := range owned {
+		all.of(agent)
 	}
-	all := map[string]*Use{}
-	for agent, workspaces := range owned {
-		u := &Use{AgentStorage: &skerryv1.AgentStorage{Agent: agent}}
-		m.addFiles(u, workspaces, logs[agent])
-		if err := m.addStored(ctx, u, workspaces, headsOf); err != nil {
+	for agent := range logs {
+		all.of(agent)
+	}
+	maps.DeleteFunc(all, func(agent string, _ *Use) bool { return agent == "" || only != "" && agent != only })
+	for agent, u := range all {
+		m.addFiles(u, owned[agent], logs[agent])
+		if err := m.addStored(ctx, u, owned[agent], headsOf); err != nil {
 			return nil, err
 		}
-		u.TotalBytes = u.FileBytes + u.SnapshotBytes + u.HistoryBytes + u.EnvironmentBytes + u.LogBytes + u.WorkerBytes + u.BranchBytes
-		all[agent] = u
+		u.TotalBytes = u.FileBytes + u.SnapshotBytes + u.HistoryBytes + u.EnvironmentBytes + u.LogBytes + u.WorkerBytes + u.BranchBytes + u.InstanceBytes + u.ImageBytes
 	}
-	m.addImages(all, only)
 	return all, ctx.Err()
 }
 
-// addImages includes the agents that have images but no workspace.
-func (m Meter) addImages(all map[string]*Use, only string) {
-	if m.Images == nil {
-		return
+// uses is by agent.
+type uses map[string]*Use
+
+// of adds the agent if it is missing.
+func (all uses) of(agent string) *Use {
+	if all[agent] == nil {
+		all[agent] = &Use{AgentStorage: &skerryv1.AgentStorage{Agent: agent}}
 	}
-	for agent, size := range m.Images() {
-		if only != "" && agent != only {
-			continue
-		}
-		if all[agent] == nil {
-			all[agent] = &Use{AgentStorage: &skerryv1.AgentStorage{Agent: agent}}
-		}
-		u := all[agent]
-		u.ImageBytes, u.TotalBytes, u.stored.Bytes = size, u.TotalBytes+size, u.stored.Bytes+int64(size)
+	return all[agent]
+}
+
+// measureInstances returns what writable layers and images take.
+func (m Meter) measureInstances(ctx context.Context, only string) uses {
+	m.Layers.Refresh(ctx, layersWait, strings.Fields(only)...)
+	all := uses{}
+	for _, l := range m.Layers.List() {
+		u := all.of(l.Agent)
+		u.InstanceBytes += uint64(l.Bytes)
+		u.instanceInodes += l.Entries
 	}
+	for agent, images := range m.Images.DiskUse() {
+		u := all.of(agent)
+		u.ImageBytes = uint64(images.Stored + images.Unpacked.Bytes)
+		u.stored.Bytes, u.imageInodes = images.Stored, images.Unpacked.Inodes
+	}
+	return all
 }
 
 func (m Meter) addFiles(u *Use, workspaces []*workspace.Workspace, logs []string) {

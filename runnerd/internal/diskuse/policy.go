@@ -24,7 +24,7 @@ func (u *Use) share(l upkeep.Limit) share {
 	case l.Store:
 		return share{u.stored.Bytes, u.replaced.Bytes}
 	case l.Counts:
-		return share{used: u.inodes}
+		return share{used: u.inodes + u.instanceInodes + u.imageInodes}
 	}
 	return share{int64(u.TotalBytes), u.replaced.Bytes}
 }
@@ -65,32 +65,48 @@ func refusal(limits []upkeep.Limit, all map[string]*Use, agent string) (refused 
 	return refused
 }
 
-// tooLarge refuses an agent that can end the shortage itself, and says how.
-func tooLarge(l upkeep.Limit, u *Use) *problem.Error {
-	const prune, files = "skerry workspace prune --keep 1", "delete files (a plain rm command still runs), then drop old snapshots: "
-	what, size, remedy := "files and their latest snapshot", u.FileBytes+u.SnapshotBytes, files+prune
-	for _, part := range []struct {
-		what   string
-		size   uint64
-		stored bool
-		remedy string
-	}{
-		{"old snapshots", 2 * u.HistoryBytes, true, "drop old snapshots: " + prune}, // preferred to deleting files
-		{"environments", u.EnvironmentBytes, true, "delete environments that you no longer need: skerry env delete"},
-		{"logs", u.LogBytes, false, "remove the logs of finished commands: skerry workspace prune --logs"},
-		{"tool workers' files", u.WorkerBytes, false, "remove the workers' files: skerry workspace prune --worker-files"},
-		{"branches", u.BranchBytes, true, "ask an admin to delete your branches on this runner"},
+// part is one kind of an agent's use, with its amounts and the way to free it.
+type part struct {
+	what, remedy string
+	bytes        uint64
+	inodes       int64
+	// stored says that it is at least partly in the store.
+	stored bool
+}
+
+// largestPart returns the kind of use that counts most towards a limit.
+func (u *Use) largestPart(l upkeep.Limit) part {
+	const prune = "drop old snapshots: skerry workspace prune --keep 1"
+	largest := part{"files and their latest snapshot", "delete files (a plain rm command still runs), then " + prune, u.FileBytes + u.SnapshotBytes, u.inodes, true}
+	for _, p := range []part{
+		{"old snapshots", prune, 2 * u.HistoryBytes, 0, true}, // preferred to deleting files
+		{"environments", "delete environments that you no longer need: skerry env delete", u.EnvironmentBytes, 0, true},
+		{"logs", "remove the logs of finished commands: skerry workspace prune --logs", u.LogBytes, 0, false},
+		{"tool workers' files", "remove the workers' files: skerry workspace prune --worker-files", u.WorkerBytes, 0, false},
+		{"branches", "ask an admin to delete your branches on this runner", u.BranchBytes, 0, true},
+		{"instances", "delete files in them (a plain rm command still runs), or delete instances: skerry instance delete", u.InstanceBytes, u.instanceInodes, false},
+		{"images", "free the space of images that you no longer need: skerry image delete", u.ImageBytes, u.imageInodes, true},
 	} {
-		if part.size >= size && (part.stored || !l.Store) && (l.Store || !l.Counts) {
-			what, size, remedy = part.what, part.size, part.remedy
+		larger := p.bytes > 0 && p.bytes >= largest.bytes && (p.stored || !l.Store)
+		if l.Counts && !l.Store {
+			larger = p.inodes > largest.inodes
+		}
+		if larger {
+			largest = p
 		}
 	}
+	return largest
+}
+
+// tooLarge refuses an agent that can end the shortage itself, and says how.
+func tooLarge(l upkeep.Limit, u *Use) *problem.Error {
+	largest := u.largestPart(l)
 	used := units.FormatSize(uint64(u.share(l).used))
 	if l.Counts {
 		used = fmt.Sprint(u.share(l).used, " ", l.Unit)
 	}
-	e := problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, remedy+"; for the sizes, see: skerry workspace storage",
-		"the runner is near its limit of %s, and agent %s uses %s, much of it for %s", l.Text, u.Agent, used, what).Because(workspace.ErrCrowding)
+	e := problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, largest.remedy+"; for the sizes, see: skerry workspace storage",
+		"the runner is near its limit of %s, and agent %s uses %s, much of it for %s", l.Text, u.Agent, used, largest.what).Because(workspace.ErrCrowding)
 	e.Limit = l.Text
 	return e
 }

@@ -12,7 +12,6 @@ import (
 )
 
 func TestLargestAgentsAreRefusedFirst(t *testing.T) {
-	const mib = 1 << 20
 	disk := func(free int64) upkeep.Limit {
 		return upkeep.Limit{Text: "min_free", Left: (free - 256) * mib, Low: 128 * mib, Reserve: 256 * mib}
 	}
@@ -34,6 +33,10 @@ func TestLargestAgentsAreRefusedFirst(t *testing.T) {
 		"logs":                 {disk(300), &Use{AgentStorage: &sizes{TotalBytes: 200 * mib, LogBytes: 200 * mib}}, "prune --logs", ""},
 		"workers":              {disk(300), &Use{AgentStorage: &sizes{TotalBytes: 200 * mib, WorkerBytes: 200 * mib}}, "prune --worker-files", ""},
 		"environments":         {disk(300), &Use{AgentStorage: &sizes{TotalBytes: 200 * mib, EnvironmentBytes: 200 * mib}}, "env delete", ""},
+		"instances":            {disk(300), &Use{AgentStorage: &sizes{TotalBytes: 200 * mib, InstanceBytes: 200 * mib}}, "instance delete", ""},
+		"images":               {disk(300), &Use{AgentStorage: &sizes{TotalBytes: 200 * mib, ImageBytes: 200 * mib}}, "image delete", ""},
+		"inodes of instances":  {upkeep.Limit{Counts: true, Left: 300, Low: 500, Reserve: 1000}, &Use{AgentStorage: &sizes{}, instanceInodes: 5000}, "instance delete", ""},
+		"inodes of images":     {upkeep.Limit{Counts: true, Left: 300, Low: 500, Reserve: 1000}, &Use{AgentStorage: &sizes{}, imageInodes: 5000}, "image delete", ""},
 		"one large rewrite":    {disk(900), &Use{AgentStorage: &sizes{TotalBytes: 2100 * mib, HistoryBytes: 700 * mib}, replaced: cas.Footprint{Bytes: 700 * mib}}, "prune --keep 1", ""},
 		"inodes":               {upkeep.Limit{Counts: true, Left: 300, Low: 500, Reserve: 1000}, &Use{AgentStorage: &sizes{}, inodes: 5000}, "delete files", ""},
 		"store near its limit": {upkeep.Limit{Store: true, Left: 10 * mib, Low: 16 * mib}, history, "prune --keep 1", ""},

@@ -80,6 +80,8 @@ func (s Service) ListStorage(ctx context.Context, _ *connect.Request[skerryv1.Li
 		return nil, err
 	}
 	out := &skerryv1.ListStorageResponse{Agents: list, Runner: s.disk()}
+	public := s.Meter.Images.DiskUse()[""]
+	out.Runner.RegistryImageBytes = uint64(public.Stored + public.Unpacked.Bytes)
 	out.Runner.ReplicaBytes, out.Runner.ArtifactBytes, err = s.Meter.Pinned(ctx)
 	return connect.NewResponse(out), err
 }

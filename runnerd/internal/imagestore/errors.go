@@ -32,6 +32,12 @@ func tooLarge(limit int64, unit, key string) *problem.Error {
 	return problem.Limit("", fmt.Sprintf("%d %s (images.%s)", limit, unit, key), "use a smaller image, or ask the operator to raise the limit")
 }
 
+func tooManyFiles(spare int64) *problem.Error {
+	e := problem.Limit("", fmt.Sprintf("%d free inodes on the runner's disk", spare), "use an image with fewer files or another runner, or ask the operator to free inodes")
+	e.Message = fmt.Sprintf("the image has more files than the runner's disk has inodes for (%d were free)", spare)
+	return e
+}
+
 // explain turns a failure into an error for the caller, without a host path.
 func explain(field string, err error) error {
 	var typed *problem.Error

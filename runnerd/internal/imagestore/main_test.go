@@ -117,7 +117,9 @@ func (f *fixture) root(agent, ref string) (layer.Root, string) {
 	h, err := f.Host(f.t.Context())
 	must(f.t, err)
 	r := layer.Root{Host: h, Dir: filepath.Join(f.t.TempDir(), "instance"), Lower: u.Lower}
-	must(f.t, r.Create(f.t.Context()))
+	if _, err := r.Create(f.t.Context()); err != nil {
+		f.t.Fatal(err)
+	}
 	return r, u.Image.GetId()
 }
 

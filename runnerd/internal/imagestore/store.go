@@ -44,6 +44,8 @@ type Config struct {
 	// Admit refuses more data when the disk is nearly full. LowOnSpace is true somewhat earlier.
 	Admit      func(ctx context.Context, agent string) error
 	LowOnSpace func(context.Context) bool
+	// KeepInodes is the number of free inodes below which Admit refuses.
+	KeepInodes int64
 }
 
 // Store is safe for concurrent use.

@@ -73,7 +73,9 @@ func TestSnapshotWithoutAnImage(t *testing.T) {
 	h, err := f.Host(t.Context())
 	must(t, err)
 	root := layer.Root{Host: h, Dir: t.TempDir()}
-	must(t, root.Create(t.Context()))
+	if _, err := root.Create(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	must(t, os.WriteFile(root.Path()+"/note", []byte("mine"), 0o600))
 	image, err := f.Commit(t.Context(), "ann", "", root, "home", nil)
 	must(t, err)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"sync/atomic"
 
@@ -23,8 +24,8 @@ import (
 const (
 	// concurrentLayers is how many layers of one image are fetched and unpacked concurrently.
 	concurrentLayers = 4
-	// admitEvery is how many bytes are written between checks of the free space.
-	admitEvery    = 16 << 20
+	// admitEvery is how many bytes are written between checks of the free space. They can be 2,048 files.
+	admitEvery    = 1 << 20
 	maxZstdWindow = 32 << 20
 	bufferSize    = 256 << 10
 
@@ -131,11 +132,25 @@ func (j *job) extract(ctx context.Context, h layer.Host, dir string, blob io.Rea
 	}
 	defer done()
 	source := bufio.NewReaderSize(j.metered(ctx, plain, &j.unpacked), bufferSize)
+	spare := j.store.spareInodes()
 	size, err := h.Unpack(ctx, dir, readerFunc(source.Read), layer.Size{Bytes: j.limits.MaxBytes, Inodes: j.limits.MaxEntries})
-	if errors.Is(err, unix.EFBIG) {
+	// The files are still there, so a shortage of inodes can be seen.
+	switch {
+	case err != nil && ctx.Err() == nil && j.store.spareInodes() <= min(spare/100, j.store.cfg.KeepInodes):
+		return size, tooManyFiles(spare)
+	case errors.Is(err, unix.EFBIG):
 		return size, tooLarge(j.limits.MaxEntries, fmt.Sprintf("entries or %d bytes in a layer", j.limits.MaxBytes), "max_entries and images.max_bytes")
 	}
 	return size, err
+}
+
+// spareInodes returns how many files the disk can take before it reaches its reserve.
+func (s *Store) spareInodes() int64 {
+	var fs unix.Statfs_t
+	if unix.Statfs(s.cfg.Probe.Dir, &fs) != nil || fs.Files == 0 { // some file systems make inodes as they need them
+		return math.MaxInt64
+	}
+	return max(int64(min(fs.Ffree, math.MaxInt64))-s.cfg.KeepInodes, 0)
 }
 
 // put stores a layer. want is its digest, if that is known.

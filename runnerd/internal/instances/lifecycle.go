@@ -178,7 +178,7 @@ func (x *Instance) restart(ctx context.Context, timeout time.Duration, admit fun
 	x.update(func() {
 		if x.Deleting {
 			err = missing()
-		} else if err = x.m.checkCapacity(); err == nil {
+		} else if err = x.m.checkCapacity(x.Launch.Resources.Family); err == nil {
 			x.begin(cmp.Or(timeout, time.Duration(x.status.Spec.TimeoutS)*time.Second))
 		}
 	})

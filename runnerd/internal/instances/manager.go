@@ -34,13 +34,11 @@ import (
 
 // Limits are the operator's. Zero means unlimited, except for Max.
 type Limits struct {
-	// Max counts the instances that are not stopped.
-	Max int
+	// Max counts the instances that are not stopped. Reserve is the part of it that a family with many leaves free.
+	Max, Reserve int
 	// Bytes and Entries limit a writable layer.
 	Bytes, Entries int64
-	// KeepFree is the disk space that instances must leave.
-	KeepFree    int64
-	KeepStopped time.Duration
+	KeepStopped    time.Duration
 	// Hold is the timeout of an instance that is held paused.
 	Hold time.Duration
 }
@@ -65,6 +63,7 @@ type Manager struct {
 	cfg     Config
 	metrics metrics
 	usage   usage
+	layers  *Layers
 	ctx     context.Context //nolint:containedctx // lifetime of the goroutines below
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
@@ -89,9 +88,10 @@ type record struct {
 	Epoch   uint64 `json:"epoch,omitempty"`
 	// Created is set once the layer exists.
 	Created bool `json:"created,omitempty"`
-	// DiskLimit, unless 0, replaces Limits.Bytes. Base is what a copied image takes.
+	// DiskLimit, unless 0, replaces Limits.Bytes.
 	DiskLimit int64 `json:"disk_limit,omitempty"`
-	Base      size  `json:"base,omitzero"`
+	// Copied is what a copy of the image takes. It counts against neither the limit nor a quota.
+	Copied size `json:"copied,omitzero"`
 	// Allowed is what an instance that was stopped for its size may have when it is resumed.
 	Allowed size `json:"allowed,omitzero"`
 	// Deleting hides an instance whose files are being removed.
@@ -115,12 +115,15 @@ type Instance struct {
 	run       *run                 // nil while it is stopped
 	disk      measurement
 	retryAt   time.Time // of a removal, or of a pause at the timeout
+	// measureAsked is when a caller last had the layer measured.
+	measureAsked time.Time
 }
 
 // New returns a Manager, on which the caller calls Recover, Watch and Close.
 func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}}
 	m.ctx, m.stop = context.WithCancel(context.Background())
+	m.layers = &Layers{m: m}
 	m.metrics = newMetrics(cfg.Metrics, m)
 	cfg.Engine.Instances.Instances = engineView{m}
 	return m
@@ -144,6 +147,7 @@ func (m *Manager) spawn(f func()) {
 // add needs mu.
 func (m *Manager) add(r record, status *skerryv1.Instance) *Instance {
 	x := &Instance{m: m, id: status.Id, agent: status.Agent, record: r, status: status, busy: make(chan struct{}, 1)}
+	x.disk.Bytes = int64(status.DiskBytes)
 	if m.byID[x.id] = x; status.IdempotencyKey != "" && !r.Deleting {
 		m.byKey[agentKey{x.agent, status.IdempotencyKey}] = x
 	}

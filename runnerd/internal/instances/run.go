@@ -35,6 +35,9 @@ type run struct {
 	handle supervisor.Instance // without a Handle until there is a supervisor
 	// stop is the first request to stop, if any.
 	stop *stopRequest
+	// init is the host's pid of the sandbox's init, or 0. activity is its last Processes.Activity.
+	init     int
+	activity time.Duration
 }
 
 type stopRequest struct {

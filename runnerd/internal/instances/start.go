@@ -75,7 +75,7 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if x, err := m.known(status.Agent, status.IdempotencyKey, req.Hash); x != nil || err != nil {
 		return x, err
 	}
-	if err := m.checkCapacity(); err != nil {
+	if err := m.checkCapacity(l.Resources.Family); err != nil {
 		return nil, err
 	}
 	x := m.add(r, status)
@@ -84,18 +84,32 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	return x, nil
 }
 
-// checkCapacity needs mu.
-func (m *Manager) checkCapacity() error {
-	active, most := 0, m.cfg.Limits().Max
+// checkCapacity returns an error if a family may have no further live instance. It needs mu.
+func (m *Manager) checkCapacity(family string) error {
+	live, own := 0, 0
 	for _, x := range m.byID {
-		if x.run != nil {
-			active++
+		if x.run == nil {
+			continue
+		}
+		live++
+		if x.Launch.Resources.Family == family {
+			own++
 		}
 	}
-	if active < most {
-		return nil
+	return m.cfg.Limits().admit(live, own)
+}
+
+// admit gives the reserve only to a family that has fewer instances than are free. Each family
+// therefore leaves about half of what it finds there to the next.
+func (l Limits) admit(live, own int) error {
+	switch free := l.Max - live; {
+	case free <= 0:
+		return problem.Limit("", fmt.Sprintf("%d instances on this runner (instances.max)", l.Max), "stop some, or use another runner").Retry()
+	case free <= l.Reserve && own >= free:
+		return problem.Limit("", fmt.Sprintf("%d instances for your family on this runner, which keeps the last %d of instances.max for agents that have fewer (instances.reserve_percent)", own, l.Reserve),
+			"stop some, or use another runner").Retry()
 	}
-	return problem.Limit("", fmt.Sprintf("%d instances on this runner (instances.max)", most), "stop some, or use another runner").Retry()
+	return nil
 }
 
 // Await waits up to d while the instance is starting. The record that it returns is durable.
@@ -148,10 +162,10 @@ func (x *Instance) create(ctx context.Context) error {
 	in.User = realUser(&in, in.User)
 	l.Cwd = filepath.Join("/", cmp.Or(status.Spec.Workdir, defaultWorkdir(status.Spec, config, in.HostSystem)))
 	x.update(func() { x.Launch = l }) // from here on, removal needs the layer's owners
-	base, err := makeLayer(ctx, box.Root, in.HostSystem)
+	copied, err := makeLayer(ctx, box.Root, in.HostSystem)
 	x.update(func() {
 		s := x.status
-		x.Created, x.Base = err == nil, base
+		x.Created, x.Copied, x.disk = err == nil, size{copied.Bytes, copied.Inodes}, measurement{written: x.m.layers.written, at: time.Now()}
 		s.ImageId, s.Workdir, s.User, s.RootMode = image.Image.GetId(), l.Cwd, cmp.Or(in.User, sandbox.UserName), "none"
 		if !in.HostSystem {
 			s.User, s.RootMode, s.Layer = cmp.Or(in.User, "root"), RootMode(host), string(host.Method)
@@ -190,26 +204,21 @@ func (x *Instance) layerHost(ctx context.Context, l execution.Launch, hostSystem
 	return host, nil
 }
 
-// makeLayer returns the size of a copied image, which does not count against the limit.
-func makeLayer(ctx context.Context, root layer.Root, hostSystem bool) (base size, err error) {
+// makeLayer returns the size of a copied image.
+func makeLayer(ctx context.Context, root layer.Root, hostSystem bool) (copied layer.Size, err error) {
 	if _, err := os.Lstat(root.Dir); err == nil { // an earlier daemon was interrupted
 		if err := root.Remove(ctx); err != nil {
-			return base, err
+			return copied, err
 		}
 	}
 	if err := os.MkdirAll(filepath.Dir(root.Dir), 0o700); err != nil {
-		return base, err
+		return copied, err
 	}
-	if err := root.Create(ctx); err != nil {
-		return base, err
+	copied, err = root.Create(ctx)
+	if err != nil || !hostSystem {
+		return copied, err
 	}
-	if hostSystem {
-		return base, makeScratch(root)
-	}
-	if root.Method == layer.Copy {
-		base.Bytes, base.Entries, err = root.Usage(ctx)
-	}
-	return base, err
+	return copied, makeScratch(root)
 }
 
 // makeScratch creates what an instance without an image mounts. A snapshot may have brought them.

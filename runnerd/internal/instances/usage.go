@@ -27,9 +27,7 @@ type usage struct {
 
 // measured is what has been counted of a run. The usage's lock guards it.
 type measured struct {
-	// init is 0 until the first sample.
-	init int
-	cpu  time.Duration
+	cpu time.Duration
 	// inherited says that an earlier daemon has counted an unknown part, and final that the run has ended.
 	inherited, final bool
 }
@@ -48,32 +46,40 @@ func (m *Manager) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor, r
 
 // sample needs the usage's lock, and so precedes or follows the final count of each run.
 func (m *Manager) sample(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, statusWait)
-	defer cancel()
-	type running struct {
-		agent  string
-		handle supervisor.Instance
-	}
-	all := map[*run]running{}
-	m.where(func(x *Instance) bool {
-		if x.run != nil && x.run.handle.Handle != nil && x.status.State != skerryv1.InstanceStarting {
-			all[x.run] = running{x.agent, x.run.handle}
-		}
-		return false
-	})
 	processes, memory := sync.OnceValue(meter.ScanProcesses), map[string]uint64{}
-	for r, x := range all {
-		if r.counted.init == 0 && !r.counted.final {
-			status, _ := x.handle.Status(ctx) // a later sample asks again
-			r.counted.init = status.LeaderPID
-		}
-		if r.counted.init != 0 && !r.counted.final {
-			cpu, bytes := processes().Below(r.counted.init)
-			m.usage.accounts.AddCPU(x.agent, r.counted.advance(cpu))
-			memory[x.agent] += bytes
+	for r, init := range m.inits(ctx) {
+		if !r.counted.final {
+			cpu, bytes := processes().Below(init)
+			m.usage.accounts.AddCPU(r.instance.agent, r.counted.advance(cpu))
+			memory[r.instance.agent] += bytes
 		}
 	}
 	m.usage.accounts.SetMemory(memory)
+}
+
+// inits returns the host's pid of each running or paused instance's init.
+func (m *Manager) inits(ctx context.Context) map[*run]int {
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	pids, unknown := map[*run]int{}, map[*run]supervisor.Instance{}
+	m.where(func(x *Instance) bool {
+		switch r := x.run; {
+		case r == nil || r.handle.Handle == nil || x.status.State == skerryv1.InstanceStarting:
+		case r.init == 0:
+			unknown[r] = r.handle
+		default:
+			pids[r] = r.init
+		}
+		return false
+	})
+	for r, h := range unknown {
+		status, _ := h.Status(ctx) // a later call asks again
+		if status.LeaderPID != 0 {
+			pids[r] = status.LeaderPID
+			r.instance.update(func() { r.init = status.LeaderPID })
+		}
+	}
+	return pids
 }
 
 // countEnd counts the rest of a run.
@@ -109,10 +115,10 @@ func (x *Instance) Usage(ctx context.Context) *skerryv1.InstanceUsage {
 	pause.For(ctx, 200*time.Millisecond)
 	after, memory := meter.ScanProcesses().Below(status.LeaderPID)
 	u := &skerryv1.InstanceUsage{Cpus: max(after-before, 0).Seconds() / time.Since(began).Seconds(), MemoryBytes: memory}
-	limits, free := x.m.cfg.Limits(), freeSpace(x.m.cfg.Dir).Bytes
+	free := freeSpace(x.m.cfg.Dir).Bytes
 	x.update(func() {
 		own := x.Launch.Instance.Sandbox.Limits
-		u.CpuLimit, u.MemoryLimitBytes, u.DiskLimitBytes = own.CPUs, uint64(own.Memory), uint64(min(x.limit(limits).Bytes, x.disk.Bytes+free))
+		u.CpuLimit, u.MemoryLimitBytes, u.DiskLimitBytes = own.CPUs, uint64(own.Memory), uint64(min(x.limit().Bytes, x.disk.Bytes+free))
 	})
 	return u
 }

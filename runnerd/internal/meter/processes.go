@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 )
 
 // tick is the unit of CPU times in /proc on the supported architectures.
@@ -44,15 +45,35 @@ func (p Processes) Sandbox(leader int) (cpu time.Duration, memory uint64) {
 func (p Processes) Below(init int) (cpu time.Duration, memory uint64) {
 	parent := p.byPID[init]
 	cpu = time.Duration(parent.CUTime+parent.CSTime) * tick
-	seen := map[int]bool{init: true}
-	for todo := []int{init}; len(todo) > 0; todo = todo[1:] {
-		for _, pid := range p.children[todo[0]] {
-			if stat := p.byPID[pid]; !seen[pid] {
-				seen[pid], todo = true, append(todo, pid)
-				cpu += time.Duration(int(stat.UTime+stat.STime)+stat.CUTime+stat.CSTime) * tick
-				memory += uint64(stat.ResidentMemory())
+	for _, pid := range p.descendants(init) {
+		stat := p.byPID[pid]
+		cpu += time.Duration(int(stat.UTime+stat.STime)+stat.CUTime+stat.CSTime) * tick
+		memory += uint64(stat.ResidentMemory())
+	}
+	return cpu, memory
+}
+
+// Activity is about the CPU time of a sandbox, including its init. It uses the processes'
+// clocks instead of ticks, so it differs from an earlier result whenever one of them has run.
+func (p Processes) Activity(init int) (cpu time.Duration) {
+	for _, pid := range append(p.descendants(init), init) {
+		const scheduler = 2 // CPUCLOCK_SCHED, as in clock_getcpuclockid(3)
+		var clock unix.Timespec
+		_ = unix.ClockGettime(^int32(pid)<<3|scheduler, &clock) // a process that has ended counts as 0
+		stat := p.byPID[pid]
+		cpu += time.Duration(clock.Nano()) + time.Duration(stat.CUTime+stat.CSTime)*tick
+	}
+	return cpu
+}
+
+func (p Processes) descendants(root int) []int {
+	all, seen := []int{root}, map[int]bool{root: true}
+	for i := 0; i < len(all); i++ {
+		for _, pid := range p.children[all[i]] {
+			if !seen[pid] {
+				seen[pid], all = true, append(all, pid)
 			}
 		}
 	}
-	return cpu, memory
+	return all[1:]
 }

@@ -16,7 +16,6 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
-	"skerry.internal/internal/textfile"
 )
 
 // imageBuilder is one run of image build.
@@ -83,13 +82,11 @@ func (b *imageBuilder) parse(dir string) (*dockerfile.File, error) {
 			b.file = filepath.Join(dir, "Containerfile")
 		}
 	}
-	text, err := textfile.Read(b.file)
+	file, err := dockerfile.Read(b.file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s does not exist; name the Dockerfile with --file", b.file)
-	} else if err != nil {
-		return nil, err
 	}
-	return dockerfile.Parse(filepath.Base(b.file), text)
+	return file, err
 }
 
 func (b *imageBuilder) run(ctx context.Context, dir string) error {

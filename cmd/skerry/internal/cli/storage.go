@@ -72,18 +72,21 @@ func workspacePrune(a *app, of selector) *cobra.Command {
 }
 
 func printStorage(a *app, disk *skerryv1.RunnerStorage, agents ...*skerryv1.AgentStorage) error {
-	rows := [][]string{{"AGENT", "WORKSPACE", "TOTAL", "FILES", "SNAPSHOT", "HISTORY", "ENVIRONMENTS", "LOGS", "WORKERS", "BRANCHES", "SNAPSHOTS"}}
+	rows := [][]string{{"AGENT", "WORKSPACE", "TOTAL", "FILES", "SNAPSHOT", "HISTORY", "ENVIRONMENTS", "LOGS", "WORKERS", "BRANCHES", "SNAPSHOTS", "INSTANCES", "IMAGES"}}
 	var notes strings.Builder
 	fmt.Fprintf(&notes, "runner %s has %s free of %s", disk.GetRunner(), display.Size(disk.GetFreeBytes()), display.Size(disk.GetTotalBytes()))
 	if disk.GetReplicaBytes()+disk.GetArtifactBytes() > 0 {
 		fmt.Fprintf(&notes, "; replicas take %s and artifacts %s", display.Size(disk.GetReplicaBytes()), display.Size(disk.GetArtifactBytes()))
+	}
+	if disk.GetRegistryImageBytes() > 0 {
+		fmt.Fprintf(&notes, "; images from registries take %s", display.Size(disk.GetRegistryImageBytes()))
 	}
 	for _, u := range agents {
 		row := []string{u.GetAgent(), display.OrDash(u.GetWorkspace())}
 		for _, n := range []uint64{u.GetTotalBytes(), u.GetFileBytes(), u.GetSnapshotBytes(), u.GetHistoryBytes(), u.GetEnvironmentBytes(), u.GetLogBytes(), u.GetWorkerBytes(), u.GetBranchBytes()} {
 			row = append(row, display.Size(n))
 		}
-		rows = append(rows, append(row, fmt.Sprint(u.GetSnapshots())))
+		rows = append(rows, append(row, fmt.Sprint(u.GetSnapshots()), display.Size(u.GetInstanceBytes()), display.Size(u.GetImageBytes())))
 		if u.GetRefusal() != "" {
 			fmt.Fprintf(&notes, "\n%s gets no new work: %s", u.GetAgent(), display.OneLine(u.GetRefusal()))
 		}

@@ -2963,7 +2963,11 @@ class AgentStorage(Message):
     """Why the runner refuses the agent's new work, with the remedy. Empty if it does not."""
 
     image_bytes: int = 0
-    """Its uploaded images and snapshots of instances, without the layers of registry images."""
+    """Its uploaded images and snapshots of instances, stored and unpacked, without the layers of
+    registry images."""
+
+    instance_bytes: int = 0
+    """The writable layers of its instances, including stopped ones."""
 
 
 class RunnerStorage(Message):
@@ -2979,6 +2983,9 @@ class RunnerStorage(Message):
     """Only in ListStorage: what replicas and artifacts take in the store."""
 
     artifact_bytes: int = 0
+
+    registry_image_bytes: int = 0
+    """Only in ListStorage: images from registries, stored and unpacked."""
 
 
 class GetStorageResponse(Message):

@@ -125,10 +125,7 @@ func (b *build) declare(c *instructions.ArgCommand, args []string, visible func(
 func (b *build) expander(env []string, raw bool) instructions.SingleWordExpander {
 	lex := shell.NewLex(b.escape)
 	lex.SkipProcessQuotes = raw
-	return func(word string) (string, error) {
-		word, _, err := lex.ProcessWord(word, shell.EnvsFromSlice(env))
-		return word, err
-	}
+	return func(word string) (string, error) { return imagebuild.Expand(lex, word, env) }
 }
 
 // stage builds a stage once, after the earlier stages that it copies from.

@@ -17,7 +17,6 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/textfile"
 )
 
 // Context is the local directory that COPY and ADD read. No symlink leads out of it.
@@ -29,11 +28,12 @@ type Context struct {
 // OpenContext applies DOCKERFILE.dockerignore, or else the directory's .dockerignore.
 // The caller closes the result.
 func OpenContext(dir, dockerfile string) (*Context, error) {
+	const remedy = "use fewer patterns, with wildcards"
 	name := dockerfile + ".dockerignore"
-	text, err := textfile.Read(name)
+	text, err := readText(name, remedy)
 	if errors.Is(err, fs.ErrNotExist) {
 		name = filepath.Join(dir, ".dockerignore")
-		text, err = textfile.Read(name)
+		text, err = readText(name, remedy)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

@@ -32,6 +32,30 @@ func TestParseRefusesByLine(t *testing.T) {
 	}
 }
 
+func TestI10LargeFilesAreRefused(t *testing.T) {
+	dir := t.TempDir()
+	name := filepath.Join(dir, "Dockerfile")
+	for want, text := range map[string]string{
+		"":                                      strings.Repeat("RUN a \\\n b\n", 1999),
+		"Dockerfile is over the limit of 1 MiB": strings.Repeat("RUN true\n", 1<<17),
+		"over the limit of 20000 lines":         "RUN " + strings.Repeat("a\\\n", 20_000) + "a",
+		"over the limit of 2000 instructions":   strings.Repeat("RUN true\n", 2000),
+	} {
+		if err := os.WriteFile(name, []byte("FROM a\n"+text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Read(name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(dir, ".dockerignore"), []byte(strings.Repeat("a\n", 1<<20)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := OpenContext(dir, name); err == nil || !strings.Contains(err.Error(), ".dockerignore is over the limit of 1 MiB") {
+		t.Errorf("a large .dockerignore: %v", err)
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add("ARG A=1\nFROM a AS b\nRUN <<-END cat\n\tx\nEND\nCOPY --from=b <<X a /\ny\nX\nENV A=\"b\"\n")
 	f.Fuzz(func(t *testing.T, text string) {

@@ -6,12 +6,17 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
+
+	"skerry.internal/internal/textfile"
 )
 
 // File is a parsed Dockerfile. It can be built once.
@@ -23,11 +28,48 @@ type File struct {
 	stages  []instructions.Stage
 }
 
+// Limits of a Dockerfile. The parser's time grows with the square of an instruction's lines.
+const (
+	maxBytes        = 1 << 20
+	maxLines        = 20_000
+	maxInstructions = 2_000
+	shorten         = "move long scripts and data into files, and COPY them"
+)
+
+// Read parses the Dockerfile at path.
+func Read(path string) (*File, error) {
+	text, err := readText(path, shorten)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(filepath.Base(path), text)
+}
+
+// readText reads no more of a file than it needs to refuse it.
+func readText(path, remedy string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(data) > maxBytes {
+		return nil, fmt.Errorf("%s is over the limit of 1 MiB; %s", filepath.Base(path), remedy)
+	}
+	return textfile.Decode(data)
+}
+
 // Parse refuses what cannot be built, with its line. name is for messages.
 func Parse(name string, text []byte) (*File, error) {
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	if !bytes.Contains(text, []byte("\n")) {
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	if bytes.Count(text, []byte("\n")) > maxLines {
+		return nil, fmt.Errorf("%s is over the limit of %d lines; %s", name, maxLines, shorten)
 	}
 	for i, line := range bytes.Split(text, []byte("\n")) {
 		if !utf8.Valid(line) && !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) {
@@ -42,6 +84,9 @@ func Parse(name string, text []byte) (*File, error) {
 		return nil, lineError(name, at.Locations[0], err)
 	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if len(tree.AST.Children) > maxInstructions {
+		return nil, fmt.Errorf("%s is over the limit of %d instructions; combine them, or COPY a script and RUN that", name, maxInstructions)
 	}
 	f := &File{name: name, escape: tree.EscapeToken}
 	for _, node := range tree.AST.Children {

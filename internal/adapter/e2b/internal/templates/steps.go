@@ -124,8 +124,7 @@ func expand(text string, env []string) (string, error) {
 	}
 	lex := shell.NewLex(0)
 	lex.SkipProcessQuotes = true
-	text, _, err := lex.ProcessWord(text, shell.EnvsFromSlice(env))
-	return text, err
+	return imagebuild.Expand(lex, text, env)
 }
 
 // loginShell passes its last argument to bash, or to sh in an image without it.

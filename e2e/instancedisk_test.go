@@ -1,0 +1,102 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/internal/imagetest"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func (d *dev) machinesOf(t *testing.T, agent string) machines {
+	t.Helper()
+	_, token := d.agent(agent)
+	return d.machines(t, token)
+}
+
+func TestI10InstancesThatFillTheDiskStopFirst(t *testing.T) {
+	t.Parallel()
+	d := newDevOnTmpfs(t, "500m", "SKERRY_RUNNERD_STORE_MIN_FREE=300M")
+	ann, bob := d.machinesOf(t, "ann"), d.machinesOf(t, "bob")
+	spec := &skerryv1.InstanceSpec{Image: ann.load("box", imagetest.Busybox(t))}
+	idle := ann.start(spec)
+	var writers []machine
+	for range 6 {
+		writers = append(writers, ann.start(spec))
+	}
+	for i, x := range writers {
+		temporary := []string{":", "rm /big"}[i%2] // a deleted file takes space too
+		x.prints("(trap '' TERM; exec >/big; "+temporary+"; sleep 2; while :; do head -c 2000000 /dev/zero; sleep 0.2; done) &", "")
+	}
+	for _, x := range writers {
+		x.awaitState(skerryv1.InstanceStopped, "about to fill the runner's disk")
+	}
+	if in := idle.get(); in.State != skerryv1.InstanceRunning {
+		t.Errorf("the idle instance: %v", in)
+	}
+	bob.client().wantOutput(t, "echo unaffected | tee f", nil, "unaffected\n")
+}
+
+func TestI10TheOwnerOfALayerIsRefused(t *testing.T) {
+	t.Parallel()
+	d := newDevOnTmpfs(t, "300m", "SKERRY_RUNNERD_STORE_MIN_FREE=160M")
+	ann, bob := d.machinesOf(t, "ann"), d.machinesOf(t, "bob")
+	x := ann.start(&skerryv1.InstanceSpec{Image: ann.load("box", imagetest.Busybox(t))})
+	other := bob.start(&skerryv1.InstanceSpec{Image: bob.load("box", imagetest.Busybox(t).With(t, imagetest.Text("data", 0o644, strings.Repeat("x", 4<<20))))})
+	x.prints("fallocate -l 100M /big", "")
+	d.prints(d.ready.Token, `(?s)INSTANCES +IMAGES\nann .* 100.0 MiB +\d.\d MiB\nbob .* 1\d.\d MiB\n.*ann gets no new work.*for instances; .*skerry instance delete`, "runner", "storage", "local")
+	refuse(t, ann.client().ex.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: x.options()}, problem.LimitExceeded, "much of it for instances")
+	refuse(t, ann.api().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "much of it for instances")
+	d.mcpHTTP(t, ann.token).shows("run_shell", `{"command":"true"}`, "instance_change with operation delete")
+	other.prints("echo unaffected", "unaffected\n")
+	x.prints("rm /big", "")
+	x.prints("echo again", "again\n")
+}
+
+func TestI10AStorageQuotaCountsLayers(t *testing.T) {
+	t.Parallel()
+	d := newDevOnTmpfs(t, "500m")
+	ann, usage := d.machinesOf(t, "ann"), rpc.NewUsageServiceClient(d.machines(t, d.ready.Token).http())
+	succeed(t, usage.SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", StorageBytes: proto.Uint64(10 << 20)}})
+	awaitUse := func(from, to uint64) {
+		t.Helper()
+		d.eventually(fmt.Sprint("the quota counts ", from, " MiB"), func() bool {
+			used := succeed(t, usage.ListQuotas, &skerryv1.ListQuotasRequest{}).Quotas[0].Used.StorageBytes >> 20
+			return used >= from && used < to
+		})
+	}
+	// Nothing here asks for the instance, which would measure it.
+	x := ann.adopt(succeed(t, ann.api().StartInstance, &skerryv1.StartInstanceRequest{}).Instance.Id)
+	x.prints("(trap 'head -c 10M /dev/zero >~/last; exit' TERM; head -c 20M /dev/zero >~/big; while sleep 0.1; do :; done; sleep 1) &", "")
+	awaitUse(20, 21)
+	succeed(t, x.api().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.id})
+	awaitUse(30, 31)
+	if got := succeed(t, usage.GetUsage, &skerryv1.GetUsageRequest{Agent: "ann"}).GetTotal().GetStorageBytes() >> 20; got != 30 {
+		t.Errorf("the usage has %d MiB", got)
+	}
+	d.stop()
+	d.start()
+	usage = rpc.NewUsageServiceClient(d.machines(t, d.ready.Token).http())
+	awaitUse(30, 31)
+
+	x.resume()
+	refuse(t, ann.client().ex.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: x.options()}, problem.QuotaExceeded, "of storage")
+	x.prints("rm big last", "")
+	x.prints("echo immediately", "immediately\n")
+}
+
+func TestI10AnImageWithTooManyFilesNamesTheInodes(t *testing.T) {
+	t.Parallel()
+	m := newDevOnTmpfs(t, "600m,nr_inodes=6000").machinesOf(t, "ann")
+	var files []imagetest.File
+	for i := range 20_000 {
+		files = append(files, imagetest.Text(fmt.Sprint("many/", i), 0o644, ""))
+	}
+	m.d.prints(m.token, `more files than the runner's disk has inodes for \(\d{4} were free\)`, "image", "load", imagetest.Busybox(t).With(t, files...).ArchiveFile(t, "many"))
+	m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t))}).prints("echo fits", "fits\n")
+}
