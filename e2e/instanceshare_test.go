@@ -1,8 +1,13 @@
 package e2e
 
 import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 
+	"skerry.internal/internal/imagetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -37,4 +42,92 @@ func TestI10AnAgentCannotTakeAllInstances(t *testing.T) {
 	refuse(t, ann.api().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: stopped.id}, problem.LimitExceeded, "instances.reserve_percent")
 	bob.start(nil).prints("echo share", "share\n")
 	refuse(t, bob.api().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "4 instances on this runner (instances.max)")
+}
+
+func TestI10AFamilysInstancesShareOneCPUWeight(t *testing.T) {
+	t.Parallel()
+	d := newDev(t)
+	d.requireCgroups()
+	groupOf := func(x machine) (parent string) {
+		_ = filepath.WalkDir("/sys/fs/cgroup", func(path string, e os.DirEntry, _ error) error {
+			if e != nil && e.Name() == x.id {
+				files, _ := filepath.Glob(path + "/cpu.[sw][he]*") // shares or weight
+				if members, _ := os.ReadFile(path + "/cgroup.procs"); len(files) > 0 && len(members) > 0 {
+					parent = filepath.Dir(path)
+				}
+			}
+			return nil
+		})
+		return parent
+	}
+	ann, bob := d.machinesOf(t, "ann"), d.machinesOf(t, "bob")
+	var groups []string
+	for _, x := range []machine{ann.start(nil), ann.start(&skerryv1.InstanceSpec{Cpus: 1}), bob.start(nil)} {
+		x.prints("sleep 1000 &", "")
+		groups = append(groups, groupOf(x))
+	}
+	if groups[0] == "" || groups[0] != groups[1] || groups[2] == groups[0] || filepath.Dir(groups[2]) != filepath.Dir(groups[0]) {
+		t.Errorf("the CPU cgroups of ann, ann and bob are in %q", groups)
+	}
+}
+
+// newOrdinaryDev starts skerry dev as a user that nothing else has, with a subuid range or without.
+func newOrdinaryDev(t *testing.T, uid int, ranged bool) *dev {
+	t.Helper()
+	if os.Getuid() != 0 {
+		t.Skip("only root can start the daemon as another user")
+	}
+	dir, err := os.MkdirTemp("", "ordinary")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := `cp "${1%/*}"/skerry "${1%/*}"/skerry-dev "${1%/*}"/runnerd-shim "$0"; chown UID "$0"; shift;`
+	if ranged {
+		script += `echo UID:1173741824:65536 >"$0/ids"; mount --bind "$0/ids" /etc/subuid; mount --bind "$0/ids" /etc/subgid
+			echo ordinary:x:UID:UID::/:/bin/sh | cat /etc/passwd - >"$0/passwd"; mount --bind "$0/passwd" /etc/passwd;`
+	}
+	script = strings.ReplaceAll(script+`exec setpriv --reuid UID --regid UID --clear-groups "$0/skerry" "$@"`, "UID", strconv.Itoa(uid))
+	d := &dev{t: t, dir: dir, wrapper: []string{"unshare", "--mount", "sh", "-ec", script, dir}}
+	t.Cleanup(func() { d.kill(); d.removeData(dir) })
+	d.start()
+	return d
+}
+
+func TestI10AnAgentCannotTakeAllOfInotify(t *testing.T) {
+	t.Parallel()
+	const takeAll = `python3 -c '
+import ctypes, os, time
+libc, full = ctypes.CDLL(None), False
+while not full:  # each process has few descriptors
+    full = any(libc.inotify_init() < 0 for _ in range(100))
+    if os.fork() == 0:
+        time.sleep(1000)
+    os.closerange(3, 200)'`
+	for i, mode := range []string{"single", "range"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			d := newOrdinaryDev(t, 54378+i, mode == "range")
+			ann, bob := d.machinesOf(t, "ann"), d.machinesOf(t, "bob")
+			box := func(m machines) machine {
+				return m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), Workspace: true})
+			}
+			own, other := box(ann), box(bob)
+			if in := own.get(); in.RootMode != mode {
+				t.Fatalf("%v", in)
+			}
+			ann.start(nil).prints(takeAll, "")
+			ann.start(nil).prints(takeAll, "")
+			refuse(t, ann.files().WatchInstanceFiles, &skerryv1.WatchInstanceFilesRequest{InstanceId: own.id, Path: "/etc"}, problem.LimitExceeded, "inotify")
+			succeed(t, bob.files().WatchInstanceFiles, &skerryv1.WatchInstanceFilesRequest{InstanceId: other.id, Path: "/etc"})
+			const works = `python3 -c 'import ctypes; print(ctypes.CDLL(None).inotify_init() >= 0)'`
+			ann.client().prints(t, nil, works, "False\n")
+			bob.client().prints(t, nil, works, "True\n")
+
+			// Only what has changed is given back to the workspace's user.
+			other.prints("mkdir -p a/b; echo 1 >a/b/f", "")
+			other.prints("true", "")
+			other.prints("mkdir -m 700 a/b/new; echo 2 >a/b/new/f; chown -R app a/b/new a/b/f; mv a/b a/c", "")
+			bob.client().prints(t, nil, "echo 3 | tee -a a/c/f >>a/c/new/f; cat a/c/f a/c/new/f", "1\n3\n2\n3\n")
+		})
+	}
 }

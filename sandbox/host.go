@@ -57,6 +57,7 @@ type Host struct {
 	places   places
 	sysStore string // see sysfs.OpenStore
 	layout   cgroup.Layout
+	families families
 	backend  backend // nil where none works
 	// processesByRlimit: the kernel counts processes by user name space (since
 	// Linux 5.14), so that RLIMIT_NPROC holds for exactly one sandbox.
@@ -77,7 +78,7 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 	orDefault(&config.hostRoot, "/")
 	orDefault(&config.sysctls, "/proc/sys")
 	orDefault(&config.Backend, Bubblewrap)
-	h := &Host{config: config, report: Report{Backend: config.Backend}}
+	h := &Host{config: config, report: Report{Backend: config.Backend}, families: families{byName: map[string]family{}}}
 	h.processesByRlimit = kernelAtLeast(5, 14)
 	h.userThreads = userThreads(raiseLimit(unix.RLIMIT_NPROC))
 	raiseLimit(unix.RLIMIT_MEMLOCK) // RDMA pins memory
@@ -117,6 +118,7 @@ func Probe(ctx context.Context, config Config) (Report, error) {
 
 // Close lets go of what the host holds. Sandboxes go on.
 func (h *Host) Close() error {
+	h.families.close()
 	if h.backend == nil {
 		return nil
 	}
@@ -214,6 +216,10 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	}
 	spec.SharedProcs = h.sharedProcessLimit(p)
 	spec.Cgroups = h.layout.Dirs(id, limits)
+	if p.Serve && p.Family != "" { // an instance's commands take no slots
+		spec.Cgroups = h.layout.SharedDirs(familyCgroup(p.Family), id, limits)
+	}
+	h.families.enter(&spec, p.Family)
 	return spec, nil
 }
 

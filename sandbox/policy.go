@@ -88,6 +88,9 @@ type Policy struct {
 	Root *Root
 	// Serve makes the sandbox an instance: it has no Args, and starts commands on request.
 	Serve bool
+	// Family names the sandboxes that share one part of the user's inotify limits and, if they are
+	// instances, of the CPUs. It may be empty.
+	Family string
 	// System directories of the host are seen read-only at their own paths.
 	System []string
 	// Workspace is the host path of the directory seen at WorkspaceDir. It must

@@ -67,7 +67,7 @@ func (o Options) candidates() []userns.IDs {
 		one := []userns.Range{{Host: o.FirstID, Count: 1}}
 		single = userns.IDs{UIDs: one, GIDs: one}
 	} else {
-		ranged, ok = subordinateIDs()
+		ranged, ok = SubordinateIDs()
 	}
 	if o.Single || !ok {
 		return []userns.IDs{single}
@@ -75,8 +75,8 @@ func (o Options) candidates() []userns.IDs {
 	return []userns.IDs{ranged, single}
 }
 
-// subordinateIDs maps root to the calling user, and the other ids to the user's subuid range.
-func subordinateIDs() (userns.IDs, bool) {
+// SubordinateIDs maps root to the calling user, and the other ids to the user's subuid range.
+func SubordinateIDs() (userns.IDs, bool) {
 	// Without cgo, a user from LDAP is known only through the environment.
 	names := []string{strconv.Itoa(os.Getuid()), os.Getenv("USER")}
 	if u, err := user.LookupId(names[0]); err == nil {

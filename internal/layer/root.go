@@ -115,7 +115,7 @@ func (r Root) Remove(ctx context.Context) error {
 // RemoveSubordinate deletes a directory of an ordinary user that contains files of the user's
 // subuid range, as images and roots do.
 func RemoveSubordinate(ctx context.Context, shim, dir string) error {
-	ids, ok := subordinateIDs()
+	ids, ok := SubordinateIDs()
 	if !ok {
 		return errors.New("the user has no subuid range")
 	}

@@ -110,3 +110,43 @@ func TestWaitNoticesAnUnlockWithoutAnEvent(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestWaitersShareOneInotifyInstance(t *testing.T) {
+	count := func() (n int) {
+		links, _ := filepath.Glob("/proc/self/fd/*")
+		for _, link := range links {
+			if target, _ := os.Readlink(link); target == "anon_inode:inotify" {
+				n++
+			}
+		}
+		return n
+	}
+	dir, before := t.TempDir(), count()
+	var waits []func(context.Context) error
+	for i := range 20 {
+		w, err := execdir.NewWatch(execdir.WatchOn{Dir: dir, Mask: unix.IN_CREATE})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer w.Close()
+		if i == 5 {
+			w.Close() // the others keep the directory's watch
+		} else {
+			waits = append(waits, w.Wait)
+		}
+	}
+	if n := count() - before; n > 1 {
+		t.Errorf("%d inotify instances", n)
+	}
+	if err := os.Mkdir(dir+"/new", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	// Without the event, each would wait for two seconds, and the last for longer than this.
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	for _, wait := range waits {
+		if err := wait(ctx); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -93,7 +93,7 @@ func (r *request) gatewayGroup() int {
 func (r *request) policy() sandbox.Policy {
 	p := r.settings.Base
 	p.Workspace, p.Cwd = r.files, path.Join(sandbox.WorkspaceDir, r.Cwd)
-	p.Args, p.Env = r.Argv, r.Env
+	p.Args, p.Env, p.Family = r.Argv, r.Env, r.Resources.Family
 	p.ReadOnly = slices.Clone(p.ReadOnly)
 	p.Limits.CPUs = cmp.Or(r.Resources.CPUs, p.Limits.CPUs)
 	p.Limits.MemoryBytes = cmp.Or(r.Resources.Memory, p.Limits.MemoryBytes)

@@ -4,18 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 // watch waits for changes in directories by inotify. Events are wake-ups only:
-// the waiter looks at the files themselves. Where the kernel gives no inotify
-// instance, of which a user has only 128 by default, it looks now and then: any
-// number of followers is served, the late ones a little later.
+// the waiter looks at the files themselves. If the kernel refuses to watch, the
+// waiter looks every BlindInterval.
 type watch struct {
-	f *os.File // nil: no instance was to be had
+	woken chan struct{} // nil without inotify
+	// descriptors belongs to the notifier.
+	descriptors []int32
 }
 
 // BlindInterval is how often a watch without inotify lets its waiter look.
@@ -27,16 +27,9 @@ type WatchOn struct {
 }
 
 func NewWatch(on ...WatchOn) (*watch, error) {
-	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
-	if exhausted(err) {
-		return &watch{}, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("watch: %w", err)
-	}
-	w := &watch{f: os.NewFile(uintptr(fd), "inotify")}
+	w := &watch{woken: make(chan struct{}, 1)}
 	for _, o := range on {
-		_, err := unix.InotifyAddWatch(fd, o.Dir, o.Mask)
+		err := events.add(w, o)
 		if err == nil {
 			continue
 		}
@@ -64,22 +57,15 @@ const recheckInterval = 2 * time.Second
 // Wait returns after at least one event since the last call, after
 // recheckInterval, or with ctx's error.
 func (w *watch) Wait(ctx context.Context) error {
-	if w.f == nil {
+	if w.woken == nil {
 		return Pause(ctx, BlindInterval)
 	}
-	// Closing is the wake-up: the watch is of no use after its context.
-	stop := context.AfterFunc(ctx, func() { w.f.Close() })
-	defer stop()
-	buf := make([]byte, 4096)
-	_ = w.f.SetReadDeadline(time.Now().Add(recheckInterval)) // fails only if Read does
-	_, err := w.f.Read(buf)
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
+	select {
+	case <-w.woken:
+	case <-time.After(recheckInterval):
+	case <-ctx.Done():
 	}
-	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("watch: %w", err)
-	}
-	return nil
+	return context.Cause(ctx)
 }
 
 // Pause returns after d, or with ctx's error.
@@ -92,9 +78,5 @@ func Pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Close does not wait for the kernel, which takes milliseconds to release the watches.
-func (w *watch) Close() {
-	if w.f != nil {
-		go w.f.Close()
-	}
-}
+// Close may be repeated.
+func (w *watch) Close() { events.remove(w) }

@@ -23,8 +23,13 @@ type mountChange struct {
 	calls      []mountCall
 	sysctl     []byte // if set, a NUL-terminated path to write value to instead
 	value      []byte
-	report     uintptr // pipe for result
-	result     [2]byte // errno, and 1 if the path lookup caused it
+	// unshare, if set, has the flags of namespaces to make instead. The child then stays, as
+	// pid, until the write end of the pipe hold is closed.
+	unshare uintptr
+	hold    [2]uintptr
+	pid     int
+	report  uintptr // pipe for result
+	result  [2]byte // errno, and 1 if the path lookup caused it
 }
 
 type mountCall struct {
@@ -82,7 +87,9 @@ func (c *mountChange) run(deadline time.Time) error {
 		}
 		return fmt.Errorf("wait for mount: %w", err)
 	}
-	_, _ = unix.Wait4(child, nil, 0, nil)
+	if c.pid = child; c.unshare == 0 { // the reaper collects one that stays
+		_, _ = unix.Wait4(child, nil, 0, nil)
+	}
 	switch errno := syscall.Errno(c.result[0]); {
 	case errno == unix.EACCES && c.result[1] == 1:
 		return errMountClosed
@@ -104,6 +111,10 @@ func (c *mountChange) fork() (int, syscall.Errno) {
 	if pid == 0 && errno == 0 {
 		c.result[0] = byte(c.apply())
 		_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, c.report, uintptr(unsafe.Pointer(&c.result[0])), 2)
+		if c.unshare != 0 {
+			_, _, _ = syscall.RawSyscall(unix.SYS_CLOSE, c.hold[1], 0, 0)
+			_, _, _ = syscall.RawSyscall(unix.SYS_READ, c.hold[0], uintptr(unsafe.Pointer(&c.result[0])), 1)
+		}
 		_, _, _ = syscall.RawSyscall(unix.SYS_EXIT_GROUP, 0, 0, 0)
 	}
 	_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&old)), 0, 8, 0, 0)
@@ -120,6 +131,10 @@ func (c *mountChange) apply() syscall.Errno {
 		if _, _, errno := syscall.RawSyscall(unix.SYS_SETNS, fd, 0, 0); errno != 0 {
 			return errno
 		}
+	}
+	if c.unshare != 0 {
+		_, _, errno := syscall.RawSyscall(unix.SYS_UNSHARE, c.unshare, 0, 0)
+		return errno
 	}
 	if len(c.sysctl) > 0 && len(c.value) > 0 {
 		fd, _, errno := syscall.RawSyscall(unix.SYS_OPENAT, 0, uintptr(unsafe.Pointer(&c.sysctl[0])), unix.O_WRONLY)

@@ -32,6 +32,12 @@ type rootLaunch struct {
 
 // prepareRoot runs on the thread that starts the host command, before any path is opened.
 func prepareRoot(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
+	if spec.UserNamespace != "" {
+		// The path is the daemon's descriptor. If the daemon has just died, the command starts without it.
+		if parent, err := os.Open(spec.UserNamespace); err == nil {
+			return launchBelow(t, spec, parent)
+		}
+	}
 	switch {
 	case spec.Root == nil:
 		return rootLaunch{}, nil
@@ -49,6 +55,11 @@ func prepareRoot(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
 		l.gate, l.prefix = ours, userns.Gate(nil, len(t.files))
 		t.add("", theirs)
 	}
+	return l.withMount(t, spec)
+}
+
+// withMount adds the program that mounts an ordinary user's root.
+func (l rootLaunch) withMount(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return l, err
@@ -126,8 +137,6 @@ func (l rootLaunch) apply(attr *syscall.SysProcAttr) {
 	l.ids.Apply(attr)
 	if os.Geteuid() == 0 {
 		attr.Credential.NoSetGroups = true
-	} else {
-		attr.Cloneflags |= unix.CLONE_NEWNS
 	}
 }
 
@@ -142,6 +151,9 @@ func Mount(args []string) error {
 	var root layer.Root
 	if err := wire.ReadJSON(fd, &root); err != nil {
 		return err
+	}
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return os.NewSyscallError("unshare", err)
 	}
 	if err := root.Mount(); err != nil {
 		return err

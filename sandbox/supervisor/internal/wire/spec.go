@@ -78,7 +78,9 @@ type Spec struct {
 	Join string `json:"join,omitempty"`
 	// ScopeSockets denies the command abstract Unix sockets other than its own, if the kernel can.
 	ScopeSockets bool `json:"scopeSockets,omitempty"`
-	// Nsenter is the path of nsenter(1), which an ordinary user needs for Join.
+	// UserNamespace is the path of a user namespace of an ordinary user, below which the sandbox starts.
+	UserNamespace string `json:"userNamespace,omitempty"`
+	// Nsenter is the path of nsenter(1), which an ordinary user needs for that and for Join.
 	Nsenter string `json:"nsenter,omitempty"`
 	// Input, if set, makes the execution interactive; Stdin is empty then.
 	Input *Input `json:"input,omitempty"`

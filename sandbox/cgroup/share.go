@@ -1,0 +1,52 @@
+package cgroup
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+
+	"skerry.internal/sandbox/supervisor"
+)
+
+// SharedDirs is Dirs for a sandbox that competes for the CPUs together with all others of its
+// group, as if they were one. It returns Dirs if the host has no CPU controller or no space for the group.
+func (l Layout) SharedDirs(group, id string, limits Limits) []supervisor.CgroupDir {
+	shared, err := l.below(group)
+	if err != nil || !l.Has(CPU) {
+		return l.Dirs(id, limits)
+	}
+	dirs := shared.Dirs(id, limits)
+	own := supervisor.CgroupDir{Path: filepath.Join(shared.V2, id), V2: true, Controllers: []string{CPU}}
+	if dir := shared.V1[CPU]; dir != "" {
+		own.Path, own.V2 = filepath.Join(dir, id), false
+	}
+	if slices.ContainsFunc(dirs, func(d supervisor.CgroupDir) bool { return d.Path == own.Path }) {
+		return dirs
+	}
+	return append(dirs, own)
+}
+
+// below returns the layout of a group's cgroup in the hierarchy that has the CPU controller.
+func (l Layout) below(group string) (Layout, error) {
+	switch parent := l.V1[CPU]; {
+	case parent != "":
+		l.V1 = maps.Clone(l.V1)
+		l.V1[CPU] = filepath.Join(parent, group)
+		// In version 1, each thread outside has the default weight of a whole cgroup.
+		const weight, most = 1024, 262144
+		if err := os.WriteFile(filepath.Join(parent, "cpu.shares"), []byte(strconv.Itoa(min(weight*runtime.NumCPU(), most))), 0); err != nil {
+			return l, err
+		}
+		return l, os.MkdirAll(l.V1[CPU], 0o755)
+	case l.Has(CPU):
+		l.V2 = filepath.Join(l.V2, group)
+		if err := os.MkdirAll(l.V2, 0o755); err != nil {
+			return l, err
+		}
+		return l, enable(l.V2, l.V2Controllers)
+	}
+	return l, nil
+}

@@ -1,0 +1,115 @@
+package sandbox
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"skerry.internal/internal/layer"
+	"skerry.internal/internal/userns"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// maxFamilies limits the descriptors of namespaces. Further families get none.
+const maxFamilies = 1024
+
+// families has a user namespace for each family's sandboxes. The kernel charges inotify to the
+// user who made a namespace, so the sandboxes of a daemon that is not root share that user's
+// limits. A namespace between them limits all that is below it.
+type families struct {
+	mu     sync.Mutex
+	byName map[string]family
+}
+
+// family is the zero value if the host cannot make or enter the namespace.
+type family struct {
+	namespace *os.File
+	nsenter   string
+	ranged    bool
+}
+
+func (f family) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.namespace.Fd()) }
+
+// enter makes a sandbox start below its family's namespace. One that joins another is there already.
+func (all *families) enter(spec *supervisor.Spec, name string) {
+	if name == "" || os.Getuid() == 0 || spec.Join != "" || spec.Launch != "" {
+		return
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	f, known := all.byName[name]
+	if !known && len(all.byName) < maxFamilies {
+		f = newFamily()
+		all.byName[name] = f
+	}
+	if f.namespace != nil && (f.ranged || spec.Root == nil || !spec.Root.IDs.Ranged()) {
+		spec.UserNamespace, spec.Nsenter = f.path(), f.nsenter
+	}
+}
+
+func newFamily() family {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	limits, err := inotifyShare()
+	nsenter, missing := exec.LookPath("nsenter")
+	if errors.Join(err, missing) != nil {
+		return family{}
+	}
+	candidates := []userns.IDs{userns.Single()}
+	if ids, ok := layer.SubordinateIDs(); ok {
+		candidates = []userns.IDs{ids, userns.Single()}
+	}
+	for _, ids := range candidates {
+		namespace, err := ids.Same().Limited(ctx, limits)
+		if err != nil {
+			continue
+		}
+		f := family{namespace, nsenter, ids.Ranged()}
+		if exec.CommandContext(ctx, nsenter, "--preserve-credentials", "--user="+f.path(), "/bin/sh", "-c", ":").Run() == nil {
+			return f
+		}
+		_ = namespace.Close() // nothing uses it
+	}
+	return family{}
+}
+
+// inotifyShare returns what one family may use: three quarters of the user's instances and watches.
+func inotifyShare() (map[string]int, error) {
+	limits := map[string]int{}
+	for _, kind := range []string{"instances", "watches"} {
+		limit := 1 << 31
+		// The second is lower if the daemon is in a namespace with a limit of its own.
+		for _, file := range []string{"/proc/sys/fs/inotify/max_user_", "/proc/sys/user/max_inotify_"} {
+			text, err := os.ReadFile(file + kind)
+			if err != nil {
+				return nil, err
+			}
+			n, err := strconv.Atoi(strings.TrimSpace(string(text)))
+			if err != nil {
+				return nil, err
+			}
+			limit = min(limit, n)
+		}
+		limits["max_inotify_"+kind] = limit - limit/4
+	}
+	return limits, nil
+}
+
+func (all *families) close() {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for _, f := range all.byName {
+		_ = f.namespace.Close() // the sandboxes keep it
+	}
+	clear(all.byName)
+}
+
+// familyCgroup names the cgroup of a family's instances.
+func familyCgroup(name string) string { return fmt.Sprintf("family-%.8x", sha256.Sum256([]byte(name))) }

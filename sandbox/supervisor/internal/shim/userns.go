@@ -1,0 +1,54 @@
+package shim
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/userns"
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// launchBelow starts the host command in the user namespace parent, which it takes over. A
+// writable root gets a namespace with its own ids below that.
+func launchBelow(t *fdTable, spec *wire.Spec, parent *os.File) (rootLaunch, error) {
+	enter := func(namespace *os.File) rootLaunch {
+		t.add("userns", namespace)
+		return rootLaunch{prefix: []string{spec.Nsenter, "--preserve-credentials", "--user=" + t.values["{path:userns}"], "--"}}
+	}
+	if spec.Root == nil {
+		return enter(parent), nil
+	}
+	defer parent.Close()
+	own, err := namespaceBelow(parent, spec.Root.IDs)
+	if err != nil {
+		return rootLaunch{}, fmt.Errorf("make a user namespace: %w", err)
+	}
+	return enter(own).withMount(t, spec)
+}
+
+// namespaceBelow makes a user namespace with ids of its parent, which the caller's user owns.
+func namespaceBelow(parent *os.File, ids userns.IDs) (*os.File, error) {
+	deadline, inParent := time.Now().Add(wire.SetupLimit), []uintptr{parent.Fd()}
+	release, done, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer release.Close()
+	defer done.Close()
+	holder := &mountChange{namespaces: inParent, unshare: unix.CLONE_NEWUSER, hold: [2]uintptr{release.Fd(), done.Fd()}}
+	if err := holder.run(deadline); err != nil {
+		return nil, err
+	}
+	write := func(file string, ranges []userns.Range) error {
+		path := fmt.Appendf(nil, "/proc/%d/%s\x00", holder.pid, file)
+		return (&mountChange{namespaces: inParent, sysctl: path, value: []byte(userns.MapText(ranges))}).run(deadline)
+	}
+	if err := errors.Join(write("uid_map", ids.UIDs), write("gid_map", ids.GIDs)); err != nil {
+		return nil, err
+	}
+	return os.Open(fmt.Sprintf("/proc/%d/ns/user", holder.pid))
+}
