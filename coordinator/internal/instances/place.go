@@ -117,7 +117,10 @@ func (h host) refusal(n need) string {
 	return ""
 }
 
-func (h host) full() bool { return h.live >= h.report.GetSummary().GetMax() }
+// full includes a runner that has only its reserve left, which it may refuse.
+func (h host) full() bool {
+	return h.live+h.report.GetSummary().GetReserve() >= h.report.GetSummary().GetMax()
+}
 
 func (n need) holds(h host) bool {
 	_, ok := n.image.Holders[h.Name]

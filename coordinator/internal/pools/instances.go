@@ -40,7 +40,7 @@ func (f *fleet) hasRoom(n need) bool {
 	view := f.store.Read()
 	for name := range f.pilots {
 		m, summary := f.accepting(view, name), f.links.Census(name).Report().GetSummary()
-		if m != nil && m.lacks(n) == "" && (summary == nil || summary.GetProblem() != "" || f.links.Census(name).Live() < summary.GetMax()) {
+		if m != nil && m.lacks(n) == "" && (summary == nil || summary.GetProblem() != "" || f.links.Census(name).Live()+summary.GetReserve() < summary.GetMax()) {
 			return true
 		}
 	}

@@ -1092,6 +1092,8 @@ type RunnerInstances struct {
 	// Instances that are starting, running or paused, and the most that may be.
 	Live uint32 `protobuf:"varint,5,opt,name=live,proto3" json:"live,omitempty"`
 	Max  uint32 `protobuf:"varint,6,opt,name=max,proto3" json:"max,omitempty"`
+	// The part of max that only agents with few instances get.
+	Reserve uint32 `protobuf:"varint,20,opt,name=reserve,proto3" json:"reserve,omitempty"`
 	// Instances that are stopped or failed.
 	Stopped       uint32 `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1166,6 +1168,13 @@ func (x *RunnerInstances) GetLive() uint32 {
 func (x *RunnerInstances) GetMax() uint32 {
 	if x != nil {
 		return x.Max
+	}
+	return 0
+}
+
+func (x *RunnerInstances) GetReserve() uint32 {
+	if x != nil {
+		return x.Reserve
 	}
 	return 0
 }
@@ -3058,7 +3067,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\tinstances\x18! \x01(\v2\x1a.skerry.v1.RunnerInstancesR\tinstances\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x01\n" +
 	"\x0fRunnerInstances\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\"\n" +
 	"\farchitecture\x18\x02 \x01(\tR\farchitecture\x12\x1b\n" +
@@ -3066,6 +3075,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x05layer\x18\x04 \x01(\tR\x05layer\x12\x12\n" +
 	"\x04live\x18\x05 \x01(\rR\x04live\x12\x10\n" +
 	"\x03max\x18\x06 \x01(\rR\x03max\x12\x18\n" +
+	"\areserve\x18\x14 \x01(\rR\areserve\x12\x18\n" +
 	"\astopped\x18\a \x01(\rR\astopped\"\xbe\x01\n" +
 	"\x0eInstanceReport\x124\n" +
 	"\asummary\x18\x01 \x01(\v2\x1a.skerry.v1.RunnerInstancesR\asummary\x121\n" +

@@ -12,7 +12,8 @@ import (
 // Report counts the instances for the coordinator. It names the root mode and the layer
 // once an instance with an image has started, because probing for them takes time.
 func (m *Manager) Report() *skerryv1.InstanceReport {
-	summary := &skerryv1.RunnerInstances{Architecture: runtime.GOARCH, Max: uint32(m.cfg.Limits().Max)}
+	limits := m.cfg.Limits()
+	summary := &skerryv1.RunnerInstances{Architecture: runtime.GOARCH, Max: uint32(limits.Max), Reserve: uint32(limits.Reserve)}
 	agents := map[string]*skerryv1.AgentInstances{}
 	for agent, size := range m.cfg.Images.StoredBytes() {
 		agents[agent] = &skerryv1.AgentInstances{Agent: agent, DiskBytes: size}
