@@ -95,6 +95,7 @@ func (t *trackedTree) collect(ctx context.Context, dir int, old *dirNode) WalkRe
 			continue
 		}
 		d := owner.(*trackedDir)
+		d.noteUnlisted()
 		for d.changed = true; d != nil && !d.visit; d = d.parent {
 			d.visit = true
 		}
@@ -140,10 +141,12 @@ type trackedDir struct {
 
 	changed bool // its entries must be examined
 	visit   bool // it or a directory below it has changed
+	// These are changed and visit for ChangedDirs, which clears them.
+	unlisted, unlistedBelow bool
 }
 
 func (t *trackedTree) newDir(parent *trackedDir) *trackedDir {
-	d := &trackedDir{tree: t, parent: parent, changed: true, visit: true}
+	d := &trackedDir{tree: t, parent: parent, changed: true, visit: true, unlisted: true, unlistedBelow: true}
 	d.inodes = t.events.NewGroup(d)
 	return d
 }
@@ -165,6 +168,7 @@ func (d *trackedDir) clear() {
 		kid.clear()
 	}
 	d.kids, d.changed, d.visit, d.scanned = nil, true, true, object.Stamp{}
+	d.unlisted, d.unlistedBelow = true, true
 }
 
 // add watches an entry. If it cannot, the next snapshot examines d again.

@@ -149,6 +149,7 @@ var matrix = map[string]cell{
 	"InstanceFileService/ChangeInstanceFile":   {body: byInstance, want: problem.NotFound},
 	"InstanceFileService/WatchInstanceFiles":   {body: byInstance, want: problem.NotFound},
 	"InstanceFileService/DownloadInstanceFile": {body: byInstance, want: problem.NotFound},
+	"InstanceSearchService/GrepInstanceFiles":  {body: byInstance, want: problem.NotFound},
 	"InstanceFileService/ListInstanceFiles":    {body: byInstance, want: problem.NotFound},
 	"InstanceFileService/WriteInstanceFile":    {body: byInstance, want: problem.NotFound},
 	"InstanceService/DeleteInstance":           {body: byInstance, want: problem.NotFound},

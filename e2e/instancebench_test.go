@@ -231,3 +231,19 @@ func (b instanceBench) footprint() (mib, cpuSeconds float64) {
 	}
 	return mib, cpuSeconds
 }
+
+// TestMeasureInstanceWorkspace compares commands in a large workspace with those in an empty one.
+func TestMeasureInstanceWorkspace(t *testing.T) {
+	for name, d := range map[string]*dev{"root": newDevWith(t, []string{"--log-level", "warn"}), "a user with a range": newOrdinaryDev(t, 54380, true)} {
+		start := func(agent, fill string) machine {
+			m := d.machinesOf(t, agent)
+			m.client().prints(t, nil, fill, "")
+			return m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), Workspace: true})
+		}
+		empty, large := start("empty", "true"), start("large", "for d in d{1..1000}; do mkdir $d; (cd $d; touch f{1..100}); done")
+		syscall.Sync()
+		write := func(x machine) func() { return func() { x.prints("mkdir -p d1; echo $RANDOM >d1/f1", "") } }
+		ms := append(medians(61, empty.runTrue, large.runTrue), medians(61, write(empty), write(large))...)
+		t.Logf("%s: true takes %.1f ms when empty and %.1f ms with 100,000 files, %.2f x (budget 1.25); one write takes %.1f and %.1f ms", name, ms[0], ms[1], ms[1]/ms[0], ms[2], ms[3])
+	}
+}

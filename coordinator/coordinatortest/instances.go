@@ -251,6 +251,12 @@ func (s instances) ListInstanceFiles(_ context.Context, req *connect.Request[ske
 	return connect.NewResponse(&skerryv1.ListInstanceFilesResponse{}), err
 }
 
+// GrepInstanceFiles implements InstanceSearchServiceHandler.
+func (s instances) GrepInstanceFiles(_ context.Context, req *connect.Request[skerryv1.GrepInstanceFilesRequest]) (*connect.Response[skerryv1.GrepInstanceFilesResponse], error) {
+	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
+	return connect.NewResponse(&skerryv1.GrepInstanceFilesResponse{}), err
+}
+
 // ChangeInstanceFile implements InstanceFileServiceHandler.
 func (s instances) ChangeInstanceFile(_ context.Context, req *connect.Request[skerryv1.ChangeInstanceFileRequest]) (*connect.Response[skerryv1.ChangeInstanceFileResponse], error) {
 	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)

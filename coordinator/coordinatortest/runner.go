@@ -99,6 +99,7 @@ func (r *Runner) Handler(ctx context.Context) http.Handler {
 	mux.Handle(rpc.NewWorkspaceServiceHandler(workspaces{Runner: r}))
 	mux.Handle(rpc.NewInstanceServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewInstanceFileServiceHandler(instances{Runner: r}))
+	mux.Handle(rpc.NewInstanceSearchServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewImageServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewImageControlServiceHandler(instances{Runner: r}))
 	if r.Transfers == nil {

@@ -33,7 +33,8 @@ const (
 	Mkdir      = "mkdir"  // writes a File
 	Move       = "move"   // writes a File
 	Remove     = "remove"
-	Reown      = "reown"       // gives a tree to root
+	Reown      = "reown"       // reads Changes, and gives them to root
+	Browse     = "browse"      // answers the queries of a Browser
 	StartWatch = "start-watch" // these three write each Event that has not been read
 	ReadWatch  = "read-watch"
 	EndWatch   = "end-watch"
@@ -165,7 +166,9 @@ func (r Request) do(in io.Reader, out io.Writer) error {
 	case Remove:
 		return os.RemoveAll(r.Path)
 	case Reown:
-		return ChownTree(r.Path, 0, 0)
+		return reown(r.Path, in)
+	case Browse:
+		return r.browse(in, os.Stdout)
 	case StartWatch:
 		return r.startWatch(out)
 	case ReadWatch, EndWatch:
@@ -211,33 +214,5 @@ func (r Request) read(out io.Writer) error {
 		from = io.LimitReader(f, r.Length)
 	}
 	_, err = io.Copy(out, from)
-	return err
-}
-
-// ChownTree gives dir and what is below it to a user. It follows no link, and leaves alone what
-// has that owner, whose status would otherwise change.
-func ChownTree(dir string, uid, gid int) error { return chownAt(unix.AT_FDCWD, dir, uid, gid) }
-
-func chownAt(parent int, name string, uid, gid int) error {
-	var st unix.Stat_t
-	fd, err := -1, unix.Fstatat(parent, name, &st, unix.AT_SYMLINK_NOFOLLOW)
-	if err == nil && (int(st.Uid) != uid || int(st.Gid) != gid) {
-		err = unix.Fchownat(parent, name, uid, gid, unix.AT_SYMLINK_NOFOLLOW)
-	}
-	if err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		fd, err = unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	}
-	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
-		return nil
-	}
-	if fd < 0 {
-		return err
-	}
-	dir := os.NewFile(uintptr(fd), name)
-	defer dir.Close()
-	names, err := dir.Readdirnames(-1)
-	for i := 0; err == nil && i < len(names); i++ {
-		err = chownAt(fd, names[i], uid, gid)
-	}
 	return err
 }

@@ -22,11 +22,6 @@ func (e *Engine) complete(x *live, exit supervisor.Exit, freeSlot func()) {
 		e.finish(x, exit, x.unchanged())
 		return
 	}
-	if in := x.launch.Instance; in != nil {
-		if err := e.Instances.BeforeCommit(e.ctx, in.ID); err != nil {
-			e.log.Warn("an instance's files in the workspace keep their owners", "instance", in.ID, "err", err)
-		}
-	}
 	lock := x.w.LockCommits()
 	defer lock.Release()
 	if lock.Position() > 0 { // its holder may be waiting for a repair
@@ -34,6 +29,11 @@ func (e *Engine) complete(x *live, exit supervisor.Exit, freeSlot func()) {
 	}
 	if lock.Wait(e.ctx) != nil {
 		return
+	}
+	if in := x.launch.Instance; in != nil {
+		if err := e.Instances.BeforeCommit(e.ctx, in.ID); err != nil {
+			e.log.Warn("an instance's files in the workspace keep their owners", "instance", in.ID, "err", err)
+		}
 	}
 	if committed, ok := e.commit(x, exit, freeSlot); ok {
 		e.cfg.step("committed")

@@ -169,6 +169,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceServiceHandler(instanceCalls{submitter: submit, workspaces: s.workspaces}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))
+	mux.Handle(forAgents(skerryv1connect.NewInstanceSearchServiceHandler(instanceFiles{submitter: submit}, options...)))
 	if c.Images != nil {
 		calls := imageCalls{c.Name, c.Images, s.store, c.Transfers}
 		mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))

@@ -95,7 +95,7 @@ func (w *Workspace) SetOwner(ctx context.Context, uid, gid int) error {
 		if err := w.manager.owners.save(ctx, w.ID, ownerRecord{UID: uid, GID: gid, Partial: true}); err != nil {
 			return err
 		}
-		if err := errors.Join(instancefs.ChownTree(w.Tree(), uid, gid), instancefs.ChownTree(w.Home(), uid, gid)); err != nil {
+		if err := errors.Join(instancefs.Everything().Chown(w.Tree(), uid, gid), instancefs.Everything().Chown(w.Home(), uid, gid)); err != nil {
 			return fmt.Errorf("change the workspace's owner: %w", err)
 		}
 		return w.manager.owners.save(ctx, w.ID, want)

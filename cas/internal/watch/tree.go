@@ -73,14 +73,26 @@ func (t *Tree) Take() (owners []any, complete bool) {
 	q := t.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.drain()
-	for g := range t.changed {
-		owners = append(owners, g.owner)
-	}
-	complete = t.losses == q.losses
+	owners, complete = t.pending()
 	t.changed, t.losses = map[*Group]bool{}, q.losses
 	t.taken, t.inodes = t.inodes, map[Tag]bool{}
 	return owners, complete
+}
+
+// Peek returns what Take would, and leaves it there.
+func (t *Tree) Peek() (owners []any, complete bool) {
+	t.queue.mu.Lock()
+	defer t.queue.mu.Unlock()
+	return t.pending()
+}
+
+// pending needs the queue's mu.
+func (t *Tree) pending() (owners []any, complete bool) {
+	t.queue.drain()
+	for g := range t.changed {
+		owners = append(owners, g.owner)
+	}
+	return owners, t.losses == t.queue.losses
 }
 
 // Reported says whether the last Take included an event of the inode. It must not

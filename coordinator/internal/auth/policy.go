@@ -97,7 +97,7 @@ func shapesInstance(rule rules.Rule) bool {
 		return false
 	}
 	switch rule.Method.Parent().Name() {
-	case "InstanceService", "InstanceFileService", "ImageService":
+	case "InstanceService", "InstanceFileService", "InstanceSearchService", "ImageService":
 		return rule.GetPermission() == skerryv1.PermissionShell
 	}
 	return false

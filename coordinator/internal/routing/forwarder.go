@@ -146,7 +146,16 @@ func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*c
 		return nil, err
 	}
 	defer end()
-	res, err := Forward(context.WithValue(ctx, contextLink{}, to.Link.Conn), to, req.Msg, f.client.CallUnary, f.effect(req.Msg))
+	unknown := false
+	call := func(ctx context.Context, req *connect.Request[message]) (*connect.Response[message], error) {
+		res, err := f.client.CallUnary(ctx, req)
+		unknown = connect.CodeOf(err) == connect.CodeUnimplemented && !connect.IsWireError(err)
+		return res, err
+	}
+	res, err := Forward(context.WithValue(ctx, contextLink{}, to.Link.Conn), to, req.Msg, call, f.effect(req.Msg))
+	if unknown {
+		return nil, TooOld(to.Link, "", string(f.rule.Method.Name()))
+	}
 	if err != nil {
 		return nil, explainMissing(f.router.Store.Read(), to, cmp.Or(req.Msg.text("execution_id"), req.Msg.text("ref")), err)
 	}

@@ -41,7 +41,7 @@ var expected = map[access]string{
 	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput
 		StartInstance UpdateInstance PauseInstance ResumeInstance StopInstance DeleteInstance SnapshotInstance ForkInstance
 		ChangeInstanceFile WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage`,
-	{"agent admin", "shell", true}:     `ListInstanceFiles DownloadInstanceFile WatchInstanceFiles`,
+	{"agent admin", "shell", true}:     `ListInstanceFiles GrepInstanceFiles DownloadInstanceFile WatchInstanceFiles`,
 	{"agent admin", "transfer", false}: `CancelTransfer StartTransfer`,
 	{"agent admin", "transfer", true}:  `GetTransfer ListTransferWorkspaces ListTransfers`,
 	{"coordinator", "", true}:          `ReadMemberAudit VerifyMemberAudit GetMemberStats`,

@@ -30,8 +30,11 @@ func forAgents(s *descriptorpb.ServiceDescriptorProto) (found bool) {
 // attribute returns the client's name for a service: "files" for FileService.
 func attribute(s *protogen.Service) string {
 	name := strings.ToLower(strings.TrimSuffix(s.GoName, "Service"))
-	if name == "instancefile" {
+	switch name {
+	case "instancefile":
 		return "instance_files"
+	case "instancesearch":
+		return "instance_search"
 	}
 	if name == "npu" || strings.HasSuffix(name, "x") || strings.HasSuffix(name, "s") || strings.HasSuffix(name, "h") {
 		return name

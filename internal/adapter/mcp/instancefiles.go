@@ -18,12 +18,14 @@ import (
 	"skerry.internal/internal/textform"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // instanceFiles gives the file tools an instance's files instead of the workspace's.
 type instanceFiles struct {
 	Files
-	in instanceio.Files
+	in     instanceio.Files
+	search skerryv1connect.InstanceSearchServiceClient
 }
 
 // readTime limits one read or search of an instance's files.

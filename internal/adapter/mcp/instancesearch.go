@@ -1,11 +1,9 @@
 package mcp
 
 import (
-	"archive/tar"
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"path"
 	"slices"
@@ -13,13 +11,11 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
-	"github.com/bmatcuk/doublestar/v4"
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/linesearch"
+	"skerry.internal/internal/instancegrep"
 	"skerry.internal/internal/pathglob"
-	"skerry.internal/internal/textform"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -32,19 +28,18 @@ type search struct {
 	skip int
 }
 
-// newSearch moves the fixed beginning of an absolute pattern into the directory.
+func noSkipIgnored() error {
+	return problem.Invalid("skip_ignored", "remove it", "does not apply in an instance")
+}
+
 func newSearch(dir, field, pattern, cursor string, skipIgnored bool) (s search, err error) {
 	if skipIgnored {
-		return s, problem.Invalid("skip_ignored", "remove it", "does not apply in an instance")
+		return s, noSkipIgnored()
 	}
 	if s.skip, err = strconv.Atoi(cmp.Or(cursor, "0")); err != nil || s.skip < 0 || s.skip > 100_000 {
 		return s, problem.Invalid("cursor", "pass it unchanged, or narrow the path", "is not valid")
 	}
-	if s.dir = cmp.Or(dir, "."); path.IsAbs(pattern) {
-		s.dir, pattern = doublestar.SplitPattern(pattern)
-		pattern = "./" + pattern
-	}
-	s.glob, err = pathglob.Parse(field, cmp.Or(pattern, "*"))
+	s.dir, s.glob, err = instancegrep.Split(dir, field, pattern)
 	return s, err
 }
 
@@ -154,87 +149,42 @@ func (f instanceFiles) GlobFiles(ctx context.Context, req *connect.Request[skerr
 	})
 }
 
-// GrepFiles implements Files. It reads a directory as one archive.
+// GrepFiles implements Files.
 func (f instanceFiles) GrepFiles(ctx context.Context, req *connect.Request[skerryv1.GrepFilesRequest]) (*connect.Response[skerryv1.GrepFilesResponse], error) {
-	m, g := req.Msg, &instanceGrep{limit: int(cmp.Or(req.Msg.Limit, 100))}
-	var errs [3]error
-	g.search, errs[0] = newSearch(m.Path, "glob", m.Glob, m.PageToken, m.GetSkipIgnored())
-	g.pattern, errs[1] = linesearch.ParsePattern(m.Pattern, m.Regex, m.CaseSensitive)
-	g.encoding, errs[2] = textform.Lookup(m.Encoding)
-	if err := cmp.Or(errs[:]...); err != nil {
+	m := req.Msg
+	if m.GetSkipIgnored() {
+		return nil, noSkipIgnored()
+	}
+	query := &skerryv1.GrepInstanceFilesRequest{InstanceId: f.in.Instance, User: f.in.User, Path: m.Path, Pattern: m.Pattern, Regex: m.Regex,
+		CaseSensitive: m.CaseSensitive, Glob: m.Glob, Encoding: m.Encoding, Limit: m.Limit, PageToken: m.PageToken}
+	return inTime(ctx, "narrow the path, or use grep in run_shell", func(ctx context.Context) (*skerryv1.GrepFilesResponse, error) {
+		found, err := invoke(ctx, f.search.GrepInstanceFiles, query)
+		if problem.Of(err).GetReason() == problem.Unsupported || connect.CodeOf(err) == connect.CodeUnimplemented {
+			found, err = f.grepDownload(ctx, query)
+		}
+		return &skerryv1.GrepFilesResponse{Matches: found.GetMatches(), NextPageToken: found.GetNextPageToken(),
+			SearchedFiles: found.GetSearchedFiles(), BinaryFiles: found.GetBinaryFiles()}, err
+	})
+}
+
+// grepDownload searches here, for a runner or an instance that is too old to do it.
+func (f instanceFiles) grepDownload(ctx context.Context, query *skerryv1.GrepInstanceFilesRequest) (*skerryv1.GrepInstanceFilesResponse, error) {
+	page, err := instancegrep.New(query)
+	if err != nil {
 		return nil, err
 	}
-	return inTime(ctx, "narrow the path, or use grep in run_shell", func(ctx context.Context) (*skerryv1.GrepFilesResponse, error) {
-		top, err := f.in.Stat(ctx, g.dir)
-		if err != nil {
-			return nil, err
-		}
-		if top.GetName() == "/" {
-			return nil, problem.Invalid("path", "name a directory, such as /etc or that of your project", "the whole file system cannot be searched")
-		}
-		content, err := f.in.Open(ctx, g.dir, top.GetType() == instanceio.Directory)
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = content.Close() }()
-		if top.GetType() == instanceio.Directory {
-			return &g.out, g.archive(ctx, top.Name, tar.NewReader(content))
-		}
-		return &g.out, g.file(ctx, top.GetName(), content)
-	})
-}
-
-// instanceGrep is one page of a search.
-type instanceGrep struct {
-	search
-	pattern     *linesearch.Pattern
-	encoding    textform.Encoding
-	limit, seen int
-	out         skerryv1.GrepFilesResponse
-	buffer      [64 << 10]byte
-}
-
-func (g *instanceGrep) archive(ctx context.Context, dir string, archive *tar.Reader) error {
-	for g.out.NextPageToken == "" {
-		h, err := archive.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err == nil && h.Typeflag == tar.TypeReg && g.glob.Match(path.Clean(h.Name)) && !strings.Contains("/"+h.Name, "/.git/") {
-			err = g.file(ctx, path.Join(dir, h.Name), archive)
-		}
-		if err != nil {
-			return err
-		}
+	top, err := f.in.Stat(ctx, page.Path)
+	if err != nil {
+		return nil, err
 	}
-	return nil
-}
-
-func (g *instanceGrep) file(ctx context.Context, name string, content io.Reader) error {
-	s := linesearch.File{Context: ctx, Pattern: g.pattern, Most: g.skip + g.limit - g.seen + 1, Growing: true, Decoder: textform.Decoder{Named: g.encoding}}
-	err := s.Search(func(add func([]byte) error) error {
-		_, err := io.CopyBuffer(pieces(add), content, g.buffer[:])
-		return err
-	})
-	if err != nil || s.Binary {
-		g.out.BinaryFiles++
-		return err
+	if err := page.Resolve(top.GetName()); err != nil {
+		return nil, err
 	}
-	g.out.SearchedFiles++
-	for _, match := range s.Found {
-		if len(g.out.Matches) == g.limit {
-			g.out.NextPageToken = strconv.Itoa(g.seen)
-			break
-		}
-		if g.seen++; g.seen > g.skip {
-			match.Path = strings.ToValidUTF8(name, "\uFFFD")
-			g.out.Matches = append(g.out.Matches, match)
-		}
+	isDir := top.GetType() == instanceio.Directory
+	content, err := f.in.Open(ctx, page.Path, isDir)
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	defer func() { _ = content.Close() }()
+	return page.Result, page.Download(ctx, content, isDir)
 }
-
-type pieces func([]byte) error
-
-// Write implements io.Writer.
-func (add pieces) Write(p []byte) (int, error) { return len(p), add(p) }

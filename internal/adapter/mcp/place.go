@@ -127,7 +127,8 @@ func (c catalog) runPlaced(ctx context.Context, clients Clients, t tool, raw jso
 		return t.handler.run(ctx, clients, call.rest)
 	}
 	clients.Starter = instanceStarter{clients.Starter, call.place}
-	clients.Files = instanceFiles{clients.Files, instanceio.Files{API: instanceio.FilesAPI(clients.API.Connection()), Instance: call.Instance, User: call.User}}
+	clients.Files = instanceFiles{clients.Files, instanceio.Files{API: instanceio.FilesAPI(clients.API.Connection()), Instance: call.Instance, User: call.User},
+		skerryv1connect.NewInstanceSearchServiceClient(clients.API.Connection())}
 	r, err := t.handler.run(context.WithValue(ctx, placeKey{}, call.place), clients, call.rest)
 	if err != nil && call.byDefault {
 		err = cmp.Or(unusableDefault(ctx, clients, call.Instance), err)

@@ -1,13 +1,10 @@
 package instances
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path"
 	"sync"
 	"time"
@@ -82,31 +79,6 @@ func (x *Instance) Connect(ctx context.Context, port uint16) (*execution.Forward
 	return x.m.cfg.Engine.Instances.Connect(ctx, h, port, &x.forwards, r.done)
 }
 
-// reown gives the workspace's owner the files that the instance's users made there, so that
-// other commands and the daemon can change them.
-func (x *Instance) reown(ctx context.Context) error {
-	root, w := x.root(), x.workspace
-	if w == nil || x.Status().RootMode == "none" {
-		return nil
-	}
-	if uid, gid := w.Owner(); uid >= 0 {
-		return instancefs.ChownTree(w.Tree(), uid, gid)
-	}
-	if !root.IDs.Ranged() {
-		return nil
-	}
-	var failure bytes.Buffer
-	cmd := exec.CommandContext(ctx, x.m.cfg.Shim, instancefs.Request{Op: instancefs.Reown, Path: w.Tree()}.Args()...)
-	cmd.Stderr = &failure
-	if err := root.IDs.Start(ctx, cmd); err != nil {
-		return err
-	}
-	if err := cmd.Wait(); err != nil {
-		return fmt.Errorf("%w: %s", err, failure.Bytes())
-	}
-	return nil
-}
-
 // engineView implements execution.Instances.
 type engineView struct{ m *Manager }
 
@@ -133,7 +105,7 @@ func (v engineView) BeforeCommit(ctx context.Context, id string) error {
 	if err != nil {
 		return nil //nolint:nilerr // its removal has done it
 	}
-	return x.reown(ctx)
+	return x.reownChanged(ctx)
 }
 
 func closeFiles(files ...*os.File) {

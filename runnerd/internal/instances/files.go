@@ -28,9 +28,10 @@ type FileCall struct {
 	// User is the instance's default if it is empty. With AsRoot, it only gives "~" and owners.
 	User   string
 	AsRoot bool
-	// Send writes the operation's input, and Receive reads its output. One of them is set.
+	// Send writes the operation's input, Receive reads its output, and Talk does both. One of them is set.
 	Send    func(io.Writer) error
 	Receive func(io.Reader) error
+	Talk    func(io.ReadWriter) error
 }
 
 // abortGrace lets an interrupted write remove its temporary file.
@@ -43,15 +44,11 @@ func (x *Instance) Files(ctx context.Context, call FileCall) (path string, err e
 		return "", err
 	}
 	x.update(func() { call.Account = realUser(x.Launch.Instance, cmp.Or(call.User, x.Launch.Instance.User)) })
-	readEnd, writeEnd, err1 := os.Pipe()
+	ours, theirs, err1 := call.connect()
 	failures, report, err2 := os.Pipe()
-	defer closeFiles(readEnd, writeEnd, failures, report)
+	defer closeFiles(ours, theirs, failures, report)
 	if err := errors.Join(err1, err2); err != nil {
 		return "", err
-	}
-	ours, theirs := readEnd, writeEnd
-	if call.Send != nil {
-		ours, theirs = writeEnd, readEnd
 	}
 	session, abort := context.WithCancel(context.WithoutCancel(ctx))
 	defer abort()
@@ -66,9 +63,12 @@ func (x *Instance) Files(ctx context.Context, call FileCall) (path string, err e
 		path = r.Path
 		ended <- cmp.Or(runProblem(x, err), fileProblem(status, r.Failure))
 	}()
-	if call.Send != nil {
+	switch {
+	case call.Send != nil:
 		err = call.Send(ours)
-	} else {
+	case call.Talk != nil:
+		err = call.Talk(ours)
+	default:
 		err = call.Receive(ours)
 	}
 	if closeFiles(ours); err != nil {
@@ -79,6 +79,23 @@ func (x *Instance) Files(ctx context.Context, call FileCall) (path string, err e
 		err = cmp.Or(ctx.Err(), failed)
 	}
 	return path, err
+}
+
+// connect returns the daemon's end of the operation's input or output, and the operation's.
+func (call FileCall) connect() (ours, theirs *os.File, err error) {
+	if call.Send != nil {
+		theirs, ours, err = os.Pipe()
+		return ours, theirs, err
+	}
+	if call.Talk == nil {
+		return os.Pipe()
+	}
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	err = syscall.SetNonblock(fds[0], true) // so that closing it ends a read
+	return os.NewFile(uintptr(fds[0]), "ours"), os.NewFile(uintptr(fds[1]), "theirs"), err
 }
 
 // command does not depend on the working directory unless a path does.

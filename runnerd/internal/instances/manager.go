@@ -52,6 +52,8 @@ type Config struct {
 	Launcher   *launch.Launcher
 	Engine     *execution.Engine
 	Workspaces *workspace.Manager
+	// ChangedDirs is that of the store, whose cache keys are the workspaces' ids.
+	ChangedDirs func(workspace string) (dirs map[string]map[string]uint64, known bool)
 	// AgentUID returns an agent's host user, or -1 if the daemon is not root.
 	AgentUID func(ctx context.Context, agent string) (int, error)
 	Log      *slog.Logger
@@ -107,6 +109,8 @@ type Instance struct {
 	busy     chan struct{}
 	saving   sync.Mutex
 	forwards atomic.Int32
+	// reownFailed makes the next commit visit the whole workspace.
+	reownFailed atomic.Bool
 
 	record
 	status    *skerryv1.Instance

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -246,7 +247,7 @@ func (r *run) leaveWorkspace() {
 	if r.ticket.Position() > 0 {
 		return
 	}
-	err := x.reown(ctx)
+	err := x.reown(ctx, instancefs.Everything())
 	w.Running.Remove(x.id)
 	lock := w.LockCommits()
 	defer lock.Release()

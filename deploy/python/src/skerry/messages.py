@@ -2043,6 +2043,21 @@ class WatchInstanceFilesResponse(Message):
     events: Sequence[InstanceFileEvent] = ()
 
 
+class GrepInstanceFilesResponse(Message):
+    """GrepInstanceFilesResponse."""
+
+    matches: Sequence[GrepMatch] = ()
+    """In order of path and line. Paths are absolute."""
+
+    next_page_token: str = ""
+    """Set when there are more matches, or not all files were searched."""
+
+    searched_files: int = 0
+    """Files of this page that were searched, and that were left out as binary."""
+
+    binary_files: int = 0
+
+
 class InstanceSpec(Message):
     """InstanceSpec is what an instance is made of."""
 
@@ -2720,6 +2735,9 @@ class RunnerInstances(Message):
     """Instances that are starting, running or paused, and the most that may be."""
 
     max: int = 0
+
+    reserve: int = 0
+    """The part of max that only agents with few instances get."""
 
     stopped: int = 0
     """Instances that are stopped or failed."""

@@ -1594,6 +1594,56 @@ class InstanceFileService:
         )
 
 
+class InstanceSearchService:
+    """InstanceSearchService searches a running instance's files on its runner. Paths resolve as in
+    InstanceFileService."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def grep_instance_files(
+        self,
+        *,
+        instance_id: str = "",
+        user: str = "",
+        path: str = "",
+        pattern: str = "",
+        regex: bool = False,
+        case_sensitive: bool = False,
+        glob: str = "",
+        encoding: str = "",
+        limit: int = 0,
+        page_token: str = "",
+    ) -> m.GrepInstanceFilesResponse:
+        """GrepInstanceFiles finds the lines that match a pattern. It follows no link below the path,
+        and skips binary files, .git and what the user cannot read.
+
+        user: User who reads. Empty: root, or the only user of an instance without an image.
+        path: Directory or file to search, other than "/". Empty: the working directory.
+        pattern: 1..1000 bytes, searched for literally within a line.
+        regex: The pattern is a regular expression of RE2's syntax.
+        glob: Search only the files that match, relative to path. An absolute one replaces path.
+        encoding: Encoding of the files that are not UTF-8. Empty: detect it.
+        limit: 1..1000; 0: 100.
+        """
+        return self._link.call(
+            "skerry.v1.InstanceSearchService/GrepInstanceFiles",
+            {
+                "instanceId": instance_id or None,
+                "user": user or None,
+                "path": path or None,
+                "pattern": pattern or None,
+                "regex": regex or None,
+                "caseSensitive": case_sensitive or None,
+                "glob": glob or None,
+                "encoding": encoding or None,
+                "limit": limit or None,
+                "pageToken": page_token or None,
+            },
+            m.GrepInstanceFilesResponse,
+        )
+
+
 class InstanceService:
     """InstanceService manages instances: long-lived sandboxes with their own writable root
     file system, processes and loopback interface. RunOptions.instance runs a command in one."""
@@ -3237,6 +3287,7 @@ class Calls:
         self.images = ImageService(link)
         self.inbox = InboxService(link)
         self.instance_files = InstanceFileService(link)
+        self.instance_search = InstanceSearchService(link)
         self.instances = InstanceService(link)
         self.npu = NPUService(link)
         self.outputs = OutputService(link)
