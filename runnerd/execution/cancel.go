@@ -11,7 +11,6 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/sandbox/supervisor"
 )
 
 // Cancel asks for the end of an execution; Await tells when it has come.
@@ -74,33 +73,6 @@ func (e *Engine) cancelEach(all []*live, reason string) (cancelled int) {
 		}
 	}
 	return cancelled
-}
-
-// LimitGrace kills the cancelled executions that still run after a time, which is at least the
-// default grace. An empty agent means all agents.
-func (e *Engine) LimitGrace(agent string, limit time.Duration) {
-	for _, x := range e.live.all() {
-		reason, cancelled := x.cancelReason()
-		if !cancelled || agent != "" && x.record.Agent != agent {
-			continue
-		}
-		e.wg.Go(func() {
-			select {
-			case <-time.After(max(limit, supervisor.DefaultGrace)):
-				x.kill(e.ctx, reason)
-			case <-x.done:
-			case <-e.ctx.Done():
-			}
-		})
-	}
-}
-
-// kill ends a running execution without a grace time.
-func (x *live) kill(ctx context.Context, reason string) {
-	if h := x.supervisor(); h != nil {
-		x.requestCancel(reason)
-		_ = supervisor.Instance{Handle: h}.Kill(ctx, reason) // the cancellation reports a failure
-	}
 }
 
 // CutOff cancels all executions at the end of a pilot's allocation, and refuses new ones.

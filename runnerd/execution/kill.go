@@ -1,7 +1,9 @@
 package execution
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"skerry.internal/sandbox/supervisor"
 )
@@ -14,12 +16,33 @@ func (e *Engine) KillWorkspace(workspace, reason string) {
 		x.requestCancel(reason)
 	}
 	for _, x := range all {
-		h := x.supervisor()
-		if h == nil {
+		x.kill(e.ctx, reason)
+	}
+}
+
+// LimitGrace kills the cancelled executions that still run after a time, which is at least the
+// default grace.
+func (e *Engine) LimitGrace(limit time.Duration) {
+	for _, x := range e.live.all() {
+		reason, cancelled := x.cancelReason()
+		if !cancelled {
 			continue
 		}
-		if err := (supervisor.Instance{Handle: h}).Kill(e.ctx, reason); err != nil {
-			e.log.Warn("kill not delivered", "execution", x.record.Id, "err", err)
-		}
+		e.wg.Go(func() {
+			select {
+			case <-time.After(max(limit, supervisor.DefaultGrace)):
+				x.kill(e.ctx, reason)
+			case <-x.done:
+			case <-e.ctx.Done():
+			}
+		})
+	}
+}
+
+// kill ends a running execution without a grace time.
+func (x *live) kill(ctx context.Context, reason string) {
+	if h := x.supervisor(); h != nil {
+		x.requestCancel(reason)
+		_ = supervisor.Instance{Handle: h}.Kill(ctx, reason) // the cancellation reports a failure
 	}
 }
