@@ -37,7 +37,7 @@ func (d *Daemon) SetAllocation(a Allocation) {
 func (d *Daemon) cutOff(why *skerryv1.PoolProblem) {
 	d.engine.CutOff(why)
 	now, _ := d.allocation.Status()
-	d.engine.LimitGrace(time.Until(now.GetExpires().AsTime())/2)
+	d.engine.LimitGrace(time.Until(now.GetExpires().AsTime()) / 2)
 }
 
 // expires returns the zero time for no limit.
