@@ -10,7 +10,7 @@ BIN := bin
 
 .PHONY: help
 help: ## Show this list
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 15
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 17
 
 .PHONY: setup
 setup: ## Install what building and testing need (as root; says what it installs)
@@ -110,9 +110,9 @@ test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and p
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-fresh test-harness test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-fresh, test-load, test-harness, test-slurm, test-slurm-vm, test-stack, test-model, test-vm and test-packages
-	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-harness test-slurm test-slurm-vm test-stack test-model test-vm test-packages
+.PHONY: test-long test-fresh test-newest test-old-kernel test-harness test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel and test-packages
+	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-packages
 
 test-fresh: ## Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh
@@ -122,7 +122,11 @@ test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
 test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e for a part)
 	@deploy/scripts/setup.sh long
-	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^TestSlurmFault' $(LONGEST) $(PACKAGES)
+	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^Test(SlurmFault|NewestEngines)' $(LONGEST) $(PACKAGES)
+
+test-newest: build-tests ## Run gangs with the newest Ray and PyTorch (as root; downloads gigabytes)
+	@deploy/scripts/setup.sh newest
+	@$(RUN_TESTS) -tags long -run '^TestNewestEngines' ./e2e/cluster
 
 test-harness: TEST_JOBS = 1
 test-harness: TEST_PARALLEL = 1
@@ -147,6 +151,10 @@ test-model: setup build ## Run subagents and evolve against llama.cpp with a sma
 test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" for a part)
 	@deploy/scripts/setup.sh vmtest
 	@deploy/vmtest/vmtest run $(CASES)
+
+test-old-kernel: ## Run 200 instances as an ordinary user in a VM with Linux 5.10 (as root)
+	@deploy/scripts/setup.sh vmtest
+	@VMTEST_GUEST=linux5.10 deploy/vmtest/vmtest run
 
 GUESTS := debian11 arm64
 test-packages: ## Install, use and upgrade the .deb in a Debian 11 VM and an arm64 VM (as root; GUESTS=arm64 for one)
@@ -203,7 +211,7 @@ sim: build ## Measure a coordinator with 10,000 simulated runners and 1 M worksp
 .PHONY: vmtest
 vmtest: ## Boot one virtual machine with systemd and cgroup v2, and run the cases for CI (as root)
 	@deploy/scripts/setup.sh vmtest
-	@deploy/vmtest/vmtest run cgroup doctor quota service
+	@deploy/vmtest/vmtest run cgroup doctor instances quota service
 
 .PHONY: demo
 demo: setup-demo build ## Start skerry dev, do real work through it, stop it

@@ -142,7 +142,6 @@ func TestInstanceMountsAnEnvironment(t *testing.T) {
 		prints("ls /opt/env/pyvenv.cfg; echo ${PATH%%:*}; touch /opt/env/x 2>/dev/null || echo read-only", "/opt/env/pyvenv.cfg\n/opt/env/bin\nread-only\n")
 }
 
-// The daemon has no subuid range and a strict umask, and its programs are replaced while the instance runs.
 const ordinaryUID = 54377
 
 // newOrdinaryDev starts a daemon that is not root and has no subuid range.
@@ -163,6 +162,7 @@ func newOrdinaryDev(t *testing.T, wrapper []string, args ...string) *dev {
 	return d
 }
 
+// The daemon has no subuid range and a strict umask, and its programs are replaced while the instance runs.
 func TestInstanceOfAnOrdinaryUser(t *testing.T) {
 	t.Parallel()
 	d := newOrdinaryDev(t, []string{"prlimit", "--memlock=4096:65536"}, "--fake-npus", "1")

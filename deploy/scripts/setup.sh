@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | harness | bench | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | newest | harness | bench | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -94,13 +94,13 @@ for_vmtest_arm64() {
 case $goal in
 demo) for_demo ;;
 test) for_test ;;
-tools | race | long | harness) for_tools ;;
+tools | race | long | newest | harness) for_tools ;;
 bench) for_bench ;;
 lint) for_lint ;;
 fresh) for_fresh ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | harness | bench | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | bench | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -243,6 +243,18 @@ harnesses() {
 	"${sudo[@]}" cp $lock $to
 }
 [ "$goal" != harness ] || harnesses
+
+# Ray and PyTorch as users get them today, so without a lock. conda-forge's builds are some releases behind.
+newest_engines() {
+	local to=$tools/newest
+	conda_tool python3.12 bin/pip python=3.12 pip
+	need_root the newest Ray and PyTorch
+	echo "setup: installing the newest Ray and PyTorch in $to"
+	[ -e $to/bin/pip ] || "${sudo[@]}" $tools/python3.12/bin/python -m venv $to
+	"${sudo[@]}" $to/bin/pip install --quiet --no-input --disable-pip-version-check --no-cache-dir --only-binary :all: --upgrade ray torch numpy
+	$to/bin/pip freeze | grep -E '^(ray|torch)=='
+}
+[ "$goal" != newest ] || newest_engines
 
 # What the tests of clients run: wheels and packages of Node, at locked versions.
 clients() {

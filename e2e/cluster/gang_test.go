@@ -36,13 +36,17 @@ func TestGangsWithPyTorch(t *testing.T) {
 }
 
 func gangRunsTorch(_ *gangbed, u user) {
-	u.put("train.py")
 	u.skerry("env", "create", "--runner", "r1", "--name", "train", "--language", "python", "--manager", "pip", "torchlink")
-	out := u.skerry(gangArgs(3, "torchrun train.py", "--npu", "1", "--env", "train")...)
+	trainsWith(u, "torchrun", "--env", "train")
+}
+
+func trainsWith(u user, torchrun string, flags ...string) {
+	u.put("train.py")
+	out := u.skerry(gangArgs(3, torchrun+" train.py", append(flags, "--npu", "1")...)...)
 	u.wantAll(out, "[rank 0] worker 0 of 3: sum 6\n", "[rank 1] worker 1 of 3: sum 6\n", "[rank 2] worker 2 of 3: sum 6\n")
 
 	// This rendezvous gives the workers a host name, and numbers the nodes itself.
-	out = u.skerry(gangArgs(2, `torchrun --rdzv-backend c10d --rdzv-endpoint "$MASTER_ADDR:$MASTER_PORT" train.py`, "--npu", "2", "--env", "train")...)
+	out = u.skerry(gangArgs(2, torchrun+` --rdzv-backend c10d --rdzv-endpoint "$MASTER_ADDR:$MASTER_PORT" train.py`, append(flags, "--npu", "2")...)...)
 	for worker := range 4 {
 		u.wantAll(out, fmt.Sprintf("] worker %d of 4: sum 10\n", worker))
 	}
