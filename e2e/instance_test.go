@@ -144,8 +144,8 @@ func TestInstanceMountsAnEnvironment(t *testing.T) {
 
 const ordinaryUID = 54377
 
-// newOrdinaryDev starts a daemon that is not root and has no subuid range.
-func newOrdinaryDev(t *testing.T, wrapper []string, args ...string) *dev {
+// newSingleIDDev starts a daemon that is not root and has no subuid range.
+func newSingleIDDev(t *testing.T, wrapper []string, args ...string) *dev {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("not root: all tests run as an ordinary user already")
@@ -165,7 +165,7 @@ func newOrdinaryDev(t *testing.T, wrapper []string, args ...string) *dev {
 // The daemon has no subuid range and a strict umask, and its programs are replaced while the instance runs.
 func TestInstanceOfAnOrdinaryUser(t *testing.T) {
 	t.Parallel()
-	d := newOrdinaryDev(t, []string{"prlimit", "--memlock=4096:65536"}, "--fake-npus", "1")
+	d := newSingleIDDev(t, []string{"prlimit", "--memlock=4096:65536"}, "--fake-npus", "1")
 	m := d.machines(t, d.ready.Token)
 	x := m.start(&skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t)), Workspace: true})
 	if in := x.get(); in.RootMode != "single" {

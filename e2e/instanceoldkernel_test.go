@@ -20,7 +20,7 @@ import (
 func TestHundredsOfInstancesOnAnOldKernel(t *testing.T) {
 	const instances, workers, loginLimit = 200, 4, 4096
 	t.Setenv("SKERRY_RUNNERD_LIMITS_PROCESSES", "200")
-	d := newOrdinaryDev(t, []string{"prlimit", fmt.Sprintf("--nproc=%d:", loginLimit)})
+	d := newSingleIDDev(t, []string{"prlimit", fmt.Sprintf("--nproc=%d:", loginLimit)})
 	m := d.machines(t, d.ready.Token)
 	spec := &skerryv1.InstanceSpec{Image: m.load("box", imagetest.Busybox(t))}
 	all := make([]machine, instances)
