@@ -222,7 +222,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
-	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.instances.Images.Finder, Copier: c.instances.Images.Copier}, opts...))
+	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.instances.Images.Finder, Copier: c.instances.Images.Copier, Forget: c.instances.Images.Forget}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	return calls

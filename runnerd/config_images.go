@@ -163,6 +163,10 @@ func openImages(ctx context.Context, d *Daemon) (err error) {
 	d.imageStore, err = imagestore.Open(ctx, d.store, imagestore.Config{
 		Probe: d.cfg.layerOptions(d.shim, filepath.Join(d.cfg.DataDir, "images")), StoreOnly: d.cfg.StorageOnly, Admit: d.diskGuard.Admit,
 		Settings: func() imagestore.Settings { return d.settings.Load().images }, KeepInodes: int64(d.cfg.Store.MinFreeInodes),
+		Reclaim: func(ctx context.Context) error {
+			defer d.diskGuard.Forget()
+			return d.keeper.Reclaim(ctx, "", 0, d.transfers.ForgetServed)
+		},
 		LowOnSpace: func(ctx context.Context) bool {
 			limits, _ := d.keeper.Limits(ctx) // Admit reports this error
 			return slices.ContainsFunc(limits, func(l upkeep.Limit) bool { return l.Left < l.Low })

@@ -227,8 +227,13 @@ async function admin() {
   await see(page, "instances", instance, "ada", "running", "task=<script>");
   await press(page, "button", "Stop");
   await see(page, "instances-stopped", "stopped in the console");
+  skerry(given.agent, "instance", "snapshot", instance, "--name", "task:ready");
   await press(page, "button", "Delete");
   await see(page, "instances-empty", "There are no instances");
+  await open(page, "Images");
+  await see(page, "images", "task:ready", "ada");
+  await press(page, "button", "Delete");
+  await see(page, "images-empty", "There are no images");
   await page.goto(ui + "audit?action=CordonRunner");
   await see(page, "audit", "CordonRunner", "console", "npu-2");
   await page.goto(ui + "audit?action=SignIn");

@@ -36,6 +36,15 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 			func() float64 { return float64(e.pool.Ready() + e.newcomers.pool.Ready()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_running", Help: "Running executions."},
 			func() float64 { running, _ := e.Queries.Load(); return float64(running) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_without_slot", Help: "Running executions that take no slot, because an instance runs them."},
+			func() (n float64) {
+				for _, x := range e.Queries.live.all() {
+					if x.state() == skerryv1.StateRunning && x.launch.served() {
+						n++
+					}
+				}
+				return n
+			}),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_queued", Help: "Queued executions."},
 			func() float64 { _, queued := e.Queries.Load(); return float64(queued) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_slots", Help: "Maximum number of concurrent executions."},

@@ -89,7 +89,14 @@ func (s imageCalls) TagImage(ctx context.Context, req *connect.Request[skerryv1.
 
 // DeleteImage implements ImageService.
 func (s imageCalls) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.DeleteImageRequest]) (*connect.Response[skerryv1.DeleteImageResponse], error) {
-	return answer(&skerryv1.DeleteImageResponse{}, s.images.Delete(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetImage()))
+	owner := req.Header().Get(skerryv1.HeaderAgent)
+	if req.Msg.GetUnnamed() {
+		return answer(&skerryv1.DeleteImageResponse{}, s.images.Prune(ctx, owner))
+	}
+	if req.Msg.GetShared() {
+		owner = ""
+	}
+	return answer(&skerryv1.DeleteImageResponse{}, s.images.Delete(ctx, owner, req.Msg.GetImage()))
 }
 
 // ListStoredImages implements ImageControlService.

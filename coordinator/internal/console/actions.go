@@ -28,6 +28,10 @@ var actions = map[string]func(v *visit) (any, error){
 	"instances/{id}/delete": func(v *visit) (any, error) {
 		return call(v, v.api.instances.DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: v.PathValue("id")})
 	},
+	"images/{id}/delete": func(v *visit) (any, error) {
+		owner := v.PostFormValue("agent")
+		return call(v, v.api.images.DeleteImage, &skerryv1.DeleteImageRequest{Image: v.PathValue("id"), Agent: owner, Shared: owner == ""})
+	},
 	"tokens/{id}/revoke": func(v *visit) (any, error) {
 		return call(v, v.api.tokens.RevokeToken, &skerryv1.RevokeTokenRequest{TokenId: v.PathValue("id")})
 	},

@@ -19,6 +19,7 @@ type api struct {
 	environments rpc.EnvironmentServiceClient
 	executions   rpc.ExecutionServiceClient
 	files        rpc.FileServiceClient
+	images       rpc.ImageServiceClient
 	instances    rpc.InstanceServiceClient
 	npu          rpc.NPUServiceClient
 	pools        rpc.PoolServiceClient
@@ -42,6 +43,7 @@ func newAPI(calls http.Handler) *api {
 		environments: rpc.NewEnvironmentServiceClient(h, base),
 		executions:   rpc.NewExecutionServiceClient(h, base),
 		files:        rpc.NewFileServiceClient(h, base),
+		images:       rpc.NewImageServiceClient(h, base),
 		instances:    rpc.NewInstanceServiceClient(h, base),
 		npu:          rpc.NewNPUServiceClient(h, base),
 		pools:        rpc.NewPoolServiceClient(h, base),

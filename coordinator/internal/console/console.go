@@ -49,6 +49,7 @@ func New(calls http.Handler, log *slog.Logger) http.Handler {
 		"queue":             {"queue", queuePage},
 		"queue/{id}":        {"queued", queuedPage},
 		"instances":         {"instances", instancesPage},
+		"images":            {"images", imagesPage},
 		"agents":            {"agents", agentsPage},
 		"agents/{name}":     {"agent", agentPage},
 		"tokens":            {"tokens", tokensPage},

@@ -22,6 +22,8 @@ type Service struct {
 	Store  statestore.Store
 	Finder Finder
 	Copier *Copier
+	// Forget drops what is remembered of where an agent's images are.
+	Forget func(agent string)
 }
 
 // connected returns the caller's runners that can store images now, the preferred one first.
@@ -112,17 +114,53 @@ func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.Tag
 	return res, s.Copier.Keep(ctx, to, res.Msg.GetImage())
 }
 
-// DeleteImage implements ImageServiceHandler. It deletes the copies on all connected runners.
+// DeleteImage implements ImageServiceHandler.
 func (s Service) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.DeleteImageRequest]) (*connect.Response[skerryv1.DeleteImageResponse], error) {
+	caller, m := auth.Caller(ctx), req.Msg
+	owner := cmp.Or(m.GetAgent(), caller.Subject)
+	if err := s.checkDeletion(caller, owner, m); err != nil {
+		return nil, err
+	}
 	if _, err := s.choose(ctx, ""); err != nil {
 		return nil, err
 	}
+	defer s.Forget(owner)
+	err := s.deleteCopies(ctx, owner, &skerryv1.DeleteImageRequest{Image: m.GetImage(), Shared: m.GetShared(), Unnamed: m.GetUnnamed()})
+	if err != nil {
+		return nil, err
+	}
+	what := "image " + m.GetImage()
+	if m.GetUnnamed() {
+		what = "your unused images without a name"
+	}
+	return connect.NewResponse(&skerryv1.DeleteImageResponse{}), routing.NotifyOwner(ctx, s.Store, owner, "image_deleted", m.GetImage(), "deleted "+what)
+}
+
+func (s Service) checkDeletion(caller auth.Identity, owner string, m *skerryv1.DeleteImageRequest) error {
+	switch {
+	case m.GetShared() && (m.GetAgent() != "" || m.GetUnnamed()):
+		return problem.Invalid("shared", "name only the image", "cannot be combined with agent or unnamed")
+	case m.GetUnnamed() && m.GetImage() != "":
+		return problem.Invalid("unnamed", "set only one of them", "cannot be combined with image")
+	case caller.Role != skerryv1.RoleAdmin && (owner != caller.Subject || m.GetShared()):
+		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit agent and shared, or use an admin token",
+			"only an admin can delete a shared image or another agent's")
+	case owner != caller.Subject && s.Store.Read().Agent(owner) == nil:
+		e := problem.Missing("agent", "no agent %.64q", owner)
+		e.Remedy = "use a name from skerry agent list"
+		return e
+	}
+	return nil
+}
+
+// deleteCopies deletes an owner's copies on all connected runners.
+func (s Service) deleteCopies(ctx context.Context, owner string, req *skerryv1.DeleteImageRequest) error {
 	runners := s.connected(ctx)
 	errs := make([]error, len(runners))
 	task.Each(runners, links.MaxConcurrent, func(i int, runner string) {
 		var to routing.Target
-		if to, errs[i] = s.Finder.Router.Reach(auth.Caller(ctx).Subject, runner, ""); errs[i] == nil {
-			_, errs[i] = routing.Forward(ctx, to, req.Msg, to.Link.Images.DeleteImage, routing.Repeatable)
+		if to, errs[i] = s.Finder.Router.Reach(owner, runner, ""); errs[i] == nil {
+			_, errs[i] = routing.Forward(ctx, to, req, to.Link.Images.DeleteImage, routing.Repeatable)
 		}
 	})
 	// A failure counts most, then a deletion, then a registry's image of that name.
@@ -133,10 +171,7 @@ func (s Service) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.
 		return cmp.Or(map[connect.Code]int{connect.CodeNotFound: -1, connect.CodePermissionDenied: 1}[connect.CodeOf(err)], 3)
 	}
 	if len(errs) == 0 {
-		return nil, rpcerr.OutcomeUnknown("the runners disconnected during the call")
+		return rpcerr.OutcomeUnknown("the runners disconnected during the call")
 	}
-	if err := slices.MaxFunc(errs, func(a, b error) int { return weight(a) - weight(b) }); err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&skerryv1.DeleteImageResponse{}), nil
+	return slices.MaxFunc(errs, func(a, b error) int { return weight(a) - weight(b) })
 }

@@ -25,6 +25,7 @@ type Damage struct {
 type damageReport struct {
 	revision, objects uint64
 	copies            map[CopyID]*skerryv1.DamagedCopy
+	images            int
 	stuck             string
 }
 
@@ -79,6 +80,9 @@ func (s *Damage) record(runner string, msg *skerryv1.ListDamageResponse) {
 	r := &damageReport{revision: msg.GetRevision(), objects: msg.GetTotalObjects(), copies: map[CopyID]*skerryv1.DamagedCopy{}}
 	for _, c := range msg.GetCopies()[:min(len(msg.GetCopies()), maxDamagedCopies)] {
 		id := CopyID{input.Clip(c.GetKind(), input.MaxDigest), input.Clip(c.GetId(), input.MaxDigest)}
+		if id.Kind == skerryv1.CopyImage {
+			r.images++
+		}
 		if known := r.copies[id]; known == nil || known.GetHistoryOnly() {
 			r.copies[id] = &skerryv1.DamagedCopy{HistoryOnly: c.GetHistoryOnly(), What: input.Clip(c.GetWhat(), input.MaxDigest)}
 		}
@@ -139,6 +143,9 @@ func (s *Damage) Of(runner, kind, id string) (d *Damaged) {
 func (s *Damage) OfRunner(runner string) (d *Damaged) {
 	s.read(runner, func(r *damageReport) {
 		d = &Damaged{Runner: runner, What: fmt.Sprintf("%d of its objects", r.objects), Stuck: r.stuck}
+		if r.images > 0 {
+			d.What += fmt.Sprintf(" and %d of its images", r.images)
+		}
 	})
 	return d
 }

@@ -62,7 +62,7 @@ func due(view state.Reader, d *raftlogv1.Deletion, now time.Time) bool {
 
 // execute returns the deletion's next record, which is nil if it has finished.
 func (e *Eraser) execute(ctx context.Context, d *raftlogv1.Deletion) *raftlogv1.Deletion {
-	_, err := e.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ExecuteDeletion{ExecuteDeletion: &raftlogv1.DeletionStep{Id: d.GetId(), InstanceRunners: e.instanceRunners(d)}}})
+	_, err := e.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ExecuteDeletion{ExecuteDeletion: &raftlogv1.DeletionStep{Id: d.GetId(), InstanceRunners: instanceRunners(e.Store.Read(), e.Links, d)}}})
 	if e.logged(ctx, d, "", err) == nil {
 		e.Logger.InfoContext(ctx, "undo period ended", "deletion", d.GetId(), "kind", d.GetKind(), "target", d.GetTarget())
 	}

@@ -39,13 +39,12 @@ func (s *Stopper) stopInstances(ctx context.Context, l *links.Link, agent string
 
 // instanceRunners lists the runners that may have instances or images of a purge's agents.
 // The name stays taken until each has erased them.
-func (e *Eraser) instanceRunners(d *raftlogv1.Deletion) (names []string) {
-	view := e.Store.Read()
+func instanceRunners(view state.Reader, runners links.Directory, d *raftlogv1.Deletion) (names []string) {
 	if d.GetKind() != skerryv1.DeletesAgent || view.ActiveVersion() < state.InstanceVersion {
 		return nil
 	}
 	for _, r := range view.Runners() {
-		if census := e.Links.Census(r.GetName()); r.GetVersion() != "" && (census == nil || census.Report() != nil) {
+		if census := runners.Census(r.GetName()); r.GetVersion() != "" && (census == nil || census.Report() != nil) {
 			names = append(names, r.GetName())
 		}
 	}

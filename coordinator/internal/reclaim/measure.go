@@ -27,7 +27,7 @@ func eraseRequest(d *raftlogv1.Deletion, e *raftlogv1.Erasure, dryRun bool) *con
 func (s *Service) measure(ctx context.Context, view state.Reader, d *raftlogv1.Deletion) []*skerryv1.DeletionItem {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
-	erasures := view.Erasures(d)
+	erasures := append(view.Erasures(d), s.agentParts(view, d)...)
 	items := make([][]*skerryv1.DeletionItem, len(erasures))
 	task.Each(erasures, links.MaxConcurrent, func(i int, e *raftlogv1.Erasure) {
 		sizes, measured := reported(view, e), false
@@ -37,6 +37,10 @@ func (s *Service) measure(ctx context.Context, view state.Reader, d *raftlogv1.D
 				measured = true
 			}
 		}
+		if _, known := sizes[skerryv1.ItemInstances]; e.GetWorkspace() == "" && !known { // the runner is down or older
+			_, bytes := links.Sum(s.Links.Census(e.GetRunner()).Report(), map[string]bool{e.GetAgent(): true})
+			sizes, measured = map[string]uint64{skerryv1.ItemInstances: bytes}, false
+		}
 		for _, kind := range slices.Sorted(maps.Keys(sizes)) {
 			if sizes[kind] > 0 || kind == skerryv1.ItemSnapshot || kind == skerryv1.ItemReplica {
 				items[i] = append(items[i], &skerryv1.DeletionItem{Kind: kind, Workspace: e.GetWorkspace(), Runner: e.GetRunner(), Bytes: sizes[kind], LastReported: !measured})
@@ -44,6 +48,16 @@ func (s *Service) measure(ctx context.Context, view state.Reader, d *raftlogv1.D
 		}
 	})
 	return slices.Concat(items...)
+}
+
+// agentParts has an erasure without a workspace for each agent of a purge on each runner.
+func (s *Service) agentParts(view state.Reader, d *raftlogv1.Deletion) (parts []*raftlogv1.Erasure) {
+	for _, runner := range instanceRunners(view, s.Links, d) {
+		for _, agent := range d.GetAgents() {
+			parts = append(parts, &raftlogv1.Erasure{Runner: runner, Agent: agent})
+		}
+	}
+	return parts
 }
 
 // reported returns the sizes that the state has for an erasure.

@@ -81,13 +81,20 @@ func (s StorageService) PruneStorage(ctx context.Context, req *connect.Request[s
 		return nil, err
 	}
 	res, err := forwardStorage(ctx, to, req.Msg, Repeatable, rpc.StorageServiceClient.PruneStorage)
-	ws, caller, store := to.Workspace, auth.Caller(ctx).Subject, s.Router.Store
-	if err != nil || ws.GetAgent() == caller || !store.Read().Reclaims() {
-		return res, err
+	if err != nil {
+		return nil, err
 	}
-	err = statestore.PostNotice(ctx, store, &raftlogv1.InboxEntry{Agent: ws.GetAgent(),
-		Kind: "workspace_pruned", Id: ws.GetId(), Text: fmt.Sprintf("%s removed %s of workspace %s to free space", caller, what, ws.GetId())})
-	return res, err
+	ws := to.Workspace
+	return res, NotifyOwner(ctx, s.Router.Store, ws.GetAgent(), "workspace_pruned", ws.GetId(), fmt.Sprintf("removed %s of workspace %s to free space", what, ws.GetId()))
+}
+
+// NotifyOwner reports in an agent's inbox what the caller did to its data, unless it is the caller.
+func NotifyOwner(ctx context.Context, store statestore.Store, owner, kind, id, did string) error {
+	caller := auth.Caller(ctx).Subject
+	if owner == caller || !store.Read().Reclaims() {
+		return nil
+	}
+	return statestore.PostNotice(ctx, store, &raftlogv1.InboxEntry{Agent: owner, Kind: kind, Id: id, Text: caller + " " + did})
 }
 
 // pruned says what a request removes.

@@ -18,10 +18,12 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+// agentSet has the agents whose instances and images count for a quota. Those of an agent that
+// is being purged do not, like its workspaces.
 func agentSet(view state.Reader, q *skerryv1.Quota) map[string]bool {
 	agents := map[string]bool{}
 	for _, name := range agentsUnder(view, q) {
-		agents[name] = true
+		agents[name] = view.Agent(name).GetDeletion() == ""
 	}
 	return agents
 }
@@ -36,13 +38,15 @@ func instancesUsed(view state.Reader, runners links.Directory, q *skerryv1.Quota
 	return live, diskBytes
 }
 
-// liveInstanceBytes sums the writable layers and images of some agents. It asks the runners that
-// have any of the caller's, because their reports lag behind deletions.
+// liveInstanceBytes sums the writable layers and images of some agents. Reports lag behind
+// deletions, so it asks the runners that have any of the caller's, and some that have the others'.
 func (g *Guard) liveInstanceBytes(ctx context.Context, agents map[string]bool, caller string) uint64 {
-	var sum atomic.Uint64
+	var sum, others atomic.Uint64
 	task.Each(g.Links.All(), links.MaxConcurrent, func(_ int, l *links.Link) {
 		report := l.Census.Report()
-		if _, own := links.Sum(report, map[string]bool{caller: true}); own > 0 {
+		_, own := links.Sum(report, map[string]bool{caller: true})
+		_, all := links.Sum(report, agents)
+		if own > 0 || all > 0 && others.Add(1) <= maxAsked {
 			if current, err := l.MeasureInstances(ctx, caller); err == nil {
 				report = current
 			}
@@ -54,11 +58,13 @@ func (g *Guard) liveInstanceBytes(ctx context.Context, agents map[string]bool, c
 }
 
 // instanceBytes returns what the connected runners last reported of each agent's writable layers and images.
-func instanceBytes(runners links.Directory) map[string]uint64 {
+func instanceBytes(view state.Reader, runners links.Directory) map[string]uint64 {
 	bytes := map[string]uint64{}
 	for _, l := range runners.All() {
 		for _, a := range l.Census.Report().GetAgents() {
-			bytes[a.GetAgent()] += a.GetDiskBytes()
+			if view.Agent(a.GetAgent()).GetDeletion() == "" {
+				bytes[a.GetAgent()] += a.GetDiskBytes()
+			}
 		}
 	}
 	return bytes

@@ -34,7 +34,7 @@ func storageOf(view state.Reader, agent string) (bytes uint64) {
 // agents get their own first, and half of the rows remain for agents that run commands.
 func storageRows(view state.Reader, runners links.Directory, day string) (rows []*raftlogv1.DailyUsage) {
 	var own []*raftlogv1.DailyUsage
-	ofInstances := instanceBytes(runners)
+	ofInstances := instanceBytes(view, runners)
 	for _, agent := range view.Agents() {
 		if bytes := storageOf(view, agent.GetName()) + ofInstances[agent.GetName()]; bytes > 0 {
 			row := view.UsageKey(day, agent.GetName())

@@ -114,6 +114,7 @@ groups:
         expr: >-
           delta(skerry_runner_executions_queued[15m]) > 0 and skerry_runner_executions_queued > 0
           and skerry_runner_executions_running >= skerry_runner_slots
+          unless skerry_runner_executions_running - skerry_runner_executions_without_slot < skerry_runner_slots
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -190,6 +191,34 @@ groups:
           summary: "Most {{ $labels.manager }} environment changes on {{ $labels.instance }} fail"
           description: At least five failed in the last hour, and fewer succeeded. A package source may be unreachable.
           runbook: docs/monitoring.md#skerryinstallsfail
+
+  - name: skerry-instances
+    rules:
+      - alert: SkerryInstancesLost
+        expr: increase(skerry_runner_instance_stops_total{cause=~"lost|reboot"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Instances on {{ $labels.instance }} stopped unexpectedly
+          description: About {{ $value | humanize }} in 15 minutes, with the cause {{ $labels.cause }}.
+          runbook: docs/monitoring.md#skerryinstanceslost
+      - alert: SkerryInstancesNearLimit
+        expr: sum without (state) (skerry_runner_instances{state=~"starting|running|paused"}) >= 0.9 * (skerry_runner_instances_limit > 0)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Runner {{ $labels.instance }} is near its limit of instances
+          description: It has had at least 90% of instances.max for half an hour, so it may refuse the agents that have many.
+          runbook: docs/monitoring.md#skerryinstancesnearlimit
+      - alert: SkerryImagePullsFail
+        expr: >-
+          (increase(skerry_runner_image_pulls_total{result="error"}[1h]) >= 5)
+          > ignoring (result) increase(skerry_runner_image_pulls_total{result="ok"}[1h])
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Most image pulls on {{ $labels.instance }} fail
+          description: At least five failed in the last hour, and fewer succeeded. A registry may be unreachable.
+          runbook: docs/monitoring.md#skerryimagepullsfail
 
   - name: skerry-devices
     rules:

@@ -600,6 +600,64 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryDeviceQueueLong"}', value: 1}
 
+  - name: an instance is lost, and others time out
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_instance_stops_total{cause="lost", cluster="m", instance="r1", job="skerry-runner"}', values: '0x5 1x10'}
+      - {series: 'skerry_runner_instance_stops_total{cause="timeout", cluster="m", instance="r2", job="skerry-runner"}', values: '0+1x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SkerryInstancesLost"}', value: 1}
+
+  - name: one runner is nearly full of instances, one has stopped ones, and one allows none
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_instances{state="running", cluster="m", instance="r1", job="skerry-runner"}', values: '80x40'}
+      - {series: 'skerry_runner_instances{state="paused", cluster="m", instance="r1", job="skerry-runner"}', values: '11x40'}
+      - {series: 'skerry_runner_instances_limit{cluster="m", instance="r1", job="skerry-runner"}', values: '100x40'}
+      - {series: 'skerry_runner_instances{state="running", cluster="m", instance="r2", job="skerry-runner"}', values: '5x40'}
+      - {series: 'skerry_runner_instances{state="stopped", cluster="m", instance="r2", job="skerry-runner"}', values: '500x40'}
+      - {series: 'skerry_runner_instances_limit{cluster="m", instance="r2", job="skerry-runner"}', values: '100x40'}
+      - {series: 'skerry_runner_instances{state="running", cluster="m", instance="r3", job="skerry-runner"}', values: '0x40'}
+      - {series: 'skerry_runner_instances_limit{cluster="m", instance="r3", job="skerry-runner"}', values: '0x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="SkerryInstancesNearLimit"}', value: 1}
+
+  - name: pulls fail on one runner, and mostly work on another
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_image_pulls_total{result="error", cluster="m", instance="r1", job="skerry-runner"}', values: '0+1x40'}
+      - {series: 'skerry_runner_image_pulls_total{result="ok", cluster="m", instance="r1", job="skerry-runner"}', values: '0x40'}
+      - {series: 'skerry_runner_image_pulls_total{result="error", cluster="m", instance="r2", job="skerry-runner"}', values: '0+1x40'}
+      - {series: 'skerry_runner_image_pulls_total{result="ok", cluster="m", instance="r2", job="skerry-runner"}', values: '0+3x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="SkerryImagePullsFail"}', value: 1}
+
+  - name: servers in instances take no slots
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_executions_queued{cluster="m", instance="r1", job="skerry-runner"}', values: '0+1x40'}
+      - {series: 'skerry_runner_executions_running{cluster="m", instance="r1", job="skerry-runner"}', values: '100x40'}
+      - {series: 'skerry_runner_executions_without_slot{cluster="m", instance="r1", job="skerry-runner"}', values: '92x40'}
+      - {series: 'skerry_runner_slots{cluster="m", instance="r1", job="skerry-runner"}', values: '8x40'}
+      - {series: 'skerry_runner_executions_queued{cluster="m", instance="r2", job="skerry-runner"}', values: '0+1x40'}
+      - {series: 'skerry_runner_executions_running{cluster="m", instance="r2", job="skerry-runner"}', values: '100x40'}
+      - {series: 'skerry_runner_executions_without_slot{cluster="m", instance="r2", job="skerry-runner"}', values: '99x40'}
+      - {series: 'skerry_runner_slots{cluster="m", instance="r2", job="skerry-runner"}', values: '8x40'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="SkerryQueueGrows"}', value: 1}
+
   - name: conda fails, and pip mostly works
     interval: 1m
     input_series:

@@ -63,6 +63,7 @@ var fleet = board{uid: "skerry", title: "Skerry fleet", coordinators: true,
 			{graph, "Running, queued, slots", "short", "",
 				[]query{
 					{`sum(skerry_runner_executions_running{RUNNERS})`, "running"},
+					{`sum(skerry_runner_executions_without_slot{RUNNERS})`, "running without a slot"},
 					{`sum(skerry_runner_executions_queued{RUNNERS})`, "queued"},
 					{`sum(skerry_runner_slots{RUNNERS})`, "slots"},
 				}},

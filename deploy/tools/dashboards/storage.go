@@ -36,6 +36,17 @@ var storage = board{uid: "skerry-storage", title: "Skerry storage and environmen
 			{graph, "Mean duration of a change", "s", "Over an hour, without time in the queue.",
 				[]query{{`sum(increase(skerry_runner_environment_change_seconds_sum{RUNNERS}[1h])) / sum(increase(skerry_runner_environment_change_seconds_count{RUNNERS}[1h]))`, "mean"}}},
 		}},
+		{"Images", []panel{
+			{graph, "Unpacked images", "bytes", "Their layers are also in the store. skerry runner storage shows the owners.",
+				[]query{{`topk(10, skerry_runner_image_unpacked_bytes{RUNNERS})`, "{{instance}}"}}},
+			{graph, "Evictable images", "bytes", "Limited by images.cache_bytes.",
+				[]query{{`topk(10, skerry_runner_image_cache_bytes{RUNNERS})`, "{{instance}}"}}},
+			{graph, "Pulls and evictions", "short", "Per 15 minutes.",
+				[]query{
+					{`sum by (result) (increase(skerry_runner_image_pulls_total{RUNNERS}[15m]))`, "pull {{result}}"},
+					{`sum by (kind) (increase(skerry_runner_image_evictions_total{RUNNERS}[15m]))`, "{{kind}} evicted"},
+				}},
+		}},
 		{"Transfers and replication", []panel{
 			{graph, "Transfers running", "short", "",
 				[]query{{`sum(skerry_transfers_running{RUNNERS})`, "running"}}},

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/units"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -181,6 +182,9 @@ func instanceText(in *skerryv1.Instance) string {
 			text += ", " + part[0] + " " + pathText(clipText(part[1], 300))
 		}
 	}
+	if in.GetDiskBytes() >= 1<<20 {
+		text += ", files " + units.FormatSize(in.GetDiskBytes())
+	}
 	if in.GetState() == skerryv1.InstanceStarting {
 		text += "; wait for it with instance_list"
 	}
@@ -190,7 +194,7 @@ func instanceText(in *skerryv1.Instance) string {
 // imageText describes an image on one line, and removes its configuration, which may be long.
 func imageText(m *skerryv1.Image) string {
 	m.Config = nil
-	return strings.TrimSpace(fmt.Sprintf("image %s  %s  %s", m.Id, m.Architecture, firstOf(m.Names, len(m.Names)))) + "\n"
+	return strings.TrimSpace(fmt.Sprintf("image %s  %s  %s  %s", m.Id, m.Architecture, units.FormatSize(m.SizeBytes), firstOf(m.Names, len(m.Names)))) + "\n"
 }
 
 func listHead(n int, noun string, more bool, unreachable []string) string {

@@ -1,6 +1,7 @@
 package mcp
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -46,6 +47,18 @@ var storageTools = []tool{{
 		client := skerryv1connect.NewFileServiceClient(c.API.Connection())
 		return forward(ctx, client.DeleteFile, &skerryv1.DeleteFileRequest{Path: a.Path, Recursive: a.Recursive}, func(*skerryv1.DeleteFileResponse) string {
 			return "deleted " + pathText(a.Path)
+		})
+	}),
+}, {
+	name: "image_delete", title: "Delete images", toolset: "storage", permission: skerryv1.PermissionShell, effect: destructive,
+	description: "Delete one of your images, or all without a name. An image takes space until the instances that use it are deleted too.",
+	handler: typed(func(ctx context.Context, c Clients, a struct {
+		Image   string `json:"image,omitempty" jsonschema:"Name or ID of the image."`
+		Unnamed bool   `json:"unnamed,omitempty" jsonschema:"Instead, delete all unused images without a name, such as those of forks."`
+	}) (*result, error) {
+		client := skerryv1connect.NewImageServiceClient(c.API.Connection())
+		return forward(ctx, client.DeleteImage, &skerryv1.DeleteImageRequest{Image: a.Image, Unnamed: a.Unnamed}, func(*skerryv1.DeleteImageResponse) string {
+			return "deleted " + cmp.Or(a.Image, "the unused images without a name")
 		})
 	}),
 }}

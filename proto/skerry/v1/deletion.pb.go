@@ -669,6 +669,7 @@ func (x *Deletion) GetRequestedBy() string {
 type DeletionItem struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "snapshot", "replica", "directory", "home", "environments", "logs", "outputs" or "tool_state".
+	// A purge also has "instances", "images" and "gang_copies", which belong to no workspace.
 	Kind      string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Workspace string `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	Runner    string `protobuf:"bytes,3,opt,name=runner,proto3" json:"runner,omitempty"`

@@ -25,4 +25,7 @@ const (
 	ItemLogs         = "logs"
 	ItemOutputs      = "outputs"
 	ItemToolState    = "tool_state"
+	ItemInstances    = "instances"
+	ItemImages       = "images"
+	ItemGangCopies   = "gang_copies"
 )

@@ -713,7 +713,13 @@ func (x *TagImageResponse) GetImage() *Image {
 type DeleteImageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A name removes that name, and the image with its last one. An ID removes all its names.
-	Image         string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	Image string `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// The owner, who is notified. Empty: the caller. Only an admin can name another agent.
+	Agent string `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
+	// The image came from a registry, and all agents share it. For admins.
+	Shared bool `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
+	// Instead of image: all unused images without a name, such as those of forks and cached build steps.
+	Unnamed       bool `protobuf:"varint,4,opt,name=unnamed,proto3" json:"unnamed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -753,6 +759,27 @@ func (x *DeleteImageRequest) GetImage() string {
 		return x.Image
 	}
 	return ""
+}
+
+func (x *DeleteImageRequest) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *DeleteImageRequest) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *DeleteImageRequest) GetUnnamed() bool {
+	if x != nil {
+		return x.Unnamed
+	}
+	return false
 }
 
 type DeleteImageResponse struct {
@@ -852,9 +879,12 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\x06config\x18\x03 \x01(\v2\x16.skerry.v1.ImageConfigR\x06config\x12\x14\n" +
 	"\x05cache\x18\x04 \x01(\bR\x05cache\":\n" +
 	"\x10TagImageResponse\x12&\n" +
-	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"*\n" +
+	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\x88\x01\n" +
 	"\x12DeleteImageRequest\x12\x14\n" +
-	"\x05image\x18\x01 \x01(\tR\x05image\"\x15\n" +
+	"\x05image\x18\x01 \x01(\tR\x05image\x12\x1a\n" +
+	"\x05agent\x18\x02 \x01(\tB\x04\xea\x84\x1c\x00R\x05agent\x12\x1e\n" +
+	"\x06shared\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\x06shared\x12 \n" +
+	"\aunnamed\x18\x04 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\aunnamed\"\x15\n" +
 	"\x13DeleteImageResponse2\xe0\x03\n" +
 	"\fImageService\x12[\n" +
 	"\tPullImage\x12\x1b.skerry.v1.PullImageRequest\x1a\x1c.skerry.v1.PullImageResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x02 \x038\x01\x12c\n" +

@@ -203,9 +203,10 @@ func (x *StoredObject) GetSize() uint64 {
 type DamagedCopy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "workspace" (with its environments), "replica", "fork" (the source of one),
-	// "artifact" (or skill), or "other".
+	// "artifact" (or skill), "image", or "other".
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// A workspace, WORKSPACE@EPOCH for a branch that was set aside, or an artifact version.
+	// For an image, DIGEST:OWNER.
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// Only older snapshots of a workspace are affected.
 	HistoryOnly bool `protobuf:"varint,3,opt,name=history_only,json=historyOnly,proto3" json:"history_only,omitempty"`

@@ -189,6 +189,7 @@ const (
 const (
 	CopyFork     = "fork"
 	CopyArtifact = "artifact"
+	CopyImage    = "image"
 	CopyOther    = "other"
 )
 

@@ -143,6 +143,7 @@ func (m *Monitor) announce(r cas.DamageReport) (revision uint64) {
 	}
 	m.gauge.Set(float64(len(r.Objects)))
 	m.revision.Store(revision)
+	m.owners.Images.Maintain()
 	return revision
 }
 

@@ -11,6 +11,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/bundle"
+	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 )
@@ -19,6 +20,7 @@ import (
 type Owners struct {
 	Journal    *journal.Journal
 	Workspaces *workspace.Manager
+	Images     *imagestore.Store
 	// Prefixes is nil if the runner has no environments.
 	Prefixes *environments.Prefixes
 }
@@ -39,7 +41,7 @@ func (o Owners) directory(head string) string {
 	return ""
 }
 
-var pinKinds = map[string]string{"bundle": skerryv1.CopyReplica, "replica": skerryv1.CopyReplica, "fork-out": skerryv1.CopyFork, "artifact": skerryv1.CopyArtifact}
+var pinKinds = map[string]string{"bundle": skerryv1.CopyReplica, "replica": skerryv1.CopyReplica, "fork-out": skerryv1.CopyFork, "artifact": skerryv1.CopyArtifact, "image": skerryv1.CopyImage}
 
 func (o Owners) copies(ctx context.Context, store *cas.Store, roots []cas.DamagedRoot) (all []*skerryv1.DamagedCopy, err error) {
 	for _, root := range roots {

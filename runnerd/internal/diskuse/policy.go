@@ -84,8 +84,8 @@ func (u *Use) largestPart(l upkeep.Limit) part {
 		{"logs", "remove the logs of finished commands: skerry workspace prune --logs", u.LogBytes, 0, false},
 		{"tool workers' files", "remove the workers' files: skerry workspace prune --worker-files", u.WorkerBytes, 0, false},
 		{"branches", "ask an admin to delete your branches on this runner", u.BranchBytes, 0, true},
-		{"instances", "delete files in them (a plain rm command still runs), or delete instances: skerry instance delete", u.InstanceBytes, u.instanceInodes, false},
-		{"images", "free the space of images that you no longer need: skerry image delete", u.ImageBytes, u.imageInodes, true},
+		{"instances", "delete files in them (a plain rm command still runs), or find the largest with skerry instance list, and delete them: skerry instance delete", u.InstanceBytes, u.instanceInodes, false},
+		{"images", "delete images (skerry image delete) and the instances that use them, then those of forks and builds: skerry image prune", u.ImageBytes, u.imageInodes, true},
 	} {
 		larger := p.bytes > 0 && p.bytes >= largest.bytes && (p.stored || !l.Store)
 		if l.Counts && !l.Store {

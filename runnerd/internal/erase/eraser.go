@@ -93,6 +93,9 @@ func (e Eraser) stop(ctx context.Context, s scope) error {
 		}
 	}
 	for _, w := range s.open {
+		if s.GetEpoch() == 0 {
+			e.Mover.Engine.Instances.StopEach(func(_, mounted string) bool { return mounted == w.ID }, "its workspace was deleted")
+		}
 		if e.Workers != nil {
 			if err := e.Workers.Erase(ctx, w.ID); err != nil {
 				return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io/fs"
 	"path/filepath"
+	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -11,6 +12,12 @@ import (
 // measure returns the sizes of what is outside the store. The coordinator has the snapshots'.
 func (e Eraser) measure(ctx context.Context, s scope) (map[string]uint64, error) {
 	sizes := map[string]uint64{}
+	if s.GetWorkspace() == "" {
+		e.measureAgent(ctx, s.GetAgent(), sizes)
+		if !s.last { // the rest counts with the agent's workspace
+			return sizes, ctx.Err()
+		}
+	}
 	envs, err := e.environments(ctx, s)
 	if err != nil {
 		return nil, err
@@ -43,6 +50,34 @@ func (e Eraser) measure(ctx context.Context, s scope) (map[string]uint64, error)
 		}
 	}
 	return sizes, ctx.Err()
+}
+
+// layersWait limits the time for measuring layers. The rest count with their last sizes.
+const layersWait = 3 * time.Second
+
+// measureAgent adds what a purge removes besides workspaces.
+func (e Eraser) measureAgent(ctx context.Context, agent string, sizes map[string]uint64) {
+	sizes[skerryv1.ItemInstances] = 0 // tells the coordinator that they were measured
+	if e.Instances != nil {
+		layers := e.Instances.Layers()
+		layers.Refresh(ctx, layersWait, agent)
+		for _, l := range layers.List() {
+			if l.Agent == agent {
+				sizes[skerryv1.ItemInstances] += uint64(l.Bytes)
+			}
+		}
+	}
+	if e.Images != nil {
+		use := e.Images.DiskUse()[agent]
+		sizes[skerryv1.ItemImages] = uint64(use.Stored + use.Unpacked.Bytes)
+	}
+	if e.Copies != nil {
+		for _, w := range e.Copies.Workspaces.All() {
+			if w.Agent == agent {
+				sizes[skerryv1.ItemGangCopies] += sizeOf(ctx, w.Tree())
+			}
+		}
+	}
 }
 
 // sizeOf sums the regular files below paths. It follows no symlink and skips what it cannot read.

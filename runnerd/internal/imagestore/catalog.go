@@ -25,6 +25,10 @@ type catalog struct {
 	holds *holds
 	// writing is held for a whole change, and mu only while the maps are used.
 	writing sync.Mutex
+	// unreadable has the trees of the damaged images that are not indexed, by pin. writing guards it.
+	unreadable map[string]cas.Digest
+	// damagedAtStart has their IDs, and does not change.
+	damagedAtStart []string
 
 	mu     sync.Mutex
 	images map[string]map[string]*image // by ID and owner
@@ -33,7 +37,8 @@ type catalog struct {
 }
 
 func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.Logger) (*catalog, error) {
-	c := &catalog{store: store, holds: holds, images: map[string]map[string]*image{}, names: map[nameKey]*image{}, ledger: newLedger()}
+	c := &catalog{store: store, holds: holds, images: map[string]map[string]*image{}, names: map[nameKey]*image{}, ledger: newLedger(),
+		unreadable: map[string]cas.Digest{}}
 	pins, err := store.Pinned(ctx)
 	for _, p := range pins {
 		if p.Lease || !strings.HasPrefix(p.Name, pinPrefix) {
@@ -42,6 +47,9 @@ func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.
 		img, err := readImage(ctx, store, p.Tree)
 		if err != nil {
 			log.ErrorContext(ctx, "a stored image is unreadable", "pin", p.Name, "err", err)
+			id, _ := parsePin(p.Name)
+			c.unreadable[p.Name] = p.Tree
+			c.damagedAtStart = append(c.damagedAtStart, id)
 			continue
 		}
 		c.index(img)
@@ -155,15 +163,17 @@ func (c *catalog) held(img *image, holder string) *image {
 	return img
 }
 
-// touch marks the images with these IDs as used.
-func (c *catalog) touch(ids []string) {
+// touch marks the images with these IDs as used, and reports whether any is deleted.
+func (c *catalog) touch(ids []string) (deleted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range ids {
 		for _, img := range c.images[id] {
 			img.touch()
+			deleted = deleted || img.Deleted
 		}
 	}
+	return deleted
 }
 
 // add stores an image, or adds its names to the owner's copy. A name belongs to the image
@@ -195,6 +205,7 @@ func (c *catalog) write(ctx context.Context, img *image) error {
 	if err := img.save(ctx, c.store); err != nil {
 		return err
 	}
+	delete(c.unreadable, img.pin())
 	var errs []error
 	for _, loser := range c.index(img) {
 		errs = append(errs, c.dropMovedNames(context.WithoutCancel(ctx), loser))

@@ -27,12 +27,34 @@ func (s *Store) Start() {
 			case <-s.life.Done():
 				return
 			case <-tick.C:
+			case <-s.wake:
 			}
+			s.catalog.readAgain(s.life)
 			if err := errors.Join(s.evict(s.life, time.Now()), s.trees.sync()); err != nil && s.life.Err() == nil {
 				s.log.Error("image eviction failed", "err", err)
 			}
 		}
 	})
+}
+
+// Maintain requests an eviction, and another attempt to read damaged images. It does not wait.
+func (s *Store) Maintain() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// freeSpace follows a deletion. It collects garbage only if somebody may be waiting for the space.
+func (s *Store) freeSpace(ctx context.Context) {
+	low := s.cfg.LowOnSpace(ctx)
+	err := s.removeOrphans(s.life)
+	if err == nil && low {
+		err = s.cfg.Reclaim(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		s.log.WarnContext(ctx, "the space of a deleted image is not free yet", "err", err)
+	}
 }
 
 // census is what the images need at one moment.
@@ -120,6 +142,9 @@ func (s *Store) evictImage(ctx context.Context, c *census, img *image) (err erro
 }
 
 func (s *Store) evictTrees(c *census, subject digest.Digest) error {
+	if s.catalog.holdsUnknownLayers() {
+		return nil
+	}
 	for _, dir := range c.trees[subject] {
 		if gone, err := s.trees.evict(dir); err != nil {
 			return err

@@ -70,6 +70,10 @@ func (f *fixture) open() {
 	}
 	must(f.t, err)
 	f.Store, err = Open(f.t.Context(), store, Config{Probe: f.probe, Settings: func() Settings { return f.settings },
+		Reclaim: func(ctx context.Context) error {
+			_, err := store.GC(ctx, cas.GCOptions{})
+			return err
+		},
 		Admit: func(context.Context, string) error { return f.refusal }, LowOnSpace: func(context.Context) bool { return f.low }}, slog.New(slog.DiscardHandler), nil)
 	must(f.t, err)
 }

@@ -97,15 +97,37 @@ func (s *Store) Delete(ctx context.Context, agent, text string) error {
 	if err != nil {
 		return err
 	}
+	dropped, err := s.catalog.dropUnreadable(ctx, func(id, owner string) bool { return id == r.id && owner == agent })
+	if dropped || err != nil {
+		return explain(fieldImage, err)
+	}
 	switch img := s.catalog.find(agent, r, ""); {
 	case img == nil:
 		return notStored(fieldImage, text)
 	case img.Agent != agent:
-		e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it; it is evicted when it is unused", "%.200q came from a registry, and all agents share it", text)
+		e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it; it is evicted when it is unused, and an admin can delete it with shared (--shared)", "%.200q came from a registry, and all agents share it", text)
 		e.Field = fieldImage
 		return e
 	}
-	return explain(fieldImage, s.catalog.delete(ctx, agent, r))
+	if err := s.catalog.delete(ctx, agent, r); err != nil {
+		return explain(fieldImage, err)
+	}
+	s.freeSpace(ctx)
+	return nil
+}
+
+// Prune removes an agent's unused images that have no name, or only that of a cached result.
+func (s *Store) Prune(ctx context.Context, agent string) error {
+	for _, img := range s.catalog.all() {
+		if img.Agent != agent || !img.evictable() || s.holds.has(img.id) {
+			continue
+		}
+		if _, err := s.catalog.evict(ctx, img); err != nil {
+			return explain("", err)
+		}
+	}
+	s.freeSpace(ctx)
+	return nil
 }
 
 // Adopt adds the image with that ID from a tree that another runner sent. The caller keeps the

@@ -44,6 +44,8 @@ type Config struct {
 	// Admit refuses more data when the disk is nearly full. LowOnSpace is true somewhat earlier.
 	Admit      func(ctx context.Context, agent string) error
 	LowOnSpace func(context.Context) bool
+	// Reclaim collects the garbage in the CAS.
+	Reclaim func(context.Context) error
 	// KeepInodes is the number of free inodes below which Admit refuses.
 	KeepInodes int64
 }
@@ -58,6 +60,7 @@ type Store struct {
 	log     *slog.Logger
 	metrics *metrics
 	pulls   singleflight.Group
+	wake    chan struct{}
 
 	// life ends with Close. Pulls run under it, so that they outlast an impatient caller.
 	life  context.Context //nolint:containedctx // as long as the store
@@ -75,7 +78,7 @@ type Unpacked struct {
 
 // Open loads the images of a store. The caller calls Hold for those in use, Start, and finally Close.
 func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Store, error) {
-	s := &Store{cfg: cfg, cas: store, holds: newHolds(), log: log}
+	s := &Store{cfg: cfg, cas: store, holds: newHolds(), log: log, wake: make(chan struct{}, 1)}
 	var err error
 	if s.catalog, err = loadCatalog(ctx, store, s.holds, log); err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
@@ -153,6 +156,10 @@ func (s *Store) Hold(id, holder string) (Unpacked, error) { return s.hold(s.life
 
 func (s *Store) hold(ctx context.Context, agent, id, holder string) (Unpacked, error) {
 	img := s.catalog.byID(id, holder)
+	if img == nil && s.catalog.wasUnreadable(id) {
+		s.holds.add(holder, id)
+		return Unpacked{}, explain(fieldImage, cas.ErrCorrupt)
+	}
 	if img == nil {
 		return Unpacked{}, notStored(fieldImage, id)
 	}
@@ -161,8 +168,11 @@ func (s *Store) hold(ctx context.Context, agent, id, holder string) (Unpacked, e
 
 // Release ends all holds of a holder.
 func (s *Store) Release(holder string) {
-	s.catalog.touch(s.holds.names(holder))
+	deleted := s.catalog.touch(s.holds.names(holder))
 	s.holds.release(holder)
+	if deleted {
+		s.Maintain()
+	}
 }
 
 // Flat is Use for a read-only root: one directory with the whole image, and with mount
@@ -186,6 +196,9 @@ func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files
 func (s *Store) EraseAgent(ctx context.Context, agent string) error {
 	if agent == "" {
 		return os.ErrInvalid
+	}
+	if _, err := s.catalog.dropUnreadable(ctx, func(_, owner string) bool { return owner == agent }); err != nil {
+		return err
 	}
 	for _, img := range s.catalog.all() {
 		if img.Agent == agent {

@@ -25,6 +25,8 @@ func newMetrics(reg prometheus.Registerer, m *Manager) metrics {
 			m.where(func(x *Instance) bool { sum += float64(x.status.DiskBytes); return false })
 			return sum
 		})
+	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_instances_limit", Help: "Maximum number of starting, running and paused instances (instances.max)."},
+		func() float64 { return float64(m.cfg.Limits().Max) })
 	out := metrics{
 		starts: f.NewHistogram(prometheus.HistogramOpts{Name: "skerry_runner_instance_start_seconds", Help: "Time until an instance runs, including the pull of its image.",
 			Buckets: prometheus.ExponentialBuckets(0.005, 3, 11)}),

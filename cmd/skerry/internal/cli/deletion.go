@@ -87,7 +87,7 @@ func workspaceDeleteBranch(a *app) *cobra.Command {
 func agentPurge(a *app) *cobra.Command {
 	var descendants bool
 	c := deleting(a, &cobra.Command{
-		Use: "purge NAME", Short: "Delete an agent with its tokens and workspaces, and free its name (admin only)",
+		Use: "purge NAME", Short: "Delete an agent with its tokens, workspaces, instances and images, and free its name (admin only)",
 		Example: "  skerry agent purge alice --dry-run\n  skerry agent purge alice --descendants --yes",
 	}, func(ctx context.Context, c *client.Client, name string, o *skerryv1.DeletionOptions) (deletionResponse, error) {
 		return deleted(c.Deletions.PurgeAgent(ctx, connect.NewRequest(&skerryv1.PurgeAgentRequest{Agent: name, Descendants: descendants, Options: o})))
@@ -166,7 +166,7 @@ func printDeletion(w io.Writer, d *skerryv1.Deletion) error {
 		if item.LastReported {
 			note = "as last reported"
 		}
-		rows = append(rows, []string{item.Workspace, item.Runner, item.Kind, display.Size(item.Bytes), note})
+		rows = append(rows, []string{display.OrDash(item.Workspace), item.Runner, item.Kind, display.Size(item.Bytes), note})
 	}
 	if err := display.Table(w, rows); err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 
 func imageCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "image", Short: "Pull, load, build and manage images", Example: "  skerry image pull registry.example/debian:12\n  skerry image list"}
-	return group(c, imagePull(a), imageLoad(a), imageBuild(a), imageList(a), imageTag(a), imageDelete(a))
+	return group(c, imagePull(a), imageLoad(a), imageBuild(a), imageList(a), imageTag(a), imageDelete(a), imagePrune(a))
 }
 
 func imagePull(a *app) *cobra.Command {
@@ -101,14 +101,16 @@ func imageTag(a *app) *cobra.Command {
 }
 
 func imageDelete(a *app) *cobra.Command {
-	return &cobra.Command{
+	var agent string
+	var shared bool
+	c := &cobra.Command{
 		Use: "delete IMAGE...", Short: "Remove names or images; instances that use them continue", Args: cobra.MinimumNArgs(1),
 		Long:    "Remove names or images. Removing an image's last name removes the image, and an ID removes all its names. Instances that use it continue.",
-		Example: "  skerry image delete task:1",
+		Example: "  skerry image delete task:1\n  skerry image delete --agent alice task:1",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			var failures []error
 			for _, image := range args {
-				if _, err := c.Images.DeleteImage(cmd.Context(), connect.NewRequest(&skerryv1.DeleteImageRequest{Image: image})); err != nil {
+				if _, err := c.Images.DeleteImage(cmd.Context(), connect.NewRequest(&skerryv1.DeleteImageRequest{Image: image, Agent: agent, Shared: shared})); err != nil {
 					failures = append(failures, err)
 				} else if err := a.report(map[string]string{"deleted": image}, "deleted %s\n", image); err != nil {
 					return err
@@ -117,4 +119,25 @@ func imageDelete(a *app) *cobra.Command {
 			return a.failAll(failures)
 		}),
 	}
+	c.Flags().StringVar(&agent, "agent", "", imageOwnerUsage)
+	c.Flags().BoolVar(&shared, "shared", false, "remove images that came from a registry (admin only)")
+	return c
+}
+
+const imageOwnerUsage = "owner of the images, who is notified (admin only)"
+
+func imagePrune(a *app) *cobra.Command {
+	req := &skerryv1.DeleteImageRequest{Unnamed: true}
+	c := &cobra.Command{
+		Use: "prune", Short: "Remove the unused images that have no name", Args: cobra.NoArgs,
+		Long:    "Remove the unused images that have no name: snapshots, those of forks, and cached build steps. This cannot be undone.",
+		Example: "  skerry image prune",
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
+			return call(cmd, a, c.Images.DeleteImage, req, func(*skerryv1.DeleteImageResponse) error {
+				return a.println("deleted the unused images without a name")
+			})
+		}),
+	}
+	c.Flags().StringVar(&req.Agent, "agent", "", imageOwnerUsage)
+	return c
 }

@@ -74,14 +74,15 @@ func instanceList(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Instances.ListInstances, req, func(res *skerryv1.ListInstancesResponse) error {
 				defer a.warnUnreachable(res.UnreachableRunners)
-				rows := [][]string{{"ID", "STATE", "AGENT", "RUNNER", "IMAGE", "EXPIRES", "LABELS"}}
+				rows := [][]string{{"ID", "STATE", "AGENT", "RUNNER", "IMAGE", "EXPIRES", "LABELS", "DISK"}}
 				for _, in := range res.Instances {
 					expires := display.Stamp(in.Expires)
 					if instanceio.AwaitsDeletion(in) {
 						expires += " (deletion)"
 					}
 					maps.DeleteFunc(in.GetSpec().GetLabels(), func(key, _ string) bool { return strings.HasPrefix(key, "e2b.") }) // the listener's own
-					rows = append(rows, []string{in.Id, in.State, in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), expires, display.OrDash(clip(pairsText(in.GetSpec().GetLabels())))})
+					rows = append(rows, []string{in.Id, in.State, in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), expires, display.OrDash(clip(pairsText(in.GetSpec().GetLabels()))),
+						display.Size(in.DiskBytes)})
 				}
 				return a.page(rows, res.NextPageToken)
 			})
@@ -91,6 +92,7 @@ func instanceList(a *app) *cobra.Command {
 	c.Flags().StringVar(&req.State, "state", "", "filter by state: starting, running, paused, stopped or failed")
 	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
 	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the instances of all agents (admin only)")
+	c.Flags().StringVar(&req.Agent, "agent", "", "with --everybody, filter by agent")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 100, at most 1000)")
 	pageFlag(c, &req.PageToken)
 	choices(c, "state", skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed)

@@ -1353,15 +1353,24 @@ class ImageService:
         self,
         *,
         image: str = "",
+        agent: str = "",
+        shared: bool = False,
+        unnamed: bool = False,
     ) -> m.DeleteImageResponse:
         """DeleteImage removes one of the agent's images or names. Instances that use it continue.
 
         image: A name removes that name, and the image with its last one. An ID removes all its names.
+        agent: The owner, who is notified. Empty: the caller. Only an admin can name another agent.
+        shared: The image came from a registry, and all agents share it. For admins.
+        unnamed: Instead of image: all unused images without a name, such as those of forks and cached build steps.
         """
         return self._link.call(
             "skerry.v1.ImageService/DeleteImage",
             {
                 "image": image or None,
+                "agent": agent or None,
+                "shared": shared or None,
+                "unnamed": unnamed or None,
             },
             m.DeleteImageResponse,
         )
