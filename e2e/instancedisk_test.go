@@ -5,9 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -21,7 +23,8 @@ func (d *dev) machinesOf(t *testing.T, agent string) machines {
 
 func TestI10InstancesThatFillTheDiskStopFirst(t *testing.T) {
 	t.Parallel()
-	d := newDevOnTmpfs(t, "500m", "SKERRY_RUNNERD_STORE_MIN_FREE=300M")
+	d := newDevOnTmpfs(t, suitetest.Size("500m", "2g"), suitetest.Size([]string{"SKERRY_RUNNERD_STORE_MIN_FREE=300M"}, nil)...)
+	piece := suitetest.Size("2000000", "3200000") // 10 or 16 MB/s
 	ann, bob := d.machinesOf(t, "ann"), d.machinesOf(t, "bob")
 	spec := &skerryv1.InstanceSpec{Image: ann.load("box", imagetest.Busybox(t))}
 	idle := ann.start(spec)
@@ -31,8 +34,16 @@ func TestI10InstancesThatFillTheDiskStopFirst(t *testing.T) {
 	}
 	for i, x := range writers {
 		temporary := []string{":", "rm /big"}[i%2] // a deleted file takes space too
-		x.prints("(trap '' TERM; exec >/big; "+temporary+"; sleep 2; while :; do head -c 2000000 /dev/zero; sleep 0.2; done) &", "")
+		x.prints("(trap '' TERM; exec >/big; "+temporary+"; sleep 2; while :; do head -c "+piece+" /dev/zero; sleep 0.2; done) &", "")
 	}
+	d.eventually("the writers have stopped", func() bool {
+		var disk unix.Statfs_t
+		if err := unix.Statfs(d.dir, &disk); err != nil || disk.Bavail == 0 {
+			t.Fatalf("the disk is full: %v", err)
+		}
+		running := &skerryv1.ListInstancesRequest{State: skerryv1.InstanceRunning}
+		return succeed(t, ann.api().ListInstances, running).Total <= 1
+	})
 	for _, x := range writers {
 		x.awaitState(skerryv1.InstanceStopped, "about to fill the runner's disk")
 	}
@@ -44,12 +55,13 @@ func TestI10InstancesThatFillTheDiskStopFirst(t *testing.T) {
 
 func TestI10TheOwnerOfALayerIsRefused(t *testing.T) {
 	t.Parallel()
-	d := newDevOnTmpfs(t, "300m", "SKERRY_RUNNERD_STORE_MIN_FREE=160M")
+	mib := suitetest.Size(100, 810)
+	d := newDevOnTmpfs(t, fmt.Sprint(mib+200, "m"), "SKERRY_RUNNERD_STORE_MIN_FREE=160M")
 	ann, bob := d.machinesOf(t, "ann"), d.machinesOf(t, "bob")
 	x := ann.start(&skerryv1.InstanceSpec{Image: ann.load("box", imagetest.Busybox(t))})
 	other := bob.start(&skerryv1.InstanceSpec{Image: bob.load("box", imagetest.Busybox(t).With(t, imagetest.Text("data", 0o644, strings.Repeat("x", 4<<20))))})
-	x.prints("fallocate -l 100M /big", "")
-	d.prints(d.ready.Token, `(?s)INSTANCES +IMAGES\nann .* 100.0 MiB +\d.\d MiB\nbob .* 1\d.\d MiB\n.*ann gets no new work.*for instances; .*skerry instance delete`, "runner", "storage", "local")
+	x.prints(fmt.Sprintf("fallocate -l %dM /big", mib), "")
+	d.prints(d.ready.Token, `(?s)INSTANCES +IMAGES\nann .* `+fmt.Sprint(mib)+`.0 MiB +\d.\d MiB\nbob .* 1\d.\d MiB\n.*ann gets no new work.*for instances; .*skerry instance delete`, "runner", "storage", "local")
 	refuse(t, ann.client().ex.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: x.options()}, problem.LimitExceeded, "much of it for instances")
 	refuse(t, ann.api().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "much of it for instances")
 	d.mcpHTTP(t, ann.token).shows("run_shell", `{"command":"true"}`, "instance_change with operation delete")
@@ -62,7 +74,7 @@ func TestI10AStorageQuotaCountsLayers(t *testing.T) {
 	t.Parallel()
 	d := newDevOnTmpfs(t, "500m")
 	ann, usage := d.machinesOf(t, "ann"), rpc.NewUsageServiceClient(d.machines(t, d.ready.Token).http())
-	succeed(t, usage.SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", StorageBytes: proto.Uint64(10 << 20)}})
+	succeed(t, usage.SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", StorageBytes: proto.Uint64(50 << 20)}})
 	awaitUse := func(from, to uint64) {
 		t.Helper()
 		d.eventually(fmt.Sprint("the quota counts ", from, " MiB"), func() bool {
@@ -72,17 +84,17 @@ func TestI10AStorageQuotaCountsLayers(t *testing.T) {
 	}
 	// Nothing here asks for the instance, which would measure it.
 	x := ann.adopt(succeed(t, ann.api().StartInstance, &skerryv1.StartInstanceRequest{}).Instance.Id)
-	x.prints("(trap 'head -c 10M /dev/zero >~/last; exit' TERM; head -c 20M /dev/zero >~/big; while sleep 0.1; do :; done; sleep 1) &", "")
-	awaitUse(20, 21)
+	x.prints("(trap 'head -c 10M /dev/zero >~/last; exit' TERM; head -c 150M /dev/zero >~/big; while sleep 0.1; do :; done; sleep 1) &", "")
+	awaitUse(150, 151)
 	succeed(t, x.api().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.id})
-	awaitUse(30, 31)
-	if got := succeed(t, usage.GetUsage, &skerryv1.GetUsageRequest{Agent: "ann"}).GetTotal().GetStorageBytes() >> 20; got != 30 {
+	awaitUse(160, 161)
+	if got := succeed(t, usage.GetUsage, &skerryv1.GetUsageRequest{Agent: "ann"}).GetTotal().GetStorageBytes() >> 20; got != 160 {
 		t.Errorf("the usage has %d MiB", got)
 	}
 	d.stop()
 	d.start()
 	usage = rpc.NewUsageServiceClient(d.machines(t, d.ready.Token).http())
-	awaitUse(30, 31)
+	awaitUse(160, 161)
 
 	x.resume()
 	refuse(t, ann.client().ex.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: x.options()}, problem.QuotaExceeded, "of storage")
@@ -92,9 +104,9 @@ func TestI10AStorageQuotaCountsLayers(t *testing.T) {
 
 func TestI10AnImageWithTooManyFilesNamesTheInodes(t *testing.T) {
 	t.Parallel()
-	m := newDevOnTmpfs(t, "600m,nr_inodes=6000").machinesOf(t, "ann")
+	m := newDevOnTmpfs(t, "1g,nr_inodes=6000").machinesOf(t, "ann")
 	var files []imagetest.File
-	for i := range 20_000 {
+	for i := range suitetest.Size(20_000, 1_000_000) {
 		files = append(files, imagetest.Text(fmt.Sprint("many/", i), 0o644, ""))
 	}
 	m.d.prints(m.token, `more files than the runner's disk has inodes for \(\d{4} were free\)`, "image", "load", imagetest.Busybox(t).With(t, files...).ArchiveFile(t, "many"))

@@ -6,8 +6,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -29,6 +31,28 @@ func TestI10CommandsInInstancesTakeNoSlots(t *testing.T) {
 	}
 }
 
+func TestI10EachInstanceKeepsAServer(t *testing.T) {
+	t.Parallel()
+	d := newMachines(t, "slots: 8", "--log-level", "warn").d
+	ann, bob := d.machinesOf(t, "ann"), d.machinesOf(t, "bob")
+	spec := &skerryv1.InstanceSpec{Image: ann.load("box", imagetest.Busybox(t)), TimeoutS: 3600}
+	c, all := ann.client(), make([]machine, suitetest.Size(10, 1000))
+	for i := range all {
+		all[i] = ann.start(spec)
+		o := all[i].options()
+		o.TimeoutS = 3600
+		c.start(t, "echo "+all[i].id+" >/tmp/id; exec httpd -f -p 127.0.0.1:8000 -h /tmp", o)
+	}
+	for _, x := range all {
+		x.prints("until wget -qO- http://127.0.0.1:8000/id 2>/dev/null; do sleep 0.05; done", x.id+"\n")
+	}
+	bob.client().prints(t, nil, "echo plain", "plain\n")
+	bob.start(nil).prints("echo short", "short\n")
+	d.eventually("only the servers run", func() bool {
+		return strings.Contains(d.metrics(), "\nskerry_runner_executions_without_slot "+strconv.Itoa(len(all))+"\n")
+	})
+}
+
 func TestI10AnAgentCannotTakeAllInstances(t *testing.T) {
 	t.Parallel()
 	d := newMachines(t, "instances: {max: 4}").d
@@ -42,6 +66,21 @@ func TestI10AnAgentCannotTakeAllInstances(t *testing.T) {
 	refuse(t, ann.api().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: stopped.id}, problem.LimitExceeded, "instances.reserve_percent")
 	bob.start(nil).prints("echo share", "share\n")
 	refuse(t, bob.api().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "4 instances on this runner (instances.max)")
+}
+
+func TestI10APoolGrowsWhenOnlyTheReserveIsLeft(t *testing.T) {
+	t.Parallel()
+	s := newPoolSite(t, cpuPool())
+	ada, bob := s.tenant("ada"), s.tenant("bob")
+	s.pilot("cpu", "instances: {max: 3}\n")
+	for range 2 {
+		ada.instance(&skerryv1.StartInstanceRequest{Runner: "cpu"})
+	}
+	refuse(t, ada.StartInstance, &skerryv1.StartInstanceRequest{Runner: "cpu", WaitMs: ms(300 * time.Millisecond)}, problem.WaitingForPilot, "a pilot")
+	s.awaitDemand("cpu", 0, 1)
+	bob.instance(&skerryv1.StartInstanceRequest{Runner: "cpu"})
+	ada.deleteAll() // before the pilot ends
+	bob.deleteAll()
 }
 
 func TestI10AFamilysInstancesShareOneCPUWeight(t *testing.T) {

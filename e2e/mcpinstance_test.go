@@ -93,6 +93,14 @@ func TestMCPDefaultInstance(t *testing.T) {
 	s.answers("run_shell", `{"command":"pwd"}`, "\n/workspace\n")
 }
 
+func TestMCPGrepInAnInstanceSkipsALargeFile(t *testing.T) {
+	t.Parallel()
+	m := sharedDev(t).machinesOf(t, "ann")
+	x := m.start(nil)
+	x.prints("mkdir /tmp/p; cd /tmp/p; truncate -s 500M a.bin; truncate -s 1T b.bin; echo needle >c.py", "") // no download of b.bin would end
+	m.d.mcpAt(t, m.token, "?toolsets=instances").answers("grep_files", `{"instance":"`+x.id+`","path":"/tmp/p","pattern":"needle","glob":"*.py"}`, "/tmp/p/c.py:1:needle\n")
+}
+
 func TestMCPInstanceToolset(t *testing.T) {
 	t.Parallel()
 	u := newImageUser(t)

@@ -9,7 +9,7 @@ go run ./e2e/bench -bin "$bin" -idle 15s "$@"
 go test ./npu ./cas/... ./runnerd/journal ./runnerd/workspace ./sandbox ./sandbox/supervisor -run '^$' -bench . -benchtime 1s
 
 go test -tags bench ./e2e -run '^TestMeasure(MCPCalls|BesideAJob|SourceCall|MemorySearch|LiveLog)$' -count=1 -v | grep p50
-SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e -run '^TestMeasureInstances$' -count=1 -timeout 30m -v | grep -E 'budget|FAIL'
+SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e -run '^TestMeasureInstance(s|Workspace)$' -count=1 -timeout 30m -v | grep -E 'budget|FAIL'
 go test -tags bench ./coordinator -run '^TestMeasureConsole$' -count=1 -v | grep p50
 go test -tags bench ./e2e -run '^$' -bench 'Fork$' -benchtime 5x
 go test -tags bench ./e2e -run '^TestMeasureChangedFiles$' -count=1 -v | grep p50

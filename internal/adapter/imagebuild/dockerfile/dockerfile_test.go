@@ -38,6 +38,7 @@ func TestI10LargeFilesAreRefused(t *testing.T) {
 	for want, text := range map[string]string{
 		"":                                      strings.Repeat("RUN a \\\n b\n", 1999),
 		"Dockerfile is over the limit of 1 MiB": strings.Repeat("RUN true\n", 1<<17),
+		"limit of 1 MiB; move long scripts":     strings.Repeat("RUN true \n", 5_000_000), // 50 MB
 		"over the limit of 20000 lines":         "RUN " + strings.Repeat("a\\\n", 20_000) + "a",
 		"over the limit of 2000 instructions":   strings.Repeat("RUN true\n", 2000),
 	} {
