@@ -35,6 +35,9 @@ func TestHundredsOfInstancesOnAnOldKernel(t *testing.T) {
 				}
 				all[i] = m.adopt(res.Msg.Instance.Id)
 				all[i].prints("for i in 1 2 3 4 5 6 7 8; do sleep 10000 & done", "")
+				if i%20 == 0 {
+					t.Logf("instance %d runs", i)
+				}
 			}
 		})
 	}
@@ -54,6 +57,7 @@ func TestHundredsOfInstancesOnAnOldKernel(t *testing.T) {
 	if v := bomb.Verdict; v.Kind != skerryv1.VerdictQuotaExceeded || !strings.Contains(v.Detail, "200 processes") {
 		t.Errorf("a command over its limit: %v", bomb)
 	}
-	all[0].prints("pidof sleep | wc -w", "8\n")
+	// The verdict waits only 2 s for the kill.
+	all[0].prints("for i in $(seq 60); do [ $(pidof sleep | wc -w) -gt 8 ] || break; sleep 1; done; pidof sleep | wc -w", "8\n")
 	c.prints(t, nil, "echo plain | cat", "plain\n")
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -27,7 +28,8 @@ func TestNewestEngines(t *testing.T) {
 	g := upForGangs(t, 1)
 	testRay(t, g, bin)
 	t.Run("torchrun", func(t *testing.T) { trainsWith(g.newUser(t, "torchrun"), bin+"/torchrun") })
-	t.Run("grace", func(t *testing.T) { savesWith(g.newUser(t, "grace"), bin) })
+	// A torchrun that gets SIGTERM kills its workers after 30 s.
+	t.Run("grace", func(t *testing.T) { savesWith(g.newUser(t, "grace"), bin, 35*time.Second) })
 }
 
 func testRay(t *testing.T, g *gangbed, bin string) {
@@ -42,7 +44,7 @@ func testRay(t *testing.T, g *gangbed, bin string) {
 	})
 }
 
-// runsRay takes the script from the manual.
+// runsRay takes the script from the manual. Ray gives its agents 15 s to start, so it fails on an overloaded host.
 func runsRay(u user, bin string, flags ...string) {
 	page, err := os.ReadFile("../../docs/multi-node.md")
 	noError(u.t, err)
@@ -51,8 +53,12 @@ func runsRay(u user, bin string, flags ...string) {
 		u.t.Fatal("docs/multi-node.md has no script for Ray")
 	}
 	u.put("driver.py")
+	u.put("sitecustomize.py")
+	setup := "export PYTHONPATH=$PWD PATH=" + bin + `:$PATH
+trap 'tail -n 30 /tmp/ray/session_latest/logs/raylet.* >&2' ERR
+`
 	flags = append(flags, "--npu", "1", "--env", "RAY_USAGE_STATS_ENABLED=0")
-	out := u.skerry(gangArgs(3, "PATH="+bin+":$PATH\n"+string(script[1]), flags...)...)
+	out := u.skerry(gangArgs(3, setup+string(script[1]), flags...)...)
 	u.wantAll(out, "[rank 0] ranks [0, 1, 2]\n", "[rank 0] own token accepted\n", "[rank 0] other token refused\n")
 	u.awaitFreeChips(threeRunners...)
 }

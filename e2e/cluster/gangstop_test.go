@@ -6,14 +6,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // gangSaves has a real DataLoader on two ranks, of which one uses torchrun. The third rank fails.
-func gangSaves(_ *gangbed, u user) { savesWith(u, torchPrefix+"/bin") }
+func gangSaves(_ *gangbed, u user) { savesWith(u, torchPrefix+"/bin", 0) }
 
-func savesWith(u user, bin string) {
+func savesWith(u user, bin string, saving time.Duration) {
 	u.put("checkpoint.py")
 	id := u.startGang(3, fmt.Sprintf(`PATH=%s:$PATH; case $SKERRY_NODE_RANK in
 0) cd . && python3 checkpoint.py /data/shared/save 2>&1 | tee log;;
@@ -23,6 +24,7 @@ esac`, bin, waitFor("crash")), "--grace", "10m")
 	u.awaitLine(id, 2, "training")
 	u.release("crash")
 	u.awaitLine(id, 2, "stopping")
+	time.Sleep(saving)
 	u.release("save")
 	if v := u.await(id, skerryv1.StateFailed).Verdict; v.GetRank() != 2 {
 		u.t.Errorf("verdict %v", v)
