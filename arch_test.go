@@ -120,7 +120,7 @@ var coordinatorParts = map[string][]string{
 	"defaults":    {"auth"},
 	"routing":     {"auth", "defaults", "links"},
 	"runners":     {"auth", "links", "routing"},
-	"images":      {"auth", "links", "routing"},
+	"images":      {"auth", "links", "records", "routing"},
 	"transfer":    {"auth", "links", "routing"},
 	"replication": {"auth", "links", "routing"},
 	"artifact":    {"auth", "links", "routing"},

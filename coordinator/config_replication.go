@@ -11,7 +11,8 @@ import (
 // Replication says how heads of workspaces are copied that name no policy of
 // their own, and what becomes of those on a lost runner.
 type Replication struct {
-	// When to copy a workspace without its own policy to another runner: none, on_commit or interval.
+	// When to copy a workspace without its own policy to another runner: none, on_commit or interval. Unless it is none, named
+	// images are copied too.
 	Policy string `yaml:"policy"`
 	// Time between copies under the interval policy, at least 10s.
 	Interval config.Duration `yaml:"interval"`

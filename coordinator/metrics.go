@@ -24,6 +24,8 @@ type metrics struct {
 	behind prometheus.Gauge
 	oldest prometheus.Gauge
 
+	imagesBehind prometheus.Gauge
+
 	damaged prometheus.Gauge
 	// By result: ok, error.
 	replications *prometheus.CounterVec
@@ -42,6 +44,8 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		oldest: f.NewGauge(prometheus.GaugeOpts{Name: "replica_oldest_seconds", Help: "Age of the oldest replica that is behind its workspace's head."}),
 		replications: f.NewCounterVec(prometheus.CounterOpts{Name: "replications_total",
 			Help: "Attempts to copy a workspace's head to another runner, by result: ok, error."}, []string{"result"}),
+
+		imagesBehind: f.NewGauge(prometheus.GaugeOpts{Name: "image_replicas_behind", Help: "Names of images that should have a replica and have none. Followers report 0."}),
 
 		damaged: f.NewGauge(prometheus.GaugeOpts{Name: "damaged_runners", Help: "Runners that last reported damage that is not repaired yet. Followers report 0."}),
 

@@ -85,6 +85,10 @@ type parts struct {
 	pools       *pools.Manager
 	instances   *instances.Service
 	gangs       *gangs.Director
+
+	locator       *instances.Locator
+	imageReplicas *images.Replicas
+	holdings      instances.Holdings
 }
 
 // wireCluster builds the parts that manage coordinators and callers.
@@ -140,30 +144,42 @@ func (c *Coordinator) wireRunners() {
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version, KeepAlive: c.cfg.KeepAlive.D()}
 	c.guard = &usage.Guard{Store: c.node, Links: c.links, Collector: c.collector, Live: c.router.LiveWorkspace}
-	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies}
+	wireImages(c)
+	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies,
+		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
-		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check})
+		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
 	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.Executions.CancelAgents}
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Events: &c.events, Completions: c.completions, Grants: c.grants, Heads: c.heads,
-		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Refuse: c.observer.Refuser(), Logger: c.logger,
+		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Holdings: c.holdings, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D()}
 	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
 	wireInstances(c)
+}
+
+// wireImages builds the parts that copy images and stopped instances.
+func wireImages(c *Coordinator) {
+	router := routing.InstanceRouter{Router: c.router}
+	finder := images.Finder{Links: c.links, Router: router}
+	c.locator = &instances.Locator{Finder: finder, Copier: &images.Copier{Store: c.node, Finder: finder, Grants: c.grants}}
+	c.router.Images = c.locator.Ensure
+	index := &images.Index{Store: c.node, Links: c.links, Damage: c.replicator.Damage}
+	c.imageReplicas = &images.Replicas{Store: c.node, Links: c.links, Index: index, Copier: c.locator.Copier, Placer: c.placer, Logger: c.logger,
+		Policy: c.cfg.Replication.Policy, Forget: c.locator.Forget, Behind: c.metrics.imagesBehind.Set}
+	mover := &instances.Mover{Store: c.node, Links: c.links, Router: router, Grants: c.grants, Logger: c.logger}
+	c.holdings = instances.Holdings{Store: c.node, Links: c.links, Index: index, Mover: mover, Logger: c.logger}
 }
 
 // wireInstances builds the parts that place instances.
 func wireInstances(c *Coordinator) {
 	router := routing.InstanceRouter{Router: c.router}
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
-	finder := images.Finder{Links: c.links, Router: router}
-	locator := &instances.Locator{Finder: finder, Copier: &images.Copier{Store: c.node, Finder: finder, Grants: c.grants}}
-	c.router.Images = locator.Ensure
-	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: locator}
-	c.instances = &instances.Service{Router: router, Lister: lister, Images: locator,
+	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator}
+	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
 		Starter: &instances.Starter{Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
 }
 
@@ -179,6 +195,7 @@ func (c *Coordinator) wireLeader() {
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
 		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run, c.gangs.Run,
+		c.imageReplicas.Run, c.holdings.Mover.Sweep,
 	}
 }
 
@@ -200,7 +217,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))
-	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Events: &c.events, Damage: c.replicator.Damage, Placer: c.placer, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
+	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Events: &c.events, Damage: c.replicator.Damage, Placer: c.placer, Holdings: c.holdings, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
 	calls.Handle(rpc.NewTokenServiceHandler(&auth.TokenService{Store: c.node, CutLinks: c.links.CutToken, Issuer: c.issuer, Placer: c.placer}, opts...))
 	calls.Handle(rpc.NewAgentServiceHandler(&auth.AgentService{Store: c.node, Issuer: c.issuer, Archived: c.stopper.Archived}, opts...))
 	calls.Handle(rpc.NewWorkServiceHandler(c.stopper, opts...))
@@ -222,7 +239,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
-	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.instances.Images.Finder, Copier: c.instances.Images.Copier, Forget: c.instances.Images.Forget}, opts...))
+	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Replicas: c.imageReplicas}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	return calls

@@ -18,6 +18,9 @@ func (d *Daemon) claim(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := d.imageStore.DiscardStripped(copied); err != nil {
+		return err
+	}
 	if copied {
 		d.suspect.Store(true)
 		d.deps.Logger.Warn("data_dir is a copy or was restored from a backup; its unfinished executions become unknown")

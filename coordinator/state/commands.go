@@ -75,6 +75,8 @@ var commands = map[protoreflect.Name]command{
 	"end_pilot":    since(poolVersion, processor.endPilot),
 	"remove_pilot": since(poolVersion, processor.removePilot),
 	"drop_branch":  since(poolVersion, processor.dropBranch),
+
+	"move_instance": since(movedInstanceVersion, processor.moveInstance),
 }
 
 // command describes an operation of the Raft log.

@@ -47,6 +47,7 @@ var vocabulary = func() map[string][]string {
 		"Token.role":                           "agent agent agent admin runner",
 		"role":                                 "runner runner coordinator",
 		"project":                              absent + "p",
+		"MovedInstance.id":                     "in_00000000000000000000000000 in_00000000000000000000000000 odd",
 		"permissions":                          "shell npu",
 		"ArtifactVersion.id held gone":         someVersions,
 		"version_id base":                      absent + absent + someVersions,

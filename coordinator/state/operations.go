@@ -80,6 +80,7 @@ func (p processor) setRunnerState(cmd *raftlogv1.Command, op *raftlogv1.SetRunne
 	if runner.GetState() != op.GetState() {
 		runner = proto.CloneOf(runner)
 		runner.State, runner.Changed = op.GetState(), cmd.GetTime()
+		runner.Holdings = proto.CloneOf(op.GetHoldings())
 		p.put(tableRunners, runner)
 	}
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Runner{Runner: runner}}

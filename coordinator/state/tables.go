@@ -30,6 +30,7 @@ const (
 	tableDeletions        = "deletions"
 	tableUsage            = "usage"
 	tableRecords          = "records"
+	tableMovedInstances   = "moved_instances"
 )
 
 // tables has a descriptor for each field of SnapshotRecord, except the header and the
@@ -126,6 +127,9 @@ var tables = []table{
 		byID((*raftlogv1.Record).GetScope, (*raftlogv1.Record).GetKind, (*raftlogv1.Record).GetName),
 		by(indexKind, (*raftlogv1.Record).GetScope, (*raftlogv1.Record).GetKind),
 		some(by(indexAgent, (*raftlogv1.Record).GetAgent)),
+	}},
+	{name: tableMovedInstances, record: "moved_instance", keep: inSameCluster, indexes: indexes{
+		byID((*raftlogv1.MovedInstance).GetId),
 	}},
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 7
+const HighestCommand = 8
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -37,6 +37,8 @@ const (
 	InstanceVersion = 7
 	// groupVersion has pilots that share a job.
 	groupVersion = 7
+	// movedInstanceVersion has instances that move, and the holdings of runners that are down.
+	movedInstanceVersion = 8
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -49,6 +51,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	}
 	if len(cmp.Or(cmd.GetMintToken(), cmd.GetForkAgent().GetMint()).GetToken().GetPolicy()) > 0 {
 		return toolVersion
+	}
+	if cmd.GetSetRunnerState().GetHoldings() != nil {
+		return movedInstanceVersion
 	}
 	if cmd.GetScheduleRunner().GetDrain().GetMigration() != nil {
 		return reclaimVersion

@@ -61,22 +61,33 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	if why := h.Get(skerryv1.HeaderOnlyKnown); why != "" {
 		return nil, problem.Draining(sub.name, why)
 	}
-	r := instances.Request{Status: &skerryv1.Instance{Agent: agent, Runner: sub.name, Spec: spec, IdempotencyKey: req.IdempotencyKey}, Hash: hash[:]}
-	if r.DiskLimit, err = s.checkSpec(agent, spec); err != nil {
-		return nil, err
-	}
-	if r.Launch, err = sub.instanceLaunch(ctx, h, spec); err != nil {
-		return nil, err
-	}
-	if spec.Workspace {
-		if r.Workspace, err = workspaceOf(ctx, s.workspaces, h); err == nil {
-			err = sub.applyOwner(ctx, submission{workspace: r.Workspace, prefix: "spec.", launch: &r.Launch, command: &skerryv1.Command{Volumes: spec.Volumes}})
-		}
-		if err != nil {
+	if spec.Image != "" {
+		if err := sub.images.Check(agent, spec.Image, "spec.image"); err != nil {
 			return nil, err
 		}
 	}
+	r, err := s.request(ctx, h, &skerryv1.Instance{Agent: agent, Runner: sub.name, Spec: spec, IdempotencyKey: req.IdempotencyKey}, spec.Workspace)
+	if err != nil {
+		return nil, err
+	}
+	r.Hash = hash[:]
 	return sub.instances.Start(ctx, r)
+}
+
+// request checks all of a spec but its image. mounts says that the instance gets the call's workspace.
+func (s instanceCalls) request(ctx context.Context, h http.Header, status *skerryv1.Instance, mounts bool) (r instances.Request, err error) {
+	r.Status = status
+	if r.DiskLimit, err = s.checkSpec(status.Spec); err != nil {
+		return r, err
+	}
+	if r.Launch, err = s.submitter.instanceLaunch(ctx, h, status.Spec); err != nil || !mounts {
+		return r, err
+	}
+	if r.Workspace, err = workspaceOf(ctx, s.workspaces, h); err != nil {
+		return r, err
+	}
+	err = s.submitter.applyOwner(ctx, submission{workspace: r.Workspace, prefix: "spec.", launch: &r.Launch, command: &skerryv1.Command{Volumes: status.Spec.Volumes}})
+	return r, err
 }
 
 func (s *submitter) checkInstances() error {
@@ -119,7 +130,7 @@ func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *ske
 }
 
 // checkSpec checks the fields that only instances have.
-func (s instanceCalls) checkSpec(agent string, spec *skerryv1.InstanceSpec) (disk int64, err error) {
+func (s instanceCalls) checkSpec(spec *skerryv1.InstanceSpec) (disk int64, err error) {
 	if err := cmp.Or(checkLabels(spec.Labels), checkUser("spec.user", spec.User), checkSudoUser(spec.SudoUser), checkInstancePath("spec.workdir", spec.Workdir)); err != nil {
 		return 0, err
 	}
@@ -129,13 +140,11 @@ func (s instanceCalls) checkSpec(agent string, spec *skerryv1.InstanceSpec) (dis
 	if spec.Workdir != "" && !path.IsAbs(spec.Workdir) {
 		return 0, problem.Invalid("spec.workdir", "use an absolute path, such as /app", "%.200q is relative", spec.Workdir)
 	}
-	if spec.Image != "" {
-		err = s.submitter.images.Check(agent, spec.Image, "spec.image")
-	} else if spec.User != "" && spec.User != sandbox.UserName && spec.User != spec.SudoUser {
-		err = problem.Invalid("spec.user", "set an image", "an instance without an image has only the user %s", sandbox.UserName)
+	if spec.Image == "" && spec.User != "" && spec.User != sandbox.UserName && spec.User != spec.SudoUser {
+		return 0, problem.Invalid("spec.user", "set an image", "an instance without an image has only the user %s", sandbox.UserName)
 	}
-	if err != nil || spec.Disk == "" {
-		return 0, err
+	if spec.Disk == "" {
+		return 0, nil
 	}
 	most := s.submitter.instances.Limits().Bytes
 	switch disk, err = units.ParseSize(spec.Disk[:min(len(spec.Disk), 64)]); {

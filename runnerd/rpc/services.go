@@ -174,6 +174,9 @@ func (s *Services) Handler() http.Handler {
 		calls := imageCalls{c.Name, c.Images, s.store, c.Transfers}
 		mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))
 		mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
+		if c.Instances != nil {
+			mux.Handle(skerryv1connect.NewInstanceControlServiceHandler(instanceControl{instanceCalls{submitter: submit, workspaces: s.workspaces}, calls}, options...))
+		}
 	}
 	if c.Damage != nil {
 		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: c.Damage, Transfers: c.Transfers}, options...))

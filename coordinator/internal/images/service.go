@@ -19,11 +19,10 @@ import (
 
 // Service implements skerry.v1.ImageService.
 type Service struct {
-	Store  statestore.Store
-	Finder Finder
-	Copier *Copier
-	// Forget drops what is remembered of where an agent's images are.
-	Forget func(agent string)
+	Store    statestore.Store
+	Finder   Finder
+	Copier   *Copier
+	Replicas *Replicas
 }
 
 // connected returns the caller's runners that can store images now, the preferred one first.
@@ -124,8 +123,14 @@ func (s Service) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.
 	if _, err := s.choose(ctx, ""); err != nil {
 		return nil, err
 	}
-	defer s.Forget(owner)
-	err := s.deleteCopies(ctx, owner, &skerryv1.DeleteImageRequest{Image: m.GetImage(), Shared: m.GetShared(), Unnamed: m.GetUnnamed()})
+	defer s.Replicas.Forget(owner)
+	runners, own := s.connected(ctx), m.GetImage()
+	if m.GetShared() {
+		own = ""
+	}
+	err := s.Replicas.Delete(ctx, owner, own, runners, func() error {
+		return s.deleteCopies(ctx, owner, runners, &skerryv1.DeleteImageRequest{Image: m.GetImage(), Shared: m.GetShared(), Unnamed: m.GetUnnamed()})
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -153,9 +158,8 @@ func (s Service) checkDeletion(caller auth.Identity, owner string, m *skerryv1.D
 	return nil
 }
 
-// deleteCopies deletes an owner's copies on all connected runners.
-func (s Service) deleteCopies(ctx context.Context, owner string, req *skerryv1.DeleteImageRequest) error {
-	runners := s.connected(ctx)
+// deleteCopies deletes an owner's copies on some runners.
+func (s Service) deleteCopies(ctx context.Context, owner string, runners []string, req *skerryv1.DeleteImageRequest) error {
 	errs := make([]error, len(runners))
 	task.Each(runners, links.MaxConcurrent, func(i int, runner string) {
 		var to routing.Target

@@ -3,6 +3,7 @@ package instances
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"connectrpc.com/connect"
@@ -14,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -59,13 +61,28 @@ func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*
 		out.Instances, out.Total = append(out.Instances, page.Msg.GetInstances()...), out.Total+page.Msg.GetTotal()
 		more = more || page.Msg.GetNextPageToken() != ""
 	}
-	out.Instances, out.NextPageToken = routing.NewestPage(out.Instances, int(ask.GetLimit()), more)
+	cutPage(l.Store.Read(), out, int(ask.GetLimit()), more)
 	for _, i := range out.Instances {
 		if req.GetEverybody() && i.GetSpec() != nil {
 			i.Spec.Env = nil
 		}
 	}
 	return out, nil
+}
+
+// cutPage keeps the newest instances. A move's surplus copies are left out last, because they
+// count in their runner's page.
+func cutPage(view state.Reader, out *skerryv1.ListInstancesResponse, limit int, more bool) {
+	byID := map[string]*skerryv1.Instance{}
+	for _, i := range out.Instances {
+		if !served(view, i) {
+			out.Total--
+			i = cmp.Or(byID[i.GetId()], i)
+		}
+		byID[i.GetId()] = i
+	}
+	out.Instances, out.NextPageToken = routing.NewestPage(slices.Collect(maps.Values(byID)), limit, more)
+	out.Instances = slices.DeleteFunc(out.Instances, func(i *skerryv1.Instance) bool { return !served(view, i) })
 }
 
 func checkList(caller auth.Identity, req *skerryv1.ListInstancesRequest) error {

@@ -1,8 +1,10 @@
 package links
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -49,23 +51,40 @@ func (l *Link) MeasureInstances(ctx context.Context, agent string) (*skerryv1.In
 func (l *Link) StopInstances(ctx context.Context, agent, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	for token := ""; ; {
-		res, err := l.Instances.ListInstances(ctx, onBehalf(agent, &skerryv1.ListInstancesRequest{Limit: instancePage, PageToken: token}))
-		if err != nil {
-			return err
+	instances, err := l.ListInstances(ctx, agent)
+	if err != nil {
+		return err
+	}
+	errs := make([]error, len(instances))
+	task.Each(instances, MaxConcurrent, func(i int, instance *skerryv1.Instance) {
+		if instance.GetState() == skerryv1.InstanceStopped {
+			return
 		}
-		errs := make([]error, len(res.Msg.GetInstances()))
-		task.Each(res.Msg.GetInstances(), MaxConcurrent, func(i int, instance *skerryv1.Instance) {
-			if state := instance.GetState(); state == skerryv1.InstanceStopped || state == skerryv1.InstanceFailed {
-				return
-			}
-			_, err := l.Instances.StopInstance(ctx, onBehalf(agent, &skerryv1.StopInstanceRequest{InstanceId: instance.GetId(), Reason: reason}))
-			if connect.CodeOf(err) != connect.CodeNotFound {
-				errs[i] = err
-			}
-		})
-		if token = res.Msg.GetNextPageToken(); token == "" || errors.Join(errs...) != nil {
-			return errors.Join(errs...)
+		_, err := l.Instances.StopInstance(ctx, onBehalf(agent, &skerryv1.StopInstanceRequest{InstanceId: instance.GetId(), Reason: reason}))
+		if connect.CodeOf(err) != connect.CodeNotFound {
+			errs[i] = err
+		}
+	})
+	return errors.Join(errs...)
+}
+
+// ListInstances returns an agent's instances, or everybody's for "". It omits the failed ones, which have no files.
+func (l *Link) ListInstances(ctx context.Context, agent string) (all []*skerryv1.Instance, _ error) {
+	if l.Census.Report() == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	req := &skerryv1.ListInstancesRequest{Limit: instancePage, Everybody: agent == ""}
+	for {
+		res, err := l.Instances.ListInstances(ctx, onBehalf(cmp.Or(agent, skerryv1.RoleAdmin), req))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, res.Msg.GetInstances()...)
+		req.PageToken = res.Msg.GetNextPageToken()
+		if req.PageToken == "" {
+			return slices.DeleteFunc(all, func(i *skerryv1.Instance) bool { return i.GetState() == skerryv1.InstanceFailed }), nil
 		}
 	}
 }

@@ -19,6 +19,12 @@ const (
 // KnowsInstances reports whether the runner's version has instances.
 func (l *Link) KnowsInstances() bool { return l.APILevel >= instanceLevel }
 
+// MovesInstances reports whether the runner serves InstanceControlService.
+func (l *Link) MovesInstances() bool {
+	report := l.Census.Report()
+	return report != nil && report.ImageNamesChecksum != nil
+}
+
 // Census is what the leader knows of the instances on one runner. Nothing of it is in
 // the replicated state. The methods that only read accept a nil Census.
 type Census struct {

@@ -68,6 +68,7 @@ type Link struct {
 	InstanceFiles rpc.InstanceFileServiceClient
 	Images        rpc.ImageServiceClient
 	ImageCopies   rpc.ImageControlServiceClient
+	InstanceMoves rpc.InstanceControlServiceClient
 	Census        *Census
 
 	// Grant keys that it was told, as one text.
@@ -165,6 +166,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		InstanceFiles: rpc.NewInstanceFileServiceClient(conn, link.BaseURL, opts...),
 		Images:        rpc.NewImageServiceClient(conn, link.BaseURL, opts...),
 		ImageCopies:   rpc.NewImageControlServiceClient(conn, link.BaseURL, opts...),
+		InstanceMoves: rpc.NewInstanceControlServiceClient(conn, link.BaseURL, opts...),
 		Census:        &Census{},
 	}
 }

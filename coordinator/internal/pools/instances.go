@@ -15,11 +15,18 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // maxInstanceWishes limits the different requests for pilots that one agent can have.
 const maxInstanceWishes = 16
+
+// holdings knows the instances and named images that end with a pilot.
+type holdings interface {
+	Ask(ctx context.Context, runner string) *raftlogv1.Holdings
+	ReportLoss(ctx context.Context, runner, event string, lost *raftlogv1.Holdings)
+}
 
 // Pilots lists the pilots that could run an instance, even if they are full.
 func (s *Submitter) Pilots(ctx context.Context, h *skerryv1.Held) (names []string) {

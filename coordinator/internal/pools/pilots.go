@@ -41,6 +41,7 @@ type lifecycle struct {
 	logger       *slog.Logger
 	copyArtifact func(ctx context.Context, v *raftlogv1.ArtifactVersion, runner string) error
 	collectUsage func(ctx context.Context, runner string) error
+	holdings     holdings
 	queue        *queue
 	fleet        *fleet
 	jobs         *jobs
@@ -126,6 +127,7 @@ func (c *lifecycle) saveArtifacts(ctx context.Context, pilot string) (err error)
 // remove takes the last records of a pilot that has no data left, and deregisters it.
 func (c *lifecycle) remove(ctx context.Context, record *raftlogv1.Pilot, p *pilot) error {
 	name := record.GetName()
+	lost := c.holdings.Ask(ctx, name)
 	if !record.GetGone() {
 		if err := c.dismiss(ctx, name, p); err != nil {
 			return err
@@ -140,6 +142,7 @@ func (c *lifecycle) remove(ctx context.Context, record *raftlogv1.Pilot, p *pilo
 	if err != nil {
 		return err
 	}
+	c.holdings.ReportLoss(ctx, name, "was a pilot and has ended", lost)
 	c.logger.InfoContext(ctx, "pilot ended", "pilot", name, "reason", record.GetReason(), "gone", record.GetGone())
 	c.fleet.mu.update(func() { c.fleet.observed(record.GetPool()).countEnd(record.GetReason()) })
 	return nil

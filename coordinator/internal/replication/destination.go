@@ -32,12 +32,19 @@ func (m *Migrator) destination(from *raftlogv1.Runner, ws *raftlogv1.Workspace, 
 
 // workspaceDestination chooses a runner where the agent can continue to work.
 func (m *Migrator) workspaceDestination(from *raftlogv1.Runner, ws *raftlogv1.Workspace) (string, error) {
+	view, allowed := m.Mover.Store.Read(), m.tokensAllow(from, ws.GetAgent())
+	return m.destination(from, ws, func(runner string) bool {
+		return allowed(runner) && m.Mover.Replicator.mayTake(view, ws, runner) && movesBundles(view, m.Mover.Links.Get(from.GetName()), m.Mover.Links.Get(runner))
+	})
+}
+
+// tokensAllow returns a test for the runners that every token of an agent allows, if it allows from.
+func (m *Migrator) tokensAllow(from *raftlogv1.Runner, agent string) func(runner string) bool {
 	view, now := m.Mover.Store.Read(), timestamppb.New(m.Mover.Store.Now())
-	tokens := slices.DeleteFunc(view.TokensOf(ws.GetAgent()), func(t *raftlogv1.Token) bool {
+	tokens := slices.DeleteFunc(view.TokensOf(agent), func(t *raftlogv1.Token) bool {
 		return t.GetRole() == skerryv1.RoleRunner || !state.Usable(t, now) || !state.AllowsRunner(t.GetRunners(), from.GetName())
 	})
-	return m.destination(from, ws, func(runner string) bool {
-		lockedOut := slices.ContainsFunc(tokens, func(t *raftlogv1.Token) bool { return !state.AllowsRunner(t.GetRunners(), runner) })
-		return !lockedOut && m.Mover.Replicator.mayTake(view, ws, runner) && movesBundles(view, m.Mover.Links.Get(from.GetName()), m.Mover.Links.Get(runner))
-	})
+	return func(runner string) bool {
+		return !slices.ContainsFunc(tokens, func(t *raftlogv1.Token) bool { return !state.AllowsRunner(t.GetRunners(), runner) })
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
@@ -37,22 +36,38 @@ type Migrator struct {
 	Mover     *Mover
 	Gate      *routing.Gate
 	Artifacts artifacts
+	Instances instanceMover
+	Names     imageIndex
+	Images    imageCopier
+	// Holdings returns what only a runner had when it last reported, or nil.
+	Holdings func(runner string) *raftlogv1.Holdings
 
 	mu   sync.Mutex
 	jobs map[string]*migration // by drain id
 }
 
-// migration is one drain's work in flight on this leader.
-type migration struct {
+// migration is one drain's work in flight on this leader. Instances and images do not wait
+// behind busy workspaces.
+type migration struct{ workspaces, instances attempts }
+
+// attempts runs moves, and remembers how they ended.
+type attempts struct {
 	pool task.Pool
-	// failures has the last failure of each workspace and artifact version.
+	// failures has the last failure of each item.
 	failures sync.Map
+}
+
+// pendingMove is something that a draining runner still has.
+type pendingMove struct {
+	id      string
+	attempt func() error
 }
 
 type failure struct {
 	err error
 	// final: the attempt began after the deadline, so there will be no other.
 	final bool
+	ended time.Time
 }
 
 // Retain forgets finished drains. With nil, it waits for all jobs and forgets everything.
@@ -61,9 +76,10 @@ func (m *Migrator) Retain(draining map[string]bool) {
 	defer m.mu.Unlock()
 	for id, job := range m.jobs {
 		if draining == nil {
-			job.pool.Wait()
+			job.workspaces.pool.Wait()
+			job.instances.pool.Wait()
 		}
-		if !draining[id] && job.pool.Idle() {
+		if !draining[id] && job.workspaces.pool.Idle() && job.instances.pool.Idle() {
 			delete(m.jobs, id)
 		}
 	}
@@ -77,7 +93,10 @@ func (m *Migrator) jobOf(r *raftlogv1.Runner) *migration {
 		m.jobs = map[string]*migration{}
 	}
 	if m.jobs[id] == nil {
-		m.jobs[id] = &migration{pool: task.Pool{Size: migrationsAtOnce, Retry: migrationRetry}}
+		m.jobs[id] = &migration{
+			workspaces: attempts{pool: task.Pool{Size: migrationsAtOnce, Retry: migrationRetry}},
+			instances:  attempts{pool: task.Pool{Size: migrationsAtOnce, Retry: migrationRetry}},
+		}
 	}
 	return m.jobs[id]
 }
@@ -85,17 +104,18 @@ func (m *Migrator) jobOf(r *raftlogv1.Runner) *migration {
 // Advance starts the moves that a draining runner still needs, and returns its
 // progress. It ends when nothing is left, or all that is left has failed after the deadline.
 func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) *raftlogv1.Migration {
-	view, job := m.Mover.Store.Read(), m.jobOf(r)
+	view, job := m.Mover.Store.Read(), &m.jobOf(r).workspaces
 	// After a leader change, no failure is final until the runners have reconnected.
 	past = past && !slices.ContainsFunc(view.Runners(), func(r *raftlogv1.Runner) bool {
 		return r.GetState() == skerryv1.RunnerUp && m.Mover.Links.Get(r.GetName()) == nil
 	})
-	out := proto.CloneOf(r.GetDrain().GetMigration())
-	out.WorkspacesLeft, out.ArtifactsLeft, out.Obstacles, out.Ended = 0, 0, nil, true
+	last := r.GetDrain().GetMigration()
+	out := &raftlogv1.Migration{To: last.GetTo(), Workspaces: last.GetWorkspaces(), Ended: true}
+	var moves []pendingMove
 	for _, ws := range view.WorkspacesOfRunner(r.GetName()) {
 		if !ws.GetLost() {
 			out.WorkspacesLeft++
-			job.try(out, ws.GetId(), past, func() error { return m.moveWorkspace(ctx, r, ws.GetId(), past) })
+			moves = append(moves, pendingMove{ws.GetId(), func() error { return m.moveWorkspace(ctx, r, ws.GetId(), past) }})
 		}
 	}
 	for _, ws := range view.Restoring() {
@@ -107,28 +127,43 @@ func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) 
 	for _, v := range view.ArtifactsAt(r.GetName()) {
 		if !m.keptElsewhere(view, v, r.GetName()) {
 			out.ArtifactsLeft++
-			job.try(out, v.GetId(), past, func() error { return m.copyArtifact(ctx, r, v) })
+			moves = append(moves, pendingMove{v.GetId(), func() error { return m.copyArtifact(ctx, r, v) }})
 		}
 	}
+	job.tryAll(out, moves, past)
+	m.advanceInstances(ctx, out, r, past && out.GetEnded()) // an instance may wait for its workspace
 	return out
 }
 
-// try starts an attempt unless the last one was final, and reports its failure in out.
-func (j *migration) try(out *raftlogv1.Migration, id string, past bool, attempt func() error) {
+func (j *attempts) last(id string) failure {
 	known, _ := j.failures.Load(id)
 	last, _ := known.(failure)
-	if last.err != nil {
-		report(out, id, last.err)
+	return last
+}
+
+// tryAll reports the last failures in out, and starts an attempt for each move whose last one was not
+// final. It begins with those that have waited longest, so that moves that keep failing starve no others.
+func (j *attempts) tryAll(out *raftlogv1.Migration, moves []pendingMove, past bool) {
+	ended := map[string]time.Time{}
+	for _, move := range moves {
+		last := j.last(move.id)
+		ended[move.id] = last.ended
+		if last.err != nil {
+			report(out, move.id, last.err)
+		}
+		out.Ended = out.GetEnded() && last.final
 	}
-	if last.final {
-		return
+	slices.SortStableFunc(moves, func(a, b pendingMove) int { return ended[a.id].Compare(ended[b.id]) })
+	for _, move := range moves {
+		if j.last(move.id).final {
+			continue
+		}
+		j.pool.Go(move.id, func() error {
+			err := move.attempt()
+			j.failures.Store(move.id, failure{err: err, final: past && err != nil, ended: time.Now()})
+			return err
+		})
 	}
-	out.Ended = false
-	j.pool.Go(id, func() error {
-		err := attempt()
-		j.failures.Store(id, failure{err: err, final: past && err != nil})
-		return err
-	})
 }
 
 func report(out *raftlogv1.Migration, id string, err error) {
@@ -138,6 +173,9 @@ func report(out *raftlogv1.Migration, id string, err error) {
 	o := &raftlogv1.Obstacle{Id: id, Reason: problem.Internal, Message: err.Error(), Remedy: "see the logs of the coordinator and the runners"}
 	if p := problem.Of(err); p != nil {
 		o.Reason, o.Remedy = p.GetReason(), p.GetRemedy()
+	}
+	if wire, ok := errors.AsType[*connect.Error](err); ok {
+		o.Message = wire.Message()
 	}
 	var typed *problem.Error
 	if errors.As(err, &typed) {

@@ -19,7 +19,7 @@ import (
 // migrationWait is how long a call waits for a workspace that a drain is moving.
 const migrationWait = time.Hour
 
-// Gate tracks the calls in flight to each workspace, and holds new ones during a move.
+// Gate tracks the calls in flight to each workspace or instance, and holds new ones during a move.
 type Gate struct {
 	mu sync.Mutex
 	// calls identifies a call by its context's Done channel, since it can enter twice.

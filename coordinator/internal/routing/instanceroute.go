@@ -20,12 +20,17 @@ import (
 // InstanceRouter finds the runners of instances. An agent needs no workspace there.
 type InstanceRouter struct{ Router *Router }
 
-// Route finds the runner whose number an instance's id carries. The runner checks the owner.
+// Route finds an instance's runner, and waits if a move is about to change it. The runner checks the owner.
 // Ids that are malformed, foreign or outside the token's scope all get the same error.
 func (c InstanceRouter) Route(ctx context.Context, field, text string) (Target, error) {
-	view, caller := c.Router.Store.Read(), auth.Caller(ctx)
 	id, err := ids.Parse(ids.Instance, text)
-	runner := view.RunnerByNumber(id.Runner())
+	if err == nil {
+		if err := c.Router.Gate.enter(ctx, text); err != nil {
+			return Target{}, err
+		}
+	}
+	view, caller := c.Router.Store.Read(), auth.Caller(ctx)
+	runner := view.InstanceRunner(text)
 	if err != nil || runner == nil || !caller.Allows(runner.GetName()) {
 		e := problem.Missing(field, "no such instance")
 		if err == nil && runner == nil && len(caller.Runners) == 0 && id.Runner() > 0 && id.Runner() < view.Cluster().GetNextRunnerNumber() {

@@ -3,6 +3,7 @@ package runners
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -44,8 +45,11 @@ func (s *Service) newMigration(ctx context.Context, req *skerryv1.DrainRunnerReq
 }
 
 // advanceMigration records the progress. The rest of the drain follows its end.
-func (d *Drainer) advanceMigration(ctx context.Context, r *raftlogv1.Runner, past bool) {
-	drain := proto.CloneOf(r.GetDrain())
+func (d *Drainer) advanceMigration(ctx context.Context, r *raftlogv1.Runner, drain *raftlogv1.Drain, now time.Time) {
+	past := !now.Before(drain.GetDeadline().AsTime())
+	if past { // only a stopped instance can move
+		_, past = d.awaitInstances(ctx, r, drain, now)
+	}
 	if drain.Migration = d.Migrator.Advance(ctx, r, past); !proto.Equal(drain, r.GetDrain()) {
 		d.commitDrain(ctx, r, skerryv1.RunnerDraining, drain)
 	}
@@ -56,8 +60,13 @@ func migrationDetail(m *raftlogv1.Migration) string {
 	switch {
 	case m == nil:
 		return ""
+	case m.GetInstancesLeft()+m.GetImagesLeft() > 0:
+		return fmt.Sprintf("%d workspaces, %d artifact versions, %d instances and %d named images could not move; ",
+			m.GetWorkspacesLeft(), m.GetArtifactsLeft(), m.GetInstancesLeft(), m.GetImagesLeft())
+	case m.GetWorkspacesLeft()+m.GetArtifactsLeft() == 0 && len(m.GetObstacles()) > 0:
+		return "instances and named images may remain; "
 	case m.GetWorkspacesLeft()+m.GetArtifactsLeft() == 0:
-		return "all workspaces and artifacts are on other runners; "
+		return "all workspaces, artifacts, instances and named images are on other runners; "
 	}
 	return fmt.Sprintf("%d workspaces and %d artifact versions could not move; ", m.GetWorkspacesLeft(), m.GetArtifactsLeft())
 }
@@ -66,7 +75,8 @@ func apiMigration(m *raftlogv1.Migration) *skerryv1.RunnerMigration {
 	if m == nil {
 		return nil
 	}
-	out := &skerryv1.RunnerMigration{Workspaces: m.GetWorkspaces(), WorkspacesLeft: m.GetWorkspacesLeft(), ArtifactsLeft: m.GetArtifactsLeft()}
+	out := &skerryv1.RunnerMigration{Workspaces: m.GetWorkspaces(), WorkspacesLeft: m.GetWorkspacesLeft(), ArtifactsLeft: m.GetArtifactsLeft(),
+		InstancesLeft: m.GetInstancesLeft(), ImagesLeft: m.GetImagesLeft()}
 	for _, o := range m.GetObstacles() {
 		out.Obstacles = append(out.Obstacles, &skerryv1.MigrationObstacle{Id: o.GetId(), Reason: o.GetReason(), Message: o.GetMessage(), Remedy: o.GetRemedy()})
 	}

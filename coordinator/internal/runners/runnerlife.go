@@ -21,7 +21,6 @@ import (
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/pause"
-	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -110,45 +109,6 @@ func (s *Service) schedule(ctx context.Context, op *raftlogv1.ScheduleRunner) (*
 	return s.apiRunner(answer.GetRunner()), nil
 }
 
-// RemoveRunner implements RunnerServiceHandler. The runner's tokens and
-// certificate are void with it, so that it does not come back by itself.
-func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv1.RemoveRunnerRequest]) (*connect.Response[skerryv1.RemoveRunnerResponse], error) {
-	name, view := req.Msg.GetRunner(), s.Store.Read()
-	if view.Runner(name) == nil {
-		return nil, routing.UnknownRunner(view, auth.Caller(ctx), name, "runner")
-	}
-	if id := s.onlyGoodCopy(view, name); id != "" && !req.Msg.GetForce() {
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "keep it up until the repair has finished, or use --force and lose what is damaged",
-			"runner %q has %s, whose other copies are damaged", name, id)
-	}
-	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: name, Force: req.Msg.GetForce()}}})
-	if err != nil {
-		return nil, removalRefused(err)
-	}
-	if view.Holder(pki.RoleRunner, name) != nil {
-		_, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DenyMember{DenyMember: &raftlogv1.DenyMember{Role: pki.RoleRunner, Name: name}}})
-		if err != nil {
-			return nil, err
-		}
-	}
-	out := &skerryv1.RemoveRunnerResponse{Runner: s.apiRunner(answer.GetRunner())}
-	for _, ws := range s.Store.Read().WorkspacesOfRunner(name) {
-		out.LostWorkspaces = append(out.LostWorkspaces, ws.GetId())
-	}
-	if l := s.Links.Get(name); l != nil {
-		_ = l.Conn.Close()
-	}
-	return connect.NewResponse(out), nil
-}
-
-func removalRefused(err error) error {
-	e := rpcerr.From(err)
-	if e.Reason == problem.RunnerInUse {
-		e.Remedy = "drain it with --migrate first (skerry runner drain), or use --force and lose the data that has no other copy"
-	}
-	return e
-}
-
 const (
 	// drainPoll is how often a runner that is being drained is asked what runs.
 	drainPoll    = time.Second
@@ -204,7 +164,7 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 	deadline := drain.GetDeadline().AsTime()
 	past := !now.Before(deadline)
 	if routing.Migrating(r) {
-		d.advanceMigration(ctx, r, past)
+		d.advanceMigration(ctx, r, drain, now)
 		return
 	}
 	instances, done := d.awaitInstances(ctx, r, drain, now)

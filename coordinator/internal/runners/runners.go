@@ -73,6 +73,7 @@ type Acceptor struct {
 	Leadership  leadership
 	Mover       mover
 	Stopper     stopper
+	Holdings    holdings
 	Refuse      rpcerr.Writer
 	Logger      *slog.Logger
 	Version     string
@@ -281,8 +282,11 @@ func (a *Acceptor) commitRunnerState(ctx context.Context, name, state string) er
 	if known := a.Store.Read().Runner(name); known == nil || known.GetState() == state {
 		return nil // removed meanwhile, or no change
 	}
-	_, err := a.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRunnerState{
-		SetRunnerState: &raftlogv1.SetRunnerState{Name: name, State: state}}})
+	op := &raftlogv1.SetRunnerState{Name: name, State: state}
+	if state == skerryv1.RunnerDown && a.Store.Read().MovesInstances() { // a later leader could not ask it
+		op.Holdings = a.Holdings.Last(name)
+	}
+	_, err := a.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_SetRunnerState{SetRunnerState: op}})
 	return err
 }
 
@@ -333,8 +337,12 @@ func (a *Acceptor) introduce(ctx context.Context, l *links.Link) error {
 	if err := a.Grants.TellKeys(ctx, l); err != nil {
 		return fmt.Errorf("tell grant keys: %w", err)
 	}
+	storeID := a.Store.Read().Runner(l.Name).GetStoreId()
 	if err := a.Mover.CheckRunnerStore(ctx, l); err != nil {
 		return fmt.Errorf("check store: %w", err)
+	}
+	if storeID != "" && storeID != a.Store.Read().Runner(l.Name).GetStoreId() {
+		a.Holdings.ReportLoss(ctx, l.Name, "returned without its data", a.Holdings.Last(l.Name))
 	}
 	if err := a.Mover.FenceRunner(ctx, l); err != nil {
 		return fmt.Errorf("fence workspaces: %w", err)

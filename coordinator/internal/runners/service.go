@@ -21,13 +21,14 @@ import (
 
 // Service implements skerry.v1.RunnerService.
 type Service struct {
-	Store   statestore.Store
-	Links   links.Directory
-	Damage  *links.Damage
-	Events  *links.Events
-	Placer  placer
-	Version string
-	Policy  string
+	Store    statestore.Store
+	Links    links.Directory
+	Damage   *links.Damage
+	Events   *links.Events
+	Placer   placer
+	Holdings holdings
+	Version  string
+	Policy   string
 }
 
 // ListRunners implements RunnerServiceHandler: the replicated state with the

@@ -219,6 +219,14 @@ groups:
           summary: Most image pulls on {{ $labels.instance }} fail
           description: At least five failed in the last hour, and fewer succeeded. A registry may be unreachable.
           runbook: docs/monitoring.md#skerryimagepullsfail
+      - alert: SkerryImageReplicasBehind
+        expr: skerry_coordinator_image_replicas_behind > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Named images in {{ $labels.cluster }} have no replica
+          description: Replication has been behind for an hour. {{ $value }} names would be lost with their runner.
+          runbook: docs/monitoring.md#skerryimagereplicasbehind
 
   - name: skerry-devices
     rules:

@@ -600,6 +600,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryDeviceQueueLong"}', value: 1}
 
+  - name: images lack replicas in one cluster, and get them in another
+    interval: 1m
+    input_series:
+      - {series: 'skerry_coordinator_image_replicas_behind{cluster="m", instance="c1", job="skerry-coordinator"}', values: '2x70'}
+      - {series: 'skerry_coordinator_image_replicas_behind{cluster="n", instance="c2", job="skerry-coordinator"}', values: '2x30 0x5 1x35'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="SkerryImageReplicasBehind"}', value: 1}
+
   - name: an instance is lost, and others time out
     interval: 1m
     input_series:

@@ -59,6 +59,7 @@ var storage = board{uid: "skerry-storage", title: "Skerry storage and environmen
 			{graph, "Workspaces without a replica of their head", "short", "",
 				[]query{
 					{`sum(skerry_coordinator_replicas_behind{COORDINATORS})`, "behind"},
+					{`sum(skerry_coordinator_image_replicas_behind{COORDINATORS})`, "named images behind"},
 					{`max(skerry_coordinator_restores_blocked{COORDINATORS})`, "restores blocked"},
 					{`sum(skerry_coordinator_damaged_runners{COORDINATORS})`, "runners with damage"},
 					{`sum by (result) (rate(skerry_coordinator_replications_total{COORDINATORS}[RATE]))`, "{{result}} attempts/s"},

@@ -508,7 +508,7 @@ type DrainRunnerRequest struct {
 	LeaveRunning bool `protobuf:"varint,4,opt,name=leave_running,json=leaveRunning,proto3" json:"leave_running,omitempty"`
 	// 0..30000; 0: answer at once.
 	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// Move workspaces, environments and artifacts to other runners. Agents keep working.
+	// Move workspaces, environments, artifacts, instances and named images to other runners. Agents keep working.
 	Migrate bool `protobuf:"varint,6,opt,name=migrate,proto3" json:"migrate,omitempty"`
 	// With migrate: the runners that may receive them, at most 64. Empty: any.
 	MigrateTo     []string `protobuf:"bytes,7,rep,name=migrate_to,json=migrateTo,proto3" json:"migrate_to,omitempty"`
@@ -698,8 +698,10 @@ type RemoveRunnerResponse struct {
 	// Workspaces that were on it, which can be assigned to another runner from
 	// their replicas.
 	LostWorkspaces []string `protobuf:"bytes,2,rep,name=lost_workspaces,json=lostWorkspaces,proto3" json:"lost_workspaces,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Describes the instances and named images that no other runner has, one agent per entry.
+	Losses        []string `protobuf:"bytes,3,rep,name=losses,proto3" json:"losses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemoveRunnerResponse) Reset() {
@@ -742,6 +744,13 @@ func (x *RemoveRunnerResponse) GetRunner() *Runner {
 func (x *RemoveRunnerResponse) GetLostWorkspaces() []string {
 	if x != nil {
 		return x.LostWorkspaces
+	}
+	return nil
+}
+
+func (x *RemoveRunnerResponse) GetLosses() []string {
+	if x != nil {
+		return x.Losses
 	}
 	return nil
 }
@@ -1195,8 +1204,11 @@ type InstanceReport struct {
 	// The network policies that it can serve, and those of them that every token may name.
 	Networks       []string `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"`
 	PublicNetworks []string `protobuf:"bytes,4,rep,name=public_networks,json=publicNetworks,proto3" json:"public_networks,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Changes with the result of ListImageNames, and is 0 if that is empty. Unset for a runner
+	// without InstanceControlService.
+	ImageNamesChecksum *uint64 `protobuf:"varint,5,opt,name=image_names_checksum,json=imageNamesChecksum,proto3,oneof" json:"image_names_checksum,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *InstanceReport) Reset() {
@@ -1257,6 +1269,13 @@ func (x *InstanceReport) GetPublicNetworks() []string {
 	return nil
 }
 
+func (x *InstanceReport) GetImageNamesChecksum() uint64 {
+	if x != nil && x.ImageNamesChecksum != nil {
+		return *x.ImageNamesChecksum
+	}
+	return 0
+}
+
 // AgentInstances counts one agent's instances on a runner.
 type AgentInstances struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1266,7 +1285,9 @@ type AgentInstances struct {
 	// Size of all their writable layers, and of the agent's images.
 	DiskBytes uint64 `protobuf:"varint,3,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"`
 	// The workspaces that live ones mount.
-	Workspaces    []string `protobuf:"bytes,4,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	Workspaces []string `protobuf:"bytes,4,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
+	// Instances that are stopped and can be resumed.
+	Stopped       uint32 `protobuf:"varint,5,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1327,6 +1348,13 @@ func (x *AgentInstances) GetWorkspaces() []string {
 		return x.Workspaces
 	}
 	return nil
+}
+
+func (x *AgentInstances) GetStopped() uint32 {
+	if x != nil {
+		return x.Stopped
+	}
+	return 0
 }
 
 // RunnerEvent is a change in a runner's condition.
@@ -2846,6 +2874,9 @@ type RunnerMigration struct {
 	ArtifactsLeft uint32 `protobuf:"varint,3,opt,name=artifacts_left,json=artifactsLeft,proto3" json:"artifacts_left,omitempty"`
 	// At most 50.
 	Obstacles     []*MigrationObstacle `protobuf:"bytes,4,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
+	InstancesLeft uint32               `protobuf:"varint,5,opt,name=instances_left,json=instancesLeft,proto3" json:"instances_left,omitempty"`
+	// Names of images that have no copy on a runner that stays.
+	ImagesLeft    uint32 `protobuf:"varint,6,opt,name=images_left,json=imagesLeft,proto3" json:"images_left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2908,10 +2939,24 @@ func (x *RunnerMigration) GetObstacles() []*MigrationObstacle {
 	return nil
 }
 
+func (x *RunnerMigration) GetInstancesLeft() uint32 {
+	if x != nil {
+		return x.InstancesLeft
+	}
+	return 0
+}
+
+func (x *RunnerMigration) GetImagesLeft() uint32 {
+	if x != nil {
+		return x.ImagesLeft
+	}
+	return 0
+}
+
 // MigrationObstacle says why something has not moved.
 type MigrationObstacle struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A workspace or an artifact version.
+	// A workspace, an artifact version, an instance, an image, or the runner itself.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// As in Problem.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -3031,10 +3076,11 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\"C\n" +
 	"\x13RemoveRunnerRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"j\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"\x82\x01\n" +
 	"\x14RemoveRunnerResponse\x12)\n" +
 	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\x12'\n" +
-	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\",\n" +
+	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\x12\x16\n" +
+	"\x06losses\x18\x03 \x03(\tR\x06losses\",\n" +
 	"\x12ListRunnersRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"B\n" +
 	"\x13ListRunnersResponse\x12+\n" +
@@ -3076,12 +3122,14 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x04live\x18\x05 \x01(\rR\x04live\x12\x10\n" +
 	"\x03max\x18\x06 \x01(\rR\x03max\x12\x18\n" +
 	"\areserve\x18\x14 \x01(\rR\areserve\x12\x18\n" +
-	"\astopped\x18\a \x01(\rR\astopped\"\xbe\x01\n" +
+	"\astopped\x18\a \x01(\rR\astopped\"\x8e\x02\n" +
 	"\x0eInstanceReport\x124\n" +
 	"\asummary\x18\x01 \x01(\v2\x1a.skerry.v1.RunnerInstancesR\asummary\x121\n" +
 	"\x06agents\x18\x02 \x03(\v2\x19.skerry.v1.AgentInstancesR\x06agents\x12\x1a\n" +
 	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12'\n" +
-	"\x0fpublic_networks\x18\x04 \x03(\tR\x0epublicNetworks\"y\n" +
+	"\x0fpublic_networks\x18\x04 \x03(\tR\x0epublicNetworks\x125\n" +
+	"\x14image_names_checksum\x18\x05 \x01(\x04H\x00R\x12imageNamesChecksum\x88\x01\x01B\x17\n" +
+	"\x15_image_names_checksum\"\x93\x01\n" +
 	"\x0eAgentInstances\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
 	"\x04live\x18\x02 \x01(\rR\x04live\x12\x1d\n" +
@@ -3089,7 +3137,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\x12\x1e\n" +
 	"\n" +
 	"workspaces\x18\x04 \x03(\tR\n" +
-	"workspaces\"k\n" +
+	"workspaces\x12\x18\n" +
+	"\astopped\x18\x05 \x01(\rR\astopped\"k\n" +
 	"\vRunnerEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -3208,14 +3257,17 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x04gang\x18\x02 \x01(\tR\x04gang\x12\x16\n" +
 	"\x06runner\x18\x03 \x01(\tR\x06runner\x12\x18\n" +
 	"\astarted\x18\x04 \x01(\bR\astarted\x12\x1a\n" +
-	"\bstopping\x18\x05 \x01(\bR\bstopping\"\xbd\x01\n" +
+	"\bstopping\x18\x05 \x01(\bR\bstopping\"\x85\x02\n" +
 	"\x0fRunnerMigration\x12\x1e\n" +
 	"\n" +
 	"workspaces\x18\x01 \x01(\rR\n" +
 	"workspaces\x12'\n" +
 	"\x0fworkspaces_left\x18\x02 \x01(\rR\x0eworkspacesLeft\x12%\n" +
 	"\x0eartifacts_left\x18\x03 \x01(\rR\rartifactsLeft\x12:\n" +
-	"\tobstacles\x18\x04 \x03(\v2\x1c.skerry.v1.MigrationObstacleR\tobstacles\"m\n" +
+	"\tobstacles\x18\x04 \x03(\v2\x1c.skerry.v1.MigrationObstacleR\tobstacles\x12%\n" +
+	"\x0einstances_left\x18\x05 \x01(\rR\rinstancesLeft\x12\x1f\n" +
+	"\vimages_left\x18\x06 \x01(\rR\n" +
+	"imagesLeft\"m\n" +
 	"\x11MigrationObstacle\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -3383,6 +3435,7 @@ func file_skerry_v1_runner_proto_init() {
 	file_skerry_v1_volume_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runner_proto_msgTypes[8].OneofWrappers = []any{}
+	file_skerry_v1_runner_proto_msgTypes[16].OneofWrappers = []any{}
 	file_skerry_v1_runner_proto_msgTypes[20].OneofWrappers = []any{}
 	file_skerry_v1_runner_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}

@@ -34,6 +34,8 @@ type catalog struct {
 	images map[string]map[string]*image // by ID and owner
 	names  map[nameKey]*image
 	ledger ledger
+	// checksum is that of all images' kept names.
+	checksum uint64
 }
 
 func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.Logger) (*catalog, error) {
@@ -73,6 +75,7 @@ func (c *catalog) index(img *image) (losers []*image) {
 	}
 	c.images[img.id][img.Agent] = img
 	c.ledger.count(img, 1)
+	c.checksum += checksumOf(img.keptNames())
 	for text, n := range img.Names {
 		key := nameKey{img.Agent, text}
 		other := c.names[key]
@@ -93,6 +96,7 @@ func (c *catalog) unindex(img *image) {
 		return
 	}
 	c.ledger.count(old, -1)
+	c.checksum -= checksumOf(old.keptNames())
 	for text := range old.Names {
 		if key := (nameKey{old.Agent, text}); c.names[key] == old {
 			delete(c.names, key)
@@ -226,10 +230,14 @@ func (c *catalog) dropMovedNames(ctx context.Context, img *image) error {
 
 // delete removes a name, and the image with its last name or for an ID. An image in use stays hidden.
 func (c *catalog) delete(ctx context.Context, agent string, r ref) error {
+	return c.deleteIf(ctx, agent, r, func(*image) bool { return true })
+}
+
+func (c *catalog) deleteIf(ctx context.Context, agent string, r ref, match func(*image) bool) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	img := c.owned(agent, r)
-	if img == nil {
+	if img == nil || !match(img) {
 		return nil
 	}
 	next := img.edited()

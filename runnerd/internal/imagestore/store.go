@@ -166,6 +166,19 @@ func (s *Store) hold(ctx context.Context, agent, id, holder string) (Unpacked, e
 	return s.unpacked(ctx, agent, img, holder)
 }
 
+// Hide keeps an agent's image only until Release(holder), and takes it out of the agent's list.
+func (s *Store) Hide(ctx context.Context, agent, id, holder string) (*skerryv1.StoredImage, error) {
+	s.catalog.byID(id, holder)
+	if err := s.catalog.deleteIf(ctx, agent, ref{id: id}, func(img *image) bool { return !img.Deleted }); err != nil {
+		return nil, explain(fieldImage, err)
+	}
+	img := s.catalog.owned(agent, ref{id: id})
+	if img == nil {
+		return nil, notStored(fieldImage, id)
+	}
+	return img.stored(), nil
+}
+
 // Release ends all holds of a holder.
 func (s *Store) Release(holder string) {
 	deleted := s.catalog.touch(s.holds.names(holder))

@@ -233,6 +233,9 @@ func (t *trees) create(ctx context.Context, fill filler) (string, error) {
 	if made.name, made.Size, err = fill(a.host, filepath.Join(temp.Dir, rootDir)); err != nil {
 		return "", err
 	}
+	if err := a.host.Mark(temp.Dir); err != nil {
+		return "", err
+	}
 	data, err := json.Marshal(made.treeInfo)
 	if err = errors.Join(err, os.WriteFile(filepath.Join(temp.Dir, infoFile), data, 0o600)); err != nil {
 		return "", err

@@ -175,6 +175,8 @@ func (x *Instance) restart(ctx context.Context, timeout time.Duration, admit fun
 	if err := cmp.Or(admit(), x.m.cfg.Engine.Instances.Open()); err != nil {
 		return err
 	}
+	x.exported = ""
+	x.m.cfg.Images.Release(x.id + exportSuffix)
 	x.update(func() {
 		if x.Deleting {
 			err = missing()
@@ -192,6 +194,11 @@ func (x *Instance) Snapshot(ctx context.Context, name string, config *skerryv1.I
 		return nil, err
 	}
 	defer unlock()
+	return x.snapshot(ctx, name, config)
+}
+
+// snapshot needs the instance's lock.
+func (x *Instance) snapshot(ctx context.Context, name string, config *skerryv1.ImageConfig) (*skerryv1.Image, error) {
 	status := x.Status()
 	h, paused, err := x.active()
 	switch {
@@ -208,7 +215,13 @@ func (x *Instance) Snapshot(ctx context.Context, name string, config *skerryv1.I
 	if err != nil {
 		return nil, err
 	}
-	return x.m.cfg.Images.Commit(ctx, x.agent, status.ImageId, x.root(), name, config)
+	return x.m.cfg.Images.Commit(ctx, x.agent, x.imageID(), x.root(), name, config)
+}
+
+// imageID returns the image below the writable layer, or "".
+func (x *Instance) imageID() (id string) {
+	x.update(func() { id = cmp.Or(x.Base, x.status.ImageId) })
+	return id
 }
 
 func (x *Instance) root() (root layer.Root) {
@@ -254,6 +267,11 @@ func (x *Instance) remove() error {
 		return err
 	}
 	defer unlock()
+	removed := false
+	x.update(func() { removed = m.byID[x.id] != x })
+	if removed { // an imported instance may have the directory now
+		return nil
+	}
 	_ = x.save(m.ctx) // the disk may be full
 	if _, err := os.Lstat(x.dir("layer")); err == nil {
 		if err := x.root().Remove(m.ctx); err != nil {
@@ -264,6 +282,7 @@ func (x *Instance) remove() error {
 		return err
 	}
 	m.cfg.Images.Release(x.id)
+	m.cfg.Images.Release(x.id + exportSuffix)
 	x.saving.Lock()
 	defer x.saving.Unlock()
 	if err := m.cfg.Records.Delete(m.ctx, x.id); err != nil {

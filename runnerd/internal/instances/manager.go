@@ -90,6 +90,8 @@ type record struct {
 	Epoch   uint64 `json:"epoch,omitempty"`
 	// Created is set once the layer exists.
 	Created bool `json:"created,omitempty"`
+	// Base is the hidden image with the files that the instance brought from another runner.
+	Base string `json:"base,omitempty"`
 	// DiskLimit, unless 0, replaces Limits.Bytes.
 	DiskLimit int64 `json:"disk_limit,omitempty"`
 	// Copied is what a copy of the image takes. It counts against neither the limit nor a quota.
@@ -111,6 +113,8 @@ type Instance struct {
 	forwards atomic.Int32
 	// reownFailed makes the next commit visit the whole workspace.
 	reownFailed atomic.Bool
+	// exported is the image that Export made since the last stop. busy guards it.
+	exported string
 
 	record
 	status    *skerryv1.Instance

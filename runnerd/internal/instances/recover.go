@@ -56,10 +56,13 @@ func (x *Instance) recover(ctx context.Context) func() {
 	if root := &x.Launch.Instance.Sandbox.Root; root.Dir != "" {
 		root.Dir = x.dir("layer")
 	}
-	if x.status.ImageId != "" {
-		if _, err := m.cfg.Images.Hold(x.status.ImageId, x.id); err != nil {
+	if id := x.imageID(); id != "" {
+		if _, err := m.cfg.Images.Hold(id, x.id); err != nil {
 			m.cfg.Log.WarnContext(ctx, "an instance's image is not available", "instance", x.id, "err", err)
 		}
+	}
+	if err := x.root().CheckMark(x.dir("layer")); errors.Is(err, layer.ErrStripped) {
+		m.cfg.Log.ErrorContext(ctx, "an instance cannot be resumed; see docs/backup.md", "instance", x.id, "err", err)
 	}
 	if state == skerryv1.InstanceStopped || state == skerryv1.InstanceFailed {
 		return func() {} // the watcher removes it if that was begun

@@ -23,6 +23,9 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 	for _, x := range m.byID {
 		a := cmp.Or(agents[x.agent], &skerryv1.AgentInstances{Agent: x.agent})
 		agents[x.agent], a.DiskBytes = a, a.DiskBytes+x.status.DiskBytes
+		if x.status.State == skerryv1.InstanceStopped && !x.Deleting {
+			a.Stopped++
+		}
 		if x.run == nil {
 			summary.Stopped++
 			continue
@@ -37,6 +40,6 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 		}
 	}
 	summary.RootMode, summary.Layer = m.rootMode, m.layer
-	return &skerryv1.InstanceReport{Summary: summary,
+	return &skerryv1.InstanceReport{Summary: summary, ImageNamesChecksum: new(m.cfg.Images.NamesChecksum()),
 		Agents: slices.SortedFunc(maps.Values(agents), func(a, b *skerryv1.AgentInstances) int { return cmp.Compare(a.Agent, b.Agent) })}
 }

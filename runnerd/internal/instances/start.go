@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"time"
 
 	"connectrpc.com/connect"
@@ -55,33 +53,43 @@ func (m *Manager) known(agent, key string, hash []byte) (*Instance, error) {
 
 // Start begins to start an instance. Await makes it durable.
 func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
-	status, l := req.Status, req.Launch
-	uid, err := m.cfg.AgentUID(ctx, status.Agent)
-	if err == nil {
-		err = m.cfg.Engine.Instances.Admit(ctx, req.Workspace, status.Agent)
-	}
-	if err != nil {
+	status := req.Status
+	if err := m.cfg.Engine.Instances.Admit(ctx, req.Workspace, status.Agent); err != nil {
 		return nil, err
 	}
 	status.Id, status.Created = m.cfg.Engine.NewID(ids.Instance), timestamppb.Now()
-	l.Instance = &execution.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &execution.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
-	l.Resources = execution.Resources{Family: l.Resources.Family}
-	r := record{Launch: l, Request: req.Hash, DiskLimit: req.DiskLimit}
-	if w := req.Workspace; w != nil {
-		status.Workspace, r.Epoch = w.ID, w.Epoch()
+	r, err := m.newRecord(ctx, req)
+	if err != nil {
+		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if x, err := m.known(status.Agent, status.IdempotencyKey, req.Hash); x != nil || err != nil {
 		return x, err
 	}
-	if err := m.checkCapacity(l.Resources.Family); err != nil {
+	if err := m.checkCapacity(r.Launch.Resources.Family); err != nil {
 		return nil, err
 	}
 	x := m.add(r, status)
 	x.workspace = req.Workspace
-	x.begin(l.Timeout)
+	x.begin(r.Launch.Timeout)
 	return x, nil
+}
+
+// newRecord needs the id in req.Status, and sets the workspace there.
+func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
+	status, l := req.Status, req.Launch
+	uid, err := m.cfg.AgentUID(ctx, status.Agent)
+	if err != nil {
+		return record{}, err
+	}
+	l.Instance = &execution.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &execution.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
+	l.Resources = execution.Resources{Family: l.Resources.Family}
+	r := record{Launch: l, Request: req.Hash, DiskLimit: req.DiskLimit}
+	if w := req.Workspace; w != nil {
+		status.Workspace, r.Epoch = w.ID, w.Epoch()
+	}
+	return r, nil
 }
 
 // checkCapacity returns an error if a family may have no further live instance. It needs mu.
@@ -141,7 +149,7 @@ func (x *Instance) create(ctx context.Context) error {
 	status := x.Status()
 	x.update(func() { l = x.Launch })
 	in, box, image := *l.Instance, *l.Instance.Sandbox, imagestore.Unpacked{}
-	if ref := status.Spec.Image; ref != "" {
+	if ref := cmp.Or(x.Base, status.Spec.Image); ref != "" {
 		x.update(func() { x.status.Detail = "pulling and unpacking the image" })
 		var err error
 		if image, err = x.m.cfg.Images.Use(ctx, x.agent, ref, x.id); err != nil {
@@ -215,8 +223,11 @@ func makeLayer(ctx context.Context, root layer.Root, hostSystem bool) (copied la
 		return copied, err
 	}
 	copied, err = root.Create(ctx)
-	if err != nil || !hostSystem {
+	if err != nil {
 		return copied, err
+	}
+	if !hostSystem {
+		return copied, root.Mark(root.Dir)
 	}
 	return copied, makeScratch(root)
 }
@@ -236,35 +247,5 @@ func makeScratch(root layer.Root) error {
 			return err
 		}
 	}
-	return nil
-}
-
-var errFilesLost = errors.New("its files are missing on the runner")
-
-// reopen checks that the layer of an earlier run is usable, and finds its image again.
-func (x *Instance) reopen(ctx context.Context) error {
-	var l execution.Launch
-	var imageID string
-	x.update(func() { l, imageID = x.Launch, x.status.ImageId })
-	in, box := *l.Instance, *l.Instance.Sandbox
-	if _, err := os.Stat(box.Root.Path()); errors.Is(err, os.ErrNotExist) {
-		return errFilesLost
-	}
-	if box.Root.Shim = x.m.cfg.Shim; !in.HostSystem {
-		host, err := x.m.cfg.Images.Host(ctx)
-		if err != nil {
-			return err
-		}
-		if host.Method != box.Root.Method || !reflect.DeepEqual(host.IDs.UIDs, box.Root.IDs.UIDs) {
-			return &execution.RefusedError{Detail: "the runner's images.layer or its ids have changed since the instance was created; ask the operator to restore them"}
-		}
-		image, err := x.m.cfg.Images.Hold(imageID, x.id)
-		if err != nil {
-			return err
-		}
-		box.Root.Host, box.Root.Lower = host, image.Lower
-	}
-	in.Sandbox, l.Instance = &box, &in
-	x.update(func() { x.Launch = l })
 	return nil
 }

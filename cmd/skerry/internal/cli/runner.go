@@ -141,7 +141,8 @@ func runnerDrain(a *app) *cobra.Command {
 		Use: "drain NAME", Short: "Stop new work on a runner and wait for its executions", Args: cobra.ExactArgs(1),
 		Long: "Stop new workspaces and executions on a runner. Executions still running at the deadline are cancelled, unless you use\n" +
 			"--leave-running. The drain continues if you interrupt this command; skerry runner list shows its progress.\n" +
-			"With --migrate, agents keep working while their workspaces, environments and artifacts move to other runners.",
+			"With --migrate, agents keep working while their workspaces, environments, artifacts and named images move to other runners.\n" +
+			"An instance moves when it has stopped, and the deadline stops it.",
 		Example: "  skerry runner drain node17 --deadline 30m --reason 'kernel update'\n  skerry runner drain node17 --migrate --background",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if deadline < 0 {
@@ -160,7 +161,7 @@ func runnerDrain(a *app) *cobra.Command {
 	}
 	c.Flags().DurationVar(&deadline, "deadline", time.Hour, "time that executions get to finish, at most 168h")
 	c.Flags().BoolVar(&req.LeaveRunning, "leave-running", false, "do not cancel executions at the deadline")
-	c.Flags().BoolVar(&req.Migrate, "migrate", false, "move workspaces, environments and artifacts to other runners")
+	c.Flags().BoolVar(&req.Migrate, "migrate", false, "move workspaces, environments, artifacts, instances and named images to other runners")
 	c.Flags().StringSliceVar(&req.MigrateTo, "to", nil, "with --migrate, a runner that may receive them (repeatable; default: any)")
 	c.Flags().BoolVar(&background, "background", false, "do not wait for the drain to finish")
 	c.Flags().StringVar(&req.Reason, "reason", "", "reason to show in skerry runner list")
@@ -203,13 +204,19 @@ func runnerRemove(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a drained or down runner and revoke its credentials", Args: cobra.ExactArgs(1),
 		Long: "Remove a runner and revoke its credentials. Without --force, this is refused if it is up and not drained, or has the only copy\n" +
-			"of a workspace's latest state. Its workspaces are marked lost until reassigned. The name can be reused with a new token.",
+			"of a workspace's latest state, an artifact, an instance or a named image. Its workspaces are marked lost until reassigned.\n" +
+			"The name can be reused with a new token.",
 		Example: "  skerry runner remove node17",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Runner = args[0]
 			return call(cmd, a, c.Runners.RemoveRunner, req, func(res *skerryv1.RemoveRunnerResponse) error {
 				if _, err := fmt.Fprintf(a.stdout, "%s removed\n", args[0]); err != nil {
 					return err
+				}
+				for _, loss := range res.Losses {
+					if _, err := fmt.Fprintln(a.stdout, "lost:", display.OneLine(loss)); err != nil {
+						return err
+					}
 				}
 				for _, ws := range res.LostWorkspaces {
 					if _, err := fmt.Fprintf(a.stdout, "workspace %s was on it; recover its replica, if any, with: skerry workspace reassign %s\n", ws, ws); err != nil {

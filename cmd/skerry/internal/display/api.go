@@ -60,6 +60,9 @@ func RunnerWarning(r *skerryv1.Runner) string {
 	case d.GetMigration() != nil:
 		m := d.GetMigration()
 		notes = append(notes, fmt.Sprintf("%d of %d workspaces and %d artifact versions left to move", m.GetWorkspacesLeft(), m.GetWorkspaces(), m.GetArtifactsLeft()))
+		if m.GetInstancesLeft()+m.GetImagesLeft() > 0 {
+			notes = append(notes, fmt.Sprintf("also %d instances and %d named images", m.GetInstancesLeft(), m.GetImagesLeft()))
+		}
 	case d.GetInstances() > 0:
 		notes = append(notes, fmt.Sprintf("%d executions and %d instances until %s", d.GetRemaining(), d.GetInstances(), Stamp(d.GetDeadline())))
 	default:

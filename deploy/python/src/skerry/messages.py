@@ -1909,7 +1909,7 @@ class InboxEntry(Message):
     time: datetime.datetime | None = None
 
     kind: str = ""
-    """"execution_end", "environment_end", "timer", "transfer_end", "workspace_lost", "workspace_restored" or "workspace_pruned"."""
+    """"execution_end", "environment_end", "timer", "transfer_end", "workspace_lost", "workspace_restored", "workspace_pruned" or "instances_lost"."""
 
     text: str = ""
 
@@ -2600,7 +2600,7 @@ class MigrationObstacle(Message):
     """MigrationObstacle says why something has not moved."""
 
     id: str = ""
-    """A workspace or an artifact version."""
+    """A workspace, an artifact version, an instance, an image, or the runner itself."""
 
     reason: str = ""
     """As in Problem."""
@@ -2623,6 +2623,11 @@ class RunnerMigration(Message):
 
     obstacles: Sequence[MigrationObstacle] = ()
     """At most 50."""
+
+    instances_left: int = 0
+
+    images_left: int = 0
+    """Names of images that have no copy on a runner that stays."""
 
 
 class RunnerDrain(Message):
@@ -2876,6 +2881,9 @@ class RemoveRunnerResponse(Message):
     lost_workspaces: Sequence[str] = ()
     """Workspaces that were on it, which can be assigned to another runner from
     their replicas."""
+
+    losses: Sequence[str] = ()
+    """Describes the instances and named images that no other runner has, one agent per entry."""
 
 
 class Skill(Message):

@@ -90,6 +90,7 @@ type Command struct {
 	//	*Command_EndPilot
 	//	*Command_RemovePilot
 	//	*Command_DropBranch
+	//	*Command_MoveInstance
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -648,6 +649,15 @@ func (x *Command) GetDropBranch() *Branch {
 	return nil
 }
 
+func (x *Command) GetMoveInstance() *MovedInstance {
+	if x != nil {
+		if x, ok := x.Op.(*Command_MoveInstance); ok {
+			return x.MoveInstance
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -872,6 +882,10 @@ type Command_DropBranch struct {
 	DropBranch *Branch `protobuf:"bytes,265,opt,name=drop_branch,json=dropBranch,proto3,oneof"`
 }
 
+type Command_MoveInstance struct {
+	MoveInstance *MovedInstance `protobuf:"bytes,280,opt,name=move_instance,json=moveInstance,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -981,6 +995,8 @@ func (*Command_EndPilot) isCommand_Op() {}
 func (*Command_RemovePilot) isCommand_Op() {}
 
 func (*Command_DropBranch) isCommand_Op() {}
+
+func (*Command_MoveInstance) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -1359,7 +1375,9 @@ type SetRunnerState struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// "up" or "down".
-	State         string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// As in Runner. Since version 8.
+	Holdings      *Holdings `protobuf:"bytes,3,opt,name=holdings,proto3" json:"holdings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1406,6 +1424,13 @@ func (x *SetRunnerState) GetState() string {
 		return x.State
 	}
 	return ""
+}
+
+func (x *SetRunnerState) GetHoldings() *Holdings {
+	if x != nil {
+		return x.Holdings
+	}
+	return nil
 }
 
 type CreateToken struct {
@@ -4581,6 +4606,8 @@ type Runner struct {
 	StoreId string `protobuf:"bytes,25,opt,name=store_id,json=storeId,proto3" json:"store_id,omitempty"`
 	// An encoded skerry.v1.UsageCursor. Since version 6.
 	UsageCursor []byte `protobuf:"bytes,220,opt,name=usage_cursor,json=usageCursor,proto3" json:"usage_cursor,omitempty"`
+	// What it had when it went down, if the leader knew that. Since version 8.
+	Holdings *Holdings `protobuf:"bytes,280,opt,name=holdings,proto3" json:"holdings,omitempty"`
 	// Since version 6.
 	StorageOnly   bool `protobuf:"varint,260,opt,name=storage_only,json=storageOnly,proto3" json:"storage_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -4718,6 +4745,13 @@ func (x *Runner) GetStoreId() string {
 func (x *Runner) GetUsageCursor() []byte {
 	if x != nil {
 		return x.UsageCursor
+	}
+	return nil
+}
+
+func (x *Runner) GetHoldings() *Holdings {
+	if x != nil {
+		return x.Holdings
 	}
 	return nil
 }
@@ -5149,7 +5183,10 @@ type Migration struct {
 	ArtifactsLeft  uint32      `protobuf:"varint,4,opt,name=artifacts_left,json=artifactsLeft,proto3" json:"artifacts_left,omitempty"`
 	Obstacles      []*Obstacle `protobuf:"bytes,5,rep,name=obstacles,proto3" json:"obstacles,omitempty"`
 	// Nothing more will be moved.
-	Ended         bool `protobuf:"varint,6,opt,name=ended,proto3" json:"ended,omitempty"`
+	Ended bool `protobuf:"varint,6,opt,name=ended,proto3" json:"ended,omitempty"`
+	// Older members store these two without reading them, so they need no command version.
+	InstancesLeft uint32 `protobuf:"varint,7,opt,name=instances_left,json=instancesLeft,proto3" json:"instances_left,omitempty"`
+	ImagesLeft    uint32 `protobuf:"varint,8,opt,name=images_left,json=imagesLeft,proto3" json:"images_left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5224,6 +5261,20 @@ func (x *Migration) GetEnded() bool {
 		return x.Ended
 	}
 	return false
+}
+
+func (x *Migration) GetInstancesLeft() uint32 {
+	if x != nil {
+		return x.InstancesLeft
+	}
+	return 0
+}
+
+func (x *Migration) GetImagesLeft() uint32 {
+	if x != nil {
+		return x.ImagesLeft
+	}
+	return 0
 }
 
 // Obstacle says why a workspace or an artifact version has not moved.
@@ -6983,6 +7034,7 @@ type Answer struct {
 	//	*Answer_ArtifactDeclared
 	//	*Answer_Artifact
 	//	*Answer_Deletion
+	//	*Answer_MovedInstance
 	Result        isAnswer_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7187,6 +7239,15 @@ func (x *Answer) GetDeletion() *Deletion {
 	return nil
 }
 
+func (x *Answer) GetMovedInstance() *MovedInstance {
+	if x != nil {
+		if x, ok := x.Result.(*Answer_MovedInstance); ok {
+			return x.MovedInstance
+		}
+	}
+	return nil
+}
+
 type isAnswer_Result interface {
 	isAnswer_Result()
 }
@@ -7264,6 +7325,10 @@ type Answer_Deletion struct {
 	Deletion *Deletion `protobuf:"bytes,200,opt,name=deletion,proto3,oneof"`
 }
 
+type Answer_MovedInstance struct {
+	MovedInstance *MovedInstance `protobuf:"bytes,280,opt,name=moved_instance,json=movedInstance,proto3,oneof"`
+}
+
 func (*Answer_Failure) isAnswer_Result() {}
 
 func (*Answer_Runner) isAnswer_Result() {}
@@ -7299,6 +7364,8 @@ func (*Answer_ArtifactDeclared) isAnswer_Result() {}
 func (*Answer_Artifact) isAnswer_Result() {}
 
 func (*Answer_Deletion) isAnswer_Result() {}
+
+func (*Answer_MovedInstance) isAnswer_Result() {}
 
 // ArtifactDeclared is an artifact and the version that a declaration gave.
 type ArtifactDeclared struct {
@@ -8446,11 +8513,187 @@ func (x *CreatePilot) GetOthers() []*CreatePilot {
 	return nil
 }
 
+// MovedInstance is the location of an instance that has left the runner in its id. Since version 8.
+type MovedInstance struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The runner's number. In a command, 0 removes the record.
+	Runner        uint32 `protobuf:"varint,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MovedInstance) Reset() {
+	*x = MovedInstance{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MovedInstance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MovedInstance) ProtoMessage() {}
+
+func (x *MovedInstance) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MovedInstance.ProtoReflect.Descriptor instead.
+func (*MovedInstance) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
+}
+
+func (x *MovedInstance) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *MovedInstance) GetRunner() uint32 {
+	if x != nil {
+		return x.Runner
+	}
+	return 0
+}
+
+// Holdings are the instances and named images that only one runner has.
+type Holdings struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Agents        []*Holding             `protobuf:"bytes,1,rep,name=agents,proto3" json:"agents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Holdings) Reset() {
+	*x = Holdings{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Holdings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Holdings) ProtoMessage() {}
+
+func (x *Holdings) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Holdings.ProtoReflect.Descriptor instead.
+func (*Holdings) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
+}
+
+func (x *Holdings) GetAgents() []*Holding {
+	if x != nil {
+		return x.Agents
+	}
+	return nil
+}
+
+type Holding struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Agent     string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	Instances uint32                 `protobuf:"varint,2,opt,name=instances,proto3" json:"instances,omitempty"`
+	Images    uint32                 `protobuf:"varint,3,opt,name=images,proto3" json:"images,omitempty"`
+	// A few of each, if they are known.
+	InstanceIds   []string `protobuf:"bytes,4,rep,name=instance_ids,json=instanceIds,proto3" json:"instance_ids,omitempty"`
+	ImageNames    []string `protobuf:"bytes,5,rep,name=image_names,json=imageNames,proto3" json:"image_names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Holding) Reset() {
+	*x = Holding{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Holding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Holding) ProtoMessage() {}
+
+func (x *Holding) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Holding.ProtoReflect.Descriptor instead.
+func (*Holding) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
+}
+
+func (x *Holding) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *Holding) GetInstances() uint32 {
+	if x != nil {
+		return x.Instances
+	}
+	return 0
+}
+
+func (x *Holding) GetImages() uint32 {
+	if x != nil {
+		return x.Images
+	}
+	return 0
+}
+
+func (x *Holding) GetInstanceIds() []string {
+	if x != nil {
+		return x.InstanceIds
+	}
+	return nil
+}
+
+func (x *Holding) GetImageNames() []string {
+	if x != nil {
+		return x.ImageNames
+	}
+	return nil
+}
+
 var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d \n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd7 \n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -8522,7 +8765,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\tend_pilot\x18\x87\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\bendPilot\x12>\n" +
 	"\fremove_pilot\x18\x88\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\vremovePilot\x12=\n" +
 	"\vdrop_branch\x18\x89\x02 \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\n" +
-	"dropBranchB\x04\n" +
+	"dropBranch\x12H\n" +
+	"\rmove_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\fmoveInstanceB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -8553,10 +8797,11 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fstorage_only\x18\x84\x02 \x01(\bR\vstorageOnly\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\":\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"s\n" +
 	"\x0eSetRunnerState\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05state\x18\x02 \x01(\tR\x05state\"=\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x127\n" +
+	"\bholdings\x18\x03 \x01(\v2\x1b.skerry.raftlog.v1.HoldingsR\bholdings\"=\n" +
 	"\vCreateToken\x12.\n" +
 	"\x05token\x18\x01 \x01(\v2\x18.skerry.raftlog.v1.TokenR\x05token\"\x1d\n" +
 	"\vRevokeToken\x12\x0e\n" +
@@ -8803,7 +9048,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"generation\x18\x06 \x01(\x04R\n" +
 	"generation\x12\x10\n" +
 	"\x03key\x18\a \x01(\fR\x03key\x122\n" +
-	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\xc8\x04\n" +
+	"\x06denied\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x06denied\"\x82\x05\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -8819,7 +9064,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\aend_log\x18\x17 \x01(\tR\x06endLog\x12\x17\n" +
 	"\aend_seq\x18\x18 \x01(\x04R\x06endSeq\x12\x19\n" +
 	"\bstore_id\x18\x19 \x01(\tR\astoreId\x12\"\n" +
-	"\fusage_cursor\x18\xdc\x01 \x01(\fR\vusageCursor\x12\"\n" +
+	"\fusage_cursor\x18\xdc\x01 \x01(\fR\vusageCursor\x128\n" +
+	"\bholdings\x18\x98\x02 \x01(\v2\x1b.skerry.raftlog.v1.HoldingsR\bholdings\x12\"\n" +
 	"\fstorage_only\x18\x84\x02 \x01(\bR\vstorageOnly\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -8865,7 +9111,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\x02\n" +
 	"\tMigration\x12\x0e\n" +
 	"\x02to\x18\x01 \x03(\tR\x02to\x12\x1e\n" +
 	"\n" +
@@ -8874,7 +9120,10 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0fworkspaces_left\x18\x03 \x01(\rR\x0eworkspacesLeft\x12%\n" +
 	"\x0eartifacts_left\x18\x04 \x01(\rR\rartifactsLeft\x129\n" +
 	"\tobstacles\x18\x05 \x03(\v2\x1b.skerry.raftlog.v1.ObstacleR\tobstacles\x12\x14\n" +
-	"\x05ended\x18\x06 \x01(\bR\x05ended\"d\n" +
+	"\x05ended\x18\x06 \x01(\bR\x05ended\x12%\n" +
+	"\x0einstances_left\x18\a \x01(\rR\rinstancesLeft\x12\x1f\n" +
+	"\vimages_left\x18\b \x01(\rR\n" +
+	"imagesLeft\"d\n" +
 	"\bObstacle\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -9030,7 +9279,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
 	"\x06answer\x18\x03 \x01(\fR\x06answer\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"\xb0\b\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"\xfc\b\n" +
 	"\x06Answer\x126\n" +
 	"\afailure\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.FailureH\x00R\afailure\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -9051,7 +9300,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06branch\x18\x1f \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\x06branch\x12R\n" +
 	"\x11artifact_declared\x18< \x01(\v2#.skerry.raftlog.v1.ArtifactDeclaredH\x00R\x10artifactDeclared\x129\n" +
 	"\bartifact\x18= \x01(\v2\x1b.skerry.raftlog.v1.ArtifactH\x00R\bartifact\x12:\n" +
-	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletionB\b\n" +
+	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletion\x12J\n" +
+	"\x0emoved_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\rmovedInstanceB\b\n" +
 	"\x06result\"\x89\x01\n" +
 	"\x10ArtifactDeclared\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.raftlog.v1.ArtifactR\bartifact\x12<\n" +
@@ -9141,7 +9391,19 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vCreatePilot\x12.\n" +
 	"\x05pilot\x18\x01 \x01(\v2\x18.skerry.raftlog.v1.PilotR\x05pilot\x122\n" +
 	"\x05token\x18\x02 \x01(\v2\x1c.skerry.raftlog.v1.JoinTokenR\x05token\x126\n" +
-	"\x06others\x18\x03 \x03(\v2\x1e.skerry.raftlog.v1.CreatePilotR\x06othersB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
+	"\x06others\x18\x03 \x03(\v2\x1e.skerry.raftlog.v1.CreatePilotR\x06others\"7\n" +
+	"\rMovedInstance\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06runner\x18\x02 \x01(\rR\x06runner\">\n" +
+	"\bHoldings\x122\n" +
+	"\x06agents\x18\x01 \x03(\v2\x1a.skerry.raftlog.v1.HoldingR\x06agents\"\x99\x01\n" +
+	"\aHolding\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
+	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x16\n" +
+	"\x06images\x18\x03 \x01(\rR\x06images\x12!\n" +
+	"\finstance_ids\x18\x04 \x03(\tR\vinstanceIds\x12\x1f\n" +
+	"\vimage_names\x18\x05 \x03(\tR\n" +
+	"imageNamesB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_skerry_raftlog_v1_raftlog_proto_rawDescOnce sync.Once
@@ -9155,7 +9417,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -9246,14 +9508,17 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Pool)(nil),                  // 86: skerry.raftlog.v1.Pool
 	(*Pilot)(nil),                 // 87: skerry.raftlog.v1.Pilot
 	(*CreatePilot)(nil),           // 88: skerry.raftlog.v1.CreatePilot
-	nil,                           // 89: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 90: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 91: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 92: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 93: google.protobuf.Timestamp
+	(*MovedInstance)(nil),         // 89: skerry.raftlog.v1.MovedInstance
+	(*Holdings)(nil),              // 90: skerry.raftlog.v1.Holdings
+	(*Holding)(nil),               // 91: skerry.raftlog.v1.Holding
+	nil,                           // 92: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 93: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 94: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 95: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 96: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	93,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	96,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -9309,140 +9574,145 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	87,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
 	87,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
 	71,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
-	4,   // 56: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	93,  // 57: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	93,  // 58: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	89,  // 59: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	67,  // 60: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 61: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	50,  // 62: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	50,  // 63: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	52,  // 64: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	53,  // 65: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	67,  // 66: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	93,  // 67: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 68: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	68,  // 69: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	90,  // 70: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	57,  // 71: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	64,  // 72: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 73: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	73,  // 74: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	75,  // 75: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	72,  // 76: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	70,  // 77: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 78: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 79: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 80: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	70,  // 81: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	48,  // 82: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	93,  // 83: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	93,  // 84: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	50,  // 85: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	93,  // 86: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	93,  // 87: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	93,  // 88: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	93,  // 89: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	93,  // 90: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	93,  // 91: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	93,  // 92: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	93,  // 93: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	91,  // 94: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	93,  // 95: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	57,  // 96: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	56,  // 97: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	93,  // 98: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	93,  // 99: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	93,  // 100: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	59,  // 101: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	93,  // 102: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	93,  // 103: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	92,  // 104: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	60,  // 105: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	93,  // 106: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	62,  // 107: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	93,  // 108: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	93,  // 109: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	93,  // 110: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	93,  // 111: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	93,  // 112: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	93,  // 113: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 114: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	93,  // 115: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	70,  // 116: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	70,  // 117: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	69,  // 118: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	70,  // 119: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	70,  // 120: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	93,  // 121: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	93,  // 122: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	93,  // 123: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	74,  // 124: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	75,  // 125: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	93,  // 126: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	93,  // 127: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	93,  // 128: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	93,  // 129: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	80,  // 130: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	54,  // 131: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	67,  // 132: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	68,  // 133: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	83,  // 134: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	81,  // 135: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 136: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 137: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 138: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 139: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	58,  // 140: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	64,  // 141: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	79,  // 142: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	73,  // 143: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	71,  // 144: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	78,  // 145: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	47,  // 146: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	61,  // 147: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	47,  // 148: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 149: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	83,  // 150: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	54,  // 151: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	58,  // 152: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	67,  // 153: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	68,  // 154: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	76,  // 155: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 156: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 157: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 158: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 159: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	64,  // 160: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	65,  // 161: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	66,  // 162: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	73,  // 163: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	71,  // 164: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	47,  // 165: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 166: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 167: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	56,  // 168: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	84,  // 169: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	86,  // 170: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	87,  // 171: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	61,  // 172: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	72,  // 173: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	93,  // 174: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	93,  // 175: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	93,  // 176: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	93,  // 177: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	84,  // 178: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	87,  // 179: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
-	93,  // 180: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
-	93,  // 181: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
-	87,  // 182: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
-	52,  // 183: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	88,  // 184: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
-	185, // [185:185] is the sub-list for method output_type
-	185, // [185:185] is the sub-list for method input_type
-	185, // [185:185] is the sub-list for extension type_name
-	185, // [185:185] is the sub-list for extension extendee
-	0,   // [0:185] is the sub-list for field type_name
+	89,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	4,   // 57: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	96,  // 58: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	96,  // 59: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	92,  // 60: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	90,  // 61: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
+	67,  // 62: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 63: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	50,  // 64: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	50,  // 65: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	52,  // 66: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	53,  // 67: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	67,  // 68: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	96,  // 69: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 70: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	68,  // 71: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	93,  // 72: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	57,  // 73: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	64,  // 74: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 75: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	73,  // 76: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	75,  // 77: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	72,  // 78: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	70,  // 79: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 80: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 81: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 82: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	70,  // 83: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	48,  // 84: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	96,  // 85: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	96,  // 86: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	50,  // 87: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	96,  // 88: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	96,  // 89: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	96,  // 90: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	96,  // 91: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	96,  // 92: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	96,  // 93: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	96,  // 94: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	96,  // 95: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	94,  // 96: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	96,  // 97: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	57,  // 98: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	90,  // 99: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
+	56,  // 100: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	96,  // 101: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	96,  // 102: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	96,  // 103: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	59,  // 104: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	96,  // 105: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	96,  // 106: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	95,  // 107: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	60,  // 108: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	96,  // 109: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	62,  // 110: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	96,  // 111: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	96,  // 112: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	96,  // 113: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	96,  // 114: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	96,  // 115: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	96,  // 116: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 117: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	96,  // 118: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	70,  // 119: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	70,  // 120: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	69,  // 121: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	70,  // 122: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	70,  // 123: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	96,  // 124: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	96,  // 125: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	96,  // 126: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	74,  // 127: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	75,  // 128: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	96,  // 129: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	96,  // 130: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	96,  // 131: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	96,  // 132: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	80,  // 133: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	54,  // 134: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	67,  // 135: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	68,  // 136: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	83,  // 137: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	81,  // 138: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 139: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 140: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 141: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 142: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	58,  // 143: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	64,  // 144: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	79,  // 145: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	73,  // 146: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	71,  // 147: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	78,  // 148: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	47,  // 149: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	61,  // 150: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	89,  // 151: skerry.raftlog.v1.Answer.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	47,  // 152: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 153: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	83,  // 154: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	54,  // 155: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	58,  // 156: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	67,  // 157: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	68,  // 158: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	76,  // 159: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 160: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 161: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 162: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 163: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	64,  // 164: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	65,  // 165: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	66,  // 166: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	73,  // 167: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	71,  // 168: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	47,  // 169: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 170: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 171: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	56,  // 172: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	84,  // 173: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	86,  // 174: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	87,  // 175: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	61,  // 176: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	72,  // 177: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	96,  // 178: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	96,  // 179: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	96,  // 180: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	96,  // 181: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	84,  // 182: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	87,  // 183: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	96,  // 184: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	96,  // 185: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	87,  // 186: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	52,  // 187: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	88,  // 188: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	91,  // 189: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
+	190, // [190:190] is the sub-list for method output_type
+	190, // [190:190] is the sub-list for method input_type
+	190, // [190:190] is the sub-list for extension type_name
+	190, // [190:190] is the sub-list for extension extendee
+	0,   // [0:190] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -9506,6 +9776,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_EndPilot)(nil),
 		(*Command_RemovePilot)(nil),
 		(*Command_DropBranch)(nil),
+		(*Command_MoveInstance)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[77].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
@@ -9526,6 +9797,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_ArtifactDeclared)(nil),
 		(*Answer_Artifact)(nil),
 		(*Answer_Deletion)(nil),
+		(*Answer_MovedInstance)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[82].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
@@ -9559,7 +9831,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   93,
+			NumMessages:   96,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -92,7 +92,8 @@ type RunnerServiceClient interface {
 	// wait_ms; ListRunners shows further progress. Repeating it changes the deadline.
 	DrainRunner(context.Context, *connect.Request[v1.DrainRunnerRequest]) (*connect.Response[v1.DrainRunnerResponse], error)
 	// RemoveRunner removes a runner that is down or drained, and revokes its tokens. It
-	// fails if the runner has the only copy of a workspace's latest state.
+	// fails if the runner has the only copy of a workspace's latest state, an artifact, an
+	// instance or a named image.
 	RemoveRunner(context.Context, *connect.Request[v1.RemoveRunnerRequest]) (*connect.Response[v1.RemoveRunnerResponse], error)
 }
 
@@ -202,7 +203,8 @@ type RunnerServiceHandler interface {
 	// wait_ms; ListRunners shows further progress. Repeating it changes the deadline.
 	DrainRunner(context.Context, *connect.Request[v1.DrainRunnerRequest]) (*connect.Response[v1.DrainRunnerResponse], error)
 	// RemoveRunner removes a runner that is down or drained, and revokes its tokens. It
-	// fails if the runner has the only copy of a workspace's latest state.
+	// fails if the runner has the only copy of a workspace's latest state, an artifact, an
+	// instance or a named image.
 	RemoveRunner(context.Context, *connect.Request[v1.RemoveRunnerRequest]) (*connect.Response[v1.RemoveRunnerResponse], error)
 }
 

@@ -2333,7 +2333,7 @@ class RunnerService:
         deadline_s: How long to wait for what runs, 0..604800 s. Unset: 3600.
         leave_running: At the deadline leave what runs alone, instead of cancelling it.
         wait_ms: 0..30000; 0: answer at once.
-        migrate: Move workspaces, environments and artifacts to other runners. Agents keep working.
+        migrate: Move workspaces, environments, artifacts, instances and named images to other runners. Agents keep working.
         migrate_to: With migrate: the runners that may receive them, at most 64. Empty: any.
         """
         return self._link.call(
@@ -2357,7 +2357,8 @@ class RunnerService:
         force: bool = False,
     ) -> m.RemoveRunnerResponse:
         """RemoveRunner removes a runner that is down or drained, and revokes its tokens. It
-        fails if the runner has the only copy of a workspace's latest state.
+        fails if the runner has the only copy of a workspace's latest state, an artifact, an
+        instance or a named image.
 
         force: Also while it is up, or has the only copy of something.
         """

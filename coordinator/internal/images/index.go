@@ -1,0 +1,176 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/task"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Named is the image that got a name last, and the runners on which the name means that image.
+type Named struct {
+	*skerryv1.ImageName
+	Holders []string
+	// outdated are the runners on which it means an older image.
+	outdated []string
+}
+
+// ownedName is a normalized name of one agent.
+type ownedName struct{ agent, name string }
+
+func keyOf(n *skerryv1.ImageName) ownedName { return ownedName{n.GetAgent(), normalized(n.GetName())} }
+
+// runnerNames is one runner's list. It is never changed.
+type runnerNames struct {
+	number   uint32
+	checksum uint64
+	names    map[ownedName]*skerryv1.ImageName
+}
+
+// Index is the leader's copy of the names that agents have given to images. It keeps the last list
+// of a runner that has disconnected.
+type Index struct {
+	Store  statestore.Store
+	Links  links.Directory
+	Damage *links.Damage
+
+	reading task.KeyLock // by runner
+
+	mu       sync.Mutex
+	byRunner map[string]runnerNames
+	// merged caches All. It is nil after a change.
+	merged []Named
+}
+
+func (x *Index) of(runner string) (_ runnerNames, known bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	list, known := x.byRunner[runner]
+	return list, known && list.number == x.Store.Read().Runner(runner).GetNumber()
+}
+
+// current reports whether the index agrees with a runner's last report.
+func (x *Index) current(l *links.Link) bool {
+	list, known := x.of(l.Name)
+	return !l.MovesInstances() || known && list.checksum == l.Census.Report().GetImageNamesChecksum()
+}
+
+// Knows reports whether the index has a list from a runner.
+func (x *Index) Knows(runner string) bool {
+	_, known := x.of(runner)
+	return known
+}
+
+// Read updates the list of one runner.
+func (x *Index) Read(ctx context.Context, l *links.Link) error {
+	if !l.MovesInstances() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
+	defer cancel()
+	unlock, err := x.reading.Lock(ctx, l.Name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	old, known := x.of(l.Name)
+	if !known {
+		old = runnerNames{}
+	}
+	stream, err := l.InstanceMoves.ListImageNames(ctx, connect.NewRequest(&skerryv1.ListImageNamesRequest{Known: old.checksum}))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = stream.Close() }()
+	list := runnerNames{number: l.Number, checksum: old.checksum, names: map[ownedName]*skerryv1.ImageName{}}
+	for stream.Receive() {
+		list.checksum = stream.Msg().GetChecksum()
+		for _, n := range stream.Msg().GetNames() {
+			list.names[keyOf(n)] = n
+		}
+	}
+	if stream.Err() == nil && (!known || list.checksum != old.checksum) {
+		x.change(func() { x.byRunner[l.Name] = list })
+	}
+	return stream.Err()
+}
+
+// ReadAll updates the lists of all connected runners. One that fails keeps its last list.
+func (x *Index) ReadAll(ctx context.Context) {
+	task.Each(x.Links.All(), links.MaxConcurrent, func(_ int, l *links.Link) { _ = x.Read(ctx, l) })
+}
+
+func (x *Index) change(f func()) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.byRunner == nil {
+		x.byRunner = map[string]runnerNames{}
+	}
+	f()
+	x.merged = nil
+}
+
+// All returns the names in order. The caller must not change the result.
+func (x *Index) All() []Named {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	view := x.Store.Read()
+	for runner, list := range x.byRunner {
+		if view.Runner(runner).GetNumber() != list.number {
+			delete(x.byRunner, runner)
+			x.merged = nil
+		}
+	}
+	if x.merged == nil {
+		x.merged = mergeNames(x.byRunner)
+	}
+	return x.merged
+}
+
+func mergeNames(byRunner map[string]runnerNames) []Named {
+	latest := map[ownedName]Named{}
+	for _, runner := range slices.Sorted(maps.Keys(byRunner)) {
+		for key, n := range byRunner[runner].names {
+			named := latest[key]
+			switch order := n.GetGiven().AsTime().Compare(named.GetGiven().AsTime()); {
+			case named.ImageName == nil || order > 0:
+				named = Named{ImageName: n, Holders: []string{runner}, outdated: append(named.outdated, named.Holders...)}
+			case order == 0:
+				named.Holders = append(named.Holders, runner)
+			default:
+				named.outdated = append(named.outdated, runner)
+			}
+			latest[key] = named
+		}
+	}
+	return slices.SortedFunc(maps.Values(latest), func(a, b Named) int {
+		return cmp.Or(strings.Compare(a.GetAgent(), b.GetAgent()), strings.Compare(a.GetName(), b.GetName()))
+	})
+}
+
+// durable is false for a copy that is damaged or on a pilot.
+func (x *Index) durable(n Named, runner string) bool {
+	id := strings.TrimPrefix(n.GetImageId(), "sha256:") + ":" + n.GetAgent()
+	return x.Store.Read().Pilot(runner) == nil && x.Damage.Of(runner, skerryv1.CopyImage, id) == nil
+}
+
+// OnlyOn returns the names that a runner has, and no other for which keeps is true.
+func (x *Index) OnlyOn(runner string, keeps func(other string) bool) (only []*skerryv1.ImageName) {
+	deleted := deletedNames(x.Store)
+	for _, n := range x.All() {
+		elsewhere := func(other string) bool { return other != runner && x.durable(n, other) && keeps(other) }
+		if slices.Contains(n.Holders, runner) && !slices.ContainsFunc(n.Holders, elsewhere) && !deleted(n.ImageName) {
+			only = append(only, n.ImageName)
+		}
+	}
+	return only
+}

@@ -1,0 +1,108 @@
+package instances
+
+import (
+	"cmp"
+	"context"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// exportSuffix follows an instance's id in the name of the holder of its exported image.
+const exportSuffix = "/export"
+
+// Export returns a stopped instance's record, and its files as a hidden image. The image is kept
+// until the instance is resumed or deleted.
+func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.PortableInstance, *skerryv1.StoredImage, error) {
+	x, err := m.Find(agent, id)
+	if err != nil {
+		return nil, nil, err
+	}
+	unlock, err := x.lock(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer unlock()
+	out := &skerryv1.PortableInstance{Instance: x.Status()}
+	x.update(func() { out.Request, out.Revision = x.Request, x.Launch.Environment })
+	if state := out.Instance.State; state != skerryv1.InstanceStopped {
+		return nil, nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "stop it", "instance %s is %s", id, state)
+	}
+	if x.exported == "" {
+		image, err := x.snapshot(ctx, "", nil)
+		if err != nil {
+			return nil, nil, err
+		}
+		x.exported = image.GetId()
+	}
+	files, err := m.cfg.Images.Hide(ctx, agent, x.exported, id+exportSuffix)
+	return out, files, err
+}
+
+// CheckImport returns an error if another runner's instance would not work here.
+func (m *Manager) CheckImport(ctx context.Context, status *skerryv1.Instance) error {
+	if status.Layer == "" { // it has no image
+		return nil
+	}
+	host, err := m.cfg.Images.Host(ctx)
+	if err != nil {
+		return err
+	}
+	if mode := RootMode(host); mode != status.RootMode {
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use a runner with the same root mode",
+			"the instance has the root mode %s and this runner has %s, so its files would get other owners", status.RootMode, mode)
+	}
+	return nil
+}
+
+// Import adds a stopped instance with the record in req.Status and the files of a stored image.
+// It replaces an instance with that id.
+func (m *Manager) Import(ctx context.Context, req Request, imageID string) error {
+	id, original := req.Status.Id, proto.CloneOf(req.Status)
+	r, err := m.newRecord(ctx, req)
+	if err != nil {
+		return err
+	}
+	for _, old := range m.where(func(x *Instance) bool { return x.id == id }) {
+		if err := old.Delete(ctx); err != nil {
+			return err
+		}
+	}
+	r.Base = imageID
+	x, err := m.addHidden(r, req)
+	if err != nil {
+		return err
+	}
+	defer func() { <-x.busy }()
+	if err := x.create(ctx); err != nil {
+		return err
+	}
+	if _, err := m.cfg.Images.Hide(ctx, x.agent, imageID, id); err != nil {
+		return err
+	}
+	x.update(func() {
+		x.Deleting = false
+		x.status.ImageId, x.status.Detail, x.status.DiskBytes = original.ImageId, original.Detail, 0
+		if key := (agentKey{x.agent, x.status.IdempotencyKey}); key.key != "" {
+			m.byKey[key] = cmp.Or(m.byKey[key], x)
+		}
+	})
+	return x.save(ctx)
+}
+
+// addHidden adds a locked instance that counts as deleted, so that the watcher removes it after a failure.
+func (m *Manager) addHidden(r record, req Request) (*Instance, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.byID[req.Status.Id] != nil {
+		return nil, problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the call", "another call is importing the instance").Retry()
+	}
+	r.Deleting = true
+	x := m.add(r, req.Status)
+	x.workspace = req.Workspace
+	x.busy <- struct{}{}
+	return x, nil
+}
