@@ -105,7 +105,7 @@ func (v engineView) BeforeCommit(ctx context.Context, id string) error {
 	if err != nil {
 		return nil //nolint:nilerr // its removal has done it
 	}
-	return x.reownChanged(ctx)
+	return ownership{x}.reownChanged(ctx)
 }
 
 func closeFiles(files ...*os.File) {

@@ -76,24 +76,27 @@ func (w *watcher) look() {
 		w.changed, w.resume = false, time.Now().Add(refreshPause*time.Since(began))
 	}
 	live := func(x *Instance) bool { return x.Created && x.run != nil && x.run.stop == nil }
-	for _, x := range m.where(func(x *Instance) bool { return live(x) && x.mayBeOverLimit() }) {
-		x.measure(m.ctx)
+	for _, x := range m.where(func(x *Instance) bool { return live(x) && diskUse{x}.mayBeOverLimit() }) {
+		diskUse{x}.measure(m.ctx)
 	}
-	for _, x := range m.where(func(x *Instance) bool { return live(x) && x.excess() != "" }) {
-		x.stopForSize()
+	for _, x := range m.where(func(x *Instance) bool { return live(x) && diskUse{x}.excess() != "" }) {
+		diskUse{x}.stopForSize()
 	}
 }
 
-func (x *Instance) limit() size {
+// diskUse measures one instance's layer and keeps it within its limits.
+type diskUse struct{ instance *Instance }
+
+func (d diskUse) limit() size {
 	const unlimited = 1 << 62
-	limits := x.m.cfg.Limits()
-	return size{cmp.Or(x.DiskLimit, limits.Bytes, unlimited), cmp.Or(limits.Entries, unlimited)}
+	limits := d.instance.m.cfg.Limits()
+	return size{cmp.Or(d.instance.DiskLimit, limits.Bytes, unlimited), cmp.Or(limits.Entries, unlimited)}
 }
 
 // mayBeOverLimit reports whether the fall in free space could have brought the layer to its
 // limit. It needs the Manager's lock.
-func (x *Instance) mayBeOverLimit() bool {
-	limit, last, written := x.limit(), x.disk, x.m.layers.written
+func (d diskUse) mayBeOverLimit() bool {
+	limit, last, written := d.limit(), d.instance.disk, d.instance.m.layers.written
 	if time.Since(last.at) > recountAfter {
 		limit = size{}
 	}
@@ -102,23 +105,24 @@ func (x *Instance) mayBeOverLimit() bool {
 }
 
 // excess describes the limit that the layer has passed, or returns "". It needs the Manager's lock.
-func (x *Instance) excess() string {
-	switch limit, now := x.limit(), x.disk; {
-	case now.Bytes > max(limit.Bytes, x.Allowed.Bytes):
+func (d diskUse) excess() string {
+	switch limit, now := d.limit(), d.instance.disk; {
+	case now.Bytes > max(limit.Bytes, d.instance.Allowed.Bytes):
 		return fmt.Sprintf("its files took %s, over its disk limit of %s", resources.Size(now.Bytes), resources.Size(limit.Bytes))
-	case now.Entries > max(limit.Entries, x.Allowed.Entries):
+	case now.Entries > max(limit.Entries, d.instance.Allowed.Entries):
 		return fmt.Sprintf("it had %d files, over the limit of %d", now.Entries, limit.Entries)
 	}
 	return ""
 }
 
-func (x *Instance) stopForSize() {
+func (d diskUse) stopForSize() {
+	x := d.instance
 	var reason string
-	x.update(func() { reason = x.excess() })
+	x.update(func() { reason = d.excess() })
 	if reason == "" || x.awaitEnd(x.m.ctx, x.requestStop(stopRequest{cause: causeDisk, reason: reason, kill: true})) != nil {
 		return
 	}
-	x.measure(x.m.ctx)
+	d.measure(x.m.ctx)
 	x.update(func() { x.Allowed = x.disk.withOverrun() })
 	_ = x.save(x.m.ctx) // without it, a restart only stops the instance sooner
 }
@@ -126,8 +130,9 @@ func (x *Instance) stopForSize() {
 func (s size) withOverrun() size { return size{s.Bytes + overrunBytes, s.Entries + overrunEntries} }
 
 // limitGrowth updates Allowed after a measurement. It needs the Manager's lock.
-func (x *Instance) limitGrowth() {
-	switch limit, most := x.limit(), x.disk.withOverrun(); {
+func (d diskUse) limitGrowth() {
+	x := d.instance
+	switch limit, most := d.limit(), x.disk.withOverrun(); {
 	case x.disk.Bytes <= limit.Bytes && x.disk.Entries <= limit.Entries:
 		x.Allowed = size{}
 	case x.run == nil:

@@ -103,7 +103,8 @@ func (l *Layers) noteWork(ctx context.Context) {
 
 // urgency is 0 for a layer that cannot have changed. It favours those that have worked most,
 // waited longest and are quickest to walk. It needs the Manager's lock.
-func (x *Instance) urgency() float64 {
+func (d diskUse) urgency() float64 {
+	x := d.instance
 	worked := x.disk.worked
 	switch root := x.Launch.Instance.Sandbox.Root; {
 	case x.Deleting, !x.Created && (x.run == nil || root.Method != layer.Copy):
@@ -117,7 +118,7 @@ func (x *Instance) urgency() float64 {
 func (l *Layers) measureChanged(ctx context.Context, limit time.Duration, agents []string) {
 	until, urgency := time.Now().Add(limit), map[*Instance]float64{}
 	changed := l.m.where(func(x *Instance) bool {
-		urgency[x] = x.urgency()
+		urgency[x] = diskUse{x}.urgency()
 		return urgency[x] > 0 && (len(agents) == 0 || slices.Contains(agents, x.agent))
 	})
 	slices.SortFunc(changed, func(a, b *Instance) int { return cmp.Compare(urgency[b], urgency[a]) })
@@ -126,7 +127,7 @@ func (l *Layers) measureChanged(ctx context.Context, limit time.Duration, agents
 	for _, x := range changed {
 		walks.Go(func() error {
 			if time.Now().Before(until) {
-				x.measure(ctx)
+				diskUse{x}.measure(ctx)
 			}
 			return nil
 		})
@@ -135,7 +136,8 @@ func (l *Layers) measureChanged(ctx context.Context, limit time.Duration, agents
 }
 
 // measure walks the layer. After a failure, the earlier size stays.
-func (x *Instance) measure(ctx context.Context) {
+func (d diskUse) measure(ctx context.Context) {
+	x := d.instance
 	var now measurement
 	var init int
 	var created, stopped bool
@@ -165,7 +167,7 @@ func (x *Instance) measure(ctx context.Context) {
 		changed = created && x.status.DiskBytes != uint64(now.Bytes)
 		if created {
 			x.status.DiskBytes = uint64(now.Bytes)
-			x.limitGrowth()
+			d.limitGrowth()
 		}
 	})
 	if stopped && changed {
@@ -200,6 +202,6 @@ func (x *Instance) Measure(ctx context.Context) {
 	if due {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		x.measure(ctx)
+		diskUse{x}.measure(ctx)
 	}
 }

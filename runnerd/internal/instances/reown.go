@@ -9,23 +9,28 @@ import (
 	"skerry.internal/internal/instancefs"
 )
 
+// ownership returns the files that an instance made in its workspace to the workspace's user.
+type ownership struct{ instance *Instance }
+
 // reownChanged is reown for what has changed in the workspace since its last call, by any
 // instance. The caller holds the workspace's commit lock.
-func (x *Instance) reownChanged(ctx context.Context) error {
-	if !x.changesOwners() {
+func (o ownership) reownChanged(ctx context.Context) error {
+	x := o.instance
+	if !o.changesOwners() {
 		return nil
 	}
 	dirs, known := x.m.cfg.ChangedDirs(x.workspace.ID)
 	if !known || x.reownFailed.Load() {
 		dirs = instancefs.Everything()
 	}
-	err := x.reown(ctx, dirs)
+	err := o.reown(ctx, dirs)
 	x.reownFailed.Store(err != nil)
 	return err
 }
 
 // changesOwners reports whether the instance can give files of a workspace to other users.
-func (x *Instance) changesOwners() bool {
+func (o ownership) changesOwners() bool {
+	x := o.instance
 	if x.workspace == nil || x.Status().RootMode == "none" {
 		return false
 	}
@@ -35,18 +40,18 @@ func (x *Instance) changesOwners() bool {
 
 // reown gives the workspace's owner the files that the instance's users made there, so that
 // other commands and the daemon can change them.
-func (x *Instance) reown(ctx context.Context, dirs instancefs.Changes) error {
-	w := x.workspace
-	if len(dirs) == 0 || !x.changesOwners() {
+func (o ownership) reown(ctx context.Context, dirs instancefs.Changes) error {
+	w := o.instance.workspace
+	if len(dirs) == 0 || !o.changesOwners() {
 		return nil
 	}
 	if uid, gid := w.Owner(); uid >= 0 {
 		return dirs.Chown(w.Tree(), uid, gid)
 	}
 	var failure bytes.Buffer
-	cmd := exec.CommandContext(ctx, x.m.cfg.Shim, instancefs.Request{Op: instancefs.Reown, Path: w.Tree()}.Args()...)
+	cmd := exec.CommandContext(ctx, o.instance.m.cfg.Shim, instancefs.Request{Op: instancefs.Reown, Path: w.Tree()}.Args()...)
 	cmd.Stdin, cmd.Stderr = dirs.Reader(), &failure
-	if err := x.root().IDs.Start(ctx, cmd); err != nil {
+	if err := o.instance.root().IDs.Start(ctx, cmd); err != nil {
 		return err
 	}
 	if err := cmd.Wait(); err != nil {

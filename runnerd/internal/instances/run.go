@@ -247,7 +247,7 @@ func (r *run) leaveWorkspace() {
 	if r.ticket.Position() > 0 {
 		return
 	}
-	err := x.reown(ctx, instancefs.Everything())
+	err := ownership{x}.reown(ctx, instancefs.Everything())
 	w.Running.Remove(x.id)
 	lock := w.LockCommits()
 	defer lock.Release()

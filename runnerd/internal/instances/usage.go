@@ -118,7 +118,7 @@ func (x *Instance) Usage(ctx context.Context) *skerryv1.InstanceUsage {
 	free := freeSpace(x.m.cfg.Dir).Bytes
 	x.update(func() {
 		own := x.Launch.Instance.Sandbox.Limits
-		u.CpuLimit, u.MemoryLimitBytes, u.DiskLimitBytes = own.CPUs, uint64(own.Memory), uint64(min(x.limit().Bytes, x.disk.Bytes+free))
+		u.CpuLimit, u.MemoryLimitBytes, u.DiskLimitBytes = own.CPUs, uint64(own.Memory), uint64(min(diskUse{x}.limit().Bytes, x.disk.Bytes+free))
 	})
 	return u
 }
