@@ -72,7 +72,7 @@ func TestI10TheOwnerOfALayerIsRefused(t *testing.T) {
 
 func TestI10AStorageQuotaCountsLayers(t *testing.T) {
 	t.Parallel()
-	d := newDevOnTmpfs(t, "500m")
+	d := newDevOnTmpfs(t, "100g") // so large that no writer is about to fill it
 	ann, usage := d.machinesOf(t, "ann"), rpc.NewUsageServiceClient(d.machines(t, d.ready.Token).http())
 	succeed(t, usage.SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", StorageBytes: proto.Uint64(50 << 20)}})
 	awaitUse := func(from, to uint64) {
