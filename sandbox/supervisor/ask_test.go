@@ -2,16 +2,19 @@ package supervisor
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // listenAsShim returns a handle whose shim is the listener.
@@ -50,4 +53,32 @@ func TestCancelledRequestLeavesOtherSocketsAlone(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A shim hangs up on a client that a busy host holds up. That does not mean that it has ended.
+func TestRequestThatWasCutOffIsRepeated(t *testing.T) {
+	h, l := listenAsShim(t)
+	var shim sync.WaitGroup
+	defer shim.Wait()
+	defer l.Close()
+	shim.Go(func() {
+		for responds := false; ; responds = !responds {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			if responds {
+				_, _ = conn.Read(make([]byte, 64))
+				_ = json.NewEncoder(conn).Encode(wire.ConnectReply{Refusal: "heard"})
+			}
+			conn.Close()
+		}
+	})
+	_, session := Instance{h}.Run(t.Context(), Command{}, 0, 0, 0)
+	_, port := h.connect(t.Context(), 80)
+	for _, err := range []error{session, port} {
+		if err == nil || !strings.Contains(err.Error(), "heard") {
+			t.Errorf("got %v, want the shim's response", err)
+		}
+	}
 }

@@ -123,7 +123,7 @@ func (in Instance) act(ctx context.Context, action string) error {
 // Run runs a command that has no record, with the given descriptors as its standard streams.
 // It kills the command if ctx ends first.
 func (in Instance) Run(ctx context.Context, c Command, stdin, stdout, stderr int) (syscall.WaitStatus, error) {
-	answer, fd, err := in.askOnce(ctx, wire.AskSession)
+	answer, fd, err := in.askForFile(ctx, wire.AskSession)
 	if err != nil {
 		return 0, notRunning(err)
 	}

@@ -173,7 +173,7 @@ func (h *Handle) Connect(ctx context.Context, port uint16) (*os.File, error) {
 }
 
 func (h *Handle) connect(ctx context.Context, port uint16) (*os.File, error) {
-	answer, fd, err := h.askOnce(ctx, wire.AskConnect+strconv.Itoa(int(port)))
+	answer, fd, err := h.askForFile(ctx, wire.AskConnect+strconv.Itoa(int(port)))
 	if errors.Is(err, unix.ECONNREFUSED) { // by the shim's socket, not by the port
 		return nil, ErrNotRunning
 	}
