@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"skerry.internal/internal/layer"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -114,7 +115,12 @@ func (w *InstanceWork) WithDevices() map[string]bool {
 
 // EndCommands cancels the commands of an instance that has stopped, and waits until no sandbox has its root.
 func (w *InstanceWork) EndCommands(ctx context.Context, id, reason string) error {
-	w.cancel(w.commands(id, false), "the instance stopped: "+reason)
+	commands := w.commands(id, false)
+	for _, x := range commands {
+		_, cancelled := x.cancelReason()
+		x.orphaned.Store(!cancelled)
+	}
+	w.cancel(commands, "the instance stopped: "+reason)
 	for _, x := range w.commands(id, true) {
 		if _, err := x.supervisor().Wait(ctx); err != nil && ctx.Err() != nil {
 			return err
@@ -145,6 +151,14 @@ func (l Launch) startInInstance(ctx context.Context, dir string, spec supervisor
 }
 
 const instanceStopped = "the instance stopped before the command started"
+
+// explainInInstance completes the verdict of an instance's command.
+func (x *live) explainInInstance(v *skerryv1.Verdict, exit supervisor.Exit) {
+	v.Detail = InstanceDetail(exit)
+	if exit.InstanceStopped || exit.Kind == supervisor.KindCancelled && x.orphaned.Load() || exit.Detail == instanceStopped {
+		v.Reason = problem.InstanceNotRunning
+	}
+}
 
 // served reports whether an instance's init starts the command.
 func (l Launch) served() bool { return l.Instance != nil && l.Instance.Sandbox == nil }

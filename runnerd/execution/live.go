@@ -50,6 +50,8 @@ type live struct {
 
 	// forwards counts the connections to its ports.
 	forwards atomic.Int32
+	// orphaned is set if the end of its instance cancelled it.
+	orphaned atomic.Bool
 }
 
 func newLive(w *workspace.Workspace, ticket *workspace.Ticket, record *skerryv1.Execution, l Launch) *live {

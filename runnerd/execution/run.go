@@ -251,7 +251,7 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	stdout, stderr := e.Logs.output(x.record.Id)
 	state, verdict := outcome(e.oom.explain(exit, x.oomKills))
 	if x.launch.Instance != nil {
-		verdict.Detail = InstanceDetail(exit)
+		x.explainInInstance(verdict, exit)
 	}
 	if e.markCutOff(x, verdict) {
 		state = skerryv1.StateCancelled

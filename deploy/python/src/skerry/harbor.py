@@ -156,6 +156,8 @@ class SkerryEnvironment(BaseEnvironment):
         done = await self._instance.exec(command, cwd, variables, timeout_sec or _LONGEST_S, self._resolve_user(user), npu=npu)
         if done.timed_out:
             raise RuntimeError(f"the command timed out (execution {done.execution.id})")
+        if done.execution.state == "cancelled":  # Harbor ignores a verifier's exit code
+            raise RuntimeError(f"the command was cancelled (execution {done.execution.id}): {done.execution.verdict.detail}")
         if done.dropped_bytes:
             raise RuntimeError(f"{done.dropped_bytes} bytes of the command's output are missing (execution {done.execution.id}); redirect large output to a file")
         return ExecResult(stdout=done.stdout, stderr=done.stderr, return_code=done.exit_code)

@@ -42,6 +42,7 @@ func (r *run) finish(broken string) error {
 	exit := r.out.verdict()
 	exit.Started, exit.Ended = r.started, r.ended
 	exit.Usage, exit.LeftoverProcesses = usage, r.out.leftover
+	exit.InstanceStopped = r.out.instanceStopped
 	if r.guest != nil {
 		exit.PID = r.guest.pid
 	}

@@ -12,7 +12,7 @@ import (
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
-// graceful are an instance's commands that have their own grace time. The instance stops after them.
+// graceful are an instance's commands that have their own grace time or sandbox. The instance stops after them.
 type graceful struct {
 	mu sync.Mutex
 	// wakers has an eventfd for the loop of each.
@@ -99,10 +99,10 @@ func (in *instance) hold(conn int) {
 	}
 }
 
-// holdInstance keeps the root and the network of a command's instance for its grace time.
+// holdInstance makes a command with its own sandbox stop before its instance, whose processes it may depend on.
 // If that fails, the daemon cancels the command after the instance has stopped.
 func (r *run) holdInstance() {
-	if !r.spec.MainFirst || r.spec.Join == "" || r.spec.Command == nil {
+	if r.spec.Join == "" || r.spec.Command == nil {
 		return
 	}
 	dir, err := unix.Open(r.spec.Join, unix.O_PATH|unix.O_CLOEXEC, 0)
@@ -123,7 +123,7 @@ func (r *run) onGraceEvent() {
 	r.graceEvent = 0
 	switch {
 	case r.guest != nil:
-		r.stop(wire.KindCancelled, instanceStopped+*r.guest.stopped.Load())
+		r.stopWithInstance(*r.guest.stopped.Load())
 	case r.instance == nil:
 		r.readHold(event)
 	case r.killAt.IsZero() && !r.killed:
@@ -131,7 +131,11 @@ func (r *run) onGraceEvent() {
 	}
 }
 
-const instanceStopped = "the instance stopped: "
+func (r *run) stopWithInstance(reason string) {
+	if r.out.cutOff(reason) {
+		r.terminate()
+	}
+}
 
 func (r *run) readHold(conn int) {
 	buf := make([]byte, wire.MaxControlMsg)
@@ -140,7 +144,7 @@ func (r *run) readHold(conn int) {
 	switch {
 	case stopping:
 		r.graceEvent = conn
-		r.stop(wire.KindCancelled, instanceStopped+reason)
+		r.stopWithInstance(reason)
 	case n == 0: // the instance was killed
 		r.cutGrace()
 	}

@@ -181,12 +181,20 @@ func (r *run) beginCommand() (err error) {
 
 // explainCommand attributes a failure to the instance's end or its memory limit.
 func (r *run) explainCommand() {
-	if end := r.out.end; end != nil && end.Status == 0 || r.out.cause != "" {
+	r.noteInstanceStop()
+	if r.out.end == nil || r.out.end.Status != 0 {
+		r.out.oomKills = r.guest.cgroups.OomKills() - r.guest.oomKills
+	}
+}
+
+// noteInstanceStop cancels a command whose instance stops, whatever status it exits with.
+// The instance sets stopped before it signals any process.
+func (r *run) noteInstanceStop() {
+	if r.guest == nil {
 		return
 	}
-	r.out.oomKills = r.guest.cgroups.OomKills() - r.guest.oomKills
 	if why := r.guest.stopped.Load(); why != nil {
-		r.out.cause, r.out.reason = wire.KindCancelled, instanceStopped+*why
+		r.out.cutOff(*why)
 	}
 }
 

@@ -72,6 +72,7 @@ func (r *run) handle(msg []byte, pid, file int) {
 		}
 	case wire.MsgEnd:
 		if end, ok := wire.ParseLeaderEnd(msg); ok && pid == r.identity.Init.PID {
+			r.noteInstanceStop()
 			r.out.end = &end
 			r.deadline = time.Time{} // init bounds what is left by the drain time
 			if !r.inGrace() {

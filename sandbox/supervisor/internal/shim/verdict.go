@@ -22,6 +22,18 @@ type outcome struct {
 	usage    *wire.Usage     // as init counted it
 	limit    string          // that the cause quota_exceeded names
 	full     *diskquota.Over // the file system's own quota is used up
+	// instanceStopped says that the cause is the end of the command's instance.
+	instanceStopped bool
+}
+
+// cutOff makes the end of the command's instance the cause, and reports whether it did.
+// Only the first cause counts, and none after the leader's own end.
+func (o *outcome) cutOff(reason string) bool {
+	if o.cause != "" || o.end != nil {
+		return false
+	}
+	o.cause, o.reason, o.instanceStopped = wire.KindCancelled, "the instance stopped: "+reason, true
+	return true
 }
 
 // verdict decides how an execution ended. A leader that ended by itself before

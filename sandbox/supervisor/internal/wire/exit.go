@@ -42,6 +42,8 @@ type Exit struct {
 	PID uint32 `json:"pid,omitempty"`
 	// LeftoverProcesses outlived the command and its drain time, and were killed.
 	LeftoverProcesses uint32 `json:"leftoverProcesses,omitempty"`
+	// InstanceStopped says that a command was cancelled by the end of its instance.
+	InstanceStopped bool `json:"instanceStopped,omitempty"`
 }
 
 // LogStats count payload bytes; Dropped ones were produced but are not kept.

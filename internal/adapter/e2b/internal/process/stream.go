@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/pause"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -58,11 +59,19 @@ func (s service) follow(ctx context.Context, id string, out *output) (*skerryv1.
 	return s.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: id, Cursor: out.cursor}, out.page)
 }
 
+// sandboxEnded reports whether the end of its sandbox cut a process off.
+func sandboxEnded(v *skerryv1.Verdict) bool {
+	if v.GetReason() == "" { // a runner of API level 4 has only the text
+		return strings.Contains(v.GetDetail(), "the instance stopped")
+	}
+	return v.Reason == problem.InstanceNotRunning || v.Reason == problem.AllocationEnded
+}
+
 // end returns the last event of a process, or the error that replaces it.
 func end(e *skerryv1.Execution) (*ended, error) {
 	v := e.GetVerdict()
 	switch kind := v.GetKind(); {
-	case strings.Contains(v.GetDetail(), "the instance stopped"):
+	case sandboxEnded(v):
 		return nil, protocol.NotRunning(v.Detail)
 	case kind == skerryv1.VerdictStartFailed:
 		return nil, invalid("the command did not start: %s", v.Detail)
@@ -70,8 +79,8 @@ func end(e *skerryv1.Execution) (*ended, error) {
 		return nil, protocol.Errorf(http.StatusGatewayTimeout, "the command was killed at its timeout of %d s", e.Command.GetTimeoutS())
 	case kind == skerryv1.VerdictLost:
 		return nil, protocol.Errorf(http.StatusServiceUnavailable, "the command's result was lost: %s", v.Detail)
-	case v.ExitCode != nil:
-		last := &ended{ExitCode: *v.ExitCode, Exited: true, Status: fmt.Sprintf("exit status %d", *v.ExitCode)}
+	case v.GetExitCode() != 0 || e.State == skerryv1.StateCompleted:
+		last := &ended{ExitCode: v.GetExitCode(), Exited: true, Status: fmt.Sprintf("exit status %d", v.GetExitCode())}
 		if last.ExitCode != 0 {
 			last.Error = last.Status
 		}

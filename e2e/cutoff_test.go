@@ -1,0 +1,100 @@
+package e2e
+
+import (
+	"io"
+	"testing"
+
+	"skerry.internal/internal/imagetest"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// obliging exits with 0 when it is asked to end.
+const obliging = `trap "exit 0" TERM HUP; sleep 600 & echo up; wait`
+
+// interrupted starts a process, calls cut at its first output, and describes its end.
+func (s e2bSandbox) interrupted(body string, cut func(pid int)) (end string) {
+	pid := 0
+	err := s.events(e2bProcess+"Start", body, func(e e2bEvent) bool {
+		switch {
+		case e.Event.Start != nil:
+			pid = e.Event.Start.PID
+		case e.Event.End != nil:
+			end = e.Event.End.Status
+		case e.Event.Data != nil && cut != nil:
+			cut(pid)
+			cut = nil
+		}
+		return true
+	})
+	if err != nil {
+		return err.Error()
+	}
+	return end
+}
+
+func TestE2BCommandThatIsCutOffFails(t *testing.T) {
+	t.Parallel()
+	a := newE2B(t, "instances: {disk: 8M}", "")
+	const gone = "a running sandbox was not found"
+	command := e2bCommand(obliging, nil)
+	terminal := `{"pty":{"size":{"rows":24,"cols":80}},` + command[1:]
+	for _, body := range []string{command, terminal} {
+		for _, c := range [][3]string{{"POST", "/timeout", `{"timeout":0}`}, {"POST", "/pause", `{"memory":false}`}, {"DELETE"}} {
+			s := a.create("{}")
+			contains(t, s.interrupted(body, func(int) { a.control(204, c[0]+" /sandboxes/"+s.SandboxID+c[1], c[2]) }), gone)
+		}
+	}
+	s := a.create("{}")
+	contains(t, s.interrupted(command, func(pid int) {
+		s.envd(200, "POST "+e2bProcess+"SendSignal", selecting(pid, `,"signal":"SIGNAL_SIGTERM"`))
+	}), "signal: ")
+	contains(t, s.output(e2bProcess+"Start", command, "Connect-Timeout-Ms", "300"), "deadline_exceeded")
+	contains(t, s.interrupted(command, func(int) {
+		a.client().start(t, "head -c 20000000 /dev/zero >/tmp/big", s.instance().options())
+	}), gone, "disk limit")
+	end := a.create("{}").interrupted(command, func(int) {
+		succeed(t, rpc.NewRunnerServiceClient(a.http()).DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "local", DeadlineS: new(uint32(0))})
+	})
+	contains(t, end, "signal: ")
+}
+
+func TestCommandsAreCancelledWithTheirInstance(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t, "", "--fake-npus", "1")
+	c, x := m.client(), m.start(nil)
+	start := func(script string, o *skerryv1.RunOptions) string {
+		id := c.start(t, script, o).Id
+		m.d.eventually("it runs", func() bool { return c.log(t, id, "stdout") == "up\n" })
+		return id
+	}
+	// The command with a device gets no signal from the instance, but its input ends early.
+	done := x.prints("mkfifo /tmp/pipe; (trap 'exec >&-; sleep 0.5' TERM; exec >/tmp/pipe; echo up; read <> <(:)) &", "")
+	device := &skerryv1.RunOptions{Instance: x.id, Npu: 1}
+	ids := []string{start(obliging, x.options()), start(obliging, &skerryv1.RunOptions{Instance: x.id, Grace: "1m"}), start("cat /tmp/pipe", device)}
+	ids = append(ids, c.start(t, obliging, device).Id) // it waits for the device
+	succeed(t, m.api().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.id})
+	for _, id := range ids {
+		if e := c.wait(t, id); e.State != skerryv1.StateCancelled || e.Verdict.ExitCode != nil || e.Verdict.Reason != problem.InstanceNotRunning {
+			t.Errorf("%v", e)
+		}
+	}
+	wantState(t, c.get(t, done.Id), skerryv1.StateCompleted, skerryv1.VerdictExited)
+}
+
+func TestDownloadThatIsCutOffFails(t *testing.T) {
+	t.Parallel()
+	a := newE2B(t, "", "")
+	s := a.create(`{"templateID":"` + a.load("box", imagetest.Bash(t)) + `"}`)
+	s.prints("truncate -s 500M /tmp/big", "")
+	res, err := s.request("GET /files?path=/tmp/big", nil, s.headers("Accept-Encoding", "identity")...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	succeed(t, a.api().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: s.instance().id})
+	if n, err := io.Copy(io.Discard, res.Body); err == nil {
+		t.Errorf("a response of %d bytes looks complete", n)
+	}
+}
