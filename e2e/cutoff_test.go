@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"io"
+	"strings"
 	"testing"
 
 	"skerry.internal/internal/imagetest"
@@ -57,12 +58,14 @@ func TestE2BCommandThatIsCutOffFails(t *testing.T) {
 	end := a.create("{}").interrupted(command, func(int) {
 		succeed(t, rpc.NewRunnerServiceClient(a.http()).DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "local", DeadlineS: new(uint32(0))})
 	})
-	contains(t, end, "signal: ")
+	if !strings.HasPrefix(end, "signal: ") { // a drain cancels both the command and its instance
+		contains(t, end, gone, "drained")
+	}
 }
 
 func TestCommandsAreCancelledWithTheirInstance(t *testing.T) {
 	t.Parallel()
-	m := newMachines(t, "", "--fake-npus", "1")
+	m := newMachines(t, "", "--fake-npus", "2")
 	c, x := m.client(), m.start(nil)
 	start := func(script string, o *skerryv1.RunOptions) string {
 		id := c.start(t, script, o).Id
@@ -73,7 +76,8 @@ func TestCommandsAreCancelledWithTheirInstance(t *testing.T) {
 	done := x.prints("mkfifo /tmp/pipe; (trap 'exec >&-; sleep 0.5' TERM; exec >/tmp/pipe; echo up; read <> <(:)) &", "")
 	device := &skerryv1.RunOptions{Instance: x.id, Npu: 1}
 	ids := []string{start(obliging, x.options()), start(obliging, &skerryv1.RunOptions{Instance: x.id, Grace: "1m"}), start("cat /tmp/pipe", device)}
-	ids = append(ids, c.start(t, obliging, device).Id) // it waits for the device
+	defer m.d.cancel(c, start(obliging, &skerryv1.RunOptions{Npu: 1}))
+	ids = append(ids, c.start(t, obliging, &skerryv1.RunOptions{Instance: x.id, Npu: 2}).Id) // it stays queued
 	succeed(t, m.api().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.id})
 	for _, id := range ids {
 		if e := c.wait(t, id); e.State != skerryv1.StateCancelled || e.Verdict.ExitCode != nil || e.Verdict.Reason != problem.InstanceNotRunning {
@@ -97,4 +101,19 @@ func TestDownloadThatIsCutOffFails(t *testing.T) {
 	if n, err := io.Copy(io.Discard, res.Body); err == nil {
 		t.Errorf("a response of %d bytes looks complete", n)
 	}
+}
+
+func TestCLIAndBuildsFailWhenCutOff(t *testing.T) {
+	t.Parallel()
+	u := newImageUser(t)
+	const script = `trap "exit 0" TERM; sleep 600 & touch /up; wait`
+	u.dockerfile("FROM busybox:1\nRUN " + script + "\n")
+	u.expect(`stop() {
+			until id=$(skerry instance list | awk '/ running / { print $1 }') && skerry instance ls $id:/up; do sleep 0.05; done
+			skerry instance stop $id || true # a step's instance is deleted
+		} >/dev/null 2>&1
+		id=$(skerry instance start --image busybox:1)
+		stop & fails skerry sh --instance $id '`+script+`'; wait
+		for uncached in 1 2; do stop & fails skerry image build .; wait; done`,
+		"137 ", "was cancelled: the instance stopped", "125 ", "ended as cancelled: the instance stopped", "125 ", "ended as cancelled: the instance stopped")
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/harnesstest"
+	"skerry.internal/internal/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -82,6 +83,13 @@ func TestHarnessLeasesChipsOnlyForTheVerifier(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestHarnessClassReturnsOnlyWholeResults(t *testing.T) {
+	a := harnessDev(t, harnesstest.Site{}, "0")
+	requireOffline(t)
+	_, env := a.harborEnvironments()
+	harnesstest.Run(t, "testdata", env, "python", "test_harbor.py", a.load("box:1", imagetest.Bash(t)), t.TempDir())
 }
 
 func TestHarnessClassMatchesHarborsTypes(t *testing.T) {

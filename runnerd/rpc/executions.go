@@ -119,6 +119,7 @@ func identity(req any) proto.Message {
 	}
 	if o != nil {
 		o.WaitMs, o.Background, o.IdempotencyKey, o.Runner, o.RunnerSelector, o.FirstUse = nil, false, "", "", nil, false
+		o.WaitForReader = false
 	}
 	return m
 }

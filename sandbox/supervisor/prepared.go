@@ -91,6 +91,9 @@ func (s *prepared) assign(dir string, spec *Spec, reuse func(*warmShim)) (*Handl
 			return nil, fmt.Errorf("move %s into the prepared sandbox: %w", private, err)
 		}
 	}
+	if spec.Log.WaitForReader {
+		OpenLog(s.dir).Expect() // the sandbox may have waited for long
+	}
 	// No line end follows, which the shim would take for its next directory.
 	b, err := json.Marshal(wire.Assignment{Dir: dir, Process: spec.Parts.Process, Timeout: spec.Timeout, Quota: spec.Quota})
 	if err == nil {

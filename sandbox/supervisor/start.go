@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/execlog"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -94,6 +95,11 @@ func writeSpec(dir string, spec Spec) error {
 	}
 	if err := os.Mkdir(filepath.Join(dir, execdir.LogDir), 0o700); err != nil {
 		return err
+	}
+	if spec.Log.WaitForReader {
+		if err := execlog.AwaitReaders(dir); err != nil {
+			return err
+		}
 	}
 	if spec.Launch == LaunchConnect {
 		if err := makeControlDir(dir); err != nil {

@@ -10,7 +10,9 @@ import tarfile
 import tempfile
 import unittest
 import warnings
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest import mock
 
 import skerry
 from skerry import _archive
@@ -37,6 +39,22 @@ class Instances(unittest.TestCase):
             self.box.run("true", npu=100_000)
         late = self.box.exec("echo begun; sleep 300", timeout=0.5)
         self.assertEqual((late.timed_out, late.exit_code, late.stdout), (True, 137, "begun\n"))
+
+    def test_exec_returns_more_than_the_log_keeps(self) -> None:
+        done = self.box.exec("head -c 50000000 /dev/zero")
+        self.assertEqual((done.exit_code, len(done.stdout_bytes), done.dropped_bytes), (0, 50_000_000, 0))
+
+    def test_exec_takes_the_tail_after_its_limit(self) -> None:
+        with mock.patch("skerry._sync.instance._MAX_OUTPUT", 1000):
+            self.assertEqual(self.box.exec("seq 200000").stdout, "".join(f"{n}\n" for n in range(1, 200001)))
+
+    def test_exec_that_is_cut_off(self) -> None:
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(self.box.exec, "trap 'exit 0' TERM; sleep 600 & touch /tmp/up; wait")
+            self.box.run("until [ -e /tmp/up ]; do sleep 0.02; done")
+            self.box.stop()
+        done = running.result()
+        self.assertEqual((done.exit_code, done.execution.verdict.reason), (137, "INSTANCE_NOT_RUNNING"))
 
     def test_files(self) -> None:
         big, source = os.urandom(1_200_000), self.folder / "source"
@@ -73,18 +91,18 @@ class Instances(unittest.TestCase):
         async def cancelled() -> str:
             async with skerry.AsyncClient() as client:
                 box = await client.instance(self.box.id)
-                wait, waiting = client.wait, asyncio.Queue[skerry.messages.Execution]()
+                follow, waiting = client.follow, asyncio.Queue[skerry.messages.Execution]()
 
-                async def observed(started: skerry.messages.Execution) -> skerry.messages.Execution:
-                    waiting.put_nowait(started)
-                    return await wait(started)
+                def observed(execution_id: str) -> object:
+                    waiting.put_nowait(skerry.messages.Execution(id=execution_id, state="running"))
+                    return follow(execution_id)
 
-                client.wait = observed  # type: ignore[assignment]
+                client.follow = observed  # type: ignore[assignment]
                 task = asyncio.create_task(box.exec("sleep 300"))
                 started = await waiting.get()
                 task.cancel()
                 await asyncio.wait([task])
-                return (await wait(started)).verdict.kind
+                return (await client.wait(started)).verdict.kind
 
         self.assertEqual(asyncio.run(cancelled()), "cancelled")
 

@@ -3,7 +3,7 @@
 import asyncio
 import urllib.request
 
-from e2b import AsyncSandbox, CommandExitException, PtySize, Sandbox, SandboxQuery, Template
+from e2b import AsyncSandbox, CommandExitException, PtySize, Sandbox, SandboxException, SandboxQuery, Template
 
 
 def commands(box):
@@ -14,6 +14,7 @@ def commands(box):
         assert (failed.exit_code, failed.stderr) == (3, "no\n")
     else:
         raise AssertionError("the command succeeded")
+    assert len(box.commands.run("head -c 50000000 /dev/zero", timeout=0).stdout) == 50_000_000
     reader = box.commands.run("cat", background=True, stdin=True)
     reader.disconnect()
     again = box.commands.connect(reader.pid)
@@ -24,6 +25,16 @@ def commands(box):
     box.pty.send_stdin(terminal.pid, b"stty size; exit\n")
     terminal.wait(on_pty=screen.append)
     assert b"30 90" in b"".join(screen), screen
+
+
+def cut_off(box: Sandbox) -> None:
+    command = box.commands.run('trap "exit 0" TERM; sleep 600 & echo up; wait', background=True)
+    try:
+        command.wait(on_stdout=lambda _: box.set_timeout(1))
+    except SandboxException as failed:
+        assert "the instance stopped" in str(failed), failed
+    else:
+        raise AssertionError("the command succeeded")
 
 
 def files(box):
@@ -57,4 +68,5 @@ with Sandbox.create("journey", timeout=120, envs={"A": "1"}, metadata={"run": "a
     assert box.get_info().state == "running" and box.get_metrics()[0].mem_total > 0
     with box.fork()[0] as fork:
         assert fork.commands.run("cat /built data/a.txt").stdout == "built\ntext"
+        cut_off(fork)
 assert not box.is_running()

@@ -115,7 +115,11 @@ type RunOptions struct {
 	// Time from SIGTERM to SIGKILL when the command is stopped, such as "2m". Its main process
 	// gets SIGTERM first, and the others after that has ended. At least 1s, and at most the
 	// runner's max_grace; "0" turns the agent's default off.
-	Grace         string `protobuf:"bytes,50,opt,name=grace,proto3" json:"grace,omitempty"`
+	Grace string `protobuf:"bytes,50,opt,name=grace,proto3" json:"grace,omitempty"`
+	// Slow the command down instead of dropping output that a caller of FollowExecutionLogs has
+	// not read. Without a follower, it waits 30 s for one. Gangs and runners before API level 5
+	// ignore it, so still check dropped_bytes.
+	WaitForReader bool `protobuf:"varint,51,opt,name=wait_for_reader,json=waitForReader,proto3" json:"wait_for_reader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -386,6 +390,13 @@ func (x *RunOptions) GetGrace() string {
 		return x.Grace
 	}
 	return ""
+}
+
+func (x *RunOptions) GetWaitForReader() bool {
+	if x != nil {
+		return x.WaitForReader
+	}
+	return false
 }
 
 // NetworkFilter allows only what both it and the network policy allow.
@@ -2815,7 +2826,7 @@ type Verdict struct {
 	// will discard what the command set up. It says what to change.
 	Hint string `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`
 	// Set if a pool ended it: "ALLOCATION_ENDED", "PILOT_LOST", or the reason of the
-	// error that kept it from starting.
+	// error that kept it from starting. "INSTANCE_NOT_RUNNING" if its instance stopped.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED".
 	PilotEnd string `protobuf:"bytes,9,opt,name=pilot_end,json=pilotEnd,proto3" json:"pilot_end,omitempty"`
@@ -3178,7 +3189,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xf4\x16\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x84\x18\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -3223,7 +3234,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x05nodes\x180 \x01(\rB\xa5\x01\xea\x84\x1c\xa0\x01\b\x04\x1aJrun on this many runners together; --npu, --cpus and --memory are per node*PRun on this many runners together; npu is per node. Needs a host network policy.R\x05nodes\x12\x95\x01\n" +
 	"\n" +
 	"rank_table\x181 \x01(\tBv\xea\x84\x1cr\b\x04\x1a<with --nodes: write an HCCL rank table of version 1.0 or 1.2*0With nodes: HCCL rank table version, 1.0 or 1.2.R\trankTable\x12\xa3\x01\n" +
-	"\x05grace\x182 \x01(\tB\x8c\x01\xea\x84\x1c\x87\x01\b\x05\x1aMtime from SIGTERM to SIGKILL, such as 2m; the main process gets SIGTERM first*4Time to save a checkpoint after SIGTERM, such as 2m.R\x05grace\x1a6\n" +
+	"\x05grace\x182 \x01(\tB\x8c\x01\xea\x84\x1c\x87\x01\b\x05\x1aMtime from SIGTERM to SIGKILL, such as 2m; the main process gets SIGTERM first*4Time to save a checkpoint after SIGTERM, such as 2m.R\x05grace\x12\x8d\x01\n" +
+	"\x0fwait_for_reader\x183 \x01(\bBe\xea\x84\x1ca\x1a_slow the command down instead of dropping unread output (default: if standard output is a file)R\rwaitForReader\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +

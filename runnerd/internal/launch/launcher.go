@@ -79,6 +79,7 @@ func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 		spec, err = l.command(ctx, r)
 	}
 	spec.Timeout, spec.Grace, spec.Log = launch.Timeout, r.settings.Grace, r.settings.Log
+	spec.Log.WaitForReader = launch.WaitForReader
 	if w != nil && !r.served() {
 		spec.Quota = w.WatchedQuota()
 	}

@@ -50,6 +50,8 @@ func optionFlags(c *cobra.Command, m proto.Message) {
 		switch value := fields.FieldByIndex(o.GoField(fields.Type()).Index).Addr().Interface().(type) {
 		case **bool:
 			overrideFlag(c, value, o.FlagName(), o.Usage)
+		case *bool:
+			c.Flags().BoolVar(value, o.FlagName(), false, o.Usage)
 		case *string:
 			c.Flags().StringVar(value, o.FlagName(), "", o.Usage)
 		case *[]string:
@@ -59,7 +61,7 @@ func optionFlags(c *cobra.Command, m proto.Message) {
 		case *uint32:
 			c.Flags().Uint32Var(value, o.FlagName(), 0, o.Usage)
 		default:
-			panic(fmt.Sprintf("%s needs a type that has a flag: optional bool, string, repeated string, double or uint32", o.Field.FullName()))
+			panic(fmt.Sprintf("%s needs a type that has a flag: bool, optional bool, string, repeated string, double or uint32", o.Field.FullName()))
 		}
 	}
 }

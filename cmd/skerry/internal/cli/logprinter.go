@@ -57,7 +57,7 @@ func (p *logPrinter) complete() error {
 		return nil
 	}
 	return problem.New(connect.CodeResourceExhausted, problem.LimitExceeded,
-		"redirect large output to a file in the workspace and fetch it with: skerry file get [-r] PATH",
+		"start a command on one node with --wait-for-reader, or redirect large output to a file in the workspace and fetch it with: skerry file get [-r] PATH",
 		"the output of %s is incomplete, %d bytes are missing: a runner keeps only the first limits.log_head and the last limits.log_tail bytes "+
 			"(by default 8 MiB and 24 MiB), until keep_logs expires and while its disk has space", p.id, p.dropped)
 }

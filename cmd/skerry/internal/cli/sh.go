@@ -194,6 +194,9 @@ func start(ctx context.Context, a *app, f *runFlags, call submit) error {
 	if o.Instance != "" && !f.set.Changed("wait") {
 		f.wait = unlimitedWait
 	}
+	if !f.set.Changed("wait-for-reader") {
+		o.WaitForReader = !f.background && !a.json && isRegularFile(a.stdout)
+	}
 	deadline := time.Now().Add(f.wait)
 	// With --json the answer is held back; else the output is followed as it comes.
 	var hold uint32
@@ -230,6 +233,16 @@ func start(ctx context.Context, a *app, f *runFlags, call submit) error {
 		return out.exit(e)
 	}
 	return ended(a, e)
+}
+
+// isRegularFile is false for a pipe or a terminal, whose reader could hold a command up for ever.
+func isRegularFile(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular()
 }
 
 const maxWaitMS = 30_000

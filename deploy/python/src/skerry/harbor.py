@@ -159,7 +159,9 @@ class SkerryEnvironment(BaseEnvironment):
         if done.execution.state == "cancelled":  # Harbor ignores a verifier's exit code
             raise RuntimeError(f"the command was cancelled (execution {done.execution.id}): {done.execution.verdict.detail}")
         if done.dropped_bytes:
-            raise RuntimeError(f"{done.dropped_bytes} bytes of the command's output are missing (execution {done.execution.id}); redirect large output to a file")
+            raise RuntimeError(
+                f"{done.dropped_bytes} bytes of the command's output are missing (execution {done.execution.id}); redirect large output to a file"
+            )
         return ExecResult(stdout=done.stdout, stderr=done.stderr, return_code=done.exit_code)
 
     async def upload_file(self, source_path: Path | str, target_path: str) -> None:

@@ -685,7 +685,7 @@ class Verdict(Message):
 
     reason: str = ""
     """Set if a pool ended it: "ALLOCATION_ENDED", "PILOT_LOST", or the reason of the
-    error that kept it from starting."""
+    error that kept it from starting. "INSTANCE_NOT_RUNNING" if its instance stopped."""
 
     pilot_end: str = ""
     """With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED"."""
@@ -1240,6 +1240,11 @@ class RunOptions(Message):
     """Time from SIGTERM to SIGKILL when the command is stopped, such as "2m". Its main process
     gets SIGTERM first, and the others after that has ended. At least 1s, and at most the
     runner's max_grace; "0" turns the agent's default off."""
+
+    wait_for_reader: bool = False
+    """Slow the command down instead of dropping output that a caller of FollowExecutionLogs has
+    not read. Without a follower, it waits 30 s for one. Gangs and runners before API level 5
+    ignore it, so still check dropped_bytes."""
 
 
 class RunCommandResponse(Message):

@@ -103,3 +103,21 @@ func TestReleasedLogKeepsItsLastOutput(t *testing.T) {
 		}
 	})
 }
+
+func TestReleasedLogHasALimit(t *testing.T) {
+	t.Parallel()
+	limits := wire.LogLimits{HeadBytes: 1 << 20, TailBytes: 1 << 20, SegmentBytes: 1 << 20}
+	dir, _ := logFixture(t, limits)
+	if err := AwaitReaders(dir); err != nil {
+		t.Fatal(err)
+	}
+	w := NewWriter(filepath.Join(dir, execdir.LogDir), limits)
+	w.Release()
+	for w.Snapshot().TotalBytes < 2*lastOutput {
+		w.Commit(Stdout, maxFrame, time.Now())
+	}
+	w.end(t, dir)
+	if w.Snapshot().DroppedBytes == 0 {
+		t.Error("a background process can fill the disk")
+	}
+}

@@ -22,6 +22,7 @@ type Writer struct {
 	readers readers
 	// released is closed by Release.
 	released chan struct{}
+	release  sync.Once
 
 	mu       sync.Mutex
 	stats    wire.LogStats
@@ -67,8 +68,12 @@ func (w *Writer) waitsForReader() bool {
 }
 
 // Release makes Throttle return from now on, for the last output of a command that has ended.
-// Call it at most once.
-func (w *Writer) Release() { close(w.released) }
+func (w *Writer) Release() {
+	w.release.Do(func() { close(w.released) })
+}
+
+// lastOutput limits what a released log keeps for its readers beyond its limits. It is more than pipes hold.
+const lastOutput = 8 << 20
 
 // Payload is where the next payload, at most maxFrame bytes, is to be read into.
 func (w *Writer) Payload() []byte { return w.buf[frameHeaderSize:] }
@@ -157,8 +162,9 @@ func (w *Writer) dropMiddle() {
 	w.overfull = false
 	for len(w.done) > 0 && w.tailSize-w.done[0].size >= w.limits.TailBytes {
 		old := w.done[0]
+		flooded := w.tailSize-old.size > w.limits.TailBytes+w.limits.SegmentBytes+lastOutput
 		// A reader that reconnects asks again for what was in flight, so half of the tail stays behind it.
-		if w.readers.need((old.start + old.payload + w.stats.TotalBytes) / 2) {
+		if !flooded && w.readers.need((old.start+old.payload+w.stats.TotalBytes)/2) {
 			w.overfull = true
 			return
 		}

@@ -74,11 +74,19 @@ func (p *pump) forward(fd int, stream execlog.Stream) bool {
 	return true
 }
 
+// hurry ends the wait for the log's readers. A filter such as tee has little time to pass on the
+// last output of a leader that has ended.
+func (p *pump) hurry() {
+	if p != nil {
+		p.log.Release()
+	}
+}
+
 // finish takes the last output of a command that has ended, without waiting for the log's readers.
 // With held, something may still hold the pipes, so it takes only what they contain. It reports
 // false if it gave up on a pipe.
 func (p *pump) finish(held bool) bool {
-	p.log.Release()
+	p.hurry()
 	if !held || p.stop < 0 {
 		return p.wait(pipeLimit)
 	}

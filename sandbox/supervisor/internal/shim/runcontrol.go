@@ -78,6 +78,7 @@ func (r *run) handle(msg []byte, pid, file int) {
 			if !r.inGrace() {
 				r.ended = time.Now()
 				r.endInput()
+				r.pump.hurry()
 			}
 			if r.out.cause == "" {
 				r.killAt = r.ended.Add(r.spec.Drain + r.spec.Grace) // should init fail to

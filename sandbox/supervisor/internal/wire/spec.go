@@ -148,6 +148,8 @@ type LogLimits struct {
 	HeadBytes    int64 `json:"headBytes,omitempty"`
 	TailBytes    int64 `json:"tailBytes,omitempty"`
 	SegmentBytes int64 `json:"segmentBytes,omitempty"`
+	// WaitForReader blocks the command's writes instead of dropping what a follower has not read.
+	WaitForReader bool `json:"waitForReader,omitempty"`
 }
 
 // Limits of the command and all it starts; zero means none. MaxProcs and

@@ -15,6 +15,7 @@ from typing import IO, TYPE_CHECKING, Any
 
 from .. import _archive
 from .. import messages as m
+from .._collector import Collector
 from ..errors import SkerryError
 from ..result import ExecResult, complete, exit_code
 from .link import AsyncLink
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 
 _CHUNK = 512 << 10
 _MAX_COMMAND = 20_000
+_MAX_OUTPUT = 256 << 20  # after that, exec takes only the tail, so that endless output cannot exhaust the memory
 _FIRST_WAIT_MS = 250  # until then, an interrupted exec does not know what to cancel
 
 
@@ -73,25 +75,36 @@ class AsyncInstance:
             await self.write(script, command, mode=0o600, user=name)
             command = f'eval "$(cat {script}; rm -f {script})"'
         options = m.RunOptions(instance=self.id, user=name, cwd=cwd or "", env=env or {}, timeout_s=seconds(timeout), stdin=stdin, npu=npu)
-        done = (await self._client.executions.run_shell(command=command, options=options.__replace__(wait_ms=_FIRST_WAIT_MS))).execution
+        started = await self._start(command, options.__replace__(wait_ms=_FIRST_WAIT_MS))
         try:
-            done = await self._client.wait(done)
+            return await self._result(started)
         except BaseException:
             with contextlib.suppress(SkerryError):
-                await self._client.executions.cancel_execution(execution_id=done.id, wait_ms=0)
+                await self._client.executions.cancel_execution(execution_id=started.id, wait_ms=0)
             raise
-        return await self._result(done)
 
-    async def _result(self, done: m.Execution) -> ExecResult:
-        code, stdout, stderr = exit_code(done), complete(done.stdout), complete(done.stderr)
-        if stdout is not None and stderr is not None:
-            return ExecResult(code, stdout, stderr, done)
-        out, err, dropped = bytearray(), bytearray(), 0
-        async for page in self._client.follow(done.id):
-            dropped += page.dropped_bytes
-            for record in page.records:
-                (err if record.stream == "stderr" else out).extend(record.data)
-        return ExecResult(code, bytes(out), bytes(err), done, dropped)
+    async def _start(self, command: str, options: m.RunOptions) -> m.Execution:
+        try:
+            return (await self._client.executions.run_shell(command=command, options=options.__replace__(wait_for_reader=True))).execution
+        except SkerryError as e:
+            if e.field != "waitForReader":  # an older coordinator does not know it
+                raise
+        return (await self._client.executions.run_shell(command=command, options=options)).execution
+
+    async def _result(self, execution: m.Execution) -> ExecResult:
+        stdout, stderr = complete(execution.stdout), complete(execution.stderr)
+        if execution.state not in ("queued", "running") and stdout is not None and stderr is not None:
+            return ExecResult(exit_code(execution), stdout, stderr, execution)
+        output = Collector()
+        async for page in self._client.follow(execution.id):
+            output.add(page)
+            if output.cursor > _MAX_OUTPUT:
+                break
+        if not output.ended:
+            await self._client.wait(execution)
+            async for page in self._client.follow(execution.id, cursor=output.cursor):
+                output.add(page)
+        return output.result()
 
     async def run(self, command: str, *arguments: str, options: m.RunOptions | None = None, npu: int = 0) -> m.Execution:
         """The client's run, in this instance. npu, unless it is 0, replaces that of options."""

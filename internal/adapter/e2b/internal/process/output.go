@@ -1,9 +1,12 @@
 package process
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
+	"time"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -33,6 +36,32 @@ func (o *output) data(stream string, data []byte) error {
 		stream = "pty"
 	}
 	return o.event(event{Data: map[string][]byte{stream: data}})
+}
+
+// stallLimit is how long a client may take to read one page.
+const stallLimit = 30 * time.Second
+
+type pageHandler = func(*skerryv1.FollowExecutionLogsResponse) error
+
+// relay sends what follow reads from the cursor on. It does not follow while the client is stalled,
+// or a background command whose handle nobody reads would block for ever.
+func (o *output) relay(ctx context.Context, follow func(context.Context, pageHandler) (*skerryv1.Execution, error)) (*skerryv1.Execution, error) {
+	stalled := errors.New("the client stalled")
+	for {
+		reading, leave := context.WithCancel(ctx)
+		e, err := follow(reading, func(p *skerryv1.FollowExecutionLogsResponse) error {
+			limit := time.AfterFunc(stallLimit, leave)
+			err := o.page(p)
+			if inTime := limit.Stop(); !inTime && err == nil {
+				return stalled
+			}
+			return err
+		})
+		leave()
+		if !errors.Is(err, stalled) {
+			return e, err
+		}
+	}
 }
 
 func (o *output) page(p *skerryv1.FollowExecutionLogsResponse) error {
@@ -67,7 +96,7 @@ func (o *output) finish(e *skerryv1.Execution) error {
 	}
 	if o.missing > 0 {
 		return protocol.Errorf(http.StatusInternalServerError, "the command ended with %s, but %d bytes of its output are missing, because the runner could not keep them (execution %s); "+
-			"redirect large output to a file, and read that", last.Status, o.missing, e.Id)
+			"read large output while the command runs, or redirect it to a file", last.Status, o.missing, e.Id)
 	}
 	return o.event(event{End: last})
 }

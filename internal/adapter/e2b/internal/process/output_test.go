@@ -1,8 +1,10 @@
 package process
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -43,5 +45,37 @@ func TestOutputWithAGapIsAnError(t *testing.T) {
 				t.Errorf("got %q, an end: %t, %v; want %q", got, ended, err, c.want)
 			}
 		})
+	}
+}
+
+func TestStalledClientDoesNotHoldTheCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var left <-chan struct{}
+		got := ""
+		out := &output{send: func(r *streamResponse) error {
+			if got == "" {
+				<-left
+			}
+			got += string(r.Event.Data["stdout"])
+			return nil
+		}}
+		_, err := out.relay(t.Context(), func(ctx context.Context, handle pageHandler) (_ *skerryv1.Execution, err error) {
+			left = ctx.Done()
+			for at := out.cursor; at < 3 && err == nil; at++ {
+				err = handle(&skerryv1.FollowExecutionLogsResponse{NextCursor: at + 1, Records: []*skerryv1.LogRecord{{Cursor: at, Stream: "stdout", Data: []byte{"abc"[at]}}}})
+			}
+			return &skerryv1.Execution{}, err
+		})
+		if err != nil || got != "abc" {
+			t.Errorf("got %q, %v", got, err)
+		}
+	})
+}
+
+func TestOnlyAnExitIsASuccess(t *testing.T) {
+	for _, kind := range []string{skerryv1.VerdictQuotaExceeded, skerryv1.VerdictCancelled, skerryv1.VerdictOOMKilled, skerryv1.VerdictTimedOut, skerryv1.VerdictLost} {
+		if last, err := end(&skerryv1.Execution{Verdict: &skerryv1.Verdict{Kind: kind, ExitCode: new(int32(0))}}); err == nil && last.ExitCode == 0 {
+			t.Errorf("%s: %+v", kind, last)
+		}
 	}
 }

@@ -66,7 +66,7 @@ func tagOf(e *skerryv1.Execution) string {
 func options(ctx context.Context, user string, req *startRequest) (*skerryv1.RunOptions, error) {
 	box, env := protocol.SandboxOf(ctx), req.Process.Envs
 	o := &skerryv1.RunOptions{Instance: box.Instance, User: box.User(user), Cwd: box.Cwd(req.Process.Cwd), Env: env, TimeoutS: math.MaxUint32,
-		Npu: box.NPU, IdempotencyKey: newKey(req.Tag), WaitMs: new(uint32(quickMS))}
+		Npu: box.NPU, IdempotencyKey: newKey(req.Tag), WaitMs: new(uint32(quickMS)), WaitForReader: true}
 	if deadline, ok := ctx.Deadline(); ok {
 		o.TimeoutS = uint32(min(max(math.Ceil(time.Until(deadline).Seconds()), 1), math.MaxUint32))
 	}

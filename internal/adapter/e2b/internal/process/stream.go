@@ -56,7 +56,9 @@ func (s service) follow(ctx context.Context, id string, out *output) (*skerryv1.
 			continue
 		}
 	})
-	return s.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: id, Cursor: out.cursor}, out.page)
+	return out.relay(ctx, func(ctx context.Context, handle pageHandler) (*skerryv1.Execution, error) {
+		return s.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: id, Cursor: out.cursor}, handle)
+	})
 }
 
 // sandboxEnded reports whether the end of its sandbox cut a process off.
@@ -79,7 +81,7 @@ func end(e *skerryv1.Execution) (*ended, error) {
 		return nil, protocol.Errorf(http.StatusGatewayTimeout, "the command was killed at its timeout of %d s", e.Command.GetTimeoutS())
 	case kind == skerryv1.VerdictLost:
 		return nil, protocol.Errorf(http.StatusServiceUnavailable, "the command's result was lost: %s", v.Detail)
-	case v.GetExitCode() != 0 || e.State == skerryv1.StateCompleted:
+	case kind == skerryv1.VerdictExited || v.GetExitCode() != 0:
 		last := &ended{ExitCode: v.GetExitCode(), Exited: true, Status: fmt.Sprintf("exit status %d", v.GetExitCode())}
 		if last.ExitCode != 0 {
 			last.Error = last.Status
