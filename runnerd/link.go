@@ -92,7 +92,7 @@ func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 		}
 	}
 	go func() {
-		ended <- d.allocation.Run(ctx, confirm, d.cutOff)
+		ended <- d.allocation.Run(ctx, confirm, cutOff(d.engine, d.allocation))
 		cancel()
 	}()
 	err := d.serve(ctx, token)

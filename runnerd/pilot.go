@@ -6,6 +6,8 @@ import (
 
 	"skerry.internal/config"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/allocation"
 )
 
 // Pilot configures a runner that a pool starts as a batch job; see docs/pools.md.
@@ -34,10 +36,12 @@ func (d *Daemon) SetAllocation(a Allocation) {
 }
 
 // cutOff leaves the executions half of the remaining time, and the handover the rest.
-func (d *Daemon) cutOff(why *skerryv1.PoolProblem) {
-	d.engine.CutOff(why)
-	now, _ := d.allocation.Status()
-	d.engine.LimitGrace(time.Until(now.GetExpires().AsTime()) / 2)
+func cutOff(engine *execution.Engine, job *allocation.Clock) func(*skerryv1.PoolProblem) {
+	return func(why *skerryv1.PoolProblem) {
+		engine.CutOff(why)
+		now, _ := job.Status()
+		engine.LimitGrace(time.Until(now.GetExpires().AsTime()) / 2)
+	}
 }
 
 // expires returns the zero time for no limit.

@@ -59,6 +59,10 @@ func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerr
 		return res, err
 	}
 	if id := instance.GetWorkspace(); id != "" {
+		if s.Starter.Store.Read().Workspace(id) == nil {
+			return nil, problem.New(connect.CodeNotFound, problem.NotFound, "start a new instance; a snapshot of this one keeps its files",
+				"the workspace that the instance mounts was deleted")
+		}
 		if to, err = s.Router.Router.RouteSelector(ctx, &skerryv1.WorkspaceSelector{Id: id}); err != nil {
 			return nil, err
 		}

@@ -7034,7 +7034,6 @@ type Answer struct {
 	//	*Answer_ArtifactDeclared
 	//	*Answer_Artifact
 	//	*Answer_Deletion
-	//	*Answer_MovedInstance
 	Result        isAnswer_Result `protobuf_oneof:"result"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7239,15 +7238,6 @@ func (x *Answer) GetDeletion() *Deletion {
 	return nil
 }
 
-func (x *Answer) GetMovedInstance() *MovedInstance {
-	if x != nil {
-		if x, ok := x.Result.(*Answer_MovedInstance); ok {
-			return x.MovedInstance
-		}
-	}
-	return nil
-}
-
 type isAnswer_Result interface {
 	isAnswer_Result()
 }
@@ -7325,10 +7315,6 @@ type Answer_Deletion struct {
 	Deletion *Deletion `protobuf:"bytes,200,opt,name=deletion,proto3,oneof"`
 }
 
-type Answer_MovedInstance struct {
-	MovedInstance *MovedInstance `protobuf:"bytes,280,opt,name=moved_instance,json=movedInstance,proto3,oneof"`
-}
-
 func (*Answer_Failure) isAnswer_Result() {}
 
 func (*Answer_Runner) isAnswer_Result() {}
@@ -7364,8 +7350,6 @@ func (*Answer_ArtifactDeclared) isAnswer_Result() {}
 func (*Answer_Artifact) isAnswer_Result() {}
 
 func (*Answer_Deletion) isAnswer_Result() {}
-
-func (*Answer_MovedInstance) isAnswer_Result() {}
 
 // ArtifactDeclared is an artifact and the version that a declaration gave.
 type ArtifactDeclared struct {
@@ -7617,6 +7601,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Pool
 	//	*SnapshotRecord_Pilot
 	//	*SnapshotRecord_Deletion
+	//	*SnapshotRecord_MovedInstance
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7866,6 +7851,15 @@ func (x *SnapshotRecord) GetDeletion() *Deletion {
 	return nil
 }
 
+func (x *SnapshotRecord) GetMovedInstance() *MovedInstance {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_MovedInstance); ok {
+			return x.MovedInstance
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Record interface {
 	isSnapshotRecord_Record()
 }
@@ -7962,6 +7956,10 @@ type SnapshotRecord_Deletion struct {
 	Deletion *Deletion `protobuf:"bytes,200,opt,name=deletion,proto3,oneof"`
 }
 
+type SnapshotRecord_MovedInstance struct {
+	MovedInstance *MovedInstance `protobuf:"bytes,280,opt,name=moved_instance,json=movedInstance,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Runner) isSnapshotRecord_Record() {}
@@ -8007,6 +8005,8 @@ func (*SnapshotRecord_Pool) isSnapshotRecord_Record() {}
 func (*SnapshotRecord_Pilot) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Deletion) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_MovedInstance) isSnapshotRecord_Record() {}
 
 type SnapshotHeader struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -9279,7 +9279,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x16\n" +
 	"\x06answer\x18\x03 \x01(\fR\x06answer\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"\xfc\b\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\"\xb0\b\n" +
 	"\x06Answer\x126\n" +
 	"\afailure\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.FailureH\x00R\afailure\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -9300,8 +9300,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06branch\x18\x1f \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\x06branch\x12R\n" +
 	"\x11artifact_declared\x18< \x01(\v2#.skerry.raftlog.v1.ArtifactDeclaredH\x00R\x10artifactDeclared\x129\n" +
 	"\bartifact\x18= \x01(\v2\x1b.skerry.raftlog.v1.ArtifactH\x00R\bartifact\x12:\n" +
-	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletion\x12J\n" +
-	"\x0emoved_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\rmovedInstanceB\b\n" +
+	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletionB\b\n" +
 	"\x06result\"\x89\x01\n" +
 	"\x10ArtifactDeclared\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.raftlog.v1.ArtifactR\bartifact\x12<\n" +
@@ -9315,8 +9314,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bexpected\x18\x04 \x01(\tR\bexpected\"B\n" +
 	"\fHeadsUpdated\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x18\n" +
-	"\aignored\x18\x02 \x01(\rR\aignored\"\xdc\n" +
-	"\n" +
+	"\aignored\x18\x02 \x01(\rR\aignored\"\xa8\v\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.skerry.raftlog.v1.SnapshotHeaderH\x00R\x06header\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -9344,7 +9342,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06stored\x18F \x01(\v2\x19.skerry.raftlog.v1.RecordH\x00R\x06stored\x12.\n" +
 	"\x04pool\x18\x84\x02 \x01(\v2\x17.skerry.raftlog.v1.PoolH\x00R\x04pool\x121\n" +
 	"\x05pilot\x18\x85\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\x05pilot\x12:\n" +
-	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletionB\b\n" +
+	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletion\x12J\n" +
+	"\x0emoved_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\rmovedInstanceB\b\n" +
 	"\x06record\"\xb8\x02\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -9669,32 +9668,32 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	78,  // 148: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
 	47,  // 149: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
 	61,  // 150: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	89,  // 151: skerry.raftlog.v1.Answer.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	47,  // 152: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 153: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	83,  // 154: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	54,  // 155: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	58,  // 156: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	67,  // 157: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	68,  // 158: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	76,  // 159: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 160: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 161: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 162: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 163: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	64,  // 164: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	65,  // 165: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	66,  // 166: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	73,  // 167: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	71,  // 168: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	47,  // 169: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 170: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 171: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	56,  // 172: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	84,  // 173: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	86,  // 174: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	87,  // 175: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	61,  // 176: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	47,  // 151: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 152: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	83,  // 153: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	54,  // 154: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	58,  // 155: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	67,  // 156: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	68,  // 157: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	76,  // 158: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 159: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	53,  // 160: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	51,  // 161: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	52,  // 162: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	64,  // 163: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	65,  // 164: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	66,  // 165: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	73,  // 166: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	71,  // 167: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	47,  // 168: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	48,  // 169: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 170: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	56,  // 171: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	84,  // 172: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	86,  // 173: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	87,  // 174: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	61,  // 175: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	89,  // 176: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
 	72,  // 177: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
 	96,  // 178: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
 	96,  // 179: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
@@ -9797,7 +9796,6 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_ArtifactDeclared)(nil),
 		(*Answer_Artifact)(nil),
 		(*Answer_Deletion)(nil),
-		(*Answer_MovedInstance)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[82].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
@@ -9823,6 +9821,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_Pool)(nil),
 		(*SnapshotRecord_Pilot)(nil),
 		(*SnapshotRecord_Deletion)(nil),
+		(*SnapshotRecord_MovedInstance)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[85].OneofWrappers = []any{}
 	type x struct{}
