@@ -9,8 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"skerry.internal/internal/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -28,12 +26,7 @@ func TestHundredsOfInstancesOnAnOldKernel(t *testing.T) {
 	for first := range workers {
 		running.Go(func() {
 			for i := first; i < instances && !t.Failed(); i += workers {
-				res, err := m.api().StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{Spec: spec}))
-				if err != nil {
-					t.Errorf("instance %d: %v", i, err)
-					return
-				}
-				all[i] = m.adopt(res.Msg.Instance.Id)
+				all[i] = m.start(spec)
 				all[i].prints("for i in 1 2 3 4 5 6 7 8; do sleep 10000 & done", "")
 				if i%20 == 0 {
 					t.Logf("instance %d runs", i)
