@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -71,7 +72,8 @@ func (r *Replicas) replicate(ctx context.Context, view state.Reader, copies *tas
 	if len(single) == 0 || slices.ContainsFunc(view.Runners(), r.awaited) {
 		return
 	}
-	for _, n := range single {
+	for _, i := range rand.Perm(len(single)) { // names that no runner can take must not starve the others
+		n := single[i]
 		copies.Go(n.GetAgent()+" "+n.GetImageId(), func() error { return r.addReplica(ctx, n) })
 	}
 }
