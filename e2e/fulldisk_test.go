@@ -170,7 +170,7 @@ func TestI10RunningWriterIsStoppedBeforeTheDiskIsFull(t *testing.T) {
 	d := newDevOnTmpfs(t, "160m", "SKERRY_RUNNERD_STORE_MIN_FREE=80MiB")
 	a, _ := d.agent("ann")
 	e := a.sh(t, "while :; do head -c 1M /dev/zero >> big || true; sleep 0.1; done")
-	if e.State != skerryv1.StateCancelled || !strings.Contains(e.Verdict.GetDetail(), "about to fill") {
+	if e.State != skerryv1.StateCancelled || !strings.Contains(e.Verdict.GetDetail(), "about to fill the runner's disk; delete files, or use another runner") {
 		t.Errorf("the writer: %s %v", e.State, e.Verdict)
 	}
 }

@@ -71,12 +71,9 @@ func (s *server) serve(r *run) {
 
 func (s *server) buffer(r *run) []byte {
 	if s.buf == nil {
-		size := 64
+		size := wire.MaxControlMsg
 		if r.input != nil {
 			size = wire.MaxInputRequest
-		}
-		if r.instance != nil {
-			size = wire.MaxControlMsg
 		}
 		s.buf = make([]byte, size)
 	}
