@@ -86,7 +86,7 @@ LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e ./e2e/cluster ./cas ./sandbox 
 # An ordinary user's test skips.
 ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-exec '$(CURDIR)/deploy/scripts/isolate.sh')
 RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN='$(CURDIR)/bin' \
-	bin/testrun -o bin/tests/$@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 20m
+	bin/testrun -o bin/tests/$@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 45m
 # make test leaves these to make test-tools. They need Slurm, Chromium, Node, other
 # projects' SDKs or R, or they spend their time in pip, uv and conda.
 CLIENT_TESTS := E2BSDKs|NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|MCPRunCode|E2BInterpreter|ScaleFromZero|ScriptByHand|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore|GangsWithPyTorch

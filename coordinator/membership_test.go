@@ -30,9 +30,15 @@ import (
 func (f *fleet) remove(name string) error {
 	f.t.Helper()
 	var err error
+	doubt := false // a busy host can cost the leader its lease during the call
 	f.until("an answer of the leader", func() bool {
 		_, err = f.leader().clusterAPI().RemoveMember(f.t.Context(), connect.NewRequest(&skerryv1.RemoveMemberRequest{Name: name}))
-		return problem.Of(err).GetReason() != problem.NotLeader
+		reason := problem.Of(err).GetReason()
+		if doubt && reason == problem.NotFound {
+			err = nil
+		}
+		doubt = doubt || reason == problem.OutcomeUnknown
+		return reason != problem.NotLeader && reason != problem.OutcomeUnknown
 	})
 	return err
 }

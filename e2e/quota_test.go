@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -74,7 +75,7 @@ func TestAFullDiskIsMendedByItsAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.Remove(small) })
-	if err := unix.Mount("small", small, "tmpfs", 0, "size=300m,mode=755"); err != nil {
+	if err := unix.Mount("small", small, "tmpfs", 0, "size=100g,mode=755"); err != nil {
 		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" && os.Geteuid() == 0 {
 			t.Fatal(err)
 		}
@@ -85,7 +86,14 @@ func TestAFullDiskIsMendedByItsAgent(t *testing.T) {
 	d := newDev(t, "SKERRY_RUNNERD_STORE_MIN_FREE=1MiB")
 	c := d.admin()
 	c.sh(t, "echo kept > kept")
-	ex := c.start(t, "head -c 1G /dev/urandom > huge || true", nil)
+	ex := c.start(t, "head -c 200M /dev/urandom > huge; echo written; until rm full 2>/dev/null; do sleep 0.05; done", nil)
+	d.eventually("the file is written", func() bool { return c.log(t, ex.Id, "stdout") != "" })
+	// The runner would stop a command that fills the disk gradually.
+	d.eventually("the disk has no free space", func() bool {
+		var fs unix.Statfs_t
+		return unix.Statfs(small, &fs) == nil && unix.Mount("", small, "", unix.MS_REMOUNT, fmt.Sprint("nr_blocks=", fs.Blocks-fs.Bfree)) == nil
+	})
+	d.signal("full")
 	d.eventually("a commit that fails", func() bool {
 		res, err := c.ex.GetExecution(t.Context(), connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: ex.Id}))
 		return err == nil && strings.Contains(res.Msg.Execution.Problem, "the runner's disk is full")
