@@ -397,7 +397,9 @@ func TestADrainWaitsForInstancesAndStopsThemAtItsDeadline(t *testing.T) {
 	if got := ann.get(live); got.GetState() != skerryv1.InstanceStopped || got.GetDetail() != "the runner is drained" {
 		t.Errorf("instance %v", got)
 	}
-	must[skerryv1.RemoveRunnerResponse](t)(admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a"})))
+	_, err = admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a"}))
+	wantProblem(t, err, problem.RunnerInUse, "the only copy of instances")
+	must[skerryv1.RemoveRunnerResponse](t)(admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a", Force: true})))
 	wantProblem(t, ann.resume(live), problem.NotFound, "its runner has left the cluster")
 }
 

@@ -165,9 +165,9 @@ func (c *Coordinator) wireRunners() {
 func wireImages(c *Coordinator) {
 	router := routing.InstanceRouter{Router: c.router}
 	finder := images.Finder{Links: c.links, Router: router}
-	c.locator = &instances.Locator{Finder: finder, Copier: &images.Copier{Store: c.node, Finder: finder, Grants: c.grants}}
-	c.router.Images = c.locator.Ensure
 	index := &images.Index{Store: c.node, Links: c.links, Damage: c.replicator.Damage}
+	c.locator = &instances.Locator{Finder: finder, Index: index, Copier: &images.Copier{Store: c.node, Finder: finder, Grants: c.grants}}
+	c.router.Images = c.locator.Ensure
 	c.imageReplicas = &images.Replicas{Store: c.node, Links: c.links, Index: index, Copier: c.locator.Copier, Placer: c.placer, Logger: c.logger,
 		Policy: c.cfg.Replication.Policy, Forget: c.locator.Forget, Behind: c.metrics.imagesBehind.Set}
 	mover := &instances.Mover{Store: c.node, Links: c.links, Router: router, Grants: c.grants, Logger: c.logger}

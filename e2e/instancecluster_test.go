@@ -225,12 +225,14 @@ func TestAnInstanceKeepsItsWorkspaceFromMoving(t *testing.T) {
 	drained("instances mount it")
 	wantState(t, ada.in(mounted.Id, "echo late > /workspace/f"), skerryv1.StateCompleted, skerryv1.VerdictExited)
 	drain(0)
-	drained("all workspaces and artifacts are on other runners")
-	if got, err := ada.inspect(mounted.Id); got.GetState() != skerryv1.InstanceStopped || ada.read(t, "f") != "late\n" {
+	drained("all workspaces, artifacts, instances and named images are on other runners")
+	if got, err := ada.inspect(mounted.Id); got.GetState() != skerryv1.InstanceStopped || got.GetRunner() != "two" || ada.read(t, "f") != "late\n" {
 		t.Errorf("after the deadline: %v, %v", got, err)
 	}
 	operateJSON[skerryv1.UncordonRunnerResponse](a, "runner", "uncordon", "one")
-	if _, err := ada.ResumeInstance(t.Context(), connect.NewRequest(&skerryv1.ResumeInstanceRequest{InstanceId: mounted.Id})); !strings.Contains(fmt.Sprint(err), `moved to runner "two"`) {
+	a.mustReassign(mounted.Workspace, "one", false) // without the instance
+	a.eventually("the workspace is restored", func() bool { return ada.refusal(t, &skerryv1.RunOptions{}) == "" })
+	if _, err := ada.ResumeInstance(t.Context(), connect.NewRequest(&skerryv1.ResumeInstanceRequest{InstanceId: mounted.Id})); !strings.Contains(fmt.Sprint(err), `moved to runner "one"`) {
 		t.Errorf("resume: %v", err)
 	}
 }

@@ -102,15 +102,20 @@ func TestI11AnInstanceMovesOnlyWhereItWorks(t *testing.T) {
 	a := newApartWith(t, "runner_grace: 1s\n", policy, "one")
 	ann := a.machinesOf(t, "ann")
 	x := ann.start(&skerryv1.InstanceSpec{})
-	x.prints("echo 1 >~/f", "")
+	x.prints("echo 1 >~/f; head -c 20M /dev/zero >~/large", "")
 	a.join("two", "")
 	a.refuses(x.id+" has not moved: it is running", "runner", "drain", "one", "--migrate", "--deadline", "0s", "--leave-running")
 	a.refuses(`no network policy "site"`, "runner", "drain", "one", "--migrate", "--deadline", "0s")
 	a.refuses("1 instance ("+x.id+") of ann", "runner", "remove", "one")
 
 	a.restartAfter("one", "cp -a one saved")
-	a.join("zed", policy)
+	a.join("zed", policy+"store: {max_bytes: 30M}\n")
+	a.refuses(`the copy to runner "zed" failed: the instance needs 40`, "runner", "drain", "one", "--migrate", "--deadline", "0s", "--to", "zed")
+	a.restartAfter("zed", "sed -i /max_bytes/d zed.yaml")
 	operateJSON[skerryv1.DrainRunnerResponse](a, "runner", "drain", "one", "--migrate")
+	if size := x.get().DiskBytes; size>>20 != 20 {
+		t.Errorf("it shows %d bytes after the move", size)
+	}
 	x.resume()
 	x.prints("echo 2 >>~/f", "")
 
@@ -163,6 +168,7 @@ func TestI11LostInstancesAndImagesAreNamed(t *testing.T) {
 	a.wantInbox(ann.token, "two returned without its data. It had the only copy of your 1 instance and 1 named image (on-two)")
 
 	a.lose("one")
+	refuse(t, ann.api().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Image: "on-one"}}, problem.RunnerUnreachable, `is only on runner "one"`)
 	a.newLeader("two")
 	const loss = "1 instance and 1 named image (on-one)"
 	a.refuses("1 instances and 1 named images could not move", "runner", "drain", "one", "--migrate", "--deadline", "0s")

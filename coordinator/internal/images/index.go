@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -20,6 +21,7 @@ import (
 type Named struct {
 	*skerryv1.ImageName
 	Holders []string
+	key     ownedName
 	// outdated are the runners on which it means an older image.
 	outdated []string
 }
@@ -143,7 +145,7 @@ func mergeNames(byRunner map[string]runnerNames) []Named {
 			named := latest[key]
 			switch order := n.GetGiven().AsTime().Compare(named.GetGiven().AsTime()); {
 			case named.ImageName == nil || order > 0:
-				named = Named{ImageName: n, Holders: []string{runner}, outdated: append(named.outdated, named.Holders...)}
+				named = Named{ImageName: n, key: key, Holders: []string{runner}, outdated: append(named.outdated, named.Holders...)}
 			case order == 0:
 				named.Holders = append(named.Holders, runner)
 			default:
@@ -152,9 +154,11 @@ func mergeNames(byRunner map[string]runnerNames) []Named {
 			latest[key] = named
 		}
 	}
-	return slices.SortedFunc(maps.Values(latest), func(a, b Named) int {
-		return cmp.Or(strings.Compare(a.GetAgent(), b.GetAgent()), strings.Compare(a.GetName(), b.GetName()))
-	})
+	return slices.SortedFunc(maps.Values(latest), byKey)
+}
+
+func byKey(a, b Named) int {
+	return cmp.Or(strings.Compare(a.key.agent, b.key.agent), strings.Compare(a.key.name, b.key.name))
 }
 
 // durable is false for a copy that is damaged or on a pilot.
@@ -173,4 +177,29 @@ func (x *Index) OnlyOn(runner string, keeps func(other string) bool) (only []*sk
 		}
 	}
 	return only
+}
+
+// CheckReachable refuses an agent's name whose image is only on disconnected runners. The name
+// would otherwise mean an older image, or a registry's.
+func (x *Index) CheckReachable(ctx context.Context, agent, name string) error {
+	if x.stranded(agent, name) == "" {
+		return nil
+	}
+	x.ReadAll(ctx) // the agent may just have given the name again
+	runner := x.stranded(agent, name)
+	if runner == "" {
+		return nil
+	}
+	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call when it is up again, or give the name to another image",
+		"the image %.200q is only on runner %q, which is not connected", name, runner).Retry()
+}
+
+// stranded returns a runner that has a name's image, if none of those is connected.
+func (x *Index) stranded(agent, name string) string {
+	all := x.All()
+	i, found := slices.BinarySearchFunc(all, Named{key: ownedName{agent, normalized(name)}}, byKey)
+	if !found || slices.ContainsFunc(all[i].Holders, func(runner string) bool { return x.Links.Get(runner) != nil }) || deletedNames(x.Store)(all[i].ImageName) {
+		return ""
+	}
+	return all[i].Holders[0]
 }

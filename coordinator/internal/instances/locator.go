@@ -32,6 +32,7 @@ type Location = images.Location
 type Locator struct {
 	Finder images.Finder
 	Copier *images.Copier
+	Index  *images.Index
 
 	asking  task.KeyLock
 	known   cache[Location]
@@ -71,8 +72,11 @@ func (l *Locator) locate(ctx context.Context, key agentKey) (Location, error) {
 
 // Ensure brings an image of the target's agent to its runner, if that is needed and possible.
 func (l *Locator) Ensure(ctx context.Context, to routing.Target, image string) error {
-	if image == "" || len(l.Finder.Links.All()) < 2 {
+	if image == "" || len(image) > maxImageName {
 		return nil
+	}
+	if err := l.Index.CheckReachable(ctx, to.Workspace.GetAgent(), image); err != nil || len(l.Finder.Links.All()) < 2 {
+		return err
 	}
 	at, err := l.locate(ctx, agentKey{to.Workspace.GetAgent(), image})
 	if err != nil {

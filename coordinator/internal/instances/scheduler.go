@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
@@ -103,6 +104,9 @@ func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) 
 		return err
 	}
 	if s.needsPilot(q, d, err) {
+		if err := s.Images.Index.CheckReachable(ctx, auth.Caller(ctx).Subject, input.Clip(q.image, maxImageName)); err != nil {
+			return err // no pilot could get the image
+		}
 		unserved := s.Pools.Check(ctx, q.pooled)
 		if unserved == nil {
 			return s.runOnNewPilot(ctx, q, try)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -170,19 +171,25 @@ func report(out *raftlogv1.Migration, id string, err error) {
 	if len(out.GetObstacles()) == maxObstacles {
 		return
 	}
-	o := &raftlogv1.Obstacle{Id: id, Reason: problem.Internal, Message: err.Error(), Remedy: "see the logs of the coordinator and the runners"}
+	o := obstacleOf(err)
+	o.Id = id
+	out.Obstacles = append(out.Obstacles, o)
+}
+
+func obstacleOf(err error) *raftlogv1.Obstacle {
+	o := &raftlogv1.Obstacle{Reason: problem.Internal, Message: err.Error(), Remedy: "see the logs of the coordinator and the runners"}
 	if p := problem.Of(err); p != nil {
 		o.Reason, o.Remedy = p.GetReason(), p.GetRemedy()
 	}
 	if wire, ok := errors.AsType[*connect.Error](err); ok {
-		o.Message = wire.Message()
+		o.Message = strings.TrimSuffix(wire.Message(), "; "+o.Remedy)
 	}
 	var typed *problem.Error
 	if errors.As(err, &typed) {
 		o.Reason, o.Message, o.Remedy = typed.Reason, typed.Message, typed.Remedy
 	}
 	o.Reason, o.Message, o.Remedy = input.Clip(o.Reason, input.MaxLabelText), input.Clip(o.Message, input.MaxDetail), input.Clip(o.Remedy, input.MaxDetail)
-	out.Obstacles = append(out.Obstacles, o)
+	return o
 }
 
 // giveUpRestore reports whether the drain should end without a restore that needs its runner.

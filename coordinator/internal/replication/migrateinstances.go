@@ -102,17 +102,17 @@ func (m *Migrator) copyImage(ctx context.Context, from *raftlogv1.Runner, n *ske
 
 // moveInstance follows the workspace or the environment that an instance mounts.
 func (m *Migrator) moveInstance(ctx context.Context, from *raftlogv1.Runner, i *skerryv1.Instance) error {
-	const alternative = "keep its files with skerry instance snapshot --name, and delete it"
 	view := m.Mover.Store.Read()
 	ws := cmp.Or(view.Workspace(i.GetWorkspace()), view.WorkspaceWith(i.GetSpec().GetEnvironmentId()))
 	switch {
 	case !view.MovesInstances():
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "upgrade all coordinators", "a coordinator is too old for moving instances")
 	case ws == nil && i.GetSpec().GetEnvironmentId() != "":
-		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait for the agent's workspace; if the environment is a shared one, "+alternative,
+		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy,
+			"wait for the agent's workspace; if the environment is a shared one, keep its files with skerry instance snapshot --name, and delete it",
 			"it mounts an environment that has not moved")
 	case ws.GetRunner() == from.GetName() || routing.Usable(ws) != nil:
-		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait for that, or "+alternative, "it follows workspace %s, which has not moved", ws.GetId())
+		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "it moves after that", "it follows workspace %s, which has not moved", ws.GetId())
 	}
 	allowed, architecture := m.tokensAllow(from, i.GetAgent()), m.Mover.Links.Census(from.GetName()).Report().GetSummary().GetArchitecture()
 	fits := func(runner string) bool {
@@ -134,14 +134,20 @@ func (m *Migrator) offer(from *raftlogv1.Runner, agent string, fits func(runner 
 		to, err := m.destination(from, &raftlogv1.Workspace{Agent: agent}, func(runner string) bool { return !slices.Contains(tried, runner) && fits(runner) })
 		if err != nil {
 			e := rpcerr.From(err)
-			e.Remedy = "start or uncordon an upgraded runner of the same architecture that the agent's tokens allow"
+			e.Remedy = "it needs an upgraded runner of the same architecture that the agent's tokens allow, with free space and no cordon or problem in skerry runner list"
 			return cmp.Or(first, error(e))
 		}
 		err = move(to)
 		if err == nil {
 			return nil
 		}
-		tried, first = append(tried, to), cmp.Or(first, err)
+		tried, first = append(tried, to), cmp.Or(first, failedOn(to, err))
 	}
 	return first
+}
+
+// failedOn adds the destination to the error of a move.
+func failedOn(runner string, err error) error {
+	o := obstacleOf(err)
+	return problem.New(connect.CodeUnavailable, o.GetReason(), o.GetRemedy(), "the copy to runner %q failed: %s", runner, o.GetMessage())
 }

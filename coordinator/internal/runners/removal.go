@@ -89,5 +89,9 @@ func (s *Service) checkHoldings(ctx context.Context, name string, force bool) (*
 	if view := s.Store.Read(); len(view.WorkspacesOfRunner(name))+len(view.ArtifactsAt(name)) > 0 { // the state's own check comes later
 		lines = append(lines, "it also has workspaces or artifacts")
 	}
-	return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, removalRemedy, "runner %q has the only copy of %s", name, strings.Join(lines, "; "))
+	remedy := removalRemedy
+	if s.Links.Get(name) == nil {
+		remedy = "start it and " + remedy + "; skerry workspace reassign recovers replicated workspaces"
+	}
+	return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, remedy, "runner %q has the only copy of %s", name, strings.Join(lines, "; "))
 }

@@ -28,6 +28,7 @@ import (
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/journal"
+	"skerry.internal/runnerd/upkeep"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -54,6 +55,8 @@ type Config struct {
 	Workspaces *workspace.Manager
 	// ChangedDirs is that of the store, whose cache keys are the workspaces' ids.
 	ChangedDirs func(workspace string) (dirs map[string]map[string]uint64, known bool)
+	// Space returns the limits of the disk and the store.
+	Space func(context.Context) ([]upkeep.Limit, error)
 	// AgentUID returns an agent's host user, or -1 if the daemon is not root.
 	AgentUID func(ctx context.Context, agent string) (int, error)
 	Log      *slog.Logger
@@ -92,6 +95,8 @@ type record struct {
 	Created bool `json:"created,omitempty"`
 	// Base is the hidden image with the files that the instance brought from another runner.
 	Base string `json:"base,omitempty"`
+	// Brought is their size. Quotas count it as an image's, so only Status adds it to the layer's.
+	Brought uint64 `json:"brought,omitempty"`
 	// DiskLimit, unless 0, replaces Limits.Bytes.
 	DiskLimit int64 `json:"disk_limit,omitempty"`
 	// Copied is what a copy of the image takes. It counts against neither the limit nor a quota.
@@ -233,7 +238,9 @@ func (m *Manager) Limits() Limits { return m.cfg.Limits() }
 func (x *Instance) Status() *skerryv1.Instance {
 	x.m.mu.Lock()
 	defer x.m.mu.Unlock()
-	return proto.CloneOf(x.status)
+	status := proto.CloneOf(x.status)
+	status.DiskBytes += x.Brought
+	return status
 }
 
 func (x *Instance) dir(name string) string { return filepath.Join(x.m.cfg.Dir, x.id, name) }

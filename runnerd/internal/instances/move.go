@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -26,6 +27,9 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 		return nil, nil, err
 	}
 	defer unlock()
+	if x.exported == "" {
+		diskUse{x}.measure(ctx)
+	}
 	out := &skerryv1.PortableInstance{Instance: x.Status()}
 	x.update(func() { out.Request, out.Revision = x.Request, x.Launch.Environment })
 	if state := out.Instance.State; state != skerryv1.InstanceStopped {
@@ -44,6 +48,17 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 
 // CheckImport returns an error if another runner's instance would not work here.
 func (m *Manager) CheckImport(ctx context.Context, status *skerryv1.Instance) error {
+	limits, err := m.cfg.Space(ctx)
+	if err != nil {
+		return err
+	}
+	need := 2 * int64(status.DiskBytes) // stored and unpacked
+	for _, l := range limits {
+		if !l.Counts && l.Left < need {
+			return problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "free space there, or use another runner",
+				"the instance needs %s, which would pass the limit of %s", resources.Size(need), l.Text)
+		}
+	}
 	if status.Layer == "" { // it has no image
 		return nil
 	}
@@ -71,16 +86,16 @@ func (m *Manager) Import(ctx context.Context, req Request, imageID string) error
 			return err
 		}
 	}
-	r.Base = imageID
+	r.Base, r.Brought = imageID, original.DiskBytes
 	x, err := m.addHidden(r, req)
 	if err != nil {
 		return err
 	}
 	defer func() { <-x.busy }()
-	if err := x.create(ctx); err != nil {
-		return err
-	}
-	if _, err := m.cfg.Images.Hide(ctx, x.agent, imageID, id); err != nil {
+	err = x.create(ctx)
+	// After a failure too, so that the image is removed with the instance.
+	_, hideErr := m.cfg.Images.Hide(context.WithoutCancel(ctx), x.agent, imageID, id)
+	if err := cmp.Or(err, hideErr); err != nil {
 		return err
 	}
 	x.update(func() {

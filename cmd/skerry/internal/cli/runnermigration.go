@@ -36,7 +36,7 @@ func (r *migrationReport) once(line string) {
 // unmoved fails a drain that left data behind, so that a script does not go on to stop the host.
 func unmoved(runner *skerryv1.Runner) error {
 	if m := runner.GetDrain().GetMigration(); m.GetWorkspacesLeft()+m.GetArtifactsLeft() > 0 || len(m.GetObstacles()) > 0 {
-		return fmt.Errorf("runner %q still has data; remove the obstacles and drain it again", runner.GetName())
+		return fmt.Errorf("runner %q still has data; remove the obstacles and drain it again, or uncordon it so that agents can use it", runner.GetName())
 	}
 	return nil
 }
