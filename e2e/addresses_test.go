@@ -40,6 +40,8 @@ func TestClusterOutlivesItsFirstMemberAndItsSubnet(t *testing.T) {
 	s.daemon("runnerd --config etc/n1.yaml")
 	s.await(healthy)
 	s.await(`test "$(grep -o '127\.0\.1\.1:' c1/coordinators.json | wc -l)" = 3`)
+	// The runner's configuration names only c1, from which it must learn the others' new addresses.
+	s.await(`test "$(grep -o '127\.0\.1\.1:' n1/coordinators.json | wc -l)" = 3`)
 	stop()
 	s.await("skerry sh 'cat file' | grep -x kept")
 }
