@@ -56,11 +56,15 @@ func TestI10InstancesThatFillTheDiskStopFirst(t *testing.T) {
 func TestI10TheOwnerOfALayerIsRefused(t *testing.T) {
 	t.Parallel()
 	mib := suitetest.Size(100, 810)
-	d := newDevOnTmpfs(t, fmt.Sprint(mib+200, "m"), "SKERRY_RUNNERD_STORE_MIN_FREE=160M")
+	d := newDevOnTmpfs(t, "100g", "SKERRY_RUNNERD_STORE_MIN_FREE=160M")
 	ann, bob := d.machinesOf(t, "ann"), d.machinesOf(t, "bob")
 	x := ann.start(&skerryv1.InstanceSpec{Image: ann.load("box", imagetest.Busybox(t))})
 	other := bob.start(&skerryv1.InstanceSpec{Image: bob.load("box", imagetest.Busybox(t).With(t, imagetest.Text("data", 0o644, strings.Repeat("x", 4<<20))))})
 	x.prints(fmt.Sprintf("fallocate -l %dM /big", mib), "")
+	// The disk shrinks afterwards, because the runner may stop a fast writer on a small one.
+	if err := unix.Mount("", d.dir, "", unix.MS_REMOUNT, fmt.Sprint("size=", mib+200, "m")); err != nil {
+		t.Fatal(err)
+	}
 	d.prints(d.ready.Token, `(?s)INSTANCES +IMAGES\nann .* `+fmt.Sprint(mib)+`.0 MiB +\d.\d MiB\nbob .* 1\d.\d MiB\n.*ann gets no new work.*for instances; .*skerry instance delete`, "runner", "storage", "local")
 	refuse(t, ann.client().ex.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: x.options()}, problem.LimitExceeded, "much of it for instances")
 	refuse(t, ann.api().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "much of it for instances")

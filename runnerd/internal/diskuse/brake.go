@@ -74,7 +74,7 @@ func (b Brake) look(ctx context.Context, last sample) sample {
 		free, elapsed := float64(l.Left+l.Reserve), now.at.Sub(last.at)
 		fall := float64(last.limits[i].Left-l.Left) / elapsed.Seconds()
 		belowHalfAfter := func(d time.Duration) bool { return free-fall*d.Seconds() < float64(l.Reserve/2) }
-		if !belowHalfAfter(brakeLead) || fall*brakeHorizon.Seconds() <= free {
+		if !belowHalfAfter(brakeLead) || !fillsSoon(l, fall) {
 			continue
 		}
 		if now.writers == nil {
@@ -125,7 +125,7 @@ func culprits(writers map[string]growth, l upkeep.Limit, fall float64) (stop []W
 	if 2*total < fall {
 		return nil
 	}
-	for len(growing) > 0 && total*brakeHorizon.Seconds() > float64(l.Left+l.Reserve) {
+	for len(growing) > 0 && fillsSoon(l, total) {
 		worst := slices.MaxFunc(growing, func(a, b growth) int {
 			return cmp.Or(cmp.Compare(byAgent[a.Agent], byAgent[b.Agent]), cmp.Compare(a.rate(l), b.rate(l)))
 		})
@@ -137,12 +137,18 @@ func culprits(writers map[string]growth, l upkeep.Limit, fall float64) (stop []W
 	return stop
 }
 
-// stillFalling spares writers that have finished, because stopping them frees nothing.
+// stillFalling spares writers that have finished, because stopping them frees nothing. A trickle,
+// such as the journal's, does not count.
 func (b Brake) stillFalling(ctx context.Context, limit int) bool {
 	before, err := b.Space.Limits(ctx)
 	if err != nil || !pause.For(ctx, brakeEvery) {
 		return false
 	}
 	after, err := b.Space.Limits(ctx)
-	return err == nil && after[limit].Left < before[limit].Left
+	return err == nil && fillsSoon(after[limit], float64(before[limit].Left-after[limit].Left)/brakeEvery.Seconds())
+}
+
+// fillsSoon reports whether a fall per second would use all free space within brakeHorizon.
+func fillsSoon(l upkeep.Limit, fall float64) bool {
+	return fall*brakeHorizon.Seconds() > float64(l.Left+l.Reserve)
 }

@@ -1,8 +1,10 @@
 package diskuse
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -13,10 +15,11 @@ import (
 
 const mib = 1 << 20
 
-// flow writes at a steady rate, in MiB per second, until it is killed. One without an agent is not Skerry's.
+// flow writes at a steady rate, in MiB per second, until it is killed or has written its total. One without an agent is not Skerry's.
 type flow struct {
 	id, agent string
 	rate      float64
+	total     float64
 	killed    time.Time
 }
 
@@ -32,7 +35,7 @@ func (d *simulatedDisk) written(f flow) int64 {
 	if end.IsZero() {
 		end = time.Now()
 	}
-	return int64(f.rate * mib * end.Sub(d.began).Seconds())
+	return int64(mib * min(f.rate*end.Sub(d.began).Seconds(), cmp.Or(f.total, math.Inf(1))))
 }
 
 func (d *simulatedDisk) free() int64 {
@@ -71,6 +74,7 @@ func TestI10BrakeStopsOnlyTheWritersThatFillTheDisk(t *testing.T) {
 		"one":                 {each("a", 100), "1"},
 		"very fast":           {each("a", 800), "1"},
 		"six of one agent":    {each("aaaaaa", 16), "123456"},
+		"finished in time":    {[]flow{{id: "1", agent: "a", rate: 1000, total: 750}}, ""},
 		"six agents":          {each("abcdef", 16), "123456"},
 		"not Skerry's writer": {append(each("a", 10), flow{rate: 60}), ""},
 	} {

@@ -33,6 +33,8 @@ type measurement struct {
 	written size
 	// worked is the CPU time that the instance has used since, as far as that is known.
 	worked time.Duration
+	// idle is how long after at it had still used none, so that the size was still right.
+	idle time.Duration
 }
 
 // Layers knows the sizes of the instances' writable layers. Only an instance's processes can
@@ -61,7 +63,7 @@ func (m *Manager) Layers() *Layers { return m.layers }
 // List returns all layers as they were last measured.
 func (l *Layers) List() (all []Layer) {
 	l.m.where(func(x *Instance) bool {
-		all = append(all, Layer{Instance: x.id, Agent: x.agent, Workspace: x.status.Workspace, Measured: x.disk.at,
+		all = append(all, Layer{Instance: x.id, Agent: x.agent, Workspace: x.status.Workspace, Measured: x.disk.at.Add(x.disk.idle),
 			Bytes: x.disk.Bytes + x.Copied.Bytes, Entries: x.disk.Entries + x.Copied.Entries, Live: x.run != nil && x.run.stop == nil})
 		return false
 	})
@@ -88,6 +90,7 @@ func (l *Layers) noteWork(ctx context.Context) {
 	if len(inits) == 0 {
 		return
 	}
+	scanned := time.Now()
 	processes, withDevices := meter.ScanProcesses(), l.m.cfg.Engine.Instances.WithDevices()
 	for r, init := range inits {
 		x, now := r.instance, processes.Activity(init)
@@ -96,6 +99,9 @@ func (l *Layers) noteWork(ctx context.Context) {
 			r.activity = now
 			if withDevices[x.id] { // the second sandbox has its own init
 				x.disk.worked += watchEvery
+			}
+			if x.disk.worked == 0 {
+				x.disk.idle = max(x.disk.idle, scanned.Sub(x.disk.at))
 			}
 		})
 	}
