@@ -26,6 +26,19 @@ type Named struct {
 	outdated []string
 }
 
+// with adds what the name means on one more runner.
+func (n Named) with(runner string, key ownedName, there *skerryv1.ImageName) Named {
+	switch order := there.GetGiven().AsTime().Compare(n.GetGiven().AsTime()); {
+	case n.ImageName == nil || order > 0:
+		return Named{ImageName: there, key: key, Holders: []string{runner}, outdated: append(n.outdated, n.Holders...)}
+	case order == 0:
+		n.Holders = append(n.Holders, runner)
+	default:
+		n.outdated = append(n.outdated, runner)
+	}
+	return n
+}
+
 // ownedName is a normalized name of one agent.
 type ownedName struct{ agent, name string }
 
@@ -138,20 +151,24 @@ func (x *Index) All() []Named {
 	return x.merged
 }
 
+// lookUp returns one entry of All, with its runners in any order. An unknown name has no holders.
+func (x *Index) lookUp(key ownedName) (named Named) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	view := x.Store.Read()
+	for runner, list := range x.byRunner {
+		if n := list.names[key]; n != nil && view.Runner(runner).GetNumber() == list.number {
+			named = named.with(runner, key, n)
+		}
+	}
+	return named
+}
+
 func mergeNames(byRunner map[string]runnerNames) []Named {
 	latest := map[ownedName]Named{}
 	for _, runner := range slices.Sorted(maps.Keys(byRunner)) {
 		for key, n := range byRunner[runner].names {
-			named := latest[key]
-			switch order := n.GetGiven().AsTime().Compare(named.GetGiven().AsTime()); {
-			case named.ImageName == nil || order > 0:
-				named = Named{ImageName: n, key: key, Holders: []string{runner}, outdated: append(named.outdated, named.Holders...)}
-			case order == 0:
-				named.Holders = append(named.Holders, runner)
-			default:
-				named.outdated = append(named.outdated, runner)
-			}
-			latest[key] = named
+			latest[key] = latest[key].with(runner, key, n)
 		}
 	}
 	return slices.SortedFunc(maps.Values(latest), byKey)
@@ -196,10 +213,9 @@ func (x *Index) CheckReachable(ctx context.Context, agent, name string) error {
 
 // stranded returns a runner that has a name's image, if none of those is connected.
 func (x *Index) stranded(agent, name string) string {
-	all := x.All()
-	i, found := slices.BinarySearchFunc(all, Named{key: ownedName{agent, normalized(name)}}, byKey)
-	if !found || slices.ContainsFunc(all[i].Holders, func(runner string) bool { return x.Links.Get(runner) != nil }) || deletedNames(x.Store)(all[i].ImageName) {
+	n := x.lookUp(ownedName{agent, normalized(name)})
+	if len(n.Holders) == 0 || slices.ContainsFunc(n.Holders, func(runner string) bool { return x.Links.Get(runner) != nil }) || deletedNames(x.Store)(n.ImageName) {
 		return ""
 	}
-	return all[i].Holders[0]
+	return slices.Min(n.Holders)
 }
