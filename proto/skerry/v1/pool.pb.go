@@ -332,7 +332,9 @@ type Pilot struct {
 	Ended      *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended,proto3" json:"ended,omitempty"`
 	Workspaces uint32                 `protobuf:"varint,9,opt,name=workspaces,proto3" json:"workspaces,omitempty"`
 	// Set if its job has several nodes: the name of that job, and of its first pilot.
-	Group         string `protobuf:"bytes,10,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,10,opt,name=group,proto3" json:"group,omitempty"`
+	// As in Instance, while it is connected and can run instances.
+	RootMode      string `protobuf:"bytes,11,opt,name=root_mode,json=rootMode,proto3" json:"root_mode,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -433,6 +435,13 @@ func (x *Pilot) GetWorkspaces() uint32 {
 func (x *Pilot) GetGroup() string {
 	if x != nil {
 		return x.Group
+	}
+	return ""
+}
+
+func (x *Pilot) GetRootMode() string {
+	if x != nil {
+		return x.RootMode
 	}
 	return ""
 }
@@ -1028,7 +1037,7 @@ const file_skerry_v1_pool_proto_rawDesc = "" +
 	"gangDemand\"?\n" +
 	"\vPoolProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\x91\x03\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xae\x03\n" +
 	"\x05Pilot\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12%\n" +
@@ -1043,7 +1052,8 @@ const file_skerry_v1_pool_proto_rawDesc = "" +
 	"workspaces\x18\t \x01(\rR\n" +
 	"workspaces\x12\x14\n" +
 	"\x05group\x18\n" +
-	" \x01(\tR\x05group\"\\\n" +
+	" \x01(\tR\x05group\x12\x1b\n" +
+	"\troot_mode\x18\v \x01(\tR\brootMode\"\\\n" +
 	"\bPilotJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +

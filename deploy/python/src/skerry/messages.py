@@ -1836,6 +1836,12 @@ class ImageConfig(Message):
 
     labels: Mapping[str, str] = MappingProxyType({})
 
+    shell: Sequence[str] = ()
+    """For builds on this image: the program and arguments that run the shell form of RUN, and
+    the instructions that run first."""
+
+    on_build: Sequence[str] = ()
+
 
 class Image(Message):
     """Image is a stored root file system with its configuration."""
