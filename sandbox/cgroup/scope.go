@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -65,6 +66,8 @@ func joinScope() error {
 		systemd.PropDescription("Skerry's executions, and the daemon that started them"),
 		systemd.PropPids(uint32(os.Getpid())),
 		{Name: "Delegate", Value: dbus.MakeVariant(true)},
+		// The default, often 4,915, would limit all sandboxes together.
+		{Name: "TasksMax", Value: dbus.MakeVariant(uint64(math.MaxUint64))},
 		// The scope's end is the end of the last execution, not of a session.
 		{Name: "CollectMode", Value: dbus.MakeVariant("inactive-or-failed")},
 	}
