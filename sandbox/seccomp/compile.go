@@ -37,7 +37,7 @@ const (
 // Compile turns an OCI profile into a BPF program for a Go architecture
 // ("amd64", "arm64") in the form that the kernel and bubblewrap take. Rules are
 // tried in order and the first that matches decides; a rule's arguments must
-// all match. Calls of a foreign architecture or the x32 interface kill the
+// all match. Calls of an unlisted architecture or the x32 interface kill the
 // process, and calls newer than the tables of this package give ENOSYS.
 // What the profile asks for and BPF alone can't give is refused.
 func Compile(profile *specs.LinuxSeccomp, goarch string) ([]byte, error) {
@@ -52,13 +52,30 @@ func Compile(profile *specs.LinuxSeccomp, goarch string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	code := map[uint32][]bpf.Instruction{}
-	for _, rule := range profile.Syscalls {
-		if err := compileRule(info, rule, code); err != nil {
-			return nil, err
+	program := []bpf.Instruction{bpf.LoadAbsolute{Off: offArch, Size: 4}}
+	for _, table := range withCompatible(info, profile.Architectures) {
+		code := map[uint32][]bpf.Instruction{}
+		for _, rule := range profile.Syscalls {
+			if err := compileRule(table, rule, code); err != nil {
+				return nil, err
+			}
 		}
+		body := append(prologue(table, def), search(slices.Sorted(maps.Keys(code)), code, def)...)
+		program = append(program, bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(table.ID), SkipTrue: 1}, bpf.Jump{Skip: uint32(len(body))})
+		program = append(program, body...)
 	}
-	return assemble(append(prologue(info, goarch), search(slices.Sorted(maps.Keys(code)), code, def)...))
+	return assemble(append(program, bpf.RetConstant{Val: retKillProcess}))
+}
+
+// withCompatible adds the 32-bit architecture that a kernel can also run, if it is listed.
+func withCompatible(native *arch.Info, listed []specs.Arch) []*arch.Info {
+	switch {
+	case native == arch.X86_64 && slices.Contains(listed, specs.ArchX86):
+		return []*arch.Info{native, arch.I386}
+	case native == arch.AARCH64 && slices.Contains(listed, specs.ArchARM):
+		return []*arch.Info{native, arch.ARM}
+	}
+	return []*arch.Info{native}
 }
 
 // search finds a call's code by bisection. The kernel runs a new filter for every call
@@ -86,14 +103,14 @@ func tableFor(goarch string) (*arch.Info, error) {
 	return nil, fmt.Errorf("seccomp: no system call table for architecture %q", goarch)
 }
 
-func prologue(info *arch.Info, goarch string) []bpf.Instruction {
-	p := []bpf.Instruction{
-		bpf.LoadAbsolute{Off: offArch, Size: 4},
-		bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(info.ID), SkipTrue: 1},
-		bpf.RetConstant{Val: retKillProcess},
-		bpf.LoadAbsolute{Off: offNumber, Size: 4},
-	}
-	if goarch == "amd64" {
+func prologue(info *arch.Info, def uint32) []bpf.Instruction {
+	p := []bpf.Instruction{bpf.LoadAbsolute{Off: offNumber, Size: 4}}
+	switch info {
+	case arch.ARM: // its own few calls, such as set_tls, have numbers far above the others
+		p = append(p,
+			bpf.JumpIf{Cond: bpf.JumpLessThan, Val: uint32(info.SyscallNames["breakpoint"]), SkipTrue: 1},
+			bpf.RetConstant{Val: def})
+	case arch.X86_64:
 		p = append(p,
 			bpf.JumpIf{Cond: bpf.JumpLessThan, Val: x32Bit, SkipTrue: 1},
 			bpf.RetConstant{Val: retKillProcess})

@@ -100,8 +100,7 @@ func sockets() []specs.LinuxSyscall {
 func personalities() []specs.LinuxSyscall {
 	var rules []specs.LinuxSyscall
 	for _, p := range []uint64{0, 8, low32} {
-		allow := specs.LinuxSyscall{Names: []string{"personality"}, Action: specs.ActAllow}
-		rules = append(rules, when(allow, arg(0, specs.OpMaskedEqual, low32, p)))
+		rules = append(rules, when(allow("personality"), arg(0, specs.OpMaskedEqual, low32, p)))
 	}
 	return append(rules, deny(unix.EPERM, "personality"))
 }
