@@ -18,7 +18,7 @@ type copier struct {
 	owners owners
 	buf    []byte
 	links  links
-	// share: link files instead of copying them.
+	// share: link files instead of copying them, unless their mode must change.
 	share bool
 	// origins has pairs of inode numbers: a copy's and its source's.
 	origins []byte
@@ -58,12 +58,15 @@ func (c *copier) directory(prefix string, v view) error {
 	}
 	for _, e := range entries {
 		name := prefix + "/" + e.name
-		if c.share && !e.kind.IsDir() && unix.Linkat(e.in.handle(), e.name, unix.AT_FDCWD, name, 0) == nil {
+		if c.share && !e.kind.IsDir() && c.readable(e) && unix.Linkat(e.in.handle(), e.name, unix.AT_FDCWD, name, 0) == nil {
 			continue
 		}
 		n, err := e.open(c.owners)
 		if err != nil {
 			return at(name, err)
+		}
+		if c.share {
+			n.mode |= c.lacking(&n.stat)
 		}
 		if e.kind.IsDir() {
 			n.close()
@@ -83,6 +86,24 @@ func (c *copier) directory(prefix string, v view) error {
 		c.origins = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(c.origins, st.Ino), n.stat.Ino)
 	}
 	return nil
+}
+
+// lacking returns the mode bits that a command's user needs to read and execute a file as the image's
+// root can. The commands of a daemon that is not root own that root's files.
+func (c *copier) lacking(st *unix.Stat_t) uint32 {
+	needed := uint32(0o444)
+	if st.Mode&0o111 != 0 || st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		needed = 0o555
+	}
+	if c.owners.UID == 0 && st.Uid == 0 {
+		needed &= 0o700
+	}
+	return needed &^ st.Mode
+}
+
+func (c *copier) readable(e entry) bool {
+	st, err := e.stat()
+	return err == nil && c.lacking(st) == 0
 }
 
 func (c *copier) subdirectory(name string, n node, parent view) error {
