@@ -39,11 +39,13 @@ type Images struct {
 	EvictAfter config.Duration `yaml:"evict_after"`
 	// How an instance's root is made writable: overlay, fuse-overlayfs or copy. With auto, the first that works.
 	Layer string `yaml:"layer"`
-	// With auto, instances get 65,536 user and group IDs if the daemon is root or has a subuid range. With single, they get one.
+	// With auto, instances get a range of user and group IDs if the daemon is root or has a subuid range. With single, they get one.
 	IDs string `yaml:"ids"`
-	// First of the 65,536 host UIDs and GIDs that a root daemon gives to instances. Nothing else on the host may use them. 0 means
+	// First of the host UIDs and GIDs that a root daemon gives to instances. Nothing else on the host may use them. 0 means
 	// 2100000000, or the range next to agent_uids if that overlaps.
 	FirstID uint32 `yaml:"first_id"`
+	// Number of those IDs, at least 65536. 0 means 16777216 if first_id is 0 and that many are free from 2100000000, and otherwise 65536.
+	IDCount uint32 `yaml:"id_count"`
 }
 
 // Registry is how a runner reaches one registry or mirror.
@@ -61,6 +63,8 @@ const (
 	imagesSingle = "single"
 	// defaultFirstID is above the ranges of useradd and systemd-nspawn, and below 2^31.
 	defaultFirstID = 2_100_000_000
+	// defaultIDCount includes the owners in archives from Windows, such as 197609 and 1049089.
+	defaultIDCount = 1 << 24
 )
 
 var registryPattern = regexp.MustCompile(`^([a-zA-Z0-9][a-zA-Z0-9.-]*|\[[0-9a-fA-F:]+\])(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*$`)
@@ -81,8 +85,10 @@ func (c Config) validateImages() error {
 		return &config.FieldError{Field: "images.evict_after", Problem: "is negative", Remedy: "use 0 to never evict by age"}
 	case i.CredentialsFile != "" && !filepath.IsAbs(i.CredentialsFile):
 		return &config.FieldError{Field: "images.credentials_file", Problem: "is not an absolute path", Remedy: "give one, such as /etc/skerry/registries.json"}
-	case i.FirstID != 0 && (first < userns.Size || first+userns.Size >= math.MaxUint32 || c.AgentUIDs.overlaps(first) || inSubordinateRange(first)):
+	case i.FirstID != 0 && !c.idsAreFree(first, userns.Size):
 		return &config.FieldError{Field: "images.first_id", Problem: "must start 65,536 IDs between 65536 and 4294967294, outside agent_uids, /etc/subuid and /etc/subgid", Remedy: "use the default, 0"}
+	case i.IDCount != 0 && (i.IDCount < userns.Size || !c.idsAreFree(first, uint64(i.IDCount))):
+		return &config.FieldError{Field: "images.id_count", Problem: "must be at least 65536, and the IDs must be below 4294967294 and outside agent_uids, /etc/subuid and /etc/subgid", Remedy: "use the default, 0"}
 	}
 	for host, r := range i.Registries {
 		field := "images.registries." + host
@@ -97,18 +103,23 @@ func (c Config) validateImages() error {
 	return err
 }
 
-// overlaps reports whether the range shares an id with the instances' range from first.
-func (u UIDs) overlaps(first uint64) bool {
-	return u.Count > 0 && first < uint64(u.First)+uint64(u.Count) && uint64(u.First) < first+userns.Size
+// idsAreFree reports whether instances may have count ids from first on.
+func (c Config) idsAreFree(first, count uint64) bool {
+	return first >= userns.Size && first+count < math.MaxUint32 && !c.AgentUIDs.overlaps(first, count) && !inSubordinateRange(first, count)
 }
 
-func inSubordinateRange(first uint64) bool {
+// overlaps reports whether the range shares an id with another.
+func (u UIDs) overlaps(first, count uint64) bool {
+	return u.Count > 0 && first < uint64(u.First)+uint64(u.Count) && uint64(u.First) < first+count
+}
+
+func inSubordinateRange(first, count uint64) bool {
 	uids, _ := os.ReadFile("/etc/subuid") // most hosts have neither
 	gids, _ := os.ReadFile("/etc/subgid")
 	for line := range strings.Lines(string(uids) + "\n" + string(gids)) {
 		var r UIDs
 		_, numbers, _ := strings.Cut(line, ":")
-		if _, err := fmt.Sscanf(numbers, "%d:%d", &r.First, &r.Count); err == nil && r.overlaps(first) {
+		if _, err := fmt.Sscanf(numbers, "%d:%d", &r.First, &r.Count); err == nil && r.overlaps(first, count) {
 			return true
 		}
 	}
@@ -119,7 +130,7 @@ func (c Config) firstImageID() int {
 	switch agents := c.AgentUIDs; {
 	case c.Images.FirstID != 0:
 		return int(c.Images.FirstID)
-	case !agents.overlaps(defaultFirstID):
+	case !agents.overlaps(defaultFirstID, userns.Size):
 		return defaultFirstID
 	case agents.First > defaultFirstID/2:
 		return int(agents.First) - userns.Size
@@ -152,7 +163,10 @@ func (c Config) imageSettings() (imagestore.Settings, error) {
 
 // layerOptions are the options for probing in dir.
 func (c Config) layerOptions(shim, dir string) layer.Options {
-	o := layer.Options{Shim: shim, Dir: dir, Single: c.Images.IDs == imagesSingle, FirstID: c.firstImageID()}
+	o := layer.Options{Shim: shim, Dir: dir, Single: c.Images.IDs == imagesSingle, FirstID: c.firstImageID(), IDCount: int(c.Images.IDCount)}
+	if c.Images.IDCount == 0 && c.Images.FirstID == 0 && c.idsAreFree(defaultFirstID, defaultIDCount) {
+		o.IDCount = defaultIDCount
+	}
 	if c.Images.Layer != imagesAuto {
 		o.Method = layer.Method(c.Images.Layer)
 	}

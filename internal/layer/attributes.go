@@ -21,6 +21,8 @@ type owners struct {
 	// UID and GID are the ids of the image's root.
 	UID, GID int
 	Ranged   bool
+	// Count is Host.IDCount.
+	Count int
 }
 
 func (o owners) onDisk(uid, gid int) (int, int) { return o.UID + o.clamp(uid), o.GID + o.clamp(gid) }
@@ -33,7 +35,7 @@ func (o owners) clamp(id int) int {
 	switch {
 	case !o.Ranged:
 		return 0
-	case id < 0 || id >= userns.Size:
+	case id < 0 || id == userns.Size || id >= max(o.Count, userns.Size):
 		return nobody
 	}
 	return id

@@ -28,6 +28,8 @@ type Options struct {
 	Single bool
 	// FirstID is the first host id of a root daemon's range.
 	FirstID int
+	// IDCount is Host.IDCount, if the daemon has that many ids.
+	IDCount int
 }
 
 // Probe finds the ids and the method that work in o.Dir, by using them.
@@ -43,6 +45,9 @@ func Probe(ctx context.Context, o Options) (Host, error) {
 	for _, ids := range o.candidates() {
 		for _, method := range methods {
 			h := Host{Method: method, IDs: ids, Shim: o.Shim, Privileged: os.Geteuid() == 0}
+			if h.Privileged && ids.Ranged() && o.IDCount > 0 && isMapped(o.FirstID, o.IDCount) {
+				h.IDCount = o.IDCount
+			}
 			var err error
 			if method == FUSE {
 				h.FUSEProgram, err = exec.LookPath("fuse-overlayfs")
@@ -57,6 +62,15 @@ func Probe(ctx context.Context, o Options) (Host, error) {
 		}
 	}
 	return Host{}, errors.Join(failures[len(failures)-len(methods):]...)
+}
+
+// isMapped reports whether the daemon has a range of ids. In a container it may not.
+func isMapped(first, count int) bool {
+	contains := func(file string) bool {
+		text, _ := os.ReadFile(file)
+		return slices.ContainsFunc(userns.ParseMap(string(text)), func(r userns.Range) bool { return r.Inside <= first && first+count <= r.Inside+r.Count })
+	}
+	return contains("/proc/self/uid_map") && contains("/proc/self/gid_map")
 }
 
 // candidates returns the mappings to try, best first.

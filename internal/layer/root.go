@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"skerry.internal/internal/userns"
 )
@@ -27,12 +28,27 @@ const (
 type Host struct {
 	Method Method     `json:"method"`
 	IDs    userns.IDs `json:"ids"`
+	// IDCount, if it is not 0, extends a root daemon's range to this many ids. It is apart from IDs
+	// because layers stay valid when it changes.
+	IDCount int `json:"idCount,omitempty"`
 	// FUSEProgram is the path of fuse-overlayfs.
 	FUSEProgram string `json:"fuseProgram,omitempty"`
 	// Shim is the path of runnerd-shim, which runs the helper.
 	Shim string `json:"shim,omitempty"`
 	// Privileged means that the host's root mounts, not the root of a user namespace.
 	Privileged bool `json:"privileged,omitempty"`
+}
+
+// AllIDs is IDs with the extension. That leaves out userns.Size, which stands for the agent's host user.
+func (h Host) AllIDs() userns.IDs {
+	const first = userns.Size + 1
+	ids := h.IDs
+	if h.IDCount > first {
+		uid, gid := ids.Root()
+		ids.UIDs = append(slices.Clip(ids.UIDs), userns.Range{Inside: first, Host: uid + first, Count: h.IDCount - first})
+		ids.GIDs = append(slices.Clip(ids.GIDs), userns.Range{Inside: first, Host: gid + first, Count: h.IDCount - first})
+	}
+	return ids
 }
 
 // Root is one writable root file system.
@@ -138,7 +154,8 @@ func (h Host) Unpack(ctx context.Context, dir string, layer io.Reader, limit Siz
 }
 
 // Flatten merges lower into the new directory dir and adds mount points for dirs and files.
-// The result shares inodes with lower, so it must be mounted read-only.
+// Every user can read what the image's root can. The result shares inodes with lower,
+// so it must be mounted read-only.
 func (h Host) Flatten(ctx context.Context, dir string, lower, dirs, files []string) error {
 	if err := h.mkdir(dir, 0o755); err != nil {
 		return err

@@ -4,10 +4,12 @@ package passwd
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -37,7 +39,7 @@ func lookUpUser(spec, passwd, groups string) (Account, error) {
 	}
 	entry, id, found := FindEntry(passwd, user)
 	if !found {
-		return a, fmt.Errorf("there is no user %.64q in /etc/passwd; create it with useradd as root, or use a number up to %d", user, userns.Size-1)
+		return a, fmt.Errorf("there is no user %.64q in /etc/passwd; create it with useradd as root, or use a number up to %d", user, highestID())
 	}
 	if a.UID = id; len(entry) >= 6 {
 		a.Name, a.Home = entry[0], cmp.Or(entry[5], "/")
@@ -48,7 +50,7 @@ func lookUpUser(spec, passwd, groups string) (Account, error) {
 	}
 	if group != "" {
 		if _, a.GID, found = FindEntry(groups, group); !found {
-			return a, fmt.Errorf("there is no group %.64q in /etc/group; create it with groupadd as root, or use a number up to %d", group, userns.Size-1)
+			return a, fmt.Errorf("there is no group %.64q in /etc/group; create it with groupadd as root, or use a number up to %d", group, highestID())
 		}
 	}
 	a.Groups = []uint32{a.GID}
@@ -57,7 +59,7 @@ func lookUpUser(spec, passwd, groups string) (Account, error) {
 		if group != "" || len(fields) < 4 || !slices.Contains(strings.Split(fields[3], ","), a.Name) {
 			continue
 		}
-		if gid, ok := parseID(fields[2]); ok && gid != a.GID && gid < userns.Size {
+		if gid, ok := parseID(fields[2]); ok && gid != a.GID && gid != userns.Size {
 			a.Groups = append(a.Groups, gid)
 		}
 	}
@@ -80,10 +82,21 @@ func FindEntry(table, key string) (fields []string, id uint32, found bool) {
 	return nil, id, found || key == "root"
 }
 
-// parseID accepts the ids of a range, and the one after it, which is the agent's.
+// highestID is that of the sandbox's range. With one id, any number can stand for it.
+var highestID = sync.OnceValue(func() (highest uint64) {
+	text, _ := os.ReadFile("/proc/self/uid_map")
+	for _, r := range userns.ParseMap(string(text)) {
+		if r.Count > 1 {
+			highest = max(highest, uint64(r.Inside+r.Count-1))
+		}
+	}
+	return cmp.Or(highest, math.MaxInt32)
+})
+
+// parseID accepts the ids of the range, and userns.Size, which is the agent's.
 func parseID(text string) (uint32, bool) {
 	id, err := strconv.ParseUint(text, 10, 32)
-	if err != nil || id > userns.Size {
+	if err != nil || id > userns.Size && id > highestID() {
 		return 0, false
 	}
 	return uint32(id), true

@@ -12,6 +12,11 @@ const (
 	testGroups = "users:x:100:app\r\nstaff:x:50:other,app\r\napps:x:51:apple\nfar:x:70000:app"
 )
 
+func TestMain(m *testing.M) {
+	highestID = func() uint64 { return userns.Size - 1 }
+	m.Run()
+}
+
 func TestLookUpUser(t *testing.T) {
 	for spec, want := range map[string]string{
 		"app": "{app /home/app /bin/sh 1000 100 [100 50]}", "1000": "{app /home/app /bin/sh 1000 100 [100 50]}", "app:staff": "{app /home/app /bin/sh 1000 50 [50]}",

@@ -34,6 +34,17 @@ func MapText(ranges []Range) string {
 	return text.String()
 }
 
+// ParseMap is the reverse of MapText.
+func ParseMap(text string) (ranges []Range) {
+	for line := range strings.Lines(text) {
+		var r Range
+		if _, err := fmt.Sscan(line, &r.Inside, &r.Host, &r.Count); err == nil {
+			ranges = append(ranges, r)
+		}
+	}
+	return ranges
+}
+
 // Limited returns a new namespace without a process. limits has values for the files of
 // /proc/sys/user, which apply to it and all namespaces below it together.
 func (m IDs) Limited(ctx context.Context, limits map[string]int) (*os.File, error) {

@@ -60,6 +60,15 @@ func (m IDs) Apply(attr *syscall.SysProcAttr) {
 	}
 }
 
+// Alias makes attr start a process in a namespace where the caller's own ids are uid and gid,
+// unless they are those already.
+func Alias(attr *syscall.SysProcAttr, uid, gid int) {
+	if uid != os.Getuid() || gid != os.Getgid() {
+		attr.Cloneflags |= syscall.CLONE_NEWUSER
+		attr.UidMappings, attr.GidMappings = sysMaps([]Range{{uid, os.Getuid(), 1}}), sysMaps([]Range{{gid, os.Getgid(), 1}})
+	}
+}
+
 func sysMaps(ranges []Range) (maps []syscall.SysProcIDMap) {
 	for _, r := range ranges {
 		maps = append(maps, syscall.SysProcIDMap{ContainerID: r.Inside, HostID: r.Host, Size: r.Count})
