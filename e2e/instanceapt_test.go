@@ -36,7 +36,12 @@ var rootProbes = []rootProbe{
 	{"git", "git", "git init -q /srv/repo", false},
 	{"cron", "cron", "cron", false},
 	{"nginx on port 80", "nginx-light", "nginx && soon bash -c 'exec 3<>/dev/tcp/127.0.0.1/80 && echo GET / >&3 && grep nginx <&3'", false},
-	{"su", "", `[ "$(su app -c 'id -un')" = app ]`, true},
+	{"su", "", `[ "$(su app -c 'id -un')" = app ]`, false},
+	{"a user's sudo", "sudo", `echo 'app ALL=NOPASSWD: ALL' >/etc/sudoers.d/app && chmod 440 /etc/sudoers.d/app && visudo -c && [ "$(su app -c 'sudo id -u')" = 0 ]`, false},
+	{"the sudo user's sudo", "sudo", `su ann -c 'sudo mkdir /opt/ann && sudo env' | grep ^https_proxy=`, false},
+	{"is the image's", "sudo", `su ann -c 'sudo -V && /usr/bin/sudo -n true' | grep Sudoers`, true},
+	{"a user's crontab", "cron", `su app -c 'echo "@daily true" | crontab - && crontab -l' | grep daily`, false},
+	{"a cluster by hand", "postgresql", `su - postgres -c 'cd /usr/lib/postgresql/*/bin && ./initdb -N /tmp/db && ./pg_ctl -D /tmp/db -o "-p 5555" -l /tmp/log start && psql -p 5555 -c "select 1"'`, false},
 	{"owners", "", `[ "$(stat -c %U /srv/d/f)" = app ]`, true},
 	{"sshd", "openssh-server openssh-client", `mkdir -p /run/sshd && /usr/sbin/sshd && su app -c 'ssh-keygen -qN "" -f ~/.ssh/id_rsa -t rsa -b 2048 && cp ~/.ssh/id_rsa.pub ~/.ssh/authorized_keys' &&
 		soon su app -c 'ssh -tt -o StrictHostKeyChecking=no localhost true'`, true},
@@ -63,7 +68,7 @@ func TestAptInAnInstance(t *testing.T) {
 			t.Parallel()
 			config := writeFile(t, t.TempDir()+"/runnerd.yaml", fmt.Sprintf("%s\nnetwork: {policies: {mirror: {allow: [%q]}}}\n", registry.Config(), listener.Addr()))
 			d := newDevWith(t, []string{"--runner-config", config}, "SKERRY_RUNNERD_IMAGES_IDS="+ids)
-			probeRoot(d.machines(t, d.ready.Token).start(&skerryv1.InstanceSpec{Image: image, Network: "mirror", Env: map[string]string{"DEBIAN_FRONTEND": "noninteractive"}}))
+			probeRoot(d.machines(t, d.ready.Token).start(&skerryv1.InstanceSpec{Image: image, Network: "mirror", SudoUser: "ann", Env: map[string]string{"DEBIAN_FRONTEND": "noninteractive"}}))
 		})
 	}
 }

@@ -140,6 +140,20 @@ func TestI3InstanceCallsRunOnceThroughCrashes(t *testing.T) {
 	})
 }
 
+func TestInstanceHasABootIDForEachStart(t *testing.T) {
+	t.Parallel()
+	m := newMachines(t, "{}", "--fake-npus", "1")
+	const count = "cat /proc/sys/kernel/random/boot_id >>~/ids; sort -u ~/ids | wc -c"
+	for _, image := range []string{"", m.load("box", imagetest.Busybox(t))} {
+		x := m.start(&skerryv1.InstanceSpec{Image: image})
+		x.prints(count, "37\n")
+		m.client().prints(t, &skerryv1.RunOptions{Instance: x.id, Npu: 1}, count, "37\n")
+		x.halt()
+		x.resume()
+		x.prints(count, "74\n")
+	}
+}
+
 func TestI10InstanceLimits(t *testing.T) {
 	t.Parallel()
 	// On a file system of its own, no other test changes the free space.
@@ -167,7 +181,7 @@ func TestI10InstanceLimits(t *testing.T) {
 
 func TestI10InstanceMemoryLimit(t *testing.T) {
 	t.Parallel()
-	m := newMachines(t, "{}")
+	m := newMachines(t, "grace: 1m")
 	m.d.requireCgroups()
 	x := m.start(&skerryv1.InstanceSpec{Memory: "64M", Shm: "256M"})
 	x.prints("sleep 1000 & echo $! >/tmp/pid", "")
@@ -176,8 +190,14 @@ func TestI10InstanceMemoryLimit(t *testing.T) {
 	// No process is as large as init. The file has no name, so the memory is free after their end.
 	const small = `exec 3>/dev/shm/f; rm /dev/shm/f; exec head -c 200M /dev/zero >&3`
 	wantState(t, m.client().wait(t, m.client().start(t, small, x.options()).Id), "failed", "oom_killed")
+	if v := x.prints("head -c 200M /dev/zero | tail; true", "").Verdict; !strings.Contains(v.Detail, "memory limit") {
+		t.Errorf("a command that has lost a process: %v", v)
+	}
 	x.prints("cat /proc/self/oom_score_adj", "1000\n")
 	wantState(t, m.client().wait(t, m.client().start(t, "false", x.options()).Id), "failed", "exited")
+	// A paused instance's cgroup has a child, which the stop must remove too.
+	x.prints("(trap 'echo saved >~/last; exit' TERM; touch ~/up; while :; do sleep 1; done) & until [ -e ~/up ]; do sleep 0.1; done", "")
+	succeed(t, m.api().PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: x.id})
 	groups := func() []string {
 		var found []string
 		_ = filepath.WalkDir("/sys/fs/cgroup", func(path string, e os.DirEntry, _ error) error {
@@ -195,4 +215,6 @@ func TestI10InstanceMemoryLimit(t *testing.T) {
 	if left := groups(); len(left) > 0 {
 		t.Errorf("left after the stop: %v", left)
 	}
+	x.resume()
+	x.prints("cat ~/last", "saved\n")
 }

@@ -219,6 +219,9 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	if p.Serve && p.Family != "" { // an instance's commands take no slots
 		spec.Cgroups = h.layout.SharedDirs(familyCgroup(p.Family), id, limits)
 	}
+	if p.Serve {
+		spec.Cgroups = h.layout.WithFreezer(spec.Cgroups, id)
+	}
 	h.families.enter(&spec, p.Family)
 	return spec, nil
 }

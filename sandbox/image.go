@@ -64,12 +64,12 @@ func (h *Host) backendSpec(p Policy) (*specs.Spec, error) {
 }
 
 // envWithImage returns Env on top of an image's variables. It drops those that
-// contradict the sandbox's user, proxy, CA or CPU limit.
+// contradict the sandbox's proxy or CA, or the fixed user of a read-only image.
 func (p Policy) envWithImage(pairs []string) map[string]string {
-	reserved := slices.AppendSeq([]string{"HOME", "USER", "LOGNAME", "TMPDIR"}, maps.Keys(p.proxyEnvironment()))
+	reserved := slices.Collect(maps.Keys(p.proxyEnvironment()))
 	reserved = slices.AppendSeq(reserved, maps.Keys(p.trustEnvironment()))
-	if p.threads() > 0 {
-		reserved = append(reserved, threadVariables...)
+	if !p.writableRoot() {
+		reserved = append(reserved, "HOME", "USER", "LOGNAME", "TMPDIR")
 	}
 	env := map[string]string{}
 	for _, pair := range pairs {

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"archive/tar"
 	"fmt"
 	"maps"
 	"os"
@@ -17,11 +18,7 @@ func TestInstanceRoot(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, nil)
 		m.expect(t, "", `echo $(id -u) $HOME $USER $PWD $FROM_IMAGE; echo new >/usr/new; rm /srv/old/file; mkdir /home /home/app; chown app:app /home/app`, "0 /root root /task/dir 1\n")
-		want := "1234 1235 /home/app 1234\n"
-		if !root.IDs.Ranged() {
-			want = "0 0 /home/app 0\n"
-		}
-		m.expect(t, "app", `echo $(id -u) $(id -g) $HOME $(stat -c %u $HOME) >/dev/stdout`, want)
+		m.expect(t, "app", `echo $(id -u) $(id -g) $HOME $(stat -c %u $HOME) >/dev/stdout`, "1234 1235 /home/app 1234\n")
 		if root.IDs.Ranged() {
 			m.expect(t, "app", `id -G; grep CapEff /proc/self/status; echo x >/usr/x || echo refused`, "1235 50\nCapEff:\t0000000000000000\nrefused\n")
 		}
@@ -135,18 +132,8 @@ func TestInstanceTerminalPauseAndRenewal(t *testing.T) {
 	if err := m.Pause(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	status, err := m.Status(t.Context())
-	children, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", status.LeaderPID))
-	states := ""
-	for _, file := range children {
-		pids, _ := os.ReadFile(file)
-		for pid := range strings.FieldsSeq(string(pids)) {
-			stat, _ := os.ReadFile("/proc/" + pid + "/stat")
-			states += strings.Fields(string(stat))[2]
-		}
-	}
-	if states != "TT" || err != nil {
-		t.Errorf("the states of paused processes are %q: %v", states, err)
+	if states := m.childStates(t); states != "TT" && states != "FF" {
+		t.Errorf("the states of paused processes are %q", states)
 	}
 	if err := m.Resume(t.Context()); err != nil {
 		t.Fatal(err)
@@ -161,19 +148,47 @@ func TestInstanceTerminalPauseAndRenewal(t *testing.T) {
 	}
 }
 
+// childStates returns the state of each child of init, or F for one that is frozen.
+func (m machine) childStates(t *testing.T) (states string) {
+	status, err := m.Status(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	children, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", status.LeaderPID))
+	for _, file := range children {
+		pids, _ := os.ReadFile(file)
+		for pid := range strings.FieldsSeq(string(pids)) {
+			stat, err := os.ReadFile("/proc/" + pid + "/stat")
+			switch {
+			case err != nil || strings.Fields(string(stat))[2] == "Z":
+			case isFrozen(pid):
+				states += "F"
+			default:
+				states += strings.Fields(string(stat))[2]
+			}
+		}
+	}
+	return states
+}
+
 // TestI7InstanceIsSealed repeats the checks of TestI7Sealed that hold for root too.
 func TestI7InstanceIsSealed(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, nil)
 		checks := leakChecks(shimBinary)
 		maps.DeleteFunc(checks, func(name string, _ leakCheck) bool {
-			return strings.Contains("|host homes|host users|capabilities|setuid programs|chroot|block devices|list /proc/1/fd|write /x|write /usr/x|write /etc/x|", "|"+name+"|")
+			return strings.Contains("|host homes|host users|capabilities|setuid programs|chroot|block devices|list /proc/1/fd|write /x|write /usr/x|write /etc/x|write /dev/x|", "|"+name+"|")
 		})
+		if root.IDs.Ranged() { // see TestI7InstanceSetIDWorksOnlyInItsImage
+			delete(checks, "new privileges")
+		}
+		checks["daemon's environment"] = leakCheck{script: checks["daemon's environment"].script + " | grep -vx HOSTNAME=skerry"}
+		checks["size of /dev"] = leakCheck{script: "grep ' /dev ' /proc/self/mounts | grep -v size=65536k"}
 		checks["init's sockets"] = leakCheck{script: "readlink /proc/1/fd/*"}
 		checks["init's memory"] = leakCheck{script: "true </proc/1/mem && echo readable"}
-		checks["init's program"] = leakCheck{script: "(true >>/.skerry/init || mv /.skerry /x || true >/.skerry/x) && echo changed"}
+		checks["init's program"] = leakCheck{script: "(true >>/.skerry/init || mv /.skerry /x || true >/.skerry/x || true >>/.skerry/sudo.json) && echo changed"}
 		checks["device node"] = leakCheck{script: "mknod /tmp/disk b 8 0; ls /tmp/disk"}
-		checks["administration"] = leakCheck{script: `for set in $(grep ^Cap /proc/{1,self}/status | cut -f2); do (( 0x$set & ~0x800405fb )) && echo $set; done`}
+		checks["administration"] = leakCheck{script: `for set in $(grep ^Cap /proc/{1,self}/status | cut -f2); do (( 0x$set & ~0xa80425fb )) && echo $set; done`}
 		var script, want string
 		for name, check := range checks {
 			script += fmt.Sprintf("echo -n %q; (%s)\n", name+": ", check.command())
@@ -207,13 +222,15 @@ func TestI7InstanceLinksDoNotLeadToTheHost(t *testing.T) {
 
 func TestReadOnlyImage(t *testing.T) {
 	w := newWorld(t, nil)
-	root := w.newRoot(t, instanceImage, "", false)
+	image := instanceImage
+	image.Entries = append([]tar.Header{{Name: "root/tool", Mode: 0o700}, {Name: "root/other", Mode: 0o600, Uid: 1234}}, image.Entries...)
+	root := w.newRoot(t, image, "", false)
 	w.policy.Root = &Root{Dir: filepath.Join(filepath.Dir(root.Dir), "flat"), Env: []string{"FROM_IMAGE=1"}}
 	dirs, files := w.policy.MountPoints()
 	if err := root.Flatten(t.Context(), w.policy.Root.Dir, root.Lower, dirs, files); err != nil {
 		t.Fatal(err)
 	}
-	r := w.shell(t, `cat /srv/old/file; echo $(id -un) $PWD $HOME $FROM_IMAGE; true >x >/tmp/x >~/x && ! true >/srv/x && grep -c '^Cap.*0000000000000000' /proc/self/status`)
+	r := w.shell(t, `/root/tool && cat /root/other && cat /srv/old/file; echo $(id -un) $PWD $HOME $FROM_IMAGE; true >x >/tmp/x >~/x && ! true >/srv/x && grep -c '^Cap.*0000000000000000' /proc/self/status`)
 	if r.stdout != "old\nagent /workspace /home/agent 1\n5\n" {
 		t.Errorf("%+v", r)
 	}

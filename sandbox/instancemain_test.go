@@ -62,7 +62,7 @@ type machine struct {
 func (w *world) newRoot(t *testing.T, image sandboxtest.Image, method layer.Method, single bool) layer.Root {
 	t.Helper()
 	dir := privateDir(t)
-	host, err := layer.Probe(t.Context(), layer.Options{Shim: shimBinary, Dir: dir, Method: method, Single: single, FirstID: 1 << 30})
+	host, err := layer.Probe(t.Context(), layer.Options{Shim: shimBinary, Dir: dir, Method: method, Single: single, FirstID: 1 << 30, IDCount: 1 << 24})
 	suitetest.Require(t, string(method), err)
 	t.Cleanup(func() {
 		if err := (layer.Root{Host: host, Dir: dir}).Remove(context.Background()); err != nil {

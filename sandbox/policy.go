@@ -111,6 +111,8 @@ type Policy struct {
 	Home string
 	// Tmp is like Home, for /tmp.
 	Tmp string
+	// BootID, if set, is a host file that replaces the kernel's boot_id. It needs bubblewrap.
+	BootID string
 	// Join is the supervisor directory of a running execution whose loopback interface
 	// and proxy the sandbox shares. The caller must check that their networks are equal.
 	Join string

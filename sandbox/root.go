@@ -28,10 +28,10 @@ type Root struct {
 	Env []string
 }
 
-// rootCapabilities apply only to the sandbox's own files, processes and ports.
+// rootCapabilities are Docker's. They apply only to the sandbox's own files, processes and ports.
 const rootCapabilities = 1<<unix.CAP_CHOWN | 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_FOWNER | 1<<unix.CAP_FSETID |
 	1<<unix.CAP_KILL | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETUID | 1<<unix.CAP_SETPCAP | 1<<unix.CAP_SETFCAP |
-	1<<unix.CAP_NET_BIND_SERVICE | 1<<unix.CAP_SYS_CHROOT
+	1<<unix.CAP_NET_BIND_SERVICE | 1<<unix.CAP_SYS_CHROOT | 1<<unix.CAP_NET_RAW | 1<<unix.CAP_MKNOD | 1<<unix.CAP_AUDIT_WRITE
 
 const rootPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -49,7 +49,7 @@ func (p Policy) sharesHostFiles() bool {
 func (p Policy) rootSpec() (*specs.Spec, error) {
 	env := p.Root.Env
 	if p.writableRoot() {
-		env = append([]string{"PATH=" + rootPath}, env...)
+		env = append([]string{"PATH=" + rootPath, "HOSTNAME=" + p.withDefaults().Hostname}, env...)
 	}
 	p.Env, p.System = p.envWithImage(env), nil
 	if !p.writableRoot() {
@@ -65,11 +65,51 @@ func (p Policy) rootSpec() (*specs.Spec, error) {
 	}
 	// The mount at /sys is the copy that other sandboxes have in their root.
 	doc.Linux.MaskedPaths = slices.DeleteFunc(doc.Linux.MaskedPaths, func(name string) bool { return strings.HasPrefix(name, sysDir) })
-	if doc.Root.Path = p.Root.Dir; p.writableRoot() {
-		doc.Root.Path = p.Root.Layer.Path()
-		doc.Linux.Seccomp = seccomp.ForRoot(doc.Linux.Seccomp, !p.Root.Layer.IDs.Ranged())
+	doc.Root.Path, doc.Linux.Seccomp = p.Root.Dir, seccomp.With32Bit(doc.Linux.Seccomp)
+	if p.writableRoot() {
+		p.addRootUser(doc)
 	}
 	return doc, nil
+}
+
+// addRootUser adapts a document to a writable root.
+func (p Policy) addRootUser(doc *specs.Spec) {
+	ranged := p.Root.Layer.IDs.Ranged()
+	doc.Root.Path = p.Root.Layer.Path()
+	doc.Linux.Seccomp = seccomp.ForRoot(doc.Linux.Seccomp, !ranged)
+	if ranged {
+		doc.Linux.Seccomp = seccomp.WithOwnersUpTo(doc.Linux.Seccomp, uint32(max(p.Root.Layer.IDCount-1, userns.Size)))
+	} else if p.oneID() {
+		doc.Linux.Seccomp = seccomp.WithUserNamespaces(doc.Linux.Seccomp)
+	}
+	for i, m := range doc.Mounts {
+		if m.Type == "devpts" && ranged {
+			doc.Mounts[i].Options = append(m.Options, "gid=5") // the group tty
+		}
+	}
+}
+
+// oneID reports whether a writable root's users are all the same one on the host. Where a root
+// daemon adds the agent's, a nested user namespace would lose the agent's files, so all stay root.
+func (p Policy) oneID() bool { return !p.rootIDs().Ranged() }
+
+// rootSysctls lets every user ping and bind low ports, as Docker does.
+func (p Policy) rootSysctls() map[string]string {
+	sysctls := map[string]string{"user/max_user_namespaces": "0"}
+	if p.oneID() {
+		sysctls["user/max_user_namespaces"] = "1024"
+	}
+	if p.Network == NetworkHost || p.Join != "" {
+		return sysctls
+	}
+	groups := p.Root.Layer.AllIDs().GIDs
+	first, last := groups[0], groups[len(groups)-1]
+	if first.Host > last.Host { // the kernel compares the host's ids; root has CAP_NET_RAW instead
+		first = last
+	}
+	sysctls["net/ipv4/ping_group_range"] = fmt.Sprint(first.Inside, last.Inside+last.Count-1)
+	sysctls["net/ipv4/ip_unprivileged_port_start"] = "0"
+	return sysctls
 }
 
 // MountPoints returns what Root.Dir must have for a policy.
@@ -97,17 +137,23 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 	var image bubblewrap.Image
 	if p.writableRoot() {
 		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs()}, rootCapabilities
+		image.Entry.SetID, image.Sysctls = p.Root.Layer.IDs.Ranged(), p.rootSysctls()
+		var err error
+		if image.Files, err = p.sudoFiles(); err != nil {
+			return supervisor.Spec{}, err
+		}
 	}
 	if p.writableRoot() && p.Serve {
 		image.Entry.Dirs, image.Entry.Files, image.Entry.SudoUser = []string{p.Cwd}, p.rootFiles(), &p.SudoUser
+		image.Entry.Files["/etc/hostname"] = doc.Hostname + "\n"
 		image.Entry.Lines = map[string][]string{"/etc/hosts": {"127.0.0.1\tlocalhost", "127.0.1.1\t" + doc.Hostname}}
 	}
 	return b.ImageCommand(doc, os.Getuid(), image)
 }
 
-// rootIDs adds the agent's host user after the range, so that root can use its files.
+// rootIDs adds the agent's host user, so that root can use its files.
 func (p Policy) rootIDs() userns.IDs {
-	ids := p.Root.Layer.IDs
+	ids := p.Root.Layer.AllIDs()
 	if os.Getuid() == 0 && p.sharesHostFiles() {
 		ids.UIDs = append(slices.Clip(ids.UIDs), userns.Range{Inside: userns.Size, Host: int(p.HostUID), Count: 1})
 		ids.GIDs = append(slices.Clip(ids.GIDs), userns.Range{Inside: userns.Size, Host: int(p.HostGID), Count: 1})
@@ -131,7 +177,7 @@ func (p Policy) rootFiles() map[string]string {
 	if !p.Root.Layer.IDs.Ranged() { // apt checks that it has changed its user
 		apt = "APT::Sandbox::User \"root\";\n"
 	}
-	return map[string]string{"/etc/profile.d/skerry.sh": profile, "/etc/apt/apt.conf.d/00skerry": apt, "/etc/sudoers.d/skerry": sudo}
+	return map[string]string{"/etc/profile.d/skerry.sh": profile, "/etc/apt/apt.conf.d/00skerry": apt, "/etc/sudoers.d/skerry": sudo + p.sudoRules()}
 }
 
 // takeCommand moves the process out of the document where init has to look up its user or directory.
@@ -140,18 +186,13 @@ func (p Policy) takeCommand(doc *specs.Spec) *supervisor.Command {
 		return nil
 	}
 	c := &supervisor.Command{Args: p.Args, Shell: p.Shell, Env: doc.Process.Env, Cwd: doc.Process.Cwd, User: p.User, KeepGroups: p.sharesHostFiles()}
-	if p.Serve && p.writableRoot() && p.Root.Layer.IDs.Ranged() { // with one id, every process is root
-		c.SudoUser = p.SudoUser
-	}
 	if p.writableRoot() { // init sets them for the user
+		chosen := p.envWithImage(p.Root.Env)
 		c.Env = slices.DeleteFunc(c.Env, func(pair string) bool {
 			name, _, _ := strings.Cut(pair, "=")
-			_, given := p.Env[name]
+			_, given := chosen[name]
 			return !given && slices.Contains([]string{"HOME", "USER", "LOGNAME", "SHELL", "TMPDIR"}, name)
 		})
-		c.Env = append(slices.DeleteFunc(slices.Clone(p.Root.Env), func(pair string) bool {
-			return !strings.HasPrefix(pair, "HOME=") && !strings.HasPrefix(pair, "TMPDIR=") && !strings.HasPrefix(pair, "SHELL=")
-		}), c.Env...)
 	}
 	doc.Process.Args, doc.Process.Env, doc.Process.Cwd = []string{"-"}, []string{"GOMAXPROCS=1"}, "/"
 	return c

@@ -86,7 +86,10 @@ func (p Policy) environment() []string {
 		for _, name := range threadVariables {
 			env[name] = strconv.Itoa(max(threads/max(p.Workers, 1), 1))
 		}
-		env["GOMAXPROCS"], env["PYTHON_CPU_COUNT"], env["MAKEFLAGS"] = n, n, "-j"+n
+		env["GOMAXPROCS"], env["PYTHON_CPU_COUNT"] = n, n
+		if p.Root == nil && p.Image == "" { // an image's Makefiles may work only serially
+			env["MAKEFLAGS"] = "-j" + n
+		}
 	}
 	if n := p.Limits.MemoryBytes; n > 0 {
 		// The JVM ignores /sys/fs/cgroup unless it is a real cgroup mount.
@@ -170,6 +173,9 @@ func (p Policy) mounts() []specs.Mount {
 		specs.Mount{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620"}},
 		tmpfs("/dev/shm", p.ShmBytes, "1777"),
 	)
+	if p.BootID != "" {
+		mounts = append(mounts, readOnly(p.BootID, "/proc/sys/kernel/random/boot_id"))
+	}
 	mounts = append(mounts, p.scratchMounts()...)
 	if p.Workspace != "" {
 		mounts = append(mounts, writable(p.Workspace, WorkspaceDir))

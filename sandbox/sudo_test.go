@@ -18,10 +18,12 @@ func TestInstanceSudo(t *testing.T) {
 		if root.IDs.Ranged() {
 			m.expect(t, "ann", `id -u; stat -c %U ~; sudo sh -c 'echo $SUDO_USER $SUDO_UID'; sudo -u app id -G; sudo sudo -u app -g staff id -g`, "1000\nann\nann 1000\n1235 50\n50\n")
 			m.expect(t, "app", `sudo id 2>&1; sudo -n -v 2>/dev/null; echo $?`, "sudo: only the user ann may use sudo in this instance\n1\n")
+			// Under another name, the set-uid program is still only sudo.
+			m.expect(t, "app", `for name in init su gosu; do (exec -a $name sudo hold 2>&1); done | grep -c 'only the user ann'`, "3\n")
 			second := w.policy
 			second.Workspace, second.Cwd, second.Root, second.Join, second.User, second.SudoUser = "", "/", &Root{Layer: &root}, m.Dir(), "ann", "ann"
-			second.Args = []string{"sudo", "id"}
-			if r := w.begin(t, second, nil).end(t); r.stdout != "" || !strings.Contains(r.stderr, "run it as the user root") {
+			second.Args = []string{"sudo", "id", "-u"}
+			if r := w.begin(t, second, nil).end(t); r.stdout != "0\n" {
 				t.Errorf("in a second sandbox: %+v", r)
 			}
 		}

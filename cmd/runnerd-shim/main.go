@@ -1,13 +1,13 @@
 // Command runnerd-shim supervises one execution ("supervise DIR", started by
 // runnerd) and is pid 1 inside the sandbox ("init FD -- PROGRAM ARGS..."). Its other
-// subcommands mount an image, enter it, and access its files. Under the name sudo, it is an instance's sudo.
+// subcommands mount an image, isolate and enter it, and access its files. Under other names, it is an instance's sudo and su.
 package main
 
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"path"
 
 	"skerry.internal/internal/instancefs"
 	"skerry.internal/internal/layer"
@@ -16,8 +16,8 @@ import (
 )
 
 func main() {
-	if path.Base(os.Args[0]) == "sudo" {
-		os.Exit(sudo.Main(os.Args[1:]))
+	if sudo.Invoked() {
+		os.Exit(sudo.Main())
 	}
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "runnerd-shim:", err)
@@ -37,8 +37,11 @@ func run(args []string) error {
 		return supervisor.Mount(args[1:])
 	case len(args) == 2 && args[0] == "files":
 		os.Exit(instancefs.Main(args[1]))
-	case len(args) == 3 && args[0] == "sudo-serve":
-		return sudo.Serve(args[1], args[2] == "true")
+	case len(args) > 3 && args[0] == "isolate":
+		return supervisor.Isolate(args[1:])
+	case len(args) == 1 && args[0] == "hold": // keeps its namespaces until its input ends
+		_, err := io.Copy(io.Discard, os.Stdin)
+		return err
 	case len(args) > 1 && args[0] == "layer":
 		return layer.Main(args[1:])
 	}

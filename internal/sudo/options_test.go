@@ -47,3 +47,16 @@ func TestShellExpandsOnlyVariables(t *testing.T) {
 		t.Errorf("%q, %v", out, err)
 	}
 }
+
+func FuzzParseSu(f *testing.F) {
+	f.Add("- app -lc x --shell=/bin/sh -- -a")
+	f.Fuzz(func(t *testing.T, line string) {
+		args := strings.Split(line, " ")
+		o, _ := parseSu(args)
+		for _, operand := range o.operands {
+			if !slices.Contains(args, operand) {
+				t.Errorf("%q is no argument", operand)
+			}
+		}
+	})
+}

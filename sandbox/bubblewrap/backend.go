@@ -74,11 +74,11 @@ func (b *Backend) command(t *translation, daemonUID int) (supervisor.Spec, error
 	if err := errors.Join(document.Check(spec), checkMasks(spec)); err != nil {
 		return out, fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
-	options, err := t.options()
+	argv, options, err := t.hostCommand()
 	if err != nil {
 		return out, err
 	}
-	out.Argv = []string{b.config.Path, "--args", "{fd:args}", "--", b.config.Init}
+	out.Argv = append(argv, b.config.Init)
 	if spec.Linux.Seccomp != nil {
 		program, err := b.filters.Program(spec.Linux.Seccomp)
 		if err != nil {
@@ -100,13 +100,26 @@ func (b *Backend) command(t *translation, daemonUID int) (supervisor.Spec, error
 		out.Argv = append(out.Argv, "--check-binds", "{path:binds}")
 	}
 	out.Argv = append(out.Argv, "{fd:control}", "--")
-	out.Parts = t.parts(out.Argv, options)
+	out.Files = t.files
+	if !t.ownsUsers() {
+		out.Parts = t.parts(out.Argv, options)
+		out.Files = append(t.files, supervisor.FileArg{Name: "args", Args: options})
+	}
 	for _, arg := range spec.Process.Args {
 		out.Argv = append(out.Argv, supervisor.Literal(arg))
 	}
-	out.Files = append(t.files, supervisor.FileArg{Name: "args", Args: options})
 	out.Limits, out.Tmpfs = document.Limits(spec), t.unsized
 	return out, t.setCredential(&out, daemonUID)
+}
+
+// hostCommand returns the arguments that precede init's path, and bubblewrap's options.
+func (t *translation) hostCommand() (argv, options []string, err error) {
+	if t.ownsUsers() {
+		argv, err = t.isolate()
+		return argv, nil, err
+	}
+	options, err = t.options()
+	return []string{t.config.Path, "--args", "{fd:args}", "--"}, options, err
 }
 
 // parts separates the sandbox from its command. argv ends before the command.

@@ -21,6 +21,9 @@ type Image struct {
 	Entry supervisor.Entry
 	// Root, if set, makes the image writable and the sandbox's user root.
 	Root *supervisor.Root
+	// Files and Sysctls are those of supervisor.Layout. They need Root.
+	Files   []supervisor.LayoutFile
+	Sysctls map[string]string
 }
 
 // ImageCommand is Command for a document whose root is an image.
@@ -60,20 +63,5 @@ func (t *translation) entryMounts(m specs.Mount) bool {
 }
 
 func (t *translation) root() []string {
-	switch source := t.spec.Root.Path; {
-	case t.image == nil:
-		return t.bind(true, source, "/")
-	case !t.ownsUsers() || t.asRoot:
-		return t.bind(!t.ownsUsers(), source, imageDir)
-	default: // it is mounted after the supervisor has opened its descriptors
-		return []string{"--bind", source, imageDir}
-	}
-}
-
-// parent creates a bind's directory for all users of the sandbox. One that bubblewrap implies has mode 0700.
-func (t *translation) parent(m specs.Mount) []string {
-	if !t.ownsUsers() || m.Type != "bind" {
-		return nil
-	}
-	return []string{"--dir", path.Dir(m.Destination)}
+	return t.bind(true, t.spec.Root.Path, choose(t.image == nil, "/", imageDir))
 }

@@ -1,6 +1,7 @@
 package bubblewrap
 
 import (
+	"iter"
 	"os"
 	"path"
 	"slices"
@@ -26,7 +27,7 @@ func (t *translation) mounts() ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = slices.Concat(out, t.parent(m), args)
+		out = append(out, args...)
 	}
 	if t.hasMount("/dev") {
 		// --dev makes a tmpfs without a size, which would be a hole in every
@@ -40,12 +41,19 @@ func (t *translation) hasMount(target string) bool {
 	return slices.ContainsFunc(t.spec.Mounts, func(m specs.Mount) bool { return m.Destination == target })
 }
 
-func (t *translation) mount(m specs.Mount) ([]string, error) {
+func checkMount(m specs.Mount) error {
 	if !path.IsAbs(m.Destination) || path.Clean(m.Destination) != m.Destination {
-		return nil, unsupported("mount target %q", m.Destination)
+		return unsupported("mount target %q", m.Destination)
 	}
 	if len(m.UIDMappings)+len(m.GIDMappings) > 0 {
-		return nil, unsupported("an idmapped mount at %s", m.Destination)
+		return unsupported("an idmapped mount at %s", m.Destination)
+	}
+	return nil
+}
+
+func (t *translation) mount(m specs.Mount) ([]string, error) {
+	if err := checkMount(m); err != nil {
+		return nil, err
 	}
 	switch {
 	case m.Type == "proc" && m.Destination == "/proc":
@@ -118,21 +126,29 @@ func onlyOptions(m specs.Mount, known ...string) error {
 // root, whom no sandbox maps.
 func masks(spec *specs.Spec) []string {
 	var out []string
-	for _, p := range spec.Linux.MaskedPaths {
-		if !strings.HasPrefix(p, "/proc/") {
-			continue // checkExpressible has seen to it that nothing is mounted there
-		}
-		info, err := os.Stat(p)
-		switch {
-		case err != nil || info.Mode().Perm()&0o007 == 0:
-		case info.IsDir():
+	for p, dir := range exposed(spec) {
+		if dir {
 			out = append(out, "--tmpfs", p, "--remount-ro", p)
-		default:
+		} else {
 			// A device node on a mount with nodev can't even be opened.
 			out = append(out, "--ro-bind", "/dev/null", p)
 		}
 	}
 	return out
+}
+
+// exposed yields the masked paths that need a cover, and whether each is a directory.
+func exposed(spec *specs.Spec) iter.Seq2[string, bool] {
+	return func(yield func(string, bool) bool) {
+		for _, p := range spec.Linux.MaskedPaths {
+			if !strings.HasPrefix(p, "/proc/") {
+				continue // checkMasks has seen to it that nothing is mounted there
+			}
+			if info, err := os.Stat(p); err == nil && info.Mode().Perm()&0o007 != 0 && !yield(p, info.IsDir()) {
+				return
+			}
+		}
+	}
 }
 
 // checkMasks: what can't be covered must not be visible at all.

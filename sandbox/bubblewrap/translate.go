@@ -86,7 +86,7 @@ func (t *translation) namespaces() ([]string, error) {
 			return nil, unsupported("namespace %s %s", ns.Type, ns.Path)
 		}
 		have = append(have, ns.Type)
-		if flag != "" && (ns.Type != specs.UserNamespace || !t.ownsUsers()) {
+		if flag != "" {
 			out = append(out, flag)
 		}
 	}
@@ -100,9 +100,6 @@ func (t *translation) namespaces() ([]string, error) {
 			return nil, unsupported("a host name without a uts namespace")
 		}
 		out = append(out, "--hostname", supervisor.Literal(t.spec.Hostname))
-	}
-	if t.ownsUsers() {
-		return out, nil
 	}
 	user := t.spec.Process.User
 	out = append(out, "--uid", strconv.Itoa(int(user.UID)), "--gid", strconv.Itoa(int(user.GID)))

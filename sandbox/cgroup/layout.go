@@ -36,6 +36,8 @@ type Layout struct {
 	Why map[string]string
 	// pooled: every execution needs a memory cgroup, below the shared limit.
 	pooled bool
+	// unified is the daemon's cgroup in the version 2 hierarchy, with or without controllers.
+	unified string
 }
 
 // Has reports whether limits of the controller can be enforced.

@@ -24,6 +24,7 @@ func (l *Layout) setupV2(mount, own string) {
 		l.explain(wanted, fmt.Sprintf("the process's own cgroup can't be read: %v", err))
 		return
 	}
+	l.unified = base
 	var use []string
 	for _, c := range wanted {
 		switch {

@@ -20,6 +20,9 @@ type (
 	Entry         = wire.Entry
 	Root          = wire.Root
 	EntryMount    = wire.EntryMount
+	Layout        = wire.Layout
+	LayoutMount   = wire.LayoutMount
+	LayoutFile    = wire.LayoutFile
 	FileArg       = wire.FileArg
 	Forward       = wire.Forward
 	Input         = wire.Input
@@ -108,6 +111,9 @@ func Init(args []string) error { return sandboxinit.Init(args) }
 
 // Enter is the main function of the program that makes an image the sandbox's root and becomes init.
 func Enter(args []string) error { return sandboxinit.Enter(args) }
+
+// Isolate is the main function of the program that makes a sandbox from a Layout.
+func Isolate(args []string) error { return shim.Isolate(args) }
 
 // Mount is the main function of the program that mounts Spec.Root for an ordinary user.
 func Mount(args []string) error { return shim.Mount(args) }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -109,11 +110,33 @@ func (in Instance) Kill(ctx context.Context, reason string) error {
 	return in.Cancel(ctx, reason) // the shim does not listen yet
 }
 
-// Pause stops all processes of the instance.
-func (in Instance) Pause(ctx context.Context) error { return in.act(ctx, wire.ActionPause) }
+// Pause suspends all processes of the instance: with the cgroup freezer, or else with signals.
+func (in Instance) Pause(ctx context.Context) error {
+	cgroups := in.cgroups()
+	if id, found, _ := execdir.ReadIdentity(in.dir); found && cgroups.CanFreeze() {
+		if err := in.act(ctx, wire.ActionHold); err != nil {
+			return err
+		}
+		if cgroups.Freeze(id.Init.PID) == nil {
+			return nil
+		}
+	}
+	return in.act(ctx, wire.ActionPause)
+}
 
 // Resume continues what Pause has stopped.
-func (in Instance) Resume(ctx context.Context) error { return in.act(ctx, wire.ActionResume) }
+func (in Instance) Resume(ctx context.Context) error {
+	thawErr := in.cgroups().Thaw()
+	if err := in.act(ctx, wire.ActionResume); err != nil {
+		return err
+	}
+	return thawErr
+}
+
+func (in Instance) cgroups() proc.Cgroups {
+	spec, _ := execdir.ReadSpec(in.dir) // an instance that has ended has none
+	return spec.Cgroups
+}
 
 func (in Instance) act(ctx context.Context, action string) error {
 	_, err := in.Run(ctx, Command{Action: action}, unix.Stdin, unix.Stdin, unix.Stdin)

@@ -2,6 +2,8 @@ package launch
 
 import (
 	"cmp"
+	"context"
+	"os"
 	"path/filepath"
 
 	"skerry.internal/runnerd/execution"
@@ -12,7 +14,7 @@ import (
 // instanceHook gives a sandbox an instance's files. The instance's own sandbox serves its
 // commands. A command with devices gets a second one, on the same root and network.
 func instanceHook() hook {
-	return hook{apply: func(r *request, p *sandbox.Policy) error {
+	return hook{complete: addBootID, apply: func(r *request, p *sandbox.Policy) error {
 		if r.Instance == nil {
 			return nil
 		}
@@ -31,6 +33,24 @@ func instanceHook() hook {
 		p.ShmBytes = cmp.Or(r.Resources.Shm, box.Limits.Shm, p.ShmBytes)
 		return nil
 	}}
+}
+
+// addBootID gives an instance a new boot_id at each start, by which programs tell that their pid and
+// lock files are stale. Its second sandboxes get the same. On a full disk, it keeps an earlier one.
+func addBootID(_ context.Context, r *request, p *sandbox.Policy) error {
+	if r.Instance == nil {
+		return nil
+	}
+	file := filepath.Join(filepath.Dir(r.Instance.Dir), "boot_id")
+	if id, err := os.ReadFile("/proc/sys/kernel/random/uuid"); err == nil && r.serves() {
+		if os.WriteFile(file+".new", id, 0o600) == nil && os.Chmod(file+".new", 0o644) == nil {
+			_ = os.Rename(file+".new", file)
+		}
+	}
+	if _, err := os.Stat(file); err == nil {
+		p.BootID = file
+	}
+	return nil
 }
 
 // serves reports whether the sandbox is an instance.

@@ -142,6 +142,9 @@ func (g Cgroups) Remove() error {
 func removeCgroup(path string) error {
 	for attempt := 0; ; attempt++ {
 		err := unix.Rmdir(path)
+		if err == unix.EBUSY && unix.Rmdir(filepath.Join(path, frozenGroup)) == nil {
+			continue
+		}
 		if err == nil || err == unix.ENOENT {
 			return nil
 		}

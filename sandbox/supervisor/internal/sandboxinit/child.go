@@ -171,6 +171,10 @@ func becomeUser(p *leaderPlan) (errno syscall.Errno) {
 	if p.user == nil {
 		return 0
 	}
+	if p.alias != nil {
+		_, _, errno = syscall.RawSyscall(unix.SYS_SETNS, p.aliasFD, unix.CLONE_NEWUSER, 0)
+		return errno
+	}
 	uid, gid := uintptr(p.user.UID), uintptr(p.user.GID)
 	if p.streams > 0 {
 		_, _, _ = syscall.RawSyscall(unix.SYS_FCHOWN, p.input, uid, gid)

@@ -26,7 +26,7 @@ func inherit(c, instance wire.Command) wire.Command {
 }
 
 // planCommand looks up the user and the program. Init's own variables are the secrets.
-func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
+func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leaderPlan, error) {
 	user, err := findUser(c.User)
 	if err != nil {
 		return nil, err
@@ -34,6 +34,10 @@ func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
 	root := os.Getuid() == 0
 	if !root && int(user.UID) != os.Getuid() {
 		return nil, refusal(errors.New("an instance without an image has only the user agent; start one from an image to be root or another user"))
+	}
+	alias, err := aliases.prepare(user)
+	if err != nil {
+		return nil, err
 	}
 	if wire.InHome(c.Cwd) {
 		c.Cwd = path.Join(user.Home, c.Cwd[1:])
@@ -51,6 +55,9 @@ func planCommand(c wire.Command, limits []wire.Rlimit) (*leaderPlan, error) {
 	plan, err := newLeaderPlan(paths, c.Args, env, limits)
 	if err != nil {
 		return nil, err
+	}
+	if alias != nil {
+		plan.alias, plan.aliasFD = alias, alias.Fd()
 	}
 	plan.dirName = c.Cwd
 	if plan.dir, err = unix.BytePtrFromString(c.Cwd); err != nil {

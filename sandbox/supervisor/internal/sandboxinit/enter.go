@@ -13,13 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/passwd"
+	"skerry.internal/internal/sudo"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // Enter is "runnerd-shim enter ENTRY_FD init ARGS...". It makes an image the root, gives up
 // the capabilities that this took, and becomes init.
 //
-// bubblewrap follows links while the host's root is still mounted, so it must not look up
+// The host command follows links while the host's root is still mounted, so it must not look up
 // a path in an image. It builds all mounts in an empty directory instead. Here, with the host
 // gone, a link in the image can lead only to what the sandbox gets anyway.
 func Enter(args []string) error {
@@ -38,12 +39,21 @@ func Enter(args []string) error {
 		}
 		args = slices.Delete(args, i, i+2)
 	}
-	_ = os.WriteFile("/proc/sys/user/max_user_namespaces", []byte("0"), 0) // the filter denies them too
+	// The filter denies them too. A sandbox from a wire.Layout has its limit already, and keeps it.
+	_ = os.WriteFile("/proc/sys/user/max_user_namespaces", []byte("0"), 0)
 	if err := changeRoot(&e, path.Dir(os.Args[0])); err != nil {
 		return err
 	}
+	if e.SudoUser != nil {
+		sudo.ReadConfig().Link()
+	}
 	if err := keepCapabilities(e.Capabilities); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
+	}
+	if !e.SetID {
+		if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+			return os.NewSyscallError("prctl", err)
+		}
 	}
 	if err := loadFilter(e.Filter); err != nil {
 		return err
@@ -61,16 +71,17 @@ func changeRoot(e *wire.Entry, own string) error {
 	if err := errors.Join(unix.Chdir("/"), unix.Mount(e.Image, e.Image, "", unix.MS_BIND, ""), unix.Chroot(e.Image)); err != nil {
 		return fmt.Errorf("enter the image: %w", err)
 	}
-	if e.Capabilities != 0 {
-		unix.Umask(0o022) // not the daemon's: the sandbox has several users
-	}
 	adjustFiles(e)
 	for _, m := range e.Mounts {
 		if err := mountInto(m); err != nil {
 			return fmt.Errorf("mount %s in the image: %w", m.Path, err)
 		}
 	}
-	err := errors.Join(unix.Mount("", own, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, ""), unix.Chroot("."), unix.Chdir(e.Image))
+	flags := uintptr(unix.MS_REMOUNT | unix.MS_BIND | unix.MS_RDONLY | unix.MS_NODEV)
+	if !e.SetID {
+		flags |= unix.MS_NOSUID
+	}
+	err := errors.Join(unix.Mount("", own, "", flags, ""), unix.Chroot("."), unix.Chdir(e.Image))
 	if err == nil {
 		err = errors.Join(unix.PivotRoot(".", "."), unix.Unmount(".", unix.MNT_DETACH), unix.Chdir("/"))
 	}
@@ -114,11 +125,11 @@ func makeMountPoint(name string, dir bool) error {
 func adjustFiles(e *wire.Entry) {
 	if e.SudoUser != nil {
 		addUser(*e.SudoUser)
-		linkSudo(*e.SudoUser != "")
 	}
 	for _, dir := range e.Dirs {
 		_ = os.MkdirAll(dir, 0o755)
 	}
+	_ = os.Symlink("/proc/mounts", "/etc/mtab")
 	if os.Mkdir("/tmp", 0o777) == nil {
 		_ = unix.Chmod("/tmp", 0o1777)
 	}
@@ -141,12 +152,17 @@ func adjustFiles(e *wire.Entry) {
 func replaceFile(name, text string) {
 	_ = os.MkdirAll(path.Dir(name), 0o755)
 	_ = unix.Unlink(name + ".new")
-	if os.WriteFile(name+".new", []byte(text), 0o644) != nil || os.Rename(name+".new", name) != nil {
+	mode := os.FileMode(0o644)
+	if path.Dir(name) == "/etc/sudoers.d" { // visudo -c accepts no other
+		mode = 0o440
+	}
+	if os.WriteFile(name+".new", []byte(text), mode) != nil || os.Rename(name+".new", name) != nil {
 		_ = unix.Unlink(name + ".new")
 	}
 }
 
-// keepCapabilities removes all others from every set of the calling thread.
+// keepCapabilities removes all others from every set of the calling thread. CAP_SYS_ADMIN stays
+// until the next exec, because loading a filter may need it.
 func keepCapabilities(mask uint64) error {
 	for capability := range uintptr(64) {
 		if mask&(1<<capability) != 0 {
@@ -158,6 +174,7 @@ func keepCapabilities(mask uint64) error {
 			return err
 		}
 	}
+	mask |= 1 << unix.CAP_SYS_ADMIN
 	low, high := uint32(mask), uint32(mask>>32)
 	sets := [2]unix.CapUserData{{Effective: low, Permitted: low}, {Effective: high, Permitted: high}} // which also empties the ambient set
 	return unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])

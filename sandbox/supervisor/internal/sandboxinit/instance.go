@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/sudo"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -25,6 +24,7 @@ type instance struct {
 	changed chan struct{}
 	freezer freezer
 	score   oomScore
+	aliases *aliases
 	// overLimit is the mark of the last command that was killed for its number of threads.
 	overLimit atomic.Uint64
 
@@ -47,7 +47,7 @@ const spareThreads = 5
 // serve takes the place of a leader: it enters the cgroups, and its children inherit them.
 func (m *meeting) serve() error {
 	in := &instance{control: m.control, config: m.config, defaults: *m.command, changed: make(chan struct{}, 1),
-		leaders: map[int]chan ending{}, marks: newMarks(), score: m.score}
+		leaders: map[int]chan ending{}, marks: newMarks(), score: m.score, aliases: newAliases()}
 	if err := wire.Send(m.control, []byte{wire.MsgReady}); err != nil {
 		return err
 	}
@@ -55,13 +55,6 @@ func (m *meeting) serve() error {
 	answer := make([]byte, 1)
 	if n, err := read(m.control, answer); n != 1 || answer[0] != wire.MsgGo {
 		return errors.Join(errors.New("the supervisor did not start the instance"), err)
-	}
-	if in.defaults.SudoUser != "" { // before any command could take the address
-		listener, err := sudo.Listen()
-		if err != nil {
-			return err
-		}
-		go in.acceptSudo(listener)
 	}
 	go in.obey()
 	if in.config.Threads > 0 {
@@ -159,16 +152,14 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	if in.stopping {
 		return 0, nil, refusal(errors.New("the instance is stopping"))
 	}
-	if !plan.unmarked {
-		plan.mark = in.marks.next()
-		plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
-	}
+	plan.mark = in.marks.next()
+	plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
 	in.score.raiseDuring(func() { pid, err = plan.start() })
 	if err != nil {
 		return 0, nil, err
 	}
 	if in.freezer.paused {
-		_ = unix.Kill(pid, unix.SIGSTOP)
+		in.freezer.stop(pid)
 	}
 	waiter := make(chan ending, 1)
 	in.leaders[pid] = waiter

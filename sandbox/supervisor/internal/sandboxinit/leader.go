@@ -26,7 +26,8 @@ type leaderPlan struct {
 	dir      *byte
 	dirName  string
 	mark     uint64
-	unmarked bool // it takes another command's mark, and could not raise its limit to that
+	alias    *os.File // the user namespace to enter, or nil
+	aliasFD  uintptr
 	// The interactive input: the descriptor, how many of the standard streams it
 	// becomes, and whether it is a terminal.
 	input    uintptr
@@ -73,7 +74,7 @@ func (m *meeting) startLeader(in leaderInput) (pid int, err error) {
 	var plan *leaderPlan
 	if m.command != nil {
 		m.argv = m.command.Args
-		plan, err = planCommand(*m.command, m.config.Limits)
+		plan, err = planCommand(*m.command, m.config.Limits, newAliases())
 	} else {
 		plan, err = newLeaderPlan(wire.LookPath(m.argv[0], os.Getenv("PATH")), m.argv, os.Environ(), m.config.Limits)
 	}

@@ -185,7 +185,7 @@ func takePlace(place []string) error {
 }
 
 // loadFilter filters every thread of init, and so what it starts. It needs the
-// no_new_privs flag, which the sandbox has.
+// no_new_privs flag or CAP_SYS_ADMIN.
 func loadFilter(program []byte) error {
 	if len(program) == 0 || len(program)%wire.FilterInstruction != 0 {
 		return errors.New("load seccomp filter: not a program")

@@ -2,18 +2,14 @@ package sandboxinit
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strconv"
-	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/proc"
-	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // marks tell which command a process descends from. A mark is a value of the hard limit on
@@ -86,43 +82,5 @@ func signalEach(pids []int, signals ...unix.Signal) {
 		for _, pid := range pids {
 			_ = unix.Kill(pid, sig) // it may have ended
 		}
-	}
-}
-
-// freezer pauses an instance with signals, which need no cgroup.
-type freezer struct {
-	mu     sync.Mutex
-	paused bool
-	// stopped were stopped before the pause, and stay so.
-	stopped []int
-}
-
-func (f *freezer) act(action string) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	switch action {
-	case wire.ActionPause:
-		f.pause()
-	case wire.ActionResume:
-		// Children first, so that no shell finds its job stopped.
-		pids := slices.DeleteFunc(others(), func(pid int) bool { return !f.paused || slices.Contains(f.stopped, pid) })
-		slices.Reverse(pids)
-		signalEach(pids, unix.SIGCONT)
-		f.paused = false
-	default:
-		return errors.ErrUnsupported
-	}
-	return nil
-}
-
-// pause does not wait long for a process that is blocked in the kernel. It stops when it returns.
-func (f *freezer) pause() {
-	if !f.paused {
-		f.paused, f.stopped = true, slices.DeleteFunc(others(), func(pid int) bool { return stateOf(pid) != 'T' })
-	}
-	running := func(pid int) bool { return !slices.Contains([]byte{0, 'T', 't', 'Z'}, stateOf(pid)) }
-	for deadline := time.Now().Add(wire.KillPatience); slices.ContainsFunc(others(), running) && time.Now().Before(deadline); {
-		_ = unix.Kill(-1, unix.SIGSTOP)
-		time.Sleep(time.Millisecond)
 	}
 }

@@ -74,7 +74,7 @@ func closeAll(fds []int) {
 
 // run returns an error only if the command did not start.
 func (s *session) run(in *instance, c wire.Command, m meeting) error {
-	plan, err := planCommand(c, in.config.Limits)
+	plan, err := planCommand(c, in.config.Limits, in.aliases)
 	input := noInput
 	if err == nil {
 		input, err = openInput(s.control, m.config.Input)

@@ -40,6 +40,9 @@ func (r *run) finish(broken string) error {
 		}
 	}
 	exit := r.out.verdict()
+	if r.out.oomKills > 0 && exit.Kind != wire.KindOOMKilled && r.instance == nil { // a process pool may wait for its lost worker
+		notes = append(notes, oomKilled(r.out.oomKills).Detail)
+	}
 	exit.Started, exit.Ended = r.started, r.ended
 	exit.Usage, exit.LeftoverProcesses = usage, r.out.leftover
 	exit.InstanceStopped = r.out.instanceStopped

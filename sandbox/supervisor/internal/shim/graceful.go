@@ -73,6 +73,7 @@ func wake(eventfd int) { _, _ = unix.Write(eventfd, []byte{1, 0, 0, 0, 0, 0, 0, 
 // stopInstance lets the commands with their own grace time end first.
 func (r *run) stopInstance(reason string) {
 	r.instance.stopped.Store(&reason)
+	_ = r.cgroups.Thaw() // frozen processes can still be killed
 	r.deadline = time.Time{}
 	if r.graceEvent = r.instance.graceful.stop(); r.graceEvent == 0 {
 		r.terminate()

@@ -182,9 +182,7 @@ func (r *run) beginCommand() (err error) {
 // explainCommand attributes a failure to the instance's end or its memory limit.
 func (r *run) explainCommand() {
 	r.noteInstanceStop()
-	if r.out.end == nil || r.out.end.Status != 0 {
-		r.out.oomKills = r.guest.cgroups.OomKills() - r.guest.oomKills
-	}
+	r.out.oomKills = r.guest.cgroups.OomKills() - r.guest.oomKills
 }
 
 // noteInstanceStop cancels a command whose instance stops, whatever status it exits with.

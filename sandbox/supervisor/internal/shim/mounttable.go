@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"skerry.internal/sandbox/supervisor/internal/proc"
 )
 
@@ -15,9 +17,22 @@ type mountEntry struct {
 	options    []string // of the mount, not of its file system
 	// propagated is set if mounts made in another namespace appear here.
 	propagated bool
+	// inReadOnly, which only visible sets, says that it is below a read-only bind. The read-only
+	// / and /dev do not count: the sandbox's own mounts are attached there.
+	inReadOnly bool
 }
 
 func (m mountEntry) has(option string) bool { return slices.Contains(m.options, option) }
+
+// restrictions returns the flags that a remount must repeat to keep them.
+func (m mountEntry) restrictions() (flags uintptr) {
+	for option, flag := range map[string]uintptr{"ro": unix.MS_RDONLY, "nosuid": unix.MS_NOSUID, "nodev": unix.MS_NODEV, "noexec": unix.MS_NOEXEC, "nosymfollow": unix.MS_NOSYMFOLLOW} {
+		if m.has(option) {
+			flags |= flag
+		}
+	}
+	return flags
+}
 
 type mountTable []mountEntry
 
@@ -41,9 +56,13 @@ func (t mountTable) propagated() bool {
 	return slices.ContainsFunc(t, func(m mountEntry) bool { return m.propagated })
 }
 
-// leaks returns the visible, writable mounts below a read-only bind. The
-// read-only / and /dev do not count: the sandbox's own mounts are attached there.
+// leaks returns the visible, writable mounts below a read-only bind.
 func (t mountTable) leaks() []mountEntry {
+	return slices.DeleteFunc(t.visible(), func(m mountEntry) bool { return !m.inReadOnly || m.has("ro") })
+}
+
+// visible returns the mounts that a path leads to.
+func (t mountTable) visible() []mountEntry {
 	children, known := map[string]mountTable{}, map[string]bool{}
 	for _, m := range t {
 		children[m.parent], known[m.id] = append(children[m.parent], m), true
@@ -53,7 +72,8 @@ func (t mountTable) leaks() []mountEntry {
 	visit = func(m mountEntry, readOnly bool) {
 		below := children[m.id]
 		delete(children, m.id)
-		if readOnly && !m.has("ro") && !below.covers(m) {
+		if !below.covers(m) {
+			m.inReadOnly = readOnly
 			found = append(found, m)
 		}
 		readOnly = readOnly || m.has("ro") && m.point != "/" && m.point != "/dev"

@@ -46,14 +46,7 @@ func readMountTable(pid int) (mountTable, error) {
 
 // readOnlyFlags repeats the restrictions of m, which a remount would drop.
 func readOnlyFlags(m mountEntry) uintptr {
-	flags := uintptr(unix.MS_REMOUNT | unix.MS_BIND | unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV)
-	if m.has("noexec") {
-		flags |= unix.MS_NOEXEC
-	}
-	if m.has("nosymfollow") {
-		flags |= unix.MS_NOSYMFOLLOW
-	}
-	return flags
+	return unix.MS_REMOUNT | unix.MS_BIND | unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV | m.restrictions()
 }
 
 // limitTmpfs remounts from inside the sandbox's user namespace even as root, so

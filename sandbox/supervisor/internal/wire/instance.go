@@ -63,7 +63,7 @@ type Command struct {
 	CheckUser bool `json:"checkUser,omitempty"`
 	// KeepGroups keeps the host's groups, which devices and mounts may need, instead of the user's.
 	KeepGroups bool `json:"keepGroups,omitempty"`
-	// SudoUser may ask an instance's init for a root process.
+	// SudoUser is ignored. Entry.SudoUser has that user.
 	SudoUser string `json:"sudoUser,omitempty"`
 	// KillRest ends the command's background processes with it.
 	KillRest bool `json:"killRest,omitempty"`
@@ -80,6 +80,8 @@ func InHome(name string) bool { return name == "~" || strings.HasPrefix(name, "~
 const (
 	ActionPause  = "pause"
 	ActionResume = "resume"
+	// ActionHold is ActionPause for only the commands that start from now on.
+	ActionHold = "hold"
 )
 
 // Root is a writable root that the shim mounts before it starts the host command, which
@@ -105,9 +107,11 @@ type Entry struct {
 	// Capabilities is the mask of those that the sandbox keeps.
 	Capabilities uint64 `json:"capabilities,omitempty"`
 	Filter       []byte `json:"filter"`
+	// SetID leaves no_new_privs unset, so that set-id programs and file capabilities work.
+	SetID bool `json:"setID,omitempty"`
 }
 
-// EntryMount is a new tmpfs with the given options, or else what bubblewrap has mounted at the same path.
+// EntryMount is a new tmpfs with the given options, or else what the host command has mounted at the same path.
 type EntryMount struct {
 	Path  string `json:"path"`
 	Tmpfs string `json:"tmpfs,omitempty"`

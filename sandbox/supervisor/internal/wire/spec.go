@@ -174,6 +174,8 @@ type CgroupDir struct {
 	// Controllers that this directory limits, such as "memory" or "pids".
 	Controllers []string        `json:"controllers,omitempty"`
 	Settings    []CgroupSetting `json:"settings,omitempty"`
+	// Freezer lets a pause of the instance use this version 2 cgroup.
+	Freezer bool `json:"freezer,omitempty"`
 }
 
 // CgroupSetting is one value to write into a file of the directory.

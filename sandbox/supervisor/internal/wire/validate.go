@@ -55,7 +55,7 @@ func (s *Spec) Validate() error {
 
 func (s *Spec) validateLaunch() error {
 	switch {
-	case s.Launch == "" && (len(s.Argv) == 0 || !filepath.IsAbs(s.Argv[0])):
+	case s.Launch == "" && (len(s.Argv) == 0 || !filepath.IsAbs(s.Argv[0]) && !strings.HasPrefix(s.Argv[0], "{path:")):
 		return fmt.Errorf("%w: argv must start with an absolute program path", ErrSpec)
 	case s.Serve && s.Command == nil, s.Launch == LaunchInstance && (s.Command == nil || len(s.Command.Args) == 0):
 		return fmt.Errorf("%w: no command", ErrSpec)
