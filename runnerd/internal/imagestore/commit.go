@@ -81,7 +81,7 @@ func (j *job) diff(ctx context.Context, root layer.Root, squash int) (blob cas.E
 
 // draft is an image that is being derived from another. Its layers have no repeats.
 type draft struct {
-	config     ocispec.Image
+	config     configDocument
 	layers     []ocispec.Descriptor
 	blobs      map[digest.Digest]cas.Entry
 	hostSystem bool

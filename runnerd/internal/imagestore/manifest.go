@@ -14,7 +14,6 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/internal/decodelimit"
 	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
@@ -47,7 +46,7 @@ type document struct {
 // contents is a checked manifest with its configuration.
 type contents struct {
 	manifest               document
-	config                 ocispec.Image
+	config                 configDocument
 	rawManifest, rawConfig []byte
 }
 
@@ -127,7 +126,8 @@ func resolve(raw []byte, fetch fetcher) (c contents, err error) {
 	if len(c.config.RootFS.DiffIDs) != len(c.manifest.Layers) {
 		return c, invalid("its manifest and its configuration list different layers")
 	}
-	return c, checkConfig(configOf(c.config.Config))
+	// Only admit checks the fields for builds, so that every stored image opens.
+	return c, checkConfig(configOf(imageConfig{ImageConfig: c.config.Config.ImageConfig}))
 }
 
 func choose(manifests []ocispec.Descriptor) (ocispec.Descriptor, error) {
@@ -184,7 +184,7 @@ func (c contents) admit(limits Settings) error {
 			return tooLarge(limits.MaxBytes, "bytes", "max_bytes")
 		}
 	}
-	return nil
+	return checkConfig(configOf(c.config.Config))
 }
 
 // stack returns the indexes of the layers to mount, the top one first. An overlay refuses a
@@ -200,7 +200,7 @@ func (m document) stack() (indexes []int) {
 }
 
 // encode makes the contents of a new image.
-func encode(config ocispec.Image, layers []ocispec.Descriptor, hostSystem bool) (c contents, err error) {
+func encode(config configDocument, layers []ocispec.Descriptor, hostSystem bool) (c contents, err error) {
 	c.config, c.config.RootFS.Type = config, "layers"
 	if c.rawConfig, err = json.Marshal(c.config); err != nil {
 		return c, err
@@ -212,32 +212,4 @@ func encode(config ocispec.Image, layers []ocispec.Descriptor, hostSystem bool) 
 	}
 	c.rawManifest, err = json.Marshal(c.manifest)
 	return c, err
-}
-
-func configOf(c ocispec.ImageConfig) *skerryv1.ImageConfig {
-	return &skerryv1.ImageConfig{Env: c.Env, User: c.User, Workdir: c.WorkingDir, Entrypoint: c.Entrypoint, Cmd: c.Cmd, Labels: c.Labels}
-}
-
-// setConfig replaces the fields that the API has, unless from is nil.
-func setConfig(c *ocispec.ImageConfig, from *skerryv1.ImageConfig) {
-	if from != nil {
-		c.Env, c.User, c.WorkingDir, c.Entrypoint, c.Cmd, c.Labels = from.Env, from.User, from.Workdir, from.Entrypoint, from.Cmd, from.Labels
-	}
-}
-
-func checkConfig(c *skerryv1.ImageConfig) error {
-	const perItem = 16
-	size := 0
-	for _, text := range slices.Concat(c.GetEnv(), c.GetEntrypoint(), c.GetCmd(), []string{c.GetUser(), c.GetWorkdir()}) {
-		if size += len(text) + perItem; strings.ContainsRune(text, 0) {
-			return invalid("its configuration contains a NUL character")
-		}
-	}
-	for key, value := range c.GetLabels() {
-		size += len(key) + len(value) + perItem
-	}
-	if size > maxConfigBytes {
-		return invalid("its variables, command and labels are larger than 256 KiB")
-	}
-	return nil
 }
