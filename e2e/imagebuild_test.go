@@ -51,7 +51,7 @@ COPY --from=2 /app/said /
 		skerry image list built:1 --json; skerry image list | wc -l
 		skerry instance ls $(skerry instance start --image $(skerry image build --build-arg WORD=given .)):/said`,
 		"0\napp /app unset\nhello b c\ngiven\n\"b c\"\nlib\nlib/hello.sh\nlib/sub\nlib/sub/kept\n",
-		". 1000:1000 755\nbin 1000:50 755\nbin/hello.sh 1000:50 750\nlib 0:0 755\nword 1000:0 644\n/data/sub/kept 7:8 644\n", `"cmd":["/bin/sh",`, `"labels":{"a":`, "\n3\n", "/said")
+		". 1000:1000 755\nbin 1000:50 750\nbin/hello.sh 1000:50 750\nlib 0:0 755\nword 1000:0 644\n/data/sub/kept 7:8 644\n", `"cmd":["/bin/sh",`, `"labels":{"a":`, "\n3\n", "/said")
 }
 
 func TestImageBuildWithoutNetwork(t *testing.T) {

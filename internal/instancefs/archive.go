@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,16 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+)
+
+// Records of tar entries, which image builds use.
+const (
+	// paxExact applies an entry's owner and mode to a directory that exists too, and its group
+	// below a set-gid directory too.
+	paxExact = "SKERRY.exact"
+	// inodePrefix starts the comment of a file with several links. Each of them is packed with
+	// its content, for the readers that make no hard links.
+	inodePrefix = "inode "
 )
 
 // pack leaves out sockets, devices, FIFOs and the sandbox's own mounts.
@@ -49,7 +60,7 @@ func packEntry(w *tar.Writer, name, rel string, e fs.DirEntry) error {
 		return err
 	}
 	st := info.Sys().(*syscall.Stat_t)
-	h := &tar.Header{Name: rel, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: info.ModTime()}
+	h := &tar.Header{Name: rel, Mode: int64(st.Mode & 0o7777), Uid: int(st.Uid), Gid: int(st.Gid), ModTime: info.ModTime().Truncate(time.Second)}
 	switch info.Mode().Type() {
 	case fs.ModeDir:
 		h.Typeflag, h.Name = tar.TypeDir, rel+"/"
@@ -60,6 +71,9 @@ func packEntry(w *tar.Writer, name, rel string, e fs.DirEntry) error {
 		h.Typeflag = tar.TypeSymlink
 	case 0:
 		h.Typeflag, h.Size = tar.TypeReg, st.Size
+		if st.Nlink > 1 {
+			h.PAXRecords = map[string]string{"comment": fmt.Sprintf("%s%d:%d", inodePrefix, st.Dev, st.Ino)}
+		}
 		return packFile(w, h, name)
 	default:
 		return nil
@@ -87,7 +101,7 @@ func (r Request) unpack(in io.Reader) error {
 	if err := r.owner.mkdirAll(r.Path); err != nil {
 		return err
 	}
-	var made []*tar.Header
+	made := map[string]*tar.Header{}
 	for archive := tar.NewReader(in); ; {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -99,21 +113,31 @@ func (r Request) unpack(in io.Reader) error {
 		if h.Name, err = below(r.Path, h.Name); err != nil {
 			return err
 		}
-		if info, err := os.Stat(h.Name); h.Typeflag == tar.TypeDir && err == nil && info.IsDir() {
+		if h.Typeflag == tar.TypeDir && keepsDirectory(h) {
 			continue
 		}
 		if err := r.unpackEntry(h, archive); err != nil {
 			return err
 		}
 		if h.Typeflag == tar.TypeDir {
-			made = append(made, h)
+			made[h.Name] = h
 		}
 	}
 	_, err := io.Copy(io.Discard, in)
-	for _, h := range slices.Backward(made) { // last, because a mode may forbid writing
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(made))) { // last, because a mode may forbid writing
+		h := made[name]
 		err = errors.Join(err, unix.Chmod(h.Name, uint32(h.Mode&0o7777)), os.Chtimes(h.Name, time.Time{}, h.ModTime))
 	}
 	return err
+}
+
+// keepsDirectory reports whether an entry's directory exists and stays as it is.
+func keepsDirectory(h *tar.Header) bool {
+	if info, err := os.Lstat(h.Name); err != nil || info.IsDir() && h.PAXRecords[paxExact] != "" {
+		return false
+	}
+	info, err := os.Stat(h.Name)
+	return err == nil && info.IsDir()
 }
 
 func below(dir, name string) (string, error) {
@@ -148,7 +172,7 @@ func (r Request) unpackEntry(h *tar.Header, content io.Reader) (err error) {
 
 // ownerOf returns the owner that an entry keeps, or nil. As with tar, only root keeps owners.
 func ownerOf(h *tar.Header) *owner {
-	if os.Geteuid() != 0 || h.Uid == 0 && h.Gid == 0 {
+	if os.Geteuid() != 0 || h.Uid == 0 && h.Gid == 0 && h.PAXRecords[paxExact] == "" {
 		return nil
 	}
 	return &owner{h.Uid, h.Gid}

@@ -7,13 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
-	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -27,6 +23,8 @@ type Source struct {
 	// Walk visits the file, or the directory's entries with relative names, parents first.
 	// It may be called several times.
 	Walk func(Visitor) error
+	// Archive is set for the contents of an archive, which keep their modes and are not filtered.
+	Archive bool
 }
 
 // Target is where and how sources are copied.
@@ -38,6 +36,13 @@ type Target struct {
 	Owner string
 	// Mode replaces the mode of files and directories, unless it is nil.
 	Mode *uint32
+	// SymbolicMode changes their modes as chmod does, unless it is empty.
+	SymbolicMode string
+	// Selection is applied by CopyFrom, and by the caller of Copy.
+	Selection Selection
+	// BuildKit applies its rules: a symlink at Path is followed, directories that exist below Path
+	// get the source's owner and mode, new parents get Mode, and an unknown Owner is ignored.
+	BuildKit bool
 }
 
 // Copy copies sources into the stage. Their modification times do not affect the cache.
@@ -77,10 +82,10 @@ func (s *Stage) Unpack(ctx context.Context, archive io.Reader, dir string) error
 // hashed returns sources that describe themselves to sum as they are walked.
 func hashed(sources []Source, sum io.Writer) (out []Source) {
 	for _, source := range sources {
-		out = append(out, Source{source.Name, func(visit Visitor) error {
-			_, _ = fmt.Fprintf(sum, "source %q\n", source.Name)
+		out = append(out, Source{Name: source.Name, Archive: source.Archive, Walk: func(visit Visitor) error {
+			_, _ = fmt.Fprintf(sum, "source %q %t\n", source.Name, source.Archive)
 			return source.Walk(func(h *tar.Header, content io.Reader) error {
-				_, _ = fmt.Fprintf(sum, "%q %d %o %d %d %q %d\n", h.Name, h.Typeflag, h.Mode, h.Uid, h.Gid, h.Linkname, h.Size)
+				_, _ = fmt.Fprintf(sum, "%q %d %o %d %d %q %d %q\n", h.Name, h.Typeflag, h.Mode, h.Uid, h.Gid, h.Linkname, h.Size, h.PAXRecords[paxComment])
 				content = io.TeeReader(io.LimitReader(content, h.Size), sum)
 				if err := visit(h, content); err != nil {
 					return err
@@ -110,55 +115,13 @@ func (s *Stage) CopyFrom(ctx context.Context, from *Stage, patterns []string, to
 	to = s.resolve(to)
 	return s.apply(ctx, step{inputs: []any{"copy from", from.image.Id, patterns, to}, change: func(ctx context.Context, m machine) error {
 		return s.builder.inMachine(ctx, &skerryv1.InstanceSpec{Image: from.image.Id, Network: skerryv1.NetworkNone}, func(other machine) error {
-			sources, err := other.sources(ctx, patterns)
+			sources, err := to.Selection.Sources(patterns, func(patterns []string) ([]Source, error) { return other.sources(ctx, patterns) })
 			if err != nil {
 				return err
 			}
 			return m.copy(ctx, sources, to)
 		})
 	}})
-}
-
-func (m machine) copy(ctx context.Context, sources []Source, to Target) error {
-	o, err := m.owner(ctx, to.Owner)
-	if err != nil || len(sources) == 0 {
-		return err
-	}
-	there, err := m.Stat(ctx, path.Clean(to.Path))
-	if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
-		return err
-	}
-	dir, name := path.Clean(to.Path), ""
-	if !strings.HasSuffix(to.Path, "/") && there.GetType() != instanceio.Directory && sources[0].Name != "" {
-		if dir, name = path.Dir(dir), path.Base(dir); len(sources) > 1 {
-			return fmt.Errorf("%s is not a directory; end it with / to copy several files", to.Path)
-		}
-	}
-	return m.unpack(ctx, func(w *tar.Writer) error {
-		err := o.addDirectory(w, dir)
-		for i := 0; err == nil && i < len(sources); i++ {
-			err = sources[i].Walk(func(h *tar.Header, content io.Reader) error { return writeEntry(w, to.entry(h, dir, name, o), content) })
-		}
-		return err
-	})
-}
-
-// entry places a source's entry in dir, under name if that is set.
-func (to Target) entry(h *tar.Header, dir, name string, o owner) *tar.Header {
-	if name == "" {
-		name = h.Name
-	}
-	out := &tar.Header{Typeflag: h.Typeflag, Name: path.Join(dir, path.Clean("/"+name)), Linkname: h.Linkname, Size: h.Size, Mode: h.Mode & 0o7777, Uid: h.Uid, Gid: h.Gid, ModTime: h.ModTime}
-	if h.Typeflag == tar.TypeLink {
-		out.Linkname = path.Join(dir, path.Clean("/"+h.Linkname))
-	}
-	if to.Owner != "" {
-		out.Uid, out.Gid = o.uid, o.gid
-	}
-	if to.Mode != nil {
-		out.Mode = int64(*to.Mode)
-	}
-	return out
 }
 
 // WalkArchive visits the files, directories and links of an uncompressed tar archive.

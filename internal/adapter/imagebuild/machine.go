@@ -6,9 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"path"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +25,7 @@ type machine struct {
 	instanceio.Files
 	// network is the policy that applies.
 	network string
+	report  func(string)
 }
 
 func (b *Builder) instances() skerryv1connect.InstanceServiceClient {
@@ -62,7 +60,7 @@ func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, us
 	if _, err := instanceio.Await(ctx, b.instances(), in, report); err != nil {
 		return err
 	}
-	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone)})
+	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report})
 }
 
 // renew extends an instance's lease until stop is called. If that keeps failing, the instance
@@ -97,68 +95,24 @@ func (m machine) unpack(ctx context.Context, fill func(*tar.Writer) error) error
 
 func (m machine) makeDirectories(ctx context.Context, all []directory) error {
 	for _, d := range all {
-		o, err := m.owner(ctx, d.User)
-		if err == nil {
-			err = m.unpack(ctx, func(w *tar.Writer) error { return o.addDirectory(w, d.Path) })
-		}
-		if err != nil {
+		if err := m.makeDirectory(ctx, d); err != nil {
 			return fmt.Errorf("create the working directory %s: %w", d.Path, err)
 		}
 	}
 	return nil
 }
 
-type owner struct{ uid, gid int }
-
-// addDirectory adds a directory with its parents. Unpacking leaves existing ones unchanged.
-func (o owner) addDirectory(w *tar.Writer, dir string) error {
-	if dir == "/" {
-		return nil
-	}
-	if err := o.addDirectory(w, path.Dir(dir)); err != nil {
+func (m machine) makeDirectory(ctx context.Context, d directory) error {
+	if exists, err := m.isDirectory(ctx, d.Path); err != nil || exists {
 		return err
 	}
-	return w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: dir, Mode: 0o755, Uid: o.uid, Gid: o.gid, ModTime: time.Now()})
-}
-
-// owner resolves USER or USER:GROUP. Without a group, a name has its primary group, and a
-// number the group of that number.
-func (m machine) owner(ctx context.Context, spec string) (o owner, err error) {
-	user, group, _ := strings.Cut(spec, ":")
-	if o.uid, o.gid, err = m.lookUp(ctx, "/etc/passwd", cmp.Or(user, "0")); err == nil && group != "" {
-		o.gid, _, err = m.lookUp(ctx, "/etc/group", group)
+	o, err := m.owner(ctx, d.User, true)
+	if err != nil {
+		return err
 	}
-	return o, err
-}
-
-// lookUp returns the third and fourth field of a name's entry.
-func (m machine) lookUp(ctx context.Context, file, name string) (id, group int, _ error) {
-	if n, err := strconv.ParseUint(name, 10, 16); err == nil || name == "root" {
-		return int(n), int(n), nil
+	name, err := m.followLinks(ctx, d.Path)
+	if err != nil {
+		return err
 	}
-	fields, err := m.entry(ctx, file, name)
-	if fields == nil {
-		return 0, 0, cmp.Or(err, fmt.Errorf("%q is neither in the image's %s nor a number up to 65535", name, file))
-	}
-	group, _ = strconv.Atoi(fields[3]) // in /etc/group, these are members
-	id, err = strconv.Atoi(fields[2])
-	return id, group, err
-}
-
-// entry returns the fields of a name's or an id's line in /etc/passwd or /etc/group, or nil.
-func (m machine) entry(ctx context.Context, file, name string) ([]string, error) {
-	content, err := m.Open(ctx, file, false)
-	if connect.CodeOf(err) == connect.CodeNotFound {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	defer func() { _ = content.Close() }()
-	table, err := io.ReadAll(io.LimitReader(content, 16<<20))
-	for line := range strings.Lines(string(table)) {
-		if fields := strings.Split(line, ":"); err == nil && len(fields) > 3 && (fields[0] == name || fields[2] == name) {
-			return fields, nil
-		}
-	}
-	return nil, err
+	return m.unpack(ctx, func(w *tar.Writer) error { return o.addDirectory(w, name, 0o755) })
 }

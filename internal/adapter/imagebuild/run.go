@@ -26,7 +26,7 @@ type Command struct {
 	Argv []string
 	// Script is written to ScriptPath, unless it is empty.
 	Script string
-	// Env has NAME=VALUE pairs for this step only. The stage's variables take precedence.
+	// Env has NAME=VALUE pairs for this step only. They take precedence over the stage's.
 	Env []string
 	// User and Dir replace the stage's, unless they are empty.
 	User, Dir string
@@ -48,13 +48,18 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 		return errors.New("the command is empty")
 	}
 	options := &skerryv1.RunOptions{User: cmp.Or(c.User, s.Config.User), Cwd: cmp.Or(c.Dir, s.absolute(".")), TimeoutS: s.builder.TimeoutS, WaitMs: new(uint32(0))}
-	t := step{inputs: []any{"run", c.Argv, c.Script, c.Offline, options.User, options.Cwd}, env: s.Env(c.Env)}
+	t := step{inputs: []any{"run", c.Argv, c.Script, c.Offline, options.User, options.Cwd}, env: WithVariables(nil, slices.Concat(s.Config.Env, c.Env))}
 	if c.Offline {
 		t.network = skerryv1.NetworkNone
 	}
 	t.change = func(ctx context.Context, m machine) error {
+		if c.Dir == "" && options.Cwd != "/" { // the base image may lack it, or a step may have removed it
+			if err := m.makeDirectories(ctx, []directory{{Path: options.Cwd}}); err != nil {
+				return err
+			}
+		}
 		if c.Script != "" {
-			if _, err := m.Write(ctx, &skerryv1.WriteInstanceFileRequest{Path: ScriptPath}, strings.NewReader(c.Script)); err != nil {
+			if _, err := m.Write(ctx, &skerryv1.WriteInstanceFileRequest{Path: ScriptPath, Mode: 0o755}, strings.NewReader(c.Script)); err != nil {
 				return err
 			}
 		}

@@ -53,13 +53,13 @@ func WithVariable(env []string, name, value string) []string {
 	return append(env, name+"="+value)
 }
 
-// Env returns the variables of a command: the image's, and those of defaults that it lacks.
-func (s *Stage) Env(defaults []string) []string {
-	for _, pair := range s.Config.Env {
+// WithVariables is WithVariable for each of the NAME=VALUE pairs.
+func WithVariables(env, pairs []string) []string {
+	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
-		defaults = WithVariable(defaults, name, value)
+		env = WithVariable(env, name, value)
 	}
-	return defaults
+	return env
 }
 
 // Workdir changes the working directory. If it is missing, it is created for the current user.
@@ -85,6 +85,9 @@ func (s *Stage) Commit(ctx context.Context, names []string) (*skerryv1.Image, er
 		first, names = names[0], names[1:]
 	}
 	image, err := s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: s.image.Id, Name: first, Config: s.Config})
+	if kept := image.GetConfig(); err == nil && (len(kept.GetShell()) < len(s.Config.Shell) || len(kept.GetOnBuild()) < len(s.Config.OnBuild)) {
+		s.builder.Report("warning: the image lacks its SHELL and ONBUILD instructions; upgrade the runner to store them")
+	}
 	for i := 0; err == nil && i < len(names); i++ {
 		image, err = s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: names[i]})
 	}
@@ -130,6 +133,9 @@ type step struct {
 	change  func(context.Context, machine) error
 }
 
+// cacheVersion is raised when a step with the same inputs gets another result.
+const cacheVersion = 2
+
 func cacheName(inputs ...any) string {
 	text, _ := json.Marshal(inputs) // they are strings, numbers and lists
 	return fmt.Sprintf("%s%.20x", instanceio.CachePrefix, sha256.Sum256(text))
@@ -137,7 +143,7 @@ func cacheName(inputs ...any) string {
 
 // apply advances the stage by a step's cached or new result.
 func (s *Stage) apply(ctx context.Context, t step) (err error) {
-	b, name := s.builder, cacheName(s.image.Id, s.missing, s.SudoUser, t.env, t.inputs)
+	b, name := s.builder, cacheName(cacheVersion, s.image.Id, s.missing, s.SudoUser, t.env, t.inputs)
 	var image *skerryv1.Image
 	if !b.NoCache {
 		defer b.Shared.enter(ctx, name)()

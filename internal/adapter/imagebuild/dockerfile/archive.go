@@ -9,31 +9,44 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/klauspost/compress/zstd"
+	"github.com/ulikunitz/xz"
 
 	"skerry.internal/internal/adapter/imagebuild"
 )
 
 // archive returns the walk of a tar archive, or nil for another file. Only the content decides.
-func (c *Context) archive(name string) (func(imagebuild.Visitor) error, error) {
-	if strings.HasSuffix(name, ".tar.xz") || strings.HasSuffix(name, ".txz") {
-		return nil, errors.New("ADD cannot unpack xz; use COPY, and tar in a RUN instruction")
-	}
-	isArchive := c.decompress(name, func(r io.Reader) error {
+func (c *Context) archive(name string) func(imagebuild.Visitor) error {
+	err := c.decompress(name, func(r io.Reader) error {
 		_, err := tar.NewReader(r).Next()
 		return err
-	}) == nil
-	if !isArchive {
-		return nil, nil //nolint:nilnil // it is copied as it is
+	})
+	if err != nil && !errors.Is(err, errXZ) {
+		return nil
 	}
 	return func(visit imagebuild.Visitor) error {
 		if err := c.decompress(name, func(r io.Reader) error { return imagebuild.WalkArchive(r, visit) }); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		return nil
-	}, nil
+	}
+}
+
+// errXZ marks a file that Docker may be able to unpack, such as one with a filter for machine code.
+var errXZ = errors.New("ADD cannot read this xz file")
+
+// openXZ reads the first block's header too, which names the filters.
+func openXZ(r io.Reader) (io.Reader, error) {
+	z, err := xz.NewReader(r)
+	if err != nil {
+		return nil, err
+	}
+	buffered := bufio.NewReader(z)
+	if _, err := buffered.Peek(1); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	return buffered, nil
 }
 
 func (c *Context) decompress(name string, read func(io.Reader) error) error {
@@ -52,6 +65,12 @@ func (c *Context) decompress(name string, read func(io.Reader) error) error {
 		return read(z)
 	case bytes.HasPrefix(magic, []byte("BZh")):
 		return read(bzip2.NewReader(r))
+	case bytes.Equal(magic, []byte("\xfd7zX")):
+		z, err := openXZ(r)
+		if err != nil {
+			return fmt.Errorf("%w (%w); use COPY, and tar in a RUN instruction", errXZ, err)
+		}
+		return read(z)
 	case bytes.Equal(magic, []byte("\x28\xb5\x2f\xfd")):
 		z, err := zstd.NewReader(r)
 		if err != nil {

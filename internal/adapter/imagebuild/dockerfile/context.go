@@ -76,8 +76,25 @@ func (c *Context) sources(patterns []string, add bool) (all []imagebuild.Source,
 
 var errIgnored = errors.New("it is excluded by .dockerignore")
 
-// resolve follows the symlinks of a source, so that one cannot reveal an ignored file.
+// resolve follows the symlinks of a source, so that one cannot reveal an ignored file. As in
+// BuildKit, the context is their root directory.
 func (c *Context) resolve(name string) (string, error) {
+	target, err := imagebuild.FollowLinks(name, func(name string) (string, error) {
+		link, _ := c.root.Readlink("." + name) // Stat reports what is wrong with the result
+		return filepath.ToSlash(link), nil
+	})
+	if err != nil {
+		return "", err
+	}
+	target = path.Join(".", target)
+	if _, err := c.root.Stat(target); err != nil {
+		return c.resolveOnHost(name)
+	}
+	return target, nil
+}
+
+// resolveOnHost accepts a symlink that returns to the context through the host's directories.
+func (c *Context) resolveOnHost(name string) (string, error) {
 	top, err1 := filepath.EvalSymlinks(c.root.Name())
 	target, err2 := filepath.EvalSymlinks(filepath.Join(c.root.Name(), name))
 	if err := errors.Join(err1, err2); errors.Is(err, fs.ErrNotExist) {
@@ -114,8 +131,8 @@ func (c *Context) source(name string, add bool) (s imagebuild.Source, _ error) {
 		return s, errors.New("not a regular file or directory")
 	}
 	if add {
-		if archive, err := c.archive(target); archive != nil || err != nil {
-			return imagebuild.Source{Walk: archive}, err
+		if archive := c.archive(target); archive != nil {
+			return imagebuild.Source{Walk: archive, Archive: true}, nil
 		}
 	}
 	return imagebuild.Source{Name: path.Base(name), Walk: func(visit imagebuild.Visitor) error { return c.visit(entries[0], path.Base(name), visit) }}, nil
@@ -171,12 +188,7 @@ func (c *Context) walk(entries []entry, prefix string, visit imagebuild.Visitor)
 
 // visit passes an entry as root's. It skips sockets, pipes and devices.
 func (c *Context) visit(e entry, name string, visit imagebuild.Visitor) (err error) {
-	h := &tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: int64(e.info.Mode().Perm()), ModTime: e.info.ModTime()}
-	for bit, mode := range map[int64]fs.FileMode{0o4000: fs.ModeSetuid, 0o2000: fs.ModeSetgid, 0o1000: fs.ModeSticky} {
-		if e.info.Mode()&mode != 0 {
-			h.Mode |= bit
-		}
-	}
+	h := &tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: imagebuild.TarMode(e.info.Mode()), ModTime: e.info.ModTime()}
 	if runtime.GOOS == "windows" { // it has no such modes
 		h.Mode = 0o755
 	}

@@ -113,9 +113,6 @@ func (f *File) add(node *parser.Node) error {
 		return err
 	}
 	if stage, ok := parsed.(*instructions.Stage); ok {
-		if _, taken := instructions.HasStage(f.stages, stage.Name); taken && stage.Name != "" {
-			return fmt.Errorf("another stage is named %s; rename one", stage.Name)
-		}
 		f.stages = append(f.stages, *stage)
 		return nil
 	}
@@ -135,8 +132,8 @@ func (f *File) add(node *parser.Node) error {
 // --link only changes how layers are cached.
 var supportedFlags = map[string][]string{
 	"RUN":  {"--network"},
-	"COPY": {"--from", "--chown", "--chmod", "--link"},
-	"ADD":  {"--chown", "--chmod", "--link"},
+	"COPY": {"--from", "--chown", "--chmod", "--link", "--exclude", "--parents"},
+	"ADD":  {"--chown", "--chmod", "--link", "--exclude", "--unpack"},
 }
 
 func unsupported(node *parser.Node, command instructions.Command) error {
@@ -148,8 +145,6 @@ func unsupported(node *parser.Node, command instructions.Command) error {
 		}
 	}
 	switch c := command.(type) {
-	case *instructions.OnbuildCommand:
-		return errors.New("ONBUILD is not supported; put the instruction in the Dockerfiles that use this image")
 	case *instructions.RunCommand:
 		if instructions.GetNetwork(c) == instructions.NetworkHost {
 			return errors.New("RUN --network=host is not supported; remove it, and give the build a network policy")

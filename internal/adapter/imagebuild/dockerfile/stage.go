@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -21,8 +20,8 @@ type stage struct {
 	*imagebuild.Stage
 	build *build
 	index int
-	shell []string
-	args  []string // NAME=VALUE
+	// env has the NAME=VALUE pairs of both ENV and ARG. The later instruction wins.
+	env []string
 	// hasCmd is set by a CMD of this stage, which ENTRYPOINT does not remove.
 	hasCmd bool
 }
@@ -41,9 +40,9 @@ func (s *stage) apply(ctx context.Context, command instructions.Command) (err er
 		if err := checkLocal(c.SourcePaths); err != nil {
 			return err
 		}
-		return s.copy(ctx, &instructions.CopyCommand{SourcesAndDest: c.SourcesAndDest, Chown: c.Chown, Chmod: c.Chmod}, true)
+		return s.copy(ctx, &instructions.CopyCommand{SourcesAndDest: c.SourcesAndDest, Chown: c.Chown, Chmod: c.Chmod, ExcludePatterns: c.ExcludePatterns}, c.Unpack == nil || *c.Unpack)
 	case *instructions.ArgCommand:
-		s.args, err = s.build.declare(c, s.args, s.Env)
+		s.env, err = s.build.declare(c, s.env)
 	default:
 		s.configure(command)
 	}
@@ -56,12 +55,12 @@ func (s *stage) expand(command instructions.Command) error {
 		return nil
 	}
 	if c, ok := command.(instructions.SupportsSingleWordExpansion); ok {
-		if err := c.Expand(s.build.expander(s.Env(s.args), false)); err != nil {
+		if err := c.Expand(s.build.expander(s.env, false)); err != nil {
 			return err
 		}
 	}
 	if c, ok := command.(instructions.SupportsSingleWordExpansionRaw); ok {
-		return c.ExpandRaw(s.build.expander(s.Env(s.args), true))
+		return c.ExpandRaw(s.build.expander(s.env, true))
 	}
 	return nil
 }
@@ -71,6 +70,7 @@ func (s *stage) configure(command instructions.Command) {
 	case *instructions.EnvCommand:
 		for _, pair := range c.Env {
 			s.SetEnv(pair.Key, pair.Value)
+			s.env = imagebuild.WithVariable(s.env, pair.Key, pair.Value)
 		}
 	case *instructions.LabelCommand:
 		if s.Config.Labels == nil {
@@ -84,7 +84,9 @@ func (s *stage) configure(command instructions.Command) {
 	case *instructions.UserCommand:
 		s.Config.User = c.User
 	case *instructions.ShellCommand:
-		s.shell = c.Shell
+		s.Config.Shell = c.Shell
+	case *instructions.OnbuildCommand:
+		s.Config.OnBuild = append(s.Config.OnBuild, c.Expression)
 	case *instructions.CmdCommand:
 		s.Config.Cmd, s.hasCmd = s.argv(c.ShellDependantCmdLine), true
 	case *instructions.EntrypointCommand:
@@ -94,11 +96,18 @@ func (s *stage) configure(command instructions.Command) {
 	}
 }
 
+func (s *stage) shell() []string {
+	if len(s.Config.Shell) == 0 {
+		return []string{"/bin/sh", "-c"}
+	}
+	return slices.Clone(s.Config.Shell)
+}
+
 func (s *stage) argv(line instructions.ShellDependantCmdLine) []string {
 	if !line.PrependShell {
 		return line.CmdLine
 	}
-	return append(slices.Clone(s.shell), strings.Join(line.CmdLine, " "))
+	return append(s.shell(), strings.Join(line.CmdLine, " "))
 }
 
 // command translates RUN. A heredoc without a command is the script, and other heredocs
@@ -114,27 +123,25 @@ func (s *stage) command(c *instructions.RunCommand) (out imagebuild.Command) {
 			text = parser.ChompHeredocContent(text)
 		}
 	}
-	switch first, _, _ := strings.Cut(text, "\n"); {
+	switch {
 	case !c.PrependShell:
 		out.Argv = c.CmdLine
-	case alone && strings.HasPrefix(first, "#!"):
-		program, argument, _ := strings.Cut(strings.TrimSpace(first[2:]), " ")
-		out.Argv = slices.DeleteFunc([]string{program, strings.TrimSpace(argument), imagebuild.ScriptPath}, func(arg string) bool { return arg == "" })
+	case alone && strings.HasPrefix(c.Files[0].Data, "#!"):
+		out.Argv = append(s.shell(), imagebuild.ScriptPath)
 		out.Script = text
 	default:
-		out = imagebuild.ShellCommand(s.shell, text)
+		out = imagebuild.ShellCommand(s.shell(), text)
 	}
-	out.Env, out.Offline = s.args, instructions.GetNetwork(c) == instructions.NetworkNone
+	out.Env, out.Offline = s.env, instructions.GetNetwork(c) == instructions.NetworkNone
 	return out
 }
 
 // copy unpacks the context's archives if add is set.
 func (s *stage) copy(ctx context.Context, c *instructions.CopyCommand, add bool) error {
-	to := imagebuild.Target{Path: c.DestPath, Owner: c.Chown}
+	to := imagebuild.Target{Path: c.DestPath, Owner: c.Chown, Selection: imagebuild.Selection{Exclude: c.ExcludePatterns, Parents: c.Parents}, BuildKit: true}
 	if c.Chmod != "" {
-		mode, err := strconv.ParseUint(c.Chmod, 8, 12)
-		if to.Mode = new(uint32(mode)); err != nil {
-			return fmt.Errorf("--chmod: %q is not an octal mode, such as 755", c.Chmod)
+		if err := to.SetMode(c.Chmod); err != nil {
+			return fmt.Errorf("--chmod: %w", err)
 		}
 	}
 	if c.From != "" && len(c.SourcePaths) > 0 {
@@ -143,7 +150,7 @@ func (s *stage) copy(ctx context.Context, c *instructions.CopyCommand, add bool)
 		}
 		c.SourcePaths = nil
 	}
-	sources, err := s.build.Context.sources(c.SourcePaths, add)
+	sources, err := to.Selection.Sources(c.SourcePaths, func(patterns []string) ([]imagebuild.Source, error) { return s.build.Context.sources(patterns, add) })
 	if err != nil {
 		return err
 	}
