@@ -110,9 +110,9 @@ test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and p
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-fresh test-newest test-old-kernel test-harness test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel and test-packages
-	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-packages
+.PHONY: test-long test-fresh test-newest test-old-kernel test-harness test-podman test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-podman, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel and test-packages
+	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-podman test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-packages
 
 test-fresh: ## Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh
@@ -133,6 +133,10 @@ test-harness: TEST_PARALLEL = 1
 test-harness: build-tests ## Run the published Harbor and Inspect (as root; installs them)
 	@deploy/scripts/setup.sh harness
 	@$(RUN_TESTS) -tags harness -run '^TestHarness' ./e2e ./e2e/slurm
+
+test-podman: build-tests ## Compare instances and image builds with Podman's (as root; installs it)
+	@deploy/scripts/setup.sh podman
+	@$(RUN_TESTS) -tags podman -run '^TestPodman$$' ./e2e
 
 test-slurm: setup build-tests ## Run pilots through Slurm's faults (as root)
 	@$(RUN_TESTS) -tags long ./e2e/slurm

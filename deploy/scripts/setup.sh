@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | newest | harness | bench | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | newest | harness | podman | bench | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -31,6 +31,7 @@ for_test() {
 	PATH=$PATH:/usr/sbin command -v runc >/dev/null || need+=(runc)
 	command -v umoci >/dev/null || need+=(umoci)
 	# Images and the writable layers of instances.
+	command -v xz >/dev/null || need+=(xz-utils)
 	command -v busybox >/dev/null || need+=(busybox-static)
 	command -v fuse-overlayfs >/dev/null || need+=(fuse-overlayfs)
 	command -v newuidmap >/dev/null || need+=(uidmap)
@@ -62,7 +63,7 @@ for_tools() {
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 }
 
-for_bench() {
+for_podman() {
 	for_tools
 	command -v podman >/dev/null || need+=(podman)
 }
@@ -95,12 +96,12 @@ case $goal in
 demo) for_demo ;;
 test) for_test ;;
 tools | race | long | newest | harness) for_tools ;;
-bench) for_bench ;;
+podman | bench) for_podman ;;
 lint) for_lint ;;
 fresh) for_fresh ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | bench | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | podman | bench | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
