@@ -34,12 +34,14 @@ ARG V=2
 ARG W=arg
 ARG KEPT
 ARG GLOBAL
+ARG USER=dev
 ENV W=env EXPANDED=$V
-RUN echo $V > /later; echo $W $KEPT $GLOBAL ${HIDDEN-unset} > /others
+RUN echo $V > /later; echo $USER > /user; echo $W $KEPT $GLOBAL ${HIDDEN-unset} > /others
 FROM first
 RUN echo $V > /child; echo $GLOBAL > /inherited`},
 	probes: []dockerProbe{
 		{name: "ARG after ENV", script: "cat /later; echo $EXPANDED", docker: "2 2", notPodman: "in Podman, ENV always wins"},
+		{name: "ARG replaces a default variable", script: "cat /user", docker: "dev"},
 		{name: "other orders", script: "cat /others", docker: "env env global unset"},
 		{name: "ENV in a later stage", script: "cat /child", docker: "1"},
 		{name: "ARG in a later stage", script: "cat /inherited", docker: "global", notPodman: "Podman ends an argument with its stage"},
