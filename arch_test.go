@@ -214,7 +214,7 @@ var supervisorParts = map[string][]string{
 	"execdir":     {"wire", "proc"},
 	"execlog":     {"wire", "execdir"},
 	"shim":        {"wire", "proc", "execdir", "execlog", "diskquota", "layer", "userns"},
-	"sandboxinit": {"wire", "proc", "passwd", "sudo"},
+	"sandboxinit": {"wire", "proc", "passwd", "sudo", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {

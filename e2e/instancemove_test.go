@@ -134,6 +134,25 @@ func TestI11AnInstanceMovesOnlyWhereItWorks(t *testing.T) {
 	}
 }
 
+func TestI11TheLastCopyOfAMovedInstanceIsAdopted(t *testing.T) {
+	t.Parallel()
+	a := newApart(t, "runner_grace: 1s\n", "one")
+	x := a.machinesOf(t, "ann").start(&skerryv1.InstanceSpec{})
+	x.prints("echo 1 >~/f", "")
+	x.halt()
+	a.restartAfter("one", "cp -a one saved")
+	a.join("two", "")
+	operateJSON[skerryv1.DrainRunnerResponse](a, "runner", "drain", "one", "--migrate")
+	a.lose("two")
+	operateJSON[skerryv1.RemoveRunnerResponse](a, "runner", "remove", "two", "--force")
+
+	a.restartAfter("one", "mv one moved; mv saved one")
+	operateJSON[skerryv1.UncordonRunnerResponse](a, "runner", "uncordon", "one")
+	a.eventually("the restored copy is listed", func() bool { return len(succeed(t, x.api().ListInstances, &skerryv1.ListInstancesRequest{}).Instances) == 1 })
+	x.resume()
+	x.prints("cat ~/f", "1\n")
+}
+
 func TestI11AnInstanceWithOneIDMovesWithinItsTokensScope(t *testing.T) {
 	t.Parallel()
 	a := newApartWith(t, "", "images: {ids: single}\n", "one", "other")

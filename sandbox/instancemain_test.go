@@ -42,7 +42,7 @@ func TestInstancesAsAnOrdinaryUser(t *testing.T) {
 }
 
 var instanceImage = sandboxtest.Image{
-	Programs: strings.Fields("bash sh cat ls id stat chown mkdir rm mv sleep setsid grep head tail cut find readlink env mount unshare mknod dmesg tty true yes kill ln chmod"),
+	Programs: strings.Fields("bash sh cat ls id stat chown mkdir rm mv sleep setsid grep head tail cut find readlink env mount unshare mknod dmesg tty true yes ln chmod"),
 	Files: map[string]string{
 		"etc/passwd":   "root:x:0:0::/root:/bin/bash\napp:x:1234:1235::/home/app:/bin/sh\n",
 		"etc/group":    "root:x:0:\napp:x:1235:\nstaff:x:50:other,app\n",

@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 root=$(mktemp -d /var/tmp/skerry-fresh-XXXXXX)
-trap 'rm -rf --one-file-system "$root"' EXIT
+trap 'echo "fresh: failed; the system is kept in $root" >&2' ERR
 chmod 755 "$root"
 
 echo "fresh: building a Debian root file system in $root"
@@ -33,4 +33,5 @@ unshare --mount bash -ec '
 	umount --lazy /host
 	cd /root/skerry
 	exec env -i "${@:3}" bash -exc "make demo; make test"' fresh "$root" "$(go env GOROOT)" "${variables[@]}"
+rm -rf --one-file-system "$root"
 echo "fresh: make demo and make test passed"
