@@ -146,7 +146,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 	if p.writableRoot() && p.Serve {
 		image.Entry.Dirs, image.Entry.Files, image.Entry.SudoUser = []string{p.Cwd}, p.rootFiles(), &p.SudoUser
 		image.Entry.Files["/etc/hostname"] = doc.Hostname + "\n"
-		image.Entry.Lines = map[string][]string{"/etc/hosts": {"127.0.0.1\tlocalhost", "127.0.1.1\t" + doc.Hostname}}
+		image.Entry.Lines = map[string][]string{"/etc/hosts": {"127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback", "127.0.1.1\t" + doc.Hostname}}
 	}
 	return b.ImageCommand(doc, os.Getuid(), image)
 }

@@ -129,7 +129,9 @@ func adjustFiles(e *wire.Entry) {
 	for _, dir := range e.Dirs {
 		_ = os.MkdirAll(dir, 0o755)
 	}
+	// Docker adds these two. Scripts look for the second to tell that there is no systemd.
 	_ = os.Symlink("/proc/mounts", "/etc/mtab")
+	_ = unix.Mknod("/.dockerenv", unix.S_IFREG|0o755, 0)
 	if os.Mkdir("/tmp", 0o777) == nil {
 		_ = unix.Chmod("/tmp", 0o1777)
 	}
