@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import shutil
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -50,9 +51,10 @@ class SkerryEnvironment(BaseEnvironment):
     options: SkerryOptions
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
         self._resources = contextlib.AsyncExitStack()
         self._started: AsyncInstance | None = None
+        self._refusal: Exception | None = None
+        super().__init__(*args, **kwargs)
 
     @staticmethod
     def type() -> str:
@@ -70,12 +72,43 @@ class SkerryEnvironment(BaseEnvironment):
             network_allowlist_hostnames=True,
             network_allowlist_wildcard_hostnames=True,
             dynamic_network_policy=True,
+            docker_compose=self._has_compose_file(),  # start refuses it; Harbor would abort the job for a sidecar's artifacts
         )
 
+    def _has_compose_file(self) -> bool:
+        return (self.environment_dir / "docker-compose.yaml").exists()
+
+    @contextlib.contextmanager
+    def _refusing_at_start(self) -> Iterator[None]:
+        """Defers an error. Before start, it would abort the whole job instead of one trial."""
+        try:
+            yield
+        except (ValueError, RuntimeError, FileNotFoundError) as e:
+            if self._started is not None:
+                raise
+            self._refusal = self._refusal or e
+
     def _validate_definition(self) -> None:
-        require_agent_environment_definition(self.environment_dir, docker_image=self.task_env_config.docker_image)
-        if (self.environment_dir / "docker-compose.yaml").exists():
-            raise ValueError("docker-compose.yaml is not supported by Skerry; run the task's services in one image")
+        with self._refusing_at_start():
+            require_agent_environment_definition(self.environment_dir, docker_image=self.task_env_config.docker_image)
+            if self._has_compose_file():
+                raise ValueError(f"task {self.environment_name}: docker-compose.yaml is not supported by Skerry; run the task's services in one image")
+
+    def _validate_gpu_support(self) -> None:
+        with self._refusing_at_start():
+            super()._validate_gpu_support()  # type: ignore[no-untyped-call]
+
+    def _validate_tpu_support(self) -> None:
+        with self._refusing_at_start():
+            super()._validate_tpu_support()  # type: ignore[no-untyped-call]
+
+    def _validate_windows_support(self) -> None:
+        with self._refusing_at_start():
+            super()._validate_windows_support()  # type: ignore[no-untyped-call]
+
+    def validate_network_policy_support(self, network_policy: NetworkPolicy | None = None) -> None:
+        with self._refusing_at_start():
+            super().validate_network_policy_support(network_policy)
 
     @property
     def _instance(self) -> AsyncInstance:
@@ -84,6 +117,8 @@ class SkerryEnvironment(BaseEnvironment):
         return self._started
 
     async def start(self, force_build: bool) -> None:
+        if self._refusal is not None:
+            raise self._refusal
         client = await self._resources.enter_async_context(AsyncClient())
         memory, hosts = self._effective_memory_mb, _hosts(self.network_policy)
         self._started = await client.start_instance(
@@ -162,7 +197,11 @@ class SkerryEnvironment(BaseEnvironment):
             raise RuntimeError(
                 f"{done.dropped_bytes} bytes of the command's output are missing (execution {done.execution.id}); redirect large output to a file"
             )
-        return ExecResult(stdout=done.stdout, stderr=done.stderr, return_code=done.exit_code)
+        stderr = done.stderr
+        if done.limit_reached:  # Harbor discards the stderr of many commands
+            self.logger.warning("execution %s: %s", done.execution.id, done.limit_reached)
+            stderr += f"\nskerry: {done.limit_reached}\n"
+        return ExecResult(stdout=done.stdout, stderr=stderr, return_code=done.exit_code)
 
     async def upload_file(self, source_path: Path | str, target_path: str) -> None:
         await self._instance.upload(source_path, target_path, user="root")

@@ -42,6 +42,14 @@ class ExecResult(NamedTuple):
         """Whether the command was killed at its timeout."""
         return self.execution.verdict.kind == "timed_out"
 
+    @property
+    def limit_reached(self) -> str:
+        """Describes the limit, such as memory, at which the command or one of its children was killed. Otherwise it is empty."""
+        verdict = self.execution.verdict
+        if verdict.kind not in ("oom_killed", "quota_exceeded"):
+            return ""
+        return "; ".join(filter(None, (verdict.detail, verdict.hint)))
+
 
 def exit_code(execution: m.Execution) -> int:
     """The code that a shell would report. Raises if the command did not start, or its outcome is unknown."""
