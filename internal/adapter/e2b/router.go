@@ -108,9 +108,16 @@ func (h *router) toSandbox(w http.ResponseWriter, r *http.Request, to target) er
 	if to.instance != "" && to.instance != s.Instance {
 		return protocol.Errorf(http.StatusUnauthorized, "the token is that of another sandbox; connect to this one")
 	}
-	if s.AutoResume && (to.port != envdPort || r.URL.Path != "/health") {
+	health := to.port == envdPort && r.URL.Path == "/health"
+	if s.AutoResume && !health {
 		if err := h.sandboxes.Wake(ctx, s.Instance); err != nil {
 			return protocol.InSandbox(err)
+		}
+	}
+	if s.Pending != "" && !health {
+		if err := h.sandboxes.AwaitReady(ctx, s.Pending, r.Header); err != nil {
+			protocol.FailCall(w, r, err)
+			return nil
 		}
 	}
 	switch r = r.WithContext(ctx); to.port {

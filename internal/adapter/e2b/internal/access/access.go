@@ -82,12 +82,12 @@ func New(sealer protocol.Sealer, api *client.Client, own string) *Tokens {
 // Owner returns LabelOwner for the caller's new sandboxes.
 func (t *Tokens) Owner(ctx context.Context) string { return t.sealer.Seal(ctx, owner, nil) }
 
-// Issue returns the caller's tokens for an instance.
-func (t *Tokens) Issue(ctx context.Context, in *skerryv1.Instance) (full, traffic string) {
+// Issue returns the caller's tokens for an instance. pending is as in protocol.Sandbox.
+func (t *Tokens) Issue(ctx context.Context, in *skerryv1.Instance, pending string) (full, traffic string) {
 	labels := in.GetSpec().GetLabels()
 	npu, _ := strconv.ParseUint(labels[LabelNPU], 10, 32) // the creation checked it
 	s := protocol.Sandbox{Instance: in.Id, HostSystem: in.RootMode == "none", AutoResume: labels[LabelAutoResume] != "",
-		NPU: uint32(npu), NPUKind: labels[LabelNPUKind], MaskHost: labels[LabelMaskHost], Home: labels[LabelHome] != ""}
+		NPU: uint32(npu), NPUKind: labels[LabelNPUKind], MaskHost: labels[LabelMaskHost], Home: labels[LabelHome] != "", Pending: pending}
 	full = t.sealer.Seal(ctx, Full, s)
 	t.remember(full)
 	if labels[LabelPublic] != "" {
@@ -199,7 +199,7 @@ func (t *Tokens) list(ctx context.Context) {
 	}
 	for _, in := range all {
 		if creator, err := t.sealer.Open(ctx, owner, in.Spec.Labels[LabelOwner], new(any)); err == nil {
-			t.Issue(creator, in)
+			t.Issue(creator, in, "")
 		}
 	}
 }

@@ -62,7 +62,9 @@ func explain(err error) error {
 }
 
 // readPath takes an empty path for the working directory.
-func readPath(name string) string { return cmp.Or(protocol.Path(name), ".") }
+func readPath(ctx context.Context, name string) string {
+	return cmp.Or(protocol.SandboxOf(ctx).Cwd(name), ".")
+}
 
 type pathRequest struct {
 	Path string `json:"path"`
@@ -75,7 +77,7 @@ type entryResponse struct {
 func (s service) stat(ctx context.Context, user string, req *pathRequest) (*entryResponse, error) {
 	f := s.files(ctx, user)
 	res, err := s.api.ListInstanceFiles(ctx, connect.NewRequest(&skerryv1.ListInstanceFilesRequest{InstanceId: f.Instance, User: f.User, AsRoot: f.AsRoot,
-		Path: readPath(req.Path), OnlyPath: true}))
+		Path: readPath(ctx, req.Path), OnlyPath: true}))
 	if err != nil {
 		return nil, explain(err)
 	}
@@ -95,7 +97,7 @@ type listResponse struct {
 const maxListing = 16 << 20
 
 func (s service) list(ctx context.Context, user string, req *listRequest) (*listResponse, error) {
-	all, err := s.files(ctx, user).Walk(ctx, readPath(req.Path), req.Depth, maxListing)
+	all, err := s.files(ctx, user).Walk(ctx, readPath(ctx, req.Path), req.Depth, maxListing)
 	switch {
 	case err != nil:
 		return nil, explain(err)

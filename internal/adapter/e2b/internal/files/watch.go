@@ -59,7 +59,7 @@ func (s service) watch(ctx context.Context, user string, req *skerryv1.WatchInst
 }
 
 func (s service) createWatcher(ctx context.Context, user string, req *watchRequest) (*watcher, error) {
-	id, _, err := s.watch(ctx, user, &skerryv1.WatchInstanceFilesRequest{Path: readPath(req.Path), Recursive: req.Recursive, Describe: req.IncludeEntry})
+	id, _, err := s.watch(ctx, user, &skerryv1.WatchInstanceFilesRequest{Path: readPath(ctx, req.Path), Recursive: req.Recursive, Describe: req.IncludeEntry})
 	return &watcher{id}, err
 }
 

@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"net/http"
 	"slices"
 	"strconv"
@@ -15,6 +16,8 @@ import (
 )
 
 const inputChunk = 256 << 10
+
+var errNoInput = invalid("the process has no standard input; start it with stdin set to true")
 
 // executions lists the sandbox's commands that have not ended, or the one with a pid.
 func (s service) executions(ctx context.Context, pid uint32) (all []*skerryv1.Execution, err error) {
@@ -112,7 +115,7 @@ func (s service) openInput(ctx context.Context, which selector) (*writer, error)
 		return nil, err
 	}
 	if !e.Interactive {
-		return nil, invalid("the process has no standard input; start it with stdin set to true")
+		return nil, errNoInput
 	}
 	return &writer{s, which, &skerryv1.WriteInputRequest{ExecutionId: e.Id, Offset: e.InputAccepted, Writer: rand.Text()}}, nil
 }
@@ -153,6 +156,9 @@ func (s service) sendInput(ctx context.Context, _ string, req *request) (*empty,
 
 func (s service) closeStdin(ctx context.Context, _ string, req *request) (*empty, error) {
 	w, err := s.openInput(ctx, req.Process)
+	if errors.Is(err, errNoInput) {
+		return &empty{}, nil
+	}
 	if err != nil {
 		return nil, err
 	}

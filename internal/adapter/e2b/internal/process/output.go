@@ -98,5 +98,12 @@ func (o *output) finish(e *skerryv1.Execution) error {
 		return protocol.Errorf(http.StatusInternalServerError, "the command ended with %s, but %d bytes of its output are missing, because the runner could not keep them (execution %s); "+
 			"read large output while the command runs, or redirect it to a file", last.Status, o.missing, e.Id)
 	}
+	// The exception of the JavaScript SDK shows the error, and that of the Python SDK shows only stderr.
+	if limit := protocol.LimitReached(e.Verdict); limit != "" {
+		last.Error += ": " + limit
+		if err := o.data("stderr", []byte("\nskerry: "+limit+"\n")); err != nil {
+			return err
+		}
+	}
 	return o.event(event{End: last})
 }

@@ -64,7 +64,8 @@ func tagOf(e *skerryv1.Execution) string {
 
 // options gives the command the request's deadline, at which E2B also ends it.
 func options(ctx context.Context, user string, req *startRequest) (*skerryv1.RunOptions, error) {
-	box, env := protocol.SandboxOf(ctx), req.Process.Envs
+	box := protocol.SandboxOf(ctx)
+	env := protocol.WithVariable(req.Process.Envs, "E2B_SANDBOX_ID", protocol.SandboxID(box.Instance))
 	o := &skerryv1.RunOptions{Instance: box.Instance, User: box.User(user), Cwd: box.Cwd(req.Process.Cwd), Env: env, TimeoutS: math.MaxUint32,
 		Npu: box.NPU, IdempotencyKey: newKey(req.Tag), WaitMs: new(uint32(quickMS)), WaitForReader: true}
 	if deadline, ok := ctx.Deadline(); ok {

@@ -1,10 +1,10 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -12,7 +12,6 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/pause"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -61,19 +60,19 @@ func (s service) follow(ctx context.Context, id string, out *output) (*skerryv1.
 	})
 }
 
-// sandboxEnded reports whether the end of its sandbox cut a process off.
-func sandboxEnded(v *skerryv1.Verdict) bool {
-	if v.GetReason() == "" { // a runner of API level 4 has only the text
-		return strings.Contains(v.GetDetail(), "the instance stopped")
-	}
-	return v.Reason == problem.InstanceNotRunning || v.Reason == problem.AllocationEnded
+// signalNames has the words of Go's os package, which envd reports.
+var signalNames = map[string]string{
+	"": "killed", "SIGKILL": "killed", "SIGTERM": "terminated", "SIGHUP": "hangup", "SIGINT": "interrupt", "SIGQUIT": "quit", "SIGILL": "illegal instruction",
+	"SIGTRAP": "trace/breakpoint trap", "SIGABRT": "aborted", "SIGBUS": "bus error", "SIGFPE": "floating point exception", "SIGSEGV": "segmentation fault",
+	"SIGUSR1": "user defined signal 1", "SIGUSR2": "user defined signal 2", "SIGPIPE": "broken pipe", "SIGALRM": "alarm clock",
+	"SIGXCPU": "CPU time limit exceeded", "SIGXFSZ": "file size limit exceeded", "SIGSYS": "bad system call",
 }
 
 // end returns the last event of a process, or the error that replaces it.
 func end(e *skerryv1.Execution) (*ended, error) {
 	v := e.GetVerdict()
 	switch kind := v.GetKind(); {
-	case sandboxEnded(v):
+	case protocol.SandboxEnded(v):
 		return nil, protocol.NotRunning(v.Detail)
 	case kind == skerryv1.VerdictStartFailed:
 		return nil, invalid("the command did not start: %s", v.Detail)
@@ -88,13 +87,7 @@ func end(e *skerryv1.Execution) (*ended, error) {
 		}
 		return last, nil
 	}
-	status := "signal: " + map[string]string{"": "killed", "SIGKILL": "killed", "SIGTERM": "terminated"}[v.GetSignal()]
-	if status == "signal: " {
-		status += v.Signal
-	}
-	if v.GetKind() == skerryv1.VerdictOOMKilled || v.GetKind() == skerryv1.VerdictQuotaExceeded {
-		return &ended{ExitCode: -1, Status: status, Error: status + ": " + v.Detail}, nil
-	}
+	status := "signal: " + cmp.Or(signalNames[v.GetSignal()], v.GetSignal())
 	return &ended{ExitCode: -1, Status: status, Error: status}, nil
 }
 

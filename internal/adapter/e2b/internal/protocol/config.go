@@ -16,6 +16,8 @@ type Config struct {
 type Template struct {
 	// ID is the name that the SDKs are told. Empty means the requested one.
 	ID string `yaml:"-"`
+	// Build is the id of a build or snapshot, and empty for other templates.
+	Build string `yaml:"-"`
 	// Image is empty for the host's system.
 	Image       string  `yaml:"image"`
 	Environment string  `yaml:"environment"`
@@ -29,6 +31,9 @@ type Template struct {
 	// Start runs in the background at each start, and Ready is repeated until it succeeds.
 	Start string `yaml:"start"`
 	Ready string `yaml:"ready"`
+	// StartUser and StartDir replace User and Workdir for those two, unless they are empty.
+	StartUser string `yaml:"-"`
+	StartDir  string `yaml:"-"`
 }
 
 // BaseURL returns the listener's URL as the caller sees it.

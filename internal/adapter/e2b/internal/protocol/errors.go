@@ -104,6 +104,15 @@ var codes = map[int]connect.Code{
 	http.StatusInsufficientStorage: connect.CodeResourceExhausted, http.StatusInternalServerError: connect.CodeInternal,
 }
 
+// FailCall is Fail for a request to envd, which may be a Connect call.
+func FailCall(w http.ResponseWriter, r *http.Request, err error) {
+	if r.Header.Get("Connect-Protocol-Version") == "" && !strings.HasPrefix(r.Header.Get("Content-Type"), "application/connect+") {
+		Fail(w, err)
+		return
+	}
+	_ = connect.NewErrorWriter().Write(w, r, rpcError(r.Context(), err)) // it fails only if the client has left
+}
+
 // rpcError is InSandbox for a Connect handler.
 func rpcError(ctx context.Context, err error) error {
 	if err == nil {

@@ -30,6 +30,8 @@ type Sandbox struct {
 	Home bool `json:"w,omitempty"`
 	// MaskHost replaces the Host header of requests to its ports.
 	MaskHost string `json:"m,omitempty"`
+	// Pending is the execution of a ready command that had not ended when the token was issued.
+	Pending string `json:"p,omitempty"`
 }
 
 type sandboxKey struct{}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -50,16 +51,23 @@ func (s *Service) discardIf(ctx context.Context, in *skerryv1.Instance, err erro
 	return err
 }
 
-// boot waits until a new instance runs its template's start command, or deletes it.
-func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t protocol.Template) (*skerryv1.Instance, error) {
+// boot waits until a new instance runs its template's start command and returns its session, or deletes it.
+func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t protocol.Template, deadline time.Time) (object, error) {
 	in, err := instanceio.Await(ctx, s.api.Instances, starting, func(string) {})
 	if failed, ok := errors.AsType[*instanceio.NotStartedError](err); ok {
 		err = protocol.Errorf(http.StatusBadRequest, "the sandbox of template %.200q did not start: %s", t.ID, failed.Instance.Detail)
 	}
 	if err == nil {
-		err = s.runStart(ctx, in, t)
+		err = s.writeIdentity(ctx, in, t)
 	}
-	return in, s.discardIf(ctx, starting, cmp.Or(ctx.Err(), err))
+	var pending string
+	if err == nil {
+		pending, err = s.runStart(ctx, in, t, deadline)
+	}
+	if err := s.discardIf(ctx, starting, cmp.Or(ctx.Err(), err)); err != nil {
+		return nil, err
+	}
+	return s.session(ctx, in, pending), nil
 }
 
 // fields has E2B's names of the API's fields.

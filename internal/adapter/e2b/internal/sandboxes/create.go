@@ -65,6 +65,7 @@ func (s *Service) create(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ctx, name := r.Context(), cmp.Or(req.TemplateID, baseTemplate)
+	deadline := readyDeadline(req.Metadata)
 	t, err := s.template(ctx, name)
 	if image := req.Metadata[s.cfg.ImageMetadataKey]; err == nil && image != "" {
 		t.Image = image
@@ -80,10 +81,11 @@ func (s *Service) create(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return explainStart(err, t, name)
 	}
-	if in, err = s.boot(ctx, in, t); err != nil {
+	session, err := s.boot(ctx, in, t, deadline)
+	if err != nil {
 		return err
 	}
-	protocol.Respond(w, http.StatusCreated, s.session(ctx, in))
+	protocol.Respond(w, http.StatusCreated, session)
 	return nil
 }
 
@@ -118,6 +120,9 @@ func (s *Service) startRequest(ctx context.Context, req createRequest, t protoco
 		maps.Copy(t.Env, req.EnvVars)
 		spec.Env = t.Env
 	}
+	delete(spec.Env, "E2B_TEMPLATE_ID") // a snapshot has that of its sandbox
+	spec.Env = protocol.WithVariable(spec.Env, "E2B_SANDBOX", "true")
+	spec.Env = protocol.WithVariable(spec.Env, "E2B_TEMPLATE_ID", t.ID)
 	if req.MemoryMB > 0 {
 		spec.Memory = fmt.Sprintf("%dM", req.MemoryMB)
 	}
@@ -156,6 +161,10 @@ func applyMetadata(start *skerryv1.StartInstanceRequest, metadata map[string]str
 			if start.Npu = uint32(n); err != nil {
 				return badParameter("metadata."+key, "use a number of chips, such as 1")
 			}
+		case labelReadyWait:
+			if _, err := strconv.ParseUint(value, 10, 16); err != nil {
+				return badParameter("metadata."+key, "use a number of seconds, such as 600")
+			}
 		case access.LabelNPUKind:
 		case "skerry.runner":
 			start.Runner = value
@@ -167,7 +176,7 @@ func applyMetadata(start *skerryv1.StartInstanceRequest, metadata map[string]str
 			start.Spec.EnvironmentId = value
 		default:
 			if ownLabel(key) || strings.HasPrefix(key, "skerry.") {
-				return protocol.Errorf(http.StatusBadRequest, "metadata: the key %.130q is reserved; rename it, or use skerry.npu, skerry.npu_kind, skerry.runner, skerry.selector, skerry.network or skerry.environment", key)
+				return protocol.Errorf(http.StatusBadRequest, "metadata: the key %.130q is reserved; rename it, or use skerry.npu, skerry.npu_kind, skerry.runner, skerry.selector, skerry.ready_wait, skerry.network or skerry.environment", key)
 			}
 		}
 	}

@@ -97,31 +97,33 @@ func (s *Service) connect(w http.ResponseWriter, r *http.Request, in *skerryv1.I
 	case isFalse(req.Memory):
 		err = s.stop(ctx, in)
 	}
+	var pending string
 	if err == nil && status == http.StatusCreated {
-		err = s.resume(ctx, in, seconds(req.Timeout))
+		pending, err = s.resume(ctx, in, seconds(req.Timeout))
 	}
 	if err != nil {
 		return explain(err)
 	}
-	protocol.Respond(w, status, s.session(ctx, in))
+	protocol.Respond(w, status, s.session(ctx, in, pending))
 	return nil
 }
 
 // resume also runs the template's start command, if the processes were lost.
-func (s *Service) resume(ctx context.Context, in *skerryv1.Instance, timeout uint32) error {
+func (s *Service) resume(ctx context.Context, in *skerryv1.Instance, timeout uint32) (pending string, _ error) {
+	deadline := readyDeadline(in.Spec.Labels)
 	res, err := call(ctx, s.api.Instances.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: in.Id, TimeoutS: timeout})
 	if err != nil || in.State != skerryv1.InstanceStopped {
-		return err
+		return "", err
 	}
 	started, err := instanceio.Await(ctx, s.api.Instances, res.Instance, func(string) {})
 	if err != nil {
-		return err
+		return "", err
 	}
 	t, err := s.template(ctx, cmp.Or(in.Spec.Labels[access.LabelTemplate], baseTemplate))
 	if err != nil {
-		return err
+		return "", err
 	}
-	return s.runStart(ctx, started, t)
+	return s.runStart(ctx, started, t, deadline)
 }
 
 // Wake resumes a sandbox that was paused with its memory.
@@ -130,7 +132,8 @@ func (s *Service) Wake(ctx context.Context, instance string) error {
 	if err != nil || res.Instance.State != skerryv1.InstancePaused {
 		return err
 	}
-	return s.resume(ctx, res.Instance, max(res.Instance.Spec.TimeoutS, defaultTimeout))
+	_, err = s.resume(ctx, res.Instance, max(res.Instance.Spec.TimeoutS, defaultTimeout))
+	return err
 }
 
 func (s *Service) fork(w http.ResponseWriter, r *http.Request, in *skerryv1.Instance) error {
@@ -141,7 +144,7 @@ func (s *Service) fork(w http.ResponseWriter, r *http.Request, in *skerryv1.Inst
 	if err := protocol.Decode(r, &req); err != nil {
 		return err
 	}
-	ctx := r.Context()
+	ctx, deadline := r.Context(), readyDeadline(in.Spec.Labels)
 	t, err := s.template(ctx, cmp.Or(in.Spec.Labels[access.LabelTemplate], baseTemplate))
 	if err != nil {
 		return err
@@ -158,10 +161,10 @@ func (s *Service) fork(w http.ResponseWriter, r *http.Request, in *skerryv1.Inst
 	var boots sync.WaitGroup
 	for i, fork := range res.Msg.Instances {
 		boots.Go(func() {
-			if fork, err := s.boot(ctx, fork, t); err != nil {
+			if session, err := s.boot(ctx, fork, t, deadline); err != nil {
 				out[i] = object{"error": protocol.Describe(err)}
 			} else {
-				out[i] = object{"sandbox": s.session(ctx, fork)}
+				out[i] = object{"sandbox": session}
 			}
 		})
 	}

@@ -126,9 +126,9 @@ func (s *Service) describe(in *skerryv1.Instance) object {
 }
 
 // session lets the caller use the sandbox.
-func (s *Service) session(ctx context.Context, in *skerryv1.Instance) object {
+func (s *Service) session(ctx context.Context, in *skerryv1.Instance, pending string) object {
 	out := s.describe(in)
-	out["envdAccessToken"], out["trafficAccessToken"] = s.tokens.Issue(ctx, in)
+	out["envdAccessToken"], out["trafficAccessToken"] = s.tokens.Issue(ctx, in, pending)
 	return out
 }
 

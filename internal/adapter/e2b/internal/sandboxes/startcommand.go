@@ -1,13 +1,11 @@
 package sandboxes
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"regexp"
 	"strconv"
-	"strings"
+	"time"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -43,22 +41,23 @@ func readyCommand(t protocol.Template) string {
 }
 
 // runStart stands in for the processes that E2B restores from a template's memory.
-func (s *Service) runStart(ctx context.Context, in *skerryv1.Instance, t protocol.Template) error {
+// It returns the execution's id if that is still running at the deadline.
+func (s *Service) runStart(ctx context.Context, in *skerryv1.Instance, t protocol.Template, deadline time.Time) (pending string, _ error) {
 	if t.Start == "" && t.Ready == "" {
-		return nil
+		return "", nil
 	}
 	res, err := call(ctx, s.api.Executions.RunCommand, &skerryv1.RunCommandRequest{Program: "/bin/bash", Args: []string{"-l", "-c", startScript, "bash", t.Start, readyCommand(t)},
-		Options: &skerryv1.RunOptions{Instance: in.Id, Cwd: protocol.Sandbox{Home: t.Workdir == ""}.Cwd(""), TimeoutS: readySeconds,
+		Options: &skerryv1.RunOptions{Instance: in.Id, User: t.StartUser, Cwd: protocol.Sandbox{Home: t.Workdir == ""}.Cwd(t.StartDir), TimeoutS: readySeconds, WaitMs: new(uint32(0)),
 			IdempotencyKey: fmt.Sprintf("e2b.start.%s.%d", in.Id, in.Started.AsTime().UnixMilli())}})
-	e := res.GetExecution()
-	for err == nil && !skerryv1.Terminal(e.State) {
-		var later *skerryv1.GetExecutionResponse
-		later, err = call(ctx, s.api.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: new(uint32(10_000))})
-		e = later.GetExecution()
+	if err != nil {
+		return "", err
 	}
-	if err != nil || e.State == skerryv1.StateCompleted {
-		return err
+	e, err := s.awaitExecution(ctx, res.Execution.GetId(), deadline)
+	switch {
+	case err != nil || e.State == skerryv1.StateCompleted:
+		return "", err
+	case !skerryv1.Terminal(e.State):
+		return e.Id, nil
 	}
-	return protocol.Errorf(http.StatusBadRequest, "template %.200q did not become ready: %.2000s (execution %s); correct the template", t.ID,
-		cmp.Or(strings.TrimSpace(e.Stdout.GetText()), e.Verdict.GetDetail(), e.Verdict.GetKind()), e.Id)
+	return "", notReady(fmt.Sprintf("template %.200q", t.ID), e)
 }

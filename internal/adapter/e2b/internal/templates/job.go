@@ -28,6 +28,8 @@ type job struct {
 	output buildLog
 	// step is what is running, as in reason.
 	step string
+	// missing has the packages that E2B would add to the base image.
+	missing []string
 }
 
 func (j *job) run(ctx context.Context) {
@@ -120,7 +122,7 @@ func (j *job) build(ctx context.Context, r record) error {
 		title := fmt.Sprintf("[%d/%d] %s %s", i+1, len(j.recipe.Steps), t.Type, strings.TrimSpace(what))
 		j.output.say("info", title)
 		if err := retry(ctx, func() error { return s.apply(ctx, t) }); err != nil {
-			return fmt.Errorf("%.300s: %s; the log ends with: %s", title, protocol.Describe(err).Message, j.output.lastLine())
+			return j.failure(title, err)
 		}
 	}
 	return j.commit(ctx, s, r)
@@ -130,6 +132,12 @@ func (j *job) build(ctx context.Context, r record) error {
 func (j *job) commit(ctx context.Context, s stage, r record) error {
 	if j.step = "finalize"; j.recipe.Start != "" || j.recipe.Ready != "" {
 		r.Start, r.Ready = j.recipe.commands()
+		r.StartUser, r.StartDir = "", ""
+	}
+	const title = "Giving user access to /home/user, /usr/local and /code"
+	j.output.say("info", title)
+	if err := retry(ctx, func() error { return runSystem(ctx, s.Stage, "finalize") }); err != nil {
+		return j.failure(title, err)
 	}
 	setLabel(s.Config, settingsLabel, r.settings)
 	return retry(ctx, func() error {
@@ -155,7 +163,17 @@ func (j *job) base(ctx context.Context, b *imagebuild.Builder, own *settings) (s
 	if err != nil {
 		return stage{}, err
 	}
-	s.SudoUser, s.Config.User, s.Config.Workdir = protocol.DefaultUser, cmp.Or(from.User, protocol.DefaultUser), from.Workdir
+	if from.Build == "" {
+		j.recipe.Steps = j.recipe.keepWorkdir(s.Config.Workdir)
+		for _, warning := range j.recipe.ignored(s.Config) {
+			j.output.say("warn", warning)
+		}
+	}
+	s.SudoUser, s.Config.User, s.Config.Workdir = protocol.DefaultUser, cmp.Or(from.User, protocol.DefaultUser), ""
+	if from.Workdir != "" {
+		s.Workdir(from.Workdir)
+	}
 	own.Start, own.Ready, own.Environment = from.Start, from.Ready, from.Environment
-	return stage{s, b}, nil
+	own.StartUser, own.StartDir = cmp.Or(from.StartUser, s.Config.User), cmp.Or(from.StartDir, s.Config.Workdir, "~")
+	return stage{s, b}, j.provision(ctx, stage{s, b}, from.Image)
 }

@@ -117,6 +117,9 @@ func (s stage) apply(ctx context.Context, t step) (err error) {
 	return nil
 }
 
+// rootVariables are set where E2B expands arguments, which is in a shell of root.
+var rootVariables = []string{"HOME=/root", "USER=root", "LOGNAME=root", "SHELL=/bin/bash"}
+
 // expand replaces variables. The SDK has removed quotes and escapes.
 func expand(text string, env []string) (string, error) {
 	if !strings.Contains(text, "$") {
@@ -124,19 +127,17 @@ func expand(text string, env []string) (string, error) {
 	}
 	lex := shell.NewLex(0)
 	lex.SkipProcessQuotes = true
-	return imagebuild.Expand(lex, text, env)
+	return imagebuild.Expand(lex, text, slices.Concat(rootVariables, env))
 }
 
 // loginShell passes its last argument to bash, or to sh in an image without it.
 var loginShell = []string{"/bin/sh", "-c", `[ -x /bin/bash ] && exec /bin/bash -l -c "$0"; exec /bin/sh -l -c "$0"`}
 
-// systemPath is what the profile of a login shell replaces PATH with.
-var systemPath = []string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}
-
+// run adds the system's directories to a PATH that lacks one, as E2B does.
 func (s stage) run(ctx context.Context, text, user string) error {
 	search, _ := shell.EnvsFromSlice(s.Config.Env).Get("PATH")
-	if slices.ContainsFunc(strings.Split(search, ":"), func(dir string) bool { return !slices.Contains(systemPath, dir) }) {
-		text = "PATH=" + quote(search) + `:"$PATH"; ` + text
+	if slices.ContainsFunc(strings.Split(protocol.SystemPath, ":"), func(dir string) bool { return !strings.Contains(":"+search+":", ":"+dir+":") }) {
+		text = "PATH=$PATH:" + protocol.SystemPath + "; " + text
 	}
 	c := imagebuild.ShellCommand(loginShell, text)
 	if c.User = user; s.Config.Workdir == "" {
@@ -144,8 +145,6 @@ func (s stage) run(ctx context.Context, text, user string) error {
 	}
 	return s.Run(ctx, c)
 }
-
-func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 var userName = lazyre.New(`^[A-Za-z][\w.-]{0,31}$`)
 
@@ -159,7 +158,7 @@ func (s stage) user(ctx context.Context, spec string) error {
 	// An instance creates its sudo user, even without useradd. The account stays in the snapshot, and sudo does not.
 	defer func(old string) { s.SudoUser = old }(s.SudoUser)
 	s.SudoUser = account
-	return s.Run(ctx, imagebuild.Command{Argv: []string{"/bin/sh", "-c", ":"}, User: "root", Dir: "/", Offline: true})
+	return runSystem(ctx, s.Stage, "account", account)
 }
 
 // copy copies an upload. It has only the files that match the source, under their paths in the context.

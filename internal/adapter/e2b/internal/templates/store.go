@@ -30,6 +30,9 @@ type settings struct {
 	MemoryMB uint64    `json:"memoryMB,omitempty"`
 	Start    string    `json:"start,omitempty"`
 	Ready    string    `json:"ready,omitempty"`
+	// StartUser and StartDir are those of the template from which the commands are inherited.
+	StartUser string `json:"startUser,omitempty"`
+	StartDir  string `json:"startDir,omitempty"`
 	// Environment is inherited from a sandbox, or from a template of the operator's.
 	Environment string `json:"environment,omitempty"`
 	// Sandbox is what a snapshot was taken of.

@@ -93,8 +93,8 @@ func Resolve(ctx context.Context, api *client.Client, text string) (*protocol.Te
 		return nil, err
 	}
 	own := storedOf(image)
-	t := &protocol.Template{ID: string(n), Image: image.Id, Environment: own.Environment, CPUs: own.CPUs,
-		User: image.Config.GetUser(), Workdir: image.Config.GetWorkdir(), Start: own.Start, Ready: own.Ready}
+	t := &protocol.Template{ID: string(n), Build: own.Build, Image: image.Id, Environment: own.Environment, CPUs: own.CPUs,
+		User: image.Config.GetUser(), Workdir: image.Config.GetWorkdir(), Start: own.Start, Ready: own.Ready, StartUser: own.StartUser, StartDir: own.StartDir}
 	if image.HostSystem {
 		t.Env = map[string]string{}
 		for _, pair := range image.Config.GetEnv() {
