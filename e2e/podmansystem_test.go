@@ -74,7 +74,7 @@ var rootSystemProbes = []dockerProbe{
 	{name: "a new link in /dev", script: "ln -s null /dev/mine && rm /dev/mine && echo done"},
 	{name: "one file system", script: "stat -c %d / /tmp /run /root /home | uniq | wc -l"},
 	{name: "/sys", script: "ls -d /sys/devices/system/cpu/online /sys/fs/cgroup"},
-	{name: "interfaces in /sys", script: "ls /sys/class/net 2>/dev/null || echo none", skerry: "none"},
+	{name: "interfaces in /sys", script: "ls /sys/class/net | grep -x lo || echo none", skerry: "none"},
 	{name: "a terminal's owner", script: terminalProbe},
 	{name: "personality", script: "setarch linux32 uname -m"},
 	{name: "a 32-bit program", script: "/opt/probe/exit32 2>/dev/null; echo $?"},

@@ -77,7 +77,7 @@ func end(e *skerryv1.Execution) (*ended, error) {
 	case kind == skerryv1.VerdictStartFailed:
 		return nil, invalid("the command did not start: %s", v.Detail)
 	case kind == skerryv1.VerdictTimedOut:
-		return nil, protocol.Errorf(http.StatusGatewayTimeout, "the command was killed at its timeout of %d s", e.Command.GetTimeoutS())
+		return nil, protocol.Errorf(http.StatusGatewayTimeout, "the command was killed at its timeout of %d s: %s", e.Command.GetTimeoutS(), v.Detail)
 	case kind == skerryv1.VerdictLost:
 		return nil, protocol.Errorf(http.StatusServiceUnavailable, "the command's result was lost: %s", v.Detail)
 	case kind == skerryv1.VerdictExited || v.GetExitCode() != 0:

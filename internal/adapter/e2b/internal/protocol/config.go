@@ -10,6 +10,8 @@ type Config struct {
 	PublicPreviews   bool                `yaml:"public_previews"`
 	ImageMetadataKey string              `yaml:"image_metadata_key"`
 	Templates        map[string]Template `yaml:"templates"`
+	// ReadyWait is the default of the metadata skerry.ready_wait, unless it is 0.
+	ReadyWait uint16 `yaml:"ready_wait_seconds"`
 }
 
 // Template says how a sandbox starts. The operator configures it, or an agent builds it.

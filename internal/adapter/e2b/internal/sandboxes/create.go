@@ -65,7 +65,7 @@ func (s *Service) create(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	ctx, name := r.Context(), cmp.Or(req.TemplateID, baseTemplate)
-	deadline := readyDeadline(req.Metadata)
+	deadline := s.readyDeadline(req.Metadata)
 	t, err := s.template(ctx, name)
 	if image := req.Metadata[s.cfg.ImageMetadataKey]; err == nil && image != "" {
 		t.Image = image

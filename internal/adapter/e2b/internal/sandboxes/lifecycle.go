@@ -110,7 +110,7 @@ func (s *Service) connect(w http.ResponseWriter, r *http.Request, in *skerryv1.I
 
 // resume also runs the template's start command, if the processes were lost.
 func (s *Service) resume(ctx context.Context, in *skerryv1.Instance, timeout uint32) (pending string, _ error) {
-	deadline := readyDeadline(in.Spec.Labels)
+	deadline := s.readyDeadline(in.Spec.Labels)
 	res, err := call(ctx, s.api.Instances.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: in.Id, TimeoutS: timeout})
 	if err != nil || in.State != skerryv1.InstanceStopped {
 		return "", err
@@ -144,7 +144,7 @@ func (s *Service) fork(w http.ResponseWriter, r *http.Request, in *skerryv1.Inst
 	if err := protocol.Decode(r, &req); err != nil {
 		return err
 	}
-	ctx, deadline := r.Context(), readyDeadline(in.Spec.Labels)
+	ctx, deadline := r.Context(), s.readyDeadline(in.Spec.Labels)
 	t, err := s.template(ctx, cmp.Or(in.Spec.Labels[access.LabelTemplate], baseTemplate))
 	if err != nil {
 		return err

@@ -22,11 +22,11 @@ const (
 )
 
 // readyDeadline returns when a request that has just arrived stops waiting for a sandbox with these labels.
-func readyDeadline(labels map[string]string) time.Time {
+func (s *Service) readyDeadline(labels map[string]string) time.Time {
 	if n, err := strconv.ParseUint(labels[labelReadyWait], 10, 16); err == nil {
 		return time.Now().Add(time.Duration(n) * time.Second)
 	}
-	return time.Now().Add(readyWait)
+	return time.Now().Add(cmp.Or(time.Duration(s.cfg.ReadyWait)*time.Second, readyWait))
 }
 
 // awaitExecution returns an execution when it has ended, or at the deadline.
