@@ -31,7 +31,9 @@ type unpacker struct {
 	buf       []byte
 	dirTimes  map[string]unix.Timespec
 	whiteouts []string
-	deferred  int
+	// devices are left out, and so are the hard links to them. The value is true for a whiteout.
+	devices  map[string]bool
+	deferred int
 }
 
 func (j job) unpack() (Size, error) {
@@ -39,7 +41,7 @@ func (j job) unpack() (Size, error) {
 		return Size{}, err
 	}
 	_, _ = unix.FcntlInt(0, unix.F_SETPIPE_SZ, 1<<20) // only for speed
-	u := unpacker{job: j, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}}
+	u := unpacker{job: j, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}, devices: map[string]bool{}}
 	archive := tar.NewReader(bufio.NewReaderSize(os.Stdin, bufferSize))
 	for {
 		h, err := archive.Next()
@@ -59,7 +61,7 @@ func entryPath(name string) (string, error) {
 	if len(name) >= unix.PathMax {
 		return "", unix.ENAMETOOLONG
 	}
-	if slices.Contains(strings.Split(name, "/"), "..") {
+	if slices.Contains(strings.Split(path.Clean(strings.TrimLeft(name, "/")), "/"), "..") {
 		return "", errors.New(`the path contains ".."`)
 	}
 	name = path.Clean("/" + name)
@@ -91,9 +93,11 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	case strings.HasPrefix(path.Base(name), whiteoutPrefix):
 		u.whiteouts, u.deferred = append(u.whiteouts, name), u.deferred+len(name)
 		return nil
-	case h.Typeflag == tar.TypeChar, h.Typeflag == tar.TypeBlock:
+	case h.Typeflag == tar.TypeChar, h.Typeflag == tar.TypeBlock, h.Typeflag == tar.TypeLink && u.isDevice(h.Linkname):
+		u.skipDevice(name, h)
 		return nil
 	}
+	delete(u.devices, name)
 	switch err = u.create(name, h, content); {
 	case errors.Is(err, unix.ENOENT):
 		err = u.parents(name)
@@ -108,21 +112,59 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	return u.create(name, h, content)
 }
 
+func (u *unpacker) isDevice(name string) bool {
+	_, ok := u.devices[path.Clean("/"+name)]
+	return ok
+}
+
+// skipDevice treats the character device 0:0 as a whiteout, as an overlay does.
+func (u *unpacker) skipDevice(name string, h *tar.Header) {
+	hides := h.Typeflag == tar.TypeChar && h.Devmajor == 0 && h.Devminor == 0
+	if h.Typeflag == tar.TypeLink {
+		hides = u.devices[path.Clean("/"+h.Linkname)]
+	}
+	u.devices[name] = hides
+	u.deferred += len(name)
+	if hides {
+		u.whiteouts = append(u.whiteouts, path.Join(path.Dir(name), whiteoutPrefix+path.Base(name)))
+		u.deferred += len(name)
+	}
+}
+
 // parents creates the directories above name that the archive does not list.
 func (u *unpacker) parents(name string) error {
 	dir := path.Dir(name)
 	if unix.Access(dir, unix.F_OK) == nil {
 		return nil
 	}
-	if err := errors.Join(u.count(0), u.parents(dir)); err != nil {
+	if err := u.count(0); err != nil {
+		return err
+	}
+	if err := u.parents(dir); err != nil {
 		return err
 	}
 	if err := unix.Mkdir(dir, 0o755); errors.Is(err, unix.EEXIST) {
-		return errors.New("the path leads through a symbolic link to a directory that is not in the layer")
+		return u.linkedDir(dir)
 	} else if err != nil {
 		return err
 	}
 	return u.Owners.applyDir(dir, attributes{mode: 0o755})
+}
+
+// linkedDir creates the target of a link such as lib to usr/lib, which a lower layer may have.
+func (u *unpacker) linkedDir(link string) error {
+	target, err := os.Readlink(link)
+	if err != nil {
+		return err
+	}
+	// The kernel limits the length of a chain of links, and so the recursion.
+	if err := unix.Access(link, unix.F_OK); !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	if path.IsAbs(target) || strings.Contains(target, "..") || strings.Contains(target, whiteoutPrefix) {
+		return errors.New("the path leads through a symbolic link to a directory that is not in the layer")
+	}
+	return u.parents(path.Join(path.Dir(link), target) + "/")
 }
 
 func (u *unpacker) create(name string, h *tar.Header, content io.Reader) error {
