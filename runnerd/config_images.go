@@ -56,6 +56,8 @@ type Registry struct {
 	PlainHTTP bool `yaml:"plain_http"`
 	// PEM file of CAs to trust, besides the system's.
 	CAFile string `yaml:"ca_file"`
+	// Other hosts with a private address that may issue this registry's tokens, as HOST or HOST:PORT. They receive its credentials.
+	TokenHosts []string `yaml:"token_hosts"`
 }
 
 const (
@@ -94,6 +96,9 @@ func (c Config) validateImages() error {
 		field := "images.registries." + host
 		if !registryPattern.MatchString(host) || strings.Contains(host, "/") {
 			return &config.FieldError{Field: field, Problem: "is not a host", Remedy: "use HOST or HOST:PORT, without a scheme"}
+		}
+		if n := slices.IndexFunc(r.TokenHosts, func(h string) bool { return !registryPattern.MatchString(h) || strings.Contains(h, "/") }); n >= 0 {
+			return &config.FieldError{Field: fmt.Sprintf("%s.token_hosts[%d]", field, n), Problem: "is not a host", Remedy: "use HOST or HOST:PORT, without a scheme"}
 		}
 		if n := slices.IndexFunc(r.Mirrors, func(m string) bool { return !registryPattern.MatchString(m) }); n >= 0 {
 			return &config.FieldError{Field: fmt.Sprintf("%s.mirrors[%d]", field, n), Problem: "is not a mirror", Remedy: "use HOST, HOST:PORT or HOST/PREFIX, without a scheme"}

@@ -14,7 +14,8 @@ type DiskUse struct {
 }
 
 // DiskUse returns the use of each agent, and that of the registries' images under "". A layer
-// counts once for each agent that has it, unless a registry's image has it too.
+// counts once for each agent that has it, unless a registry's image has it too. Unfinished
+// pulls count as unpacked, because they are outside the CAS.
 func (s *Store) DiskUse() map[string]DiskUse {
 	unpacked := map[digest.Digest]layer.Size{}
 	for _, t := range s.trees.all() {
@@ -41,6 +42,15 @@ func (s *Store) DiskUse() map[string]DiskUse {
 		u.Unpacked.Bytes += unpacked[o.blob].Bytes
 		u.Unpacked.Inodes += unpacked[o.blob].Inodes
 		uses[o.agent] = u
+	}
+	for _, spool := range s.spools.all() {
+		u := uses[""]
+		u.Unpacked.Bytes += spool.bytes
+		if _, public := sizes[owned{"", spool.digest}]; !public {
+			u.Unpacked.Bytes += unpacked[spool.digest].Bytes
+			u.Unpacked.Inodes += unpacked[spool.digest].Inodes
+		}
+		uses[""] = u
 	}
 	return uses
 }

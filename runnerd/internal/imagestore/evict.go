@@ -15,6 +15,8 @@ const (
 	grace = 5 * time.Minute
 	// saveUseAfter is how stale the stored time of last use may be.
 	saveUseAfter = time.Hour
+	// keepSpools is how long a failed pull can be resumed.
+	keepSpools = 24 * time.Hour
 )
 
 // Start begins eviction. All images in use must be held by then.
@@ -61,7 +63,9 @@ func (s *Store) freeSpace(ctx context.Context) {
 type census struct {
 	// images are sorted by last use, oldest first.
 	images []*image
-	// users counts the images that keep each blob, and unpackers those that keep its tree.
+	// spools are those that failed pulls have left, oldest first.
+	spools []spoolUse
+	// users counts the images and spools that keep each blob, and unpackers those that keep its tree.
 	users, unpackers map[digest.Digest]int
 	// trees has the directories that were made of each layer or image.
 	trees map[digest.Digest][]string
@@ -76,6 +80,13 @@ func (s *Store) census() *census {
 		subject := digest.Digest(t.subject())
 		if c.trees[subject], c.sizes[dir] = append(c.trees[subject], dir), t.Size.Bytes; !s.holds.has(t.subject()) {
 			c.cached += t.Size.Bytes
+		}
+	}
+	for _, spool := range s.spools.all() {
+		c.users[spool.digest]++
+		if !s.holds.has(spool.name()) {
+			c.spools = append(c.spools, spool)
+			c.cached += spool.bytes
 		}
 	}
 	c.images = s.catalog.all()
@@ -106,6 +117,9 @@ func (s *Store) evict(ctx context.Context, now time.Time) error {
 		if s.holds.has(img.id) {
 			img.touch()
 		}
+		if !s.holds.has(img.id) {
+			errs = append(errs, s.evictSpools(ctx, c, now, img.lastUsed()))
+		}
 		idle := now.Sub(img.lastUsed())
 		switch {
 		case s.holds.has(img.id):
@@ -117,7 +131,33 @@ func (s *Store) evict(ctx context.Context, now time.Time) error {
 			errs = append(errs, s.catalog.saveUse(ctx, img))
 		}
 	}
+	errs = append(errs, s.evictSpools(ctx, c, now, now))
 	return errors.Join(errs...)
+}
+
+// evictSpools is evict for what failed pulls left up to the time until.
+func (s *Store) evictSpools(ctx context.Context, c *census, now, until time.Time) error {
+	limit := s.cfg.Settings().CacheBytes
+	for len(c.spools) > 0 && !c.spools[0].used.After(until) {
+		spool := c.spools[0]
+		c.spools = c.spools[1:]
+		unwanted := now.Sub(spool.used) > keepSpools || limit > 0 && c.cached > limit || s.cfg.LowOnSpace(ctx)
+		if !unwanted || s.holds.has(spool.name()) || !s.spools.remove(spool.spoolKey) {
+			continue
+		}
+		c.cached -= spool.bytes
+		c.users[spool.digest]--
+		if c.users[spool.digest] > 0 {
+			continue
+		}
+		if err := s.evictTrees(c, spool.digest); err != nil {
+			return err
+		}
+		if err := s.trees.emptyTrash(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *Store) evictImage(ctx context.Context, c *census, img *image) (err error) {

@@ -3,22 +3,17 @@ package imagestore
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// pullTimeout allows for vendor images of tens of gigabytes.
-const pullTimeout = 2 * time.Hour
 
 // Pull fetches an image from an allowed registry, and resolves a known tag again.
 func (s *Store) Pull(ctx context.Context, agent, text string) (*skerryv1.Image, error) {
@@ -45,14 +40,17 @@ func (s *Store) pull(ctx context.Context, agent string, r ref, field string) (*i
 			return nil, err
 		}
 		defer s.tasks.Done()
-		ctx, cancel := context.WithTimeout(s.life, pullTimeout)
-		defer cancel()
 		began := time.Now()
-		img, err := s.storing(ctx, agent, field, func(j *job) (*image, error) { return j.pull(ctx, r) })
+		img, err := s.storing(s.life, agent, field, func(j *job) (*image, error) { return j.pull(s.life, r) })
 		if s.metrics.pulled(began, err); err != nil {
 			s.log.Warn("image pull failed", "image", r.text, "err", err, "cause", errors.Unwrap(err))
+			s.Maintain()
+			return nil, err
 		}
-		return img, err
+		for _, d := range img.layers {
+			s.spools.remove(spoolKey{d, img.blobs[d].Size})
+		}
+		return img, nil
 	})
 	select {
 	case res := <-done:
@@ -72,6 +70,9 @@ func (j *job) pull(ctx context.Context, r ref) (_ *image, failure error) {
 		var typed *problem.Error
 		if errors.As(err, &typed); err == nil || ctx.Err() != nil || typed != nil && typed.Reason == problem.LimitExceeded {
 			return img, err
+		}
+		if source != host {
+			j.store.log.InfoContext(ctx, "image pull from a mirror failed", "image", r.text, "mirror", source, "err", err)
 		}
 		if failure == nil || typed == nil || !typed.Retryable {
 			failure = err
@@ -95,6 +96,9 @@ func (j *job) pullFrom(ctx context.Context, source string, r ref) (*image, error
 	if err != nil {
 		return nil, err
 	}
+	for _, d := range c.manifest.Layers {
+		j.store.holds.add(j.holder, spoolKey{d.Digest, d.Size}.name())
+	}
 	stack := c.manifest.stack()
 	fetched := make([]cas.Entry, len(stack))
 	group, groupCtx := errgroup.WithContext(ctx)
@@ -112,44 +116,24 @@ func (j *job) pullFrom(ctx context.Context, source string, r ref) (*image, error
 	for _, blob := range fetched {
 		blobs[digestOf(blob)] = blob
 	}
+	if err := j.checkUnpackedSize(blobs); err != nil {
+		return nil, err
+	}
 	return putImage(ctx, j.store.cas, c, blobs, record{Names: r.names(false)})
 }
 
-func (j *job) pullLayer(ctx context.Context, repo repository, d ocispec.Descriptor) (blob cas.Entry, err error) {
-	s := j.store
-	s.holds.add(j.holder, string(d.Digest))
-	if blob, ok := j.publicBlob(ctx, d.Digest); ok {
-		if s.cfg.StoreOnly {
-			return blob, nil
-		}
-		if _, err = j.unpackStored(ctx, blob); !errors.Is(err, cas.ErrCorrupt) {
-			return blob, err
+// checkUnpackedSize also counts the layers that earlier pulls have unpacked.
+func (j *job) checkUnpackedSize(blobs map[digest.Digest]cas.Entry) error {
+	sizes := map[string]int64{}
+	for _, t := range j.store.trees.all() {
+		sizes[t.name] = t.Size.Bytes
+	}
+	left := j.limits.MaxBytes
+	for d := range blobs {
+		left -= sizes[d.Encoded()]
+		if left < 0 {
+			return tooLarge(j.limits.MaxBytes, "bytes", "max_bytes")
 		}
 	}
-	body := repo.download(ctx, d)
-	defer func() {
-		body.close()
-		s.metrics.bytes.Add(float64(body.offset))
-	}()
-	content := io.LimitReader(body, d.Size)
-	if !s.cfg.StoreOnly {
-		if _, err := s.trees.ensure(ctx, d.Digest.Encoded(), j.putAndExtract(ctx, content, d.Digest, &blob)); err != nil || !blob.Digest.IsZero() {
-			return blob, err
-		}
-	}
-	return j.put(ctx, content, d.Digest)
-}
-
-// publicBlob finds an intact layer of a registry image and holds that image. A layer that only
-// an agent has is downloaded, or a manifest could name it to read it.
-func (j *job) publicBlob(ctx context.Context, d digest.Digest) (cas.Entry, bool) {
-	for _, img := range j.store.catalog.all() {
-		blob, ok := img.blobs[d]
-		if !ok || img.Agent != "" || j.store.catalog.byID(img.id, j.holder) == nil {
-			continue
-		}
-		_, err := j.store.cas.PutDirectory(ctx, &cas.Directory{Entries: []cas.Entry{{Name: "blob", Type: cas.TypeFile, Size: blob.Size, Digest: blob.Digest, Chunks: blob.Chunks}}})
-		return blob, err == nil
-	}
-	return cas.Entry{}, false
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/internal/layer"
+	"skerry.internal/internal/rootmode"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -32,6 +34,8 @@ type Settings struct {
 	// CacheBytes limits what could be evicted, and EvictAfter its idle time. 0: no limit.
 	CacheBytes int64
 	EvictAfter time.Duration
+	// firstPause replaces defaultFirstPause in tests.
+	firstPause time.Duration
 }
 
 // Config describes a Store.
@@ -56,6 +60,7 @@ type Store struct {
 	cas     *cas.Store
 	catalog *catalog
 	trees   *trees
+	spools  *spools
 	holds   *holds
 	log     *slog.Logger
 	metrics *metrics
@@ -86,6 +91,9 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	if s.trees, err = loadTrees(cfg.Probe, s.holds); err != nil {
 		return nil, fmt.Errorf("load unpacked images: %w", err)
 	}
+	if s.spools, err = loadSpools(filepath.Join(cfg.Probe.Dir, spoolDir)); err != nil {
+		return nil, fmt.Errorf("load unfinished pulls: %w", err)
+	}
 	s.metrics = newMetrics(reg, s)
 	s.life, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	return s, nil
@@ -114,6 +122,18 @@ func (s *Store) begin() error {
 func (s *Store) Host(ctx context.Context) (layer.Host, error) {
 	a, err := s.trees.area(ctx)
 	return a.host, err
+}
+
+// RootMode returns that of new instances, or "" if the store unpacks nothing. It does not probe,
+// so a range that does not work shows only after the first use of an image.
+func (s *Store) RootMode() string {
+	switch {
+	case s.cfg.StoreOnly:
+		return ""
+	case s.trees.ranged.Load():
+		return rootmode.Range
+	}
+	return rootmode.Single
 }
 
 // Check refuses a reference that is neither stored for the agent nor allowed.

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"connectrpc.com/connect"
 	"github.com/google/renameio/v2"
@@ -72,6 +73,8 @@ type trees struct {
 
 	probing sync.Mutex
 	current area
+	// ranged is what the probe found, or is expected to find.
+	ranged atomic.Bool
 
 	mu     sync.Mutex
 	ready  map[string]tree // by directory
@@ -82,11 +85,15 @@ type trees struct {
 func loadTrees(o layer.Options, holds *holds) (*trees, error) {
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	t := &trees{options: o, holds: holds, boot: string(boot), ready: map[string]tree{}, making: map[string]chan struct{}{}}
+	t.ranged.Store(expectsRange(o))
 	areas, err := os.ReadDir(o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	for _, e := range areas {
+		if e.Name() == spoolDir {
+			continue
+		}
 		a := area{dir: filepath.Join(o.Dir, e.Name())}
 		if readJSON(filepath.Join(a.dir, hostFile), &a.host) != nil {
 			_ = os.RemoveAll(a.dir) // what a probe left; it is small
@@ -98,6 +105,14 @@ func loadTrees(o layer.Options, holds *holds) (*trees, error) {
 		}
 	}
 	return t, nil
+}
+
+func expectsRange(o layer.Options) bool {
+	if o.Single || os.Geteuid() == 0 {
+		return !o.Single
+	}
+	_, ok := layer.SubordinateIDs()
+	return ok
 }
 
 func readJSON(name string, into any) error {
@@ -138,6 +153,7 @@ func (t *trees) area(ctx context.Context) (area, error) {
 	a, err := t.probe(ctx)
 	if err == nil {
 		t.current = a
+		t.ranged.Store(a.host.IDs.Ranged())
 		return a, nil
 	}
 	if ctx.Err() != nil || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {

@@ -112,7 +112,7 @@ func decompress(r io.Reader) (plain io.Reader, done func(), err error) {
 	switch magic, _ := buffered.Peek(4); {
 	case bytes.HasPrefix(magic, []byte(gzipMagic)):
 		decoder, err = gzip.NewReader(buffered)
-	case string(magic) == zstdMagic:
+	case isZstd(magic):
 		var z *zstd.Decoder
 		if z, err = zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow)); err == nil {
 			decoder, done = z, z.Close
@@ -122,6 +122,11 @@ func decompress(r io.Reader) (plain io.Reader, done func(), err error) {
 		n, err := decoder.Read(p)
 		return n, blame(err)
 	}), done, blame(err)
+}
+
+// isZstd reports whether four bytes start a frame, which may be a skippable one (RFC 8878, 3.1.2).
+func isZstd(magic []byte) bool {
+	return string(magic) == zstdMagic || len(magic) == 4 && magic[0]&0xf0 == 0x50 && string(magic[1:]) == "\x2a\x4d\x18"
 }
 
 // extract unpacks a layer that may be compressed.

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -37,17 +38,18 @@ func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) 
 		if err != nil {
 			return nil, err
 		}
-		c, ownName, err := a.contents(ctx)
+		c, ownNames, err := a.contents(ctx)
 		if err == nil {
 			err = c.admit(j.limits)
 		}
 		if err != nil {
 			return nil, err
 		}
+		names := named.names(false)
 		if name == "" {
-			named, _ = parseName(ownName) // an unusable name leaves the image unnamed
+			names = usableNames(ownNames)
 		}
-		img, err := putImage(ctx, s.cas, c, a.blobs, record{Agent: agent, Names: named.names(false)})
+		img, err := putImage(ctx, s.cas, c, a.blobs, record{Agent: agent, Names: names})
 		if err == nil && !s.cfg.StoreOnly {
 			_, err = j.unpack(ctx, img)
 		}
@@ -136,61 +138,95 @@ func (a *archive) decode(ctx context.Context, name, what string, into any) (raw 
 	return raw, decode(raw, what, into)
 }
 
-// contents returns the archive's image and its name, which may be empty.
-func (a *archive) contents(ctx context.Context) (contents, string, error) {
-	if _, err := a.file(ocispec.ImageIndexFile); err == nil {
-		return a.oci(ctx)
+// contents returns the archive's image and its names.
+func (a *archive) contents(ctx context.Context) (contents, []string, error) {
+	_, noIndex := a.file(ocispec.ImageIndexFile)
+	_, noManifest := a.file("manifest.json")
+	if noIndex == nil {
+		c, names, err := a.oci(ctx)
+		if !errors.Is(err, emptyIndex) || noManifest != nil {
+			return c, names, err
+		}
 	}
-	if _, err := a.file("manifest.json"); err == nil {
+	if noManifest == nil {
 		return a.docker(ctx)
 	}
-	return contents{}, "", invalid("the archive has neither index.json nor manifest.json, as docker save and podman save write them")
+	return contents{}, nil, invalid("the archive has neither index.json nor manifest.json, as docker save and podman save write them")
 }
 
 const severalImages = invalid("the archive has several images, and an upload takes one")
 
-func (a *archive) oci(ctx context.Context) (c contents, name string, err error) {
+func (a *archive) oci(ctx context.Context) (c contents, names []string, err error) {
 	var index document
-	raw, err := a.decode(ctx, ocispec.ImageIndexFile, "index", &index)
+	if _, err := a.decode(ctx, ocispec.ImageIndexFile, "index", &index); err != nil {
+		return c, nil, err
+	}
+	images := candidates(index.Manifests)
+	if len(images) == 0 {
+		return c, nil, emptyIndex
+	}
+	chosen, err := choose(images)
 	if err != nil {
-		return c, "", err
+		return c, nil, err
 	}
-	if len(index.Manifests) == 0 {
-		return c, "", invalid("its index lists no image")
-	}
-	first := index.Manifests[0]
-	for _, m := range index.Manifests {
-		if m.Platform == nil && m.Digest != first.Digest {
-			return c, "", severalImages
+	for _, m := range images {
+		if m.Digest == chosen.Digest {
+			names = append(names, nameOf(m))
+		} else if m.Platform == nil || rank(m) == rank(chosen) {
+			return c, nil, severalImages
 		}
 	}
-	// The standard annotation may be only a tag, such as "latest".
-	if name = first.Annotations[ocispec.AnnotationRefName]; !strings.ContainsAny(name, ":/") {
+	if cmp.Or(names...) == "" { // another platform's entry may have the name
+		names = []string{nameOf(index.Manifests[0])}
+	}
+	fetch := blobFetcher(ctx, a.store, a.blobs)
+	raw, err := fetch.verified(chosen, "manifest")
+	if err != nil {
+		return c, nil, err
+	}
+	c, err = selectImage(raw, fetch)
+	return c, names, err
+}
+
+// nameOf returns the name of an entry of index.json, or "".
+func nameOf(m ocispec.Descriptor) string {
+	name := m.Annotations[ocispec.AnnotationRefName]
+	if !strings.ContainsAny(name, ":/") { // only a tag, such as "latest"
 		name = ""
 	}
-	c, err = resolve(raw, blobFetcher(ctx, a.store, a.blobs))
-	return c, cmp.Or(first.Annotations[containerdNameKey], name), err
+	return cmp.Or(m.Annotations[containerdNameKey], name)
+}
+
+// usableNames leaves out what cannot be the name of an agent's image.
+func usableNames(texts []string) map[string]name {
+	names := map[string]name{}
+	for _, text := range texts {
+		if r, err := parseName(text); err == nil {
+			maps.Copy(names, r.names(false))
+		}
+	}
+	return names
 }
 
 // docker reads the format of docker save, which has no manifest for the image, and makes one.
-func (a *archive) docker(ctx context.Context) (c contents, name string, err error) {
+func (a *archive) docker(ctx context.Context) (c contents, names []string, err error) {
 	var images []struct {
 		Config           string
 		RepoTags, Layers []string
 	}
 	if _, err := a.decode(ctx, "manifest.json", "manifest", &images); err != nil {
-		return c, "", err
+		return c, nil, err
 	}
 	if len(images) == 0 {
-		return c, "", invalid("its manifest lists no image")
+		return c, nil, invalid("its manifest lists no image")
 	} else if len(images) > 1 {
-		return c, "", severalImages
+		return c, nil, severalImages
 	}
 	m := document{SchemaVersion: 2, MediaType: ocispec.MediaTypeImageManifest}
 	for i, file := range append([]string{images[0].Config}, images[0].Layers...) {
 		blob, err := a.file(file)
 		if err != nil {
-			return c, "", err
+			return c, nil, err
 		}
 		d := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: digestOf(blob), Size: blob.Size}
 		if i == 0 {
@@ -206,7 +242,7 @@ func (a *archive) docker(ctx context.Context) (c contents, name string, err erro
 	if err == nil {
 		err = a.checkLayers(ctx, c)
 	}
-	return c, cmp.Or(images[0].RepoTags...), err
+	return c, images[0].RepoTags, err
 }
 
 // checkLayers compares uncompressed layers with the configuration, a Docker archive's only checksum.
@@ -219,7 +255,7 @@ func (a *archive) checkLayers(ctx context.Context, c contents) error {
 			}
 			magic := make([]byte, len(zstdMagic))
 			_, _ = io.ReadFull(file, magic) // a short layer is not compressed
-			if _ = file.Close(); !bytes.HasPrefix(magic, []byte(gzipMagic)) && string(magic) != zstdMagic {
+			if _ = file.Close(); !bytes.HasPrefix(magic, []byte(gzipMagic)) && !isZstd(magic) {
 				return invalidf("the layer %.100q has the digest %s", want, l.Digest)
 			}
 		}
