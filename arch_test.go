@@ -58,7 +58,7 @@ func area(path string) string {
 		return ""
 	}
 	switch rest {
-	case "internal/resources", "internal/options", "internal/outcome", "internal/wspath", "internal/cleanup", "internal/toolpolicy", "internal/usagecsv",
+	case "internal/resources", "internal/options", "internal/outcome", "internal/rootmode", "internal/wspath", "internal/cleanup", "internal/toolpolicy", "internal/usagecsv",
 		"internal/textform", "internal/linesearch", "internal/pathglob", "internal/instancegrep": // they work on API fields, so the rules of proto apply
 		return "proto"
 	}

@@ -228,6 +228,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	d.keeper.Start()
 	d.imageStore.Start()
 	d.instances.Watch()
+	logRootMode(d)
 	d.damage = damage.Start(d.store, damage.Owners{Journal: d.journal, Workspaces: d.workspaces, Prefixes: d.prefixes, Images: d.imageStore}, d.deps.Logger, d.deps.Metrics)
 	if err := d.serveCache(ctx); err != nil {
 		return err

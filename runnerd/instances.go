@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/rootmode"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/journal"
+	"skerry.internal/sandbox"
 )
 
 // Instances limits long-lived sandboxes; see docs/instances.md.
@@ -67,4 +69,11 @@ func instanceConfig(d *Daemon) instances.Config {
 			uid, err := d.journal.AgentUID(ctx, agent, workspaces.FirstUID, workspaces.UIDs)
 			return int(uid), err
 		}}
+}
+
+// logRootMode explains at startup what instances lack with one id.
+func logRootMode(d *Daemon) {
+	if d.imageStore.RootMode() == rootmode.Single && d.launcher.Backend() == sandbox.Bubblewrap && d.cfg.Instances.Max > 0 {
+		d.deps.Logger.Info("instances: "+rootmode.Limit, "remedy", rootmode.Remedy)
+	}
 }

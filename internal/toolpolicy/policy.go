@@ -27,6 +27,9 @@ const OwnCommandHeader = "Skerry-Own-Command"
 // files with a command. Only a coordinator sets it.
 const AnyCommandHeader = "Skerry-Any-Command"
 
+// InstancesHeader reports to a runner that the caller may start instances. Only hints use it.
+const InstancesHeader = "Skerry-May-Start-Instances"
+
 // ToolsOnly reports whether direct API calls could evade the chain.
 func (c Chain) ToolsOnly() bool {
 	return slices.ContainsFunc(c, func(p *skerryv1.ToolPolicy) bool {

@@ -44,10 +44,12 @@ func (x *live) hint(ctx context.Context, v *skerryv1.Verdict, stdout, stderr str
 	run := hint.Run{Command: cmp.Or(c.GetShell(), strings.Join(c.GetArgv(), " ")), Output: end(stdout) + "\n" + end(stderr), Failed: v.GetExitCode() != 0,
 		Networks: l.Networks, HostNetwork: l.HostNetwork, Joined: l.Attachments.Join != "", Environment: l.Environment != "", PersistentHome: l.Attachments.PersistentHome, HasDevices: l.Devices != nil}
 	run.SharesVolumes = l.leads() && len(l.Attachments.Volumes) > 0
+	run.MayStartInstance = l.MayStartInstance
 	if l.Network != skerryv1.NetworkNone {
 		run.Network = l.Network
 	}
 	if l.Instance != nil {
+		run.OneID = l.Instance.OneID
 		return hint.InInstance(run, l.Instance.HostSystem)
 	}
 	if !run.Failed {

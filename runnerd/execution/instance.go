@@ -26,6 +26,8 @@ type Instance struct {
 	Shell bool `json:"shell,omitempty"`
 	// HostSystem means that it has no image. Its root then has only HOME and /tmp.
 	HostSystem bool `json:"host_system,omitempty"`
+	// OneID is set for a command if the root mode is "single". Only hints use it.
+	OneID bool `json:"one_id,omitempty"`
 	// Sandbox is set for the instance itself, and for a command with devices, which needs a second one.
 	Sandbox *InstanceSandbox `json:"sandbox,omitempty"`
 }

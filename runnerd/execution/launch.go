@@ -25,6 +25,8 @@ type Launch struct {
 	HostNetwork bool `json:"host_network,omitempty"`
 	// Networks are the policies that the caller could have named. Only hints use them.
 	Networks []string `json:"networks,omitempty"`
+	// MayStartInstance: the caller could start an instance on this runner. Only hints use it.
+	MayStartInstance bool `json:"may_start_instance,omitempty"`
 	// NetworkFilter, if set, narrows the policy.
 	NetworkFilter *NetworkFilter `json:"network_filter,omitempty"`
 	// Input, if set, makes it interactive.

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/resources"
+	"skerry.internal/internal/rootmode"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -81,6 +82,7 @@ func (s *submitter) useInstance(ctx context.Context, h http.Header, o *skerryv1.
 	if err != nil {
 		return nil, err
 	}
+	l.Instance.OneID = x.Status().RootMode == rootmode.Single
 	command.Instance, command.User, command.Concurrent, command.Network = o.Instance, l.Instance.User, true, l.Network
 	command.Cpus, command.MemoryBytes, command.ShmBytes = r.CPUs, uint64(r.Memory), uint64(r.Shm)
 	return w, nil

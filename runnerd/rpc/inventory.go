@@ -64,6 +64,8 @@ func (s inventory) instances() *skerryv1.InstanceReport {
 		report.Summary.Problem = "its sandboxes are not made by bubblewrap"
 	} else if report.Summary.Max == 0 {
 		report.Summary.Problem = "its instances.max is 0"
+	} else if report.Summary.RootMode == "" && s.submitter.images != nil {
+		report.Summary.RootMode = s.submitter.images.RootMode()
 	}
 	if n := s.current().Networks; n.Missing == nil {
 		report.Networks, report.PublicNetworks = n.withoutHost(n.All), n.withoutHost(n.Public)

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/resources"
+	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -175,6 +176,7 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if err := s.applyNodes(h, o, &l, command); err != nil {
 		return l, err
 	}
+	l.MayStartInstance = h.Get(toolpolicy.InstancesHeader) != "" && s.checkInstances() == nil && s.instances.Limits().Max > 0
 	if len(l.Stdin) > maxStdin {
 		return l, problem.Limit("options.stdin", fmt.Sprintf("%d bytes", maxStdin), "upload a file and read it")
 	}

@@ -108,6 +108,11 @@ func (id Identity) RunsAnyCommand() bool {
 	return id.May(skerryv1.PermissionShell) && id.Policy.RunsAnyCommand()
 }
 
+// MayStartInstances reports whether the token can start an instance, through the API or a tool.
+func (id Identity) MayStartInstances() bool {
+	return id.RunsAnyCommand() && id.Policy.Allows("instance_start", "")
+}
+
 // CheckCommand applies the caller's allowed commands.
 func CheckCommand(ctx context.Context, req *connect.Request[skerryv1.RunCommandRequest]) error {
 	policy, o := Caller(ctx).Policy, req.Msg.GetOptions()

@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/internal/mask"
 	"skerry.internal/internal/outcome"
+	"skerry.internal/internal/rootmode"
 	"skerry.internal/internal/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -23,7 +24,7 @@ var functions = template.FuncMap{
 	"size": humanize.IBytes, "join": strings.Join, "ended": skerryv1.Terminal, "hasPrefix": strings.HasPrefix,
 	"stamp": stamp, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
 	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "imageName": imageName, "blocker": executionID.FindString,
-	"gang": outcome.Gang, "holder": outcome.Holder, "rankChanges": outcome.RankChanges,
+	"gang": outcome.Gang, "holder": outcome.Holder, "rankChanges": outcome.RankChanges, "rootModeNotice": rootmode.OfPool,
 	"list":    func(items ...any) []any { return items },
 	"command": func(c *skerryv1.Command) string { return mask.Command(c) },
 	"words":   func(s string) string { return strings.ReplaceAll(s, "_", " ") },

@@ -220,6 +220,18 @@ func (s *Service) EndPilot(ctx context.Context, req *connect.Request[skerryv1.En
 	return connect.NewResponse(&skerryv1.EndPilotResponse{}), apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_EndPilot{EndPilot: op}})
 }
 
+// rootMode returns "" unless the pilot is connected and can run instances.
+func (f *fleet) rootMode(pilot string) string {
+	link := f.links.Get(pilot)
+	if link == nil {
+		return ""
+	}
+	if summary := link.Census.Report().GetSummary(); summary.GetProblem() == "" {
+		return summary.GetRootMode()
+	}
+	return ""
+}
+
 func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Pool {
 	s.fleet.mu.Lock()
 	defer s.fleet.mu.Unlock()
@@ -230,7 +242,7 @@ func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Poo
 		name := p.GetName()
 		known := cmp.Or(s.fleet.pilots[name], &pilot{})
 		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: s.fleet.stateOf(view, p), Job: o.job(view, name), Created: p.GetCreated(), Group: p.GetGroup(),
-			Expires: known.allocation.GetExpires(), IdleSince: stamp(known.idleSince), End: endOf(p), Workspaces: uint32(len(view.WorkspacesOfRunner(name)))})
+			Expires: known.allocation.GetExpires(), IdleSince: stamp(known.idleSince), End: endOf(p), RootMode: s.fleet.rootMode(name), Workspaces: uint32(len(view.WorkspacesOfRunner(name)))})
 	}
 	for _, p := range pool.GetEnded() {
 		job := o.jobs[p.GetName()]

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/internal/traceparent"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -40,6 +41,9 @@ type Target struct {
 // coordinator's own, so nothing that the caller sent under these names is in it.
 func (t Target) address(ctx context.Context, h http.Header) {
 	h.Set(skerryv1.HeaderNetworks, auth.Caller(ctx).Networks())
+	if auth.Caller(ctx).MayStartInstances() {
+		h.Set(toolpolicy.InstancesHeader, "1")
+	}
 	if t.onlyKnown != "" {
 		h.Set(skerryv1.HeaderOnlyKnown, t.onlyKnown)
 	}

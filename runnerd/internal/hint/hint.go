@@ -17,6 +17,10 @@ type Run struct {
 	HostNetwork bool
 	// SharesVolumes: it is a gang of several ranks that mount a volume.
 	SharesVolumes bool
+	// MayStartInstance: the caller could start an instance on this runner.
+	MayStartInstance bool
+	// OneID: it ran in an instance with the root mode "single".
+	OneID bool
 	// Command is its shell text, script or arguments.
 	Command string
 	// Output is the end of its output.
@@ -38,6 +42,7 @@ func pattern(expr string) func(string) bool {
 var (
 	installs     = pattern(`\b(pip[\d.]*|uv pip|conda|mamba|micromamba|poetry)( +-\S+)* +(install|create|env create)\b|\buv +(add|sync)\b|install\.packages|BiocManager::install`)
 	installsApt  = pattern(`\b(apt|apt-get|yum|dnf|apk)( +-\S+)* +(install|update|add)\b`)
+	aptError     = pattern(`(?m)^E: `)
 	activates    = pattern(`\b(conda|mamba|micromamba) +(activate|run)\b`)
 	configures   = pattern(`\bgit +config +--global +(--add +|set +)?[\w.-]+ +[^\s;&|)]|\bpip[\d.]* +(config +set|install\b[^;&|\n]* --user)\b|>>? *"?(~|\$HOME|\$\{HOME\})/`)
 	usesVenv     = pattern(`/bin/activate\b|venv/bin/|\b(uv|poetry) +run\b`)
@@ -72,14 +77,17 @@ func Of(r Run) string {
 
 // InInstance is Of for a command in an instance, which has no image if hostSystem is set.
 func InInstance(r Run, hostSystem bool) string {
+	if hint := r.oneID(); hint != "" {
+		return hint
+	}
 	noNetwork := r.cannotResolve() || r.says("Temporary failure resolving", "(from versions: none)")
 	switch {
 	case !r.Failed && !installsApt(r.Command):
 		return ""
 	case hostSystem && r.says("Read-only file system", "are you root", "sudo: command not found", `"no new privileges" flag`, "externally-managed-environment"):
 		return "an instance without an image has no root user, and its system is read-only; start an instance from an image"
-	case r.says(`"no new privileges" flag`, "effective uid is not 0"):
-		return "sudo cannot raise a user's privileges in an instance; run the command with user root"
+	case r.sudoIsPowerless():
+		return "sudo could not raise the user's privileges; run the command with user root; or stop and resume the instance, if an older version of Skerry started it"
 	case r.Network == "" && noNetwork && len(r.Networks) > 0:
 		return "the instance has no network; start one with one of these network policies: " + strings.Join(r.Networks, ", ")
 	case r.Network == "" && noNetwork:
@@ -101,10 +109,18 @@ func (r Run) addPackages() string {
 	return "create an environment with environment_create, add packages with environment_install, and set environment_id"
 }
 
+func (r Run) orInstance() string {
+	if !r.MayStartInstance {
+		return ""
+	}
+	return "; or start an instance from an image with instance_start, and work as root there"
+}
+
 func (r Run) install() string {
 	switch {
-	case installsApt(r.Command) && r.says("are you root", "Permission denied", "not found", "Read-only file system", "superuser privileges"):
-		return "the sandbox has no root user, and its system is read-only; " + r.addPackages()
+	case installsApt(r.Command) && r.says("are you root", "Permission denied", "not found", "Read-only file system", "superuser privileges"),
+		r.Failed && (r.says("are you root?", "requires superuser privilege") || installsApt(r.Command) && aptError(r.Output)):
+		return "the sandbox has no root user, and its system is read-only; " + r.addPackages() + r.orInstance()
 	case !installs(r.Command):
 	case r.says("externally-managed-environment", "externally managed", "PEP 668", "Read-only file system", "is not writable", "NotWritableError", "No module named pip"), noPython(r.Output):
 		return "a command cannot change the installed packages; " + r.addPackages()
@@ -198,8 +214,8 @@ func (r Run) sandbox() string {
 		return "each runner can give an agent another UID, so one rank may not write where another has; ask an admin for a project user that is the same on all runners"
 	case r.says("Read-only file system"):
 		return "only the workspace, HOME, /tmp and writable volumes can be changed; write to the workspace"
-	case r.says("sudo: command not found", `"no new privileges" flag`):
-		return "the sandbox has no root user; run the command without sudo"
+	case r.says("sudo: command not found", "sudo: not found", "must be owned by uid 0"), r.sudoIsPowerless():
+		return "the sandbox has no root user; run the command without sudo" + r.orInstance()
 	case r.says("Cannot connect to the Docker daemon", "docker: command not found"):
 		return "the sandbox cannot run containers; run the program directly"
 	case r.says("fork: retry: Resource temporarily unavailable", "can't start new thread", "pthread_create failed"):

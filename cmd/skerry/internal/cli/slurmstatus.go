@@ -12,6 +12,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/outcome"
+	"skerry.internal/internal/rootmode"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -34,7 +35,16 @@ func slurmStatus(a *app) *cobra.Command {
 					return nil
 				}
 				_ = a.println()
-				return a.table(rows)
+				if err := a.table(rows); err != nil {
+					return err
+				}
+				for _, pool := range res.Pools {
+					if notice := rootmode.OfPool(pool); notice != "" {
+						_ = a.println()
+						_ = a.println(notice)
+					}
+				}
+				return nil
 			})
 		}),
 	}
