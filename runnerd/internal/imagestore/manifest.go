@@ -93,26 +93,11 @@ func checkDescriptor(d ocispec.Descriptor) error {
 	return nil
 }
 
-// resolve follows indexes from the document raw to this platform's image.
+// resolve checks the manifest raw and reads its configuration.
 func resolve(raw []byte, fetch fetcher) (c contents, err error) {
-	for depth := 0; ; depth++ {
-		c = contents{rawManifest: raw}
-		if err := decode(raw, "manifest", &c.manifest); err != nil {
-			return c, err
-		}
-		if len(c.manifest.Manifests) == 0 {
-			break
-		}
-		if depth == maxIndexDepth {
-			return c, invalid("its indexes are nested too deeply")
-		}
-		chosen, err := choose(c.manifest.Manifests)
-		if err != nil {
-			return c, err
-		}
-		if raw, err = fetch.verified(chosen, "manifest"); err != nil {
-			return c, err
-		}
+	c.rawManifest = raw
+	if err := decode(raw, "manifest", &c.manifest); err != nil {
+		return c, err
 	}
 	if err := c.manifest.check(); err != nil {
 		return c, err

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/layer"
+	"skerry.internal/internal/rootmode"
 	"skerry.internal/internal/userns"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -185,9 +186,9 @@ func (x *Instance) create(ctx context.Context) error {
 // RootMode names how a host gives instances a root user.
 func RootMode(host layer.Host) string {
 	if host.IDs.Ranged() {
-		return "range"
+		return rootmode.Range
 	}
-	return "single"
+	return rootmode.Single
 }
 
 func defaultWorkdir(spec *skerryv1.InstanceSpec, config *skerryv1.ImageConfig, hostSystem bool) string {
