@@ -148,7 +148,9 @@ func TestI11TheLastCopyOfAMovedInstanceIsAdopted(t *testing.T) {
 
 	a.restartAfter("one", "mv one moved; mv saved one")
 	operateJSON[skerryv1.UncordonRunnerResponse](a, "runner", "uncordon", "one")
-	a.eventually("the restored copy is listed", func() bool { return len(succeed(t, x.api().ListInstances, &skerryv1.ListInstancesRequest{}).Instances) == 1 })
+	a.eventually("the restored copy is listed", func() bool {
+		return len(succeed(t, x.api().ListInstances, &skerryv1.ListInstancesRequest{}).Instances) == 1
+	})
 	x.resume()
 	x.prints("cat ~/f", "1\n")
 }
